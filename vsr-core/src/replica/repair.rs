@@ -62,6 +62,13 @@ impl<S: StateMachine> Replica<S> {
         self.log_source.map(|source| source.replica)
     }
 
+    /// Gives up the primary of a view that ends as the source of the log, if it has left a request
+    /// unanswered. It is probably down, and the next view may need this replica at once.
+    pub(super) fn forget_silent_primary(&mut self) {
+        let primary = self.configuration.primary(self.view());
+        self.log_source.take_if(|source| source.replica == primary && source.unanswered > 0);
+    }
+
     /// Whether another replica than `from` is about to supply the log after a fetched checkpoint.
     /// A late reply with a newer checkpoint is useless then.
     pub(super) fn awaits_log_of_another(&self, from: ReplicaIndex) -> bool {

@@ -193,6 +193,7 @@ impl<S: StateMachine> Replica<S> {
     /// Leaves the current view for `view`. From now on, the replica acknowledges nothing of older
     /// views. It sends its promise when that is durable.
     pub(super) fn transition_to_view_change(&mut self, view: ViewNumber, effects: &mut Effects) {
+        self.forget_silent_primary();
         self.truncate_to_own_log(effects);
         self.views.transition_to_view_change(view);
         self.begin_view_change();
