@@ -273,18 +273,20 @@ fn crash_ends_the_step_of_a_busy_process() {
 }
 
 #[test]
-fn clocks_start_just_below_the_uptime() {
+fn clocks_are_unrelated_and_some_start_just_below_the_uptime() {
     let wrap = LocalTime::from_ns(1_000 << 32);
     let mut world = test_world(Setup { uptime: wrap.since(LocalTime::ZERO), ..Setup::of(5) });
     let mut starts: Vec<LocalTime> = world.nodes().map(|node| world.local_time(node)).collect();
-    assert!(starts.iter().all(|start| *start <= wrap && wrap.since(*start) <= world::UPTIME));
+    assert!(starts.iter().all(|start| *start <= wrap));
+    let near = starts.iter().filter(|start| wrap.since(**start) <= world::UPTIME).count();
+    assert!((1..5).contains(&near), "{starts:?}");
     starts.sort_unstable();
     starts.dedup();
     assert_eq!(starts.len(), 5);
     assert_eq!(world.wall_time(ONE), clock::EPOCH);
     assert_eq!(world.clocks_wrapped(), 0);
     world.run_until(Time::ZERO.plus(world::UPTIME));
-    assert_eq!(world.clocks_wrapped(), 5);
+    assert_eq!(world.clocks_wrapped(), near as u64);
 }
 
 /// A breakpoint stops a step between two effects. The second one follows unless the node crashes.

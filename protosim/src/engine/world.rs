@@ -64,14 +64,15 @@ impl Setup {
 
     /// The clock of `node` at the start of the run.
     ///
-    /// If the uptime isn't the usual one, each clock shows up to a second less, so that no two of
-    /// them wrap together.
+    /// If the uptime isn't the usual one, the clocks are unrelated, as on real machines. Half of
+    /// them show up to a second less, so that they wrap during the run, but not together.
     pub(super) fn clock(&self, seed: Seed, node: NodeIndex) -> Clock {
         if self.uptime == UPTIME {
             return Clock::default();
         }
         let fate = Keyed::new(seed, "uptime").fate(node.number().into(), 0);
-        let less = fate.up_to(0, UPTIME.as_ns());
+        let most = if fate.chance(1, 500_000) { UPTIME } else { self.uptime };
+        let less = fate.up_to(0, most.as_ns());
         let local = LocalTime::from_ns(self.uptime.as_ns().saturating_sub(less));
         Clock::starting_at(local.max(ORIGIN))
     }

@@ -193,10 +193,11 @@ fn draw_disks(stream: &mut Stream, config: &SwarmConfig<'_>) -> DiskRates {
     }
 }
 
-/// Draws the uptime. Most runs have the usual one. In others a 32-bit counter wraps during the run.
+/// Draws the uptime. With the usual one, all clocks are equal. In many other runs, a 32-bit counter
+/// wraps.
 fn draw_uptime(stream: &mut Stream, span: Span) -> Span {
     const WRAPS: [u64; 4] = [1_000 << 31, 1_000 << 32, 1_000_000 << 31, 1_000_000 << 32];
-    if stream.chance(800_000) {
+    if stream.chance(300_000) {
         return UPTIME;
     }
     Span::from_ns(if stream.chance(LIKELY_PPM) {

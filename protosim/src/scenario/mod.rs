@@ -210,8 +210,8 @@ pub struct Clocks {
     pub skew_ppm: u32,
     /// The maximum error of wall clocks in either direction.
     pub wall_offset: Span,
-    /// The maximum of the monotonic clocks. Unless it is `1s`, each clock shows up to a second
-    /// less.
+    /// The maximum of the monotonic clocks. Unless it is `1s`, they are unrelated: half of them
+    /// show up to a second less, and the others any less.
     #[serde(skip_serializing_if = "is_usual")]
     pub uptime: Span,
 }
