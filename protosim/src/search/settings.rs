@@ -7,15 +7,16 @@ use crate::scenario::{Overrides, Profile};
 
 /// How many of 20 consecutive seeds of a mixed sweep have each profile.
 ///
-/// The first four are about in the proportions 8, 1, 5 and 6. With twenty planted bugs of VSR that
-/// need many seeds, these found 0.121 failures per core-second, and `Swarm` alone 0.049. `Around`
-/// finds other bugs, and its runs cost half as much as those of `Swarm`.
-const SHARES: [(u64, Profile); 5] = [
-    (8, Profile::Swarm),
+/// With twenty planted bugs of VSR that need many seeds, a mix of the first four found 0.121
+/// failures per core-second, and `Swarm` alone 0.049. `Around` finds other bugs, and its runs cost
+/// half as much as those of `Swarm`. Only calm and degraded runs show needless waiting.
+const SHARES: [(u64, Profile); 6] = [
+    (7, Profile::Swarm),
     (1, Profile::Calm),
-    (4, Profile::HarshDisk),
-    (4, Profile::HarshDiskBeyond),
+    (3, Profile::HarshDisk),
+    (3, Profile::HarshDiskBeyond),
     (3, Profile::Around),
+    (3, Profile::Degraded),
 ];
 
 /// What a sweep decides in the place of its seeds.

@@ -159,6 +159,8 @@ marks! {
     PipelineFull = "pipeline-full";
     /// A link or a disk stayed broken while the cluster had to make progress.
     LastingFailure = "lasting-failure";
+    /// A replica with a wrong state made a checkpoint of it durable.
+    WrongCheckpoint = "wrong-checkpoint";
 }
 
 const COUNT: usize = CoverageMark::ALL.len();

@@ -17,7 +17,8 @@ impl Checker for Determinism {
     fn executed(&mut self, facts: &GroundTruth, executed: &Executed<'_>) -> Judgement {
         let Executed { replica, header, execution, reference } = *executed;
         let reference = reference?;
-        if reference == execution {
+        let is_excused = facts.replica(replica).wrong_state.is_some();
+        if reference == execution || is_excused && reference.result == execution.result {
             return None;
         }
         let place = if reference.result == execution.result { "state" } else { "reply" };
@@ -41,7 +42,7 @@ impl Checker for Determinism {
     fn restored(&mut self, facts: &GroundTruth, restored: &Restored) -> Judgement {
         let Restored { replica, op, digest } = *restored;
         let (last, execution) = facts.log.execution_of_last(facts.log.applies_up_to(op))?;
-        if execution?.digest == digest {
+        if execution?.digest == digest || facts.replica(replica).wrong_state.is_some() {
             return None;
         }
         let evidence = format!(

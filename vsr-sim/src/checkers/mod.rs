@@ -14,6 +14,7 @@ mod checker;
 mod checkpoint_equal;
 mod coverage;
 mod determinism;
+mod eviction_idle;
 mod eviction_truthful;
 mod exactly_once;
 mod execution_order;
@@ -23,10 +24,12 @@ mod ground_truth;
 mod liveness;
 mod log_choice;
 mod log_reuse;
+mod missing_pages;
 mod nack_truthful;
 mod no_fabrication;
 mod observer;
 mod one_log_per_view;
+mod progress_truthful;
 mod promise_kept;
 mod property;
 #[cfg(test)]
@@ -34,6 +37,7 @@ mod pruning;
 mod quorum_durable;
 mod read_current;
 mod recoverable;
+mod removal_confirmed;
 mod repeated_fetch;
 mod reply_match;
 mod result_match;
@@ -84,4 +88,8 @@ type All = nested![
     repeated_fetch::RepeatedFetch,
     second_transfer::SecondTransfer,
     fair_order::FairOrder,
+    progress_truthful::ProgressTruthful,
+    missing_pages::MissingPages,
+    eviction_idle::EvictionIdle,
+    removal_confirmed::RemovalConfirmed,
 ];

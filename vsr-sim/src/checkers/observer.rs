@@ -21,7 +21,7 @@ use super::All;
 use super::Finding;
 use super::checker::{Checker as _, Delivered, Judgement, RequestDelivered, Returned, Sent};
 use super::coverage::{Coverage, CoverageMark};
-use super::ground_truth::{GroundTruth, ReplicaFacts};
+use super::ground_truth::{GroundTruth, ReplicaFacts, WrongIn};
 use super::liveness::{self, Bounds, Environment, Phase};
 use super::recoverable;
 use crate::cluster::founding::FIRST_DISKS;
@@ -323,6 +323,17 @@ impl<S: StateMachine> Checkers<S> {
     #[must_use]
     pub fn has_first_disk(&self, replica: ReplicaIndex) -> bool {
         self.facts.superblock(replica).disk == FIRST_DISKS[replica.index()]
+    }
+
+    /// A fault has changed the state of the service of `replica`.
+    pub fn state_corrupted(&mut self, replica: ReplicaIndex) {
+        self.facts.replica_mut(replica).wrong_state = Some(WrongIn::Memory);
+    }
+
+    /// Whether the newest checkpoint of `replica` has a state that a fault has changed.
+    #[must_use]
+    pub fn has_wrong_checkpoint(&self, replica: ReplicaIndex) -> bool {
+        self.facts.replica(replica).wrong_state == Some(WrongIn::Checkpoint)
     }
 
     /// A replica's process has restarted.

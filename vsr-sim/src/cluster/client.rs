@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use vsr_core::client::{Client, ClientEffect, ClientEffects, ClientInput};
 use vsr_core::configuration::Configuration;
-use vsr_core::number::ClusterId;
+use vsr_core::number::{ClusterId, OpNumber};
 use vsr_core::time::{Duration, Instant};
 use vsr_core::wire::Frame;
 
@@ -62,6 +62,8 @@ pub struct ClientNode {
     send_at: Option<Instant>,
     /// The operation that has no result yet.
     pending: Option<Arc<[u8]>>,
+    /// The last operation that a result has named.
+    known: OpNumber,
     bytes: Vec<u8>,
 }
 
@@ -93,6 +95,7 @@ impl ClientNode {
             requests: (0, Vec::new()),
             send_at: None,
             pending: None,
+            known: OpNumber::ZERO,
             bytes: Vec::new(),
         }
     }
@@ -216,15 +219,26 @@ impl ClientNode {
                 ClientEffect::Registered { session } => {
                     context.event(Event::Client(ClientEvent::Registered { session }));
                 }
-                ClientEffect::Completed { result, .. } => {
+                ClientEffect::Completed { result, op, .. } => {
+                    assert!(
+                        op >= self.known,
+                        "a result is of {op}, and the last one of {}",
+                        self.known
+                    );
+                    self.known = op;
                     if let Some(operation) = self.pending.take() {
                         self.script.completed(&operation, &result);
                     }
                     context.event(Event::Client(ClientEvent::Returned { result }));
                 }
-                ClientEffect::Evicted { .. } => {
+                ClientEffect::Evicted { unanswered, .. } => {
+                    let was_open = self.pending.take().is_some();
+                    assert_eq!(
+                        unanswered.is_some(),
+                        was_open,
+                        "an eviction names the open request"
+                    );
                     evicted = true;
-                    self.pending = None;
                     context.event(Event::Client(ClientEvent::Evicted));
                 }
                 ClientEffect::Busy => context.event(Event::Client(ClientEvent::Busy)),

@@ -342,6 +342,9 @@ impl StateMachine for KeyValue {
     }
 
     fn snapshot(&self, snapshot: &mut Vec<u8>) {
+        // A real service relies on the size of its map, also after a restore.
+        let sizes = self.paged.iter_from(&[]).map(|(key, value)| key.len() + value.len() + 8);
+        assert_eq!(self.paged.size(), sizes.sum::<usize>(), "a map knows its size");
         // A snapshot is the digest of the whole state, and the puts that build the part without
         // pages, in the order of the keys.
         snapshot.extend_from_slice(&self.digest.to_le_bytes());

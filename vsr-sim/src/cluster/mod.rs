@@ -22,5 +22,6 @@ pub mod selector;
 pub mod service;
 mod streaming_check;
 pub mod workload;
+pub mod wrong_state;
 
 pub use node::{Blueprint, Node};

@@ -533,6 +533,7 @@ impl Observer<Node> for Monitor {
                     checkers.applied(now, replica, operation, reply, digest);
                 }
                 Call::Restored { digest } => checkers.restored(now, replica, digest),
+                Call::Corrupted => checkers.state_corrupted(replica),
             });
         }
         self.client_log.follow(&self.checkers);

@@ -16,6 +16,7 @@ use super::removal::Removal;
 use super::replica::{ReplicaNode, zone_of};
 use super::service::AnyService;
 use super::workload::Workload;
+use super::wrong_state::WrongState;
 use protosim::engine::disk::{Disk, DiskContent};
 use protosim::engine::node::{Incarnation, NodeIndex};
 use protosim::engine::process::{Boot, Context, Input, MessageInfo, Process};
@@ -31,6 +32,8 @@ pub struct Blueprint {
     pub configuration_after_restart: Configuration,
     /// The replicas that an operator removes.
     pub removal: Option<Removal>,
+    /// The replica whose memory is faulty.
+    pub wrong_state: Option<WrongState>,
     /// The replicated service.
     pub service: AnyService,
     /// The behavior of the clients.

@@ -1,7 +1,9 @@
 //! Old copies of a disk.
 
 use vsr_core::configuration::Configuration;
+use vsr_core::header::{HEADER_SIZE, Header};
 use vsr_core::io::Zone;
+use vsr_core::number::OpNumber;
 use vsr_core::superblock::{COPIES, Superblock};
 
 use super::node::node_of;
@@ -10,9 +12,9 @@ use protosim::engine::{Disk, DiskContent, NodeIndex};
 
 /// Whether every other replica must notice that the disk of `node` has gone back to this copy.
 ///
-/// It must if it has durably seen a later start or a later view of the same disk than the copy has.
-/// A replica without such a memory may count votes of the old copy, and the cluster may lose
-/// operations.
+/// It must if it has durably seen a later start, a later view or a longer log of the same disk than
+/// the copy has. A replica without such a memory may count votes of the old copy, and the cluster
+/// may lose operations.
 pub(super) fn must_be_noticed(
     configuration: &Configuration,
     disk: &Disk,
@@ -29,6 +31,7 @@ pub(super) fn must_be_noticed(
     let copies = (0..COPIES).zip(bytes.chunks(size));
     let versions = copies.filter_map(|(copy, bytes)| Superblock::decode(copy, bytes));
     let Some(old) = versions.max_by_key(|version| version.sequence) else { return false };
+    let end = log_end(copy).max(old.op).max(old.checkpoint_op());
     let mut others = configuration.replicas().map(node_of).filter(|other| *other != node);
     others.all(|other| {
         (0..COPIES).all(|copy| {
@@ -36,9 +39,19 @@ pub(super) fn must_be_noticed(
             disk.read_pristine(other, superblock, u64::from(copy) * size as u64, &mut bytes);
             Superblock::decode(copy, &bytes).is_some_and(|version| {
                 let seen = version.peers[node.index()];
-                let is_later = seen.start.number() > old.incarnation.get() || seen.view > old.view;
+                let is_later = seen.start.number() > old.incarnation.get()
+                    || (seen.view, seen.op) > (old.view, end);
                 seen.disk == old.disk && is_later
             })
         })
     })
+}
+
+/// The greatest operation in the rings of a copy.
+fn log_end(copy: &DiskContent) -> OpNumber {
+    let rings = [zone_of(Zone::Headers), zone_of(Zone::Prepares)];
+    let parts = copy.iter().filter(|(zone, _, _)| rings.contains(zone));
+    let headers =
+        parts.flat_map(|(_, _, bytes)| bytes.chunks_exact(HEADER_SIZE)).filter_map(Header::decode);
+    headers.map(|header| header.op).max().unwrap_or_default()
 }

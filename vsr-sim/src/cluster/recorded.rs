@@ -22,6 +22,8 @@ pub enum Call<'a> {
         /// The digest of the restored state, if the service has one.
         digest: Option<u128>,
     },
+    /// The state has changed outside the log: see [`Recorded::corrupt_after`].
+    Corrupted,
 }
 
 /// How many bytes of the buffer are kept between two steps.
@@ -34,6 +36,8 @@ const BYTES_KEPT: usize = 1 << 15;
 pub struct Recorded<S> {
     service: S,
     calls: RefCell<Calls>,
+    /// The number of operations until the state is corrupted, and the operation that does it.
+    corruption: Option<(u32, Vec<u8>)>,
 }
 
 #[derive(Debug, Default)]
@@ -45,16 +49,25 @@ struct Calls {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Kept {
-    /// Where the operation and the result end in `bytes`, or `None` for a restored state.
-    ends: Option<(usize, usize)>,
-    digest: Option<u128>,
+enum Kept {
+    /// The operation and the result end at these places in `bytes`.
+    Applied {
+        operation: usize,
+        reply: usize,
+        digest: Option<u128>,
+    },
+    Other(Call<'static>),
 }
 
 impl<S> Recorded<S> {
     /// Wraps `service`.
     pub fn new(service: S) -> Self {
-        Self { service, calls: RefCell::default() }
+        Self { service, calls: RefCell::default(), corruption: None }
+    }
+
+    /// Applies `operation` after `count` others, without the knowledge of the replica.
+    pub fn corrupt_after(&mut self, count: u32, operation: Vec<u8>) {
+        self.corruption = Some((count, operation));
     }
 
     /// The wrapped service.
@@ -66,17 +79,18 @@ impl<S> Recorded<S> {
     pub fn collect(&self, mut take: impl FnMut(Call<'_>)) {
         let mut calls = self.calls.borrow_mut();
         let mut start = 0;
-        for Kept { ends, digest } in &calls.list {
-            let Some((operation, reply)) = *ends else {
-                take(Call::Restored { digest: *digest });
-                continue;
-            };
-            take(Call::Applied {
-                operation: &calls.bytes[start..operation],
-                reply: &calls.bytes[operation..reply],
-                digest: *digest,
-            });
-            start = reply;
+        for kept in &calls.list {
+            match *kept {
+                Kept::Applied { operation, reply, digest } => {
+                    take(Call::Applied {
+                        operation: &calls.bytes[start..operation],
+                        reply: &calls.bytes[operation..reply],
+                        digest,
+                    });
+                    start = reply;
+                }
+                Kept::Other(call) => take(call),
+            }
         }
         calls.bytes.clear();
         calls.bytes.shrink_to(BYTES_KEPT);
@@ -96,8 +110,15 @@ impl<S: StateMachine> StateMachine for Recorded<S> {
         calls.bytes.extend_from_slice(operation);
         let operation = calls.bytes.len();
         calls.bytes.extend_from_slice(reply);
-        let ends = Some((operation, calls.bytes.len()));
-        calls.list.push(Kept { ends, digest: self.service.digest() });
+        let (reply, digest) = (calls.bytes.len(), self.service.digest());
+        calls.list.push(Kept::Applied { operation, reply, digest });
+        if let Some((count, _)) = &mut self.corruption {
+            *count -= 1;
+        }
+        if let Some((_, operation)) = self.corruption.take_if(|(count, _)| *count == 0) {
+            self.service.apply(&operation, &mut Vec::new());
+            calls.list.push(Kept::Other(Call::Corrupted));
+        }
     }
 
     fn read(&self, operation: &[u8], reply: &mut Vec<u8>) -> bool {
@@ -112,7 +133,10 @@ impl<S: StateMachine> StateMachine for Recorded<S> {
 
     fn restore(&mut self, snapshot: &[u8]) {
         self.service.restore(snapshot);
-        self.calls.get_mut().list.push(Kept { ends: None, digest: self.service.digest() });
+        self.calls
+            .get_mut()
+            .list
+            .push(Kept::Other(Call::Restored { digest: self.service.digest() }));
     }
 
     fn digest(&self) -> Option<u128> {
@@ -155,6 +179,7 @@ mod tests {
                 assert_eq!(digest, KeyValue::new().digest());
                 restored += 1;
             }
+            Call::Corrupted => panic!("no corruption was planned"),
         });
         assert_eq!(restored, 1);
         assert_eq!(calls[0].0, put);

@@ -1,5 +1,6 @@
 //! Replicas that an operator removes from the cluster.
 
+use protosim::engine::Span;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use vsr_core::number::{OpNumber, REPLICA_COUNT_MAX, ReplicaIndex};
@@ -18,6 +19,9 @@ pub struct Removal {
     /// The number of operations until the next one is removed.
     #[serde(default)]
     pub every: u64,
+    /// The operator gives up after the first request, and asks again only this much later.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub asks_again_after: Option<Span>,
 }
 
 const fn one() -> u8 {

@@ -36,7 +36,13 @@ pub struct ReplicaNode {
 
 impl ReplicaNode {
     pub(super) fn boot(blueprint: &Blueprint, me: ReplicaIndex, boot: &Boot) -> Self {
-        let service = Recorded::new(blueprint.service.machine());
+        let mut service = Recorded::new(blueprint.service.machine());
+        if let Some(wrong) = blueprint.wrong_state.filter(|wrong| wrong.replica == me.get())
+            && boot.incarnation == Incarnation::FIRST
+            && let Some(operation) = blueprint.service.corruption(blueprint.seed)
+        {
+            service.corrupt_after(wrong.after, operation);
+        }
         let configuration = match boot.incarnation {
             Incarnation::FIRST => blueprint.configuration,
             _ => blueprint.configuration_after_restart,
@@ -116,8 +122,10 @@ impl ReplicaNode {
         // A replica that has joined again has another disk.
         let is_first_disk =
             |it: &ReplicaIndex| self.replica.member(*it) == Some(FIRST_DISKS[it.index()]);
-        if let Some(replica) = removal.due(self.replica.commit()).find(is_first_disk) {
-            *next = now.plus(REMOVAL_PAUSE);
+        let due = removal.due(self.replica.commit()).find(is_first_disk);
+        if let Some(replica) = due {
+            let pause = removal.asks_again_after.take().map(|it| Duration::from_ns(it.as_ns()));
+            *next = now.plus(pause.unwrap_or(REMOVAL_PAUSE));
             self.replica.step(now, io::Input::Remove(replica), &mut self.effects);
         }
     }

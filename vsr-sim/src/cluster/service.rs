@@ -30,6 +30,13 @@ pub trait Service: fmt::Debug + Send + Sync {
         false
     }
 
+    /// An operation that changes a value which no client reads, if there is one. It stands for
+    /// faulty memory: see [`WrongState`](super::wrong_state::WrongState).
+    fn corruption(&self, seed: Seed) -> Option<Vec<u8>> {
+        let _ = seed;
+        None
+    }
+
     /// A recorder that keeps the whole history of a run.
     fn recorder(&self) -> Box<dyn HistoryRecorder>;
 

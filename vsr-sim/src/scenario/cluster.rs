@@ -12,6 +12,7 @@ use vsr_core::time::Duration;
 
 use super::upgrade::Upgrade;
 use crate::cluster::removal::Removal;
+use crate::cluster::wrong_state::WrongState;
 
 /// The maximum number of slots of a log. All of them are in memory.
 const SLOTS_MAX: u32 = 1 << 20;
@@ -51,6 +52,9 @@ pub struct Cluster {
     /// The replicas that an operator removes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub removal: Option<Removal>,
+    /// The replica whose memory is faulty.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wrong_state: Option<WrongState>,
 }
 
 impl Default for Cluster {
@@ -69,6 +73,7 @@ impl Default for Cluster {
             timeouts: TimeoutSpans::of(&configuration.timeouts),
             upgrade: None,
             removal: None,
+            wrong_state: None,
         }
     }
 }
@@ -255,6 +260,15 @@ impl guest::Cluster for Cluster {
             let error = "some replicas of the cluster must be removed, and some must stay";
             validation.refuse(&path.field("removal"), error.to_owned());
         }
+        if let Some(pause) = self.removal.and_then(|removal| removal.asks_again_after) {
+            validation.wait(&path.field("removal").field("asks_again_after"), pause);
+        }
+        if let Some(WrongState { replica, after }) = self.wrong_state
+            && (replica >= replicas || replicas < 3 || after == 0)
+        {
+            let error = "a wrong state needs one of at least 3 replicas, and `after` from 1 on";
+            validation.refuse(&path.field("wrong_state"), error.to_owned());
+        }
         for (name, span) in timeouts.iter() {
             validation.wait(&path.field("timeouts").field(name), span);
         }
@@ -264,6 +278,7 @@ impl guest::Cluster for Cluster {
         let default = Self::default();
         let plainer = [
             Self { removal: None, ..*self },
+            Self { wrong_state: None, ..*self },
             Self { timeouts: default.timeouts, ..*self },
             Self { pipeline: default.pipeline, ..*self },
             Self { sessions: default.sessions, ..*self },

@@ -5,7 +5,7 @@
 use super::draw_disks::{self, Size};
 use super::draw_size::Large;
 use super::{Action, Clocks, Cluster, Expect, FORMAT, Overrides, Profile, Scenario, TimeoutSpans};
-use super::{draw_around, draw_degraded, draw_load, draw_slow_return, upgrade};
+use super::{draw_around, draw_degraded, draw_load, draw_newcomers, draw_slow_return, upgrade};
 use crate::cluster::budget::Budget;
 use crate::cluster::workload::{Mix, Workload};
 use protosim::engine::node::NodeIndex;
@@ -60,17 +60,17 @@ pub(super) fn ordinary(seed: Seed, overrides: &Overrides) -> Scenario {
     let mut swarm = draw_swarm(seed, &cluster, &workload, duration, patterns);
     draw_disks::slow_down(&mut seed.stream("slow disks"), &mut swarm.disks, &cluster.timeouts);
     let mut aim = seed.stream("aim");
-    let sleepers = draw_sleepers(&mut seed.stream("sleepers"), workload.requests, duration);
     let mut steps: Vec<Step<Action>> = swarm
         .plan
         .steps
         .into_iter()
         .map(|step| aimed(&mut aim, named(step, cluster.replicas)))
         .chain(draw_more_steps(&mut seed.stream("more steps"), workload.requests))
-        .chain(sleepers)
+        .chain(draw_sleepers(&mut seed.stream("sleepers"), workload.requests, duration))
         .map(|step| step.map(Action::Fault))
         .chain(large.as_ref().map(Large::absence))
         .collect();
+    steps.extend(draw_newcomers::apply(&mut seed.stream("newcomers"), &mut cluster, &mut workload));
     steps.extend(upgrade::draw(&mut seed.stream("upgrade"), &mut cluster, &mut workload));
     let has_minority = cluster.replicas.min(overrides.replicas.unwrap_or(u8::MAX)) >= 3;
     let stream = (large.is_none() && has_minority).then(|| seed.stream("slow return"));

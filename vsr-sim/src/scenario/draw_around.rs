@@ -18,7 +18,10 @@ const TEXTS: &[&str] = &include!(concat!(env!("OUT_DIR"), "/scenarios.rs"));
 /// All scenarios that a correct cluster passes.
 static SCENARIOS: LazyLock<Vec<Scenario>> = LazyLock::new(|| {
     let parse = |text: &&str| super::parse(text).expect("the tests run every scenario");
-    let passes = |scenario: &Scenario| scenario.expect.verdict == ExpectedVerdict::Pass;
+    // With further faults, a wrong state may spread by state transfer.
+    let passes = |scenario: &Scenario| {
+        scenario.expect.verdict == ExpectedVerdict::Pass && scenario.cluster.wrong_state.is_none()
+    };
     TEXTS.iter().map(parse).filter(passes).collect()
 });
 

@@ -3,10 +3,23 @@
 //! They are judged like calm ones: see `efficiency.rs`.
 
 use protosim::engine::{Seed, Span, Stream, Time};
-use protosim::faults::{Fault, Selector, Step, StepDuration, Trigger, WorldEventName};
+use protosim::faults::{Fault, Gate, Selector, Step, StepDuration, Trigger, WorldEventName};
 
 use super::{Action, Overrides, Profile, Scenario, draw};
 use crate::cluster::removal::Removal;
+use crate::cluster::wrong_state::WrongState;
+
+/// The share of runs in which the condition is a replica with a wrong state, in parts per million.
+const WRONG_STATE_PPM: u32 = 150_000;
+
+/// The share of the other runs in which one primary after the other restarts, in parts per million.
+const ROLLING_PPM: u32 = 300_000;
+
+/// The time between two such restarts, in suspicion timeouts. The last replica is back long before.
+const ROLLING_TIMEOUTS: u64 = 16;
+
+/// The share of the remaining runs in which a backup leaves and returns, in parts per million.
+const ABSENCE_PPM: u32 = 400_000;
 
 /// Draws a calm run of three to seven replicas, and adds a condition.
 pub(super) fn scenario(seed: Seed, overrides: &Overrides) -> Scenario {
@@ -19,6 +32,21 @@ pub(super) fn scenario(seed: Seed, overrides: &Overrides) -> Scenario {
         return scenario;
     }
     let requests = scenario.workload.map_or(1, |workload| u64::from(workload.requests));
+    if stream.chance(WRONG_STATE_PPM) {
+        // A replica that restarts may fetch the wrong checkpoint, so none does.
+        let replica = u8::try_from(stream.below(replicas.into())).expect("a replica");
+        let after = u32::try_from(stream.magnitude(1, requests)).expect("a request");
+        scenario.cluster.wrong_state = Some(WrongState { replica, after });
+        return scenario;
+    }
+    if stream.chance(ROLLING_PPM) {
+        rolling_restart(stream, &mut scenario, requests);
+        return scenario;
+    }
+    if stream.chance(ABSENCE_PPM) {
+        absences(stream, &mut scenario, requests);
+        return scenario;
+    }
     condition(stream, &mut scenario, requests);
     if quorums.tolerated() >= 2 && stream.chance(700_000) {
         let restart = restart(stream, scenario.cluster.timeouts.suspect_primary, requests);
@@ -38,8 +66,13 @@ fn condition(stream: &mut Stream, scenario: &mut Scenario, requests: u64) {
     let (fault, why) = match stream.below(6) {
         0 => {
             let after = stream.magnitude(1, requests);
-            scenario.cluster.removal =
-                Some(Removal { first: backups[0], count: 1, after, every: 0 });
+            scenario.cluster.removal = Some(Removal {
+                first: backups[0],
+                count: 1,
+                after,
+                every: 0,
+                asks_again_after: None,
+            });
             return;
         }
         1 | 2 => (Fault::Crash { node }, "a backup is down"),
@@ -55,10 +88,63 @@ fn condition(stream: &mut Stream, scenario: &mut Scenario, requests: u64) {
     scenario.steps.push(step.map(Action::Fault));
 }
 
+/// One backup is down or cut off a few times, and may return with a new disk. It must catch up
+/// without disturbing the others.
+fn absences(stream: &mut Stream, scenario: &mut Scenario, requests: u64) {
+    let backup = stream.within(1, u64::from(scenario.cluster.replicas) - 1);
+    let node = || Selector::new(format!("r{backup}"));
+    let prepared = |stream: &mut Stream| {
+        let nth = u32::try_from(stream.magnitude(1, (requests / 2).max(1))).unwrap_or(u32::MAX);
+        Trigger { nth, ..Trigger::first(WorldEventName::Event, "Prepared") }
+    };
+    let timeout = scenario.cluster.timeouts.suspect_primary;
+    let mut steps = Vec::new();
+    for _ in 0..stream.within(1, 3) {
+        let is_down = stream.chance(600_000);
+        let fault =
+            if is_down { Fault::Crash { node: node() } } else { Fault::Isolate { node: node() } };
+        let mut away = Step::on(prepared(stream), fault);
+        away.gate = Gate::After(Span::ZERO);
+        away.lasts = if stream.chance(500_000) {
+            StepDuration::Until(prepared(stream))
+        } else {
+            StepDuration::For(timeout.percent(stream.magnitude(1, 600)))
+        };
+        "a backup is away".clone_into(&mut away.why);
+        steps.push(away);
+        if is_down && stream.chance(300_000) {
+            let mut new = Step::after(Span::from_us(1), Fault::ReplaceDisk { node: node() });
+            "it gets a new disk".clone_into(&mut new.why);
+            steps.push(new);
+        }
+    }
+    scenario.steps.extend(steps.into_iter().map(|step| step.map(Action::Fault)));
+}
+
+/// Each view must be as good as the first one, whatever is left of those before.
+fn rolling_restart(stream: &mut Stream, scenario: &mut Scenario, requests: u64) {
+    let timeout = scenario.cluster.timeouts.suspect_primary;
+    let (count, gap) = (stream.within(2, 4), timeout.times(ROLLING_TIMEOUTS));
+    for turn in 0..count {
+        let mut step = restart(stream, timeout, requests / count);
+        if turn > 0 {
+            step.gate = Gate::After(gap);
+            step.on = Some(Trigger::first(WorldEventName::Event, "Prepared"));
+        }
+        scenario.steps.push(step.map(Action::Fault));
+    }
+    scenario.duration = scenario.duration.max(gap.times(2 * count));
+    if let Some(workload) = &mut scenario.workload {
+        let pauses = gap.times(2 * count * u64::from(scenario.cluster.clients));
+        workload.think_max =
+            workload.think_max.max(Span::from_ns(pauses.as_ns() / requests.max(1)));
+    }
+}
+
 /// The primary restarts, with a long notice or without one.
 fn restart(stream: &mut Stream, timeout: Span, requests: u64) -> Step {
     let mut on = Trigger::first(WorldEventName::Event, "Prepared");
-    on.nth = u32::try_from(stream.within(1, requests)).unwrap_or(u32::MAX);
+    on.nth = u32::try_from(stream.within(1, requests.max(1))).unwrap_or(u32::MAX);
     let node = Selector::new("primary");
     let down = Span::from_ns(stream.magnitude(10_000, timeout.times(4).as_ns()));
     let is_planned = stream.chance(500_000);

@@ -5,9 +5,10 @@ use crate::cluster::budget::Budget;
 use protosim::engine::DiskRates;
 use protosim::engine::random::Stream;
 use protosim::engine::time::Span;
+use protosim::engine::{Corruption, CorruptionTarget};
 use protosim::faults::{
-    DiskSwarmConfig, Step, TriggerTemplate, WorldEventName, draw_disk_plan, draw_failing_reads,
-    draw_rates,
+    DiskSwarmConfig, Fault, Selector, Step, StepDuration, Trigger, TriggerTemplate, WorldEventName,
+    draw_disk_plan, draw_failing_reads, draw_rates,
 };
 
 /// The targets of disk faults, with their weights.
@@ -38,7 +39,10 @@ pub(super) fn apply(scenario: &mut Scenario, profile: Profile, size: Size) {
             let budget = draw_budget(&mut seed.stream("disk budget"));
             add_disk_faults(scenario, budget, size);
         }
-        Profile::HarshDiskBeyond => add_disk_faults(scenario, Budget::Beyond, size),
+        Profile::HarshDiskBeyond => {
+            add_disk_faults(scenario, Budget::Beyond, size);
+            lose_end_of_log(&mut seed.stream("lost end"), scenario, size);
+        }
         Profile::Around | Profile::Degraded => unreachable!("they start from another profile"),
     }
     let has_faults = !scenario.steps.is_empty();
@@ -71,7 +75,7 @@ pub(super) fn calm(scenario: &mut Scenario) {
     scenario.steps.clear();
     scenario.network = scenario.network.without_faults();
     scenario.disk = scenario.disk.without_faults();
-    scenario.clock = Clocks::default();
+    scenario.clock = Clocks { uptime: scenario.clock.uptime, ..Clocks::default() };
     let Cluster { upgrade, snapshot_size, .. } = Cluster::default();
     (scenario.cluster.upgrade, scenario.cluster.snapshot_size) = (upgrade, snapshot_size);
     if let Some(load) = scenario.workload.as_mut().and_then(|workload| workload.load.as_mut()) {
@@ -104,6 +108,43 @@ fn add_disk_faults(scenario: &mut Scenario, budget: Budget, size: Size) {
     let is_uncorrupted = budget == Budget::Nothing;
     scenario.disk = draw_rates(seed, scenario.disk, timeout, is_uncorrupted);
     add_steps(scenario, size, |config| draw_disk_plan(seed, config, is_uncorrupted).steps);
+}
+
+/// The share of runs beyond the budget in which a replica loses the end of its log, in parts per
+/// million.
+const LOST_END_PPM: u32 = 300_000;
+
+/// Corrupts both copies of an entry that a replica has just acknowledged. It must not forget that
+/// the entry may exist, however often it restarts before a peer can say so.
+fn lose_end_of_log(stream: &mut Stream, scenario: &mut Scenario, size: Size) {
+    if !stream.chance(LOST_END_PPM) {
+        return;
+    }
+    let nth = u32::try_from(stream.magnitude(1, size.requests.into())).expect("a request");
+    let on = Trigger { nth, ..Trigger::first(WorldEventName::Sent, "PrepareOk") };
+    let timeout = scenario.cluster.timeouts.suspect_primary;
+    let mut push = |mut step: Step, lasts: Option<Span>, why: &str| {
+        step.lasts = lasts.map_or(StepDuration::Permanent, StepDuration::For);
+        why.clone_into(&mut step.why);
+        scenario.steps.push(step.map(Action::Fault));
+    };
+    for zone in ["Prepares", "Headers"].map(str::to_owned) {
+        let (node, target) = (Selector::subject(), CorruptionTarget::LastWritten);
+        let rot = Fault::Rot { node, zone, target, how: Corruption::Sector };
+        push(Step::on(on.clone(), rot), None, "a copy of the acknowledged entry becomes corrupt");
+    }
+    let primary = Fault::Isolate { node: Selector::new("primary") };
+    let alone = timeout.times(stream.within(2, 8));
+    push(Step::on(on.clone(), primary), Some(alone), "the primary can't say where the log ends");
+    let crash = || Fault::PowerLoss { nodes: Selector::subject() };
+    push(Step::on(on, crash()), Some(Span::from_us(1)), "the replica restarts");
+    if stream.chance(500_000) {
+        let mut again = Step::after(Span::ZERO, crash());
+        let nth = u32::try_from(stream.within(1, 4)).expect("a few");
+        let (moment, kind) = (WorldEventName::WriteEnded, "Headers");
+        again.on = Some(Trigger { nth, ..Trigger::first(moment, kind) });
+        push(again, Some(Span::from_us(1)), "it restarts again after a repair");
+    }
 }
 
 /// Only a write of several sectors can be torn, so most operations of some runs are that large.

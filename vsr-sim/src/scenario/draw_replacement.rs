@@ -28,7 +28,7 @@ const WORST_PPM: u32 = 500_000;
 const OLD_PPM: u32 = 400_000;
 
 /// The share of copies that are followed by a restart of the machine, in parts per million.
-const RESTARTS_PPM: u32 = 700_000;
+const RESTARTS_PPM: u32 = 500_000;
 
 /// The share of old copies that are followed by a crash as soon as the replica knows of it.
 const NOTICED_PPM: u32 = 300_000;
@@ -78,6 +78,7 @@ fn draw_removal(scenario: &mut Scenario, stream: &mut Stream, node: NodeIndex, r
         count,
         after: stream.magnitude(1, requests.max(2).into()),
         every: stream.magnitude(1, requests.max(2).into()),
+        asks_again_after: draw_second_request(scenario),
     });
     if stream.chance(JOINS_AGAIN_PPM) {
         let node = Selector::new(format!("r{}", node.number()));
@@ -92,6 +93,13 @@ fn draw_removal(scenario: &mut Scenario, stream: &mut Stream, node: NodeIndex, r
         new.why = "it joins again with a new disk".to_owned();
         scenario.steps.extend([loss, new].map(|step| step.map(Action::Fault)));
     }
+}
+
+/// Every third operator gives up at first, and asks again when other replicas may have failed.
+fn draw_second_request(scenario: &Scenario) -> Option<Span> {
+    let stream = &mut scenario.seed.stream("second request");
+    let patience = scenario.cluster.timeouts.check_quorum;
+    stream.chance(333_333).then(|| patience.percent(stream.within(150, 600)))
 }
 
 struct Replacement<'a> {

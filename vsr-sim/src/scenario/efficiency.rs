@@ -130,8 +130,14 @@ fn crashes_if_healthy(scenario: &Scenario) -> Option<u64> {
     let harmless = scenario.steps.iter().filter(|step| is_harmless(step)).count();
     let removed = cluster.removal.map_or(0, |removal| removal.count.into());
     let tolerated = cluster.configuration().quorums().tolerated();
-    let is_healthy = restarts + harmless == scenario.steps.len()
-        && harmless + removed + restarts.min(1) <= tolerated.into()
+    let is_tolerated = if is_absence_of_one_backup(&scenario.steps) {
+        removed < tolerated.into()
+    } else {
+        restarts + harmless == scenario.steps.len()
+            && harmless + removed + restarts.min(1) <= tolerated.into()
+    };
+    let is_healthy = is_tolerated
+        && cluster.wrong_state.is_none()
         && scenario.fates.is_empty()
         && network.loss_ppm == 0
         && network.tail_ppm == 0
@@ -148,18 +154,38 @@ fn is_crash_of_primary(step: &Step<Action>) -> bool {
     matches!(&step.action, Action::Fault(Fault::Crash { node }) if node.word() == "primary")
 }
 
+/// Whether all steps take the same backup away for some time. It may return with a new disk.
+fn is_absence_of_one_backup(steps: &[Step<Action>]) -> bool {
+    let mut absent = steps.iter().map(|step| {
+        let (Fault::Crash { node } | Fault::Isolate { node } | Fault::ReplaceDisk { node }) =
+            step.action.fault()?
+        else {
+            return None;
+        };
+        is_first_backup(node).then_some(node)
+    });
+    absent.next().flatten().is_some_and(|first| absent.all(|node| node == Some(first)))
+}
+
+fn is_replica(node: &Selector) -> bool {
+    NodeNames::is_numbered(node) && node.word().starts_with('r')
+}
+
+/// Whether this is a backup of the first view, which r0 leads.
+fn is_first_backup(node: &Selector) -> bool {
+    is_replica(node) && node.word() != "r0"
+}
+
 /// Whether the step only disturbs one backup, or one link between replicas, from the start of the
 /// run on.
 fn is_harmless(step: &Step<Action>) -> bool {
-    let is_replica = |node: &Selector| NodeNames::is_numbered(node) && node.word().starts_with('r');
     let is_from_the_start = step.gate == Gate::At(Time::ZERO) && step.on.is_none();
     let Some(fault) = step.action.fault() else { return false };
     let is_one = if let Fault::Crash { node }
     | Fault::SlowDisk { node, .. }
     | Fault::HangDisk { node, .. } = fault
     {
-        // The first primary is r0.
-        is_replica(node) && node.word() != "r0"
+        is_first_backup(node)
     } else if let Fault::Partition { sides } = fault {
         let is_single = |side: &Vec<Selector>| matches!(&side[..], [node] if is_replica(node));
         sides.len() == 2 && sides.iter().all(is_single)

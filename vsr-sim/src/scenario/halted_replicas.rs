@@ -54,10 +54,10 @@ impl Run<'_> {
                     .is_some_and(|replica| self.monitor().checkers().is_removed(replica)),
                 Halt::Replaced => replica_at(configuration, node)
                     .is_some_and(|replica| self.monitor().checkers().has_replaced_disk(replica)),
+                Halt::Diverged => self.has_wrong_checkpoint(node),
                 Halt::WrongDisk
                 | Halt::UnknownDisk
                 | Halt::Forked
-                | Halt::Diverged
                 | Halt::OtherFormat
                 | Halt::ReplicaCountDiffers
                 | Halt::SlotsDiffer
@@ -66,8 +66,7 @@ impl Run<'_> {
                 | Halt::CheckpointIntervalDiffers => false,
             };
             if !is_excused {
-                let words =
-                    format!("r{name} halted ({halt:?}), but no disk failure justifies that");
+                let words = format!("r{name} halted ({halt:?}), but no fault justifies that");
                 return self.broken(FindingKind::Safety, "halt", words);
             }
             if matches!(halt, Halt::Removed | Halt::Replaced) {
@@ -138,8 +137,15 @@ impl Run<'_> {
         replica_at(&configuration, node).is_some_and(|replica| checkers.is_joining(replica))
     }
 
-    /// Whether the replica cannot take part: it was removed, or its disk was lost and not replaced,
-    /// or is one that the cluster has replaced.
+    /// Whether the newest checkpoint of the replica has a wrong state.
+    pub(super) fn has_wrong_checkpoint(&self, node: NodeIndex) -> bool {
+        let configuration = self.driver.scenario.cluster.configuration();
+        let checkers = self.monitor().checkers();
+        replica_at(&configuration, node).is_some_and(|it| checkers.has_wrong_checkpoint(it))
+    }
+
+    /// Whether the replica cannot take part: it was removed, its memory is faulty, or its disk was
+    /// lost and not replaced, or is one that the cluster has replaced.
     pub(super) fn is_out(&self, node: NodeIndex) -> bool {
         let takes_part = self.replica(node).is_some_and(|replica| {
             let replica = replica.replica();
@@ -152,7 +158,9 @@ impl Run<'_> {
         let has_old_disk = self
             .replica(node)
             .is_some_and(|replica| replica.replica().halted() == Some(Halt::Replaced));
+        let wrong_state = self.driver.scenario.cluster.wrong_state;
         was_removed
+            || wrong_state.is_some_and(|wrong| wrong.replica == node.number())
             || has_old_disk
             || !takes_part
                 && self.monitor().disk_health().is_lost(

@@ -50,7 +50,7 @@ impl<'a> Run<'a> {
     }
 
     /// Runs all phases.
-    pub(super) fn phases(&mut self) -> Result<(), Ended> {
+    pub(super) fn phases(&mut self, service: &AnyService) -> Result<(), Ended> {
         self.safety()?;
         self.heal();
         if !self.driver.scenario.budget.is_within() {
@@ -60,7 +60,9 @@ impl<'a> Run<'a> {
         self.liveness()?;
         self.idle()?;
         self.compare_cost()?;
-        self.joining()
+        self.salvage(service)?;
+        self.joining()?;
+        self.wrong_state()
     }
 
     pub(super) const fn monitor(&self) -> &Monitor {
@@ -244,18 +246,45 @@ impl<'a> Run<'a> {
         if joining.is_empty() {
             return Ok(());
         }
-        let all = NodeSet::first(self.driver.world.setup().nodes);
-        let replicas = NodeSet::first(configuration.replica_count);
-        self.driver.stop_faults(all.difference(replicas).union(self.core).union(joining));
-        self.begin_phase("joining replicas are healed");
-        let (now, core, environment) =
-            (self.driver.world.now(), self.core_replicas(), self.environment());
-        self.monitor_mut().checkers_mut().begin_idle(now, core, &environment);
+        self.heal_too(joining, "joining replicas are healed");
         while joining.iter().any(|node| is_joining(self, node)) {
             self.look_on()?;
             self.refuse_overdue("disk-accepted", "the cluster does not accept a new disk")?;
         }
         Ok(())
+    }
+
+    /// A replica whose checkpoint differs from that of the core must halt, or get a correct one.
+    fn wrong_state(&mut self) -> Result<(), Ended> {
+        let Some(wrong) = self.driver.scenario.cluster.wrong_state else { return Ok(()) };
+        let node = NodeIndex::new(wrong.replica);
+        let goes_on = |run: &Self| {
+            run.has_wrong_checkpoint(node)
+                && run.replica(node).is_some_and(|it| it.replica().halted().is_none())
+        };
+        if goes_on(self) {
+            self.heal_too([node].into_iter().collect(), "the replica with a wrong state is healed");
+        }
+        while goes_on(self) {
+            self.look_on()?;
+            let message = format!(
+                "r{} goes on, although its checkpoint differs from that of a majority",
+                wrong.replica
+            );
+            self.refuse_overdue("wrong-state-noticed", &message)?;
+        }
+        Ok(())
+    }
+
+    /// Begins another idle phase, in which the core reaches `others`.
+    fn heal_too(&mut self, others: NodeSet, phase: &str) {
+        let all = NodeSet::first(self.driver.world.setup().nodes);
+        let replicas = NodeSet::first(self.driver.scenario.cluster.replicas);
+        self.driver.stop_faults(all.difference(replicas).union(self.core).union(others));
+        self.begin_phase(phase);
+        let (now, core, environment) =
+            (self.driver.world.now(), self.core_replicas(), self.environment());
+        self.monitor_mut().checkers_mut().begin_idle(now, core, &environment);
     }
 
     /// Runs a little longer, then checks what is overdue.

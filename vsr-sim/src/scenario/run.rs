@@ -159,7 +159,7 @@ impl Runner {
         watch.run_begins(&self.service);
         let mut world = self.begin(scenario, watch, operations_kept);
         let mut run = Run::new(scenario, &self.service, &mut world, self.until, self.comparison);
-        let ended = run.phases();
+        let ended = run.phases(&self.service);
         let verdict = run.judge(ended);
         let (faults, unfired) = (run.driver.faults(), run.driver.unfired());
         self.cost = run.cost;
@@ -196,6 +196,7 @@ impl Runner {
             configuration,
             configuration_after_restart: scenario.cluster.configuration_after_restart(),
             removal: scenario.cluster.removal,
+            wrong_state: scenario.cluster.wrong_state,
             service: self.service.clone(),
             workload: scenario.workload.unwrap_or_default(),
             seed: scenario.seed,

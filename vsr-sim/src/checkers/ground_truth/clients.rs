@@ -73,7 +73,19 @@ struct OpenSession {
     /// The last request that was executed.
     request: RequestNumber,
     /// The operation that executed it.
-    active_at: OpNumber,
+    active_in: OpNumber,
+    /// When that was committed.
+    active_at: Time,
+}
+
+/// A session that a registration has evicted.
+#[derive(Clone, Copy, Debug)]
+pub(in super::super) struct Evicted {
+    pub(in super::super) client: ClientId,
+    /// When its last request was committed.
+    pub(in super::super) active_at: Time,
+    /// The operation of the registration.
+    pub(in super::super) by: OpNumber,
 }
 
 #[derive(Debug, Default)]
@@ -108,7 +120,7 @@ pub(in super::super) struct Waiting {
 pub(in super::super) struct Clients {
     clients: BTreeMap<ClientId, ClientFacts>,
     session_count: u32,
-    eviction_count: u64,
+    last_evicted: Option<Evicted>,
     /// The last operation with a reply to any client.
     replied: OpNumber,
 }
@@ -117,7 +129,7 @@ impl Clients {
     pub(super) fn reset(&mut self) {
         self.clients.clear();
         self.session_count = 0;
-        self.eviction_count = 0;
+        self.last_evicted = None;
         self.replied = OpNumber::ZERO;
     }
 
@@ -144,9 +156,9 @@ impl Clients {
         reply.filter(|reply| reply.header.op == op)
     }
 
-    /// How many sessions were evicted.
-    pub(in super::super) const fn eviction_count(&self) -> u64 {
-        self.eviction_count
+    /// The last session that was evicted.
+    pub(in super::super) const fn last_evicted(&self) -> Option<Evicted> {
+        self.last_evicted
     }
 
     /// Records a request that a client sends. Returns false if it has sent the request before. A
@@ -251,39 +263,44 @@ impl Clients {
     }
 
     /// Applies a request of a committed entry to the client table.
-    pub(in super::super) fn execute(&mut self, header: &Header) -> Effect {
+    pub(in super::super) fn execute(&mut self, header: &Header, now: Time) -> Effect {
         match header.operation {
             Operation::Root | Operation::Read | Operation::Batch | Operation::Reconfigure => {
                 Effect::Nothing
             }
-            Operation::Register => self.register(header),
-            Operation::Apply => self.apply(header),
+            Operation::Register => self.register(header, now),
+            Operation::Apply => self.apply(header, now),
         }
     }
 
-    fn register(&mut self, header: &Header) -> Effect {
+    fn register(&mut self, header: &Header, now: Time) -> Effect {
         let has_session = |facts: &ClientFacts| facts.session.is_some();
         if self.clients.get(&header.client).is_some_and(has_session) {
             return Effect::Nothing;
         }
         while self.session_count >= header.clients_max {
             // The session that has executed nothing for longest is evicted.
-            let sessions = self.clients.values_mut().filter(|facts| facts.session.is_some());
-            let idlest = sessions.min_by_key(|facts| facts.session.map(|open| open.active_at));
-            let Some(idlest) = idlest else { break };
-            idlest.session = None;
+            let sessions = self.clients.iter_mut().filter(|(_, facts)| facts.session.is_some());
+            let idlest = sessions.min_by_key(|(_, facts)| facts.session.map(|open| open.active_in));
+            let Some((&client, idlest)) = idlest else { break };
+            let evicted =
+                |open: OpenSession| Evicted { client, active_at: open.active_at, by: header.op };
+            self.last_evicted = idlest.session.take().map(evicted);
             self.session_count -= 1;
-            self.eviction_count += 1;
         }
         let facts = self.clients.entry(header.client).or_default();
         let session = Session::new(header.op.get());
-        facts.session =
-            Some(OpenSession { session, request: RequestNumber::ZERO, active_at: header.op });
+        facts.session = Some(OpenSession {
+            session,
+            request: RequestNumber::ZERO,
+            active_in: header.op,
+            active_at: now,
+        });
         self.session_count += 1;
         Effect::Registered
     }
 
-    fn apply(&mut self, header: &Header) -> Effect {
+    fn apply(&mut self, header: &Header, now: Time) -> Effect {
         let Some(facts) = self.clients.get_mut(&header.client) else { return Effect::Nothing };
         if header.request <= facts.executed {
             return Effect::Repeated;
@@ -291,7 +308,7 @@ impl Clients {
         match &mut facts.session {
             Some(open) if open.session == header.session && open.request < header.request => {
                 open.request = header.request;
-                open.active_at = header.op;
+                (open.active_in, open.active_at) = (header.op, now);
                 facts.executed = header.request;
                 Effect::Applied
             }

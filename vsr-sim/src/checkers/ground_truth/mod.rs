@@ -75,10 +75,21 @@ pub(super) struct ReplicaFacts {
     pub(super) booted_at: Time,
     /// How many writes are in flight.
     pub(super) writes_in_flight: u32,
+    /// Where its state is wrong, if a fault has ever changed it outside the log.
+    pub(super) wrong_state: Option<WrongIn>,
     /// Whether this incarnation has sent anything.
     pub(super) has_sent: bool,
     /// The view of the last message that shows normal status, in this incarnation and phase.
     pub(super) normal_view: Option<ViewNumber>,
+}
+
+/// The place of a wrong state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum WrongIn {
+    /// Only in memory, if at all.
+    Memory,
+    /// In the newest checkpoint too.
+    Checkpoint,
 }
 
 impl ReplicaFacts {

@@ -1,5 +1,6 @@
 //! Writes, reads and faults of the replicas' disks.
 
+use vsr_core::checksum::Checksum;
 use vsr_core::configuration::SECTOR_SIZE;
 use vsr_core::header::{HEADER_SIZE, Header};
 use vsr_core::io::Zone;
@@ -9,7 +10,9 @@ use vsr_core::superblock::Superblock;
 
 use super::super::checker::{Checker as _, LostEntry, NamedCheckpoint, SuperblockWritten};
 use super::super::coverage::CoverageMark;
-use super::super::ground_truth::{Claim, EntryId, Evidence, SuperblockState, body_in, entry_in};
+use super::super::ground_truth::{
+    Claim, EntryId, Evidence, SuperblockState, WrongIn, body_in, entry_in,
+};
 use super::super::{bounds, checkpoint_equal};
 use super::{Checkers, DiskBytes};
 use protosim::engine::disk::{DiskIncidentKind, Resolution};
@@ -301,6 +304,8 @@ impl<S: StateMachine> Checkers<S> {
         let SuperblockState { log_view: view, checkpoint: Some(record), .. } = *now else { return };
         let op = record.header.op;
         self.coverage.count(CoverageMark::CheckpointDurable);
+        let wrong = &mut self.facts.replica_mut(replica).wrong_state;
+        *wrong = wrong.and(Some(WrongIn::Memory));
         if checkpoint_equal::is_verified(&self.facts, replica, &record) {
             return self.checkpoint_intact(replica, op);
         }
@@ -321,6 +326,13 @@ impl<S: StateMachine> Checkers<S> {
         self.claimed(&Claim { op, checksum, view, by: replica, evidence });
         self.take_reference(op);
         let expected = self.facts.log.get_mut(op).checkpoint;
+        let known = self.facts.replica_mut(replica);
+        if known.wrong_state.is_some() && expected.state != Some(Checksum::of(checkpoint.parts().1))
+        {
+            known.wrong_state = Some(WrongIn::Checkpoint);
+            self.coverage.count(CoverageMark::WrongCheckpoint);
+            return self.checkpoint_intact(replica, op);
+        }
         let named = NamedCheckpoint {
             replica,
             record: &record,

@@ -96,18 +96,18 @@ impl<S: StateMachine> Checkers<S> {
         let committed = Committed { checksum, claim: *claim, at: self.facts.now };
         self.facts.log.commit_next(op, committed);
         let header = *self.facts.committed_header(op).expect("its header was just followed");
-        let evictions = self.facts.clients.eviction_count();
         let known = self.facts.log.get(op).expect("the operation was just committed");
         for request in known.requests_in(&header).to_vec() {
-            let effect = self.facts.clients.execute(&request);
+            let effect = self.facts.clients.execute(&request, self.facts.now);
             self.facts.log.add_request(&request, effect);
         }
         if self.facts.configuration.is_checkpoint(op) {
             let sessions = self.facts.clients.sessions();
             self.facts.log.get_mut(op).checkpoint.sessions = Some(sessions);
         }
+        let has_evicted = self.facts.clients.last_evicted().is_some_and(|it| it.by == op);
         self.coverage.count_all([
-            (CoverageMark::SessionEvicted, self.facts.clients.eviction_count() > evictions),
+            (CoverageMark::SessionEvicted, has_evicted),
             (CoverageMark::CommittedInLaterView, header.view < claim.view),
         ]);
         let committed = NewlyCommitted { header: &header, claim };

@@ -2,6 +2,7 @@
 
 use linearizability::{KeyValue as Model, KeyValueCall, KeyValueInput, KeyValueOutput, Symbols};
 
+use protosim::engine::Seed;
 use serde_json::{Map, Value, json};
 
 use super::bytes_model::BytesModel;
@@ -28,6 +29,14 @@ impl Service for KeyValueService {
 
     fn is_read(&self, operation: &[u8]) -> bool {
         matches!(Operation::decode(operation), Ok(Operation::Get { .. }))
+    }
+
+    fn corruption(&self, seed: Seed) -> Option<Vec<u8>> {
+        // One of these keys is in the snapshot, and one in a page.
+        let key = *seed.stream("corruption").pick(&[b"\xff\x00", b"\xff\x01"]);
+        let mut bytes = Vec::new();
+        Operation::Put { key, value: b"corrupt" }.encode(&mut bytes);
+        Some(bytes)
     }
 
     fn recorder(&self) -> Box<dyn HistoryRecorder> {
