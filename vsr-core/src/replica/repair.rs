@@ -110,7 +110,9 @@ impl<S: StateMachine> Replica<S> {
                     return;
                 }
                 if self.is_incomplete() {
-                    self.request_corrupt(None, effects);
+                    // Only requests without a reply end the wait for a source.
+                    let source = if is_behind { None } else { self.next_log_source() };
+                    self.request_corrupt(source, effects);
                 }
                 self.timers.back_off(Timeout::Repair, self.now);
             }

@@ -257,6 +257,8 @@ impl<S: StateMachine> Replica<S> {
                 *piece = Piece::Missing;
             }
             transfer.repeated += 1;
+            // This transfer has replaced the wait for a log, and any replica may have to finish it.
+            self.log_source = None;
             source = Some(transfer.source).filter(|_| transfer.repeated < TIMEOUTS_MAX);
         }
         if let Some(peer) = source.or_else(|| self.random_peer()) {
