@@ -5,6 +5,7 @@
 use protosim::engine::{Seed, Span, Stream, Time};
 use protosim::faults::{Fault, Gate, Selector, Step, StepDuration, Trigger, WorldEventName};
 
+use super::efficiency::RETURN_TIMEOUTS;
 use super::{Action, Overrides, Profile, Scenario, draw};
 use crate::cluster::removal::Removal;
 use crate::cluster::wrong_state::WrongState;
@@ -12,11 +13,8 @@ use crate::cluster::wrong_state::WrongState;
 /// The share of runs in which the condition is a replica with a wrong state, in parts per million.
 const WRONG_STATE_PPM: u32 = 150_000;
 
-/// The share of the other runs in which one primary after the other restarts, in parts per million.
+/// The share of the other runs with one fault after the other, in parts per million.
 const ROLLING_PPM: u32 = 300_000;
-
-/// The time between two such restarts, in suspicion timeouts. The last replica is back long before.
-const ROLLING_TIMEOUTS: u64 = 16;
 
 /// The share of the remaining runs in which a backup leaves and returns, in parts per million.
 const ABSENCE_PPM: u32 = 400_000;
@@ -40,7 +38,7 @@ pub(super) fn scenario(seed: Seed, overrides: &Overrides) -> Scenario {
         return scenario;
     }
     if stream.chance(ROLLING_PPM) {
-        rolling_restart(stream, &mut scenario, requests);
+        rolling(stream, &mut scenario, requests);
         return scenario;
     }
     if stream.chance(ABSENCE_PPM) {
@@ -121,12 +119,21 @@ fn absences(stream: &mut Stream, scenario: &mut Scenario, requests: u64) {
     scenario.steps.extend(steps.into_iter().map(|step| step.map(Action::Fault)));
 }
 
-/// Each view must be as good as the first one, whatever is left of those before.
-fn rolling_restart(stream: &mut Stream, scenario: &mut Scenario, requests: u64) {
+/// One primary after the other restarts, or one backup after the other loses its link to the
+/// primary. Each fault must be as harmless as the first one, whatever is left of those before.
+fn rolling(stream: &mut Stream, scenario: &mut Scenario, requests: u64) {
     let timeout = scenario.cluster.timeouts.suspect_primary;
-    let (count, gap) = (stream.within(2, 4), timeout.times(ROLLING_TIMEOUTS));
+    let (count, gap) = (stream.within(2, 4), timeout.times(RETURN_TIMEOUTS));
+    let cuts_links = stream.chance(300_000);
     for turn in 0..count {
         let mut step = restart(stream, timeout, requests / count);
+        if cuts_links {
+            let backup = stream.within(1, u64::from(scenario.cluster.replicas) - 1);
+            let sides = [0, backup].map(|it| vec![Selector::new(format!("r{it}"))]).into();
+            step.action = Fault::Partition { sides };
+            step.lasts = StepDuration::For(timeout.percent(stream.within(50, 400)));
+            "a link is cut".clone_into(&mut step.why);
+        }
         if turn > 0 {
             step.gate = Gate::After(gap);
             step.on = Some(Trigger::first(WorldEventName::Event, "Prepared"));

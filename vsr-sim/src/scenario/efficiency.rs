@@ -14,6 +14,10 @@ use protosim::run::{Ended, FindingKind};
 /// between two heartbeats. Most send one. Some answer replicas that are cut off in one direction.
 const IDLE_PACKETS_MAX: u64 = 6;
 
+/// A replica that leaves for at most half of this time is back and has caught up at its end. In
+/// suspicion timeouts.
+pub(super) const RETURN_TIMEOUTS: u64 = 16;
+
 impl Run<'_> {
     /// A cluster without faults has no reason to leave its first view, and no client has to wait
     /// for a timeout. This holds too if the primary restarts after a long notice, and if one backup
@@ -130,7 +134,7 @@ fn crashes_if_healthy(scenario: &Scenario) -> Option<u64> {
     let harmless = scenario.steps.iter().filter(|step| is_harmless(step)).count();
     let removed = cluster.removal.map_or(0, |removal| removal.count.into());
     let tolerated = cluster.configuration().quorums().tolerated();
-    let is_tolerated = if is_absence_of_one_backup(&scenario.steps) {
+    let is_tolerated = if are_absences(scenario) {
         removed < tolerated.into()
     } else {
         restarts + harmless == scenario.steps.len()
@@ -154,17 +158,34 @@ fn is_crash_of_primary(step: &Step<Action>) -> bool {
     matches!(&step.action, Action::Fault(Fault::Crash { node }) if node.word() == "primary")
 }
 
-/// Whether all steps take the same backup away for some time. It may return with a new disk.
-fn is_absence_of_one_backup(steps: &[Step<Action>]) -> bool {
-    let mut absent = steps.iter().map(|step| {
-        let (Fault::Crash { node } | Fault::Isolate { node } | Fault::ReplaceDisk { node }) =
-            step.action.fault()?
-        else {
-            return None;
-        };
-        is_first_backup(node).then_some(node)
-    });
-    absent.next().flatten().is_some_and(|first| absent.all(|node| node == Some(first)))
+/// Whether the steps take one backup after the other away from the primary, with a long pause
+/// before each other backup. It may return with a new disk.
+fn are_absences(scenario: &Scenario) -> bool {
+    let pause = scenario.cluster.timeouts.suspect_primary.times(RETURN_TIMEOUTS);
+    let is_short = |step: &Step<Action>| matches!(step.lasts, StepDuration::For(lasts) if lasts.times(2) <= pause);
+    let mut last = None;
+    scenario.steps.iter().all(|step| {
+        let Some(node) = step.action.fault().and_then(absent_backup) else { return false };
+        let Some(other) = last.replace(node) else { return true };
+        let is_apart = |step: &Step<Action>| matches!(step.gate, Gate::After(gap) if gap >= pause);
+        other == node
+            || scenario.steps.iter().all(is_short) && scenario.steps[1..].iter().all(is_apart)
+    }) && last.is_some()
+}
+
+/// The backup of the first view that the fault takes away from its primary.
+fn absent_backup(fault: &Fault) -> Option<&Selector> {
+    if let Fault::Partition { sides } = fault
+        && let [primary, backup] = &sides[..]
+        && let ([primary], [backup]) = (&primary[..], &backup[..])
+    {
+        return (primary.word() == "r0" && is_first_backup(backup)).then_some(backup);
+    }
+    let (Fault::Crash { node } | Fault::Isolate { node } | Fault::ReplaceDisk { node }) = fault
+    else {
+        return None;
+    };
+    is_first_backup(node).then_some(node)
 }
 
 fn is_replica(node: &Selector) -> bool {

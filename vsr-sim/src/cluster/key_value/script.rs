@@ -23,6 +23,7 @@ mod lane {
     pub(super) const LARGE: u64 = 3;
     pub(super) const SIZE: u64 = 4;
     pub(super) const GUESS: u64 = 6;
+    pub(super) const ROOM: u64 = 7;
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -107,14 +108,15 @@ impl KeyValueScript {
     }
 
     /// Fills the buffer with a unique value. A large value always spans two sectors, and every
-    /// eighth one leaves hardly any room for other requests in its entry.
+    /// eighth one leaves room for a few small requests at most in its entry.
     fn fill_value(&mut self, fate: Fate, number: u32) {
         self.value.clear();
         write!(self.value, "c{}.{number};", self.client).expect("writing to a buffer never fails");
         if fate.chance(lane::LARGE, self.workload.large_ppm.min(MILLION)) {
             let most = self.body_size_max.saturating_sub(OPERATION_SIZE);
             let size = if fate.lane(lane::SIZE).is_multiple_of(8) {
-                most
+                let room = fate.up_to(lane::ROOM, 400).saturating_sub(100);
+                most.saturating_sub(usize::try_from(room).expect("some hundreds fit an index"))
             } else {
                 let size = 4_200 + fate.up_to(lane::SIZE, 2_800);
                 usize::try_from(size).expect("some thousands fit an index")
