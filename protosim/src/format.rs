@@ -1,5 +1,6 @@
 //! Text that every report shares: names of nodes, faults, times and numbers.
 
+use crate::engine::disk::DiskIncidentKind;
 use crate::engine::{NodeIndex, NodeSet, Span, Time};
 use crate::faults::{Fault, Selector};
 
@@ -17,6 +18,31 @@ pub fn node(node: NodeIndex, servers: u8) -> String {
 pub fn nodes(set: NodeSet, servers: u8) -> String {
     let names: Vec<String> = set.iter().map(|one| node(one, servers)).collect();
     format!("{{{}}}", names.join(" "))
+}
+
+/// The numbers of all words of a text that start with `prefix` and go on with a number, such as
+/// `op12`.
+pub fn numbers_in<'a>(text: &'a str, prefix: &'a str) -> impl Iterator<Item = u64> + 'a {
+    text.split(|letter: char| !letter.is_ascii_alphanumeric())
+        .filter_map(move |word| word.strip_prefix(prefix)?.parse().ok())
+}
+
+/// A mistake of a disk.
+#[must_use]
+pub const fn incident(kind: DiskIncidentKind) -> &'static str {
+    match kind {
+        DiskIncidentKind::BitFlipped => "a bit flips",
+        DiskIncidentKind::Randomized => "a sector becomes corrupt",
+        DiskIncidentKind::Unreadable => "a sector becomes unreadable",
+        DiskIncidentKind::WriteLost => "a write is lost, but reported durable",
+        DiskIncidentKind::WriteMisdirected => "a write goes to the wrong place",
+        DiskIncidentKind::Overwritten => "a misdirected write overwrites data",
+        DiskIncidentKind::WriteLate => "a write of a crashed process arrives late",
+        DiskIncidentKind::WriteFailed => "a write fails",
+        DiskIncidentKind::ReadFailed => "a read fails",
+        DiskIncidentKind::ReadMisdirected => "a read returns another sector",
+        DiskIncidentKind::Wiped => "the disk is replaced by an empty one",
+    }
 }
 
 /// A fault and the nodes that it affects.

@@ -366,6 +366,12 @@ pub trait Guest: Copy + Debug + Default + Eq + Send + Sync + 'static {
         steps: u64,
     ) -> HistoryVerdict;
 
+    /// The line, if the event is a line in the log of a service.
+    fn log_line(event: &<Self::Node as Process>::Event) -> Option<&str> {
+        let _ = event;
+        None
+    }
+
     /// Whether a trace leaves the event out unless it shows everything.
     fn is_minor(event: &<Self::Node as Process>::Event) -> bool {
         let _ = event;

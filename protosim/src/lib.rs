@@ -60,6 +60,7 @@
 pub mod cli;
 pub mod command;
 pub mod engine;
+pub mod explain;
 pub mod faults;
 pub mod format;
 pub mod guest;

@@ -8,10 +8,11 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use super::known::Known;
-use super::run::context_of;
+use super::run::{FailureReport, context_of};
 use super::{CliError, Format, NONDETERMINISM, github, junit, print, print_record, say};
 use super::{interrupt, shrink, stopwatch};
 use crate::engine::Span;
+use crate::explain::Explanation;
 use crate::format::counted;
 use crate::report::html;
 use crate::report::json::{Ending, FindingRecord, SweepRecord};
@@ -181,10 +182,13 @@ impl Conclusion<'_> {
                 message: self.system.readable(&failure.finding.message, failure.replicas),
                 known,
                 shrunk: None,
+                explained: None,
             };
             let is_reported = record.known.is_none() && reports < REPORTS_MAX;
             reports += usize::from(is_reported);
             let report = is_reported.then(|| self.explain(failure, folder));
+            let (report, explained) = report.map(|it| (it.text, it.explained)).unzip();
+            record.explained = explained;
             record.shrunk = folder.and_then(|folder| {
                 let shrunk = artefacts::shrunk_failure(folder.path(), group)?.join(SHRUNK);
                 Some(text::path(shrunk.strip_prefix(folder.path()).ok()?))
@@ -196,7 +200,7 @@ impl Conclusion<'_> {
 
     /// The report of a failure. Shrinks it, unless the folder has a shrunk scenario of its
     /// signature.
-    fn explain(&self, failure: &Failure, folder: Option<&Folder>) -> String {
+    fn explain(&self, failure: &Failure, folder: Option<&Folder>) -> FailureReport {
         let by_seed = format!(
             "{} run --seed {}{}",
             self.system.names().command,
@@ -228,12 +232,12 @@ impl Conclusion<'_> {
                 if shrunk.outcome.finding().is_some_and(|it| it.is_form_of(&failure.finding)) =>
             {
                 let to = kept.join(SHRUNK);
-                let (text, written) =
+                let (report, written) =
                     shrink::write(&to, self.system, &shrunk, Some(by_seed), stopwatch());
                 if let Err(error) = written {
                     say(&format!("warning: {error}"));
                 }
-                text
+                report
             }
             // Another build may run it differently.
             Ok(_) | Err(_) => self.describe(failure, &scenario, &kept, by_seed),
@@ -247,29 +251,28 @@ impl Conclusion<'_> {
         scenario: &Scenario,
         path: &Path,
         by_seed: String,
-    ) -> String {
-        let clock = stopwatch();
+    ) -> FailureReport {
         let outcome = self.system.runner().run(scenario);
         let is_same = outcome.finding().is_some_and(|finding| finding.is_form_of(&failure.finding));
         // Another build, or a nondeterministic protocol, may pass this time.
         let outcome = if is_same { outcome } else { failed(failure, outcome) };
         let mut context = context_of(scenario, self.system, &outcome, path);
+        context.by_seed = Some(by_seed);
         if !is_same {
-            context.summary = vec!["This scenario does not fail in the same way any more.".into()];
+            context.explanation = Explanation::default();
         }
         if path.is_dir() {
             context.kept = Some(artefacts::kept_at(path));
         }
-        text::run(
-            self.system,
-            &outcome,
-            clock(),
-            &FailureContext { by_seed: Some(by_seed), ..context },
-        )
+        let mut report = FailureReport::of(self.system, &outcome, &context);
+        if !is_same {
+            report.text += "\n  This scenario does not fail in the same way any more.\n";
+        }
+        report
     }
 
     /// The report of a failure without files.
-    fn undocumented(&self, failure: &Failure, by_seed: String) -> String {
+    fn undocumented(&self, failure: &Failure, by_seed: String) -> FailureReport {
         let shard = self.results.shards.iter().find(|shard| {
             let flags = shard.settings.of(failure.seed).flags();
             shard.done().contains(&failure.seed.number()) && flags == failure.flags
@@ -278,7 +281,7 @@ impl Conclusion<'_> {
         let scenario = self.system.draw(failure.seed, &overrides);
         let outcome = failed(failure, self.system.runner().run(&scenario));
         let context = FailureContext { by_seed: Some(by_seed), ..FailureContext::default() };
-        text::run(self.system, &outcome, 0, &context)
+        FailureReport::of(self.system, &outcome, &context)
     }
 }
 

@@ -19,6 +19,7 @@ use super::known::{self, Known};
 use super::seeds::{Seeds, parse_duration, parse_seeds};
 use super::{CliError, Format, command_line, date, print, print_record, say, stopwatch};
 use crate::format::{count, counted, wall};
+use crate::explain::Explanation;
 use crate::report::json::{EventRecord, FORMAT, exit_code_of_run, worse};
 use crate::report::text::{self, FailureContext};
 use crate::run::{Outcome, Verdict};
@@ -279,7 +280,8 @@ impl Explorer<'_> {
         let evidence = Evidence::collect(self.system, scenario, outcome);
         let folder = artefacts::failure_directory(&self.folder, scenario, finding, "");
         let kept = Some(artefacts::kept_at(&folder));
-        let mut context = FailureContext { summary: evidence.summary(), by_seed: None, kept };
+        let explanation = Explanation::of(self.system, scenario, outcome);
+        let mut context = FailureContext { explanation, by_seed: None, kept };
         if let Err(error) = evidence.write(&folder, scenario, &context) {
             context.kept = None;
             self.error.get_or_insert(error);

@@ -6,6 +6,7 @@ use std::io;
 use std::path::PathBuf;
 
 use super::run::command_of_seed;
+use crate::explain::Explanation;
 use crate::report::json::EventRecord;
 use crate::report::summary::{SEEDS_PER_SIGNATURE, Summary};
 use crate::report::text::FailureContext;
@@ -133,7 +134,7 @@ impl FailureWriter {
         });
         let written = path.as_ref().map_or(Ok(()), |path| {
             let context = FailureContext {
-                summary: evidence.summary(),
+                explanation: Explanation::of(&self.system, &scenario, outcome),
                 by_seed: Some(command_of_seed(&self.system, outcome.seed, self.settings)),
                 kept: Some(artefacts::kept_at(path)),
             };

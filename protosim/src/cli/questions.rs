@@ -20,7 +20,7 @@ use crate::system::System;
 
 /// Questions about the run. They replace its report.
 #[derive(Debug, Args)]
-#[group(conflicts_with_all = ["trace", "until", "exact", "bisect", "report"])]
+#[group(conflicts_with_all = ["trace", "until", "exact", "bisect", "report", "decision"])]
 pub(super) struct Questions {
     /// Show the state of each node at this virtual time, what it has begun, and all packets on
     /// their way.

@@ -5,17 +5,17 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use super::questions::Questions;
-use super::run::{TraceDetail, context_of, print_lines, write_report};
+use super::run::{TraceDetail, context_of, decide, print_lines, write_report};
 use super::{CliError, Format, print, print_record, resolve, say, stopwatch};
 use crate::engine::{Span, Time};
 use crate::format::{count, time};
 use crate::report::event_at::event_at;
-use crate::report::json::{ReplayFields, RunRecord, exit_code_of_run};
+use crate::report::json::{Explained, ReplayFields, RunRecord, exit_code_of_run};
 use crate::report::text;
 use crate::report::transcript::Transcript;
 use crate::run::{Outcome, Verdict};
 use crate::scenario::{Scenario, file};
-use crate::search::artefacts::{EVENTS, SCENARIO, SHRUNK};
+use crate::search::artefacts::{EVENTS, PROGRAM, SCENARIO, SHRUNK};
 use crate::search::recording::{Divergence, Recorder, Recording};
 use crate::search::regressions;
 use crate::system::System;
@@ -52,6 +52,10 @@ pub(super) struct ReplayArgs {
     /// Write a report of the run for a browser: one file that needs no other.
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
+    /// Find the moment from which the failure is inevitable. It takes hundreds of runs, and at most
+    /// ten seconds.
+    #[arg(long, conflicts_with = "until")]
+    decision: bool,
     #[command(flatten)]
     questions: Questions,
     /// The output format.
@@ -198,6 +202,15 @@ impl Replayed<'_> {
         self.path.with_file_name(EVENTS).exists()
     }
 
+    /// How the program that failed was started, if this one passes and has other variables or
+    /// another build profile.
+    fn failed_with(&self) -> Option<String> {
+        let theirs = std::fs::read_to_string(self.path.with_file_name(PROGRAM)).ok()?;
+        let theirs = theirs.trim_end();
+        let is_other = theirs != self.system.names().command;
+        (is_other && self.outcome.verdict == Verdict::Pass).then(|| theirs.to_owned())
+    }
+
     fn differs(&self) -> bool {
         let has_difference = |comparison: &Comparison| comparison.difference.is_some();
         self.comparison.as_ref().is_some_and(has_difference) || self.is_judged_otherwise()
@@ -211,7 +224,7 @@ impl Replayed<'_> {
 
     fn exit_code(&self) -> u8 {
         let verdict = &self.outcome.verdict;
-        if self.args.exact && self.differs() {
+        if self.args.exact && self.differs() || !self.args.bisect && self.failed_with().is_some() {
             return DIVERGED;
         }
         match verdict {
@@ -230,19 +243,23 @@ impl Replayed<'_> {
 
     fn report(&self, wall_ns: u64) -> Result<(), CliError> {
         let run = (self.scenario, &self.outcome);
-        let context = || context_of(self.scenario, self.system, &self.outcome, self.path);
-        if let Some(path) = &self.args.report {
-            write_report(Some(path), self.system, run, &context())?;
+        let mut context = context_of(self.scenario, self.system, &self.outcome, self.path);
+        if self.args.decision {
+            decide(&mut context, self.system, run);
+            if context.explanation.decision.is_none() && self.outcome.finding().is_some() {
+                say("--decision: this run is too long for hundreds of runs. Shrink it first");
+            }
         }
+        write_report(self.args.report.as_deref(), self.system, run, &context)?;
         match self.args.format {
             Format::Json => {
                 let path = Some(text::path(self.path));
                 let record = RunRecord::of(&self.outcome, wall_ns, path);
-                let record = record.explained(self.system, &self.outcome, &context());
+                let record = record.explained(Explained::of(self.system, &self.outcome, &context));
                 print_record(&record.of_replay(self.fields(), self.exit_code()))
             }
             Format::Human => {
-                print(&text::run(self.system, &self.outcome, wall_ns, &context()))?;
+                print(&text::run(self.system, &self.outcome, wall_ns, &context))?;
                 print(&self.judged())
             }
         }
@@ -257,6 +274,7 @@ impl Replayed<'_> {
             diverged_at_event: difference.map(|difference| difference.event),
             diverged_at_ns: difference.and_then(|difference| difference.at).map(Time::as_ns),
             diverged_at: difference.map(|difference| difference.text.clone()),
+            failed_with: self.failed_with(),
         }
     }
 
@@ -271,13 +289,17 @@ impl Replayed<'_> {
             line("shrunk from", format!("seed {}", seed.number()));
         }
         if self.is_artefact() {
-            if self.is_judged_otherwise() {
+            if let Some(program) = self.failed_with() {
+                let words = "the failure is one of another program, so this run shows no fix";
+                line("differs", words.to_owned());
+                line("reproduce", format!("{program} replay {}", text::argument(self.path)));
+            } else if self.is_judged_otherwise() {
                 let words = "the same events passed: the test has changed, or is not deterministic";
                 line("differs", words.to_owned());
             } else if self.outcome.verdict == Verdict::Pass {
-                let words = "the recorded failure no longer happens: it is fixed, or the program \
-                             was built or started in another way";
+                let words = "this scenario no longer fails. A new sweep shows whether others do";
                 line("passes", words.to_owned());
+                line("next", format!("{} sweep --duration 1m", self.system.names().command));
             }
             if self.path.ends_with(SHRUNK) {
                 let full = text::argument(&self.path.with_file_name(SCENARIO));

@@ -8,10 +8,11 @@ use clap::{Args, ValueEnum};
 use super::color::Painted;
 use super::{CliError, Format, NONDETERMINISM, OverrideArgs, ProfileName};
 use super::{command_line, date, parse_seed, print, print_record, say, stopwatch};
-use crate::engine::Seed;
-use crate::report::failure_summary::FailureSummary;
+use crate::engine::{Seed, Span};
+use crate::explain::Explanation;
+use crate::explain::decision::{self, Decision};
 use crate::report::grid::{Detail, Grid};
-use crate::report::json::{EventRecord, RunRecord, exit_code_of_run};
+use crate::report::json::{EventRecord, Explained, RunRecord, exit_code_of_run};
 use crate::report::text::{self, FailureContext};
 use crate::report::transcript::Transcript;
 use crate::run::{Finding, Outcome};
@@ -20,6 +21,9 @@ use crate::scenario::file::{self, FileError};
 use crate::search::artefacts::{self, Evidence, Folder, SCENARIO, SUMMARY};
 use crate::search::settings::Settings;
 use crate::system::{Runner, System};
+
+/// After this time, the moment of decision begins no further run.
+const DECISION_MAX: Span = Span::from_secs(8);
 
 /// The scenario, and the report of its run.
 #[derive(Debug, Args)]
@@ -142,9 +146,23 @@ fn report(
 ) -> Result<(), CliError> {
     match args.format {
         Format::Json => {
-            print_record(&RunRecord::of(outcome, wall_ns, path).explained(system, outcome, context))
+            print_record(&RunRecord::of(outcome, wall_ns, path).explained(Explained::of(system, outcome, context)))
         }
         Format::Human => print(&text::run(system, outcome, wall_ns, context)),
+    }
+}
+
+/// The report of a failure, for people and for programs.
+#[derive(Debug)]
+pub(super) struct FailureReport {
+    pub(super) text: String,
+    pub(super) explained: Explained,
+}
+
+impl FailureReport {
+    pub(super) fn of(system: &System, outcome: &Outcome, context: &FailureContext) -> Self {
+        let text = text::run(system, outcome, 0, context);
+        Self { text, explained: Explained::of(system, outcome, context) }
     }
 }
 
@@ -178,8 +196,8 @@ impl Failure<'_> {
         system: &System,
         wall_ns: u64,
     ) -> (FailureContext, Option<String>, io::Result<()>) {
-        let summary = self.evidence.summary();
-        let mut context = FailureContext { summary, by_seed: self.by_seed, kept: None };
+        let explanation = Explanation::of(system, self.scenario, self.outcome);
+        let mut context = FailureContext { explanation, by_seed: self.by_seed, kept: None };
         let mut path = None;
         let written =
             Folder::create(system, args.out.as_deref(), &date(), "run").and_then(|mut folder| {
@@ -265,9 +283,19 @@ pub(super) fn context_of(
     outcome: &Outcome,
     path: &Path,
 ) -> FailureContext {
-    let Some(finding) = outcome.finding() else { return FailureContext::default() };
-    let summary = FailureSummary::collect(system, scenario, finding).lines();
+    if outcome.finding().is_none() {
+        return FailureContext::default();
+    }
+    let explanation = Explanation::of(system, scenario, outcome);
     let path = text::argument(path);
     let kept = Some(text::Kept { replay: path.clone(), scenario: path });
-    FailureContext { summary, by_seed: None, kept }
+    FailureContext { explanation, by_seed: None, kept }
+}
+
+/// Adds the moment of decision. A slow system gets a curve of fewer runs.
+pub(super) fn decide(context: &mut FailureContext, system: &System, run: (&Scenario, &Outcome)) {
+    let clock = stopwatch();
+    let is_over = || clock() >= DECISION_MAX.as_ns() || super::interrupt::is_interrupted();
+    let explanation = &mut context.explanation;
+    explanation.decision = Decision::of(system, run, explanation, decision::RUNS, &is_over);
 }

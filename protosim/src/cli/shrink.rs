@@ -8,11 +8,11 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::run::context_of;
+use super::run::{FailureReport, context_of, decide};
 use super::{CliError, Format, NONDETERMINISM, print, print_record, resolve, say, stopwatch};
 use crate::engine::Span;
 use crate::format::{count, wall};
-use crate::report::json::{FORMAT, exit_code_of_run, signature};
+use crate::report::json::{Explained, FORMAT, exit_code_of_run, signature};
 use crate::report::text::{self, FailureContext};
 use crate::run::Finding;
 use crate::scenario::{Scenario, file};
@@ -97,10 +97,10 @@ fn report(
     if args.verbose {
         say(efforts(shrunk).trim_end());
     }
-    let (text, written) = write(&to, system, shrunk, None, wall_ns);
+    let (FailureReport { text, explained }, written) = write(&to, system, shrunk, None, wall_ns);
     match args.format {
         Format::Json => {
-            print_record(&ShrinkRecord::of(shrunk, finding, wall_ns, text::path(&to)))?;
+            print_record(&ShrinkRecord::of(shrunk, finding, wall_ns, text::path(&to), explained))?;
         }
         Format::Human => print(&text)?,
     }
@@ -108,23 +108,23 @@ fn report(
     Ok(exit_code_of_run(&shrunk.outcome.verdict))
 }
 
-/// Writes a shrunk scenario to `to`, and its report beside it. Returns the text for people, which
-/// works without the files.
+/// Writes a shrunk scenario to `to`, and its report beside it. The result works without the files.
 pub(super) fn write(
     to: &Path,
     system: &System,
     shrunk: &Shrunk,
     by_seed: Option<String>,
     wall_ns: u64,
-) -> (String, Result<(), CliError>) {
+) -> (FailureReport, Result<(), CliError>) {
     let context = context_of(&shrunk.scenario, system, &shrunk.outcome, to);
-    let context = FailureContext { by_seed, ..context };
+    let mut context = FailureContext { by_seed, ..context };
     let run = (&shrunk.scenario, &shrunk.outcome);
+    decide(&mut context, system, run);
     let written = file::write(to, &shrunk.scenario).map_err(CliError::from);
     let page = artefacts::write_report(&to.with_extension("html"), system, run, &context);
-    let text = text::run(system, &shrunk.outcome, wall_ns, &context);
-    let text = format!("{text}\n{}", summary(shrunk, wall_ns));
-    (text, written.and_then(|()| Ok(page?)))
+    let mut report = FailureReport::of(system, &shrunk.outcome, &context);
+    report.text += &format!("\n{}", summary(shrunk, wall_ns));
+    (report, written.and_then(|()| Ok(page?)))
 }
 
 /// The result of shrinking.
@@ -149,11 +149,14 @@ pub(super) struct ShrinkRecord {
     wall_ns: u64,
     trace_hash: String,
     scenario: String,
+    message: String,
+    #[serde(flatten)]
+    explained: Explained,
 }
 
 impl ShrinkRecord {
     /// The record of a failure that was shrunk in `wall_ns` and written to the file `scenario`.
-    fn of(shrunk: &Shrunk, finding: &Finding, wall_ns: u64, scenario: String) -> Self {
+    fn of(shrunk: &Shrunk, finding: &Finding, wall_ns: u64, scenario: String, explained: Explained) -> Self {
         let (size, before) = (shrunk.size, shrunk.size_before);
         Self {
             format: FORMAT,
@@ -174,6 +177,8 @@ impl ShrinkRecord {
             wall_ns,
             trace_hash: format!("{:032x}", shrunk.outcome.trace_hash),
             scenario,
+            message: finding.message.clone(),
+            explained,
         }
     }
 }

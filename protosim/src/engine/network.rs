@@ -261,6 +261,12 @@ impl<M> Network<M> {
         self.held.clear();
     }
 
+    /// Draws the fates of later packets from another seed. Half of the decided faults are dropped.
+    pub(crate) fn reseed(&mut self, seed: Seed) {
+        self.keyed = Keyed::new(seed, "packet");
+        self.decided.halve(&mut seed.stream("omitted packet faults"));
+    }
+
     fn link(&self, from: NodeIndex, to: NodeIndex) -> usize {
         from.index() * usize::from(self.node_count) + to.index()
     }

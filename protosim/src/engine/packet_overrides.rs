@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::network::PacketName;
+use super::random::Stream;
 use super::time::Span;
 
 /// A fault of one packet.
@@ -52,6 +53,11 @@ pub(super) struct PacketOverride {
 impl PacketOverrides {
     pub(super) fn clear(&mut self) {
         self.fates.clear();
+    }
+
+    /// Drops each fault with a probability of one half.
+    pub(super) fn halve(&mut self, stream: &mut Stream) {
+        self.fates.retain(|_| stream.below(2) == 0);
     }
 
     pub(super) fn add(&mut self, name: PacketName, fate: PacketFault) {

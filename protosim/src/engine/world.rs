@@ -272,6 +272,13 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         world
     }
 
+    /// Draws the fates of all later packets, disk requests and processes from another seed.
+    pub fn reseed(&mut self, seed: Seed) {
+        self.seed = seed;
+        self.network.reseed(seed);
+        self.disk.reseed(seed);
+    }
+
     /// Starts a new run in the memory of the last one. Blueprint and observer stay the same.
     pub fn reset(&mut self, setup: Setup, seed: Seed) {
         assert!(setup.nodes > 0 && setup.nodes <= NodeIndex::COUNT_MAX);

@@ -10,7 +10,7 @@ use super::selector::{Resolver, Selector, TriggerContext};
 use crate::engine::process::identity_of_text;
 use crate::engine::random::{Keyed, Seed};
 use crate::engine::{
-    BreakpointHit, BreakpointId, Kinds, NodeSet, Observation, Observer, Pattern, Process, Stop,
+    BreakpointHit, BreakpointId, Kinds, NodeSet, Observation, Observer, Pattern, Process, Span, Stop,
     Time, World, WorldEvent,
 };
 
@@ -67,7 +67,7 @@ struct StepTriggers {
 #[derive(Debug)]
 enum LastsUntil {
     Permanent,
-    For(crate::engine::Span),
+    For(Span),
     Until(ResolvedTrigger),
 }
 
@@ -194,6 +194,18 @@ impl Scheduler {
         for wait in self.waits.drain(..) {
             world.remove_breakpoint(wait.watch);
         }
+    }
+
+    /// Draws the rest of a run from another seed. Each timer of a step for which `moves` holds gets
+    /// a new time, between `now` and twice as far as it was.
+    pub fn reseed(&mut self, now: Time, seed: Seed, moves: &dyn Fn(usize) -> bool) {
+        self.keyed = Keyed::new(seed, "occasion");
+        let mut stream = seed.stream("timers");
+        let moved = |(time, step, kind): (Time, usize, TimerKind)| {
+            let wait = stream.within(0, time.since(now).times(2).as_ns());
+            (if moves(step) { now.plus(Span::from_ns(wait)) } else { time }, step, kind)
+        };
+        self.timers = std::mem::take(&mut self.timers).into_iter().map(moved).collect();
     }
 
     /// Whether no step waits any more.

@@ -206,6 +206,7 @@ pub(super) fn scenario<P: Protocol>(
         story: Vec::new(),
         seed,
         shrunk_from: None,
+        redraw: None,
         cluster: Cluster {
             replicas: overrides.replicas.unwrap_or(replicas),
             clients: overrides.clients.unwrap_or(clients),

@@ -139,6 +139,10 @@ impl<P: Protocol> Guest for Simple<P> {
         }
     }
 
+    fn log_line(event: &Event<P>) -> Option<&str> {
+        if let Event::Logged(line) = event { Some(line) } else { None }
+    }
+
     fn state_text(node: &Node<P>) -> Option<String> {
         let server = node.server()?;
         let mut fields = Fields::default();

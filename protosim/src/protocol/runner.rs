@@ -194,7 +194,7 @@ fn convergence<P: Protocol>(driver: &mut SimpleDriver<'_, P>, healed: Time) -> R
 /// Heals all servers or a random majority. Returns the others, which stay broken and cut off.
 fn heal<P: Protocol>(driver: &mut SimpleDriver<'_, P>, heals_all: bool) -> NodeSet {
     let servers = driver.scenario.cluster.replicas;
-    let mut stream = driver.scenario.seed.stream("core");
+    let mut stream = driver.seed().stream("core");
     let mut order: Vec<NodeIndex> = NodeIndex::first(servers).collect();
     stream.shuffle(&mut order);
     let majority = usize::from(servers) / 2 + 1;

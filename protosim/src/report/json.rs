@@ -8,6 +8,8 @@ use serde::Serialize;
 use super::summary::{Regressions, Summary};
 use super::text::{FailureContext, commands};
 use crate::engine::random::Seed;
+use crate::explain::Cause;
+use crate::explain::decision::Decision;
 use crate::faults::Fault;
 use crate::run::{Finding, FindingKind, Outcome, Verdict};
 use crate::system::System;
@@ -39,12 +41,55 @@ pub struct RunRecord {
     message: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     scenario: Option<String>,
-    /// The events that led to a failure, oldest first.
-    causes: Vec<String>,
-    /// The commands that help next, by their purpose.
-    commands: BTreeMap<&'static str, String>,
+    #[serde(flatten)]
+    explained: Explained,
     #[serde(flatten)]
     replay: Option<ReplayFields>,
+}
+
+/// The explanation of a failure in a record.
+#[derive(Clone, Debug, Default, Serialize, JsonSchema)]
+pub struct Explained {
+    /// The events that led to a failure, oldest first, and the violation.
+    causes: Vec<String>,
+    /// The most similar run that passes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    passing: Option<PassingRecord>,
+    /// When the failure became inevitable.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    decision: Option<Decision>,
+    /// The commands that help next, by their purpose.
+    commands: BTreeMap<&'static str, String>,
+}
+
+/// A run that lacks one fault of the failing run, and passes.
+#[derive(Clone, Debug, Serialize, JsonSchema)]
+struct PassingRecord {
+    /// The argument of `replay --without`.
+    without: String,
+    /// That fault, as in `causes`.
+    fault: String,
+    /// Its first events that a cluster which waits forever never reaches.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    instead: Vec<String>,
+}
+
+impl Explained {
+    /// What led to a failure, and the commands that help next.
+    #[must_use]
+    pub fn of(system: &System, outcome: &Outcome, context: &FailureContext) -> Self {
+        let explanation = &context.explanation;
+        Self {
+            causes: explanation.sentences(),
+            passing: explanation.passing.as_ref().map(|passing| PassingRecord {
+                without: passing.part.clone(),
+                fault: passing.without.sentence(),
+                instead: passing.instead.iter().map(Cause::sentence).collect(),
+            }),
+            decision: explanation.decision.clone(),
+            commands: commands(system, outcome, context).into_iter().collect(),
+        }
+    }
 }
 
 /// The further fields of a replay.
@@ -64,6 +109,9 @@ pub struct ReplayFields {
     /// The text of that event.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub diverged_at: Option<String>,
+    /// The program that failed, if this run passes and was started in another way. It proves no fix.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failed_with: Option<String>,
 }
 
 /// A failing seed of a sweep.
@@ -93,6 +141,9 @@ pub struct FindingRecord {
     /// The shrunk scenario, from the folder of the command.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shrunk: Option<String>,
+    /// The explanation of that scenario, or else of the shortest run. Known failures have none.
+    #[serde(flatten)]
+    pub explained: Option<Explained>,
 }
 
 impl FailureRecord {
@@ -290,18 +341,15 @@ impl RunRecord {
             signature: finding.map(|finding| signature(finding.signature())),
             message: reason,
             scenario,
-            causes: Vec::new(),
-            commands: BTreeMap::new(),
+            explained: Explained::default(),
             replay: None,
         }
     }
 
     /// The same, with what led to a failure, and the commands that help next.
     #[must_use]
-    pub fn explained(self, system: &System, outcome: &Outcome, context: &FailureContext) -> Self {
-        let causes = context.summary.iter().map(|line| line.trim().to_owned()).collect();
-        let commands = commands(system, outcome, context).into_iter().collect();
-        Self { causes, commands, ..self }
+    pub fn explained(self, explained: Explained) -> Self {
+        Self { explained, ..self }
     }
 
     /// The same, of a replay that exits with `exit_code`.

@@ -2,7 +2,6 @@
 
 pub mod confidence;
 pub mod event_at;
-pub mod failure_summary;
 pub mod grid;
 pub mod html;
 pub mod json;

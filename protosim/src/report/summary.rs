@@ -58,7 +58,7 @@ pub struct Unmet {
     /// What the violated property says about the run.
     #[serde(default)]
     pub message: String,
-    /// The events that led to the violation.
+    /// The lines that explain the violation.
     #[serde(default)]
     pub causes: Vec<String>,
     /// The exit code of the actual verdict.

@@ -9,10 +9,14 @@ use super::confidence;
 use super::json::signature;
 use super::summary::{Regressions, Summary, Unmet};
 use crate::engine::Time;
+use crate::explain::{Cause, Explanation};
 use crate::faults::Fault;
-use crate::format::{count, counted, seconds, wall};
-use crate::run::{FaultCounts, Finding, FindingKind, Outcome, Verdict};
+use crate::format::{count, counted, seconds, time, wall};
+use crate::run::{FaultCounts, Finding, Outcome, Verdict};
 use crate::system::{Names, System};
+
+/// The width of a line without its indentation, if its parts are short enough.
+const COLUMNS: usize = 96;
 
 /// A span of virtual time, however long.
 fn virtual_time(ns: u128) -> String {
@@ -89,8 +93,8 @@ fn fault_counts(faults: &FaultCounts) -> String {
 /// The causes of a failure, and the commands that reproduce it.
 #[derive(Clone, Debug, Default)]
 pub struct FailureContext {
-    /// The events that led to it, oldest first, and the violation.
-    pub summary: Vec<String>,
+    /// The events that led to it.
+    pub explanation: Explanation,
     /// The command that runs the seed again.
     pub by_seed: Option<String>,
     /// Where it was kept.
@@ -126,37 +130,64 @@ pub fn run(system: &System, outcome: &Outcome, wall_ns: u64, context: &FailureCo
                 count(outcome.counters.events)
             );
             let message = system.readable(&finding.message, outcome.replicas);
-            push_finding(&mut text, finding, &message, &context.summary);
+            push_finding(&mut text, &message);
+            push_lines(&mut text, &explanation(&context.explanation));
             push_commands(&mut text, system, outcome, context);
             text
         }
     }
 }
 
-fn push_finding(text: &mut String, finding: &Finding, message: &str, summary: &[String]) {
-    text.push('\n');
-    for line in message.lines() {
-        if !line.is_empty() {
-            text.push_str("  ");
-            text.push_str(line);
-        }
+fn push_finding(text: &mut String, message: &str) {
+    push_lines(text, &message.lines().map(str::to_owned).collect::<Vec<_>>());
+}
+
+/// Appends an indented paragraph, unless it is empty.
+fn push_lines(text: &mut String, lines: &[String]) {
+    if !lines.is_empty() {
         text.push('\n');
     }
-    // No fault causes two different runs.
-    if finding.kind != FindingKind::Nondeterminism {
-        push_causes(text, summary);
+    for line in lines {
+        let indent = if line.is_empty() { "" } else { "  " };
+        // Writing to a string never fails.
+        writeln!(text, "{indent}{line}").ok();
     }
 }
 
-fn push_causes(text: &mut String, causes: &[String]) {
-    if !causes.is_empty() {
-        text.push_str("\n  What led here\n");
+/// The lines of an explanation.
+#[must_use]
+pub fn explanation(explanation: &Explanation) -> Vec<String> {
+    let Explanation { causes, violation, passing, decision, .. } = explanation;
+    if causes.is_empty() {
+        return Vec::new();
     }
-    for line in causes {
-        text.push_str("  ");
-        text.push_str(line);
-        text.push('\n');
+    let mut lines = vec!["What led here".to_owned()];
+    lines.extend(causes.iter().chain(violation).flat_map(cause));
+    if passing.is_some() || decision.is_some() {
+        lines.push(String::new());
     }
+    lines.extend(decision.iter().map(|decision| decision.sentence()));
+    if let Some(passing) = passing {
+        let more = if passing.instead.is_empty() { "" } else { " Only that run has:" };
+        lines.push(passing.sentence() + more);
+        lines.extend(passing.instead.iter().flat_map(cause));
+    }
+    lines
+}
+
+/// The time, the event and its effects. Effects that make a line too long begin another one.
+fn cause(cause: &Cause) -> Vec<String> {
+    let mut lines = vec![format!("{:>12}  {}", time(cause.at), cause.what)];
+    for (place, effect) in cause.effects.iter().enumerate() {
+        let line = lines.last_mut().expect("there is a first line");
+        line.push(if place == 0 { ':' } else { ';' });
+        if line.chars().count() + effect.chars().count() < COLUMNS {
+            *line += &format!(" {effect}");
+        } else {
+            lines.push(format!("{:18}{effect}", ""));
+        }
+    }
+    lines
 }
 
 fn push_commands(text: &mut String, system: &System, outcome: &Outcome, context: &FailureContext) {
@@ -184,10 +215,12 @@ pub fn commands(
         ]);
         let at = outcome.finding().map(|finding| finding.at);
         commands.extend(at.map(|at| ("state", format!("{program} replay {replay} --at {at}"))));
-        commands.extend([
-            ("shrink", format!("{program} shrink {replay}")),
-            ("keep", format!("mkdir -p {folder} && cp {scenario} {folder}/NAME.json")),
-        ]);
+        if scenario.ends_with("shrunk.json") {
+            commands.push(("needs", format!("{program} replay {replay} --without each")));
+        } else {
+            commands.push(("shrink", format!("{program} shrink {replay}")));
+        }
+        commands.push(("keep", format!("mkdir -p {folder} && cp {scenario} {folder}/NAME.json")));
     }
     commands
 }
@@ -198,15 +231,9 @@ pub fn unmet(system: &System, unmet: &Unmet) -> String {
     let Unmet { path, title, expected, found, message, causes, .. } = unmet;
     let (program, replay) = (system.names().command, argument(Path::new(path)));
     let mut text = format!("FAIL  regression {path}\n");
-    for part in [title, message].into_iter().filter(|part| !part.is_empty()) {
-        text.push('\n');
-        for line in part.lines() {
-            let indent = if line.is_empty() { "" } else { "  " };
-            // Writing to a string never fails.
-            writeln!(text, "{indent}{line}").ok();
-        }
-    }
-    push_causes(&mut text, causes);
+    push_finding(&mut text, title);
+    push_finding(&mut text, message);
+    push_lines(&mut text, causes);
     let verdicts = format!("\n  expected    {expected}\n  found       {found}\n");
     text + &verdicts + &format!("\n  reproduce   {program} replay {replay}\n")
 }

@@ -4,13 +4,13 @@ use std::fmt;
 
 use super::driven::{Driven, Monitor as _, Watched, Work};
 use super::{FaultCounts, Finding, FindingKind, Unfired, panics};
-use crate::engine::{Incarnation, NodeIndex, NodeSet, NodeState, Panicked, Span, Stop, Time};
+use crate::engine::{Incarnation, NodeIndex, NodeSet, NodeState, Panicked, Seed, Span, Stop, Stream, Time};
 use crate::faults::{
     Fault, FaultId, Gate, Injector, Limits, Plan, Scheduler, SchedulerEvent, Settled, Skipped,
     TriggerContext,
 };
 use crate::guest::{Cluster as _, Expectation as _, Workload as _};
-use crate::scenario::{Action, Request, Scenario};
+use crate::scenario::{Action, Redraw, Request, Scenario};
 
 /// How often clients get new work and the driver checks whether a phase is over, in hundredths of
 /// the guest's suspicion timeout.
@@ -71,6 +71,10 @@ pub struct Driver<'a, G: Driven> {
     assignments: Vec<Assignment<G::Operation>>,
     suspicion: Span,
     until: Option<Time>,
+    /// The change of the seed that is still to come.
+    redraw: Option<Redraw>,
+    /// After that change: decides which faults are left out.
+    omissions: Option<Stream>,
 }
 
 impl<G: Driven> fmt::Debug for Driver<'_, G> {
@@ -116,6 +120,8 @@ impl<'a, G: Driven> Driver<'a, G> {
             assignments: (0..scenario.cluster.clients()).map(assignment).collect(),
             suspicion: G::suspicion(&scenario.cluster),
             until,
+            redraw: scenario.redraw,
+            omissions: None,
         }
     }
 
@@ -124,6 +130,12 @@ impl<'a, G: Driven> Driver<'a, G> {
         let servers = self.scenario.cluster.servers();
         (0..self.scenario.cluster.clients())
             .map(move |client| (client, NodeIndex::new(servers + client)))
+    }
+
+    /// The source of the randomness that is drawn now: see [`Redraw`].
+    #[must_use]
+    pub const fn seed(&self) -> Seed {
+        self.world.seed()
     }
 
     /// How often each fault was injected.
@@ -256,6 +268,10 @@ impl<'a, G: Driven> Driver<'a, G> {
     ///
     /// When the run ends.
     pub fn advance(&mut self, limit: Time) -> Result<(), Ended> {
+        if let Some(redraw) = self.redraw.take_if(|redraw| redraw.after < limit) {
+            self.advance(redraw.after)?;
+            self.draw_again(redraw);
+        }
         let until = self.until.filter(|until| *until < limit);
         loop {
             let limit = until.unwrap_or(limit);
@@ -278,6 +294,15 @@ impl<'a, G: Driven> Driver<'a, G> {
         }
     }
 
+    #[cold]
+    fn draw_again(&mut self, Redraw { after, seed }: Redraw) {
+        let seed = self.scenario.seed.derive("redraw", seed.number());
+        self.world.reseed(seed);
+        let is_fault = |step: usize| matches!(self.scenario.steps[step].action, Action::Fault(_));
+        self.scheduler.reseed(after, seed, &is_fault);
+        self.omissions = Some(seed.stream("omitted faults"));
+    }
+
     fn begin_step(&mut self, step: usize, context: &TriggerContext) -> Result<(), Ended> {
         let scenario = self.scenario;
         match &scenario.steps[step].action {
@@ -291,6 +316,10 @@ impl<'a, G: Driven> Driver<'a, G> {
     }
 
     fn begin_fault(&mut self, step: usize, fault: &Fault, context: &TriggerContext) {
+        if self.omissions.as_mut().is_some_and(|stream| stream.below(2) == 0) {
+            self.steps[step] = StepState::Done;
+            return self.scheduler.give_up(self.world, step);
+        }
         match self.inject(fault, context, Some(step)) {
             Ok(id) => {
                 self.steps[step] = StepState::Done;

@@ -4,7 +4,7 @@
 use std::any::Any;
 
 use crate::engine::disk::{DiskIncident, Resolution, Write};
-use crate::engine::{Dropped, Incarnation, NodeIndex, NodeSet, PacketName, Time, Trace};
+use crate::engine::{Dropped, Incarnation, NodeIndex, NodeSet, PacketName, Time, Token, Trace};
 use crate::faults::Fault;
 use crate::guest::{ClientEvent, Relevance};
 use crate::protocol::Fields;
@@ -37,6 +37,9 @@ pub struct PacketView<'a> {
 pub trait EventView {
     /// The text, which follows the name of the node.
     fn text(&self) -> String;
+
+    /// The line, if the event is a line in the log of a service.
+    fn log_line(&self) -> Option<&str>;
 
     /// Whether a trace leaves the event out unless it shows everything.
     fn is_minor(&self) -> bool;
@@ -73,6 +76,28 @@ pub trait NodeView {
 
     /// The role of a server when it crashed, such as ` (primary of v3)`.
     fn role_text(&self) -> String;
+}
+
+/// An input of a process that is no packet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stimulus {
+    /// The process was booted.
+    Start,
+    /// A client gets work.
+    Command,
+    /// The process will stop soon.
+    Drain,
+    /// A write has ended.
+    Written {
+        /// The token of the write.
+        token: Token,
+        /// Whether the disk reported success.
+        is_durable: bool,
+    },
+    /// A read has ended.
+    Read,
+    /// The deadline of the process is due.
+    Deadline,
 }
 
 /// Watches a run. Every method does nothing by default.
@@ -117,6 +142,11 @@ pub trait Listener: Any {
     /// A packet arrived, and the process is about to take it.
     fn packet_delivered(&mut self, now: Time, packet: PacketView<'_>) {
         let _ = (now, packet);
+    }
+
+    /// A process is about to take an input that is no packet.
+    fn stimulus(&mut self, now: Time, node: NodeIndex, stimulus: Stimulus) {
+        let _ = (now, node, stimulus);
     }
 
     /// A write to `zone` started.
@@ -241,6 +271,11 @@ impl<A: Listener, B: Listener> Listener for (A, B) {
     fn packet_delivered(&mut self, now: Time, packet: PacketView<'_>) {
         self.0.packet_delivered(now, packet);
         self.1.packet_delivered(now, packet);
+    }
+
+    fn stimulus(&mut self, now: Time, node: NodeIndex, stimulus: Stimulus) {
+        self.0.stimulus(now, node, stimulus);
+        self.1.stimulus(now, node, stimulus);
     }
 
     fn write_started(&mut self, now: Time, write: &Write, zone: &'static str) {

@@ -17,7 +17,7 @@ pub use driven::{Driven, Monitor, Watched, Work};
 pub use driver::{Driver, Ended, QUIET_TIMEOUTS};
 pub(crate) use finding::STEP;
 pub use finding::{Finding, FindingKind};
-pub use listener::{EventView, Listener, MessageView, NodeView, PacketView};
+pub use listener::{EventView, Listener, MessageView, NodeView, PacketView, Stimulus};
 pub use name::Name;
 pub use outcome::{FaultCounts, Outcome, Unfired, Verdict};
 pub use prepare::prepare;

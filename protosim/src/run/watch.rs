@@ -5,10 +5,10 @@ use std::fmt;
 
 use super::Listener;
 use super::history::History;
-use super::listener::{EventView, MessageView, NodeView, PacketView};
+use super::listener::{EventView, MessageView, NodeView, PacketView, Stimulus};
 use crate::engine::disk::{Disk, DiskIncident, Resolution, Write};
 use crate::engine::{
-    Dropped, Incarnation, NodeIndex, Nodes, Observer, Packet, Process, Time, Trace, Zone,
+    Dropped, Incarnation, Input, NodeIndex, Nodes, Observer, Packet, Process, Time, Trace, Zone,
 };
 use crate::guest::{ClientEvent, Guest, Relevance};
 use crate::protocol::Fields;
@@ -120,6 +120,10 @@ impl<G: Guest> MessageView for View<'_, G, <G::Node as Process>::Message> {
 impl<G: Guest> EventView for View<'_, G, <G::Node as Process>::Event> {
     fn text(&self) -> String {
         G::event_text(self.0, self.1)
+    }
+
+    fn log_line(&self) -> Option<&str> {
+        G::log_line(self.1)
     }
 
     fn is_minor(&self) -> bool {
@@ -279,6 +283,22 @@ impl<G: Guest> Observer<G::Node> for Watch<G> {
             }
             watching.listener.event(now, node, &View::<G, _>(&watching.service, event));
         }
+    }
+
+    fn before_step(&mut self, now: Time, node: NodeIndex, _: &G::Node, input: &Input<'_, G::Node>) {
+        let Some(watching) = &mut self.watching else { return };
+        let stimulus = match input {
+            Input::Message { .. } => return,
+            Input::Start => Stimulus::Start,
+            Input::Command(_) => Stimulus::Command,
+            Input::Drain => Stimulus::Drain,
+            Input::Written { token, result } => {
+                Stimulus::Written { token: *token, is_durable: result.is_ok() }
+            }
+            Input::Read { .. } => Stimulus::Read,
+            Input::Deadline => Stimulus::Deadline,
+        };
+        watching.listener.stimulus(now, node, stimulus);
     }
 
     fn after_step(&mut self, now: Time, node: NodeIndex, nodes: Nodes<'_, G::Node>) {

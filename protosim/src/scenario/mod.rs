@@ -17,7 +17,7 @@ use serde::de::{DeserializeOwned, Deserializer, Error as _};
 use serde::{Deserialize, Serialize};
 
 use crate::engine::world::UPTIME;
-use crate::engine::{DiskRates, Kinds, LinkRates, PacketFault, PacketName, Seed, Span};
+use crate::engine::{DiskRates, Kinds, LinkRates, PacketFault, PacketName, Seed, Span, Time};
 use crate::faults::{Fault, Step};
 use crate::names::NodeNames;
 use crate::run::{Finding, Verdict};
@@ -96,6 +96,22 @@ pub struct Scenario<S: Sections = Untyped> {
     /// The expected result.
     #[serde(default)]
     pub expect: Expect<S::Expectation>,
+    /// Lets the run take another course after some time. No file has this.
+    #[serde(skip)]
+    pub redraw: Option<Redraw>,
+}
+
+/// A run is the same up to a moment, and then its randomness comes from another seed.
+///
+/// Later packets and disk requests get other delays and losses. Half of the later faults are left
+/// out, and the others begin and end at other times. Another majority may be healed. The clients
+/// still request the same operations.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Redraw {
+    /// The last moment that is unchanged.
+    pub after: Time,
+    /// The seed of the rest.
+    pub seed: Seed,
 }
 
 /// A step of a scenario.

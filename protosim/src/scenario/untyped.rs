@@ -521,6 +521,7 @@ impl<S: Sections> Scenario<S> {
             story: self.story,
             seed: self.seed,
             shrunk_from: self.shrunk_from,
+            redraw: self.redraw,
             cluster: cluster(self.cluster),
             network: self.network,
             disk: self.disk,

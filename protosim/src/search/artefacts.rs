@@ -10,7 +10,6 @@ use serde::Serialize;
 
 use super::recording::Recorder;
 use crate::engine::Seed;
-use crate::report::failure_summary::FailureSummary;
 use crate::report::grid::{Detail, Grid};
 use crate::report::html::{self, Diagram};
 use crate::report::summary::Failure;
@@ -41,6 +40,9 @@ pub const SUMMARY: &str = "summary.json";
 
 /// The file with the commands that reproduce a failure.
 pub const README: &str = "README.md";
+
+/// The file with the command line of the program that failed, without its arguments.
+pub const PROGRAM: &str = "program.txt";
 
 /// The file that explains the failure.
 pub const REPORT: &str = "report.html";
@@ -250,7 +252,6 @@ pub fn write_report(
 pub struct Evidence {
     system: System,
     outcome: Outcome,
-    summary: FailureSummary,
     recorder: Recorder,
     history: Box<dyn ClientHistory>,
     diagram: Diagram,
@@ -263,29 +264,19 @@ impl Evidence {
     pub fn collect(system: &System, scenario: &Scenario, outcome: &Outcome) -> Self {
         let trace = Tail::default();
         let servers = scenario.cluster.servers();
-        let summary =
-            outcome.finding().map(|finding| FailureSummary::new(system, servers, finding));
         let diagram = Diagram::new(servers, outcome.counters.events);
         let grid = Grid::new(Box::new(trace.clone()), Detail::Grid, servers);
-        let listeners = ((summary.unwrap_or_default(), Recorder::default()), (diagram, grid));
-        let (outcome, ((summary, recorder), (diagram, mut grid)), history) =
+        let listeners = (Recorder::default(), (diagram, grid));
+        let (outcome, (recorder, (diagram, mut grid)), history) =
             system.runner().run_with_history(scenario, listeners);
         grid.finish();
-        Self { system: system.clone(), outcome, summary, recorder, history, diagram, trace }
+        Self { system: system.clone(), outcome, recorder, history, diagram, trace }
     }
 
     /// The report of the run as a web page.
     #[must_use]
     pub fn page(&mut self, context: &FailureContext) -> String {
-        let is_failed = self.outcome.finding().is_some();
-        let causes: Vec<_> = self.summary.events().filter(|_| is_failed).collect();
-        html::run(&self.system, &self.outcome, context, &causes, &mut self.diagram, &*self.history)
-    }
-
-    /// The events that led to the failure, oldest first.
-    #[must_use]
-    pub fn summary(&self) -> Vec<String> {
-        self.summary.lines()
+        html::run(&self.system, &self.outcome, context, &mut self.diagram, &*self.history)
     }
 
     /// Whether the second run was the same as the first one, and was judged alike.
@@ -309,6 +300,7 @@ impl Evidence {
         let write = |name: &str, text: &str| write_atomically(&folder.join(name), text.as_bytes());
         write(README, &readme(&self.system, &self.outcome, context))?;
         write(REPORT, &self.page(context))?;
+        write(PROGRAM, &format!("{}\n", self.system.names().command))?;
         write("history.jsonl", &self.history.lines())?;
         write_atomically(&folder.join("trace.txt"), &self.trace.take())?;
         if self.outcome.counters.events <= EVENTS_MAX {
@@ -336,6 +328,7 @@ fn readme(system: &System, outcome: &Outcome, context: &FailureContext) -> Strin
          | `history.jsonl` | what the clients saw |\n\
          | `trace.txt` | what the nodes did, with a column for each replica |\n\
          | `events.hash` | a hash for each event, with which a replay on another build finds the first difference |\n\
+         | `program.txt` | how the program was started |\n\
          | `shrunk.json` `shrunk.html` | the smallest scenario that fails in the same way, and its report, written by `{name} shrink` |\n"
     )
 }

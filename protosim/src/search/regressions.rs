@@ -5,7 +5,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::report::failure_summary::FailureSummary;
+use crate::explain::Explanation;
 use crate::report::json::{exit_code_of_run, signature};
 use crate::report::summary::{Regressions, Unmet};
 use crate::report::text;
@@ -66,9 +66,7 @@ pub fn replay(scenarios: &[(PathBuf, Scenario)], system: &System) -> Regressions
         let outcome = runner.run(scenario);
         regressions.replayed += 1;
         let Some(mut unmet) = unmet(system, path, scenario, &outcome.verdict) else { continue };
-        if let Some(finding) = outcome.finding() {
-            unmet.causes = FailureSummary::collect(system, scenario, finding).lines();
-        }
+        unmet.causes = text::explanation(&Explanation::of(system, scenario, &outcome));
         regressions.unmet.push(unmet);
     }
     regressions

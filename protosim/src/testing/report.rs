@@ -5,13 +5,15 @@ use std::path::Path;
 use super::environment::Environment;
 use super::{Failed, Sweep, is_pass};
 use crate::format::{count, counted};
+use crate::explain::Explanation;
+use crate::explain::decision::{self, Decision};
 use crate::report::event_at::SharedText;
 use crate::report::grid::{Detail, Grid};
 use crate::report::summary::Summary;
 use crate::report::text::{self, FailureContext};
 use crate::run::{Finding, Outcome, Verdict};
 use crate::scenario::{Scenario, file};
-use crate::search::artefacts::{self, Evidence};
+use crate::search::artefacts;
 use crate::search::shrink::{Budget, End, NotShrunk, Shrunk, shrink};
 use crate::system::System;
 
@@ -107,12 +109,14 @@ impl Reporter<'_> {
         let budget = Budget { runs_max: self.sweep.shrink_runs, ..Budget::default() };
         match shrink(scenario, &self.sweep.system, self.sweep.jobs, budget) {
             Ok(shrunk) => {
-                failed.text.push_str(&self.verdict(&shrunk.scenario, &shrunk.outcome));
+                let explanation = self.explain(&shrunk);
+                let run = (&shrunk.scenario, &shrunk.outcome);
+                failed.text.push_str(&self.explained_verdict(run, explanation.clone()));
                 self.by_seed(&mut failed.text, scenario);
                 write(&mut failed.text, &folder.join("scenario.json"), scenario, "drawn");
                 let path = folder.join("shrunk.json");
                 if write(&mut failed.text, &path, &shrunk.scenario, "shrunk") {
-                    self.write_page(&mut failed.text, &path, &shrunk);
+                    self.write_page(&mut failed.text, &path, &shrunk, explanation);
                     self.reproduce(&mut failed.text, &path);
                 }
                 failed.text.push_str(&sizes(&shrunk));
@@ -129,24 +133,42 @@ impl Reporter<'_> {
         }
     }
 
+    /// The explanation of a shrunk failure. Its moment of decision may take half as many runs as
+    /// the shrinker, so a test that limits these stays fast.
+    fn explain(&self, shrunk: &Shrunk) -> Explanation {
+        let (system, run) = (&self.sweep.system, (&shrunk.scenario, &shrunk.outcome));
+        let explanation = Explanation::of(system, run.0, run.1);
+        let runs = decision::RUNS.min(shrunk.runs / 2);
+        let decision = Decision::of(system, run, &explanation, runs, &|| false);
+        Explanation { decision, ..explanation }
+    }
+
     /// The finding, and what led to it.
     fn verdict(&self, scenario: &Scenario, outcome: &Outcome) -> String {
+        let explanation = Explanation::of(&self.sweep.system, scenario, outcome);
+        self.explained_verdict((scenario, outcome), explanation)
+    }
+
+    fn explained_verdict(
+        &self,
+        (scenario, outcome): (&Scenario, &Outcome),
+        explanation: Explanation,
+    ) -> String {
         let Some(finding) = outcome.finding() else {
             return text::run(&self.sweep.system, outcome, 0, &FailureContext::default());
         };
         let system = &self.sweep.system;
-        let summary = Evidence::collect(system, scenario, outcome).summary();
         let message = finding.message.clone() + &system.glossary(scenario, finding);
         let verdict = Verdict::Fail(Box::new(Finding { message, ..finding.clone() }));
         let outcome = Outcome { verdict, ..outcome.clone() };
-        text::run(system, &outcome, 0, &FailureContext { summary, ..FailureContext::default() })
+        text::run(system, &outcome, 0, &FailureContext { explanation, ..FailureContext::default() })
     }
 
     /// Writes a report for a browser beside the shrunk scenario at `path`.
-    fn write_page(&self, text: &mut String, path: &Path, shrunk: &Shrunk) {
+    fn write_page(&self, text: &mut String, path: &Path, shrunk: &Shrunk, explanation: Explanation) {
         let scenario = path.display().to_string();
         let by_seed = self.environment.command_with(&[("SCENARIO", &scenario)]);
-        let context = FailureContext { by_seed: Some(by_seed), ..FailureContext::default() };
+        let context = FailureContext { explanation, by_seed: Some(by_seed), kept: None };
         let run = (&shrunk.scenario, &shrunk.outcome);
         let page = path.with_extension("html");
         let value = match artefacts::write_report(&page, &self.sweep.system, run, &context) {

@@ -93,6 +93,7 @@ pub(super) fn ordinary(seed: Seed, overrides: &Overrides) -> Scenario {
         story: Vec::new(),
         seed,
         shrunk_from: None,
+        redraw: None,
         duration,
         cluster,
         network: swarm.links,

@@ -120,7 +120,7 @@ impl<'a> Run<'a> {
     }
 
     fn choose_core(&mut self) {
-        let mut stream = self.driver.scenario.seed.stream("core");
+        let mut stream = self.driver.seed().stream("core");
         let mut order: Vec<NodeIndex> =
             NodeIndex::first(self.driver.scenario.cluster.replicas).collect();
         stream.shuffle(&mut order);

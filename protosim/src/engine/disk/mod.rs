@@ -194,6 +194,11 @@ impl Disk {
         self.incidents.clear();
     }
 
+    /// Draws the fates of later requests from another seed.
+    pub(crate) fn reseed(&mut self, seed: Seed) {
+        self.keyed = Keyed::new(seed, "disk");
+    }
+
     /// Reads the actual durable bytes from `offset` on, including corruption.
     pub fn read(&self, node: NodeIndex, zone: Zone, offset: u64, bytes: &mut [u8]) {
         self.read_place(self.place(node, zone), offset, bytes);

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::states::{Role, States};
 use super::texts::Texts;
-use crate::engine::disk::{DiskIncident, DiskIncidentKind, Resolution, Write};
+use crate::engine::disk::{DiskIncident, Resolution, Write};
 use crate::engine::{Dropped, Incarnation, NodeIndex, NodeSet, PacketName, Time, Trace, Zone};
 use crate::faults::Fault;
 use crate::format;
@@ -28,6 +28,8 @@ pub(super) struct Rows {
     writes: Vec<u64>,
     /// Time, node, text, [`Sort`].
     events: Vec<u64>,
+    /// The lines in the logs of services: time, node, text.
+    logs: Vec<u64>,
     states: States,
     bands: Vec<Band>,
     /// The phases of the run: time and text.
@@ -219,7 +221,7 @@ impl Listener for Diagram {
     }
 
     fn disk_incident(&mut self, now: Time, incident: &DiskIncident, zone: &'static str) {
-        let text = format!("{} in {zone}", incident_text(incident.kind));
+        let text = format!("{} in {zone}", format::incident(incident.kind));
         self.push_event(now, incident.node, &text, Sort::Disk);
     }
 
@@ -245,6 +247,9 @@ impl Listener for Diagram {
             | Relevance::Routine => Sort::Ordinary,
         };
         self.push_event(now, node, &event.text(), sort);
+        if let Some(line) = event.log_line().filter(|_| self.is_on) {
+            self.rows.logs.extend([now.as_ns(), node.number().into(), self.texts.place(line)]);
+        }
     }
 
     fn after_step(&mut self, now: Time, node: NodeIndex, process: &dyn NodeView) {
@@ -284,21 +289,5 @@ impl Listener for Diagram {
             band.end = Some(now.as_ns());
         }
         self.rows.phases.push((now.as_ns(), text.to_owned()));
-    }
-}
-
-const fn incident_text(kind: DiskIncidentKind) -> &'static str {
-    match kind {
-        DiskIncidentKind::BitFlipped => "a bit flips",
-        DiskIncidentKind::Randomized => "a sector becomes corrupt",
-        DiskIncidentKind::Unreadable => "a sector becomes unreadable",
-        DiskIncidentKind::WriteLost => "a write is lost, but reported durable",
-        DiskIncidentKind::WriteMisdirected => "a write goes to the wrong place",
-        DiskIncidentKind::Overwritten => "a misdirected write overwrites data",
-        DiskIncidentKind::WriteLate => "a write of a crashed process arrives late",
-        DiskIncidentKind::WriteFailed => "a write fails",
-        DiskIncidentKind::ReadFailed => "a read fails",
-        DiskIncidentKind::ReadMisdirected => "a read returns another sector",
-        DiskIncidentKind::Wiped => "the disk is replaced by an empty one",
     }
 }

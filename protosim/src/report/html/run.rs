@@ -5,7 +5,10 @@ use serde::Serialize;
 use super::clients::Clients;
 use super::diagram::{Diagram, Rows};
 use super::texts::Texts;
-use crate::engine::{NodeIndex, Time};
+use crate::engine::NodeIndex;
+use crate::engine::clock::EPOCH;
+use crate::explain::decision::Decision;
+use crate::explain::{Cause, Explanation};
 use crate::format;
 use crate::report::text::{self, FailureContext};
 use crate::run::history::ClientHistory;
@@ -25,8 +28,15 @@ pub(super) struct Page<'a> {
     pub(super) finding: Option<Finding>,
     /// The budget that ran out.
     pub(super) unknown: Option<String>,
-    /// What led to the finding: time and text.
-    pub(super) causes: Vec<(u64, &'a str)>,
+    /// What led to the finding.
+    pub(super) causes: Vec<Line<'a>>,
+    pub(super) violation: Option<Line<'a>>,
+    /// The nearest passing run: a sentence, and the events that only this run has.
+    pub(super) passing: Option<(String, Vec<Line<'a>>)>,
+    /// The moment of decision: a sentence, and the curve.
+    pub(super) decision: Option<(String, &'a Decision)>,
+    /// The wall time at which a run begins, in milliseconds since 1970.
+    pub(super) epoch_ms: u64,
     pub(super) commands: Vec<(&'static str, String)>,
     pub(super) servers: u8,
     /// The names of the lanes: servers first, then clients.
@@ -36,6 +46,21 @@ pub(super) struct Page<'a> {
     pub(super) rows: &'a Rows,
     pub(super) clients: Clients,
     pub(super) texts: &'a Texts,
+}
+
+/// A cause of the finding.
+#[derive(Serialize)]
+pub(super) struct Line<'a> {
+    at: u64,
+    lane: Option<u8>,
+    what: &'a str,
+    effects: &'a [String],
+}
+
+impl<'a> Line<'a> {
+    fn of(Cause { at, node, what, effects }: &'a Cause) -> Self {
+        Self { at: at.as_ns(), lane: node.map(NodeIndex::number), what, effects }
+    }
 }
 
 /// A violated property.
@@ -55,7 +80,6 @@ pub fn run(
     system: &System,
     outcome: &Outcome,
     context: &FailureContext,
-    causes: &[(Time, &str)],
     diagram: &mut Diagram,
     history: &dyn ClientHistory,
 ) -> String {
@@ -74,6 +98,7 @@ pub fn run(
     let subject = format!("{} seed {}", system.names().name, outcome.seed.number());
     let title = format!("{verdict} · {subject}");
     let nodes = NodeIndex::first(outcome.replicas + outcome.clients);
+    let Explanation { causes, violation, passing, decision, .. } = &context.explanation;
     let page = Page {
         kind: "run",
         subject,
@@ -82,7 +107,11 @@ pub fn run(
         answered: outcome.requests,
         finding,
         unknown,
-        causes: causes.iter().map(|(at, text)| (at.as_ns(), *text)).collect(),
+        causes: causes.iter().map(Line::of).collect(),
+        violation: violation.as_ref().map(Line::of),
+        passing: passing.as_ref().map(|it| (it.sentence(), it.instead.iter().map(Line::of).collect())),
+        decision: decision.as_ref().map(|decision| (decision.sentence(), decision)),
+        epoch_ms: EPOCH.as_ns() / 1_000_000,
         commands: text::commands(system, outcome, context),
         servers,
         nodes: nodes.map(|node| format::node(node, servers)).collect(),

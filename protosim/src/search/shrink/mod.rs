@@ -20,7 +20,7 @@ use xxhash_rust::xxh3::xxh3_128;
 pub use self::search::{Budget, End};
 use self::search::{Candidates, Effort, Pass, Reducible, Search, Trial, Way};
 pub use self::size::Size;
-use crate::report::failure_summary::FailureSummary;
+use crate::explain::Explanation;
 use crate::run::{Finding, Outcome, Verdict};
 use crate::scenario::{Overrides, Scenario, file};
 use crate::system::{Runner, System};
@@ -168,10 +168,9 @@ fn confirm(system: &System, scenario: &Scenario, finding: &Finding) -> Result<Ou
 
 /// Gives the scenario a title and a description of its run.
 fn describe(system: &System, scenario: &mut Scenario, outcome: &Outcome) {
-    let Some(finding) = outcome.finding() else { return };
-    let summary = FailureSummary::collect(system, scenario, finding);
-    scenario.title = summary.title();
-    scenario.story = summary.sentences();
+    let explanation = Explanation::of(system, scenario, outcome);
+    scenario.story = explanation.sentences();
+    scenario.title = explanation.title;
 }
 
 fn simplify(

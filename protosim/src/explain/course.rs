@@ -1,0 +1,431 @@
+//! Records the course of a run: each input of a node with all that it did, and the earlier step
+//! that caused the input.
+
+use std::collections::BTreeMap;
+
+use crate::engine::disk::{DiskIncident, Resolution, Write};
+use crate::engine::{Dropped, Incarnation, NodeIndex, NodeSet, PacketName, Time, Trace};
+use crate::faults::Fault;
+use crate::format;
+use crate::guest::{ClientEvent, Relevance};
+use crate::protocol::Fields;
+use crate::run::{EventView, Listener, NodeView, PacketView, Stimulus};
+use crate::scenario::Scenario;
+use crate::system::System;
+
+/// The most events that are recorded. Of a longer run, the end is.
+const EVENTS_MAX: u64 = 1 << 17;
+
+/// A longer value is no part of a change. It would hide the others.
+const VALUE_MAX: usize = 12;
+
+/// Something that happened in a run.
+#[derive(Clone, Debug)]
+pub(super) struct Entry {
+    pub(super) at: Time,
+    pub(super) node: Option<NodeIndex>,
+    pub(super) sort: Sort,
+    /// The entry that sent the packet or began the write.
+    pub(super) trigger: Option<usize>,
+    /// The fault, the request, or the input.
+    pub(super) what: String,
+    pub(super) events: Vec<(String, Relevance)>,
+    /// The fields of a server that changed, such as `term 3→4`.
+    pub(super) changes: Vec<String>,
+    /// The zones of the writes that began.
+    pub(super) writes: Vec<&'static str>,
+    pub(super) sent: Vec<Sent>,
+    /// The part of the scenario that it stands for.
+    pub(super) part: Option<Part>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Sort {
+    /// A node takes a packet of this kind. `is_stray` says that it is late or a duplicate.
+    Packet { from: NodeIndex, kind: &'static str, is_stray: bool },
+    /// A node takes any other input.
+    Input,
+    /// A client begins a request.
+    Request,
+    /// A request of a client ends.
+    Answer,
+    /// A fault begins or ends, a node restarts, or the run enters its next phase.
+    Fault,
+    /// A packet is lost, late or duplicated, or a disk makes a mistake.
+    Incident,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Part {
+    Step(usize),
+    Packet(PacketName),
+}
+
+/// A packet that a step sent.
+#[derive(Clone, Debug)]
+pub(super) struct Sent {
+    pub(super) to: NodeIndex,
+    pub(super) kind: &'static str,
+    pub(super) text: String,
+    pub(super) relevance: Relevance,
+    /// Why it did not arrive.
+    pub(super) dropped: Option<Dropped>,
+    /// The entry in which it arrived first.
+    pub(super) arrival: Option<usize>,
+    is_late: bool,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Node {
+    /// The state after the last step.
+    fields: Fields,
+    is_leader: bool,
+    is_down: bool,
+    /// The entry that gets its effects: the step of a server, or the request of a client.
+    current: Option<usize>,
+    /// The last request of a client.
+    request: Option<usize>,
+    /// While a server reads its disk after a crash: its state before the crash.
+    before_crash: Option<Fields>,
+}
+
+/// The course of a run.
+#[derive(Debug)]
+pub(super) struct Course {
+    pub(super) servers: u8,
+    pub(super) entries: Vec<Entry>,
+    /// The entry at which the faults stop.
+    pub(super) healed: Option<usize>,
+    kinds: &'static [&'static str],
+    /// The number of events that are not recorded.
+    skipped: u64,
+    until: Time,
+    is_on: bool,
+    nodes: Vec<Node>,
+    /// For each packet: its entry, and its place among the packets of that entry.
+    packets: BTreeMap<PacketName, (usize, usize)>,
+    last_sent: Option<PacketName>,
+    /// For each write by its node and token: its entry and its zone.
+    writes: BTreeMap<(NodeIndex, u64), (Option<usize>, &'static str)>,
+    /// The step of the scenario that has just begun.
+    step: Option<usize>,
+}
+
+impl Entry {
+    /// Whether it is a step of a node.
+    pub(super) const fn is_step(&self) -> bool {
+        matches!(self.sort, Sort::Packet { .. } | Sort::Input)
+    }
+}
+
+impl Course {
+    /// Records a run of `scenario` with this many events, up to a time.
+    pub(super) fn new(system: &System, scenario: &Scenario, events: u64, until: Time) -> Self {
+        let (servers, clients) = (scenario.cluster.servers(), scenario.cluster.clients());
+        Self {
+            servers,
+            entries: Vec::new(),
+            healed: None,
+            kinds: system.names().kinds.messages,
+            skipped: events.saturating_sub(EVENTS_MAX),
+            until,
+            is_on: false,
+            nodes: vec![Node::default(); usize::from(servers) + usize::from(clients)],
+            packets: BTreeMap::new(),
+            last_sent: None,
+            writes: BTreeMap::new(),
+            step: None,
+        }
+    }
+
+    pub(super) fn name(&self, node: NodeIndex) -> String {
+        format::node(node, self.servers)
+    }
+
+    pub(super) const fn is_server(&self, node: NodeIndex) -> bool {
+        node.number() < self.servers
+    }
+
+    /// The last state of a server, if it runs and shows one.
+    pub(super) fn state_of(&self, node: NodeIndex) -> Option<String> {
+        let Node { fields, is_leader, is_down, .. } = &self.nodes[node.index()];
+        let role = if *is_leader { "leads with" } else { "has" };
+        let is_shown = !is_down && fields.iter().next().is_some();
+        is_shown.then(|| format!("{} {role} {fields}", self.name(node)))
+    }
+
+    fn push(&mut self, at: Time, node: Option<NodeIndex>, sort: Sort, what: String) -> Option<usize> {
+        if !self.is_on || at > self.until {
+            return None;
+        }
+        self.entries.push(Entry {
+            at,
+            node,
+            sort,
+            trigger: None,
+            what,
+            events: Vec::new(),
+            changes: Vec::new(),
+            writes: Vec::new(),
+            sent: Vec::new(),
+            part: None,
+        });
+        Some(self.entries.len() - 1)
+    }
+
+    /// Adds an entry that gets the further effects of `node`.
+    fn begin(&mut self, at: Time, node: NodeIndex, sort: Sort, what: &str, trigger: Option<usize>) {
+        let place = self.push(at, Some(node), sort, format!("{} {what}", self.name(node)));
+        self.nodes[node.index()].current = place;
+        if let Some(place) = place {
+            self.entries[place].trigger = trigger;
+        }
+    }
+
+    fn current(&mut self, node: NodeIndex) -> Option<&mut Entry> {
+        self.entries.get_mut(self.nodes[node.index()].current?)
+    }
+
+    fn sent(&mut self, name: PacketName) -> Option<&mut Sent> {
+        let (entry, place) = *self.packets.get(&name)?;
+        self.entries[entry].sent.get_mut(place)
+    }
+
+    /// Adds the fault of a packet.
+    fn packet_fault(&mut self, now: Time, name: PacketName, sort: Sort, how: &str, part: Part) {
+        let Some(text) = self.sent(name).map(|sent| sent.text.clone()) else { return };
+        let what = format!("{} → {} {how}: {text}", self.name(name.from), self.name(name.to));
+        if let Some(place) = self.push(now, Some(name.from), sort, what) {
+            self.entries[place].part = Some(part);
+        }
+    }
+
+    /// A server reads its disk in many steps. The last one stands for the whole restart.
+    fn continue_restart(&mut self, now: Time, node: NodeIndex) {
+        let events = self.current(node).map(|earlier| {
+            (earlier.sort, earlier.changes) = (Sort::Input, Vec::new());
+            std::mem::take(&mut earlier.events)
+        });
+        self.begin(now, node, Sort::Fault, "restarts", None);
+        if let (Some(entry), Some(events)) = (self.current(node), events) {
+            entry.events = events;
+        }
+    }
+
+    fn note_state(&mut self, node: NodeIndex, process: &dyn NodeView) {
+        if !self.is_server(node) || self.nodes[node.index()].current.is_none() {
+            return;
+        }
+        let mut fields = Fields::default();
+        process.inspect(&mut fields);
+        let known = &mut self.nodes[node.index()];
+        let mut changes = changes(known.before_crash.as_ref().unwrap_or(&known.fields), &fields);
+        if known.is_leader && !process.is_leader() && known.before_crash.is_none() {
+            changes.push("no longer leads".to_owned());
+        }
+        (known.fields, known.is_leader) = (fields, process.is_leader());
+        if let Some(entry) = self.current(node).filter(|_| !changes.is_empty()) {
+            entry.changes = changes;
+        }
+    }
+}
+
+fn changes(before: &Fields, after: &Fields) -> Vec<String> {
+    let change = |(name, new)| {
+        let old = before.get(name).filter(|old| *old != new)?;
+        let values = [old, new].map(ToString::to_string);
+        let is_short = values.iter().all(|value| (1..=VALUE_MAX).contains(&value.len()));
+        is_short.then(|| format!("{name} {old}→{new}"))
+    };
+    after.iter().filter_map(change).collect()
+}
+
+impl Listener for Course {
+    fn event_begins(&mut self, _: Time, number: u64, _: &Trace) {
+        self.is_on = number > self.skipped;
+    }
+
+    fn packet_sent(&mut self, _: Time, packet: PacketView<'_>) {
+        let name = packet.name;
+        let Some(entry) = self.nodes[name.from.index()].current else { return };
+        let sent = &mut self.entries[entry].sent;
+        self.packets.insert(name, (entry, sent.len()));
+        self.last_sent = Some(name);
+        sent.push(Sent {
+            to: name.to,
+            kind: self.kinds[usize::from(name.kind)],
+            text: packet.message.evidence(self.servers),
+            relevance: packet.message.relevance(),
+            dropped: None,
+            arrival: None,
+            is_late: false,
+        });
+    }
+
+    fn packet_dropped(&mut self, now: Time, packet: PacketView<'_>, reason: Dropped) {
+        if let Some(sent) = self.sent(packet.name).filter(|sent| sent.arrival.is_none()) {
+            sent.dropped = Some(reason);
+        }
+        if matches!(reason, Dropped::Lost | Dropped::Listed) {
+            self.packet_fault(now, packet.name, Sort::Incident, "lost", Part::Packet(packet.name));
+        }
+    }
+
+    fn packet_late(&mut self, now: Time, packet: PacketView<'_>, arrives: Time) {
+        self.sent(packet.name).into_iter().for_each(|sent| sent.is_late = true);
+        let how = format!("delayed to {}", format::time(arrives));
+        self.packet_fault(now, packet.name, Sort::Incident, &how, Part::Packet(packet.name));
+    }
+
+    fn packet_duplicated(&mut self, now: Time, packet: PacketView<'_>, arrives: Time) {
+        let how = format!("duplicated, again at {}", format::time(arrives));
+        self.packet_fault(now, packet.name, Sort::Incident, &how, Part::Packet(packet.name));
+    }
+
+    fn packet_delivered(&mut self, now: Time, packet: PacketView<'_>) {
+        let PacketName { from, to, kind, .. } = packet.name;
+        let next = self.entries.len();
+        self.nodes[to.index()].before_crash = None;
+        let Some(sent) = self.sent(packet.name) else {
+            self.nodes[to.index()].current = None;
+            return;
+        };
+        let is_stray = sent.is_late || sent.arrival.is_some();
+        sent.arrival.get_or_insert(next);
+        sent.dropped = None;
+        let text = sent.text.clone();
+        let sender = self.packets[&packet.name].0;
+        // All that a client sends belongs to its request.
+        let is_of_client = !self.is_server(from) && self.entries[sender].sort != Sort::Request;
+        let trigger = if is_of_client { self.nodes[from.index()].request } else { Some(sender) };
+        let sort = Sort::Packet { from, kind: self.kinds[usize::from(kind)], is_stray };
+        self.begin(now, to, sort, &format!("← {} {text}", self.name(from)), trigger);
+    }
+
+    fn stimulus(&mut self, now: Time, node: NodeIndex, stimulus: Stimulus) {
+        let is_restarting = self.nodes[node.index()].before_crash.is_some();
+        let (what, trigger) = match stimulus {
+            Stimulus::Start if is_restarting => {
+                return self.begin(now, node, Sort::Fault, "restarts", None);
+            }
+            Stimulus::Read if is_restarting => return self.continue_restart(now, node),
+            Stimulus::Start => ("starts".to_owned(), None),
+            Stimulus::Read => ("has read its disk".to_owned(), None),
+            Stimulus::Written { token, is_durable } => {
+                let (began, zone) = self.writes.remove(&(node, token.0)).unwrap_or((None, "disk"));
+                let how = if is_durable { "completes" } else { "fails" };
+                (format!("{how} a write to {zone}"), began)
+            }
+            Stimulus::Deadline => ("reaches a deadline".to_owned(), None),
+            Stimulus::Command => ("gets work".to_owned(), None),
+            Stimulus::Drain => ("is told to stop".to_owned(), None),
+        };
+        self.nodes[node.index()].before_crash = None;
+        self.begin(now, node, Sort::Input, &what, trigger);
+    }
+
+    fn write_started(&mut self, _: Time, write: &Write, zone: &'static str) {
+        let began = self.nodes[write.node.index()].current;
+        self.writes.insert((write.node, write.token.0), (began, zone));
+        if let Some(entry) = self.current(write.node).filter(|it| !it.writes.contains(&zone)) {
+            entry.writes.push(zone);
+        }
+    }
+
+    /// Appends a lost or torn write to the crash. The step that began the write is its trigger.
+    fn write_resolved(&mut self, _: Time, write: &Write, zone: &'static str, how: Resolution) {
+        let what = match how {
+            Resolution::Lost => format!(" and loses a write to {zone}"),
+            Resolution::Torn { .. } => format!(" and tears a write to {zone}"),
+            Resolution::Kept | Resolution::Late => return,
+        };
+        let began = self.writes.get(&(write.node, write.token.0)).and_then(|(began, _)| *began);
+        let is_down = self.nodes[write.node.index()].is_down;
+        if let Some(crash) = self.current(write.node).filter(|it| is_down && !it.what.contains(&what))
+        {
+            crash.what += &what;
+            crash.trigger = crash.trigger.or(began);
+        }
+    }
+
+    fn disk_incident(&mut self, now: Time, incident: &DiskIncident, zone: &'static str) {
+        let (name, what) = (self.name(incident.node), format::incident(incident.kind));
+        let what = format!("{name}: {what} in {zone}");
+        self.push(now, Some(incident.node), Sort::Incident, what);
+    }
+
+    fn node_crashed(&mut self, now: Time, node: NodeIndex, process: &dyn NodeView) {
+        // A crash may interrupt a step.
+        self.note_state(node, process);
+        self.begin(now, node, Sort::Fault, &format!("crashes{}", process.role_text()), None);
+        let known = &mut self.nodes[node.index()];
+        known.is_down = known.current.is_some() || known.is_down;
+        known.before_crash.get_or_insert_with(|| known.fields.clone());
+    }
+
+    fn node_booted(&mut self, _: Time, node: NodeIndex, _: Incarnation) {
+        self.nodes[node.index()].is_down = false;
+    }
+
+    fn event(&mut self, now: Time, node: NodeIndex, event: &dyn EventView) {
+        let Some(trigger) = self.current(node).map(|entry| entry.trigger) else { return };
+        match event.client_event() {
+            Some(ClientEvent::Invoked(())) => {
+                self.begin(now, node, Sort::Request, &event.text(), None);
+                self.nodes[node.index()].request = self.nodes[node.index()].current;
+            }
+            Some(ClientEvent::Returned(()) | ClientEvent::Restarted) => {
+                self.begin(now, node, Sort::Answer, &event.text(), trigger);
+            }
+            None => {
+                let event = (event.text(), event.relevance());
+                self.current(node).into_iter().for_each(|entry| entry.events.push(event.clone()));
+            }
+        }
+    }
+
+    fn after_step(&mut self, _: Time, node: NodeIndex, process: &dyn NodeView) {
+        self.note_state(node, process);
+    }
+
+    fn step_begins(&mut self, _: Time, step: usize, _: NodeSet) {
+        self.step = Some(step);
+    }
+
+    fn step_done(&mut self, _: Time, _: &str) {
+        self.step = None;
+    }
+
+    fn fault_begins(&mut self, now: Time, fault: &Fault, nodes: NodeSet) {
+        let part = self.step.take().map(Part::Step);
+        if matches!(fault, Fault::Crash { .. } | Fault::PowerLoss { .. } | Fault::Restart { .. }) {
+            // Each crash has an entry already.
+            let crashes = self.entries.iter_mut().rev().take_while(|entry| entry.at == now);
+            let is_struck = |entry: &&mut Entry| {
+                entry.sort == Sort::Fault && entry.node.is_some_and(|node| nodes.contains(node))
+            };
+            crashes.filter(is_struck).for_each(|crash| crash.part = crash.part.or(part));
+        } else if let (Fault::Delay {}, Some(name), Some(part)) = (fault, self.last_sent, part) {
+            self.sent(name).into_iter().for_each(|sent| sent.is_late = true);
+            self.packet_fault(now, name, Sort::Fault, "held back", part);
+        } else if let Some(place) =
+            self.push(now, None, Sort::Fault, format::fault(fault, nodes, self.servers))
+        {
+            self.entries[place].part = part;
+        }
+    }
+
+    /// Adds the end to the entry of a fault. The end of a crash is a restart.
+    fn step_ends(&mut self, now: Time, step: usize) {
+        let part = Some(Part::Step(step));
+        let began = self.entries.iter_mut().rfind(|it| it.part == part && it.node.is_none());
+        if let Some(began) = began.filter(|_| now <= self.until) {
+            began.changes = vec![format!("until {}", format::time(now))];
+        }
+    }
+
+    fn phase_begins(&mut self, now: Time, text: &str) {
+        let place = self.push(now, None, Sort::Fault, text.to_owned());
+        self.healed = self.healed.or(place);
+    }
+}

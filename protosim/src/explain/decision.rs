@@ -1,0 +1,126 @@
+//! The moment of decision: when did a failure become inevitable?
+//!
+//! A run is replayed up to a moment, and the rest is drawn again: see [`Redraw`]. The share of
+//! these runs that still violate the property rises with the moment.
+
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use super::Explanation;
+use crate::engine::{Seed, Time};
+use crate::format;
+use crate::run::Outcome;
+use crate::scenario::{Redraw, Scenario};
+use crate::system::System;
+
+/// The runs of a whole curve.
+pub const RUNS: u64 = 480;
+
+/// The most runs for one moment, and the least that say something.
+const ROUNDS_MAX: u64 = 40;
+const ROUNDS_LEAST: u64 = 8;
+
+/// How many events all runs may have together. A limit of events, unlike one of time, gives the
+/// same curve on every machine.
+const EVENTS: u64 = 2_000_000;
+
+/// From this share on, the failure counts as inevitable, in percent.
+const INEVITABLE: u64 = 90;
+
+/// The share of failing runs as a function of the moment from which they differ.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct Decision {
+    /// The first moment from which at least nine of ten runs fail. It is missing if other runs
+    /// escape until the violation itself.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub at_ns: Option<u64>,
+    /// The number of runs for each moment.
+    pub runs: u64,
+    /// For the start and each cause: its time in nanoseconds, and how many runs fail that are equal
+    /// up to then.
+    pub curve: Vec<(u64, u64)>,
+}
+
+/// The most events of a run that resembles one with this many events. A run that fails ends early.
+pub(super) const fn events_max(events: u64) -> u64 {
+    events.saturating_mul(4).saturating_add(20_000)
+}
+
+impl Decision {
+    /// Measures the curve at the causes of `explanation`, with at most `runs` runs. It ends early
+    /// when `is_over` says so. `None` if the runs were too few.
+    #[must_use]
+    pub fn of(
+        system: &System,
+        (scenario, outcome): (&Scenario, &Outcome),
+        explanation: &Explanation,
+        runs: u64,
+        is_over: &dyn Fn() -> bool,
+    ) -> Option<Self> {
+        let finding = outcome.finding()?;
+        let causes = explanation.causes.iter().map(|cause| cause.at);
+        let moments = std::iter::once(Time::ZERO).chain(causes).filter(|at| *at < finding.at);
+        let mut curve: Vec<(u64, u64)> = moments.map(|at| (at.as_ns(), 0)).collect();
+        curve.dedup();
+        let moments = curve.len() as u64;
+        let rounds_max = runs.checked_div(moments)?.min(ROUNDS_MAX);
+        let least = outcome.counters.events.saturating_mul(moments * ROUNDS_LEAST);
+        if rounds_max < ROUNDS_LEAST || least > EVENTS {
+            return None;
+        }
+        let mut runner = system.runner();
+        runner.limit_events(events_max(outcome.counters.events));
+        let mut other = scenario.clone();
+        let (mut rounds, mut events) = (0, 0);
+        while rounds < rounds_max && events < EVENTS {
+            let mut next = curve.clone();
+            for (at, failed) in &mut next {
+                if is_over() {
+                    return Self::new(curve, rounds);
+                }
+                // All moments share the seed of a round, so their shares are comparable.
+                other.redraw = Some(Redraw { after: Time::from_ns(*at), seed: Seed::new(rounds) });
+                let outcome = runner.run(&other);
+                events += outcome.counters.events;
+                *failed +=
+                    u64::from(outcome.finding().is_some_and(|it| it.property == finding.property));
+            }
+            (curve, rounds) = (next, rounds + 1);
+        }
+        Self::new(curve, rounds)
+    }
+
+    fn new(curve: Vec<(u64, u64)>, rounds: u64) -> Option<Self> {
+        let inevitable = curve.iter().rev().take_while(|it| it.1 * 100 >= rounds * INEVITABLE);
+        let at_ns = inevitable.last().map(|(at, _)| *at);
+        (rounds >= ROUNDS_LEAST).then_some(Self { at_ns, runs: rounds, curve })
+    }
+
+    /// The moment of decision in words.
+    #[must_use]
+    pub fn sentence(&self) -> String {
+        let share = |(_, failed): (u64, u64)| format!("{failed} of {}", self.runs);
+        let time = |(at, _): (u64, u64)| format::time(Time::from_ns(at));
+        match self.curve.iter().position(|(at, _)| Some(*at) == self.at_ns) {
+            Some(0) => {
+                let share = share(self.curve[0]);
+                format!("Decided from the start: {share} runs with other faults and delays fail.")
+            }
+            Some(place) => {
+                let (before, after) = (self.curve[place - 1], self.curve[place]);
+                format!(
+                    "Decided at {}: {} runs that differ after that fail, and {} after {}.",
+                    time(after),
+                    share(after),
+                    before.1,
+                    time(before)
+                )
+            }
+            None => {
+                let last = self.curve[self.curve.len() - 1];
+                let (share, time) = (share(last), time(last));
+                format!("Open until the end: only {share} runs that differ after {time} fail.")
+            }
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! Explains a failure: the few events that led to it, how the nearest passing run differs, and when
+//! the failure became inevitable.
+//!
+//! Texts, records and pages show the same [`Explanation`].
+
+mod course;
+pub mod decision;
+mod nearest;
+mod select;
+mod wording;
+
+use std::collections::BTreeSet;
+
+use self::course::Course;
+use self::decision::Decision;
+use self::nearest::Nearest;
+use self::select::Subject;
+use crate::engine::{NodeIndex, Time};
+use crate::format;
+use crate::run::{FindingKind, Outcome};
+use crate::scenario::Scenario;
+use crate::system::System;
+
+/// Why a run failed. It is empty for a run that did not.
+#[derive(Clone, Debug, Default)]
+pub struct Explanation {
+    /// The first sentence of the finding.
+    pub title: String,
+    /// The events that led to the failure, oldest first.
+    pub causes: Vec<Cause>,
+    /// The violation, with the state of the servers that the finding names.
+    pub violation: Option<Cause>,
+    /// The most similar run that passes.
+    pub passing: Option<Passing>,
+    /// When the failure became inevitable. It costs hundreds of runs: see [`Decision::of`].
+    pub decision: Option<Decision>,
+}
+
+/// An event of a run, with its consequences.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Cause {
+    /// When it happened.
+    pub at: Time,
+    /// The node to which it happened. A fault of the network has none.
+    pub node: Option<NodeIndex>,
+    /// A fault, a request, or the input of a server, such as `r1 ← r0 Prepare op3`.
+    pub what: String,
+    /// What the server did then, such as `commit 2→3` and `sends PrepareOk op3 to r0`.
+    pub effects: Vec<String>,
+}
+
+/// A run that lacks one fault of the failing run, and passes.
+#[derive(Clone, Debug)]
+pub struct Passing {
+    /// The name of the fault for `replay --without`.
+    pub part: String,
+    /// The fault.
+    pub without: Cause,
+    /// Its first events that a cluster which waits forever never reaches.
+    pub instead: Vec<Cause>,
+}
+
+impl Explanation {
+    /// Runs `scenario`, which had this outcome, once more. A scenario with few faults also runs
+    /// without some of them.
+    #[must_use]
+    pub fn of(system: &System, scenario: &Scenario, outcome: &Outcome) -> Self {
+        let Some(finding) = outcome.finding() else { return Self::default() };
+        let message = system.readable(&finding.message, scenario.cluster.servers());
+        let title = message.lines().find(|line| !line.is_empty()).unwrap_or_default().to_owned();
+        if finding.kind == FindingKind::Nondeterminism {
+            // No fault causes two different runs.
+            return Self { title, ..Self::default() };
+        }
+        let events = outcome.counters.events;
+        // The history of a run is judged at its end, long after the contradiction.
+        let course = Course::new(system, scenario, events, finding.at);
+        let course = system.runner().run_watched(scenario, course).1;
+        let nearest = Nearest::find(system, scenario, &course, events);
+        let subject = Subject::of(system, finding, &message, course.servers);
+        let selected = select::causes(&course, &subject, nearest.as_ref());
+        let shown: BTreeSet<usize> = selected.keys().copied().collect();
+        let causes = selected.into_iter().map(|(place, remarks)| {
+            let mut cause = wording::cause(&course, place, &shown);
+            cause.effects.extend(remarks);
+            cause
+        });
+        // A finding about waiting has the states in its message.
+        let named = subject.servers.iter().filter(|_| !subject.is_waiting);
+        let violation = Cause {
+            at: finding.at,
+            node: None,
+            what: format!("{} is violated", finding.property),
+            effects: named.filter_map(|node| course.state_of(node)).take(3).collect(),
+        };
+        Self {
+            title,
+            causes: causes.collect(),
+            violation: Some(violation),
+            passing: nearest.map(|nearest| nearest.passing(&course, subject.is_waiting)),
+            decision: None,
+        }
+    }
+
+    /// The causes and the violation, each in one line that begins with its time.
+    #[must_use]
+    pub fn sentences(&self) -> Vec<String> {
+        self.causes.iter().chain(&self.violation).map(Cause::sentence).collect()
+    }
+}
+
+impl Cause {
+    /// The event and its effects, without the time.
+    #[must_use]
+    pub fn text(&self) -> String {
+        if self.effects.is_empty() {
+            return self.what.clone();
+        }
+        format!("{}: {}", self.what, self.effects.join("; "))
+    }
+
+    /// The same after the time.
+    #[must_use]
+    pub fn sentence(&self) -> String {
+        format!("{}  {}", format::time(self.at), self.text())
+    }
+}
+
+impl Passing {
+    /// Says how this run differs from the failing one.
+    #[must_use]
+    pub fn sentence(&self) -> String {
+        let Cause { at, what, .. } = &self.without;
+        format!("The run passes without `{what}` at {}.", format::time(*at))
+    }
+}

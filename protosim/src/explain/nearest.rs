@@ -1,0 +1,122 @@
+//! Compares a failing run with the nearest one that passes: the same scenario without its latest
+//! fault that matters.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Passing;
+use super::course::{Course, Entry, Part, Sort};
+use super::wording::{self, reaction, shape};
+use crate::engine::Time;
+use crate::run::Verdict;
+use crate::scenario::Scenario;
+use crate::system::System;
+
+/// With more steps and packet faults, a run without one of them differs almost everywhere.
+const PARTS_MAX: usize = 40;
+
+/// The most runs that look for a passing one.
+const TRIES: usize = 6;
+
+/// The most events that are shown of the passing run.
+const INSTEAD: usize = 4;
+
+/// The nearest passing run.
+#[derive(Debug)]
+pub(super) struct Nearest {
+    /// The place of the fault that it lacks, in the course of the failing run.
+    pub(super) fault: usize,
+    /// The name of that fault for `replay --without`.
+    part: String,
+    /// When the runs part.
+    since: Time,
+    course: Course,
+    /// The later entries, by their input.
+    by_input: BTreeMap<String, Vec<usize>>,
+}
+
+impl Nearest {
+    /// Leaves out one fault after the other, from the latest one on.
+    pub(super) fn find(
+        system: &System,
+        scenario: &Scenario,
+        failing: &Course,
+        events: u64,
+    ) -> Option<Self> {
+        if scenario.steps.len() + scenario.fates.len() > PARTS_MAX {
+            return None;
+        }
+        let mut runner = system.runner();
+        runner.limit_events(super::decision::events_max(events));
+        let faults = failing.entries.iter().enumerate().rev();
+        let mut variants = faults
+            .filter_map(|(place, entry)| Some((place, without(system, scenario, entry.part?)?)))
+            .take(TRIES);
+        let (fault, (part, rest)) =
+            variants.find(|(_, (_, rest))| runner.run(rest).verdict == Verdict::Pass)?;
+        let course = runner.run_watched(&rest, Course::new(system, &rest, 0, Time::MAX)).1;
+        let since = failing.entries[fault].at;
+        let mut by_input = BTreeMap::<String, Vec<usize>>::new();
+        for (place, entry) in course.entries.iter().enumerate().filter(|(_, it)| it.at >= since) {
+            by_input.entry(entry.what.clone()).or_default().push(place);
+        }
+        Some(Self { fault, part, since, course, by_input })
+    }
+
+    /// The steps of the passing run with the same node and input as a step of the failing one.
+    fn twins(&self, entry: &Entry) -> impl Iterator<Item = &Entry> {
+        let places = self.by_input.get(&entry.what).into_iter().flatten();
+        places.map(|place| &self.course.entries[*place])
+    }
+
+    /// Whether only the failing run has this step.
+    pub(super) fn lacks(&self, entry: &Entry) -> bool {
+        let mine = reaction(entry);
+        entry.at >= self.since && self.twins(entry).all(|twin| reaction(twin) != mine)
+    }
+
+    /// What the node does in the passing run, if it gets the same packet there and reacts in
+    /// another way.
+    pub(super) fn other_reaction(&self, entry: &Entry) -> Option<String> {
+        let is_other = matches!(entry.sort, Sort::Packet { .. }) && self.lacks(entry);
+        let twin = self.twins(entry).next().filter(|_| is_other)?;
+        let effects = wording::effects(&self.course, twin, &BTreeSet::new());
+        Some(format!("in the passing run: {}", effects.join(", ")))
+    }
+
+    /// The result of the comparison. If the failing run waits forever, it has the first steps that
+    /// this run never takes.
+    pub(super) fn passing(self, failing: &Course, is_waiting: bool) -> Passing {
+        let is_later = |entry: &&Entry| entry.at >= self.since;
+        let mut known: BTreeSet<_> = failing.entries.iter().filter(is_later).map(shape).collect();
+        let is_missing = |(_, entry): &(usize, &Entry)| {
+            let acts = entry.sort == Sort::Answer || !entry.changes.is_empty();
+            is_later(entry) && entry.sort != Sort::Fault && acts && known.insert(shape(entry))
+        };
+        let missing = self.course.entries.iter().enumerate().filter(is_missing);
+        let shown: BTreeSet<usize> =
+            missing.take(if is_waiting { INSTEAD } else { 0 }).map(|(place, _)| place).collect();
+        Passing {
+            without: wording::cause(failing, self.fault, &BTreeSet::new()),
+            instead: shown.iter().map(|it| wording::cause(&self.course, *it, &shown)).collect(),
+            part: self.part,
+        }
+    }
+}
+
+/// The name of a part, and the scenario without it. `None` for a packet that chance has hit.
+fn without(system: &System, scenario: &Scenario, part: Part) -> Option<(String, Scenario)> {
+    let mut rest = scenario.clone();
+    let name = match part {
+        Part::Step(step) => {
+            rest.steps.remove(step);
+            (step + 1).to_string()
+        }
+        Part::Packet(packet) => {
+            let (names, kinds) = (scenario.names(), system.names().kinds);
+            let place = rest.fates.iter().position(|it| it.packet(names, kinds) == Some(packet))?;
+            rest.fates.remove(place);
+            format!("p{}", place + 1)
+        }
+    };
+    Some((name, rest))
+}

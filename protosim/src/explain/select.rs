@@ -1,0 +1,284 @@
+//! Selects the few entries of a course that explain a finding.
+//!
+//! The rules come in the order of their worth, and each takes a few entries until the list is full.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::course::{Course, Entry, Sort};
+use super::nearest::Nearest;
+use super::wording::shape;
+use crate::engine::{NodeIndex, NodeSet};
+use crate::format::{self, numbers_in};
+use crate::guest::Relevance;
+use crate::run::{Finding, FindingKind};
+use crate::system::System;
+
+/// The most entries of an explanation.
+const ENTRIES: usize = 22;
+
+/// With more incidents than this, single packets and sectors don't explain the failure.
+const INCIDENTS: usize = 8;
+
+/// A step that happens this often after the faults have stopped is part of a loop.
+const REPEATS: usize = 4;
+
+/// What a finding is about.
+#[derive(Debug)]
+pub(super) struct Subject<'a> {
+    finding: &'a Finding,
+    /// The operations that it mentions.
+    operations: BTreeSet<u64>,
+    /// The servers that it mentions.
+    pub(super) servers: NodeSet,
+    /// Whether the cluster makes no progress.
+    pub(super) is_waiting: bool,
+}
+
+impl<'a> Subject<'a> {
+    /// `message` is the message of the finding for people.
+    pub(super) fn of(system: &System, finding: &'a Finding, message: &str, servers: u8) -> Self {
+        let named = numbers_in(message, "r").filter_map(|number| u8::try_from(number).ok());
+        Self {
+            finding,
+            operations: system.operations_in(finding, message),
+            servers: named.filter(|number| *number < servers).map(NodeIndex::new).collect(),
+            is_waiting: finding.kind == FindingKind::NoProgress,
+        }
+    }
+
+    /// Whether the finding lists the request that begins or ends here. A finding about a history
+    /// has a line `<begin> .. <end>` for each operation.
+    fn lists(&self, entry: &Entry) -> bool {
+        let time = format::time(entry.at);
+        let has = |bound: String| self.finding.message.contains(&bound);
+        entry.sort == Sort::Request && has(format!("{time} .."))
+            || entry.sort == Sort::Answer && has(format!(".. {time}"))
+    }
+
+    /// Whether the entry is a step of a server in the finding. Any server may be the cause of a
+    /// finding that names none.
+    fn names(&self, entry: &Entry) -> bool {
+        self.servers.is_empty() || entry.node.is_some_and(|node| self.servers.contains(node))
+    }
+}
+
+/// The selected entries, each with remarks.
+pub(super) type Selected = BTreeMap<usize, Vec<String>>;
+
+struct Selection<'a> {
+    course: &'a Course,
+    subject: &'a Subject<'a>,
+    /// For each entry: whether the violation can depend on it.
+    is_past: Vec<bool>,
+    selected: Selected,
+}
+
+/// Selects the entries that led to the finding.
+pub(super) fn causes(course: &Course, subject: &Subject<'_>, nearest: Option<&Nearest>) -> Selected {
+    let is_last = |entry: &Entry| {
+        let is_meant = match subject.finding.kind {
+            FindingKind::NotLinearizable => entry.sort == Sort::Answer,
+            FindingKind::NoProgress | FindingKind::Nondeterminism => false,
+            FindingKind::Safety | FindingKind::Panic => entry.node.is_some() && entry.is_step(),
+        };
+        is_meant && entry.at == subject.finding.at
+    };
+    let last = course.entries.iter().rposition(is_last);
+    let is_past = causal_past(course, last);
+    let mut selection = Selection { course, subject, is_past, selected: Selected::new() };
+    if let Some(last) = last {
+        selection.chain(last, 5);
+    }
+    selection.faults();
+    if subject.is_waiting {
+        selection.loops();
+    }
+    selection.requests();
+    if let Some(nearest) = nearest {
+        selection.differences(nearest);
+    }
+    selection.operations();
+    selection.turns();
+    selection.changes();
+    selection.selected
+}
+
+/// For each entry: whether a chain of steps and packets leads from it to `last`.
+fn causal_past(course: &Course, last: Option<usize>) -> Vec<bool> {
+    let mut is_past = vec![last.is_none(); course.entries.len()];
+    let Some(last) = last else { return is_past };
+    is_past[last] = true;
+    let mut nodes = BTreeSet::new();
+    for (place, entry) in course.entries[..=last].iter().enumerate().rev() {
+        if is_past[place] || entry.node.is_none_or(|node| nodes.contains(&node)) {
+            is_past[place] = true;
+            nodes.extend(entry.node);
+            entry.trigger.into_iter().for_each(|trigger| is_past[trigger] = true);
+        }
+    }
+    is_past
+}
+
+/// The roles of the events and the packets of a step.
+fn relevances(entry: &Entry) -> impl Iterator<Item = Relevance> {
+    let events = entry.events.iter().map(|(_, relevance)| *relevance);
+    events.chain(entry.sent.iter().map(|sent| sent.relevance))
+}
+
+impl Selection<'_> {
+    fn add(&mut self, place: usize) {
+        if self.selected.len() < ENTRIES {
+            self.selected.entry(place).or_default();
+        }
+    }
+
+    fn remark(&mut self, place: usize, remark: String) {
+        self.add(place);
+        self.selected.get_mut(&place).into_iter().for_each(|it| it.push(remark.clone()));
+    }
+
+    /// Adds an entry, the one that triggered it, and so on: at most `length` of them.
+    fn chain(&mut self, place: usize, length: usize) {
+        let entries = &self.course.entries;
+        let places = std::iter::successors(Some(place), |place| entries[*place].trigger);
+        places.take(length).for_each(|place| self.add(place));
+    }
+
+    /// The places of the entries with this property, the latest first.
+    fn latest(&self, most: usize, mut has: impl FnMut(usize, &Entry) -> bool) -> Vec<usize> {
+        let entries = self.course.entries.iter().enumerate().rev();
+        entries.filter(|(place, it)| has(*place, it)).map(|(place, _)| place).take(most).collect()
+    }
+
+    fn is_of_server(&self, entry: &Entry) -> bool {
+        entry.is_step() && entry.node.is_some_and(|node| self.course.is_server(node))
+    }
+
+    /// The faults, the steps whose writes they undid, and the effects of late packets.
+    fn faults(&mut self) {
+        // A fault that begins with the finding was triggered by the same event.
+        let end = self.subject.finding.at;
+        let is_fault = |entry: &Entry| {
+            entry.sort == Sort::Fault && (entry.at < end || entry.node.is_some())
+        };
+        for place in self.latest(8, |_, entry| is_fault(entry)) {
+            self.chain(place, 2);
+        }
+        let mut incidents = self.latest(INCIDENTS + 1, |_, entry| entry.sort == Sort::Incident);
+        let mut strays =
+            self.latest(3, |_, entry| matches!(entry.sort, Sort::Packet { is_stray: true, .. }));
+        if incidents.len() > INCIDENTS {
+            (incidents, strays) = (Vec::new(), Vec::new());
+        }
+        incidents.into_iter().chain(strays).for_each(|place| self.add(place));
+    }
+
+    /// What a cluster without progress does again and again, and the last thing before that.
+    fn loops(&mut self) {
+        let entries = &self.course.entries;
+        let begin = self.course.healed.unwrap_or(0);
+        let mut shapes = BTreeMap::<String, Vec<usize>>::new();
+        for (place, entry) in entries.iter().enumerate().skip(begin).filter(|it| it.1.is_step()) {
+            shapes.entry(shape(entry)).or_default().push(place);
+        }
+        let (mut loops, once): (Vec<_>, Vec<_>) =
+            shapes.into_values().partition(|places| places.len() >= REPEATS);
+        // A step that reports something says more than one that is silent.
+        loops.sort_by_key(|places| {
+            let entry = &entries[places[0]];
+            let is_silent = entry.sent.is_empty() && entry.changes.is_empty();
+            (entry.events.is_empty(), is_silent, std::cmp::Reverse(places.last().copied()))
+        });
+        // Several nodes often do the same.
+        let mut known = BTreeSet::new();
+        loops.retain(|it| known.insert(shape(&Entry { node: None, ..entries[it[0]].clone() })));
+        for places in loops.iter().take(7) {
+            let since = format::time(entries[places[0]].at);
+            let remark = format!("{} times since {since}", format::count(places.len() as u64));
+            self.remark(places[places.len() - 1], remark);
+        }
+        let once: BTreeSet<usize> = once.into_iter().flatten().collect();
+        let is_last = |place, entry: &Entry| {
+            (place < begin || once.contains(&place)) && !entry.changes.is_empty()
+        };
+        for node in NodeIndex::first(self.course.servers) {
+            let last = self.latest(1, |place, it| it.node == Some(node) && is_last(place, it));
+            last.into_iter().for_each(|place| self.add(place));
+        }
+    }
+
+    /// The requests that contradict each other, and the steps that answered them.
+    fn requests(&mut self) {
+        let listed = self.latest(8, |_, entry| self.subject.lists(entry));
+        listed.iter().for_each(|place| self.add(*place));
+        listed.iter().take(6).for_each(|place| self.chain(*place, 2));
+    }
+
+    /// The first steps that the passing run lacks, and those in which a node reacts to the same
+    /// packet in another way.
+    fn differences(&mut self, nearest: &Nearest) {
+        let entries = &self.course.entries;
+        self.add(nearest.fault);
+        let later = (nearest.fault..entries.len()).filter(|place| {
+            self.is_past[*place] && self.is_of_server(&entries[*place])
+        });
+        let later: Vec<usize> = later.filter(|place| nearest.lacks(&entries[*place])).collect();
+        let acts = |place: &&usize| !entries[**place].changes.is_empty();
+        later.iter().filter(acts).take(2).for_each(|place| self.add(*place));
+        let mut known = BTreeSet::new();
+        let other = later.iter().filter_map(|it| Some((*it, nearest.other_reaction(&entries[*it])?)));
+        for (place, remark) in other.filter(|(it, _)| known.insert(shape(&entries[*it]))).take(2) {
+            self.remark(place, remark);
+        }
+    }
+
+    /// Where the operations in the finding were created, and what happened to them last.
+    fn operations(&mut self) {
+        let operations = &self.subject.operations;
+        let mut known = BTreeSet::new();
+        let mut is_new_side = |relevance| {
+            matches!(relevance, Relevance::Side { operation, identity }
+                if operations.contains(&operation) && known.insert((operation, identity)))
+        };
+        let entries = self.course.entries.iter().enumerate();
+        let sides = entries.filter(|(_, entry)| relevances(entry).any(&mut is_new_side));
+        let sides: Vec<usize> = sides.map(|(place, _)| place).collect();
+        sides.into_iter().rev().take(3).for_each(|place| self.add(place));
+        let is_step = |relevance| {
+            matches!(relevance, Relevance::Step { operation } if operations.contains(&operation))
+        };
+        let steps = self.latest(3, |_, entry| {
+            // Protocols have no numbers for their operations.
+            let is_request = matches!(entry.sort, Sort::Request | Sort::Answer);
+            relevances(entry).any(is_step) || is_request && operations.contains(&0)
+        });
+        for place in steps {
+            let is_answer = self.course.entries[place].sort == Sort::Answer;
+            self.chain(place, if is_answer { 2 } else { 1 });
+        }
+    }
+
+    /// The events that changed the course of the run, such as elections, and warnings. The latest
+    /// ones come with their triggers: the vote that decided an election.
+    fn turns(&mut self) {
+        let mut known = BTreeSet::new();
+        let turns = self.latest(5, |_, entry| {
+            let is_turn = relevances(entry).any(|relevance| relevance == Relevance::Turn);
+            is_turn && (!self.subject.is_waiting || known.insert(shape(entry)))
+        });
+        turns.iter().for_each(|place| self.add(*place));
+        turns.iter().take(2).for_each(|place| self.chain(*place, 2));
+        let hints = self.latest(2, |_, it| relevances(it).any(|it| it == Relevance::Hint));
+        hints.into_iter().for_each(|place| self.add(place));
+    }
+
+    /// The last changes of the servers in the finding.
+    fn changes(&mut self) {
+        let changes = self.latest(2, |place, entry| {
+            let is_new = self.is_past[place] && !self.selected.contains_key(&place);
+            let is_meant = self.is_of_server(entry) && self.subject.names(entry);
+            is_new && is_meant && !entry.changes.is_empty() && !self.subject.is_waiting
+        });
+        changes.into_iter().for_each(|place| self.add(place));
+    }
+}

@@ -1,0 +1,111 @@
+//! The words for the entries of a course.
+
+use std::collections::BTreeSet;
+
+use super::Cause;
+use super::course::{Course, Entry, Sent, Sort};
+use crate::engine::Dropped;
+use crate::format;
+use crate::guest::Relevance;
+
+/// The most events, and the most different messages, that a step shows.
+const EVENTS: usize = 4;
+const MESSAGES: usize = 3;
+
+/// The most letters of a message or an event.
+const LETTERS: usize = 130;
+
+/// The entry at `place`. A message that arrives in one of the `shown` entries has only its kind.
+pub(super) fn cause(course: &Course, place: usize, shown: &BTreeSet<usize>) -> Cause {
+    let entry = &course.entries[place];
+    let mut what = shorten(&entry.what);
+    if let (Sort::Packet { is_stray: true, .. }, Some(sender)) = (entry.sort, entry.trigger) {
+        what += &format!(" (sent at {})", format::time(course.entries[sender].at));
+    }
+    let is_client = matches!(entry.sort, Sort::Request | Sort::Answer);
+    let effects = if is_client { Vec::new() } else { effects(course, entry, shown) };
+    Cause { at: entry.at, node: entry.node, what, effects }
+}
+
+/// All that a node did in a step.
+pub(super) fn effects(course: &Course, entry: &Entry, shown: &BTreeSet<usize>) -> Vec<String> {
+    let mut effects = events(entry);
+    if !entry.changes.is_empty() {
+        effects.push(entry.changes.join(", "));
+    }
+    if !entry.writes.is_empty() {
+        effects.push(format!("writes to {}", entry.writes.join(", ")));
+    }
+    effects.extend(messages(course, entry, shown));
+    if effects.is_empty() && entry.is_step() {
+        effects.push("no visible effect".to_owned());
+    }
+    effects
+}
+
+/// The last events of a step. Routine ones make room for the others.
+fn events(entry: &Entry) -> Vec<String> {
+    let mut events: Vec<_> = entry.events.iter().enumerate().collect();
+    let is_notable = |relevance| matches!(relevance, Relevance::Turn | Relevance::Hint);
+    events.sort_by_key(|(place, (_, relevance))| (is_notable(*relevance), *place));
+    let mut kept = events.split_off(events.len().saturating_sub(EVENTS));
+    kept.sort_by_key(|(place, _)| *place);
+    let more = (!events.is_empty()).then(|| "…".to_owned());
+    more.into_iter().chain(kept.iter().map(|(_, (text, _))| shorten(text))).collect()
+}
+
+/// Each different message of a step, with its receivers.
+fn messages(course: &Course, entry: &Entry, shown: &BTreeSet<usize>) -> Vec<String> {
+    let mut groups: Vec<Vec<&Sent>> = Vec::new();
+    for sent in &entry.sent {
+        match groups.iter_mut().find(|group| group[0].text == sent.text) {
+            Some(group) => group.push(sent),
+            None => groups.push(vec![sent]),
+        }
+    }
+    let receiver = |sent: &&Sent| {
+        let fate = match sent.dropped {
+            None => "",
+            Some(Dropped::Lost | Dropped::Listed) => " (lost)",
+            Some(Dropped::Cut) => " (cut off)",
+            Some(Dropped::NodeDown) => " (down)",
+        };
+        course.name(sent.to) + fate
+    };
+    let text = |group: &Vec<&Sent>| {
+        let is_shown = group.iter().any(|it| it.arrival.is_some_and(|it| shown.contains(&it)));
+        let message = if is_shown { group[0].kind.to_owned() } else { shorten(&group[0].text) };
+        format!("sends {message} to {}", group.iter().map(receiver).collect::<Vec<_>>().join(", "))
+    };
+    let more = (groups.len() > MESSAGES).then(|| format!("{} more", groups.len() - MESSAGES));
+    groups.iter().take(MESSAGES).map(text).chain(more).collect()
+}
+
+fn shorten(text: &str) -> String {
+    match text.char_indices().nth(LETTERS) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.to_owned(),
+    }
+}
+
+/// The reaction of a node without its numbers. Steps that do the same again have the same one.
+pub(super) fn reaction(entry: &Entry) -> String {
+    let events = entry.events.iter().map(|(text, _)| text.as_str());
+    let changes = entry.changes.iter().map(String::as_str);
+    let words: BTreeSet<String> = (events.chain(changes))
+        .chain(entry.sent.iter().map(|sent| sent.kind))
+        .map(|text| text.replace(|letter: char| letter.is_ascii_digit(), ""))
+        .collect();
+    words.into_iter().collect::<Vec<_>>().join(";")
+}
+
+/// The node, the kind of its input, and its reaction.
+pub(super) fn shape(entry: &Entry) -> String {
+    let input = match entry.sort {
+        Sort::Packet { kind, .. } => kind,
+        Sort::Request => "request",
+        Sort::Answer => "answer",
+        Sort::Input | Sort::Fault | Sort::Incident => &entry.what,
+    };
+    format!("{:?} {input} {}", entry.node, reaction(entry))
+}
