@@ -102,8 +102,12 @@ impl<O: Value, A: Value> Protocol for Host<O, A> {
     }
 
     fn inspect(&self, fields: &mut Fields) {
-        let connections = self.computer.known_kernel().connections.count();
-        fields.add("connections", connections as u64);
+        let kernel = self.computer.known_kernel();
+        fields.add("connections", kernel.connections.count() as u64);
+        if kernel.me < kernel.servers {
+            // The logs of a service name its peers by their addresses.
+            fields.add("address", Server::new(kernel.me).to_string());
+        }
     }
 
     fn around_run(run: &mut dyn FnMut()) {

@@ -35,13 +35,16 @@ fn summary(folder: &Path, name: &str) -> Value {
     serde_json::from_str(&text).unwrap()
 }
 
-/// The summary of a merge, without times.
+/// The summary of a merge, without times and without commands, which name its folder.
 fn merged(folder: &Path, sweeps: &str) -> Value {
     let done = run(folder, &format!("merge {sweeps} --shrink 0s --format json"));
     let mut record = done.record();
     assert_eq!(record["exit_code"], done.code);
     for time in ["wall_ns", "cpu_ns"] {
         record.as_object_mut().unwrap().remove(time).unwrap();
+    }
+    for finding in record["findings"].as_array_mut().unwrap() {
+        finding.as_object_mut().unwrap().remove("commands");
     }
     record
 }

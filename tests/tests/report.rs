@@ -51,6 +51,7 @@ fn a_reader_sees_the_violation_and_travels_in_time() {
     assert_eq!((&found["lanes"], &found["lanesWithoutOne"]), (&json!(4), &json!(3)));
     assert_eq!(found["canSearch"], true, "{found}");
     // Time travel.
+    assert_eq!(found["opensAtTheFirstCause"], true);
     assert_eq!(found["commitAtTheEnd"], "3");
     assert_eq!(found["commitAtTheStart"], "0");
     assert_eq!(found["causeMovesTheCursor"], true);
@@ -116,6 +117,7 @@ fn a_small_protocol_gets_the_same_report_from_its_inspect_method() {
     assert_eq!(found["problems"], json!([]));
     assert_eq!(found["fields"], json!(["term", "log", "committed"]));
     assert!(found["lanes"].as_u64() > Some(1) && found["causes"].as_u64() > Some(1), "{found}");
+    assert!(found["curve"].as_u64() > Some(1), "the moment of decision is shown: {found}");
     // The page of the sweep links to the failure.
     let found = browse(&latest.join("report.html"), include_str!("report/sweep.js"));
     assert_eq!(found["problems"], json!([]));

@@ -18,7 +18,7 @@ mod store;
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
-use protosim::{Protocol as _, Test, same};
+use protosim::{Protocol as _, Servers, Test};
 
 use crate::raft::{Bug, Entry, Raft};
 
@@ -30,16 +30,44 @@ fn test(bugs: &[Bug]) -> Test<Raft> {
         .boot(move |me, servers, boot| Raft::boot(me, servers, boot).with(&bugs))
         .operations(store::draw)
         .model(store::key, store::apply)
-        .always("one-leader-per-term", |leaders: &mut BTreeMap<u64, u8>, servers| {
-            let (me, raft): (u8, &Raft) = servers.latest();
-            if raft.is_leader() { same(leaders, raft.durable.term, me) } else { Ok(()) }
-        })
-        .always("committed-entries-agree", |log: &mut BTreeMap<usize, Entry>, servers| {
-            let (_, raft) = servers.latest();
-            let committed = raft.durable.log[..raft.committed].iter().cloned().enumerate();
-            committed.into_iter().try_for_each(|(place, entry)| same(log, place, entry))
-        })
+        .always("one-leader-per-term", one_leader_per_term)
+        .always("committed-entries-agree", committed_entries_agree)
         .sometimes("long-log", |servers| servers.latest().1.durable.log.len() > 50)
+}
+
+fn one_leader_per_term(
+    leaders: &mut BTreeMap<u64, u8>,
+    servers: &Servers<'_, Raft>,
+) -> Result<(), String> {
+    let (me, raft) = servers.latest();
+    let term = raft.durable.term;
+    match raft.is_leader().then(|| *leaders.entry(term).or_insert(me)) {
+        Some(other) if other != me => {
+            Err(format!("term {term} has two leaders, r{other} and r{me}"))
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// `log` has each committed entry, and the first server that committed it.
+fn committed_entries_agree(
+    log: &mut Vec<(u8, Entry)>,
+    servers: &Servers<'_, Raft>,
+) -> Result<(), String> {
+    let (me, raft) = servers.latest();
+    for (place, entry) in raft.durable.log[..raft.committed].iter().enumerate() {
+        match log.get(place) {
+            None => log.push((me, entry.clone())),
+            Some((first, known)) if known != entry => {
+                return Err(format!(
+                    "the committed {known:?} is lost\n\n  r{first} committed {known:?} as entry \
+                     {place}\n  r{me} committed {entry:?} as entry {place}"
+                ));
+            }
+            Some(_) => {}
+        }
+    }
+    Ok(())
 }
 
 fn main() -> ExitCode {

@@ -2,6 +2,8 @@
 //!
 //! Reads go through the log. A test can plant a bug, which the simulator must find.
 
+use std::fmt;
+
 use protosim::engine::Stream;
 use protosim::{Boot, Fields, Input, LocalTime, Output, Protocol, Request, Span};
 use serde::{Deserialize, Serialize};
@@ -9,14 +11,14 @@ use serde::{Deserialize, Serialize};
 use crate::disk;
 use crate::store::{Answer, Operation, Store};
 
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Entry {
     pub term: u64,
     /// A new leader appends an entry without a request.
     pub request: Option<(Request, Operation)>,
 }
 
-#[derive(Clone, Debug, Hash)]
+#[derive(Clone, Hash)]
 pub struct Message {
     term: u64,
     body: Body,
@@ -41,6 +43,22 @@ enum Body {
         matched: Option<usize>,
         start: usize,
     },
+}
+
+// Reports show the `Debug` texts, so short ones pay.
+impl fmt::Debug for Entry {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.request {
+            Some((_, operation)) => write!(formatter, "{operation:?} of term {}", self.term),
+            None => write!(formatter, "no-op of term {}", self.term),
+        }
+    }
+}
+
+impl fmt::Debug for Message {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{:?} in term {}", self.body, self.term)
+    }
 }
 
 /// A bug that a test plants.

@@ -145,9 +145,10 @@ fn report(
     path: Option<String>,
 ) -> Result<(), CliError> {
     match args.format {
-        Format::Json => {
-            print_record(&RunRecord::of(outcome, wall_ns, path).explained(Explained::of(system, outcome, context)))
-        }
+        Format::Json => print_record(
+            &RunRecord::of(outcome, wall_ns, path)
+                .explained(Explained::of(system, outcome, context)),
+        ),
         Format::Human => print(&text::run(system, outcome, wall_ns, context)),
     }
 }

@@ -156,7 +156,13 @@ pub(super) struct ShrinkRecord {
 
 impl ShrinkRecord {
     /// The record of a failure that was shrunk in `wall_ns` and written to the file `scenario`.
-    fn of(shrunk: &Shrunk, finding: &Finding, wall_ns: u64, scenario: String, explained: Explained) -> Self {
+    fn of(
+        shrunk: &Shrunk,
+        finding: &Finding,
+        wall_ns: u64,
+        scenario: String,
+        explained: Explained,
+    ) -> Self {
         let (size, before) = (shrunk.size, shrunk.size_before);
         Self {
             format: FORMAT,

@@ -41,8 +41,9 @@ pub(super) struct Entry {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Sort {
-    /// A node takes a packet of this kind. `is_stray` says that it is late or a duplicate.
-    Packet { from: NodeIndex, kind: &'static str, is_stray: bool },
+    /// A node takes a packet of this kind, after `nth` equal ones were sent. `is_stray` says that it
+    /// is late or a duplicate.
+    Packet { kind: &'static str, nth: u32, is_stray: bool },
     /// A node takes any other input.
     Input,
     /// A client begins a request.
@@ -85,8 +86,10 @@ struct Node {
     current: Option<usize>,
     /// The last request of a client.
     request: Option<usize>,
-    /// While a server reads its disk after a crash: its state before the crash.
+    /// The state before the crash, until the server has read its disk and sends a packet.
     before_crash: Option<Fields>,
+    /// The entry of that restart.
+    restart: Option<usize>,
 }
 
 /// The course of a run.
@@ -154,7 +157,13 @@ impl Course {
         is_shown.then(|| format!("{} {role} {fields}", self.name(node)))
     }
 
-    fn push(&mut self, at: Time, node: Option<NodeIndex>, sort: Sort, what: String) -> Option<usize> {
+    fn push(
+        &mut self,
+        at: Time,
+        node: Option<NodeIndex>,
+        sort: Sort,
+        what: String,
+    ) -> Option<usize> {
         if !self.is_on || at > self.until {
             return None;
         }
@@ -200,13 +209,23 @@ impl Course {
         }
     }
 
+    /// A fault, without a list of its nodes if it names them all.
+    fn fault_text(&self, fault: &Fault, nodes: NodeSet) -> String {
+        let text = format::fault(fault, nodes, self.servers);
+        let names = |it: &&str| nodes.iter().all(|node| it.contains(&self.name(node)));
+        let short = text.rsplit_once(", {").map(|(short, _)| short).filter(names);
+        short.unwrap_or(&text).to_owned()
+    }
+
     /// A server reads its disk in many steps. The last one stands for the whole restart.
-    fn continue_restart(&mut self, now: Time, node: NodeIndex) {
-        let events = self.current(node).map(|earlier| {
+    fn restart(&mut self, now: Time, node: NodeIndex) {
+        let earlier = self.nodes[node.index()].restart.map(|place| &mut self.entries[place]);
+        let events = earlier.map(|earlier| {
             (earlier.sort, earlier.changes) = (Sort::Input, Vec::new());
             std::mem::take(&mut earlier.events)
         });
         self.begin(now, node, Sort::Fault, "restarts", None);
+        self.nodes[node.index()].restart = self.nodes[node.index()].current;
         if let (Some(entry), Some(events)) = (self.current(node), events) {
             entry.events = events;
         }
@@ -219,13 +238,17 @@ impl Course {
         let mut fields = Fields::default();
         process.inspect(&mut fields);
         let known = &mut self.nodes[node.index()];
-        let mut changes = changes(known.before_crash.as_ref().unwrap_or(&known.fields), &fields);
-        if known.is_leader && !process.is_leader() && known.before_crash.is_none() {
+        let before_crash = known.before_crash.as_ref().filter(|_| known.restart == known.current);
+        let mut changes = changes(before_crash.unwrap_or(&known.fields), &fields);
+        if known.is_leader && !process.is_leader() && before_crash.is_none() {
             changes.push("no longer leads".to_owned());
         }
         (known.fields, known.is_leader) = (fields, process.is_leader());
         if let Some(entry) = self.current(node).filter(|_| !changes.is_empty()) {
             entry.changes = changes;
+        }
+        if self.current(node).is_some_and(|entry| !entry.sent.is_empty()) {
+            self.nodes[node.index()].before_crash = None;
         }
     }
 }
@@ -283,9 +306,8 @@ impl Listener for Course {
     }
 
     fn packet_delivered(&mut self, now: Time, packet: PacketView<'_>) {
-        let PacketName { from, to, kind, .. } = packet.name;
+        let PacketName { from, to, kind, nth, .. } = packet.name;
         let next = self.entries.len();
-        self.nodes[to.index()].before_crash = None;
         let Some(sent) = self.sent(packet.name) else {
             self.nodes[to.index()].current = None;
             return;
@@ -298,19 +320,16 @@ impl Listener for Course {
         // All that a client sends belongs to its request.
         let is_of_client = !self.is_server(from) && self.entries[sender].sort != Sort::Request;
         let trigger = if is_of_client { self.nodes[from.index()].request } else { Some(sender) };
-        let sort = Sort::Packet { from, kind: self.kinds[usize::from(kind)], is_stray };
+        let sort = Sort::Packet { kind: self.kinds[usize::from(kind)], nth, is_stray };
         self.begin(now, to, sort, &format!("← {} {text}", self.name(from)), trigger);
     }
 
     fn stimulus(&mut self, now: Time, node: NodeIndex, stimulus: Stimulus) {
         let is_restarting = self.nodes[node.index()].before_crash.is_some();
         let (what, trigger) = match stimulus {
-            Stimulus::Start if is_restarting => {
-                return self.begin(now, node, Sort::Fault, "restarts", None);
-            }
-            Stimulus::Read if is_restarting => return self.continue_restart(now, node),
+            Stimulus::Start | Stimulus::Read if is_restarting => return self.restart(now, node),
             Stimulus::Start => ("starts".to_owned(), None),
-            Stimulus::Read => ("has read its disk".to_owned(), None),
+            Stimulus::Read => ("completes a read".to_owned(), None),
             Stimulus::Written { token, is_durable } => {
                 let (began, zone) = self.writes.remove(&(node, token.0)).unwrap_or((None, "disk"));
                 let how = if is_durable { "completes" } else { "fails" };
@@ -320,7 +339,6 @@ impl Listener for Course {
             Stimulus::Command => ("gets work".to_owned(), None),
             Stimulus::Drain => ("is told to stop".to_owned(), None),
         };
-        self.nodes[node.index()].before_crash = None;
         self.begin(now, node, Sort::Input, &what, trigger);
     }
 
@@ -341,7 +359,8 @@ impl Listener for Course {
         };
         let began = self.writes.get(&(write.node, write.token.0)).and_then(|(began, _)| *began);
         let is_down = self.nodes[write.node.index()].is_down;
-        if let Some(crash) = self.current(write.node).filter(|it| is_down && !it.what.contains(&what))
+        if let Some(crash) =
+            self.current(write.node).filter(|it| is_down && !it.what.contains(&what))
         {
             crash.what += &what;
             crash.trigger = crash.trigger.or(began);
@@ -359,8 +378,10 @@ impl Listener for Course {
         self.note_state(node, process);
         self.begin(now, node, Sort::Fault, &format!("crashes{}", process.role_text()), None);
         let known = &mut self.nodes[node.index()];
-        known.is_down = known.current.is_some() || known.is_down;
-        known.before_crash.get_or_insert_with(|| known.fields.clone());
+        if known.current.is_some() {
+            (known.is_down, known.restart) = (true, None);
+            known.before_crash = Some(known.fields.clone());
+        }
     }
 
     fn node_booted(&mut self, _: Time, node: NodeIndex, _: Incarnation) {
@@ -378,14 +399,20 @@ impl Listener for Course {
                 self.begin(now, node, Sort::Answer, &event.text(), trigger);
             }
             None => {
-                let event = (event.text(), event.relevance());
-                self.current(node).into_iter().for_each(|entry| entry.events.push(event.clone()));
+                let entry = self.current(node).expect("the node has an entry");
+                entry.events.push((event.text(), event.relevance()));
             }
         }
     }
 
     fn after_step(&mut self, _: Time, node: NodeIndex, process: &dyn NodeView) {
         self.note_state(node, process);
+    }
+
+    fn panicked(&mut self, _: Time, node: NodeIndex, _: &str) {
+        if let Some(entry) = self.current(node) {
+            entry.events.push(("panics".to_owned(), Relevance::Turn));
+        }
     }
 
     fn step_begins(&mut self, _: Time, step: usize, _: NodeSet) {
@@ -408,8 +435,7 @@ impl Listener for Course {
         } else if let (Fault::Delay {}, Some(name), Some(part)) = (fault, self.last_sent, part) {
             self.sent(name).into_iter().for_each(|sent| sent.is_late = true);
             self.packet_fault(now, name, Sort::Fault, "held back", part);
-        } else if let Some(place) =
-            self.push(now, None, Sort::Fault, format::fault(fault, nodes, self.servers))
+        } else if let Some(place) = self.push(now, None, Sort::Fault, self.fault_text(fault, nodes))
         {
             self.entries[place].part = part;
         }

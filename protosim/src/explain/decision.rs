@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::Explanation;
 use crate::engine::{Seed, Time};
 use crate::format;
-use crate::run::Outcome;
+use crate::run::{Finding, FindingKind, Outcome};
 use crate::scenario::{Redraw, Scenario};
 use crate::system::System;
 
@@ -46,6 +46,23 @@ pub(super) const fn events_max(events: u64) -> u64 {
     events.saturating_mul(4).saturating_add(20_000)
 }
 
+/// The start and the times of the causes, as many as runs with this many events allow.
+fn moments(explanation: &Explanation, finding: &Finding, events: u64) -> Vec<Time> {
+    // The last causes of a failure without progress are what it repeats until the end.
+    let is_waiting = finding.kind == FindingKind::NoProgress;
+    let end = Time::from_ns(finding.at.as_ns() / if is_waiting { 2 } else { 1 });
+    let causes = explanation.causes.iter().map(|cause| cause.at);
+    let mut all: Vec<_> =
+        std::iter::once(Time::ZERO).chain(causes).filter(|at| *at < end).collect();
+    all.dedup();
+    let most = EVENTS / ROUNDS_LEAST / events.max(1);
+    match usize::try_from(most).unwrap_or(usize::MAX) {
+        most if most >= all.len() => all,
+        0..3 => Vec::new(),
+        most => (0..most).map(|place| all[place * (all.len() - 1) / (most - 1)]).collect(),
+    }
+}
+
 impl Decision {
     /// Measures the curve at the causes of `explanation`, with at most `runs` runs. It ends early
     /// when `is_over` says so. `None` if the runs were too few.
@@ -58,21 +75,17 @@ impl Decision {
         is_over: &dyn Fn() -> bool,
     ) -> Option<Self> {
         let finding = outcome.finding()?;
-        let causes = explanation.causes.iter().map(|cause| cause.at);
-        let moments = std::iter::once(Time::ZERO).chain(causes).filter(|at| *at < finding.at);
-        let mut curve: Vec<(u64, u64)> = moments.map(|at| (at.as_ns(), 0)).collect();
-        curve.dedup();
-        let moments = curve.len() as u64;
-        let rounds_max = runs.checked_div(moments)?.min(ROUNDS_MAX);
-        let least = outcome.counters.events.saturating_mul(moments * ROUNDS_LEAST);
-        if rounds_max < ROUNDS_LEAST || least > EVENTS {
+        let moments = moments(explanation, finding, outcome.counters.events);
+        let mut curve: Vec<(u64, u64)> = moments.iter().map(|at| (at.as_ns(), 0)).collect();
+        let rounds_max = runs.checked_div(moments.len() as u64)?.min(ROUNDS_MAX);
+        if rounds_max < ROUNDS_LEAST {
             return None;
         }
         let mut runner = system.runner();
         runner.limit_events(events_max(outcome.counters.events));
         let mut other = scenario.clone();
         let (mut rounds, mut events) = (0, 0);
-        while rounds < rounds_max && events < EVENTS {
+        while rounds < rounds_max && (events < EVENTS || rounds < ROUNDS_LEAST) {
             let mut next = curve.clone();
             for (at, failed) in &mut next {
                 if is_over() {

@@ -77,8 +77,11 @@ impl Nearest {
     /// What the node does in the passing run, if it gets the same packet there and reacts in
     /// another way.
     pub(super) fn other_reaction(&self, entry: &Entry) -> Option<String> {
-        let is_other = matches!(entry.sort, Sort::Packet { .. }) && self.lacks(entry);
-        let twin = self.twins(entry).next().filter(|_| is_other)?;
+        let nth = |entry: &Entry| {
+            if let Sort::Packet { nth, .. } = entry.sort { Some(nth) } else { None }
+        };
+        let mine = nth(entry).filter(|_| self.lacks(entry))?;
+        let twin = self.twins(entry).find(|twin| nth(twin) == Some(mine))?;
         let effects = wording::effects(&self.course, twin, &BTreeSet::new());
         Some(format!("in the passing run: {}", effects.join(", ")))
     }
@@ -87,10 +90,11 @@ impl Nearest {
     /// this run never takes.
     pub(super) fn passing(self, failing: &Course, is_waiting: bool) -> Passing {
         let is_later = |entry: &&Entry| entry.at >= self.since;
-        let mut known: BTreeSet<_> = failing.entries.iter().filter(is_later).map(shape).collect();
+        let key = |entry: &Entry| (entry.node, shape(entry));
+        let mut known: BTreeSet<_> = failing.entries.iter().filter(is_later).map(key).collect();
         let is_missing = |(_, entry): &(usize, &Entry)| {
             let acts = entry.sort == Sort::Answer || !entry.changes.is_empty();
-            is_later(entry) && entry.sort != Sort::Fault && acts && known.insert(shape(entry))
+            is_later(entry) && entry.sort != Sort::Fault && acts && known.insert(key(entry))
         };
         let missing = self.course.entries.iter().enumerate().filter(is_missing);
         let shown: BTreeSet<usize> =

@@ -14,7 +14,7 @@ use crate::run::{Finding, FindingKind};
 use crate::system::System;
 
 /// The most entries of an explanation.
-const ENTRIES: usize = 22;
+const ENTRIES: usize = 24;
 
 /// With more incidents than this, single packets and sectors don't explain the failure.
 const INCIDENTS: usize = 8;
@@ -74,12 +74,18 @@ struct Selection<'a> {
 }
 
 /// Selects the entries that led to the finding.
-pub(super) fn causes(course: &Course, subject: &Subject<'_>, nearest: Option<&Nearest>) -> Selected {
+pub(super) fn causes(
+    course: &Course,
+    subject: &Subject<'_>,
+    nearest: Option<&Nearest>,
+) -> Selected {
     let is_last = |entry: &Entry| {
         let is_meant = match subject.finding.kind {
             FindingKind::NotLinearizable => entry.sort == Sort::Answer,
             FindingKind::NoProgress | FindingKind::Nondeterminism => false,
-            FindingKind::Safety | FindingKind::Panic => entry.node.is_some() && entry.is_step(),
+            FindingKind::Safety | FindingKind::Panic => {
+                !matches!(entry.sort, Sort::Fault | Sort::Incident)
+            }
         };
         is_meant && entry.at == subject.finding.at
     };
@@ -88,17 +94,23 @@ pub(super) fn causes(course: &Course, subject: &Subject<'_>, nearest: Option<&Ne
     let mut selection = Selection { course, subject, is_past, selected: Selected::new() };
     if let Some(last) = last {
         selection.chain(last, 5);
+        // One step of a client may end a request and begin the next one.
+        let Entry { at, node, .. } = course.entries[last];
+        let answers =
+            selection.latest(2, |_, it| (it.at, it.node, it.sort) == (at, node, Sort::Answer));
+        answers.into_iter().for_each(|place| selection.chain(place, 5));
     }
-    selection.faults();
     if subject.is_waiting {
         selection.loops();
     }
+    selection.faults();
     selection.requests();
     if let Some(nearest) = nearest {
         selection.differences(nearest);
     }
     selection.operations();
     selection.turns();
+    selection.arrivals();
     selection.changes();
     selection.selected
 }
@@ -137,10 +149,19 @@ impl Selection<'_> {
         self.selected.get_mut(&place).into_iter().for_each(|it| it.push(remark.clone()));
     }
 
-    /// Adds an entry, the one that triggered it, and so on: at most `length` of them.
+    /// Adds an entry, the one that triggered it, and so on: at most `length` of them. Writes that
+    /// only lead to the next write are left out.
     fn chain(&mut self, place: usize, length: usize) {
         let entries = &self.course.entries;
         let places = std::iter::successors(Some(place), |place| entries[*place].trigger);
+        let is_relay = |entry: &Entry| {
+            let is_quiet = entry.events.is_empty() && entry.changes.is_empty();
+            entry.sort == Sort::Input
+                && entry.trigger.is_some()
+                && is_quiet
+                && entry.sent.is_empty()
+        };
+        let places = places.filter(|it| *it == place || !is_relay(&entries[*it]));
         places.take(length).for_each(|place| self.add(place));
     }
 
@@ -158,10 +179,9 @@ impl Selection<'_> {
     fn faults(&mut self) {
         // A fault that begins with the finding was triggered by the same event.
         let end = self.subject.finding.at;
-        let is_fault = |entry: &Entry| {
-            entry.sort == Sort::Fault && (entry.at < end || entry.node.is_some())
-        };
-        for place in self.latest(8, |_, entry| is_fault(entry)) {
+        let is_fault =
+            |entry: &Entry| entry.sort == Sort::Fault && (entry.at < end || entry.node.is_some());
+        for place in self.latest(10, |_, entry| is_fault(entry)) {
             self.chain(place, 2);
         }
         let mut incidents = self.latest(INCIDENTS + 1, |_, entry| entry.sort == Sort::Incident);
@@ -177,21 +197,22 @@ impl Selection<'_> {
     fn loops(&mut self) {
         let entries = &self.course.entries;
         let begin = self.course.healed.unwrap_or(0);
-        let mut shapes = BTreeMap::<String, Vec<usize>>::new();
+        let mut shapes = BTreeMap::<_, Vec<usize>>::new();
         for (place, entry) in entries.iter().enumerate().skip(begin).filter(|it| it.1.is_step()) {
-            shapes.entry(shape(entry)).or_default().push(place);
+            shapes.entry((entry.node, shape(entry))).or_default().push(place);
         }
         let (mut loops, once): (Vec<_>, Vec<_>) =
             shapes.into_values().partition(|places| places.len() >= REPEATS);
-        // A step that reports something says more than one that is silent.
+        // A step that reports something says more than one that is silent or reaches no node.
         loops.sort_by_key(|places| {
-            let entry = &entries[places[0]];
-            let is_silent = entry.sent.is_empty() && entry.changes.is_empty();
-            (entry.events.is_empty(), is_silent, std::cmp::Reverse(places.last().copied()))
+            let last = places[places.len() - 1];
+            let Entry { events, sent, .. } = &entries[last];
+            let is_cut_off = !sent.is_empty() && sent.iter().all(|sent| sent.dropped.is_some());
+            (is_cut_off, events.is_empty(), std::cmp::Reverse(last))
         });
         // Several nodes often do the same.
         let mut known = BTreeSet::new();
-        loops.retain(|it| known.insert(shape(&Entry { node: None, ..entries[it[0]].clone() })));
+        loops.retain(|places| known.insert(shape(&entries[places[0]])));
         for places in loops.iter().take(7) {
             let since = format::time(entries[places[0]].at);
             let remark = format!("{} times since {since}", format::count(places.len() as u64));
@@ -219,14 +240,14 @@ impl Selection<'_> {
     fn differences(&mut self, nearest: &Nearest) {
         let entries = &self.course.entries;
         self.add(nearest.fault);
-        let later = (nearest.fault..entries.len()).filter(|place| {
-            self.is_past[*place] && self.is_of_server(&entries[*place])
-        });
+        let later = (nearest.fault..entries.len())
+            .filter(|place| self.is_past[*place] && self.is_of_server(&entries[*place]));
         let later: Vec<usize> = later.filter(|place| nearest.lacks(&entries[*place])).collect();
         let acts = |place: &&usize| !entries[**place].changes.is_empty();
         later.iter().filter(acts).take(2).for_each(|place| self.add(*place));
         let mut known = BTreeSet::new();
-        let other = later.iter().filter_map(|it| Some((*it, nearest.other_reaction(&entries[*it])?)));
+        let other =
+            later.iter().filter_map(|it| Some((*it, nearest.other_reaction(&entries[*it])?)));
         for (place, remark) in other.filter(|(it, _)| known.insert(shape(&entries[*it]))).take(2) {
             self.remark(place, remark);
         }
@@ -244,9 +265,7 @@ impl Selection<'_> {
         let sides = entries.filter(|(_, entry)| relevances(entry).any(&mut is_new_side));
         let sides: Vec<usize> = sides.map(|(place, _)| place).collect();
         sides.into_iter().rev().take(3).for_each(|place| self.add(place));
-        let is_step = |relevance| {
-            matches!(relevance, Relevance::Step { operation } if operations.contains(&operation))
-        };
+        let is_step = |relevance| matches!(relevance, Relevance::Step { operation } if operations.contains(&operation));
         let steps = self.latest(3, |_, entry| {
             // Protocols have no numbers for their operations.
             let is_request = matches!(entry.sort, Sort::Request | Sort::Answer);
@@ -261,15 +280,36 @@ impl Selection<'_> {
     /// The events that changed the course of the run, such as elections, and warnings. The latest
     /// ones come with their triggers: the vote that decided an election.
     fn turns(&mut self) {
+        // Of the servers that follow the same turn, the first one says enough. A cluster without
+        // progress may take the same turn with ever new numbers.
+        let mut first = BTreeMap::new();
+        for (place, entry) in self.course.entries.iter().enumerate() {
+            let events = entry.events.iter().map(|(text, relevance)| (text, *relevance));
+            let sent = entry.sent.iter().map(|sent| (&sent.text, sent.relevance));
+            for (text, _) in events.chain(sent).filter(|it| it.1 == Relevance::Turn) {
+                let is_numbered = text.contains(|letter: char| letter.is_ascii_digit());
+                first.entry((text, (!is_numbered).then_some(place))).or_insert(place);
+            }
+        }
+        let first: BTreeSet<usize> = first.into_values().collect();
         let mut known = BTreeSet::new();
-        let turns = self.latest(5, |_, entry| {
-            let is_turn = relevances(entry).any(|relevance| relevance == Relevance::Turn);
-            is_turn && (!self.subject.is_waiting || known.insert(shape(entry)))
+        let turns = self.latest(5, |place, entry| {
+            first.contains(&place) && (!self.subject.is_waiting || known.insert(shape(entry)))
         });
         turns.iter().for_each(|place| self.add(*place));
         turns.iter().take(2).for_each(|place| self.chain(*place, 2));
         let hints = self.latest(2, |_, it| relevances(it).any(|it| it == Relevance::Hint));
         hints.into_iter().for_each(|place| self.add(place));
+    }
+
+    /// The steps in which the selected requests changed a server.
+    fn arrivals(&mut self) {
+        let arrivals = self.latest(3, |_, entry| {
+            let request = entry.trigger.filter(|it| self.course.entries[*it].sort == Sort::Request);
+            let acts = !entry.changes.is_empty() || !entry.writes.is_empty();
+            acts && request.is_some_and(|request| self.selected.contains_key(&request))
+        });
+        arrivals.into_iter().for_each(|place| self.add(place));
     }
 
     /// The last changes of the servers in the finding.

@@ -99,13 +99,15 @@ pub(super) fn reaction(entry: &Entry) -> String {
     words.into_iter().collect::<Vec<_>>().join(";")
 }
 
-/// The node, the kind of its input, and its reaction.
+/// The kind of an input and the reaction to it, whichever node it is.
 pub(super) fn shape(entry: &Entry) -> String {
     let input = match entry.sort {
         Sort::Packet { kind, .. } => kind,
         Sort::Request => "request",
         Sort::Answer => "answer",
-        Sort::Input | Sort::Fault | Sort::Incident => &entry.what,
+        Sort::Input | Sort::Fault | Sort::Incident => {
+            entry.what.split_once(' ').map_or("", |(_, input)| input)
+        }
     };
-    format!("{:?} {input} {}", entry.node, reaction(entry))
+    format!("{input} {}", reaction(entry))
 }

@@ -10,8 +10,8 @@ use super::selector::{Resolver, Selector, TriggerContext};
 use crate::engine::process::identity_of_text;
 use crate::engine::random::{Keyed, Seed};
 use crate::engine::{
-    BreakpointHit, BreakpointId, Kinds, NodeSet, Observation, Observer, Pattern, Process, Span, Stop,
-    Time, World, WorldEvent,
+    BreakpointHit, BreakpointId, Kinds, NodeSet, Observation, Observer, Pattern, Process, Span,
+    Stop, Time, World, WorldEvent,
 };
 
 /// The reason why [`Scheduler::run_until`] returned.

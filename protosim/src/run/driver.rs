@@ -4,7 +4,9 @@ use std::fmt;
 
 use super::driven::{Driven, Monitor as _, Watched, Work};
 use super::{FaultCounts, Finding, FindingKind, Unfired, panics};
-use crate::engine::{Incarnation, NodeIndex, NodeSet, NodeState, Panicked, Seed, Span, Stop, Stream, Time};
+use crate::engine::{
+    Incarnation, NodeIndex, NodeSet, NodeState, Panicked, Seed, Span, Stop, Stream, Time,
+};
 use crate::faults::{
     Fault, FaultId, Gate, Injector, Limits, Plan, Scheduler, SchedulerEvent, Settled, Skipped,
     TriggerContext,

@@ -4,9 +4,9 @@ use std::path::Path;
 
 use super::environment::Environment;
 use super::{Failed, Sweep, is_pass};
-use crate::format::{count, counted};
 use crate::explain::Explanation;
 use crate::explain::decision::{self, Decision};
+use crate::format::{count, counted};
 use crate::report::event_at::SharedText;
 use crate::report::grid::{Detail, Grid};
 use crate::report::summary::Summary;
@@ -165,7 +165,13 @@ impl Reporter<'_> {
     }
 
     /// Writes a report for a browser beside the shrunk scenario at `path`.
-    fn write_page(&self, text: &mut String, path: &Path, shrunk: &Shrunk, explanation: Explanation) {
+    fn write_page(
+        &self,
+        text: &mut String,
+        path: &Path,
+        shrunk: &Shrunk,
+        explanation: Explanation,
+    ) {
         let scenario = path.display().to_string();
         let by_seed = self.environment.command_with(&[("SCENARIO", &scenario)]);
         let context = FailureContext { explanation, by_seed: Some(by_seed), kept: None };

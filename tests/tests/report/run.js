@@ -10,8 +10,11 @@ const found = {
   title: one("h1").textContent,
   isVisible: isInside(one("h1")) && isInside(one(".violation")) && isInside(one(".lanes canvas")),
   lanes: all(".names div").length,
-  commitAtTheEnd: commit(),
+  opensAtTheFirstCause: one(".states h2 b").textContent === one(".causes li time").textContent,
 };
+one(".violation button").click();
+await drawn();
+found.commitAtTheEnd = commit();
 await press("a");
 found.messages = messages();
 await toggle("messages", "Commit ");

@@ -170,7 +170,13 @@ impl<'a> Run<'a> {
 
     /// The core must answer all outstanding requests and some new ones, and agree on a view.
     fn liveness(&mut self) -> Result<(), Ended> {
-        self.begin_phase("faults have stopped");
+        let replicas = self.driver.scenario.cluster.replicas;
+        let outside = NodeSet::first(replicas).difference(self.core);
+        let rest = format!("; not healed: {}", protosim::format::nodes(outside, replicas));
+        self.begin_phase(&format!(
+            "faults have stopped{}",
+            if outside.is_empty() { "" } else { &rest }
+        ));
         let (now, core, environment) =
             (self.driver.world.now(), self.core_replicas(), self.environment());
         self.monitor_mut().checkers_mut().begin_liveness(now, core, &environment);

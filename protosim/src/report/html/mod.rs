@@ -23,13 +23,14 @@ const PAGE: &str = include_str!("page/page.html");
 const STYLE: &str = include_str!("page/style.css");
 
 /// The scripts, in an order in which each uses only earlier ones.
-const SCRIPTS: [&str; 9] = [
+const SCRIPTS: [&str; 10] = [
     include_str!("page/basics.js"),
     include_str!("page/scale.js"),
     include_str!("page/run.js"),
     include_str!("page/drawing.js"),
     include_str!("page/diagram.js"),
     include_str!("page/clients.js"),
+    include_str!("page/logs.js"),
     include_str!("page/summary.js"),
     include_str!("page/sweep.js"),
     include_str!("page/main.js"),

@@ -109,7 +109,9 @@ pub fn run(
         unknown,
         causes: causes.iter().map(Line::of).collect(),
         violation: violation.as_ref().map(Line::of),
-        passing: passing.as_ref().map(|it| (it.sentence(), it.instead.iter().map(Line::of).collect())),
+        passing: passing
+            .as_ref()
+            .map(|it| (it.sentence(), it.instead.iter().map(Line::of).collect())),
         decision: decision.as_ref().map(|decision| (decision.sentence(), decision)),
         epoch_ms: EPOCH.as_ns() / 1_000_000,
         commands: text::commands(system, outcome, context),

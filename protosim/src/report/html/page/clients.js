@@ -13,7 +13,7 @@ function stateTable(run, diagram) {
   const show = (time) => {
     around.replaceChildren(...recordsAround(run, time).map((record) => recordLine(run, diagram, record, time)));
     title.replaceChildren(
-      "State at ", make("b", {}, run.clock(time)), " ",
+      "State at ", make("b", {}, run.clock(time)), make("span", { class: "utc" }, run.utc(time)),
       make("button", { title: "The previous event (←)", click: () => diagram.step(-1) }, "◀"),
       make("button", { title: "The next event (→)", click: () => diagram.step(1) }, "▶"),
       make("span", { class: "now" }, eventsAt(run, time)),

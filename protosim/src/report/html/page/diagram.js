@@ -1,5 +1,5 @@
-/** With more moments than this, the first view shows only the end of the story. */
-const MOMENTS_AT_FIRST = 110;
+/** With more moments than this, the first view shows only the beginning of the story. */
+const MOMENTS_AT_FIRST = 160;
 
 /** With fewer operations, the first view of a checked history shows all of them. */
 const OPERATIONS_AT_FIRST = 80;
@@ -12,7 +12,7 @@ class Diagram {
     this.hiddenKinds = run.kinds.map(() => false);
     this.hiddenNodes = run.nodes.map(() => false);
     this.shownFields = run.fields.map((_, place) => place < 3);
-    this.cursor = run.finding?.at ?? run.end;
+    this.cursor = run.causes[0]?.at ?? run.finding?.at ?? run.end;
     this.listeners = [];
     this.build();
     this.painter = new Painter(this.canvas, run);
@@ -128,10 +128,7 @@ class Diagram {
     };
     // Messages that never arrive end where they began.
     this.placeBands();
-    this.causes = (run.causes ?? []).map((cause, place) => {
-      const where = run.whereIs(cause);
-      return { ...where, place: scale.place(where.at), number: place + 1 };
-    });
+    this.causes = run.causes.map(({ at, lane }, place) => ({ lane, place: scale.place(at), number: place + 1 }));
     this.arrange();
   }
 
@@ -243,11 +240,10 @@ class Diagram {
   showStory() {
     const { run, scale, causes } = this;
     if (!run.finding || causes.length === 0) return this.showConflict();
-    const end = scale.place(run.finding.at);
-    const first = Math.min(...causes.map((cause) => cause.place), end);
     const { moments } = run;
-    const least = Math.max(lowerBound(moments, run.finding.at) - MOMENTS_AT_FIRST, 0);
-    const begin = Math.max(first, scale.place(moments[least]));
+    const begin = causes[0].place;
+    const last = moments[lowerBound(moments, run.causes[0].at) + MOMENTS_AT_FIRST] ?? Infinity;
+    const end = scale.place(Math.min(last, run.finding.at));
     const margin = Math.max((end - begin) * 0.04, scale.end * 1e-4);
     this.show(begin - margin, end + margin);
   }

@@ -8,6 +8,9 @@ const CROWDED = 16;
 /** With fewer messages in view, each has a label. */
 const MESSAGES_LABELLED = 45;
 
+/** With more messages of clients in view, they are pale and lie behind those of the servers. */
+const REQUESTS_PLAIN = 12;
+
 /** With more faults in view, the lanes of their nodes are not tinted. */
 const TINTED = 8;
 
@@ -303,12 +306,32 @@ class Painter {
     this.inView = ordinary.length + strong.length;
     const drawn = ordinary.length > MESSAGES_DRAWN ? this.thinnedOut(ordinary) : ordinary;
     this.leftOut = ordinary.length - drawn.length;
+    const behind = this.requestsBehind(drawn, strong);
+    this.context.globalAlpha = 0.25;
+    for (const row of behind) this.drawMessage(row, false, false, false);
+    this.strokeCollected();
+    this.context.globalAlpha = 1;
     const hasHeads = drawn.length < 700;
-    const hasLabels = this.inView < MESSAGES_LABELLED;
-    for (const row of drawn) this.drawMessage(row, false, hasHeads, hasLabels);
+    const hasLabels = this.inView - behind.size < MESSAGES_LABELLED;
+    for (const row of drawn) if (!behind.has(row)) this.drawMessage(row, false, hasHeads, hasLabels);
     this.strokeCollected();
     const blue = strong.length > MESSAGES_DRAWN / 5 ? this.thinnedOut(strong) : strong;
-    for (const row of blue) this.drawMessage(row, true, true, true);
+    for (const row of blue) if (!behind.has(row)) this.drawMessage(row, true, true, true);
+  }
+
+  /**
+   * The messages of clients that would cover those between the servers. Of a highlighted request,
+   * only the first and the last copy stay in front.
+   */
+  requestsBehind(ordinary, strong) {
+    const { messages, servers } = this.run;
+    const isOfClient = (row) => Math.max(messages.from[row], messages.to[row]) >= servers;
+    const [plain, marked] = [ordinary, strong].map((rows) => rows.filter(isOfClient));
+    const count = plain.length + marked.length;
+    if (count <= REQUESTS_PLAIN || count === ordinary.length + strong.length) return new Set();
+    const ends = (rows) => new Map(rows.map((row) => [messages.text[row], row])).values();
+    const inFront = new Set([...ends(marked), ...ends(marked.toReversed())]);
+    return new Set([...plain, ...marked.filter((row) => !inFront.has(row))]);
   }
 
   /** Of messages between the same nodes at almost the same place, one is enough. */
@@ -342,6 +365,7 @@ class Painter {
       context.stroke(path);
     }
     context.setLineDash([]);
+    this.collected.clear();
   }
 
   drawMessage(row, isMarked, hasHead, hasLabel) {

@@ -33,6 +33,7 @@ function runPage(run) {
     summary(run, diagram),
     diagram.element,
     stateTable(run, diagram),
+    logSection(run, diagram),
     operationsSection(run, diagram),
     commands(run),
   ].filter((part) => part !== null);

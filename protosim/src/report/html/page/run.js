@@ -3,6 +3,7 @@ const COLUMNS = {
   messages: ["at", "took", "from", "to", "kind", "text", "fate"],
   writes: ["at", "took", "node", "zone", "size", "fate"],
   events: ["at", "node", "text", "sort"],
+  logs: ["at", "node", "text"],
   operations: ["lane", "at", "returned", "text", "answer"],
 };
 
@@ -40,6 +41,7 @@ class Run {
     this.messages = table(rows.messages ?? [], COLUMNS.messages);
     this.writes = table(rows.writes ?? [], COLUMNS.writes);
     this.events = table(rows.events ?? [], COLUMNS.events);
+    this.logs = table(rows.logs ?? [], COLUMNS.logs);
     this.operations = table(data.clients.operations, COLUMNS.operations);
     this.bands = rows.bands ?? [];
     this.phases = rows.phases ?? [];
@@ -55,6 +57,12 @@ class Run {
   /** A time as people read it. */
   clock(time) {
     return moment(time);
+  }
+
+  /** The same time on a correct wall clock, as services write it into their logs. */
+  utc(time) {
+    const micros = String(Math.floor(time / 1e3) % 1e3).padStart(3, "0");
+    return new Date(this.epoch_ms + Math.floor(time / 1e6)).toISOString().replace("Z", `${micros}Z`);
   }
 
   /** The name of the client that requested an operation. */
@@ -123,6 +131,7 @@ class Run {
       times.add(operations.at[place]);
       if (operations.returned[place] >= 0) times.add(operations.returned[place]);
     }
+    for (const { at } of this.causes) times.add(at);
     if (this.finding) times.add(this.finding.at);
     return Float64Array.from(times).sort();
   }
@@ -143,22 +152,5 @@ class Run {
     const bands = this.bands.flatMap((band) => [band.begin, band.end ?? band.begin]);
     const sent = this.fields.length > 0 ? [] : this.messages.at;
     return [...this.moments, ...bands, ...sent, this.begins, this.end];
-  }
-
-  /** The place in the diagram of an event that led to the failure: see `failure_summary.rs`. */
-  whereIs([at, text]) {
-    const { messages, events, nodes } = this;
-    for (let row = lowerBound(messages.at, at); messages.at[row] === at; row++) {
-      const head = `${nodes[messages.from[row]]} → ${nodes[messages.to[row]]} `;
-      if (text.startsWith(head) && text.endsWith(this.texts[messages.text[row]])) {
-        return { at, lane: messages.from[row], message: row };
-      }
-    }
-    for (let row = lowerBound(events.at, at); events.at[row] === at; row++) {
-      if (text.startsWith(`${nodes[events.node[row]]} ${this.texts[events.text[row]]}`)) {
-        return { at, lane: events.node[row] };
-      }
-    }
-    return { at };
   }
 }

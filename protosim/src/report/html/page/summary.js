@@ -37,8 +37,9 @@ function summary(run, diagram) {
       : done;
     return make("section", { class: "summary" }, make("h1", {}, words));
   }
-  const led = run.causes.length > 0 ? causes(run, diagram) : null;
-  return make("section", { class: led ? "summary" : "summary single" }, contradiction(run), led);
+  if (run.causes.length === 0) return make("section", { class: "summary single" }, contradiction(run));
+  const verdict = make("div", {}, contradiction(run), decision(run, diagram), passing(run));
+  return make("section", { class: "summary" }, verdict, causes(run, diagram));
 }
 
 function contradiction(run) {
@@ -74,18 +75,51 @@ function markDifferences(lines) {
   return [mark(one), mark(other)];
 }
 
+/** An event and its effects. */
+function causeText({ what, effects }) {
+  const rest = effects.length > 0 && make("span", { class: "effects" }, ": ", withNodes(effects.join("; ")));
+  return make("span", {}, withNodes(what), rest);
+}
+
 /** The few events that led to the failure. Each is a link to its place in the diagram. */
 function causes(run, diagram) {
-  const entry = (number, at, text) => make(
-    "li", {},
-    make("button", { click: () => diagram.travel(at) },
-      make("i", {}, number), make("time", {}, run.clock(at)), make("span", {}, withNodes(text))),
+  const entry = (number, cause) => make(
+    "button", { click: () => diagram.travel(cause.at) },
+    make("i", {}, number), make("time", {}, run.clock(cause.at)), causeText(cause),
   );
-  const list = run.causes.map(([at, text], place) => entry(String(place + 1), at, text));
-  const { at, property } = run.finding;
-  const last = entry("!", at, property === "linearizable" ? "the history is not linearizable" : `${property} is violated`);
-  last.className = "violation";
-  return make("div", { class: "causes" }, make("h2", {}, "What led here"), make("ol", {}, list, last));
+  const list = run.causes.map((cause, place) => make("li", {}, entry(String(place + 1), cause)));
+  const show = (time) => list.forEach((item, place) => item.classList.toggle("now", run.causes[place].at === time));
+  diagram.listeners.push(show);
+  show(diagram.cursor);
+  const violation = make("div", { class: "violation" }, entry("!", run.violation));
+  return make("div", { class: "causes" }, make("h2", {}, "What led here"), make("ol", {}, list), violation);
+}
+
+/** The share of failing runs after each cause, as a curve of steps. */
+function decision(run, diagram) {
+  if (!run.decision) return null;
+  const [sentence, { curve, runs, at_ns }] = run.decision;
+  const steps = curve.map(([at, failed]) => make(
+    "button",
+    {
+      class: at >= at_ns && "decided", click: () => diagram.travel(at),
+      title: `${failed} of ${runs} runs fail that are the same up to ${run.clock(at)}`,
+    },
+    make("span", {}, make("i", { style: `height:${(failed / runs) * 100}%` })),
+    run.causes.findLastIndex((cause) => cause.at <= at) + 1 || "start",
+  ));
+  const axis = make("div", { class: "axis" }, make("span", {}, "all fail"), make("span", {}, "none"));
+  return make("div", { class: "decision" }, make("p", {}, sentence), make("div", { class: "curve" }, axis, steps));
+}
+
+/** The most similar run that passes. */
+function passing(run) {
+  if (!run.passing) return null;
+  const [sentence, instead] = run.passing;
+  const lines = instead.map((cause) => make("li", {}, make("time", {}, run.clock(cause.at)), causeText(cause)));
+  const more = lines.length > 0 && make("details", {}, make("summary", {}, "Only that run has"), make("ol", {}, lines));
+  const parts = sentence.split("`").map((part, place) => (place % 2 === 0 ? part : make("code", {}, part)));
+  return make("div", { class: "passing" }, make("p", {}, parts), more);
 }
 
 /** Commands, ready to copy. */
