@@ -132,11 +132,30 @@ fn folder_of_a_failure_stands_for_its_shrunk_scenario() {
     fs::write(failure.join("shrunk.json"), r#"{ "format": 1, "seed": 5 }"#).unwrap();
     let shrunk = replay(folder.path(), &["latest"]);
     assert_eq!(shrunk.code, 0, "{}", shrunk.printed);
-    assert!(shrunk.printed.contains("the recorded failure no longer happens"));
+    assert!(shrunk.printed.contains("this scenario no longer fails"));
     assert_eq!(run_in(folder.path(), &shrunk.command("full run")).code, 10);
     assert_eq!(replay(folder.path(), &["latest", "--exact"]).code, 10);
     let again = run_in(folder.path(), &["shrink", "latest"]);
     assert!(again.said.contains("shrunk.json is shrunk already"), "{again:?}");
+}
+
+#[test]
+fn a_program_that_was_started_in_another_way_shows_no_fix() {
+    let folder = tempfile::tempdir().unwrap();
+    let raft = vsr_tests::command::example("raft");
+    let run = |bug: Option<&str>, arguments: &str| {
+        let mut command = isolated(&raft);
+        command.current_dir(folder.path()).envs(bug.map(|bug| ("BUG", bug)));
+        Done::of(command.args(arguments.split(' ')).output().unwrap())
+    };
+    let swept = run(Some("4"), "sweep --seeds 0..20 --max-failures 1 --shrink 0s --format json");
+    let finding = &swept.record()["findings"][0];
+    assert!(finding["causes"].as_array().unwrap().len() > 3, "{finding}");
+    assert!(finding["commands"]["reproduce"].as_str().unwrap().starts_with("BUG=4 "), "{finding}");
+    let other = run(None, "replay latest");
+    assert_eq!(other.code, 30, "{other:?}");
+    assert!(other.printed.contains("shows no fix\n  reproduce   BUG=4 "), "{other:?}");
+    assert_eq!(run(None, "replay latest --bisect").code, 0);
 }
 
 #[test]

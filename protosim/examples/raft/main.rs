@@ -92,6 +92,11 @@ mod tests {
     fn a_vote_is_durable_before_it_is_sent() {
         let failed = test(&[Bug::EarlyVote]).seeds(1_130..1_140).outcome().unwrap_err();
         assert!(failed.text.contains("one-leader-per-term"), "{failed}");
+        // The report has the vote that left together with its write, and the loss of that write.
+        for cause in ["writes to disk; sends Vote", "and loses a write to disk"] {
+            let words = failed.text.split_whitespace().collect::<Vec<_>>().join(" ");
+            assert!(words.contains(cause), "`{cause}` is missing in:\n{failed}");
+        }
     }
 
     /// About one seed in 500, for the same reason.

@@ -4,7 +4,9 @@
 use std::collections::BTreeMap;
 
 use crate::engine::disk::{DiskIncident, Resolution, Write};
-use crate::engine::{Dropped, Incarnation, NodeIndex, NodeSet, PacketName, Time, Trace};
+use crate::engine::{
+    Dropped, Incarnation, NodeIndex, NodeSet, PacketName, Span, Time, Token, Trace,
+};
 use crate::faults::Fault;
 use crate::format;
 use crate::guest::{ClientEvent, Relevance};
@@ -15,6 +17,9 @@ use crate::system::System;
 
 /// The most events that are recorded. Of a longer run, the end is.
 const EVENTS_MAX: u64 = 1 << 17;
+
+/// When a packet counts as late, in hundredths of the time until a node is suspected.
+const LATE_PERCENT: u64 = 10;
 
 /// A longer value is no part of a change. It would hide the others.
 const VALUE_MAX: usize = 12;
@@ -90,6 +95,17 @@ struct Node {
     before_crash: Option<Fields>,
     /// The entry of that restart.
     restart: Option<usize>,
+    /// The writes under way, oldest first.
+    writes: Vec<OpenWrite>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct OpenWrite {
+    token: Token,
+    started: Time,
+    zone: &'static str,
+    /// The step that began it.
+    entry: Option<usize>,
 }
 
 /// The course of a run.
@@ -108,8 +124,8 @@ pub(super) struct Course {
     /// For each packet: its entry, and its place among the packets of that entry.
     packets: BTreeMap<PacketName, (usize, usize)>,
     last_sent: Option<PacketName>,
-    /// For each write by its node and token: its entry and its zone.
-    writes: BTreeMap<(NodeIndex, u64), (Option<usize>, &'static str)>,
+    /// A packet that is longer on its way is late, whatever held it back.
+    late: Span,
     /// The step of the scenario that has just begun.
     step: Option<usize>,
 }
@@ -136,7 +152,7 @@ impl Course {
             nodes: vec![Node::default(); usize::from(servers) + usize::from(clients)],
             packets: BTreeMap::new(),
             last_sent: None,
-            writes: BTreeMap::new(),
+            late: system.suspicion(scenario).percent(LATE_PERCENT),
             step: None,
         }
     }
@@ -312,11 +328,12 @@ impl Listener for Course {
             self.nodes[to.index()].current = None;
             return;
         };
-        let is_stray = sent.is_late || sent.arrival.is_some();
+        let is_marked = sent.is_late || sent.arrival.is_some();
         sent.arrival.get_or_insert(next);
         sent.dropped = None;
         let text = sent.text.clone();
         let sender = self.packets[&packet.name].0;
+        let is_stray = is_marked || now.since(self.entries[sender].at) > self.late;
         // All that a client sends belongs to its request.
         let is_of_client = !self.is_server(from) && self.entries[sender].sort != Sort::Request;
         let trigger = if is_of_client { self.nodes[from.index()].request } else { Some(sender) };
@@ -331,7 +348,10 @@ impl Listener for Course {
             Stimulus::Start => ("starts".to_owned(), None),
             Stimulus::Read => ("completes a read".to_owned(), None),
             Stimulus::Written { token, is_durable } => {
-                let (began, zone) = self.writes.remove(&(node, token.0)).unwrap_or((None, "disk"));
+                let writes = &mut self.nodes[node.index()].writes;
+                let write =
+                    writes.iter().position(|it| it.token == token).map(|it| writes.remove(it));
+                let (began, zone) = write.map_or((None, "disk"), |write| (write.entry, write.zone));
                 let how = if is_durable { "completes" } else { "fails" };
                 (format!("{how} a write to {zone}"), began)
             }
@@ -343,8 +363,13 @@ impl Listener for Course {
     }
 
     fn write_started(&mut self, _: Time, write: &Write, zone: &'static str) {
-        let began = self.nodes[write.node.index()].current;
-        self.writes.insert((write.node, write.token.0), (began, zone));
+        let Node { writes, current, .. } = &mut self.nodes[write.node.index()];
+        writes.push(OpenWrite {
+            token: write.token,
+            started: write.started,
+            zone,
+            entry: *current,
+        });
         if let Some(entry) = self.current(write.node).filter(|it| !it.writes.contains(&zone)) {
             entry.writes.push(zone);
         }
@@ -357,8 +382,9 @@ impl Listener for Course {
             Resolution::Torn { .. } => format!(" and tears a write to {zone}"),
             Resolution::Kept | Resolution::Late => return,
         };
-        let began = self.writes.get(&(write.node, write.token.0)).and_then(|(began, _)| *began);
-        let is_down = self.nodes[write.node.index()].is_down;
+        let Node { ref writes, is_down, .. } = self.nodes[write.node.index()];
+        let open = writes.iter().find(|it| (it.token, it.started) == (write.token, write.started));
+        let began = open.and_then(|open| open.entry);
         if let Some(crash) =
             self.current(write.node).filter(|it| is_down && !it.what.contains(&what))
         {
@@ -385,7 +411,9 @@ impl Listener for Course {
     }
 
     fn node_booted(&mut self, _: Time, node: NodeIndex, _: Incarnation) {
-        self.nodes[node.index()].is_down = false;
+        let node = &mut self.nodes[node.index()];
+        node.is_down = false;
+        node.writes.clear();
     }
 
     fn event(&mut self, now: Time, node: NodeIndex, event: &dyn EventView) {

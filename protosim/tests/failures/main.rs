@@ -7,3 +7,4 @@ mod late_request;
 mod lost_write;
 mod needed_servers;
 mod reported;
+mod waiting;

@@ -4,6 +4,7 @@ mod action;
 mod history;
 mod packet_faults;
 mod recording;
+mod redraw;
 mod regressions;
 mod report_text;
 mod scenario_files;

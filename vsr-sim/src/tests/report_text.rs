@@ -2,6 +2,8 @@
 
 use protosim::engine::world::Counters;
 use protosim::engine::{Seed, Span, Time};
+use protosim::explain::decision::Decision;
+use protosim::explain::{Cause, Explanation, Passing};
 use protosim::report::summary::{Regressions, Summary, Unmet};
 use protosim::report::text::{self, FailureContext, Kept, SweepContext};
 use protosim::run::{Coverage, FaultCounts, Finding, FindingKind, Outcome, Verdict};
@@ -35,10 +37,23 @@ fn failure_report_has_verdict_evidence_and_commands() {
             .to_owned(),
         at: Time::from_ns(1_847_000_000),
     };
+    let cause = |ms, what: &str, effects: &[&str]| Cause {
+        at: Time::ZERO.plus(Span::from_ms(ms)),
+        node: None,
+        what: what.to_owned(),
+        effects: effects.iter().map(|effect| (*effect).to_owned()).collect(),
+    };
+    let crash = cause(1_201, "r0 crashes", &[]);
+    let effects = ["commits op118", "commit 117→118", "sends Reply v2 req7 op118 done to c1"];
+    let curve = vec![(0, 3), (1_201_000_000, 19)];
     let context = FailureContext {
-        summary: ["    1.201000s  r0 crashes", "   1.847000s  agreement is violated"]
-            .map(str::to_owned)
-            .to_vec(),
+        explanation: Explanation {
+            title: String::new(),
+            causes: vec![crash.clone(), cause(1_847, "r1 ← r2 PrepareOk v2 op118", &effects)],
+            violation: Some(cause(1_847, "agreement is violated", &[])),
+            passing: Some(Passing { part: "1".to_owned(), without: crash, instead: Vec::new() }),
+            decision: Some(Decision { at_ns: Some(1_201_000_000), runs: 20, curve }),
+        },
         by_seed: Some("vsr-sim --seed 42".to_owned()),
         kept: Some(Kept { replay: "f".to_owned(), scenario: "f/s.json".to_owned() }),
     };
@@ -57,8 +72,13 @@ FAIL  seed 42  agreement  after 1.847 s of virtual time, 31,204 events
   c1 asked
 
   What led here
-      1.201000s  r0 crashes
+     1.201000s  r0 crashes
+     1.847000s  r1 ← r2 PrepareOk v2 op118: commits op118; commit 117→118;
+                    sends Reply v2 req7 op118 done to c1
      1.847000s  agreement is violated
+
+  Decided at 1.201000s: 19 of 20 runs that differ after that fail, and 3 after 0.000000s.
+  The run passes without `r0 crashes` at 1.201000s.
 
   by seed     vsr-sim --seed 42
   reproduce   cargo run --release -p vsr-sim -- replay f
