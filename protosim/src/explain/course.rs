@@ -118,7 +118,8 @@ pub(super) struct Course {
     kinds: &'static [&'static str],
     /// The number of events that are not recorded.
     skipped: u64,
-    until: Time,
+    /// The end of the recording.
+    pub(super) until: Time,
     is_on: bool,
     nodes: Vec<Node>,
     /// For each packet: its entry, and its place among the packets of that entry.
@@ -134,6 +135,11 @@ impl Entry {
     /// Whether it is a step of a node.
     pub(super) const fn is_step(&self) -> bool {
         matches!(self.sort, Sort::Packet { .. } | Sort::Input)
+    }
+
+    /// Whether the node reported, changed or sent anything.
+    pub(super) const fn acts(&self) -> bool {
+        !(self.events.is_empty() && self.changes.is_empty() && self.sent.is_empty())
     }
 }
 
@@ -395,8 +401,13 @@ impl Listener for Course {
 
     fn disk_incident(&mut self, now: Time, incident: &DiskIncident, zone: &'static str) {
         let (name, what) = (self.name(incident.node), format::incident(incident.kind));
-        let what = format!("{name}: {what} in {zone}");
-        self.push(now, Some(incident.node), Sort::Incident, what);
+        let what = format!("{name}: {what} in ");
+        match self.entries.last_mut().filter(|last| last.at == now && last.what.starts_with(&what))
+        {
+            Some(last) if last.what.contains(zone) => {}
+            Some(last) => last.what += &format!(", {zone}"),
+            None => _ = self.push(now, Some(incident.node), Sort::Incident, what + zone),
+        }
     }
 
     fn node_crashed(&mut self, now: Time, node: NodeIndex, process: &dyn NodeView) {

@@ -19,7 +19,7 @@ const ENTRIES: usize = 24;
 /// With more incidents than this, single packets and sectors don't explain the failure.
 const INCIDENTS: usize = 8;
 
-/// A step that happens this often after the faults have stopped is part of a loop.
+/// A step that happens this often after the faults have stopped, and until the end, is a loop.
 const REPEATS: usize = 4;
 
 /// What a finding is about.
@@ -154,13 +154,7 @@ impl Selection<'_> {
     fn chain(&mut self, place: usize, length: usize) {
         let entries = &self.course.entries;
         let places = std::iter::successors(Some(place), |place| entries[*place].trigger);
-        let is_relay = |entry: &Entry| {
-            let is_quiet = entry.events.is_empty() && entry.changes.is_empty();
-            entry.sort == Sort::Input
-                && entry.trigger.is_some()
-                && is_quiet
-                && entry.sent.is_empty()
-        };
+        let is_relay = |it: &Entry| it.sort == Sort::Input && it.trigger.is_some() && !it.acts();
         let places = places.filter(|it| *it == place || !is_relay(&entries[*it]));
         places.take(length).for_each(|place| self.add(place));
     }
@@ -185,8 +179,11 @@ impl Selection<'_> {
             self.chain(place, 2);
         }
         let mut incidents = self.latest(INCIDENTS + 1, |_, entry| entry.sort == Sort::Incident);
-        let mut strays =
-            self.latest(3, |_, entry| matches!(entry.sort, Sort::Packet { is_stray: true, .. }));
+        let mut known = BTreeSet::new();
+        let mut strays = self.latest(3, |_, entry| {
+            let is_stray = matches!(entry.sort, Sort::Packet { is_stray: true, .. });
+            is_stray && (entry.acts() || !entry.writes.is_empty()) && known.insert(shape(entry))
+        });
         if incidents.len() > INCIDENTS {
             (incidents, strays) = (Vec::new(), Vec::new());
         }
@@ -201,8 +198,10 @@ impl Selection<'_> {
         for (place, entry) in entries.iter().enumerate().skip(begin).filter(|it| it.1.is_step()) {
             shapes.entry((entry.node, shape(entry))).or_default().push(place);
         }
-        let (mut loops, once): (Vec<_>, Vec<_>) =
-            shapes.into_values().partition(|places| places.len() >= REPEATS);
+        let middle = begin.midpoint(entries.len());
+        let is_loop =
+            |places: &Vec<usize>| places.len() >= REPEATS && places.last() > Some(&middle);
+        let (mut loops, once): (Vec<_>, Vec<_>) = shapes.into_values().partition(is_loop);
         // A step that reports something says more than one that is silent or reaches no node.
         loops.sort_by_key(|places| {
             let last = places[places.len() - 1];

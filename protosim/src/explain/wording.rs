@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::Cause;
 use super::course::{Course, Entry, Sent, Sort};
-use crate::engine::Dropped;
+use crate::engine::{Dropped, Time};
 use crate::format;
 use crate::guest::Relevance;
 
@@ -63,8 +63,11 @@ fn messages(course: &Course, entry: &Entry, shown: &BTreeSet<usize>) -> Vec<Stri
             None => groups.push(vec![sent]),
         }
     }
+    // A packet of the last step had no time to arrive, and a passing run has no last moment.
+    let is_earlier = entry.at < course.until && course.until < Time::MAX;
     let receiver = |sent: &&Sent| {
         let fate = match sent.dropped {
+            None if sent.arrival.is_none() && is_earlier => " (on its way)",
             None => "",
             Some(Dropped::Lost | Dropped::Listed) => " (lost)",
             Some(Dropped::Cut) => " (cut off)",
