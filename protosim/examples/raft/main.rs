@@ -21,6 +21,7 @@ use std::process::ExitCode;
 use protosim::{Protocol as _, Servers, Test};
 
 use crate::raft::{Bug, Entry, Raft};
+use crate::store::Operation;
 
 const BUGS: [Bug; 4] = [Bug::EarlyVote, Bug::OldTerm, Bug::StaleRead, Bug::FollowerRead];
 
@@ -31,7 +32,9 @@ fn test(bugs: &[Bug]) -> Test<Raft> {
         .operations(store::draw)
         .model(store::key, store::apply)
         .always("one-leader-per-term", one_leader_per_term)
-        .always("committed-entries-agree", committed_entries_agree)
+        // A lost write harms a client. It has a name of its own, so that the shrinker keeps it.
+        .always("committed-writes-stay", |log, servers| committed_stays(log, servers, loses_write))
+        .always("committed-entries-agree", |log, servers| committed_stays(log, servers, Entry::ne))
         .sometimes("long-log", |servers| servers.latest().1.durable.log.len() > 50)
 }
 
@@ -49,16 +52,21 @@ fn one_leader_per_term(
     }
 }
 
-/// `log` has each committed entry, and the first server that committed it.
-fn committed_entries_agree(
+/// Compares the committed entries of a server with `log`, which has each committed entry and the
+/// first server that committed it.
+fn committed_stays(
     log: &mut Vec<(u8, Entry)>,
     servers: &Servers<'_, Raft>,
+    is_lost: fn(&Entry, &Entry) -> bool,
 ) -> Result<(), String> {
     let (me, raft) = servers.latest();
-    for (place, entry) in raft.durable.log[..raft.committed].iter().enumerate() {
+    let Some(committed) = raft.durable.log.get(..raft.committed) else {
+        return Err(format!("r{me} has truncated a committed entry"));
+    };
+    for (place, entry) in committed.iter().enumerate() {
         match log.get(place) {
             None => log.push((me, entry.clone())),
-            Some((first, known)) if known != entry => {
+            Some((first, known)) if is_lost(known, entry) => {
                 return Err(format!(
                     "the committed {known:?} is lost\n\n  r{first} committed {known:?} as entry \
                      {place}\n  r{me} committed {entry:?} as entry {place}"
@@ -68,6 +76,10 @@ fn committed_entries_agree(
         }
     }
     Ok(())
+}
+
+fn loses_write(known: &Entry, entry: &Entry) -> bool {
+    matches!(known.request, Some((_, Operation::Put(..)))) && known.request != entry.request
 }
 
 fn main() -> ExitCode {
