@@ -101,6 +101,10 @@ impl<O: Value, A: Value> Protocol for Host<O, A> {
         Some(message.identity)
     }
 
+    fn is_transport(message: &Segment) -> bool {
+        !matches!(message.kind, SegmentKind::Data | SegmentKind::Datagram | SegmentKind::Reset)
+    }
+
     fn inspect(&self, fields: &mut Fields) {
         let kernel = self.computer.known_kernel();
         fields.add("connections", kernel.connections.count() as u64);

@@ -148,6 +148,8 @@ pub enum Relevance {
     Hint,
     /// Daily work.
     Routine,
+    /// It only opens, confirms or closes a connection.
+    Transport,
 }
 
 /// The counter behind the identity of a packet or an event. The shrinker renumbers identities when

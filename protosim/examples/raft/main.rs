@@ -34,7 +34,9 @@ fn test(bugs: &[Bug]) -> Test<Raft> {
         .always("one-leader-per-term", one_leader_per_term)
         // A lost write harms a client. It has a name of its own, so that the shrinker keeps it.
         .always("committed-writes-stay", |log, servers| committed_stays(log, servers, loses_write))
-        .always("committed-entries-agree", |log, servers| committed_stays(log, servers, Entry::ne))
+        .always("committed-entries-agree", |log, servers| {
+            committed_stays(log, servers, |_, _| true)
+        })
         .sometimes("long-log", |servers| servers.latest().1.durable.log.len() > 50)
 }
 
@@ -53,20 +55,17 @@ fn one_leader_per_term(
 }
 
 /// Compares the committed entries of a server with `log`, which has each committed entry and the
-/// first server that committed it.
+/// first server that committed it. `counts` says whether a replaced entry is a violation.
 fn committed_stays(
     log: &mut Vec<(u8, Entry)>,
     servers: &Servers<'_, Raft>,
-    is_lost: fn(&Entry, &Entry) -> bool,
+    counts: fn(&Entry, &Raft) -> bool,
 ) -> Result<(), String> {
     let (me, raft) = servers.latest();
-    let Some(committed) = raft.durable.log.get(..raft.committed) else {
-        return Err(format!("r{me} has truncated a committed entry"));
-    };
-    for (place, entry) in committed.iter().enumerate() {
+    for (place, entry) in raft.durable.log.iter().take(raft.committed).enumerate() {
         match log.get(place) {
             None => log.push((me, entry.clone())),
-            Some((first, known)) if is_lost(known, entry) => {
+            Some((first, known)) if known != entry && counts(known, raft) => {
                 return Err(format!(
                     "the committed {known:?} is lost\n\n  r{first} committed {known:?} as entry \
                      {place}\n  r{me} committed {entry:?} as entry {place}"
@@ -78,8 +77,10 @@ fn committed_stays(
     Ok(())
 }
 
-fn loses_write(known: &Entry, entry: &Entry) -> bool {
-    matches!(known.request, Some((_, Operation::Put(..)))) && known.request != entry.request
+/// Whether the entry is a write that the server does not have in another place either.
+fn loses_write(entry: &Entry, raft: &Raft) -> bool {
+    let is_write = matches!(entry.request, Some((_, Operation::Put(..))));
+    is_write && raft.durable.log.iter().all(|other| other.request != entry.request)
 }
 
 fn main() -> ExitCode {

@@ -49,6 +49,8 @@ pub(super) enum Sort {
     /// A node takes a packet of this kind, after `nth` equal ones were sent. `is_stray` says that it
     /// is late or a duplicate.
     Packet { kind: &'static str, nth: u32, is_stray: bool },
+    /// A node takes a packet that only opens, confirms or closes a connection.
+    Transport,
     /// A node takes any other input.
     Input,
     /// A client begins a request.
@@ -134,12 +136,17 @@ pub(super) struct Course {
 impl Entry {
     /// Whether it is a step of a node.
     pub(super) const fn is_step(&self) -> bool {
-        matches!(self.sort, Sort::Packet { .. } | Sort::Input)
+        matches!(self.sort, Sort::Packet { .. } | Sort::Transport | Sort::Input)
     }
 
     /// Whether the node reported, changed or sent anything.
-    pub(super) const fn acts(&self) -> bool {
-        !(self.events.is_empty() && self.changes.is_empty() && self.sent.is_empty())
+    pub(super) fn acts(&self) -> bool {
+        !self.events.is_empty() || !self.changes.is_empty() || self.messages().next().is_some()
+    }
+
+    /// The packets that it sent, except those that only serve a connection.
+    pub(super) fn messages(&self) -> impl Iterator<Item = &Sent> {
+        self.sent.iter().filter(|sent| sent.relevance != Relevance::Transport)
     }
 }
 
@@ -266,7 +273,9 @@ impl Course {
             changes.push("no longer leads".to_owned());
         }
         (known.fields, known.is_leader) = (fields, process.is_leader());
-        if let Some(entry) = self.current(node).filter(|_| !changes.is_empty()) {
+        // A step that only serves a connection changes nothing that matters.
+        let matters = |entry: &&mut Entry| entry.sort != Sort::Transport || entry.acts();
+        if let Some(entry) = self.current(node).filter(matters).filter(|_| !changes.is_empty()) {
             entry.changes = changes;
         }
         if self.current(node).is_some_and(|entry| !entry.sent.is_empty()) {
@@ -337,13 +346,15 @@ impl Listener for Course {
         let is_marked = sent.is_late || sent.arrival.is_some();
         sent.arrival.get_or_insert(next);
         sent.dropped = None;
-        let text = sent.text.clone();
+        let (text, is_transport) = (sent.text.clone(), sent.relevance == Relevance::Transport);
         let sender = self.packets[&packet.name].0;
         let is_stray = is_marked || now.since(self.entries[sender].at) > self.late;
         // All that a client sends belongs to its request.
         let is_of_client = !self.is_server(from) && self.entries[sender].sort != Sort::Request;
         let trigger = if is_of_client { self.nodes[from.index()].request } else { Some(sender) };
-        let sort = Sort::Packet { kind: self.kinds[usize::from(kind)], nth, is_stray };
+        let kind = self.kinds[usize::from(kind)];
+        let sort =
+            if is_transport { Sort::Transport } else { Sort::Packet { kind, nth, is_stray } };
         self.begin(now, to, sort, &format!("← {} {text}", self.name(from)), trigger);
     }
 

@@ -105,12 +105,12 @@ pub(super) fn causes(
     }
     selection.faults();
     selection.requests();
+    selection.operations();
+    selection.arrivals();
     if let Some(nearest) = nearest {
         selection.differences(nearest);
     }
-    selection.operations();
     selection.turns();
-    selection.arrivals();
     selection.changes();
     selection.selected
 }
@@ -149,14 +149,21 @@ impl Selection<'_> {
         self.selected.get_mut(&place).into_iter().for_each(|it| it.push(remark.clone()));
     }
 
-    /// Adds an entry, the one that triggered it, and so on: at most `length` of them. Writes that
-    /// only lead to the next write are left out.
+    /// Adds an entry, the one that triggered it, and so on: at most `length` of them. Steps
+    /// that only continue a write or a connection are left out.
     fn chain(&mut self, place: usize, length: usize) {
         let entries = &self.course.entries;
         let places = std::iter::successors(Some(place), |place| entries[*place].trigger);
-        let is_relay = |it: &Entry| it.sort == Sort::Input && it.trigger.is_some() && !it.acts();
+        let is_relay = |it: &Entry| {
+            matches!(it.sort, Sort::Input | Sort::Transport) && it.trigger.is_some() && !it.acts()
+        };
         let places = places.filter(|it| *it == place || !is_relay(&entries[*it]));
-        places.take(length).for_each(|place| self.add(place));
+        // One round of an exchange that repeats itself is enough.
+        let mut known = BTreeSet::new();
+        let places = places
+            .take(length)
+            .filter(|it| known.insert((entries[*it].node, shape(&entries[*it]))));
+        places.for_each(|place| self.add(place));
     }
 
     /// The places of the entries with this property, the latest first.
@@ -180,7 +187,7 @@ impl Selection<'_> {
         }
         let mut incidents = self.latest(INCIDENTS + 1, |_, entry| entry.sort == Sort::Incident);
         let mut known = BTreeSet::new();
-        let mut strays = self.latest(3, |_, entry| {
+        let mut strays = self.latest(2, |_, entry| {
             let is_stray = matches!(entry.sort, Sort::Packet { is_stray: true, .. });
             is_stray && (entry.acts() || !entry.writes.is_empty()) && known.insert(shape(entry))
         });
@@ -195,7 +202,12 @@ impl Selection<'_> {
         let entries = &self.course.entries;
         let begin = self.course.healed.unwrap_or(0);
         let mut shapes = BTreeMap::<_, Vec<usize>>::new();
-        for (place, entry) in entries.iter().enumerate().skip(begin).filter(|it| it.1.is_step()) {
+        for (place, entry) in entries
+            .iter()
+            .enumerate()
+            .skip(begin)
+            .filter(|it| it.1.is_step() && it.1.sort != Sort::Transport)
+        {
             shapes.entry((entry.node, shape(entry))).or_default().push(place);
         }
         let middle = begin.midpoint(entries.len());
@@ -301,13 +313,16 @@ impl Selection<'_> {
         hints.into_iter().for_each(|place| self.add(place));
     }
 
-    /// The steps in which the selected requests changed a server.
+    /// The first step in which a server worked on each of the last selected requests.
     fn arrivals(&mut self) {
-        let arrivals = self.latest(3, |_, entry| {
-            let request = entry.trigger.filter(|it| self.course.entries[*it].sort == Sort::Request);
-            let acts = !entry.changes.is_empty() || !entry.writes.is_empty();
-            acts && request.is_some_and(|request| self.selected.contains_key(&request))
-        });
+        let entries = &self.course.entries;
+        let requests = self.selected.keys().rev().filter(|it| entries[**it].sort == Sort::Request);
+        let arrival = |request: &usize| {
+            let works = |it: &Entry| !it.writes.is_empty() || it.acts();
+            (*request..entries.len())
+                .find(|it| entries[*it].trigger == Some(*request) && works(&entries[*it]))
+        };
+        let arrivals: Vec<usize> = requests.take(3).filter_map(arrival).collect();
         arrivals.into_iter().for_each(|place| self.add(place));
     }
 

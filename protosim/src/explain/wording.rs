@@ -57,7 +57,7 @@ fn events(entry: &Entry) -> Vec<String> {
 /// Each different message of a step, with its receivers.
 fn messages(course: &Course, entry: &Entry, shown: &BTreeSet<usize>) -> Vec<String> {
     let mut groups: Vec<Vec<&Sent>> = Vec::new();
-    for sent in &entry.sent {
+    for sent in entry.messages() {
         match groups.iter_mut().find(|group| group[0].text == sent.text) {
             Some(group) => group.push(sent),
             None => groups.push(vec![sent]),
@@ -96,7 +96,7 @@ pub(super) fn reaction(entry: &Entry) -> String {
     let events = entry.events.iter().map(|(text, _)| text.as_str());
     let changes = entry.changes.iter().map(String::as_str);
     let words: BTreeSet<String> = (events.chain(changes))
-        .chain(entry.sent.iter().map(|sent| sent.kind))
+        .chain(entry.messages().map(|sent| sent.kind))
         .map(|text| text.replace(|letter: char| letter.is_ascii_digit(), ""))
         .collect();
     words.into_iter().collect::<Vec<_>>().join(";")
@@ -106,6 +106,7 @@ pub(super) fn reaction(entry: &Entry) -> String {
 pub(super) fn shape(entry: &Entry) -> String {
     let input = match entry.sort {
         Sort::Packet { kind, .. } => kind,
+        Sort::Transport => "transport",
         Sort::Request => "request",
         Sort::Answer => "answer",
         Sort::Input | Sort::Fault | Sort::Incident => {

@@ -110,11 +110,14 @@ impl<P: Protocol> Guest for Simple<P> {
     fn message_relevance(packet: &Packet<P>) -> Relevance {
         let message = match packet {
             Packet::Server(message) | Packet::Segment(Segment::Message { message, .. }) => message,
-            Packet::Segment(_) | Packet::Request { .. } | Packet::Answer { .. } => {
-                return Relevance::Routine;
-            }
+            Packet::Segment(_) => return Relevance::Transport,
+            Packet::Request { .. } | Packet::Answer { .. } => return Relevance::Routine,
         };
-        if P::is_important(message) { Relevance::Turn } else { Relevance::Routine }
+        match (P::is_important(message), P::is_transport(message)) {
+            (true, _) => Relevance::Turn,
+            (false, true) => Relevance::Transport,
+            (false, false) => Relevance::Routine,
+        }
     }
 
     fn message_text(_: &Spec<P>, packet: &Packet<P>) -> String {

@@ -126,6 +126,13 @@ pub trait Protocol: Debug + Sized + 'static {
         false
     }
 
+    /// Whether the message only opens, confirms or closes a connection. The explanation of a
+    /// failure leaves such messages out.
+    fn is_transport(message: &Self::Message) -> bool {
+        let _ = message;
+        false
+    }
+
     /// Names the interesting parts of the state, for traces, reports and scenario files.
     fn inspect(&self, fields: &mut Fields) {
         let _ = fields;

@@ -244,7 +244,8 @@ impl Listener for Diagram {
             Relevance::Side { .. }
             | Relevance::Step { .. }
             | Relevance::Hint
-            | Relevance::Routine => Sort::Ordinary,
+            | Relevance::Routine
+            | Relevance::Transport => Sort::Ordinary,
         };
         self.push_event(now, node, &event.text(), sort);
         if let Some(line) = event.log_line().filter(|_| self.is_on) {
