@@ -33,26 +33,27 @@ fn with_example(command: &str, program: Option<&Path>) -> String {
     }
 }
 
+/// `command` with the flag for this profile of Cargo instead of its own one.
 fn with_profile(command: &str, profile: Option<&str>) -> String {
-    let has_profile = command.contains("--release") || command.contains("--profile");
-    match (profile, command.strip_prefix("cargo run")) {
-        (Some(profile), Some(rest)) if !has_profile => format!("cargo run {profile}{rest}"),
-        _ => command.to_owned(),
+    let (Some(profile), Some(rest)) = (profile, command.strip_prefix("cargo run")) else {
+        return command.to_owned();
+    };
+    let rest = rest.strip_prefix(" --release").unwrap_or(rest);
+    match profile {
+        _ if rest.contains("--release") || rest.contains("--profile") => command.to_owned(),
+        "debug" => format!("cargo run{rest}"),
+        "release" => format!("cargo run --release{rest}"),
+        name => format!("cargo run --profile {name}{rest}"),
     }
 }
 
-/// The flag for the profile of a program in the target folder of Cargo, unless it is the default
-/// one.
+/// The folder of the profile, if the program is where Cargo has built it.
 fn profile_of(program: &Path) -> Option<String> {
     let folder = program.parent()?;
     let is_inner = folder.ends_with("examples") || folder.ends_with("deps");
     let folder = if is_inner { folder.parent()? } else { folder };
-    let is_target = folder.ancestors().skip(1).take(2).any(|it| it.join("CACHEDIR.TAG").exists());
-    match folder.file_name()?.to_str()? {
-        "release" if is_target => Some("--release".to_owned()),
-        "debug" => None,
-        name => is_target.then(|| format!("--profile {name}")),
-    }
+    let name = folder.file_name()?.to_str()?;
+    folder.join(".cargo-lock").exists().then(|| name.to_owned())
 }
 
 #[cfg(test)]
@@ -63,9 +64,11 @@ mod tests {
     fn a_command_repeats_the_profile() {
         let command = "cargo run -p protosim --example raft --";
         let optimized = "cargo run --release -p protosim --example raft --";
-        assert_eq!(with_profile(command, Some("--release")), optimized);
-        assert_eq!(with_profile(optimized, Some("--profile fast")), optimized);
-        assert_eq!(with_profile("vsr-sim", Some("--release")), "vsr-sim");
+        assert_eq!(with_profile(command, Some("release")), optimized);
+        assert_eq!(with_profile(optimized, Some("debug")), command);
+        let fast = "cargo run --profile fast -p protosim --example raft --";
+        assert_eq!(with_profile(optimized, Some("fast")), fast);
+        assert_eq!(with_profile("vsr-sim", Some("release")), "vsr-sim");
         assert_eq!(with_profile(command, None), command);
     }
 

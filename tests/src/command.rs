@@ -111,7 +111,7 @@ impl Done {
 pub fn printed_command(printed: &str, label: &str) -> Option<Vec<String>> {
     let find = |line: &str| {
         let rest = line.trim_start().strip_prefix(label)?.trim_start();
-        Some(rest.strip_prefix("cargo run --release -p vsr-sim -- ")?.to_owned())
+        Some(rest.strip_prefix("cargo run ")?.split_once("-p vsr-sim -- ")?.1.to_owned())
     };
     let line = printed.lines().find_map(find)?;
     Some(line.split_whitespace().map(str::to_owned).collect())

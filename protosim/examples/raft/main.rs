@@ -112,11 +112,11 @@ mod tests {
         }
     }
 
-    /// About one seed in 500, for the same reason.
+    /// About one seed in 300 shows this bug. The README has this one, in which a client loses a write.
     #[test]
     fn entries_of_earlier_terms_are_not_committed_by_counting() {
-        let failed = test(&[Bug::OldTerm]).seeds(490..500).outcome().unwrap_err();
-        assert!(failed.text.contains("committed-entries-agree"), "{failed}");
+        let failed = test(&[Bug::OldTerm]).seeds(1_780..1_790).outcome().unwrap_err();
+        assert!(failed.text.contains("seed 1785  committed-writes-stay"), "{failed}");
     }
 
     #[test]

@@ -122,7 +122,7 @@ impl Decision {
             Some(place) => {
                 let (before, after) = (self.curve[place - 1], self.curve[place]);
                 format!(
-                    "Decided at {}: {} runs that differ after that fail, and {} after {}.",
+                    "Decided at {}: {} runs fail that branch off there, and {} from {}.",
                     time(after),
                     share(after),
                     before.1,
@@ -132,7 +132,7 @@ impl Decision {
             None => {
                 let last = self.curve[self.curve.len() - 1];
                 let (share, time) = (share(last), time(last));
-                format!("Open until the end: only {share} runs that differ after {time} fail.")
+                format!("Open until the end: only {share} runs fail that branch off at {time}.")
             }
         }
     }

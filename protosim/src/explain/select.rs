@@ -55,6 +55,12 @@ impl<'a> Subject<'a> {
             || entry.sort == Sort::Answer && has(format!(".. {time}"))
     }
 
+    /// Whether the message of the finding has the text of this request, such as `Put(1, 7)`.
+    fn quotes(&self, entry: &Entry) -> bool {
+        let operation = entry.what.splitn(3, ' ').nth(2).filter(|text| text.len() > 3);
+        entry.sort == Sort::Request && operation.is_some_and(|it| self.finding.message.contains(it))
+    }
+
     /// Whether the entry is a step of a server in the finding. Any server may be the cause of a
     /// finding that names none.
     fn names(&self, entry: &Entry) -> bool {
@@ -244,6 +250,14 @@ impl Selection<'_> {
         let listed = self.latest(8, |_, entry| self.subject.lists(entry));
         listed.iter().for_each(|place| self.add(*place));
         listed.iter().take(6).for_each(|place| self.chain(*place, 2));
+        let entries = &self.course.entries;
+        for request in self.latest(2, |_, entry| listed.is_empty() && self.subject.quotes(entry)) {
+            self.add(request);
+            let key = (entries[request].node, Sort::Answer);
+            let answer =
+                (request..entries.len()).find(|it| (entries[*it].node, entries[*it].sort) == key);
+            answer.into_iter().for_each(|answer| self.chain(answer, 2));
+        }
     }
 
     /// The first steps that the passing run lacks, and those in which a node reacts to the same
@@ -277,10 +291,13 @@ impl Selection<'_> {
         let sides: Vec<usize> = sides.map(|(place, _)| place).collect();
         sides.into_iter().rev().take(3).for_each(|place| self.add(place));
         let is_step = |relevance| matches!(relevance, Relevance::Step { operation } if operations.contains(&operation));
+        // Protocols have no numbers for their operations. The last ones stand in for quoted ones.
+        let has_request =
+            self.selected.keys().any(|it| self.course.entries[*it].sort == Sort::Request);
+        let takes_any = operations.contains(&0) && !has_request;
         let steps = self.latest(3, |_, entry| {
-            // Protocols have no numbers for their operations.
             let is_request = matches!(entry.sort, Sort::Request | Sort::Answer);
-            relevances(entry).any(is_step) || is_request && operations.contains(&0)
+            relevances(entry).any(is_step) || is_request && takes_any
         });
         for place in steps {
             let is_answer = self.course.entries[place].sort == Sort::Answer;

@@ -74,7 +74,9 @@ fn next_steps(system: &System, context: &FailureContext) -> String {
     let Some(by_seed) = &context.by_seed else { return String::new() };
     let command = system.names().command;
     format!(
-        "\nNext, watch this run, or search many seeds for a failure:\n\n  {by_seed} --trace grid\n\
+        "\nNext, watch this run here or in a browser, or search many seeds for a failure:\n\n\
+         \x20 {by_seed} --trace grid\n\
+         \x20 {by_seed} --report run.html\n\
          \x20 {command} sweep --duration 1m\n"
     )
 }

@@ -57,12 +57,8 @@ fn failure_report_has_verdict_evidence_and_commands() {
         by_seed: Some("vsr-sim --seed 42".to_owned()),
         kept: Some(Kept { replay: "f".to_owned(), scenario: "f/s.json".to_owned() }),
     };
-    let text = text::run(
-        &crate::system(AnyService::default()),
-        &outcome(Verdict::Fail(Box::new(finding))),
-        0,
-        &context,
-    );
+    let system = crate::system(AnyService::default());
+    let text = text::run(&system, &outcome(Verdict::Fail(Box::new(finding))), 0, &context);
     let expected = "\
 FAIL  seed 42  agreement  after 1.847 s of virtual time, 31,204 events
 
@@ -77,17 +73,17 @@ FAIL  seed 42  agreement  after 1.847 s of virtual time, 31,204 events
                     sends Reply v2 req7 op118 done to c1
      1.847000s  agreement is violated
 
-  Decided at 1.201000s: 19 of 20 runs that differ after that fail, and 3 after 0.000000s.
+  Decided at 1.201000s: 19 of 20 runs fail that branch off there, and 3 from 0.000000s.
   The run passes without `r0 crashes` at 1.201000s.
 
   by seed     vsr-sim --seed 42
-  reproduce   cargo run --release -p vsr-sim -- replay f
-  look        cargo run --release -p vsr-sim -- replay f --trace grid
-  state       cargo run --release -p vsr-sim -- replay f --at 1.847000s
-  shrink      cargo run --release -p vsr-sim -- shrink f
+  reproduce   PROGRAM replay f
+  look        PROGRAM replay f --trace grid
+  state       PROGRAM replay f --at 1.847000s
+  shrink      PROGRAM shrink f
   keep        mkdir -p scenarios/regressions && cp f/s.json scenarios/regressions/NAME.json
 ";
-    assert_eq!(text, expected);
+    assert_eq!(text, expected.replace("PROGRAM", system.names().command));
 }
 
 #[test]

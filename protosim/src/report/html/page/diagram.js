@@ -242,8 +242,9 @@ class Diagram {
     if (!run.finding || causes.length === 0) return this.showConflict();
     const { moments } = run;
     const begin = causes[0].place;
-    const last = moments[lowerBound(moments, run.causes[0].at) + MOMENTS_AT_FIRST] ?? Infinity;
-    const end = scale.place(Math.min(last, run.finding.at));
+    const last = moments[lowerBound(moments, run.causes[0].at) + MOMENTS_AT_FIRST] ?? run.end;
+    const times = [...run.causes, run.finding].map(({ at }) => at).filter((at) => at <= last);
+    const end = scale.place(times.at(-1) > times[0] ? times.at(-1) : last);
     const margin = Math.max((end - begin) * 0.04, scale.end * 1e-4);
     this.show(begin - margin, end + margin);
   }
