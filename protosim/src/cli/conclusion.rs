@@ -186,9 +186,11 @@ impl Conclusion<'_> {
             };
             let is_reported = record.known.is_none() && reports < REPORTS_MAX;
             reports += usize::from(is_reported);
-            let report = is_reported.then(|| self.explain(failure, folder));
-            let (report, explained) = report.map(|it| (it.text, it.explained)).unzip();
-            record.explained = explained;
+            let report = is_reported.then(|| {
+                let FailureReport { text, message, explained } = self.explain(failure, folder);
+                (record.message, record.explained) = (message, Some(explained));
+                text
+            });
             record.shrunk = folder.and_then(|folder| {
                 let shrunk = artefacts::shrunk_failure(folder.path(), group)?.join(SHRUNK);
                 Some(text::path(shrunk.strip_prefix(folder.path()).ok()?))

@@ -157,13 +157,17 @@ fn report(
 #[derive(Debug)]
 pub(super) struct FailureReport {
     pub(super) text: String,
+    /// Both sides of the contradiction.
+    pub(super) message: String,
     pub(super) explained: Explained,
 }
 
 impl FailureReport {
     pub(super) fn of(system: &System, outcome: &Outcome, context: &FailureContext) -> Self {
         let text = text::run(system, outcome, 0, context);
-        Self { text, explained: Explained::of(system, outcome, context) }
+        let message = outcome.finding().map(|it| system.readable(&it.message, outcome.replicas));
+        let message = message.unwrap_or_default();
+        Self { text, message, explained: Explained::of(system, outcome, context) }
     }
 }
 

@@ -97,12 +97,12 @@ fn report(
     if args.verbose {
         say(efforts(shrunk).trim_end());
     }
-    let (FailureReport { text, explained }, written) = write(&to, system, shrunk, None, wall_ns);
+    let (report, written) = write(&to, system, shrunk, None, wall_ns);
     match args.format {
         Format::Json => {
-            print_record(&ShrinkRecord::of(shrunk, finding, wall_ns, text::path(&to), explained))?;
+            print_record(&ShrinkRecord::of(shrunk, finding, wall_ns, text::path(&to), report))?;
         }
-        Format::Human => print(&text)?,
+        Format::Human => print(&report.text)?,
     }
     written?;
     Ok(exit_code_of_run(&shrunk.outcome.verdict))
@@ -161,7 +161,7 @@ impl ShrinkRecord {
         finding: &Finding,
         wall_ns: u64,
         scenario: String,
-        explained: Explained,
+        report: FailureReport,
     ) -> Self {
         let (size, before) = (shrunk.size, shrunk.size_before);
         Self {
@@ -183,8 +183,8 @@ impl ShrinkRecord {
             wall_ns,
             trace_hash: format!("{:032x}", shrunk.outcome.trace_hash),
             scenario,
-            message: finding.message.clone(),
-            explained,
+            message: report.message,
+            explained: report.explained,
         }
     }
 }

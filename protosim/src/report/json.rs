@@ -133,7 +133,7 @@ pub struct FindingRecord {
     pub property: &'static str,
     /// The number of failing seeds.
     pub seeds: u64,
-    /// Both sides of the contradiction, in the shortest run.
+    /// Both sides of the contradiction, in the shrunk scenario or else in the shortest run.
     pub message: String,
     /// The text in the list of known failures, if it is there.
     #[serde(skip_serializing_if = "Option::is_none")]
