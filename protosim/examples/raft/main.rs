@@ -112,7 +112,7 @@ mod tests {
         }
     }
 
-    /// About one seed in 300 shows this bug. The README has this one, in which a client loses a write.
+    /// About one seed in 300 shows this bug. In that of the README, a client loses a write.
     #[test]
     fn entries_of_earlier_terms_are_not_committed_by_counting() {
         let failed = test(&[Bug::OldTerm]).seeds(1_780..1_790).outcome().unwrap_err();

@@ -46,8 +46,8 @@ pub(super) struct Entry {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Sort {
-    /// A node takes a packet of this kind, after `nth` equal ones were sent. `is_stray` says that it
-    /// is late or a duplicate.
+    /// A node takes a packet of this kind, after `nth` equal ones were sent. `is_stray` says that
+    /// it is late or a duplicate.
     Packet { kind: &'static str, nth: u32, is_stray: bool },
     /// A node takes a packet that only opens, confirms or closes a connection.
     Transport,

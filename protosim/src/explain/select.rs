@@ -339,8 +339,9 @@ impl Selection<'_> {
             (*request..entries.len())
                 .find(|it| entries[*it].trigger == Some(*request) && works(&entries[*it]))
         };
-        let arrivals: Vec<usize> = requests.take(3).filter_map(arrival).collect();
-        arrivals.into_iter().for_each(|place| self.add(place));
+        for place in requests.take(3).filter_map(arrival).collect::<Vec<_>>() {
+            self.add(place);
+        }
     }
 
     /// The last changes of the servers in the finding.

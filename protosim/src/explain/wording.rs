@@ -78,7 +78,9 @@ fn messages(course: &Course, entry: &Entry, shown: &BTreeSet<usize>) -> Vec<Stri
     let text = |group: &Vec<&Sent>| {
         let is_shown = group.iter().any(|it| it.arrival.is_some_and(|it| shown.contains(&it)));
         let message = if is_shown { group[0].kind.to_owned() } else { shorten(&group[0].text) };
-        let receivers = Vec::from_iter(group.iter().map(receiver).collect::<BTreeSet<_>>());
+        let mut receivers: Vec<String> = group.iter().map(receiver).collect();
+        receivers.sort();
+        receivers.dedup();
         format!("sends {message} to {}", receivers.join(", "))
     };
     let more = (groups.len() > MESSAGES).then(|| format!("{} more", groups.len() - MESSAGES));

@@ -109,7 +109,7 @@ pub struct ReplayFields {
     /// The text of that event.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub diverged_at: Option<String>,
-    /// The program that failed, if this run passes and was started in another way. It proves no fix.
+    /// The program that failed, if this one passes but was started in another way.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_with: Option<String>,
 }
