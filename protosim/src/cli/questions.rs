@@ -100,7 +100,8 @@ impl Questions {
         };
         if wanted.is_empty() {
             let names: Vec<_> = parts.iter().map(|part| part.name.as_str()).collect();
-            let text = format!("--without: no such part. This scenario has {}", names.join(", "));
+            let names = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+            let text = format!("--without: no such part. This scenario has {names}");
             return Err(CliError::Usage(text));
         }
         wanted

@@ -247,7 +247,7 @@ impl Replayed<'_> {
         if self.args.decision {
             decide(&mut context, self.system, run);
             if context.explanation.decision.is_none() && self.outcome.finding().is_some() {
-                say("--decision: this run is too long for hundreds of runs. Shrink it first");
+                say("--decision: too few runs fit into its limits. A shorter scenario needs less");
             }
         }
         write_report(self.args.report.as_deref(), self.system, run, &context)?;

@@ -333,15 +333,15 @@ impl Selection<'_> {
     /// The first step in which a server worked on each of the last selected requests.
     fn arrivals(&mut self) {
         let entries = &self.course.entries;
-        let requests = self.selected.keys().rev().filter(|it| entries[**it].sort == Sort::Request);
+        let requests = self.latest(3, |place, entry| {
+            entry.sort == Sort::Request && self.selected.contains_key(&place)
+        });
         let arrival = |request: &usize| {
             let works = |it: &Entry| !it.writes.is_empty() || it.acts();
             (*request..entries.len())
                 .find(|it| entries[*it].trigger == Some(*request) && works(&entries[*it]))
         };
-        for place in requests.take(3).filter_map(arrival).collect::<Vec<_>>() {
-            self.add(place);
-        }
+        requests.iter().filter_map(arrival).for_each(|place| self.add(place));
     }
 
     /// The last changes of the servers in the finding.
