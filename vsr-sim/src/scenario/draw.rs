@@ -80,9 +80,7 @@ pub(super) fn ordinary(seed: Seed, overrides: &Overrides) -> Scenario {
     let size = Size { requests: workload.requests, replicas: cluster.replicas };
     resize(&mut cluster, &mut workload, overrides, &mut steps);
     draw_log(&mut seed.stream("checkpoints"), &mut cluster);
-    if let Some(interval) = slow_return {
-        cluster.fit_log(interval);
-    }
+    slow_return.into_iter().for_each(|interval| cluster.fit_log(interval));
     if let Some(large) = &large {
         large.apply_to_log(&mut cluster);
         large.apply_to_links(&cluster, &mut swarm.links);
