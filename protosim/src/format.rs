@@ -64,6 +64,7 @@ pub fn fault(fault: &Fault, struck: NodeSet, servers: u8) -> String {
             format!("hold {kinds} from {from} to {to}, {struck}")
         }
         Fault::Isolate { .. } => format!("isolate {struck}"),
+        Fault::Sleep { .. } => format!("sleep {struck}, whose monotonic clock stands still"),
         Fault::Lose { from, to, kind, identity, .. } => {
             format!("lose {kind} {identity} from {from} to {to}, {struck}")
         }
@@ -82,7 +83,6 @@ pub fn fault(fault: &Fault, struck: NodeSet, servers: u8) -> String {
         | Fault::WallBack { .. }
         | Fault::WallSet { .. }
         | Fault::Pause { .. }
-        | Fault::Sleep { .. }
         | Fault::FailFlush { .. }
         | Fault::WriteError { .. }
         | Fault::ReadError { .. }

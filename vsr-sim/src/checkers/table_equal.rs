@@ -30,11 +30,12 @@ impl Checker for TableEqual {
         let sessions = sessions
             .iter()
             .map(|(client, session, request)| format!("{client} {session} {request}"));
+        let sessions = sessions.collect::<Vec<_>>().join(", ");
         let evidence = format!(
             "{} has a checkpoint of {} with these sessions and last requests: {}\nthe log gives others",
             named.replica,
             named.checkpoint.op(),
-            sessions.collect::<Vec<_>>().join(", "),
+            if sessions.is_empty() { "none" } else { &sessions },
         );
         Some(facts.finding(&TABLE_EQUAL, "checkpoint", &evidence))
     }
