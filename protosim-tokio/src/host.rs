@@ -114,7 +114,7 @@ impl<O: Value, A: Value> Protocol for Host<O, A> {
         }
     }
 
-    fn around_run(run: &mut dyn FnMut()) {
+    fn around_run(_: protosim::engine::Seed, run: &mut dyn FnMut()) {
         crate::run::on_fresh_thread(run);
     }
 

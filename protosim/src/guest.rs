@@ -212,6 +212,12 @@ pub trait Runner<G: Guest>: Sized {
 
     /// Lets the servers of each later run make a mistake on purpose.
     fn mutate(&mut self, mutation: Option<Mutation>);
+
+    /// Lets the check of each later history take at most this many steps, if the guest has such a
+    /// limit. A history that needs more has no verdict.
+    fn limit_check(&mut self, steps: u64) {
+        let _ = steps;
+    }
 }
 
 /// A kind of cluster: its nodes, its sections of the scenario file, and its vocabulary.
@@ -234,6 +240,12 @@ pub trait Guest: Copy + Debug + Default + Eq + Send + Sync + 'static {
 
     /// The mistakes that the nodes make themselves, in addition to those of the engine.
     const MUTATIONS: &'static [Mutation] = &[];
+
+    /// Whether clients are machines that reach the servers through a transport, such as TCP.
+    const HAS_CLIENT_MACHINES: bool = false;
+
+    /// Whether the engine's mistakes are tried too. They concern messages and disks.
+    const HAS_ENGINE_MUTATIONS: bool = true;
 
     /// The process on a node: a server or a client.
     type Node: Process<Event: 'static>;

@@ -127,6 +127,20 @@ impl NodeNames {
     }
 }
 
+/// The text of a request, with the server that it asks: `Get(1) from r2`.
+pub(crate) fn with_server(text: String, server: Option<u8>) -> String {
+    match server {
+        Some(server) => format!("{text} from r{server}"),
+        None => text,
+    }
+}
+
+/// The opposite of [`with_server`]. `None` if the text names no server.
+pub(crate) fn split_server(text: &str) -> Option<(&str, u8)> {
+    let (operation, server) = text.rsplit_once(" from r")?;
+    Some((operation, server.parse().ok()?))
+}
+
 /// Parses a name such as `r3` or `c12`: whether it is a server, and its number.
 fn numbered(word: &str) -> Option<(bool, u8)> {
     let (is_server, digits) = match word.split_at_checked(1)? {

@@ -118,6 +118,9 @@ pub trait Interface: Debug + Send + Sync {
     /// See [`Guest::operations_in`].
     fn operations_in(&self, finding: &Finding, message: &str) -> BTreeSet<u64>;
 
+    /// See [`Guest::HAS_CLIENT_MACHINES`].
+    fn has_client_machines(&self) -> bool;
+
     /// The mistakes that the servers can make on purpose.
     fn mutations(&self) -> Vec<Mutation>;
 
@@ -187,6 +190,11 @@ impl Runner {
         self.0.limit_events(count);
     }
 
+    /// See [`guest::Runner::limit_check`].
+    pub fn limit_check(&mut self, steps: u64) {
+        self.0.limit_check(steps);
+    }
+
     /// Leaves each later run at this time.
     pub fn stop_at(&mut self, time: Option<Time>) {
         self.0.stop_at(time);
@@ -221,6 +229,9 @@ pub trait AnyRunner {
 
     /// See [`guest::Runner::limit_events`].
     fn limit_events(&mut self, count: u64);
+
+    /// See [`guest::Runner::limit_check`].
+    fn limit_check(&mut self, steps: u64);
 
     /// See [`guest::Runner::stop_at`].
     fn stop_at(&mut self, time: Option<Time>);
@@ -284,10 +295,15 @@ impl<G: Guest> Interface for Typed<G> {
         G::operations_in(finding, message)
     }
 
+    fn has_client_machines(&self) -> bool {
+        G::HAS_CLIENT_MACHINES
+    }
+
     fn mutations(&self) -> Vec<Mutation> {
         let kinds = (0..).take(G::Node::MESSAGE_KINDS.len());
         let to_servers = kinds.filter(|kind| G::ends_of(*kind).1 != Party::Client);
-        Mutation::of_engine(to_servers).chain(G::MUTATIONS.iter().copied()).collect()
+        let of_engine = Mutation::of_engine(to_servers).filter(|_| G::HAS_ENGINE_MUTATIONS);
+        of_engine.chain(G::MUTATIONS.iter().copied()).collect()
     }
 
     fn ends_of(&self, kind: u8) -> (Party, Party) {
@@ -352,6 +368,10 @@ impl<G: Guest> AnyRunner for TypedRunner<G> {
 
     fn stop_at(&mut self, time: Option<Time>) {
         self.0.stop_at(time);
+    }
+
+    fn limit_check(&mut self, steps: u64) {
+        self.0.limit_check(steps);
     }
 
     fn mutate(&mut self, mutation: Option<Mutation>) {

@@ -125,6 +125,8 @@ fn mistake(mutation: Mutation, system: &System) -> String {
         Mutation::SlowClock => "the clock of the first server runs at half speed",
         Mutation::ExecutedTwice => "requests are executed twice",
         Mutation::EarlierAnswer => "a client gets the answer to its request before",
+        Mutation::FileSyncIgnored => "`fsync` of a file does nothing",
+        Mutation::FolderSyncIgnored => "`fsync` of a folder does nothing",
     }
     .to_owned()
 }
@@ -141,6 +143,9 @@ const fn advice(mutation: Mutation) -> &'static str {
         }
         Mutation::LastWriteLost | Mutation::DiskLost => {
             "Nothing requires what servers write, or other servers always still have it."
+        }
+        Mutation::FileSyncIgnored | Mutation::FolderSyncIgnored => {
+            "No request reads what a crash has lost, or other servers always still have it."
         }
         Mutation::SlowClock => "This is harmless, unless the protocol relies on clocks.",
         Mutation::ExecutedTwice => {

@@ -24,6 +24,10 @@ pub enum Mutation {
     ExecutedTwice,
     /// A server answers each request like the one before.
     EarlierAnswer,
+    /// `fsync` of a file does nothing.
+    FileSyncIgnored,
+    /// `fsync` of a folder does nothing.
+    FolderSyncIgnored,
 }
 
 impl Mutation {

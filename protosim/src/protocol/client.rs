@@ -9,7 +9,7 @@ use super::shell::Shell;
 use super::step_kind::StepKind;
 use super::{Draw, Ended, Output, Protocol, Request};
 use crate::engine::process::{Context, Input};
-use crate::engine::{Boot, LocalTime, Mutation, NodeIndex};
+use crate::engine::{Boot, LocalTime, Mutation, NodeIndex, Span};
 
 /// An order of the driver to a client: its operations from number `next` up to `until`.
 #[derive(Debug)]
@@ -18,7 +18,21 @@ pub struct Work<P: Protocol> {
     pub(super) until: u32,
     /// The number of the first operation that is not drawn, and these operations.
     pub(super) requests: (u32, Vec<Drawn<P>>),
+    /// Whether the faults have stopped.
+    pub(super) is_late: bool,
 }
+
+impl<P: Protocol> Work<P> {
+    /// The operation with this number, if a step requests it.
+    fn listed(&self, number: u32) -> Option<&Drawn<P>> {
+        let (first, requests) = &self.requests;
+        requests.get(number.checked_sub(*first)? as usize)
+    }
+}
+
+/// How long a machine waits after it gave up one, two or more requests in a row, in percent of
+/// [`Protocol::PATIENCE`]. Otherwise a server that is down would use up the workload at once.
+const BACKOFF_PERCENTS: [u64; 6] = [0, 2, 8, 30, 120, 400];
 
 /// A client process. After a crash, the next process has a new name and new request numbers.
 #[derive(Debug)]
@@ -31,12 +45,15 @@ pub struct Client<P: Protocol> {
     number: u32,
     work: Work<P>,
     open: Option<P::Operation>,
+    booted: LocalTime,
     /// When the last request was sent for the first time.
     since: LocalTime,
     /// The server that receives the next request.
     server: u8,
     deadline: Option<LocalTime>,
     machine: Option<Machine<P>>,
+    /// How many requests in a row its machine has given up.
+    failures: usize,
     /// The last answer, for [`Mutation::EarlierAnswer`].
     earlier: Option<P::Answer>,
 }
@@ -66,10 +83,10 @@ impl<P: Protocol> Client<P> {
         let index = node - config.servers;
         let name = (u64::from(boot.incarnation.number()) + 1) << 8 | u64::from(node);
         let server = index % config.servers;
-        let work = Work { next: 0, until: 0, requests: (0, Vec::new()) };
+        let work = Work { next: 0, until: 0, requests: (0, Vec::new()), is_late: false };
         let start = || Machine {
             protocol: (config.spec.rules().boot)(node, config.servers, boot),
-            shell: Shell::new(config.machines, boot),
+            shell: Shell::new(config.machines, config.mutation, boot),
         };
         let machine = P::CLIENTS_ARE_MACHINES.then(start);
         Self {
@@ -79,10 +96,12 @@ impl<P: Protocol> Client<P> {
             number: 0,
             work,
             open: None,
+            booted: boot.now,
             since: boot.now,
             server,
             deadline: None,
             machine,
+            failures: 0,
             earlier: None,
         }
     }
@@ -175,20 +194,42 @@ impl<P: Protocol> Client<P> {
         if self.open.is_some() {
             return;
         }
-        let pause =
-            Draw::new(self.config.seed, self.index, self.work.next).pause(self.config.think_max);
+        let draw = Draw::new(self.config.seed, self.index, self.work.next);
+        let pause = match self.machine {
+            Some(_) => self.pause_of_machine(now, &draw),
+            None => draw.pause(self.config.think_max),
+        };
         self.deadline = (self.work.next < self.work.until).then(|| now.plus(pause));
+    }
+
+    /// Machines work in rounds, which begin at multiples of `think_max`. So their requests meet,
+    /// and yet last for the whole run. The request of a step begins at once.
+    fn pause_of_machine(&self, now: LocalTime, draw: &Draw) -> Span {
+        if self.work.listed(self.work.next).is_some() {
+            return Span::ZERO;
+        }
+        let round = self.config.think_max;
+        let backoff = BACKOFF_PERCENTS[self.failures.min(BACKOFF_PERCENTS.len() - 1)];
+        let pause =
+            draw.pause(Span::from_ns(round.as_ns() / 200).max(P::PATIENCE.percent(backoff)));
+        if round.is_zero() || self.work.is_late || !draw.begins_round() {
+            return pause;
+        }
+        pause.plus(Span::from_ns(round.as_ns() - now.since(self.booted).as_ns() % round.as_ns()))
     }
 
     fn invoke(&mut self, now: LocalTime, context: &mut Context<'_, Node<P>>) {
         let number = self.work.next;
         self.work.next += 1;
         self.number += 1;
-        let (first, requests) = &self.work.requests;
-        let listed = number.checked_sub(*first).and_then(|place| requests.get(place as usize));
+        let listed = self.work.listed(number).cloned();
         let draw = Draw::new(self.config.seed, self.index, number).among(self.config.servers);
-        self.server = draw.other_server().unwrap_or(self.server);
-        let drawn = listed.cloned().unwrap_or_else(|| self.config.spec.drawn(draw));
+        // After the faults, a machine stays with a server that answers: others may be cut off.
+        let stays = self.machine.is_some() && (self.work.is_late || listed.is_some());
+        let other = draw.other_server().filter(|_| !stays);
+        let mut drawn = listed.unwrap_or_else(|| self.config.spec.drawn(draw));
+        self.server = drawn.server.or(other).unwrap_or(self.server);
+        drawn.server = (self.machine.is_some() && self.config.servers > 1).then_some(self.server);
         self.open = Some(drawn.operation.clone());
         self.since = now;
         context.event(Event::Invoked { number, drawn });
@@ -229,15 +270,22 @@ impl<P: Protocol> Client<P> {
         context: &mut Context<'_, Node<P>>,
     ) {
         let Some(machine) = &mut self.machine else { return };
-        let (machines, step) = (self.config.machines, StepKind::START);
+        let (machines, server, step) = (self.config.machines, self.server, StepKind::START);
         let Machine { protocol, shell } = machine;
-        let mut out = Output { context, shell, machines, step, ended: None };
+        let mut out = Output { context, shell, machines, server, step, ended: None };
         protocol.step(now, input, &mut out);
         let Some(ended) = out.ended else { return };
         assert!(self.open.take().is_some(), "a client ended a request twice");
         context.event(match ended {
-            Ended::Answered(answer) => Event::Returned(self.answered(answer)),
-            Ended::GivenUp => Event::GaveUp,
+            Ended::Answered(answer) => {
+                self.failures = 0;
+                Event::Returned(self.answered(answer))
+            }
+            Ended::GivenUp => {
+                self.failures += 1;
+                self.server = (self.server + 1) % self.config.servers;
+                Event::GaveUp
+            }
         });
         self.think(now);
     }

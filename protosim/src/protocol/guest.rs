@@ -16,7 +16,7 @@ use crate::faults::selector::any_of;
 use crate::faults::{Resolver, Selector, TriggerContext};
 use crate::guest::{ClientEvent, Guest, Relevance, Seen};
 use crate::model::HistoryVerdict;
-use crate::names::{BUSY, NodeNames, Party};
+use crate::names::{BUSY, NodeNames, Party, split_server, with_server};
 use crate::run::{Driven, Finding, FindingKind, Watch, Watched, Work};
 use crate::scenario::{Overrides, Profile, Scenario};
 
@@ -59,7 +59,12 @@ impl<P: Protocol> Guest for Simple<P> {
     const COMMAND: &'static str = P::COMMAND;
     const VARIABLES: &'static [&'static str] = P::VARIABLES;
     const REGRESSIONS: &'static str = "regressions";
-    const MUTATIONS: &'static [Mutation] = &[Mutation::ExecutedTwice, Mutation::EarlierAnswer];
+    const MUTATIONS: &'static [Mutation] = match P::MUTATIONS {
+        Some(mutations) => mutations,
+        None => &[Mutation::ExecutedTwice, Mutation::EarlierAnswer],
+    };
+    const HAS_CLIENT_MACHINES: bool = P::CLIENTS_ARE_MACHINES;
+    const HAS_ENGINE_MUTATIONS: bool = P::MUTATIONS.is_none();
 
     type Node = Node<P>;
     type Service = Spec<P>;
@@ -81,8 +86,17 @@ impl<P: Protocol> Guest for Simple<P> {
     }
 
     /// Accepts the `Debug` text of an operation that the test can draw. The suffix ` = 0x.../c/n`,
-    /// which the shrinker writes, names the draw and saves the search.
+    /// which the shrinker writes, names the draw and saves the search. A last suffix ` from r1`
+    /// names the server to ask.
     fn parse_operation(spec: &Spec<P>, cluster: &Cluster, text: &str) -> Result<Drawn<P>, String> {
+        if let Some((operation, server)) = split_server(text) {
+            if server >= cluster.replicas {
+                let last = cluster.replicas - 1;
+                return Err(format!("`{text}` asks r{server}, but the servers are r0 to r{last}"));
+            }
+            let drawn = Self::parse_operation(spec, cluster, operation)?;
+            return Ok(Drawn { server: Some(server), ..drawn });
+        }
         if let Some(id) = text.rsplit_once(" = ").and_then(|(_, id)| DrawId::parse(id)) {
             return Ok(spec.drawn(Draw::of(id).among(cluster.replicas)));
         }
@@ -100,7 +114,7 @@ impl<P: Protocol> Guest for Simple<P> {
     }
 
     fn operation_source(_: &Spec<P>, drawn: &Drawn<P>) -> Option<String> {
-        Some(format!("{:?} = {}", drawn.operation, drawn.id))
+        Some(with_server(format!("{:?} = {}", drawn.operation, drawn.id), drawn.server))
     }
 
     fn answer_text(_: &Spec<P>, answer: &P::Answer) -> String {
@@ -133,11 +147,13 @@ impl<P: Protocol> Guest for Simple<P> {
 
     fn event_text(_: &Spec<P>, event: &Event<P>) -> String {
         match event {
-            Event::Invoked { drawn, .. } => format!("requests {:?}", drawn.operation),
+            Event::Invoked { drawn, .. } => {
+                with_server(format!("requests {:?}", drawn.operation), drawn.server)
+            }
             Event::Returned(answer) => format!("has the answer {answer:?}"),
             Event::Leads => "becomes leader".to_owned(),
             Event::GaveUp => "gives up its request".to_owned(),
-            Event::Reported(text) => text.clone(),
+            Event::Reported(text) | Event::Remarked(text) => text.clone(),
             Event::Logged(text) => format!("logs {text}"),
         }
     }
@@ -172,7 +188,7 @@ impl<P: Protocol> Guest for Simple<P> {
             Event::Invoked { drawn, .. } => Some(ClientEvent::Invoked(drawn.clone())),
             Event::Returned(answer) => Some(ClientEvent::Returned(answer.clone())),
             Event::GaveUp => Some(ClientEvent::Restarted),
-            Event::Leads | Event::Reported(_) | Event::Logged(_) => None,
+            Event::Leads | Event::Reported(_) | Event::Logged(_) | Event::Remarked(_) => None,
         }
     }
 
@@ -202,7 +218,7 @@ impl<P: Protocol> Guest for Simple<P> {
 
     fn event_relevance(event: &Event<P>) -> Relevance {
         match event {
-            Event::Leads | Event::Reported(_) => Relevance::Turn,
+            Event::Leads | Event::Reported(_) | Event::Remarked(_) => Relevance::Turn,
             Event::Logged(line) if ["ERROR", "WARN"].iter().any(|level| line.contains(level)) => {
                 Relevance::Hint
             }
@@ -258,7 +274,8 @@ impl<P: Protocol> Driven for Simple<P> {
     fn assign(world: &mut Watched<Self>, node: NodeIndex, work: Work<'_, Drawn<P>>) {
         let Work { next, until, listed: (first, operations) } = work;
         let requests = (first, operations.to_vec());
-        world.command(node, client::Work { next, until, requests });
+        let is_late = world.observer().0.has_healed();
+        world.command(node, client::Work { next, until, requests, is_late });
     }
 
     fn is_busy(node: &Node<P>) -> bool {
@@ -295,6 +312,10 @@ impl<P: Protocol> Resolver<Node<P>, (Monitor<P>, Watch<Simple<P>>)> for Roles {
         let with_role = |is_leader: bool| -> NodeSet {
             let has_role = |node: &NodeIndex| {
                 let server = world.process(*node).and_then(Node::server);
+                let leads = |server| match P::IS_LEADER {
+                    Some(is_leader) => is_leader(server),
+                    None => world.observer().0.answered_last() == Some(*node),
+                };
                 server.is_some_and(|server| leads(server) == is_leader)
             };
             servers().filter(has_role).collect()

@@ -15,6 +15,7 @@ mod draw;
 mod expectation;
 mod fields;
 mod guest;
+mod machines;
 mod monitor;
 mod node;
 mod runner;
@@ -44,8 +45,11 @@ pub use self::spec::Spec;
 use self::step_kind::StepKind;
 pub use self::test::{Test, Unmodelled, Untested, same, test};
 pub use self::transactions::Accesses;
+pub use crate::engine::process::Load;
 use crate::engine::process::{Context, Effect};
-use crate::engine::{Boot, DiskError, LocalTime, NodeIndex, Span, Token, WallTime, Zone};
+use crate::engine::{
+    Boot, DiskError, LocalTime, Mutation, NodeIndex, Seed, Span, Token, WallTime, Zone,
+};
 
 /// A replicated protocol: what one server does.
 ///
@@ -73,6 +77,14 @@ pub trait Protocol: Debug + Sized + 'static {
     /// The names of the message kinds, for triggers and traces. At most 60.
     const MESSAGES: &'static [&'static str] = &["Message"];
 
+    /// How often drawn faults wait for each of [`Self::MESSAGES`], relative to the others. Kinds
+    /// beyond the end of the list have the weight 1.
+    const MESSAGE_WEIGHTS: &'static [u32] = &[];
+
+    /// The mistakes that `mutate` tries instead of the usual ones. The protocol makes those that
+    /// the framework cannot make: see [`Output::mutation`].
+    const MUTATIONS: Option<&'static [Mutation]> = None;
+
     /// How long a server waits before it suspects another one. It is the measure for the length of
     /// faults and runs.
     const PATIENCE: Span = Span::from_ms(150);
@@ -82,6 +94,8 @@ pub trait Protocol: Debug + Sized + 'static {
     /// Then [`Self::boot`] also starts the clients, which have the numbers from `servers` on. A
     /// client's machine gets each of its requests once, and ends it with [`Output::answer`] or
     /// [`Output::give_up`]. All machines can send messages to each other.
+    ///
+    /// Without [`Self::IS_LEADER`], the server that gave the last answer counts as the leader.
     const CLIENTS_ARE_MACHINES: bool = false;
 
     /// Whether machines talk over connections instead of single packets.
@@ -138,9 +152,10 @@ pub trait Protocol: Debug + Sized + 'static {
         let _ = fields;
     }
 
-    /// Calls `run`, which performs one whole run on this thread. A protocol with thread-local state
-    /// calls it on a fresh thread instead.
-    fn around_run(run: &mut dyn FnMut()) {
+    /// Calls `run`, which performs the whole run of `seed` on this thread. A protocol with
+    /// thread-local state calls it on a fresh thread instead.
+    fn around_run(seed: Seed, run: &mut dyn FnMut()) {
+        let _ = seed;
         run();
     }
 
@@ -233,6 +248,8 @@ pub struct Output<'a, 'b, P: Protocol> {
     shell: &'a mut Shell<P>,
     /// The number of nodes that messages can be sent to.
     machines: u8,
+    /// The server that this client asks. On a server, it is the server itself.
+    server: u8,
     step: StepKind,
     /// How the request of this client ended. Always `None` on a server.
     ended: Option<Ended<P::Answer>>,
@@ -299,6 +316,12 @@ impl<P: Protocol> Output<'_, '_, P> {
         self.carry_out(Effect::Event(node::Event::Reported(text.into())));
     }
 
+    /// As [`Self::event`], for words that may differ between runs, such as the name of a temporary
+    /// file. They are no part of the trace hash, and no step can wait for them.
+    pub fn remark(&mut self, text: impl Into<String>) {
+        self.carry_out(Effect::Event(node::Event::Remarked(text.into())));
+    }
+
     /// Adds a line to the log of this node. Traces show it. The explanation of a failure shows only
     /// lines with `WARN` or `ERROR`, if it has room: [`Self::event`] is for what changes the course
     /// of a run.
@@ -310,6 +333,25 @@ impl<P: Protocol> Output<'_, '_, P> {
     #[must_use]
     pub const fn machines(&self) -> u8 {
         self.machines
+    }
+
+    /// The server that the machine of a client must send its request to. A client mostly stays with
+    /// a server until it gives up a request.
+    #[must_use]
+    pub const fn server(&self) -> u8 {
+        self.server
+    }
+
+    /// How busy this node is. A real process would take all waiting inputs together.
+    #[must_use]
+    pub const fn load(&self) -> Load {
+        self.context.load()
+    }
+
+    /// The mistake that `mutate` tries in this run.
+    #[must_use]
+    pub const fn mutation(&self) -> Option<Mutation> {
+        self.shell.mutation
     }
 
     /// The wall clock of this node. Unlike `now` it may be wrong and may jump.

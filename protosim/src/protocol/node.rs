@@ -77,6 +77,8 @@ pub enum Event<P: Protocol> {
     Reported(String),
     /// A line in the log of a node.
     Logged(String),
+    /// As [`Self::Reported`], in words that may differ between runs.
+    Remarked(String),
 }
 
 impl<P: Protocol> process::Event for Event<P> {
@@ -88,7 +90,7 @@ impl<P: Protocol> process::Event for Event<P> {
             Self::GaveUp => (3, 0),
             Self::Reported(text) => (4, stable_hash(text)),
             // Log lines may contain numbers of threads or tasks, which depend on earlier runs.
-            Self::Logged(_) => (5, 0),
+            Self::Logged(_) | Self::Remarked(_) => (5, 0),
         }
     }
 
@@ -99,7 +101,8 @@ impl<P: Protocol> process::Event for Event<P> {
             | Self::Returned(_)
             | Self::Leads
             | Self::GaveUp
-            | Self::Logged(_) => None,
+            | Self::Logged(_)
+            | Self::Remarked(_) => None,
         }
     }
 }
@@ -109,11 +112,13 @@ impl<P: Protocol> process::Event for Event<P> {
 pub struct Drawn<P: Protocol> {
     pub(super) id: DrawId,
     pub(super) operation: P::Operation,
+    /// The server that the machine of a client asks, if there is a choice and it is made.
+    pub(super) server: Option<u8>,
 }
 
 impl<P: Protocol> Clone for Drawn<P> {
     fn clone(&self) -> Self {
-        Self { id: self.id, operation: self.operation.clone() }
+        Self { id: self.id, operation: self.operation.clone(), server: self.server }
     }
 }
 
@@ -144,8 +149,6 @@ pub struct Server<P: Protocol> {
     pub(super) protocol: P,
     shell: Box<Shell<P>>,
     machines: u8,
-    /// Whether it makes the mistake [`Mutation::ExecutedTwice`].
-    executes_twice: bool,
     leads: bool,
     /// The last step.
     step: StepKind,
@@ -254,12 +257,10 @@ impl<P: Protocol> Process for Node<P> {
         if me < config.servers {
             let protocol = (config.spec.rules().boot)(me, config.servers, boot);
             let (machines, step) = (config.machines, StepKind::START);
-            let executes_twice = config.mutation == Some(Mutation::ExecutedTwice);
             return Self::Server(Server {
                 protocol,
-                shell: Box::new(Shell::new(machines, boot)),
+                shell: Box::new(Shell::new(machines, config.mutation, boot)),
                 machines,
-                executes_twice,
                 leads: false,
                 step,
                 stuck: 0,
@@ -319,10 +320,12 @@ impl<P: Protocol> Server<P> {
     fn run(&mut self, now: LocalTime, input: Input<'_, P>, context: &mut Context<'_, Node<P>>) {
         self.step = StepKind { input: name_of(&input), leads: self.leads };
         let (machines, step, shell) = (self.machines, self.step, &mut self.shell);
-        let again = if self.executes_twice { twin_of(&input) } else { None };
-        self.protocol.step(now, input, &mut Output { context, shell, machines, step, ended: None });
+        let executes_twice = shell.mutation == Some(Mutation::ExecutedTwice);
+        let again = if executes_twice { twin_of(&input) } else { None };
+        let server = context.node().number();
+        let mut out = Output { context, shell, machines, server, step, ended: None };
+        self.protocol.step(now, input, &mut out);
         if let Some(again) = again {
-            let mut out = Output { context, shell, machines, step, ended: None };
             self.protocol.step(now, again, &mut out);
         }
     }

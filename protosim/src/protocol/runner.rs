@@ -41,6 +41,7 @@ const REST_PATIENCES: u64 = 20;
 pub struct Runner<P: Protocol> {
     spec: Spec<P>,
     events_max: u64,
+    check_steps: u64,
     until: Option<Time>,
     mutation: Option<Mutation>,
     is_recording: bool,
@@ -52,6 +53,7 @@ impl<P: Protocol> guest::Runner<Simple<P>> for Runner<P> {
         Self {
             spec: spec.clone(),
             events_max: EVENTS_MAX,
+            check_steps: CHECK_STEPS,
             until: None,
             mutation: None,
             is_recording: false,
@@ -65,7 +67,7 @@ impl<P: Protocol> guest::Runner<Simple<P>> for Runner<P> {
         watch: Watch<Simple<P>>,
     ) -> (Outcome, Watch<Simple<P>>) {
         let (mut watch, mut done) = (Some(watch), None);
-        P::around_run(&mut || {
+        P::around_run(scenario.reported_seed(), &mut || {
             let watch = watch.take().expect("`around_run` calls `run` once");
             done = Some(self.run_here(scenario, watch));
         });
@@ -90,6 +92,10 @@ impl<P: Protocol> guest::Runner<Simple<P>> for Runner<P> {
         self.events_max = count;
     }
 
+    fn limit_check(&mut self, steps: u64) {
+        self.check_steps = steps.min(CHECK_STEPS);
+    }
+
     fn stop_at(&mut self, time: Option<Time>) {
         self.until = time;
     }
@@ -111,7 +117,7 @@ impl<P: Protocol> Runner<P> {
         let down_max = u32::from((scenario.cluster.replicas - 1) / 2).max(1);
         let mut driver = Driver::new(scenario, &self.spec, &mut world, down_max, self.until);
         let ended = phases(&mut driver, self.spec.rules().heals_all);
-        let verdict = verdict(&mut driver, ended);
+        let verdict = verdict(&mut driver, ended, self.check_steps);
         let (faults, unfired) = (driver.faults(), driver.unfired());
         if self.is_recording {
             self.recorded = world.network_mut().take_recorded();
@@ -241,6 +247,7 @@ fn leaders<P: Protocol>(driver: &SimpleDriver<'_, P>, cut_off: NodeSet) -> &'sta
         !cut_off.contains(*node) && server.is_some_and(super::leads)
     };
     match NodeIndex::first(driver.scenario.cluster.replicas).filter(leads).count() {
+        _ if P::CLIENTS_ARE_MACHINES && P::IS_LEADER.is_none() => "",
         0 => "no server leads",
         1 => "one server leads",
         _ => "several servers lead",
@@ -269,7 +276,11 @@ fn stuck<P: Protocol>(driver: &SimpleDriver<'_, P>, cut_off: NodeSet) -> String 
             None => write!(text, "\n{name}{cut} is down"),
             Some(server) => {
                 server.inspect(&mut fields);
-                let role = if super::leads(server) { "leads" } else { "follows" };
+                let role = match P::IS_LEADER {
+                    Some(leads) if leads(server) => "leads",
+                    None if P::CLIENTS_ARE_MACHINES => "runs",
+                    Some(_) | None => "follows",
+                };
                 write!(text, "\n{name}{cut} {role}: {fields}")
             }
         }
@@ -278,13 +289,17 @@ fn stuck<P: Protocol>(driver: &SimpleDriver<'_, P>, cut_off: NodeSet) -> String 
     text
 }
 
-fn verdict<P: Protocol>(driver: &mut SimpleDriver<'_, P>, ended: Result<(), Ended>) -> Verdict {
+fn verdict<P: Protocol>(
+    driver: &mut SimpleDriver<'_, P>,
+    ended: Result<(), Ended>,
+    check_steps: u64,
+) -> Verdict {
     let fail = |finding| Verdict::Fail(Box::new(finding));
     let panicked = driver.panic_finding();
     if let Some(finding) = panicked.or_else(|| driver.world.observer().0.finding().cloned()) {
         return fail(finding);
     }
-    match (driver.world.observer_mut().0.judge(CHECK_STEPS), ended) {
+    match (driver.world.observer_mut().0.judge(check_steps), ended) {
         (HistoryVerdict::NotLinearizable(_, finding), _) => Verdict::Fail(finding),
         (HistoryVerdict::Unknown(budget), _) | (_, Err(Ended::Budget(budget))) => {
             Verdict::Unknown(budget)

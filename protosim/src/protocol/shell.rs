@@ -7,7 +7,7 @@ use std::fmt::Debug;
 use super::connection::Connections;
 use super::{Input, Node, Protocol, Request};
 use crate::engine::process::{self, Context, Effect};
-use crate::engine::{Boot, DiskError, LocalTime, Token, Zone};
+use crate::engine::{Boot, DiskError, LocalTime, Mutation, Token, Zone};
 
 /// The token of writes that a machine waits for.
 const AWAITED: Token = Token(u64::MAX);
@@ -29,6 +29,8 @@ pub(super) enum Waiting<P: Protocol> {
 pub(super) struct Shell<P: Protocol> {
     timers: BTreeMap<Token, LocalTime>,
     pub(super) connections: Option<Connections<P::Message>>,
+    /// The mistake that the run makes on purpose.
+    pub(super) mutation: Option<Mutation>,
     is_writing: bool,
     /// The effects after the write that the machine waits for.
     held: VecDeque<Effect<Node<P>>>,
@@ -36,10 +38,11 @@ pub(super) struct Shell<P: Protocol> {
 }
 
 impl<P: Protocol> Shell<P> {
-    pub(super) fn new(machines: u8, boot: &Boot) -> Self {
+    pub(super) fn new(machines: u8, mutation: Option<Mutation>, boot: &Boot) -> Self {
         Self {
             timers: BTreeMap::new(),
             connections: P::CONNECTIONS.then(|| Connections::new(machines, P::PATIENCE, boot)),
+            mutation,
             is_writing: false,
             held: VecDeque::new(),
             waiting: VecDeque::new(),

@@ -130,7 +130,7 @@ impl<P: Protocol> Spec<P> {
 
     pub(super) fn drawn(&self, mut draw: Draw) -> Drawn<P> {
         let operation = (self.rules().draw)(&mut draw);
-        Drawn { id: draw.id(), operation }
+        Drawn { id: draw.id(), operation, server: None }
     }
 }
 

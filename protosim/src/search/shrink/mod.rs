@@ -9,6 +9,7 @@ mod recorded;
 mod remove;
 mod renumber;
 pub mod search;
+mod shortcuts;
 mod simplify;
 mod size;
 pub mod without;
@@ -34,6 +35,10 @@ const EVENTS_FACTOR: u64 = 300;
 
 /// The same limit for short runs.
 const EVENTS_LEAST: u64 = 2_000_000;
+
+/// How many steps the check of a candidate's history may take. A short history needs far fewer, and
+/// a long one can need seconds.
+const QUICK_CHECK: u64 = 200_000;
 
 /// The names of all passes that remove servers or clients begin with these words.
 const REPLICAS: &str = "replicas";
@@ -85,14 +90,38 @@ pub fn shrink(
 ) -> Result<Shrunk, NotShrunk> {
     let before = system.runner().run(scenario);
     let Some(finding) = before.finding() else { return Err(NotShrunk::Passes(Box::new(before))) };
-    let subject = SameFailure { system: system.clone(), finding: finding.clone() };
+    let (system, finding) = (system.clone(), finding.clone());
+    let quick = SameFailure { system, finding, check_steps: QUICK_CHECK };
+    let is_quick = || quick.run(&mut quick.runner(), scenario, u64::MAX).0 == Trial::Same;
+    match reduce(&quick, (scenario, before.clone()), jobs, budget) {
+        Ok(shrunk) if shrunk.size != shrunk.size_before || is_quick() => Ok(shrunk),
+        // No history shows the failure within a quick check.
+        Ok(_) | Err(_) => {
+            let thorough = SameFailure { check_steps: u64::MAX, ..quick };
+            reduce(&thorough, (scenario, before), jobs, budget)
+        }
+    }
+}
+
+/// Does all passes for a scenario with this outcome.
+fn reduce(
+    subject: &SameFailure,
+    (scenario, before): (&Scenario, Outcome),
+    jobs: usize,
+    budget: Budget<'_>,
+) -> Result<Shrunk, NotShrunk> {
+    let SameFailure { system, finding, .. } = subject;
     let events = before.counters.events;
     let events_max = events.saturating_mul(EVENTS_FACTOR).max(EVENTS_LEAST);
     let budget = Budget { cost_max: budget.cost_max.min(events_max), ..budget };
-    let mut search = Search::new(&subject, (scenario.clone(), events), jobs, budget);
-    search.reduce(&allowed(system, while_by_chance(system)));
-    search.reduce_once(&chance_to_lists(system));
-    search.reduce(&allowed(system, while_by_lists(system)));
+    let mut search = Search::new(subject, (scenario.clone(), events), jobs, budget);
+    if system.has_client_machines() {
+        reduce_service(system, &mut search);
+    } else {
+        search.reduce(&allowed(system, while_by_chance(system)));
+        search.reduce_once(&chance_to_lists(system));
+        search.reduce(&allowed(system, while_by_lists(system)));
+    }
     search.reduce_once(&[simplify("plain triggers", simplify::plain_triggers)]);
     search.reduce(&last_passes());
     let mut best = search.best().clone();
@@ -117,6 +146,8 @@ pub fn shrink(
 struct SameFailure {
     system: System,
     finding: Finding,
+    /// The limit for the check of a history.
+    check_steps: u64,
 }
 
 impl Reducible for SameFailure {
@@ -133,6 +164,7 @@ impl Reducible for SameFailure {
 
     fn run(&self, runner: &mut Self::Runner, case: &Scenario, cost_max: u64) -> (Trial, u64) {
         runner.limit_events(cost_max);
+        runner.limit_check(self.check_steps);
         let outcome = runner.run(case);
         let trial = match &outcome.verdict {
             Verdict::Fail(finding) if finding.is_form_of(&self.finding) => {
@@ -269,6 +301,48 @@ fn while_by_lists(system: &System) -> Vec<Pass<Scenario>> {
         simplify("steps, other seeds", remove::steps_reseeded),
         simplify("clients, other seeds", remove::clients_reseeded),
     ]
+}
+
+/// The order of passes for services above a transport. Their failures depend on the moment of a
+/// request, which other seeds rarely hit again. So lists come first, and other seeds last.
+fn reduce_service(system: &System, search: &mut Search<'_, SameFailure>) {
+    let (one, two) = (system.clone(), system.clone());
+    search.reduce_once(&[
+        simplify("steps that never happened", move |scenario| recorded::fired(&one, scenario)),
+        simplify("no random faults", simplify::calm),
+    ]);
+    search.reduce_once(&chance_to_lists(system));
+    let cheap = vec![
+        simplify("times alone", shortcuts::times_alone),
+        simplify("last steps", shortcuts::without_end),
+        simplify("duration", simplify::shorter_run),
+        thin("faults", remove::fault_count, remove::faults),
+        // Before requests go: faults that fill a log would have to stay in their place.
+        simplify("a request after a fault", shortcuts::request_after_fault),
+        thin("requests, renumbered", renumber::request_count, move |scenario, part| {
+            renumber::without_requests(&two, scenario, part)
+        }),
+        fates(),
+        simplify("even latencies", simplify::even),
+        simplify("no random faults", simplify::calm),
+        simplify("faults, other servers", shortcuts::other_servers),
+        clients(),
+        simplify("plain workload", simplify::plain_workload),
+    ];
+    let costly = vec![
+        simplify(REPLICAS, remove::some_servers),
+        simplify("requests", simplify::fewer_requests),
+        simplify("no late requests", simplify::without_late_requests),
+        simplify("pairs of steps", shortcuts::without_pairs),
+        simplify("slow disks by name", simplify::slow_disk_by_name),
+        simplify("single nodes", simplify::single_nodes),
+        simplify("steps, other seeds", shortcuts::other_seeds),
+    ];
+    let (cheap, costly) = (allowed(system, cheap), allowed(system, costly));
+    search.reduce(&cheap);
+    while costly.chunks(1).any(|pass| search.reduce_once(pass)) {
+        search.reduce(&cheap);
+    }
 }
 
 /// Passes for a scenario from which nothing can be removed.

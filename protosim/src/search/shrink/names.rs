@@ -1,8 +1,8 @@
 //! Renames nodes in steps and packet faults after some of them were removed.
 
 use crate::faults::{Fault, Selector, StepDuration, Trigger};
-use crate::names::BUSY;
-use crate::scenario::{Action, NamedFate, Scenario, UntypedStep};
+use crate::names::{BUSY, split_server, with_server};
+use crate::scenario::{Action, NamedFate, Request, Scenario, UntypedStep};
 
 /// Returns the new name of a node. `None` if the node is gone.
 type Rename<'a> = dyn Fn(&Selector) -> Option<Selector> + 'a;
@@ -24,9 +24,17 @@ fn rename_step(step: &mut UntypedStep, name: &Rename<'_>) -> bool {
         && lasts
         && match &mut step.action {
             Action::Fault(fault) => rename_fault(fault, name),
-            Action::Request(request) => rename(&mut request.from, name),
+            Action::Request(request) => rename_request(request, name),
             Action::Expect(expectation) => expectation.rename(&mut |word| rename(word, name)),
         }
+}
+
+fn rename_request(request: &mut Request, name: &Rename<'_>) -> bool {
+    if let Some((operation, server)) = split_server(&request.operation) {
+        let Some(new) = name(&Selector::new(format!("r{server}"))) else { return false };
+        request.operation = with_server(operation.to_owned(), numbered(&new, 'r'));
+    }
+    rename(&mut request.from, name)
 }
 
 fn rename_trigger(trigger: &mut Trigger, name: &Rename<'_>) -> bool {

@@ -18,6 +18,19 @@ pub(super) fn steps(scenario: &Scenario, part: Range<usize>) -> Option<Scenario>
     Some(scenario)
 }
 
+/// The number of steps that are faults.
+pub(super) fn fault_count(scenario: &Scenario) -> usize {
+    scenario.steps.iter().filter(|step| step.action.fault().is_some()).count()
+}
+
+/// The scenario without some of these steps. The requests between them stay.
+pub(super) fn faults(scenario: &Scenario, part: Range<usize>) -> Option<Scenario> {
+    let (mut scenario, mut places) = (scenario.clone(), 0..);
+    let mut is_removed = || places.next().is_some_and(|place| part.contains(&place));
+    scenario.steps.retain(|step| step.action.fault().is_none() || !is_removed());
+    Some(scenario)
+}
+
 /// The scenario without some of its packet faults.
 pub(super) fn fates(scenario: &Scenario, part: Range<usize>) -> Option<Scenario> {
     let mut scenario = scenario.clone();

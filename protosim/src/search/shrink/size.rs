@@ -7,7 +7,7 @@ use crate::engine::{NodeIndex, NodeSet, Time};
 use crate::faults::Fault;
 use crate::format::counted;
 use crate::guest::ClientEvent;
-use crate::run::{EventView, Listener};
+use crate::run::{EventView, FindingKind, Listener};
 use crate::scenario::Scenario;
 use crate::system::System;
 
@@ -27,12 +27,25 @@ pub struct Size {
 struct Counting {
     faults: u64,
     requests: u64,
+    has_healed: bool,
+    /// The clients that gave up a request after the faults had stopped.
+    refused: NodeSet,
+    /// Their requests since then.
+    retries: u64,
 }
 
 impl Listener for Counting {
-    fn event(&mut self, _: Time, _: NodeIndex, event: &dyn EventView) {
-        let is_request = matches!(event.client_event(), Some(ClientEvent::Invoked(_)));
-        self.requests += u64::from(is_request);
+    fn event(&mut self, _: Time, node: NodeIndex, event: &dyn EventView) {
+        match event.client_event() {
+            Some(ClientEvent::Invoked(())) if self.refused.contains(node) => self.retries += 1,
+            Some(ClientEvent::Invoked(())) => self.requests += 1,
+            Some(ClientEvent::Restarted) if self.has_healed => self.refused.insert(node),
+            Some(ClientEvent::Restarted | ClientEvent::Returned(_)) | None => {}
+        }
+    }
+
+    fn phase_begins(&mut self, _: Time, _: &str) {
+        self.has_healed = true;
     }
 
     fn fault_begins(&mut self, _: Time, _: &Fault, _: NodeSet) {
@@ -48,9 +61,11 @@ impl Size {
         let (_, packet_faults) = runner.run_recorded(scenario);
         let (outcome, meter) = runner.run_watched(scenario, Counting::default());
         let by_chance = recorded::fails_by_chance(&scenario.disk);
+        // Clients ask a cluster that is stuck again and again. That is the failure, not its cause.
+        let is_stuck = outcome.finding().is_some_and(|it| it.kind == FindingKind::NoProgress);
         Self {
             faults: meter.faults + packet_faults.len() as u64 + u64::from(by_chance),
-            requests: meter.requests,
+            requests: meter.requests + if is_stuck { 0 } else { meter.retries },
             events: outcome.counters.events,
         }
     }
