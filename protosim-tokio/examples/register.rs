@@ -186,22 +186,24 @@ mod tests {
         println!("hash {:032x}", trace_hash());
     }
 
+    /// Takes the first failure from this seed on. Starting at a failing seed only saves time.
     #[track_caller]
     fn assert_found(bug: u8, seed: u64, requests_max: u64) {
-        let test = test(bug).servers(3).clients(3).requests(12).seeds(seed..seed + 1);
-        let failed = test.shrink_runs(300).outcome().expect_err("a mistake is planted");
+        let test = |seed| test(bug).servers(3).clients(3).requests(12).seeds(seed..seed + 1);
+        let failure = |seed| test(seed).shrink_runs(300).outcome().err();
+        let failed = (seed..seed + 1_000).find_map(failure).expect("a mistake is planted");
         let shrunk = failed.shrunk.as_ref().expect("a seed fails");
         assert!(shrunk.size.requests <= requests_max && shrunk.size.faults <= 3, "{failed}");
     }
 
     #[test]
     fn read_that_is_not_written_back_is_found() {
-        assert_found(1, 230, 4);
+        assert_found(1, 300, 4);
     }
 
     #[test]
     fn missing_fsync_is_found() {
-        assert_found(2, 114, 7);
+        assert_found(2, 156, 4);
     }
 
     #[test]

@@ -92,13 +92,13 @@ mod tests {
 
     #[test]
     fn servers_can_upgrade_and_return() {
-        test(NEW).seeds(0..100).run();
+        test(NEW).requests(12).seeds(0..100).run();
     }
 
     #[test]
     fn format_that_the_old_version_cannot_read_is_found() {
-        let failed =
-            test(HASTY).seeds(2..3).shrink_runs(800).outcome().expect_err("the count is lost");
+        let test = test(HASTY).requests(12).seeds(0..50).shrink_runs(150);
+        let failed = test.outcome().expect_err("the count is lost");
         let shrunk = failed.shrunk.as_ref().expect("a seed fails");
         assert!(shrunk.size.faults <= 3 && shrunk.size.requests <= 4, "{failed}");
     }

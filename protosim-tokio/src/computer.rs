@@ -9,6 +9,8 @@ use std::time::Duration;
 
 use tokio::runtime::{Builder, Runtime};
 
+use crate::kernel::schedule::choose_tasks;
+use crate::kernel::tokio_queue::Queue;
 use crate::kernel::{Idle, Kernel, enter, hash_maps, threads, tokio_rng, with};
 use crate::program::Task;
 
@@ -39,12 +41,16 @@ impl Computer {
     }
 
     pub(crate) fn start_process(&mut self) {
-        self.runtime = Some(enter(self.kernel(), || {
+        let runtime = enter(self.kernel(), || {
             let mut builder = Builder::new_current_thread();
             // An idle thread should not wake the machine.
             builder.enable_all().thread_keep_alive(Duration::from_secs(1 << 20));
+            // Tasks that other threads wake run first, so that the schedule sees what they spawn.
+            builder.global_queue_interval(1);
             builder.build().expect("the kernel offers all that tokio needs")
-        }));
+        });
+        self.kernel().schedule.set_queue(Queue::of(&runtime));
+        self.runtime = Some(runtime);
     }
 
     /// Ends the process: its tasks, threads and connections.
@@ -52,6 +58,7 @@ impl Computer {
         let Some(runtime) = self.runtime.take() else { return };
         let kernel = self.kernel();
         kernel.is_ending = true;
+        kernel.schedule.set_queue(None);
         enter(kernel, || {
             // It drops all tasks, and wakes the threads that wait for work.
             runtime.shutdown_background();
@@ -69,6 +76,7 @@ impl Computer {
     pub(crate) fn spawn(&mut self, task: Task<()>) {
         if let (Some(kernel), Some(runtime)) = (&mut self.kernel, &self.runtime) {
             enter(kernel, || drop(runtime.spawn(task)));
+            kernel.idle.is_idle = false;
         }
     }
 
@@ -77,17 +85,22 @@ impl Computer {
         let kernel = self.kernel();
         let is_stopping = kernel.is_stopping.clone();
         enter(kernel, || is_stopping.send_replace(true));
+        kernel.idle.is_idle = false;
     }
 
     /// Runs all tasks and threads until none of them can go on.
     pub(crate) fn run(&mut self) {
         let (Some(kernel), Some(runtime)) = (&mut self.kernel, &self.runtime) else { return };
+        if !kernel.has_work() {
+            return;
+        }
         kernel.idle = Idle::default();
-        let seed = kernel.entropy.next();
+        let seed = kernel.schedule.chance.next();
         let mut is_first = true;
         let until_idle = poll_fn(|context| {
             if std::mem::take(&mut is_first) {
                 tokio_rng::seed(seed);
+                choose_tasks();
             }
             let is_idle = with(|kernel| {
                 if !kernel.idle.is_idle {

@@ -6,12 +6,14 @@ use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::time::Duration;
 
+use protosim::engine::{Mutation, Seed};
 use protosim::{Boot, Fields, Input, LocalTime, Output, Protocol, Request, Span, Token};
 use tokio::time::timeout;
 
 use crate::computer::Computer;
 use crate::kernel::calls::first_difference;
 use crate::kernel::entropy::{mix2, stable_hash};
+use crate::kernel::schedule::Stress;
 use crate::kernel::segment::{Segment, SegmentKind};
 use crate::kernel::with;
 use crate::program::{Machine, Program, Server, Value};
@@ -29,6 +31,12 @@ const PATIENCE: Span = Span::from_ms(500);
 /// A client gives up a request after this time.
 const CALL_PATIENCE: Duration = Duration::from_secs(5);
 
+/// The most inputs that the programs of a machine get together.
+const BATCH_MAX: u32 = 64;
+
+/// The most losses of a crash that a report names.
+const LOSSES_SHOWN: usize = 3;
+
 /// A machine: a server or a client.
 #[derive(Debug)]
 pub struct Host<O, A> {
@@ -37,8 +45,12 @@ pub struct Host<O, A> {
     /// When an ended process starts again.
     restart_at: Option<u64>,
     incarnation: u64,
-    /// The server that gets the next request of this client.
-    server: u8,
+    /// The way in which a fault makes this machine busy.
+    stress: Stress,
+    /// The number of inputs that only the kernel has seen, and when the programs see them at last.
+    batch: Option<(u32, u64)>,
+    /// How often the process has ended, and how it did so the last time.
+    exits: Option<(u64, String)>,
     /// The open request of this client.
     request: Option<Request>,
 }
@@ -49,6 +61,16 @@ impl<O: Value, A: Value> Protocol for Host<O, A> {
     type Answer = A;
 
     const MESSAGES: &'static [&'static str] = SegmentKind::NAMES;
+    const MESSAGE_WEIGHTS: &'static [u32] = SegmentKind::WEIGHTS;
+    const MUTATIONS: Option<&'static [Mutation]> = Some(&[
+        Mutation::FileSyncIgnored,
+        Mutation::FolderSyncIgnored,
+        Mutation::DiskLost,
+        Mutation::NoRecovery,
+        Mutation::SlowClock,
+        Mutation::ExecutedTwice,
+        Mutation::EarlierAnswer,
+    ]);
     const PATIENCE: Span = PATIENCE;
     const CLIENTS_ARE_MACHINES: bool = true;
 
@@ -58,22 +80,24 @@ impl<O: Value, A: Value> Protocol for Host<O, A> {
 
     fn step(&mut self, now: LocalTime, input: Input<'_, Self>, out: &mut Output<'_, '_, Self>) {
         let cause = self.cause(now, &input);
-        let kernel = self.computer.kernel();
+        let (load, kernel) = (out.load(), self.computer.kernel());
         kernel.machines = out.machines();
+        let stress = load.is_slowed.then_some(self.stress);
+        if std::mem::replace(&mut kernel.schedule.stress, stress).is_none() && load.is_slowed {
+            out.event(self.stress.text());
+        }
+        let may_wait = matches!(input, Input::Message { .. } | Input::Written { .. });
         kernel.begin(now.as_ns(), out.wall().as_ns(), cause);
         let (me, servers) = (kernel.me, kernel.servers);
         match input {
-            Input::Start if me < servers => self.start_main(out),
+            Input::Start if me < servers => {
+                self.mount_files(out);
+                self.start_main(out);
+            }
             Input::Message { from, message } => kernel.take(from, message),
             Input::Request { request, operation } => {
                 self.request = Some(request);
-                let (program, server) = (Arc::clone(&self.program), Server::new(self.server));
-                self.computer.spawn(Box::pin(async move {
-                    let result = timeout(CALL_PATIENCE, (program.call)(server, operation)).await;
-                    let late = |_| Err(format!("no answer within {CALL_PATIENCE:?}"));
-                    let result = result.unwrap_or_else(late);
-                    with(|kernel| kernel.call_end = Some(Box::new(result)));
-                }));
+                self.start_call(operation, out);
             }
             Input::Deadline if self.restart_at.is_some_and(|at| at <= now.as_ns()) => {
                 self.restart_at = None;
@@ -82,15 +106,27 @@ impl<O: Value, A: Value> Protocol for Host<O, A> {
             }
             Input::Written { token, result } => kernel.disk_answered(token.0, result.is_ok()),
             Input::Drain => self.computer.tell_to_stop(),
-            Input::Start | Input::Deadline | Input::Read { .. } | Input::Timer { .. } | Input::Connected { .. } | Input::Disconnected { .. } => {}
+            Input::Start
+            | Input::Deadline
+            | Input::Read { .. }
+            | Input::Timer { .. }
+            | Input::Connected { .. }
+            | Input::Disconnected { .. } => {}
         }
-        self.computer.run();
+        // As on Linux, a process that was busy or paused gets the events of that time together.
+        let count = self.batch.take().map_or(0, |(count, _)| count);
+        if load.has_backlog && may_wait && count < BATCH_MAX {
+            self.batch = Some((count + 1, now.as_ns() + 1));
+        } else {
+            self.computer.run();
+        }
         self.report(out);
     }
 
     fn deadline(&self) -> Option<LocalTime> {
         let of_kernel = self.computer.known_kernel().deadline();
-        of_kernel.into_iter().chain(self.restart_at).min().map(LocalTime::from_ns)
+        let of_batch = self.batch.map(|(_, at)| at);
+        of_kernel.into_iter().chain(self.restart_at).chain(of_batch).min().map(LocalTime::from_ns)
     }
 
     fn message_kind(message: &Segment) -> u8 {
@@ -112,10 +148,14 @@ impl<O: Value, A: Value> Protocol for Host<O, A> {
             // The logs of a service name its peers by their addresses.
             fields.add("address", Server::new(kernel.me).to_string());
         }
+        if let Some((count, last)) = &self.exits {
+            fields.add("exits", *count);
+            fields.add("last_exit", last.as_str());
+        }
     }
 
-    fn around_run(_: protosim::engine::Seed, run: &mut dyn FnMut()) {
-        crate::run::on_fresh_thread(run);
+    fn around_run(seed: Seed, run: &mut dyn FnMut()) {
+        crate::run::on_fresh_thread(seed.number(), run);
     }
 
     fn explain_difference(run: &mut dyn FnMut()) -> Option<String> {
@@ -127,8 +167,40 @@ impl<O: Value, A: Value> Host<O, A> {
     pub(crate) fn new(program: Arc<Program<O, A>>, me: (u8, u8), boot: &Boot) -> Self {
         let computer = Computer::new(me, boot.seed.number(), boot.now.as_ns());
         let incarnation = boot.incarnation.number().into();
-        let server = me.0 % me.1;
-        Self { program, computer, restart_at: None, incarnation, server, request: None }
+        let stress = Stress::of_seed(boot.seed.number());
+        let (restart_at, batch, exits, request) = (None, None, None, None);
+        Self { program, computer, restart_at, incarnation, stress, batch, exits, request }
+    }
+
+    /// Says what the crash before this start has lost.
+    fn mount_files(&mut self, out: &mut Output<'_, '_, Self>) {
+        let mut volume = self.computer.kernel().volume.borrow_mut();
+        if let Some(mutation) = out.mutation() {
+            volume.mutate(mutation);
+        }
+        let lost = std::mem::take(&mut volume.lost);
+        if !lost.is_empty() {
+            let more = if lost.len() > LOSSES_SHOWN { ", and more" } else { "" };
+            let shown = lost[..lost.len().min(LOSSES_SHOWN)].join(", ");
+            out.remark(format!("has lost what was not synced: {shown}{more}"));
+        }
+    }
+
+    /// Starts the request of a client.
+    fn start_call(&mut self, operation: O, out: &Output<'_, '_, Self>) {
+        let (program, server) = (Arc::clone(&self.program), Server::new(out.server()));
+        let is_twice = out.mutation() == Some(Mutation::ExecutedTwice);
+        self.computer.spawn(Box::pin(async move {
+            let call = async {
+                if is_twice {
+                    (program.call)(server, operation.clone()).await?;
+                }
+                (program.call)(server, operation).await
+            };
+            let late = |_| Err(format!("no answer within {CALL_PATIENCE:?}"));
+            let result = timeout(CALL_PATIENCE, call).await.unwrap_or_else(late);
+            with(|kernel| kernel.call_end = Some(Box::new(result)));
+        }));
     }
 
     /// The version of the server that starts now: the one before, or another one.
@@ -169,9 +241,13 @@ impl<O: Value, A: Value> Host<O, A> {
             Input::Message { message, .. } => return message.identity,
             Input::Start => self.incarnation,
             Input::Request { operation, .. } => stable_hash(operation),
-            Input::Deadline | Input::Drain | Input::Written { .. } | Input::Read { .. } | Input::Timer { .. } | Input::Connected { .. } | Input::Disconnected { .. } => {
-                now.as_ns()
-            }
+            Input::Deadline
+            | Input::Drain
+            | Input::Written { .. }
+            | Input::Read { .. }
+            | Input::Timer { .. }
+            | Input::Connected { .. }
+            | Input::Disconnected { .. } => now.as_ns(),
         };
         mix2(me.into(), own)
     }
@@ -182,8 +258,12 @@ impl<O: Value, A: Value> Host<O, A> {
         if let Some(message) = kernel.panic.take() {
             resume_unwind(Box::new(message));
         }
+        if let Some(port) = kernel.hidden_port.take() {
+            out.event(format!("refuses a connection: port {port} listens only on localhost"));
+        }
         if let Some(end) = kernel.process_end.take() {
             out.event(format!("exits: {end}"));
+            self.exits = Some((self.exits.take().map_or(1, |(count, _)| count + 1), end));
             self.restart_at = Some(kernel.clock.now + RESTART_AFTER);
             self.computer.end_process();
         }
@@ -208,7 +288,6 @@ impl<O: Value, A: Value> Host<O, A> {
             Ok(answer) => out.answer(request, answer),
             Err(error) => {
                 out.event(format!("fails: {error}"));
-                self.server = (self.server + 1) % kernel.servers;
                 out.give_up();
             }
         }

@@ -53,7 +53,7 @@ macro_rules! modules {
     };
 }
 
-modules! { computer host kernel run sys }
+modules! { computer host kernel run sys watchdog }
 #[cfg_attr(
     not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))),
     expect(dead_code, reason = "only simulated machines run programs")

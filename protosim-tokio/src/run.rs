@@ -5,15 +5,18 @@
 
 use std::ffi::c_void;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::Arc;
 use std::{ptr, thread};
 
 use crate::kernel::calls::Shared;
-use crate::kernel::{fair_locks, hash_maps, panics, tokio_rng};
+use crate::kernel::{fair_locks, hash_maps, panics, tokio_queue, tokio_rng};
+use crate::watchdog::{self, Progress};
 
 /// The work of another thread, and its result.
 struct Work<'a> {
     run: &'a mut dyn FnMut(),
     calls: Option<Shared>,
+    progress: Arc<Progress>,
     result: thread::Result<()>,
 }
 
@@ -29,18 +32,22 @@ impl<T> Lent<T> {
     }
 }
 
-/// Runs `run` on a fresh thread, and waits for it.
-pub(crate) fn on_fresh_thread(run: &mut dyn FnMut()) {
+/// Performs the run of `seed` on a fresh thread, and waits for it.
+pub(crate) fn on_fresh_thread(seed: u64, run: &mut dyn FnMut()) {
     panics::install();
     fair_locks::prepare();
-    let mut work = Work { run, calls: Shared::of_this_thread(), result: Ok(()) };
+    assert!(
+        tokio_queue::find(),
+        "this version of tokio has another queue of tasks: protosim-tokio needs an update"
+    );
+    let (calls, progress) = (Shared::of_this_thread(), Arc::default());
+    let mut work = Work { run, calls, progress: Arc::clone(&progress), result: Ok(()) };
     let argument = ptr::from_mut(&mut work).cast();
     let mut outer = 0;
     // SAFETY: `run_work` has this type, and `work` lives until the thread has ended.
     let error = unsafe { libc::pthread_create(&raw mut outer, ptr::null(), run_work, argument) };
     assert_eq!(error, 0, "the system has no more threads");
-    // SAFETY: the thread has just started.
-    unsafe { libc::pthread_join(outer, ptr::null_mut()) };
+    watchdog::join(outer, &progress, seed);
     if let Err(panic) = work.result {
         resume_unwind(panic);
     }
@@ -53,9 +60,10 @@ pub(crate) fn on_fresh_thread(run: &mut dyn FnMut()) {
 extern "C" fn run_work(work: *mut c_void) -> *mut c_void {
     // SAFETY: `on_fresh_thread` passes it, and waits.
     let work = unsafe { &mut *work.cast::<Work<'_>>() };
-    let lent = Lent((&mut *work.run, work.calls.take()));
+    let lent = Lent((&mut *work.run, work.calls.take(), Arc::clone(&work.progress)));
     let body = || {
-        let (run, calls) = lent.take();
+        let (run, calls, progress) = lent.take();
+        progress.attach();
         Shared::record(calls);
         hash_maps::begin_run();
         assert!(

@@ -28,6 +28,7 @@ pub(crate) mod kernel {
 pub(crate) mod host {
     use std::sync::Arc;
 
+    use protosim::engine::Seed;
     use protosim::{Boot, Input, LocalTime, Output, Protocol};
 
     use crate::program::{Program, Value};
@@ -55,7 +56,7 @@ pub(crate) mod host {
             unreachable!("{:?} has not started", self.0)
         }
 
-        fn around_run(_: protosim::engine::Seed, _: &mut dyn FnMut()) {
+        fn around_run(_: Seed, _: &mut dyn FnMut()) {
             panic!(
                 "protosim-tokio simulates machines with Linux on x86-64 or ARM, and this is {} on \
                  {}: run the test in a container",

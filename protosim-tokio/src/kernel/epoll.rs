@@ -138,6 +138,7 @@ impl Kernel {
             if let Some(Kind::Epoll(epoll)) = self.descriptors.file(epoll).map(|file| &mut file.kind) {
                 watch.is_queued = true;
                 epoll.queue.push_back((id, watch.fd));
+                self.idle.is_idle = false;
             }
             self.threads.file_changed(epoll);
         }

@@ -14,11 +14,13 @@ pub(crate) mod files;
 pub(crate) mod hash_maps;
 pub(crate) mod names;
 pub(crate) mod panics;
+pub(crate) mod schedule;
 pub(crate) mod segment;
 mod sockets;
 mod sparse;
 pub(crate) mod tcp;
 pub(crate) mod threads;
+pub(crate) mod tokio_queue;
 pub(crate) mod tokio_rng;
 mod udp;
 pub(crate) mod volume;
@@ -28,6 +30,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::ptr;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::task::Waker;
 
 use tokio::sync::watch;
@@ -36,10 +39,12 @@ use self::clock::Clock;
 use self::descriptors::Descriptors;
 use self::disk::Disk;
 use self::entropy::{Entropy, mix2};
+use self::schedule::Schedule;
 use self::segment::{Segment, SegmentKind};
 use self::tcp::Connections;
 use self::threads::Threads;
 use self::volume::Volume;
+use crate::watchdog::Progress;
 
 /// An error number of libc.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,7 +58,11 @@ pub(crate) struct Kernel {
     pub(crate) servers: u8,
     pub(crate) machines: u8,
     pub(crate) clock: Clock,
+    seed: u64,
+    /// The random numbers that the program asks for.
     pub(crate) entropy: Entropy,
+    pub(crate) schedule: Schedule,
+    pub(crate) progress: Arc<Progress>,
     pub(crate) descriptors: Descriptors,
     pub(crate) connections: Connections,
     pub(crate) threads: Threads,
@@ -78,6 +87,8 @@ pub(crate) struct Kernel {
     pub(crate) idle: Idle,
     /// The first panic of its code.
     pub(crate) panic: Option<String>,
+    /// A port that another machine wanted to reach, but that listens only on the loopback address.
+    pub(crate) hidden_port: Option<u16>,
     /// What the program has printed.
     pub(crate) log: Vec<u8>,
     /// How the program of the server has ended.
@@ -132,13 +143,17 @@ thread_local! {
 
 /// Runs `body` with `kernel` as the operating system of this thread.
 pub(crate) fn enter<R>(kernel: &mut Kernel, body: impl FnOnce() -> R) -> R {
-    struct Restore(*mut Kernel);
+    struct Restore(*mut Kernel, *const Progress);
     impl Drop for Restore {
         fn drop(&mut self) {
             CURRENT.set(self.0);
+            // SAFETY: the kernel owns it, and outlives the call.
+            unsafe { &*self.1 }.leave();
         }
     }
-    let _restore = Restore(CURRENT.replace(kernel));
+    let progress = Arc::as_ptr(&kernel.progress);
+    kernel.progress.enter(kernel.me, kernel.servers);
+    let _restore = Restore(CURRENT.replace(kernel), progress);
     body()
 }
 
@@ -171,7 +186,10 @@ impl Kernel {
             volume: files::volume_after_crash(me, &mut entropy),
             disk: Disk::default(),
             device: files::new_device(),
+            seed,
             entropy,
+            schedule: Schedule::new(seed),
+            progress: Progress::of_this_thread(),
             descriptors: Descriptors::default(),
             connections: Connections::default(),
             threads: Threads::default(),
@@ -182,6 +200,7 @@ impl Kernel {
             is_ending: false,
             idle: Idle::default(),
             panic: None,
+            hidden_port: None,
             log: Vec::new(),
             process_end: None,
             is_stopping: watch::Sender::default(),
@@ -195,10 +214,20 @@ impl Kernel {
     pub(crate) fn begin(&mut self, now: u64, wall: u64, cause: u64) {
         self.clock.set(now, wall);
         self.cause = cause;
+        if self.schedule.stress.is_none() {
+            // The step stays the same when the shrinker removes earlier ones.
+            self.schedule.chance = Entropy::new(mix2(self.seed, cause));
+        }
         self.resumes_at = None;
         self.volume.borrow_mut().begin(self.clock.now);
         self.retry_tcp();
         self.threads.expire(self.clock.now);
+    }
+
+    /// Whether a task or a thread can go on.
+    pub(crate) fn has_work(&self) -> bool {
+        let is_due = self.idle.until.is_some_and(|until| until <= self.clock.now);
+        !self.idle.is_idle || is_due || self.threads.has_ready()
     }
 
     /// Forgets the process, and closes its connections. A new one can start.

@@ -47,7 +47,7 @@ fn is_simulator(file: &str) -> bool {
 }
 
 /// The code under test that called a function of this crate.
-pub(super) fn caller() -> Option<String> {
+pub(crate) fn caller() -> Option<String> {
     let trace = Backtrace::force_capture().to_string();
     let mut places = trace.lines().filter_map(|line| line.trim().strip_prefix("at "));
     let is_under_test = |place: &&str| {

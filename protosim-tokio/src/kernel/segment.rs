@@ -25,6 +25,9 @@ pub enum SegmentKind {
 impl SegmentKind {
     pub(crate) const NAMES: &'static [&'static str] =
         &["Syn", "SynAck", "Data", "Ack", "Fin", "Reset", "Datagram"];
+
+    /// How often faults wait for each kind. The work of a service is in its data.
+    pub(crate) const WEIGHTS: &'static [u32] = &[1, 0, 5, 0, 0, 0, 1];
 }
 
 /// A packet between two machines.
@@ -41,6 +44,9 @@ pub struct Segment {
     pub to_port: u16,
     /// Distinguishes connections with the same ports.
     pub connection: u32,
+    /// The number that the accepting end gave to the connection, or 0 before that. So an old copy
+    /// of a `Syn` opens another connection, which old copies of the data do not belong to.
+    pub accepted: u32,
     /// The position of the first byte in the stream.
     pub position: u64,
     /// All bytes before this position of the other direction have arrived.

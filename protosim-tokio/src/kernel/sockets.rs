@@ -120,7 +120,10 @@ impl Kernel {
             Kind::Datagrams(_) => Ok(self.receive_datagram(fd, buffers, is_peeking)?.0),
             _ => {
                 let connection = self.connection(fd)?;
-                self.receive_tcp(connection, buffers, is_peeking)
+                let wanted = buffers.iter().map(|buffer| buffer.len()).sum::<usize>();
+                let possible = wanted.min(self.count_unread(fd)?);
+                let most = if is_peeking { possible } else { self.part_of(fd, possible)? };
+                self.receive_tcp(connection, buffers, most, is_peeking)
             }
         }
     }
@@ -135,8 +138,20 @@ impl Kernel {
             Kind::Datagrams(_) => self.send_datagram(fd, buffers, None),
             _ => {
                 let connection = self.connection(fd)?;
-                self.send_tcp(connection, buffers)
+                let most = self.part_of(fd, buffers.iter().map(|buffer| buffer.len()).sum())?;
+                self.send_tcp(connection, buffers, most)
             }
         }
+    }
+
+    /// How many of `count` bytes a stream moves now. A new event announces the rest.
+    fn part_of(&mut self, fd: i32, count: usize) -> Result<usize, Errno> {
+        let part = self.schedule.part_of(count);
+        if part == count {
+            return Ok(count);
+        }
+        let (true, file) = self.mode(fd)? else { return Ok(count) };
+        self.notify(file);
+        Ok(part)
     }
 }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use super::clock::MS;
 use super::descriptors::{FileId, Kind};
+use super::entropy::mix2;
 use super::epoll::{ERROR, HALF_CLOSED, HANG_UP, IN, OUT};
 use super::names::{Address, Family, Scope};
 use super::segment::{Segment, SegmentKind};
@@ -67,6 +68,8 @@ enum Owner {
 #[derive(Debug)]
 struct Connection {
     key: Key,
+    /// See [`Segment::accepted`].
+    accepted: u32,
     phase: Phase,
     owner: Owner,
     is_dirty: bool,
@@ -100,6 +103,7 @@ impl Connection {
         let is_client = phase == Phase::Connecting;
         Self {
             key,
+            accepted: 0,
             phase,
             owner,
             is_dirty: false,
@@ -120,6 +124,11 @@ impl Connection {
             retry_after: if is_client { RETRY_SYN } else { RETRY_MIN },
             retries: 0,
         }
+    }
+
+    /// Whether a segment with the same ports belongs to this connection.
+    const fn may_take(&self, segment: &Segment) -> bool {
+        self.accepted == segment.accepted || self.accepted == 0 || segment.accepted == 0
     }
 
     /// The position after the last byte to send, and after the end of the stream.
@@ -217,6 +226,8 @@ pub(crate) struct Connections {
     /// No retry is due before this time.
     retry_at: Option<u64>,
     last_port: u16,
+    /// The number of connections that this machine has accepted.
+    accepted: u64,
 }
 
 impl Connections {
@@ -381,7 +392,7 @@ impl Kernel {
             _ => return Err(Errno(libc::EINVAL)),
         };
         let port = if port == 0 { self.free_port() } else { port };
-        let [number, _] = halves(self.entropy.next());
+        let [number, _] = halves(self.schedule.chance.next());
         let key = Key { peer, port, number };
         let connection = Connection::new(key, Phase::Connecting, Owner::File(id));
         let connection = self.connections.add(connection);
@@ -405,10 +416,12 @@ impl Kernel {
         (connection.key, connection.phase == Phase::Open)
     }
 
+    /// Reads `most` bytes, which have arrived, or reports why there are none.
     pub(super) fn receive_tcp(
         &mut self,
         id: ConnectionId,
         buffers: &mut [&mut [u8]],
+        most: usize,
         is_peeking: bool,
     ) -> Result<usize, Errno> {
         let connection = self.connections.get(id);
@@ -425,7 +438,7 @@ impl Kernel {
         }
         let mut count = 0;
         for buffer in buffers {
-            let size = buffer.len().min(connection.inbox.len() - count);
+            let size = buffer.len().min(most - count);
             copy_range(&connection.inbox, count, &mut buffer[..size]);
             count += size;
         }
@@ -440,7 +453,13 @@ impl Kernel {
         Ok(count)
     }
 
-    pub(super) fn send_tcp(&mut self, id: ConnectionId, buffers: &[&[u8]]) -> Result<usize, Errno> {
+    /// Writes `most` bytes at most.
+    pub(super) fn send_tcp(
+        &mut self,
+        id: ConnectionId,
+        buffers: &[&[u8]],
+        most: usize,
+    ) -> Result<usize, Errno> {
         let connection = self.connections.get(id);
         match &mut connection.phase {
             Phase::Connecting => return Err(Errno(libc::EAGAIN)),
@@ -454,7 +473,7 @@ impl Kernel {
         let mut count = 0;
         for buffer in buffers {
             let room = BUFFER_MAX.saturating_sub(connection.outbox.len());
-            let size = buffer.len().min(room);
+            let size = buffer.len().min(room).min(most - count);
             connection.outbox.extend(&buffer[..size]);
             count += size;
         }
@@ -513,7 +532,7 @@ impl Kernel {
         if let Some(connection) = self.connections.remove(id)
             && !matches!(connection.phase, Phase::Broken(_))
         {
-            self.send_reset(connection.key);
+            self.send_reset(connection.key, connection.accepted);
         }
     }
 
@@ -533,6 +552,7 @@ impl Segment {
             from_port: port,
             to_port: peer.port,
             connection: number,
+            accepted: 0,
             position: 0,
             acknowledged: 0,
             limit: 0,
@@ -543,20 +563,23 @@ impl Segment {
 
 /// The network's side: segments.
 impl Kernel {
-    fn send_reset(&mut self, key: Key) {
+    fn send_reset(&mut self, key: Key, accepted: u32) {
         let name = self.identity(key.port.min(key.peer.port));
         let segment = Segment::new(name, SegmentKind::Reset, key, Arc::default());
+        let segment = Segment { accepted, ..segment };
         self.outgoing.push(Outgoing { at: self.clock.now, to: key.peer.machine, segment });
     }
 
     pub(super) fn take_tcp(&mut self, from: u8, segment: Segment) {
         let peer = Address { machine: from, port: segment.from_port };
         let key = Key { peer, port: segment.to_port, number: segment.connection };
-        let Some(&id) = self.connections.by_key.get(&key) else {
+        let known = self.connections.by_key.get(&key).copied();
+        let known = known.filter(|id| self.connections.get(*id).may_take(&segment));
+        let Some(id) = known else {
             return match segment.kind {
                 SegmentKind::Syn => self.take_syn(key),
                 SegmentKind::Reset => {}
-                _ => self.send_reset(key),
+                _ => self.send_reset(key, segment.accepted),
             };
         };
         let now = self.clock.now;
@@ -577,12 +600,14 @@ impl Kernel {
             }
             SegmentKind::Syn => connection.owes_syn_ack = true,
             SegmentKind::SynAck if connection.phase == Phase::Connecting => {
-                connection.phase = Phase::Open;
+                (connection.phase, connection.accepted) = (Phase::Open, segment.accepted);
                 connection.retry_at = None;
                 (connection.retries, connection.retry_after) = (0, RETRY_MIN);
                 has_changed = true;
             }
             SegmentKind::SynAck => {}
+            // It has overtaken the `SynAck`, and will be sent again.
+            _ if connection.phase == Phase::Connecting => {}
             SegmentKind::Data | SegmentKind::Fin | SegmentKind::Ack | SegmentKind::Datagram => {
                 has_changed = connection.take_acknowledgement(now, segment.acknowledged, segment.limit);
                 if segment.kind != SegmentKind::Ack {
@@ -607,14 +632,14 @@ impl Kernel {
     fn take_syn(&mut self, key: Key) {
         let is_own = key.peer.machine == self.me;
         let listener = self.descriptors.files().find_map(|(id, file)| match &file.kind {
-            Kind::Listener { port, scope, .. }
-                if *port == key.port && (*scope != Scope::Loopback || is_own) =>
-            {
-                Some(id)
-            }
+            Kind::Listener { port, scope, .. } if *port == key.port => Some((id, *scope)),
             _ => None,
         });
-        let Some(listener) = listener else { return self.send_reset(key) };
+        let Some((listener, scope)) = listener else { return self.send_reset(key, 0) };
+        if scope == Scope::Loopback && !is_own {
+            self.hidden_port = Some(key.port);
+            return self.send_reset(key, 0);
+        }
         if let Kind::Listener { waiting, most, .. } = &self.file_mut(listener).kind
             && waiting.len() > *most
         {
@@ -623,6 +648,8 @@ impl Kernel {
         }
         let mut connection = Connection::new(key, Phase::Open, Owner::Listener);
         connection.owes_syn_ack = true;
+        self.connections.accepted += 1;
+        connection.accepted = halves(mix2(self.seed, self.connections.accepted))[0] | 1;
         let id = self.connections.add(connection);
         if let Kind::Listener { waiting, .. } = &mut self.file_mut(listener).kind {
             waiting.push_back(id);
@@ -689,7 +716,8 @@ impl Kernel {
             connection.advertised = connection.room();
             let (acknowledged, limit) = (connection.received, connection.advertised);
             let segment = Segment::new(name, kind, key, data);
-            let segment = Segment { position, acknowledged, limit, ..segment };
+            let accepted = connection.accepted;
+            let segment = Segment { accepted, position, acknowledged, limit, ..segment };
             outgoing.push(Outgoing { at: now, to: key.peer.machine, segment });
         };
         let mut must_retry = false;
@@ -799,15 +827,21 @@ mod tests {
         }
     }
 
-    /// A connection from machine 1 to machine 0, with the descriptors of both ends.
-    fn connected() -> ([Kernel; 2], i32, i32) {
-        let mut machines = [0, 1].map(|me| Kernel::new((me, 2), me.into()));
+    /// Returns the listener of machine 0, and the socket with which machine 1 connects to it.
+    fn start_to_connect(machines: &mut [Kernel; 2]) -> (i32, i32) {
         let listener = machines[0].tcp_socket(Family::V4, true);
         let address: SocketAddr = "10.0.0.10:80".parse().unwrap();
         machines[0].bind(listener, address).unwrap();
         machines[0].listen(listener, 9).unwrap();
         let client = machines[1].tcp_socket(Family::V4, true);
         assert_eq!(machines[1].connect(client, address), Err(Errno(libc::EINPROGRESS)));
+        (listener, client)
+    }
+
+    /// A connection from machine 1 to machine 0, with the descriptors of both ends.
+    fn connected() -> ([Kernel; 2], i32, i32) {
+        let mut machines = [0, 1].map(|me| Kernel::new((me, 2), me.into()));
+        let (listener, client) = start_to_connect(&mut machines);
         exchange(&mut machines);
         let (server, _) = machines[0].accept(listener, true).unwrap();
         (machines, server, client)
@@ -822,6 +856,26 @@ mod tests {
         exchange(&mut machines);
         let read = machines[1].receive(client, &mut [&mut [0; 9]], false);
         assert_eq!(read, Err(Errno(libc::ECONNRESET)));
+    }
+
+    /// The service would execute a request twice, and would not be to blame.
+    #[test]
+    fn old_copies_of_packets_deliver_no_bytes_again() {
+        let mut machines = [0, 1].map(|me| Kernel::new((me, 2), me.into()));
+        let (listener, client) = start_to_connect(&mut machines);
+        machines[1].flush();
+        let syn = machines[1].outgoing[0].segment.clone();
+        exchange(&mut machines);
+        machines[1].send(client, &[b"once"]).unwrap();
+        machines[1].flush();
+        let data = machines[1].outgoing[0].segment.clone();
+        exchange(&mut machines);
+        let (server, _) = machines[0].accept(listener, true).unwrap();
+        machines[0].close(server).unwrap();
+        machines[0].take(1, syn);
+        machines[0].take(1, data);
+        let (again, _) = machines[0].accept(listener, true).unwrap();
+        assert_eq!(machines[0].count_unread(again), Ok(0));
     }
 
     #[test]

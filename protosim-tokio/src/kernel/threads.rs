@@ -144,14 +144,19 @@ impl Threads {
         self.list.len() == 1
     }
 
-    /// A thread besides the main one that can go on. If there are several, `entropy` decides,
+    /// Whether a thread besides the main one can go on.
+    pub(super) fn has_ready(&self) -> bool {
+        self.list[1..].iter().any(|thread| matches!(thread.state, State::Ready(_)))
+    }
+
+    /// A thread besides the main one that can go on. If there are several, `chance` decides,
     /// because a program must not depend on their order.
-    fn next(&self, entropy: &mut Entropy) -> Option<usize> {
+    fn next(&self, chance: &mut Entropy) -> Option<usize> {
         let is_ready = |place: &usize| matches!(self.list[*place].state, State::Ready(_));
         let ready = || (1..self.list.len()).filter(is_ready);
         let place = match ready().take(2).count() {
             0 | 1 => 0,
-            _ => usize::try_from(entropy.next()).unwrap_or_default() % ready().count(),
+            _ => chance.below(ready().count()),
         };
         ready().nth(place)
     }
@@ -217,6 +222,7 @@ impl Turn {
             self.give(MAIN);
             real::end_thread();
         }
+        with(|kernel| kernel.progress.continue_here());
     }
 }
 
@@ -256,9 +262,11 @@ impl Launch {
         THREAD.set(self.thread);
         self.turn.wait(self.thread);
         super::CURRENT.set(self.kernel);
+        with(|kernel| kernel.progress.continue_here());
         // Blocking threads of tokio choose their queue at random.
         if super::tokio_rng::find() {
-            super::tokio_rng::seed(with(|kernel| kernel.entropy.next()).unwrap_or_default());
+            let seed = with(|kernel| kernel.schedule.chance.next());
+            super::tokio_rng::seed(seed.unwrap_or_default());
         }
         let result = body();
         end_thread(self.thread);
@@ -305,7 +313,7 @@ pub(crate) fn run_others() {
     loop {
         let next = with(|kernel| {
             let threads = &kernel.threads;
-            threads.next(&mut kernel.entropy).map(|next| (next, Arc::clone(&threads.turn)))
+            threads.next(&mut kernel.schedule.chance).map(|next| (next, Arc::clone(&threads.turn)))
         });
         let Some((next, turn)) = next.flatten() else { return };
         turn.give(next);
@@ -316,15 +324,16 @@ pub(crate) fn run_others() {
 /// One of this many calls to the system takes the turn from a thread.
 const LOSES_TURN_ONE_IN: u64 = 8;
 
-/// Lets other threads go on before this one, if the seed says so. The main thread keeps its turn.
+/// Lets other threads go on before this one, if the seed says so. On the main thread, other tasks
+/// may go on instead.
 pub(crate) fn may_lose_turn() {
     let me = THREAD.get();
     if me == MAIN {
-        return;
+        return super::schedule::may_interrupt_task();
     }
     let turn = with(|kernel| {
         let is_running = !kernel.is_dead && !kernel.is_ending;
-        let loses = is_running && kernel.entropy.next().is_multiple_of(LOSES_TURN_ONE_IN);
+        let loses = is_running && kernel.schedule.chance.next().is_multiple_of(LOSES_TURN_ONE_IN);
         loses.then(|| Arc::clone(&kernel.threads.turn))
     });
     if let Some(turn) = turn.flatten() {

@@ -6,6 +6,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use protosim::engine::Mutation;
+
 use super::Errno;
 use super::entropy::Entropy;
 use super::sparse::Sparse;
@@ -38,6 +40,14 @@ enum Rename {
 }
 
 impl Rename {
+    fn text(&self) -> String {
+        match self {
+            Self::Set(path, _) => format!("the name {path}"),
+            Self::Remove(path) => format!("the removal of {path}"),
+            Self::Move(from, to) => format!("the renaming of {from} to {to}"),
+        }
+    }
+
     fn apply(&self, names: &mut Names) {
         match self {
             Self::Set(path, entry) => drop(names.insert(path.clone(), entry.clone())),
@@ -75,16 +85,17 @@ impl Change {
         }
     }
 
-    /// Applies what a power failure leaves of the change.
-    fn apply_partly(&self, content: &mut Sparse, entropy: &mut Entropy) {
+    /// Applies what a power failure leaves of the change. Returns whether that is all of it.
+    fn apply_partly(&self, content: &mut Sparse, entropy: &mut Entropy) -> bool {
         let Self::Write { offset, data } = self else {
-            if entropy.next().is_multiple_of(2) {
+            let is_kept = entropy.next().is_multiple_of(2);
+            if is_kept {
                 self.apply(content);
             }
-            return;
+            return is_kept;
         };
         let fate = entropy.next() % 4;
-        let mut start = 0;
+        let (mut start, mut is_whole) = (0, true);
         while start < data.len() {
             let end = data.len().min((offset + start) / SECTOR * SECTOR + SECTOR - offset);
             let is_kept = match fate {
@@ -95,8 +106,10 @@ impl Change {
             if is_kept {
                 content.write(offset + start, &data[start..end]);
             }
+            is_whole &= is_kept;
             start = end;
         }
+        is_whole
     }
 }
 
@@ -129,6 +142,10 @@ pub(crate) enum Sync {
 pub(crate) struct Volume {
     /// The version of the server that has run last.
     pub(crate) installed: Option<usize>,
+    /// What the last crash has lost, in words.
+    pub(crate) lost: Vec<String>,
+    /// The mistake that the run makes on purpose.
+    mutation: Option<Mutation>,
     names: Names,
     durable_names: Names,
     /// The changes of names that are not durable, and the number of earlier ones.
@@ -149,6 +166,8 @@ impl Default for Volume {
             folders.into_iter().map(|path| (path.to_owned(), Entry::Directory)).collect();
         Self {
             installed: None,
+            lost: Vec::new(),
+            mutation: None,
             durable_names: names.clone(),
             names,
             pending: VecDeque::new(),
@@ -162,6 +181,15 @@ impl Default for Volume {
 }
 
 impl Volume {
+    /// Makes a mistake on purpose from this start of the machine on.
+    pub(crate) fn mutate(&mut self, mutation: Mutation) {
+        if mutation == Mutation::DiskLost && self.names != Self::default().names {
+            let lost = vec!["all files".to_owned()];
+            *self = Self { installed: self.installed, lost, ..Self::default() };
+        }
+        self.mutation = Some(mutation);
+    }
+
     /// Begins a step at this time.
     pub(crate) fn begin(&mut self, now: u64) {
         while let Some((_, done)) = self.later.pop_front_if(|(at, _)| *at <= now) {
@@ -192,20 +220,26 @@ impl Volume {
         for (change, number) in std::mem::take(&mut self.pending).into_iter().zip(0..) {
             if is_killed || number < kept {
                 change.apply(&mut self.durable_names);
+            } else {
+                self.lost.push(change.text());
             }
             self.synced += 1;
         }
         self.names = self.durable_names.clone();
-        for content in self.contents.values_mut() {
+        for (inode, content) in &mut self.contents {
+            let mut is_whole = true;
             for change in std::mem::take(&mut content.pending) {
                 if is_killed {
                     change.apply(&mut content.durable);
                 } else {
-                    change.apply_partly(&mut content.durable, entropy);
+                    is_whole &= change.apply_partly(&mut content.durable, entropy);
                 }
                 content.synced += 1;
             }
             content.current.clone_from(&content.durable);
+            let paths = self.names.iter().filter(|(_, entry)| **entry == Entry::File(*inode));
+            let paths = paths.filter(|_| !is_whole);
+            self.lost.extend(paths.map(|(path, _)| format!("bytes of {path}")));
         }
         let names = &self.names;
         self.contents.retain(|inode, _| {
@@ -215,6 +249,11 @@ impl Volume {
 
     /// Makes changes durable.
     pub(crate) fn sync(&mut self, sync: Sync) {
+        if let (Some(Mutation::FileSyncIgnored), Sync::File { .. })
+        | (Some(Mutation::FolderSyncIgnored), Sync::Names { .. }) = (self.mutation, sync)
+        {
+            return;
+        }
         match self.ahead {
             Some(at) => self.later.push_back((at, Later::Sync(sync))),
             None => self.make_durable(sync),

@@ -88,7 +88,7 @@ const fn to_timespec(ns: u64) -> timespec {
 }
 
 /// The time in nanoseconds. Negative ones are 0.
-pub(super) fn from_timespec(time: timespec) -> u64 {
+pub(crate) fn from_timespec(time: timespec) -> u64 {
     let positive = |number: i64| u64::try_from(number).unwrap_or(0);
     positive(time.tv_sec).saturating_mul(SECOND).saturating_add(positive(time.tv_nsec))
 }

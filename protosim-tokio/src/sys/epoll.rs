@@ -6,6 +6,7 @@ use libc::epoll_event;
 
 use super::{answer, done, is_simulated, on_machine, call_real};
 use crate::kernel::clock::MS;
+use crate::kernel::schedule::choose_tasks;
 use crate::kernel::threads::{Reason, Woken, block, is_main, run_others};
 use crate::kernel::{Kernel, with};
 
@@ -69,7 +70,10 @@ unsafe extern "C-unwind" fn epoll_wait(
         }
         let count = match polled {
             Ok(0) if timeout_ms != 0 => 0,
-            polled => return answer(polled.map(|count| c_int::try_from(count).unwrap_or(most))),
+            polled => {
+                choose_tasks();
+                return answer(polled.map(|count| c_int::try_from(count).unwrap_or(most)));
+            }
         };
         if is_single {
             end_step(until);

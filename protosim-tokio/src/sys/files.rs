@@ -157,7 +157,7 @@ fn sync(fd: c_int) -> Result<(), Errno> {
         // The disk cannot answer within a step. What follows leaves the machine after this time.
         let until = on_machine(|kernel| {
             kernel.disk.ignore(token);
-            let takes = SYNC_MIN + kernel.entropy.next() % (SYNC_MAX - SYNC_MIN);
+            let takes = SYNC_MIN + kernel.schedule.chance.next() % (SYNC_MAX - SYNC_MIN);
             Ok(kernel.clock.now + takes)
         })?;
         block(Reason::Time, Some(until));

@@ -1,8 +1,11 @@
 //! What programs find on a simulated machine, with a small network in the place of the simulator.
 
+mod counter;
 mod failures;
 mod files;
 mod network;
+mod schedules;
+mod services;
 mod threads;
 mod time;
 
@@ -49,7 +52,7 @@ fn failure(program: Program) -> String {
 
 fn outcome(machines: u8, program: Program) -> Result<u64, String> {
     let mut outcome = Err("the run has no end".to_owned());
-    on_fresh_thread(&mut || outcome = simulate(machines, program));
+    on_fresh_thread(0, &mut || outcome = simulate(machines, program));
     outcome
 }
 

@@ -52,7 +52,8 @@ fn store_is_linearizable() {
 #[test]
 fn restarted_leader_reads_an_old_value() {
     let options = Options { read_index: true, leader_restore: true };
-    let failed = test(options).seeds(176..177).shrink_runs(20).outcome();
-    let failed = failed.expect_err("a read returns an old value");
+    // About one seed in a hundred fails. The search begins at one of them.
+    let failure = |seed| test(options).seeds(seed..seed + 1).shrink_runs(20).outcome().err();
+    let failed = (45..1_000).find_map(failure).expect("a read returns an old value");
     assert!(failed.text.contains("no order explains `Get"), "{failed}");
 }
