@@ -1,5 +1,7 @@
 //! A service that keeps a note in a file. Nothing in it knows about the simulation.
 
+pub mod leases;
+
 use axum::http::StatusCode;
 use axum::{Router, routing::get};
 use tokio::{fs, io, net::TcpListener};
