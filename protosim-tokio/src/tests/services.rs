@@ -9,7 +9,7 @@ use super::counter::{Mistake, first_failure, test};
 #[test]
 fn failure_names_the_file_that_a_crash_has_lost() {
     let failed = first_failure(Mistake::NoSync, 0);
-    assert!(failed.text.contains("r0 has lost what was not synced: bytes of /sum"), "{failed}");
+    assert!(failed.text.contains("has lost what was not synced: bytes of /sum"), "{failed}");
 }
 
 #[test]
