@@ -1,4 +1,4 @@
-//! After some runs, an operator takes the state from a single disk, as after the loss of a majority.
+//! After some runs, an operator takes the state from one disk, as after the loss of a majority.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
