@@ -26,6 +26,25 @@ pub trait StateMachine {
         false
     }
 
+    /// As [`StateMachine::apply`], for a service that needs the time. A replica calls this method.
+    ///
+    /// `time` is the wall clock of the primary that prepared the operation, in nanoseconds. It is
+    /// part of the log, so it is equal on all replicas, and it never decreases.
+    fn apply_at(&mut self, time: u64, operation: &[u8], reply: &mut Vec<u8>) {
+        let _ = time;
+        self.apply(operation, reply);
+    }
+
+    /// As [`StateMachine::read`], for a service that needs the time. A replica calls this method.
+    ///
+    /// `time` is the time that an operation would get now. It is not in the log, and the next
+    /// operation may have an earlier one. So a service returns false if the time changes the reply,
+    /// for example because a lease has ended.
+    fn read_at(&self, time: u64, operation: &[u8], reply: &mut Vec<u8>) -> bool {
+        let _ = time;
+        self.read(operation, reply)
+    }
+
     /// Appends everything that [`StateMachine::restore`] needs. Equal states must give equal bytes.
     fn snapshot(&self, snapshot: &mut Vec<u8>);
 

@@ -69,7 +69,7 @@ impl<S: StateMachine> Replica<S> {
         };
         self.reply_buffer.clear();
         if logged.operation == Operation::Apply {
-            self.state_machine.apply(logged.body, &mut self.reply_buffer);
+            self.state_machine.apply_at(header.timestamp, logged.body, &mut self.reply_buffer);
         }
         let result = self.client_table.share(client, &self.reply_buffer);
         let reply_checksum = Reply::checksum_of(client, session, request, header.op, &result);

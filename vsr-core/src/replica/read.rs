@@ -109,7 +109,7 @@ impl<S: StateMachine> Replica<S> {
     fn answer_read(&self, queued: &QueuedRequest, effects: &mut Effects) {
         let Request { client, session, request, checksum, ref body, .. } = *queued.request;
         let mut result = Vec::new();
-        if !self.state_machine.read(body, &mut result) {
+        if !self.state_machine.read_at(self.next_timestamp(), body, &mut result) {
             self.refuse(queued, RefusalReason::NotRead, effects);
             return;
         }

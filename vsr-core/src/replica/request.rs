@@ -365,7 +365,7 @@ impl<S: StateMachine> Replica<S> {
             parent: head.checksum,
             view: self.view(),
             op: head.op.next(),
-            timestamp: self.wall_now().min(TIMESTAMP_MOST).max(head.timestamp.saturating_add(1)),
+            timestamp: self.next_timestamp(),
             size: u32::try_from(body.len()).expect("the size was checked before"),
             clients_max: self.configuration.clients_max,
             ..header
@@ -374,9 +374,11 @@ impl<S: StateMachine> Replica<S> {
         Entry::new(header, body).expect("the header describes this body")
     }
 
-    fn wall_now(&self) -> u64 {
+    /// The timestamp of an entry that is prepared now.
+    pub(super) fn next_timestamp(&self) -> u64 {
         let (wall, looked_at) = self.wall_clock;
-        wall.saturating_add(self.now.since(looked_at).as_ns())
+        let wall = wall.saturating_add(self.now.since(looked_at).as_ns());
+        wall.min(TIMESTAMP_MOST).max(self.journal.head().timestamp.saturating_add(1))
     }
 
     /// Whether one more operation may be prepared. Requests wait for acknowledgements and for

@@ -105,7 +105,11 @@ impl<S> Recorded<S> {
 
 impl<S: StateMachine> StateMachine for Recorded<S> {
     fn apply(&mut self, operation: &[u8], reply: &mut Vec<u8>) {
-        self.service.apply(operation, reply);
+        self.apply_at(0, operation, reply);
+    }
+
+    fn apply_at(&mut self, time: u64, operation: &[u8], reply: &mut Vec<u8>) {
+        self.service.apply_at(time, operation, reply);
         let calls = self.calls.get_mut();
         calls.bytes.extend_from_slice(operation);
         let operation = calls.bytes.len();
@@ -116,13 +120,13 @@ impl<S: StateMachine> StateMachine for Recorded<S> {
             *count -= 1;
         }
         if let Some((_, operation)) = self.corruption.take_if(|(count, _)| *count == 0) {
-            self.service.apply(&operation, &mut Vec::new());
+            self.service.apply_at(time, &operation, &mut Vec::new());
             calls.list.push(Kept::Other(Call::Corrupted));
         }
     }
 
-    fn read(&self, operation: &[u8], reply: &mut Vec<u8>) -> bool {
-        self.service.read(operation, reply)
+    fn read_at(&self, time: u64, operation: &[u8], reply: &mut Vec<u8>) -> bool {
+        self.service.read_at(time, operation, reply)
     }
 
     fn snapshot(&self, snapshot: &mut Vec<u8>) {

@@ -125,6 +125,14 @@ impl StateMachine for Machine {
         (**self).read(operation, reply)
     }
 
+    fn apply_at(&mut self, time: u64, operation: &[u8], reply: &mut Vec<u8>) {
+        (**self).apply_at(time, operation, reply);
+    }
+
+    fn read_at(&self, time: u64, operation: &[u8], reply: &mut Vec<u8>) -> bool {
+        (**self).read_at(time, operation, reply)
+    }
+
     fn snapshot(&self, snapshot: &mut Vec<u8>) {
         (**self).snapshot(snapshot);
     }

@@ -111,8 +111,12 @@ struct RecordingMachine {
 
 impl StateMachine for RecordingMachine {
     fn apply(&mut self, operation: &[u8], reply: &mut Vec<u8>) {
+        self.apply_at(0, operation, reply);
+    }
+
+    fn apply_at(&mut self, time: u64, operation: &[u8], reply: &mut Vec<u8>) {
         let start = reply.len();
-        self.machine.apply(operation, reply);
+        self.machine.apply_at(time, operation, reply);
         // The receiver may be gone.
         self.answers.send(reply[start..].into()).ok();
     }

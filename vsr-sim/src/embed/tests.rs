@@ -128,6 +128,38 @@ fn regression_without_an_answered_request_fails() {
     assert!(failed.text.contains("scenario.json:3:"), "{failed}");
 }
 
+/// A sum that is wrong unless the time advances. Its state has the time, which must be equal on all
+/// replicas.
+#[derive(Debug, Default)]
+struct Timed(Sum, u64);
+
+impl StateMachine for Timed {
+    fn apply(&mut self, _: &[u8], _: &mut Vec<u8>) {}
+
+    fn apply_at(&mut self, time: u64, operation: &[u8], reply: &mut Vec<u8>) {
+        if time >= self.1.max(1) {
+            self.0.apply(operation, reply);
+        }
+        self.1 = time;
+    }
+
+    fn snapshot(&self, snapshot: &mut Vec<u8>) {
+        snapshot.extend_from_slice(&self.1.to_le_bytes());
+        self.0.snapshot(snapshot);
+    }
+
+    fn restore(&mut self, snapshot: &[u8]) {
+        let (time, sum) = snapshot.split_first_chunk().unwrap();
+        self.1 = u64::from_le_bytes(*time);
+        self.0.restore(sum);
+    }
+}
+
+#[test]
+fn services_get_one_time_that_never_goes_back() {
+    sweep_builder::<Timed>().model(specification).seeds(0..30).run();
+}
+
 /// A service whose answers depend on earlier runs.
 #[derive(Debug, Default)]
 struct Impure(Sum);

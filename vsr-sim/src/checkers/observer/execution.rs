@@ -222,7 +222,8 @@ impl<S: StateMachine> Checkers<S> {
             self.take_reference(checkpoint);
         }
         self.bytes.clear();
-        self.reference.apply(operation, &mut self.bytes);
+        let time = self.facts.log.requests(op)[place].header.timestamp;
+        self.reference.apply_at(time, operation, &mut self.bytes);
         self.reference_count += 1;
         let result = Checksum::of(&self.bytes);
         let known = self.facts.log.get_mut(op).request_mut(place);
