@@ -66,11 +66,14 @@ pub mod client;
 mod clock;
 mod disk;
 mod inbox;
+mod level;
+mod log_name;
 mod node;
 pub mod storage;
 mod telemetry;
 pub mod transport;
 
 pub use client::Client;
+pub use level::Level;
 pub use node::{Ended, Membership, Node, StartError, State};
 pub use vsr_core;

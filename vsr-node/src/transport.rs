@@ -10,7 +10,7 @@ use vsr_core::number::ReplicaIndex;
 
 pub use crate::inbox::{Inbox, ReplyPath};
 pub use local::{Local, LocalClient, LocalNode};
-pub use tcp::{Tcp, TcpClient};
+pub use tcp::{Handshake, Secured, Stream, Tcp, TcpClient, TcpOptions};
 
 /// Carries messages between replicas. It may lose, delay, duplicate and reorder them.
 pub trait Transport: Send + 'static {

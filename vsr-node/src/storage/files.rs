@@ -3,7 +3,7 @@
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io;
 use std::os::unix::fs::FileExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use vsr_core::configuration::Configuration;
 use vsr_core::io::Zone;
@@ -14,14 +14,17 @@ use super::{
     Part, Room, Storage, accept_copy, check_blank, device, identity, log_size, read_start, room,
     zone_sizes,
 };
+use crate::{Level, log_name};
 
 /// The files of one replica.
 ///
 /// `log` has the zones `Superblock`, `Headers` and `Prepares`, one after the other, so that one
 /// `fdatasync` makes a whole batch of writes durable. `checkpoints` has the zone `Snapshots`, and
-/// `identity` shows whether the folder is a copy.
+/// `identity` shows whether the folder is a copy. From [`Level`] 2 on, the name of the log ends
+/// with the level: `log.2`.
 #[derive(Debug)]
 pub struct Files {
+    folder: PathBuf,
     log: File,
     checkpoints: File,
     /// The offsets of `Headers` and `Prepares` in `log`.
@@ -48,7 +51,8 @@ impl Files {
         check_blank(configuration, &files).map_err(|error| with_path(error, folder))?;
         let reserved = room::reserve(&files.log, log_size(configuration)).inspect_err(|_| {
             // Without a log, the next start says that the folder has no replica.
-            let _kept = fs::remove_file(folder.join("log"));
+            let _kept = log_name::level(folder)
+                .and_then(|level| fs::remove_file(log_name::path(folder, level)));
         });
         reserved.and_then(|()| accept_copy(folder)).map_err(|error| with_path(error, folder))?;
         Ok(files)
@@ -100,14 +104,15 @@ impl Files {
     }
 
     fn with(folder: &Path, configuration: &Configuration, is_new: bool) -> io::Result<Self> {
-        let open = |name, create| {
-            let path = folder.join(name);
+        let open = |path: PathBuf, create| {
             let mut options = OpenOptions::new();
             let options = options.read(true).write(true).create(create).truncate(false);
             options.open(&path).map_err(|error| with_path(error, &path))
         };
+        let log = log_name::prepare(folder).map_err(|error| with_path(error, folder))?;
+        let log = open(log, is_new)?;
         // An operator may delete the checkpoints of a replica with a wrong state.
-        let (log, checkpoints) = (open("log", is_new)?, open("checkpoints", true)?);
+        let checkpoints = open(folder.join("checkpoints"), true)?;
         match log.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {
@@ -121,7 +126,18 @@ impl Files {
         }
         let (headers, headers_size) = zone_sizes(configuration);
         sync(folder).map_err(|error| with_path(error, folder))?;
-        Ok(Self { log, checkpoints, headers, prepares: headers + headers_size })
+        let (folder, prepares) = (folder.to_owned(), headers + headers_size);
+        Ok(Self { folder, log, checkpoints, headers, prepares })
+    }
+
+    /// The level of the folder, for a program that knows the levels up to `newest`. Call it once,
+    /// and clone the result.
+    ///
+    /// # Errors
+    ///
+    /// When the level is higher than `newest`. The program must not use the files then.
+    pub fn level(&self, newest: u8) -> io::Result<Level> {
+        Level::of_folder(&self.folder, newest).map_err(|error| with_path(error, &self.folder))
     }
 
     /// The space for checkpoints. It can grow while the replica runs.

@@ -14,6 +14,8 @@ use std::io::{self, Write as _};
 use std::path::Path;
 use std::time::UNIX_EPOCH;
 
+use crate::log_name;
+
 /// The error if a folder is a copy: see [`accept_copy`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IsCopy;
@@ -58,7 +60,7 @@ pub(super) fn check(folder: &Path) -> io::Result<()> {
 
 /// The time at which `log` was created, in nanoseconds.
 fn created(folder: &Path) -> io::Result<String> {
-    let metadata = fs::metadata(folder.join("log"))?;
+    let metadata = fs::metadata(log_name::path(folder, log_name::level(folder)?))?;
     // An error means that the file system does not store it.
     let created = metadata.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
     Ok(created.map_or_else(|| "unknown".to_owned(), |time| time.as_nanos().to_string()))

@@ -6,6 +6,7 @@
 
 mod greeting;
 mod link;
+mod options;
 mod stream;
 
 use std::io;
@@ -25,7 +26,8 @@ use vsr_core::wire::{self, Frame};
 
 use super::{Inbox, ReplyPath, Transport};
 use crate::client::{ClientTransport, Replies};
-use greeting::{GREETING_SIZE, Greeting, answer};
+use greeting::{GREETING_SIZE, Greeting, Refusal, answer};
+pub use options::{Handshake, Secured, Stream, TcpOptions};
 use stream::{Outbox, frame_size_max, outbox};
 
 /// The time that a caller has for its greeting.
@@ -37,6 +39,7 @@ pub struct Tcp {
     configuration: Configuration,
     me: ReplicaIndex,
     addresses: Vec<String>,
+    options: TcpOptions,
     listener: Option<TcpListener>,
     peers: Vec<Peer>,
     tasks: JoinSet<()>,
@@ -48,6 +51,7 @@ pub struct Tcp {
 pub struct TcpClient {
     configuration: Configuration,
     addresses: Vec<String>,
+    options: TcpOptions,
     peers: Vec<Peer>,
     tasks: JoinSet<()>,
 }
@@ -79,11 +83,19 @@ impl Tcp {
             configuration,
             me,
             addresses: addresses.to_vec(),
+            options: TcpOptions::default(),
             listener: Some(listener),
             peers: Vec::new(),
             tasks: JoinSet::new(),
             runtime: None,
         })
+    }
+
+    /// Sets the level and the security of all connections.
+    #[must_use]
+    pub fn with_options(mut self, options: TcpOptions) -> Self {
+        self.options = options;
+        self
     }
 }
 
@@ -106,12 +118,14 @@ impl Transport for Tcp {
             if to != self.me {
                 let from = Some((self.me, inbox.clone()));
                 let (configuration, address) = (self.configuration, address.clone());
-                let link = link::Link { to, address, configuration, from, outgoing };
+                let options = self.options.clone();
+                let link = link::Link { to, address, configuration, from, outgoing, options };
                 self.tasks.spawn(link.run(0, |_| Ok(())));
             }
         }
         let listener = self.listener.take().ok_or(io::ErrorKind::NotConnected)?;
-        let host = Host { configuration: self.configuration, me: self.me, inbox };
+        let options = self.options.clone();
+        let host = Host { configuration: self.configuration, me: self.me, inbox, options };
         self.tasks.spawn(host.accept(listener));
         Ok(())
     }
@@ -133,8 +147,24 @@ impl TcpClient {
     /// When the number of addresses is wrong.
     pub fn new(configuration: Configuration, addresses: &[String]) -> io::Result<Self> {
         check_count(&configuration, addresses)?;
-        let addresses = addresses.to_vec();
-        Ok(Self { configuration, addresses, peers: Vec::new(), tasks: JoinSet::new() })
+        let (addresses, options) = (addresses.to_vec(), TcpOptions::default());
+        Ok(Self { configuration, addresses, options, peers: Vec::new(), tasks: JoinSet::new() })
+    }
+
+    /// Sets the level and the security of all connections.
+    #[must_use]
+    pub fn with_options(mut self, options: TcpOptions) -> Self {
+        self.options = options;
+        self
+    }
+
+    /// Whether `replica` responds within a second, and its program knows this
+    /// [`Level`](crate::Level). The question changes nothing.
+    pub async fn knows_level(&self, replica: ReplicaIndex, level: u8) -> bool {
+        let Some(address) = self.addresses.get(replica.index()) else { return false };
+        let greeting = Greeting::new(&self.configuration, None, replica, level.max(1));
+        let greeted = link::greet(&self.options, address, greeting).await;
+        matches!(greeted, Ok((_, None | Some(Refusal::NotUpgraded), _)))
     }
 }
 
@@ -145,7 +175,8 @@ impl ClientTransport for TcpClient {
             let (outbox, outgoing) = outbox();
             self.peers.push(Peer { outbox, frames: Vec::new() });
             let (configuration, address) = (self.configuration, address.clone());
-            let link = link::Link { to, address, configuration, from: None, outgoing };
+            let options = self.options.clone();
+            let link = link::Link { to, address, configuration, from: None, outgoing, options };
             let replies = replies.clone();
             self.tasks.spawn(link.run(size_max, move |frame| match frame {
                 Frame::ClientMessage(message) => {
@@ -186,6 +217,7 @@ struct Host {
     configuration: Configuration,
     me: ReplicaIndex,
     inbox: Inbox,
+    options: TcpOptions,
 }
 
 impl Host {
@@ -211,29 +243,38 @@ impl Host {
         }
     }
 
-    async fn serve(self, mut stream: TcpStream, address: SocketAddr) -> io::Result<()> {
+    async fn serve(self, stream: TcpStream, address: SocketAddr) -> io::Result<()> {
         stream::tune(&stream)?;
         let mut bytes = [0; GREETING_SIZE];
         if timeout(GREETING_TIME, stream.peek(&mut bytes)).await?? == 0 {
             // A health check connects and sends nothing.
             return Ok(());
         }
+        let mut stream = match &self.options.handshake {
+            Some(handshake) => timeout(GREETING_TIME, handshake.accept(stream)).await??,
+            None => Box::new(stream),
+        };
         timeout(GREETING_TIME, stream.read_exact(&mut bytes)).await??;
         let greeting = Greeting::decode(&bytes)
             .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "an unknown protocol"))?;
+        let refusal = self.admit(&greeting)?;
         let ours = self.inbox.cluster();
-        let refusal = greeting.refusal(&self.configuration, (ours, self.inbox.ancestor()), self.me);
         stream.write_all(&answer(refusal, ours)).await?;
+        stream.flush().await?;
+        if refusal == Some(Refusal::NotUpgraded) && greeting.from.is_none() {
+            // The client has asked `knows_level`, or it is ahead of the upgrade by a moment.
+            return Ok(());
+        }
         if let Some(refusal) = refusal {
             let (from, theirs) = (greeting.from, greeting.cluster);
             tracing::error!(%address, ?from, %theirs, %ours, "refused a connection: {refusal}");
             return Ok(());
         }
         let size_max = frame_size_max(&self.configuration);
-        let (reader, writer) = stream.into_split();
+        let (reader, writer) = tokio::io::split(stream);
         let inbox = self.inbox;
         if greeting.from.is_some() {
-            return stream::read(reader, size_max, |frame| match frame {
+            let reading = stream::read(reader, size_max, |frame| match frame {
                 Frame::Message(message) => {
                     inbox.message(message);
                     Ok(())
@@ -241,8 +282,11 @@ impl Host {
                 Frame::Request(_) | Frame::ClientMessage(_) => {
                     Err(io::ErrorKind::InvalidData.into())
                 }
-            })
-            .await;
+            });
+            return tokio::select! {
+                read = reading => read,
+                () = self.options.level.exceeds(greeting.level) => Ok(()),
+            };
         }
         let (outbox, mut outgoing) = outbox();
         let back: Arc<dyn ReplyPath> = Arc::new(outbox);
@@ -255,8 +299,25 @@ impl Host {
         });
         tokio::select! {
             read = reading => read,
-            written = outgoing.write(writer) => written,
+            written = outgoing.write(writer, || true) => written,
         }
+    }
+
+    /// Why the replica refuses a caller, if it does. It adopts a higher level from a replica of its
+    /// cluster.
+    fn admit(&self, greeting: &Greeting) -> io::Result<Option<Refusal>> {
+        // Before the start, the own cluster is unknown, and every caller seems to belong to it.
+        let is_member = self.inbox.has_started() && !greeting.cluster.is_none();
+        let clusters = (self.inbox.cluster(), self.inbox.ancestor());
+        if let Some(refusal) = greeting.refusal(&self.configuration, clusters, self.me) {
+            return Ok(Some(refusal));
+        }
+        let level = &self.options.level;
+        if is_member && level.get() < greeting.level && greeting.level <= level.newest() {
+            level.raise(greeting.level)?;
+            tracing::info!(level = greeting.level, "adopted the level of the cluster");
+        }
+        Ok(greeting.refusal_of_level(level.get(), level.newest()))
     }
 }
 

@@ -25,6 +25,9 @@ pub(super) struct Greeting {
     /// The calling replica, or `None` for a client.
     pub(super) from: Option<ReplicaIndex>,
     to: u8,
+    /// The [`Level`](crate::Level) of the caller. It is sent minus 1: release 0.1.0 has no levels,
+    /// and accepts only a zero there.
+    pub(super) level: u8,
 }
 
 /// The reason why a replica refuses a connection.
@@ -35,6 +38,11 @@ pub(super) enum Refusal {
     OtherReplica,
     SameReplica,
     Superseded,
+    /// The caller is a replica with a lower level.
+    OldCaller,
+    /// The called replica knows the level of the caller, but has a lower one.
+    NotUpgraded,
+    UnknownLevel,
     Unknown,
 }
 
@@ -43,8 +51,10 @@ impl Greeting {
         configuration: &Configuration,
         from: Option<(ReplicaIndex, ClusterId)>,
         to: ReplicaIndex,
+        level: u8,
     ) -> Self {
         Self {
+            level,
             cluster: from.map_or(ClusterId::NONE, |(_, cluster)| cluster),
             agreement: if from.is_some() { configuration.agreement() } else { 0 },
             from: from.map(|(replica, _)| replica),
@@ -59,6 +69,7 @@ impl Greeting {
         bytes[16..20].copy_from_slice(&self.agreement.to_le_bytes());
         bytes[20] = self.from.map_or(FROM_CLIENT, ReplicaIndex::get);
         bytes[21] = self.to;
+        bytes[22] = self.level - 1;
         bytes
     }
 
@@ -67,13 +78,15 @@ impl Greeting {
         let (magic, rest) = bytes.split_first_chunk()?;
         let (cluster, rest) = rest.split_first_chunk()?;
         let (agreement, sides) = rest.split_first_chunk()?;
-        let [from, to, 0, 0] = *sides else { return None };
+        let [from, to, level, 0] = *sides else { return None };
+        let level = level.checked_add(1)?;
         let from = if from == FROM_CLIENT { None } else { Some(ReplicaIndex::checked(from)?) };
         (*magic == MAGIC).then(|| Self {
             cluster: ClusterId::new(u64::from_le_bytes(*cluster)),
             agreement: u32::from_le_bytes(*agreement),
             from,
             to,
+            level,
         })
     }
 
@@ -104,6 +117,21 @@ impl Greeting {
         }
         None
     }
+
+    /// Why a replica with `level` refuses the caller, if it does. It knows levels up to `newest`.
+    ///
+    /// A client may have a lower level, because it gets only replies.
+    pub(super) const fn refusal_of_level(&self, level: u8, newest: u8) -> Option<Refusal> {
+        if self.level > newest {
+            Some(Refusal::UnknownLevel)
+        } else if self.level > level {
+            Some(Refusal::NotUpgraded)
+        } else if self.level < level && self.from.is_some() {
+            Some(Refusal::OldCaller)
+        } else {
+            None
+        }
+    }
 }
 
 /// The answer of a replica of `cluster`.
@@ -129,6 +157,9 @@ impl Refusal {
             Self::OtherReplica => 3,
             Self::SameReplica => 4,
             Self::Superseded => 5,
+            Self::OldCaller => 6,
+            Self::NotUpgraded => 7,
+            Self::UnknownLevel => 8,
             Self::Unknown => 255,
         }
     }
@@ -140,6 +171,9 @@ impl Refusal {
             3 => Self::OtherReplica,
             4 => Self::SameReplica,
             5 => Self::Superseded,
+            6 => Self::OldCaller,
+            7 => Self::NotUpgraded,
+            8 => Self::UnknownLevel,
             _ => Self::Unknown,
         }
     }
@@ -153,6 +187,9 @@ impl fmt::Display for Refusal {
             Self::OtherReplica => "the address belongs to another replica",
             Self::SameReplica => "both have the same index",
             Self::Superseded => "its cluster has replaced the other one",
+            Self::OldCaller => "the cluster was upgraded, and the caller has a lower level",
+            Self::NotUpgraded => "the caller has a higher level than the called replica",
+            Self::UnknownLevel => "the called replica needs a newer version of the program",
             Self::Unknown => "there is no known reason",
         })
     }
@@ -169,7 +206,7 @@ mod tests {
         let [ours, ancestor, none] = [ClusterId::new(7), ClusterId::new(6), ClusterId::NONE];
         let refusal =
             |configuration: &Configuration, from: Option<(ReplicaIndex, ClusterId)>, to| {
-                let greeting = Greeting::new(configuration, from, to);
+                let greeting = Greeting::new(configuration, from, to, 1);
                 assert_eq!(Greeting::decode(&greeting.encode()), Some(greeting));
                 greeting.refusal(&Configuration::of(3), (ours, ancestor), zero)
             };
@@ -190,9 +227,23 @@ mod tests {
     }
 
     #[test]
+    fn replicas_need_equal_levels_and_clients_no_higher_one() {
+        let refusal = |from: Option<u8>, level| {
+            let from = from.map(|from| (ReplicaIndex::new(from), ClusterId::NONE));
+            let greeting = Greeting::new(&Configuration::of(3), from, ReplicaIndex::new(0), level);
+            assert_eq!(greeting.encode()[22..] == [0, 0], level == 1, "the bytes of 0.1.0");
+            Greeting::decode(&greeting.encode()).unwrap().refusal_of_level(2, 3)
+        };
+        let (higher, unknown) = (Some(Refusal::NotUpgraded), Some(Refusal::UnknownLevel));
+        let lower = Some(Refusal::OldCaller);
+        assert_eq!([1, 2, 3, 4].map(|it| refusal(Some(1), it)), [lower, None, higher, unknown]);
+        assert_eq!([1, 2, 3, 4].map(|it| refusal(None, it)), [None, None, higher, unknown]);
+    }
+
+    #[test]
     fn answers_survive_the_wire() {
         let cluster = ClusterId::new(u64::MAX - 2);
-        for refusal in (0..6).map(|code| (code > 0).then(|| Refusal::of(code))) {
+        for refusal in (0..9).map(|code| (code > 0).then(|| Refusal::of(code))) {
             assert_eq!(decode_answer(answer(refusal, cluster)), (refusal, cluster));
         }
     }

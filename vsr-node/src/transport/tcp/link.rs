@@ -11,6 +11,7 @@ use vsr_core::number::{ClusterId, ReplicaIndex};
 use vsr_core::wire::Frame;
 
 use super::greeting::{ANSWER_SIZE, Greeting, Refusal, decode_answer};
+use super::options::{Stream, TcpOptions};
 use super::stream::{self, Outgoing};
 use crate::inbox::Inbox;
 
@@ -33,6 +34,7 @@ pub(super) struct Link {
     /// The calling replica. `None` for a client.
     pub(super) from: Option<(ReplicaIndex, Inbox)>,
     pub(super) outgoing: Outgoing,
+    pub(super) options: TcpOptions,
 }
 
 impl Link {
@@ -47,43 +49,53 @@ impl Link {
             sleep(PAUSE_MIN).await;
         }
         let (to, address) = (self.to, self.address.clone());
+        let shared = self.options.level.clone();
         let mut pause = PAUSE_MIN;
         let mut reported = Vec::new();
         loop {
-            let error = match timeout(CONNECT_TIME, self.connect()).await {
-                Ok(Ok(stream)) => {
+            let level = shared.get();
+            let error = match self.connect(level).await {
+                Ok(stream) => {
                     tracing::info!(%to, address, "connected");
                     (pause, reported) = (PAUSE_MIN, Vec::new());
                     // Messages for a replica that was away are useless now.
                     self.outgoing.clear();
-                    let (reader, writer) = stream.into_split();
+                    let (reader, writer) = tokio::io::split(stream);
                     let ended = tokio::select! {
                         read = stream::read(reader, size_max, &mut deliver) => read,
-                        written = self.outgoing.write(writer) => written,
+                        // Nothing of a higher level may leave on this connection.
+                        written = self.outgoing.write(writer, || shared.get() == level) => written,
+                        () = shared.exceeds(level) => Ok(()),
                     };
                     ended.err().unwrap_or_else(|| io::ErrorKind::ConnectionReset.into())
                 }
-                Ok(Err(error)) => error,
-                Err(_) => io::ErrorKind::TimedOut.into(),
+                Err(error) => error,
             };
+            if shared.get() != level {
+                continue;
+            }
             if !reported.contains(&error.kind()) {
                 tracing::warn!(%to, address, %error, "not connected");
                 reported.push(error.kind());
             }
             let is_refused = error.kind() == io::ErrorKind::PermissionDenied;
-            sleep(if is_refused { REFUSED_PAUSE } else { pause }).await;
+            let wait = if is_refused { REFUSED_PAUSE } else { pause };
+            let _elapsed = timeout(wait, shared.exceeds(level)).await;
             pause = PAUSE_MAX.min(pause * 2);
         }
     }
 
-    async fn connect(&self) -> io::Result<TcpStream> {
-        let mut stream = TcpStream::connect(&self.address).await?;
-        stream::tune(&stream)?;
+    async fn connect(&self, level: u8) -> io::Result<Box<dyn Stream>> {
         let from = self.from.as_ref().map(|(replica, inbox)| (*replica, inbox.cluster()));
-        stream.write_all(&Greeting::new(&self.configuration, from, self.to).encode()).await?;
-        let mut answer = [0; ANSWER_SIZE];
-        stream.read_exact(&mut answer).await?;
-        let (refusal, theirs) = decode_answer(answer);
+        let greeting = Greeting::new(&self.configuration, from, self.to, level);
+        let (stream, refusal, theirs) = match greet(&self.options, &self.address, greeting).await {
+            // The handshake has failed.
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+                self.from.iter().for_each(|(_, inbox)| inbox.greeted(self.to, false));
+                return Err(io::Error::new(io::ErrorKind::PermissionDenied, error));
+            }
+            greeted => greeted?,
+        };
         if let Some((_, inbox)) = &self.from {
             inbox.greeted(self.to, refusal.is_none());
             if refusal == Some(Refusal::Superseded) {
@@ -96,6 +108,35 @@ impl Link {
             "{} of cluster {theirs} refuses this process of cluster {ours}: {refusal}",
             self.to
         );
-        Err(io::Error::new(io::ErrorKind::PermissionDenied, message))
+        // An upgrade reaches all replicas within moments.
+        let kind = if refusal == Refusal::NotUpgraded {
+            io::ErrorKind::ResourceBusy
+        } else {
+            io::ErrorKind::PermissionDenied
+        };
+        Err(io::Error::new(kind, message))
     }
+}
+
+/// Calls a replica. Returns the connection, the refusal of the replica, and its cluster.
+pub(super) async fn greet(
+    options: &TcpOptions,
+    address: &str,
+    greeting: Greeting,
+) -> io::Result<(Box<dyn Stream>, Option<Refusal>, ClusterId)> {
+    let greeted = async {
+        let stream = TcpStream::connect(address).await?;
+        stream::tune(&stream)?;
+        let mut stream = match &options.handshake {
+            Some(handshake) => handshake.connect(address, stream).await?,
+            None => Box::new(stream),
+        };
+        stream.write_all(&greeting.encode()).await?;
+        stream.flush().await?;
+        let mut answer = [0; ANSWER_SIZE];
+        stream.read_exact(&mut answer).await?;
+        let (refusal, theirs) = decode_answer(answer);
+        Ok((stream, refusal, theirs))
+    };
+    timeout(CONNECT_TIME, greeted).await?
 }

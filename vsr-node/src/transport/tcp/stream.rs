@@ -77,15 +77,24 @@ impl Outgoing {
         }
     }
 
-    /// Writes until the connection breaks, or all senders are gone.
-    pub(super) async fn write(&mut self, mut stream: impl AsyncWrite + Unpin) -> io::Result<()> {
+    /// Writes until the connection breaks, all senders are gone, or `is_allowed` returns false. It
+    /// is asked after the bytes have left the queue.
+    pub(super) async fn write(
+        &mut self,
+        mut stream: impl AsyncWrite + Unpin,
+        is_allowed: impl Fn() -> bool,
+    ) -> io::Result<()> {
         while let Some(mut chunk) = self.chunks.recv().await {
             // One system call for all that waits.
             while let Ok(more) = self.chunks.try_recv() {
                 chunk.extend_from_slice(&more);
             }
             self.queued.fetch_sub(chunk.len(), Ordering::Relaxed);
+            if !is_allowed() {
+                break;
+            }
             stream.write_all(&chunk).await?;
+            stream.flush().await?;
         }
         Ok(())
     }
@@ -100,9 +109,12 @@ pub(super) async fn read(
     let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
     let mut buffer = Vec::with_capacity(1 << 16);
     loop {
-        if stream.read_buf(&mut buffer).await? == 0 {
-            return Ok(());
-        }
+        match stream.read_buf(&mut buffer).await {
+            Ok(0) => return Ok(()),
+            // TLS reports the end of a process in this way.
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(()),
+            read => read?,
+        };
         let mut start = 0;
         while let Some(size) = wire::frame_size(&buffer[start..]).map_err(invalid)? {
             if size > size_max {
