@@ -1,7 +1,10 @@
 //! Backups of a running cluster, and new clusters with old data.
+//!
+//! From level 2 on, a file begins with `vsrkvlv` and a byte with the level. So an older version
+//! does not take it for a backup.
 
 use std::fs::{self, File};
-use std::io::{self, BufReader, Write as _};
+use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -13,34 +16,76 @@ use vsr_core::number::OpNumber;
 use vsr_core::{Inherited, Salvaged};
 use vsr_node::backup::{Backup, Backups, salvage};
 use vsr_node::storage::{self, Files};
-use vsr_node::{Client, Node};
+use vsr_node::{Client, Level, Node};
 
 use crate::cli::{Failed, Identity};
+use crate::command::LEVEL;
+use crate::passwords::{self, Passwords};
 use crate::store::Store;
 
 /// The time that a node waits for its majority, and a command for the next bytes.
 const PATIENCE: Duration = Duration::from_secs(10);
+
+const MAGIC: &[u8] = b"vsrkvlv";
 
 /// Takes backups of this node.
 #[derive(Clone, Debug)]
 pub(crate) struct Source {
     backups: Backups,
     client: Client,
+    level: Level,
+    pub(crate) access: Access,
+}
+
+/// The conditions for a backup. It has all data, so it is as protected as the port for clients.
+#[derive(Clone, Debug)]
+pub(crate) struct Access {
+    /// If there are any, the request needs that of `admin`.
+    pub(crate) passwords: Option<Passwords>,
+    /// Whether the request must come from this machine, because HTTP has no encryption.
+    pub(crate) is_local: bool,
+}
+
+impl Access {
+    pub(crate) fn check(&self, password: &str, is_local: bool) -> Result<(), &'static str> {
+        if self.is_local && !is_local {
+            return Err("a node with TLS gives backups only to its own machine\n");
+        }
+        if self.passwords.as_ref().is_some_and(|it| !it.is_admin(password.as_bytes())) {
+            return Err("a backup needs a password from --admin-password-file of the node\n");
+        }
+        Ok(())
+    }
 }
 
 impl Source {
-    pub(crate) fn new(node: &Node, client: &Client) -> Self {
-        Self { backups: node.backups(), client: client.clone() }
+    pub(crate) fn new(node: &Node, client: &Client, level: &Level, access: Access) -> Self {
+        Self { backups: node.backups(), client: client.clone(), level: level.clone(), access }
     }
 
-    /// The state with everything that was acknowledged before this call. `None` without a majority.
-    pub(crate) async fn take(&self) -> Option<Backup> {
+    /// The first bytes of a file, and the state with everything that was acknowledged before this
+    /// call. `None` without a majority.
+    pub(crate) async fn take(&self) -> Option<(Vec<u8>, Backup)> {
         let taken = async {
             // A batch without commands, and its memory limit.
             let op = self.client.confirm([0; 8]).await.ok()?;
             self.backups.take(op).await
         };
-        timeout(PATIENCE, taken).await.ok().flatten()
+        let backup = timeout(PATIENCE, taken).await.ok().flatten()?;
+        // The level never falls, so it is at least that of the state.
+        let level = self.level.get();
+        Some((if level > 1 { [MAGIC, &[level]].concat() } else { Vec::new() }, backup))
+    }
+}
+
+/// Reads a backup and its level.
+fn read(file: &File) -> io::Result<(Backup, u8)> {
+    let mut file = BufReader::new(file);
+    let level = file.fill_buf()?.strip_prefix(MAGIC).and_then(|rest| rest.first().copied());
+    file.consume(level.map_or(0, |_| MAGIC.len() + 1));
+    match level.unwrap_or(1) {
+        level @ ..=LEVEL => Ok((Backup::read(&mut file)?, level)),
+        level => Err(io::Error::other(format!("level {level} needs a newer version of vsr-kv"))),
     }
 }
 
@@ -53,16 +98,21 @@ pub(crate) struct Save {
     /// The file to write
     #[arg(long)]
     to: PathBuf,
+    /// A file with the password of the user `admin`
+    #[arg(long)]
+    admin_password_file: Option<PathBuf>,
 }
 
 impl Save {
     /// Writes the file. It appears only when it is complete.
     pub(crate) async fn run(self) -> Result<(), Failed> {
         let draft = self.to.with_added_extension("part");
+        let passwords = self.admin_password_file.as_deref().map(passwords::read).transpose()?;
+        let password = passwords.iter().flatten().next();
         let written = async {
-            self.fetch(&draft).await?;
+            self.fetch(password, &draft).await?;
             let file = File::open(&draft)?;
-            let backup = Backup::read(&mut BufReader::new(&file))?;
+            let (backup, _) = read(&file)?;
             file.sync_all()?;
             fs::rename(&draft, &self.to)?;
             let folder = self.to.parent().filter(|folder| !folder.as_os_str().is_empty());
@@ -82,9 +132,11 @@ impl Save {
         }
     }
 
-    async fn fetch(&self, draft: &Path) -> io::Result<()> {
+    async fn fetch(&self, password: Option<&String>, draft: &Path) -> io::Result<()> {
         let mut stream = tokio::io::BufReader::new(TcpStream::connect(&self.from).await?);
-        stream.write_all(b"GET /backup HTTP/1.0\r\n\r\n").await?;
+        let header = password.map(|it| format!("Authorization: Bearer {it}\r\n"));
+        let request = format!("GET /backup HTTP/1.0\r\n{}\r\n", header.unwrap_or_default());
+        stream.write_all(request.as_bytes()).await?;
         let mut line = String::new();
         timeout(2 * PATIENCE, stream.read_line(&mut line)).await??;
         let is_ok = line.split(' ').nth(1) == Some("200");
@@ -127,29 +179,34 @@ impl Restore {
         let (configuration, me) = self.identity.configuration()?;
         let with_path = |error| Failed::Other(format!("{}: {error}", self.from.display()));
         let mut service = Store::default();
-        let last = if self.from.is_dir() {
+        let (mut last, level) = if self.from.is_dir() {
             let (files, configuration, me) =
                 Files::open_last(&self.from, &configuration).map_err(with_path)?;
+            let level = files.level(LEVEL).map_err(Failed::other)?.get();
             let salvaged = salvage(&configuration, me, service, &files).map_err(with_path)?;
             if !self.accept_loss {
                 return Err(Failed::Input(loss(&salvaged)));
             }
             service = salvaged.service;
-            salvaged.last
+            (salvaged.last, level)
         } else {
             let file = File::open(&self.from).map_err(with_path)?;
-            let backup = Backup::read(&mut BufReader::new(file)).map_err(with_path)?;
+            let (backup, level) = read(&file).map_err(with_path)?;
             backup.restore(&mut service);
-            *backup.last()
+            (*backup.last(), level)
         };
         if last.op == OpNumber::ZERO {
             return Err(Failed::Other(format!("{}: there is no data", self.from.display())));
         }
+        // A clock that was far ahead must not stop the expiry of keys in the new cluster too.
+        last.timestamp = last.timestamp.min(u64::try_from(now().as_nanos()).unwrap_or(u64::MAX));
         // A backup may be restored beside the cluster that it comes from.
         let state = Inherited { service: &mut service, last, replaces: self.from.is_dir() };
         let folder = &self.identity.folder;
         let files = Files::create(folder, &configuration).map_err(Failed::other)?;
-        storage::format_restored(&configuration, me, state, &files)
+        let raised = files.level(LEVEL).and_then(|new| new.raise(level));
+        raised
+            .and_then(|()| storage::format_restored(&configuration, me, state, &files))
             .map_err(|error| Failed::Other(format!("{}: {error}", folder.display())))?;
         let age = age(last.timestamp);
         say(&format!(
@@ -179,10 +236,13 @@ fn loss(salvaged: &Salvaged<Store>) -> String {
     )
 }
 
+fn now() -> Duration {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
+}
+
 /// The time since an operation with this timestamp.
 fn age(timestamp: u64) -> String {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let seconds = now.saturating_sub(Duration::from_nanos(timestamp)).as_secs();
+    let seconds = now().saturating_sub(Duration::from_nanos(timestamp)).as_secs();
     match seconds {
         0..120 => format!("{seconds} seconds"),
         120..7_200 => format!("{} minutes", seconds / 60),

@@ -9,8 +9,8 @@ use tokio::task::AbortHandle;
 use vsr_node::Client;
 use vsr_node::client::CallError;
 
+use crate::command::take;
 use crate::memory_limit::MemoryLimit;
-use crate::store::take;
 
 /// The size after which a batch gets no more commands. Replicas keep many batches in memory.
 pub(crate) const BATCH_SIZE: usize = 32 << 10;

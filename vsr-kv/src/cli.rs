@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 use std::fmt::Display;
+use std::io::IsTerminal as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -45,7 +46,7 @@ enum Command {
     /// is this node, and others join it with `replace`
     Restore(backup::Restore),
     /// Run a node
-    Serve(serve::Serve),
+    Serve(Box<serve::Serve>),
 }
 
 /// The place of a node in its cluster.
@@ -136,7 +137,9 @@ pub fn run<S: Storage>(
 ) -> ExitCode {
     let cli = Cli::parse_from(arguments);
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("info"));
-    tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).init();
+    let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
+    // Files and journals get no colors. By default, only `NO_COLOR` turns them off.
+    if std::io::stderr().is_terminal() { log } else { log.with_ansi(false) }.init();
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => return fail(1, &error),

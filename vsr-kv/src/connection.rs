@@ -1,28 +1,30 @@
-//! A connection of a Redis client.
+//! The requests of one Redis client, and their replies.
+
+mod admin;
+mod handshake;
+mod sentinel;
+mod transaction;
 
 use std::io;
-use std::pin::pin;
-use std::sync::Arc;
-use std::time::Duration;
+use std::net::SocketAddr;
 
 use metrics::{Counter, Histogram, counter, histogram};
-use rustix::io::ioctl_fionread;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use socket2::{SockRef, TcpKeepalive};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::sync::watch;
-use tokio::task::JoinSet;
 use tokio::time::Instant;
-use vsr_core::quorum::ReplicaSet;
-use vsr_node::{Membership, Node, State};
+use vsr_core::number::ReplicaIndex;
+use vsr_node::transport::TcpClient;
+use vsr_node::{Level, Membership, State};
 
 use crate::batch::{BATCH_SIZE, Batcher};
-use crate::command::Command;
+use crate::command::{Command, put};
 use crate::health::Health;
 use crate::memory_limit::MemoryLimit;
+use crate::passwords::{Passwords, Role};
 use crate::resp::{self, Reply};
-use crate::store::put;
+use crate::syntax::{self, lower, wrong_number};
+pub(crate) use sentinel::Sentinel;
+use transaction::Transaction;
 
 /// The version of Redis whose commands the server resembles.
 const VERSION: &str = "7.0.0";
@@ -31,333 +33,192 @@ const VERSION: &str = "7.0.0";
 /// others, and its health checks know it.
 const NOT_READY: &str = "MASTERDOWN no majority of nodes responds, and commands fail";
 
-/// The longest time that `CLUSTER FORGET` takes.
-const REMOVAL_MAX: Duration = Duration::from_secs(5);
+/// The error of `SELECT` with another number than 0, and of the commands after it.
+const NO_DATABASE: &str = "ERR DB index is out of range: there is only database 0";
 
-/// The size of a read. The commands of one read share an entry of the log.
-const READ_SIZE: usize = 64 << 10;
-
-/// The size of requests that a client may send without reading replies.
-const REQUESTS_MAX: usize = 64 << 20;
+const NOT_UPGRADED: &str = "ERR this command needs level 2. When all nodes run this version, send \
+    CLUSTER UPGRADE";
 
 /// The size of waiting replies from which on no more requests are handled.
 const REPLIES_MAX: usize = 1 << 20;
 
+/// The largest request of a client without a password, and the size of its waiting replies.
+const STRANGER_SIZE_MAX: usize = 4 << 10;
+
 /// The number of commands after which no read is added to a group. Its replies may be large.
 const READS_MAX: usize = 256;
 
-/// The time without traffic after which the system checks a connection.
-const SILENCE_MAX: Duration = Duration::from_secs(300);
-
-/// After this time, a node that stops reads no more from a client that always sends.
-const STOP_READING: Duration = Duration::from_secs(1);
-
-/// After this time, a node that stops no longer waits for a majority.
-const STOP_WAITING: Duration = Duration::from_secs(3);
-
-/// The time for a client to receive the last replies and to close the connection.
-const CLOSE_MAX: Duration = Duration::from_secs(1);
-
-/// The error of each command after `MULTI`.
-const NO_TRANSACTIONS: &str = "ERR transactions are not supported. The command is not executed";
-
-/// The error of `SELECT` with another number than 0, and of the commands after it.
-const NO_DATABASE: &str = "ERR DB index is out of range: there is only database 0";
-
-/// The files that are left for the node itself and its connections to others.
-const FILES_OF_NODE: u64 = 64;
-
 /// The shared state of all connections.
 #[derive(Debug)]
-pub(crate) struct Server {
+pub(crate) struct Shared {
     pub(crate) batcher: Batcher,
     pub(crate) memory_limit: MemoryLimit,
     pub(crate) health: Health,
     pub(crate) state: watch::Receiver<State>,
     pub(crate) membership: Membership,
-    pub(crate) name: String,
+    pub(crate) level: Level,
+    /// Asks other nodes for their versions.
+    pub(crate) nodes: TcpClient,
+    pub(crate) me: ReplicaIndex,
+    pub(crate) passwords: Passwords,
+    pub(crate) sentinel: Sentinel,
     /// The largest encoded command.
     pub(crate) command_size_max: usize,
-    is_stopping: watch::Sender<bool>,
-    meters: Meters,
+    pub(crate) meters: Meters,
 }
 
 #[derive(Debug)]
-struct Meters {
+pub(crate) struct Meters {
     commands: Counter,
     times: Histogram,
 }
 
+impl Meters {
+    pub(crate) fn new() -> Self {
+        let commands = counter!("vsr_kv_commands_total");
+        Self { commands, times: histogram!("vsr_kv_request_seconds") }
+    }
+}
+
+/// The addresses of a connection.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Ends {
+    server: SocketAddr,
+    client: SocketAddr,
+}
+
+impl Ends {
+    pub(crate) fn of(stream: &TcpStream) -> io::Result<Self> {
+        Ok(Self { server: stream.local_addr()?, client: stream.peer_addr()? })
+    }
+
+    /// Whether the client runs on the machine of the node.
+    pub(crate) fn is_local(&self) -> bool {
+        self.client.ip() == self.server.ip() || self.client.ip().to_canonical().is_loopback()
+    }
+}
+
 /// The state of one connection.
-struct Connection<'a> {
-    server: &'a Server,
+pub(crate) struct Connection<'a> {
+    shared: &'a Shared,
+    id: i64,
+    ends: Ends,
+    /// Whether the client has connected to `--sentinel-listen`.
+    is_at_sentinel: bool,
+    /// `None` until the client has sent a password, if it needs one.
+    role: Option<Role>,
+    /// The version of the protocol: 2 or 3.
+    protocol: u8,
     /// The replicated commands that were not executed yet, and their number.
     commands: Vec<u8>,
     count: usize,
-    /// Whether one of them may change the state.
+    /// Whether one of them needs the log.
     has_write: bool,
     /// The replies that were not sent yet.
-    replies: Vec<u8>,
-    /// Whether the client has sent `MULTI`, and neither `EXEC` nor `DISCARD` after it.
-    is_in_transaction: bool,
+    pub(crate) replies: Vec<u8>,
+    transaction: Transaction,
     /// Whether the client has selected another database. Its commands are for other data then.
     is_elsewhere: bool,
 }
 
-/// Raises the limit of open files as far as allowed. Returns the number of clients that leave room
-/// for connections to other nodes.
-fn clients_max() -> usize {
-    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    let raised = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
-    let limit = if raised.is_ok() { maximum } else { current };
-    limit.map_or(usize::MAX, |limit| {
-        usize::try_from(limit.saturating_sub(FILES_OF_NODE)).unwrap_or(usize::MAX)
-    })
-}
-
-impl Server {
-    pub(crate) fn new(
-        batcher: Batcher,
-        memory_limit: MemoryLimit,
-        health: Health,
-        node: &Node,
-        name: String,
-        command_size_max: usize,
-    ) -> Self {
-        let meters = Meters {
-            commands: counter!("vsr_kv_commands_total"),
-            times: histogram!("vsr_kv_request_seconds"),
-        };
-        let (state, membership) = (node.watch(), node.membership());
-        let is_stopping = watch::Sender::new(false);
-        Self {
-            batcher,
-            memory_limit,
-            health,
-            state,
-            membership,
-            name,
-            command_size_max,
-            is_stopping,
-            meters,
-        }
-    }
-
-    /// Lets [`Server::accept`] end.
-    pub(crate) fn stop(&self) {
-        self.is_stopping.send_replace(true);
-    }
-
-    async fn stopped(&self) {
-        let mut is_stopping = self.is_stopping.subscribe();
-        let _never_closed = is_stopping.wait_for(|is_stopping| *is_stopping).await.is_ok();
-    }
-
-    /// Accepts connections until the server stops. Then it answers all commands that it has read,
-    /// and closes the connections.
-    pub(crate) async fn accept(self: Arc<Self>, listener: TcpListener) {
-        let clients_max = clients_max();
-        let mut connections = JoinSet::new();
-        let mut stopped = pin!(self.stopped());
-        loop {
-            let accepted = tokio::select! {
-                accepted = listener.accept() => accepted,
-                () = &mut stopped => break,
-            };
-            match accepted {
-                Ok((mut stream, _)) if connections.len() >= clients_max => {
-                    let refusal = stream.write_all(b"-ERR max number of clients reached\r\n");
-                    let _gone = tokio::time::timeout(Duration::from_millis(10), refusal).await;
-                }
-                Ok((stream, address)) => {
-                    let server = Arc::clone(&self);
-                    connections.spawn(async move {
-                        if let Err(error) = server.serve(stream).await {
-                            tracing::debug!(%address, %error, "a client has gone");
-                        }
-                    });
-                }
-                Err(error) => {
-                    // Usually there are too many open files.
-                    tracing::error!(%error, "cannot accept a client");
-                    tokio::time::sleep(Duration::from_millis(100)).await;
-                }
-            }
-            while connections.try_join_next().is_some() {}
-        }
-        drop(listener);
-        let mut ended = pin!(async { while connections.join_next().await.is_some() {} });
-        if tokio::time::timeout(STOP_WAITING, &mut ended).await.is_err() {
-            self.batcher.end();
-            let _slow_clients = tokio::time::timeout(2 * CLOSE_MAX, ended).await;
-        }
-    }
-
-    /// Handles requests until the client has gone.
-    ///
-    /// A client may send many requests before it reads a reply. So the server reads on while it
-    /// writes, but handles no more requests while many replies wait.
-    ///
-    /// Many clients repeat a request after the end of its connection. So a server that stops ends a
-    /// connection when no reply is missing. If the client always sends, the end comes between two
-    /// requests, and the later ones are never executed.
-    async fn serve(&self, mut stream: TcpStream) -> io::Result<()> {
-        stream.set_nodelay(true)?;
-        SockRef::from(&stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(SILENCE_MAX))?;
-        let (mut input, mut output) = stream.split();
-        let mut connection = Connection::new(self);
-        let (mut requests, mut is_open, mut is_ending) = (Vec::new(), true, false);
-        let (mut stopped, mut stopping_since) = (pin!(self.stopped()), None::<Instant>);
-        loop {
-            if !is_ending {
-                let mut rest = requests.as_slice();
-                is_ending = !connection.handle(&mut rest).await;
-                let handled = requests.len() - rest.len();
-                requests.drain(..handled);
-                is_ending |= stopping_since.is_some_and(|since| since.elapsed() > STOP_READING);
-            }
-            if is_ending {
-                requests.clear();
-            }
-            if connection.replies.is_empty() {
-                if !is_open {
-                    return Ok(());
-                }
-                let is_stopping = stopping_since.is_some() && requests.is_empty();
-                if is_ending || is_stopping && ioctl_fionread(input.as_ref())? == 0 {
-                    break;
-                }
-            }
-            requests.reserve(READ_SIZE);
-            tokio::select! {
-                read = input.read_buf(&mut requests), if is_open => is_open = read? > 0,
-                written = output.write(&connection.replies), if !connection.replies.is_empty() => {
-                    connection.replies.drain(..written?);
-                }
-                () = &mut stopped, if stopping_since.is_none() => {
-                    stopping_since = Some(Instant::now());
-                }
-            }
-            if requests.len() > REQUESTS_MAX {
-                return Err(io::Error::other("the client reads no replies"));
-            }
-        }
-        // If unread bytes were left, the client would lose the last reply.
-        output.shutdown().await?;
-        let mut rest = tokio::io::sink();
-        let discarding = tokio::io::copy(&mut input, &mut rest);
-        let _elapsed = tokio::time::timeout(CLOSE_MAX, discarding).await;
-        Ok(())
-    }
-
-    fn info(&self) -> String {
-        let state = *self.state.borrow();
-        let State { status, view, is_primary, op, commit, checkpoint, sessions, .. } = state;
-        let list = |replicas: ReplicaSet| {
-            let numbers: Vec<_> = replicas.iter().map(|it| it.get().to_string()).collect();
-            numbers.join(",")
-        };
-        let cluster = state.cluster;
-        let (name, version) = (&self.name, env!("CARGO_PKG_VERSION"));
-        // Client libraries wait for `loading:0`, and write to a `master` only. All nodes accept
-        // writes.
-        format!(
-            "# Server\r\nredis_version:{VERSION}\r\nvsr_kv_version:{version}\r\nloading:0\r\n\r\n\
-             # Replication\r\nrole:master\r\nreplica:{name}\r\ncluster:{cluster}\r\n\
-             status:{status:?}\r\nview:{}\r\n\
-             primary:{}\r\nop:{}\r\ncommit:{}\r\ncheckpoint:{}\r\nsessions:{sessions}\r\n\
-             members:{}\r\n\r\n# Memory\r\nmaxmemory:{}\r\n\r\n# Health\r\nready:{}\r\nvotes:{}\r\nrefused_by:{}\r\n",
-            view.get(),
-            u8::from(is_primary),
-            op.get(),
-            commit.get(),
-            checkpoint.get(),
-            list(state.members),
-            self.memory_limit.get(),
-            u8::from(self.health.was_ready()),
-            u8::from(state.votes),
-            list(state.refused_by),
-        )
-    }
-}
-
-/// Whether a command is `AUTH`, or a `HELLO` with this option.
-fn has_password(arguments: &[&[u8]]) -> bool {
-    arguments.iter().any(|argument| argument.eq_ignore_ascii_case(b"auth"))
-}
-
 impl<'a> Connection<'a> {
-    const fn new(server: &'a Server) -> Self {
+    pub(crate) fn new(shared: &'a Shared, id: i64, ends: Ends, is_at_sentinel: bool) -> Self {
         Self {
-            server,
+            shared,
+            id,
+            ends,
+            is_at_sentinel,
+            role: shared.passwords.first_role(ends.is_local()),
+            protocol: 2,
             commands: Vec::new(),
             count: 0,
             has_write: false,
             replies: Vec::new(),
-            is_in_transaction: false,
+            transaction: Transaction::default(),
             is_elsewhere: false,
         }
     }
 
+    /// Whether the client must still send a password.
+    pub(crate) const fn is_stranger(&self) -> bool {
+        self.role.is_none()
+    }
+
     /// Handles complete requests while few replies wait. Returns whether the connection stays open.
-    async fn handle(&mut self, bytes: &mut &[u8]) -> bool {
+    pub(crate) async fn handle(&mut self, bytes: &mut &[u8]) -> bool {
         loop {
-            if self.replies.len() > REPLIES_MAX {
-                self.execute().await;
-                return true;
+            let (request_max, replies_max) = match self.role {
+                Some(_) => (self.shared.command_size_max, REPLIES_MAX),
+                None => (STRANGER_SIZE_MAX, STRANGER_SIZE_MAX),
+            };
+            if self.replies.len() > replies_max {
+                break;
             }
-            match resp::request(bytes, self.server.command_size_max) {
+            match resp::request(bytes, request_max) {
                 Ok(Some(arguments)) => {
                     if !self.request(&arguments).await {
                         return false;
                     }
                 }
-                Ok(None) => {
-                    self.execute().await;
-                    return true;
-                }
+                Ok(None) => break,
                 Err(invalid) => {
-                    self.execute().await;
-                    self.reply(&Reply::Error(&invalid.to_string()));
+                    self.refuse(&invalid.to_string()).await;
                     return false;
                 }
             }
         }
+        self.execute().await;
+        true
     }
 
+    /// Returns whether the connection stays open.
     async fn request(&mut self, arguments: &[&[u8]]) -> bool {
-        if self.is_in_transaction && !arguments.is_empty() {
-            return self.refuse_transaction(arguments);
-        }
-        let Some(command) = Command::parse(arguments) else {
-            self.execute().await;
-            return self.local(arguments).await;
-        };
-        if self.is_elsewhere {
-            self.reply(&Reply::Error(NO_DATABASE));
+        let Some((name, arguments)) = arguments.split_first() else { return true };
+        let name = lower(name);
+        if self.is_stranger() && !matches!(name.as_str(), "auth" | "hello" | "quit") {
+            self.refuse("NOAUTH Authentication required.").await;
             return true;
         }
-        let (is_write, command) = match command {
-            Ok(command) => (!command.is_read(), command.encode()),
-            Err(text) => {
+        match syntax::parse(&name, arguments) {
+            Some(Ok(Command::Watch(keys))) => self.watch(&keys).await,
+            Some(Ok(command)) if self.transaction.is_open() => self.queue(&command).await,
+            Some(Ok(command)) => self.submit(&command).await,
+            Some(Err(text)) => self.refuse(&text).await,
+            None => {
                 self.execute().await;
-                self.reply(&Reply::Error(&text));
-                return true;
+                // The box keeps the state of rare commands out of all tasks.
+                return Box::pin(self.local(&name, arguments)).await;
             }
-        };
-        if command.len() > self.server.command_size_max {
-            self.execute().await;
-            self.reply(&Reply::Error(&resp::Invalid::TooLarge.to_string()));
-            return true;
         }
-        let is_full = self.commands.len() + command.len() > BATCH_SIZE;
-        if is_full || !is_write && self.count >= READS_MAX {
-            self.execute().await;
-        }
-        put(&mut self.commands, &command);
-        self.has_write |= is_write;
-        self.count += 1;
         true
+    }
+
+    /// The bytes of a command, or the reason why the cluster must not get it.
+    fn encode(&self, command: &Command<'_>) -> Result<Vec<u8>, &'static str> {
+        if self.is_elsewhere {
+            return Err(NO_DATABASE);
+        }
+        if command.level() > self.shared.level.get() {
+            return Err(NOT_UPGRADED);
+        }
+        let bytes = command.encode();
+        let fits = bytes.len() <= self.shared.command_size_max;
+        fits.then_some(bytes).ok_or("ERR the command or the transaction is too large")
+    }
+
+    /// Adds a command to those that wait.
+    async fn submit(&mut self, command: &Command<'_>) {
+        let bytes = match self.encode(command) {
+            Ok(bytes) => bytes,
+            Err(text) => return self.refuse(text).await,
+        };
+        let is_full = self.commands.len() + bytes.len() > BATCH_SIZE;
+        if is_full || command.returns_values() && self.count >= READS_MAX {
+            self.execute().await;
+        }
+        put(&mut self.commands, &bytes);
+        self.has_write |= !command.is_read();
+        self.count += 1;
     }
 
     /// Executes the commands that wait, and appends their replies.
@@ -369,109 +230,98 @@ impl<'a> Connection<'a> {
         self.count = 0;
         let is_read = !std::mem::take(&mut self.has_write);
         let began = Instant::now();
-        match self.server.batcher.execute(commands, count, is_read).await {
+        match self.shared.batcher.execute(commands, count, is_read).await {
+            Ok(replies) if self.protocol == 3 => resp::translate(&replies, &mut self.replies),
             Ok(replies) => self.replies.extend_from_slice(&replies),
             Err(failure) => {
                 let text = failure.to_string();
-                (0..count).for_each(|_| self.reply(&Reply::Error(&text)));
+                (0..count).for_each(|_| self.error(&text));
             }
         }
-        self.server.meters.times.record(began.elapsed());
-        self.server.meters.commands.increment(count as u64);
+        self.shared.meters.times.record(began.elapsed());
+        self.shared.meters.commands.increment(count as u64);
     }
 
-    /// Answers a command after `MULTI`. Clients send a whole transaction before they read the first
-    /// reply, so none of its commands may be executed alone. Returns whether the connection stays
-    /// open.
-    fn refuse_transaction(&mut self, arguments: &[&[u8]]) -> bool {
-        let name = arguments[0].to_ascii_lowercase();
-        self.is_in_transaction = !matches!(name.as_slice(), b"exec" | b"discard");
-        self.reply(&match name.as_slice() {
-            b"exec" => Reply::Error("EXECABORT transactions are not supported. Nothing was done"),
-            b"discard" | b"quit" => Reply::Status("OK"),
-            _ => Reply::Error(NO_TRANSACTIONS),
-        });
-        name != b"quit"
+    /// Answers a command with an error, after those that wait. An open transaction fails with it.
+    async fn refuse(&mut self, text: &str) {
+        self.execute().await;
+        self.transaction.fail_if_open();
+        self.error(text);
     }
 
     /// Answers a command that needs no replication. Returns whether the connection stays open.
-    async fn local(&mut self, arguments: &[&[u8]]) -> bool {
-        let names = arguments.iter().take(2).map(|name| String::from_utf8_lossy(name));
-        let names: Vec<_> = names.map(|name| name.to_lowercase()).collect();
-        let names: Vec<_> = names.iter().map(String::as_str).collect();
-        match *names {
+    async fn local(&mut self, name: &str, arguments: &[&[u8]]) -> bool {
+        match (name, arguments) {
+            ("quit", _) => {
+                self.ok();
+                return false;
+            }
+            ("multi", []) => self.begin(),
+            ("exec", []) => self.commit().await,
+            ("discard", []) => self.discard(),
+            _ if self.transaction.is_open() => {
+                self.refuse(&format!("ERR unknown command '{name}' in a transaction")).await;
+            }
+            ("unwatch", []) => {
+                self.transaction = Transaction::default();
+                self.ok();
+            }
             // Load balancers and connection pools ask this. The node runs if it replies at all.
-            ["ping", ..] if arguments.len() < 3 && !self.server.health.is_ready().await => {
-                self.reply(&Reply::Error(NOT_READY));
+            ("ping", [] | [_]) if !self.shared.health.is_ready().await => self.error(NOT_READY),
+            ("ping", []) => self.reply(Reply::Status("PONG")),
+            ("ping" | "echo", [text]) => self.reply(Reply::Bytes(text)),
+            ("select", [index]) => {
+                self.is_elsewhere = *index != b"0";
+                if self.is_elsewhere { self.error(NO_DATABASE) } else { self.ok() }
             }
-            ["ping"] => self.reply(&Reply::Status("PONG")),
-            ["ping" | "echo", _] if arguments.len() == 2 => {
-                self.reply(&Reply::Bytes(arguments[1]));
-            }
-            [name @ ("ping" | "echo" | "select"), ..] if arguments.len() != 2 => {
-                let text = format!("ERR wrong number of arguments for '{name}' command");
-                self.reply(&Reply::Error(&text));
-            }
-            ["info", ..] => self.reply(&Reply::Bytes(self.server.info().as_bytes())),
-            ["cluster", "forget"] => match arguments {
-                [_, _, index] => self.forget(&String::from_utf8_lossy(index)).await,
-                _ => self.reply(&Reply::Error("ERR CLUSTER FORGET needs the index of a node")),
-            },
-            ["multi", ..] => {
-                self.is_in_transaction = true;
-                self.reply(&Reply::Status("OK"));
-            }
-            ["exec" | "discard", ..] => self.reply(&Reply::Error("ERR there was no MULTI")),
-            ["select", index] => {
-                self.is_elsewhere = index != "0";
-                let refusal = Reply::Error(NO_DATABASE);
-                self.reply(if self.is_elsewhere { &refusal } else { &Reply::Status("OK") });
-            }
-            // Client libraries send these when they connect.
-            ["client", "setinfo" | "setname"] => self.reply(&Reply::Status("OK")),
-            // A client that sends these means another server, or expects no more replies.
-            ["client", "reply"] => {
-                self.reply(&Reply::Error("ERR CLIENT REPLY is not supported"));
+            ("hello", _) => return self.hello(arguments).await,
+            ("auth", [password]) => return self.auth(b"default", password).await,
+            ("auth", [user, password]) => return self.auth(user, password).await,
+            ("client", [name, ..]) => return self.client(&lower(name)),
+            ("command", _) => self.reply(Reply::Array(0)),
+            ("info", _) => self.info(),
+            ("cluster", [name, arguments @ ..]) => self.cluster(&lower(name), arguments).await,
+            ("sentinel", [name, arguments @ ..]) => self.sentinel(&lower(name), arguments).await,
+            ("psubscribe", [b"switch-master", ..]) => self.subscribe_to_failovers(arguments),
+            ("role", []) => self.role(),
+            // The client will send the commands of a transaction, and none may be executed alone.
+            ("multi", _) => {
+                self.error(&wrong_number(name));
                 return false;
             }
-            ["auth", ..] | ["hello", _] if has_password(arguments) => {
-                self.reply(&Reply::Error("ERR there are no passwords here. Connect without one"));
-                return false;
-            }
-            ["command", ..] => self.reply(&Reply::Array(0)),
-            ["hello"] | ["hello", "2"] => {
-                let fields: [&[u8]; 5] =
-                    [b"server", b"redis", b"version", VERSION.as_bytes(), b"proto"];
-                self.reply(&Reply::Array(6));
-                fields.iter().for_each(|field| self.reply(&Reply::Bytes(field)));
-                self.reply(&Reply::Integer(2));
-            }
-            ["hello", ..] => self.reply(&Reply::Error("NOPROTO only protocol version 2")),
-            ["quit"] => {
-                self.reply(&Reply::Status("OK"));
-                return false;
-            }
-            [] => {}
-            [name, ..] => self.reply(&Reply::Error(&format!("ERR unknown command '{name:.64}'"))),
+            (
+                "exec" | "discard" | "unwatch" | "ping" | "echo" | "select" | "auth" | "client"
+                | "cluster" | "sentinel" | "role",
+                _,
+            ) => self.error(&wrong_number(name)),
+            _ => self.error(&format!("ERR unknown command '{name}'")),
         }
         true
     }
 
-    /// Removes a node from the cluster.
-    async fn forget(&mut self, index: &str) {
-        let members = self.server.state.borrow().members;
-        let Some(replica) = members.iter().find(|it| it.get().to_string() == index) else {
-            self.reply(&Reply::Error("ERR the cluster has no member with this index"));
-            return;
-        };
-        if self.server.membership.remove(replica, REMOVAL_MAX).await {
-            self.reply(&Reply::Status("OK"));
-        } else {
-            self.reply(&Reply::Error("ERR not removed: without it, too few nodes are up"));
+    /// Appends a reply in the protocol of the client.
+    fn reply(&mut self, reply: Reply<'_>) {
+        match (reply, self.protocol) {
+            (Reply::Null | Reply::NullArray, 3) => self.replies.extend_from_slice(resp::NULL),
+            (Reply::Map(count), 2) => Reply::Array(2 * count).write(&mut self.replies),
+            (Reply::Push(count), 2) => Reply::Array(count).write(&mut self.replies),
+            _ => reply.write(&mut self.replies),
         }
     }
 
-    fn reply(&mut self, reply: &Reply<'_>) {
-        reply.write(&mut self.replies);
+    fn reply_map(&mut self, entries: &[(&str, Reply<'_>)]) {
+        self.reply(Reply::Map(entries.len()));
+        for (key, value) in entries {
+            self.reply(Reply::text(key));
+            self.reply(*value);
+        }
+    }
+
+    fn ok(&mut self) {
+        self.reply(Reply::Status("OK"));
+    }
+
+    fn error(&mut self, text: &str) {
+        self.reply(Reply::Error(text));
     }
 }

@@ -12,8 +12,12 @@ mod health;
 mod local;
 mod memory_limit;
 mod metrics_page;
+mod passwords;
 mod resp;
 mod serve;
+mod server;
 mod store;
+mod syntax;
+mod tls;
 
 pub use cli::{Failed, execute, run};

@@ -91,11 +91,14 @@ impl Local {
     fn arguments(&self, index: u8) -> Vec<String> {
         let (identity, port) = (self.identity(index), self.port + u16::from(index));
         let folder = identity.folder.display().to_string();
+        let announced =
+            (0..NODES).map(|index| format!("127.0.0.1:{}", self.port + u16::from(index)));
         let arguments = [
             ("--folder", folder),
             ("--index", index.to_string()),
             ("--nodes", identity.nodes.join(",")),
             ("--listen", format!("127.0.0.1:{port}")),
+            ("--announce", announced.collect::<Vec<_>>().join(",")),
             ("--metrics", format!("127.0.0.1:{}", port + 2 * PORTS)),
         ];
         let arguments = arguments.into_iter().flat_map(|(name, value)| [name.to_owned(), value]);

@@ -10,6 +10,7 @@ use tokio::time::{interval, timeout};
 
 use crate::backup::Source;
 use crate::cli::Failed;
+use crate::connection::Ends;
 use crate::health::Health;
 
 /// The time for the next bytes of a connection.
@@ -65,13 +66,19 @@ impl Page {
         let line = String::from_utf8_lossy(&request[..size]);
         let mut words = line.split([' ', '\r', '\n', '?']);
         let (method, path) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
+        let is_local = Ends::of(&stream)?.is_local();
         let (status, content) = match path {
             "/" | "/metrics" => (OK, self.metrics.render()),
             "/livez" => (OK, "the node runs\n".to_owned()),
             "/readyz" if self.health.is_ready().await => (OK, "commands work\n".to_owned()),
+            "/backup" if let Err(text) = self.source.access.check(password(&line), is_local) => {
+                (FORBIDDEN, text.to_owned())
+            }
             "/backup" => match self.source.take().await {
-                Some(backup) => {
-                    return send(&mut stream, OK, backup.size(), backup.parts()).await;
+                Some((first, backup)) => {
+                    let size = first.len() as u64 + backup.size();
+                    let parts = std::iter::once(first.as_slice()).chain(backup.parts());
+                    return send(&mut stream, OK, size, parts).await;
                 }
                 None => (UNAVAILABLE, NO_MAJORITY.to_owned()),
             },
@@ -83,7 +90,15 @@ impl Page {
     }
 }
 
+/// The password in the header `Authorization: Bearer PASSWORD`, or nothing.
+fn password(request: &str) -> &str {
+    let mut headers = request.lines().filter_map(|line| line.split_once(':'));
+    let header = headers.find(|(name, _)| name.eq_ignore_ascii_case("authorization"));
+    header.and_then(|(_, value)| value.trim().strip_prefix("Bearer ")).unwrap_or_default()
+}
+
 const OK: &str = "200 OK";
+const FORBIDDEN: &str = "403 Forbidden";
 const UNAVAILABLE: &str = "503 Service Unavailable";
 const NOT_FOUND: &str = "404 Not Found";
 

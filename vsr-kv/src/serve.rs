@@ -6,21 +6,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
-use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
+use vsr_core::configuration::Configuration;
 use vsr_node::storage::{self, Files, IsCopy, Storage};
-use vsr_node::transport::{Tcp, TcpClient};
+use vsr_node::transport::{Tcp, TcpClient, TcpOptions};
 use vsr_node::{Client, Node};
 
-use crate::backup::Source;
+use crate::backup::{Access, Source};
 use crate::batch::Batcher;
 use crate::cli::{Failed, Identity, Limits};
-use crate::connection::Server;
+use crate::command::LEVEL;
+use crate::connection::{Meters, Sentinel, Shared};
 use crate::health::Health;
 use crate::memory_limit::MemoryLimit;
 use crate::metrics_page::Pages;
+use crate::passwords::PasswordFiles;
+use crate::server::{Listeners, Server};
 use crate::store::Store;
+use crate::tls::TlsFiles;
 
 /// The number of sessions of each node: half for reads, and half for other commands. Each has one
 /// open batch.
@@ -49,6 +53,12 @@ pub(crate) struct Serve {
     /// The HOST:PORT for HTTP: `/metrics` for Prometheus, and the checks `/livez` and `/readyz`
     #[arg(long)]
     pub(crate) metrics: Option<String>,
+    #[command(flatten)]
+    sentinel: Sentinel,
+    #[command(flatten)]
+    passwords: PasswordFiles,
+    #[command(flatten)]
+    tls: TlsFiles,
     /// Stop when the standard input ends
     #[arg(long, hide = true)]
     pub(crate) follow_stdin: bool,
@@ -59,11 +69,13 @@ pub(crate) fn format(identity: &Identity) -> Result<(), Failed> {
     let (configuration, me) = identity.configuration()?;
     let folder = &identity.folder;
     let files = Files::create(folder, &configuration).map_err(Failed::other)?;
-    storage::format(&configuration, me, &files)
+    let raised = files.level(LEVEL).and_then(|level| level.raise(LEVEL));
+    raised
+        .and_then(|()| storage::format(&configuration, me, &files))
         .map_err(|error| Failed::Other(format!("{}: {error}", folder.display())))
 }
 
-/// Creates the files of a node whose disk was lost.
+/// Creates the files of a node whose disk was lost. It adopts the level of its cluster later.
 pub(crate) fn replace(identity: &Identity) -> Result<(), Failed> {
     let (configuration, me) = identity.configuration()?;
     if configuration.replica_count == 1 {
@@ -82,6 +94,21 @@ pub(crate) fn accept_copy(folder: &Path) -> Result<(), Failed> {
         .map_err(|error| Failed::Other(format!("{}: {error}", folder.display())))
 }
 
+/// Opens the files of a node. An error names its remedy.
+fn open(folder: &Path, configuration: &Configuration) -> Result<Files, Failed> {
+    Files::open(folder, configuration).map_err(|error| {
+        let is_copy = error.get_ref().is_some_and(|inner| inner.is::<IsCopy>());
+        let is_missing = error.kind() == io::ErrorKind::NotFound;
+        let place = if is_copy { format!("{}: ", folder.display()) } else { String::new() };
+        let hint = match (is_copy, is_missing) {
+            (true, _) => IS_COPY,
+            (false, true) => NO_FILES,
+            (false, false) => "",
+        };
+        Failed::Other(format!("{place}{error}{hint}"))
+    })
+}
+
 impl Serve {
     /// Runs the node until a signal stops it, or `stopped` is complete.
     pub(crate) async fn run<S: Storage>(
@@ -91,46 +118,72 @@ impl Serve {
     ) -> Result<(), Failed> {
         let (mut configuration, me) = self.identity.configuration()?;
         configuration.clients_max = self.limits.sessions(configuration.replica_count)?;
-        let folder = &self.identity.folder;
-        let files = Files::open(folder, &configuration).map_err(|error| {
-            let is_copy = error.get_ref().is_some_and(|inner| inner.is::<IsCopy>());
-            let is_missing = error.kind() == io::ErrorKind::NotFound;
-            let place = if is_copy { format!("{}: ", folder.display()) } else { String::new() };
-            let hint = match (is_copy, is_missing) {
-                (true, _) => IS_COPY,
-                (false, true) => NO_FILES,
-                (false, false) => "",
-            };
-            Failed::Other(format!("{place}{error}{hint}"))
-        })?;
+        self.sentinel.check(configuration.replica_count)?;
+        let (passwords, tls) = (self.passwords.read()?, self.tls.read(&self.identity)?);
+        if !passwords.is_empty() && tls.is_none() {
+            tracing::warn!("without --tls-cert, the port for nodes needs no password");
+        }
+        let files = open(&self.identity.folder, &configuration)?;
+        let level = files.level(LEVEL).map_err(Failed::other)?;
         let memory_limit = MemoryLimit::start(&self.limits, files.room().map_err(Failed::other)?);
         let (monitor, health) = Health::new();
         let pages = match &self.metrics {
             Some(address) => Some(Pages::bind(address).await?),
             None => None,
         };
-        let listener = TcpListener::bind(&self.listen).await.map_err(|error| {
-            Failed::Other(format!("cannot listen for clients at {}: {error}", self.listen))
-        })?;
+        let listeners =
+            Listeners::bind(&self.listen, self.sentinel.sentinel_listen.as_deref()).await?;
         let nodes = &self.identity.nodes;
+        let (tls, handshake) = tls.map(|tls| (tls.clients, tls.nodes)).unzip();
+        let options = TcpOptions { level: level.clone(), handshake };
         let tcp = Tcp::bind(configuration, me, nodes).await.map_err(Failed::other)?;
+        let tcp = tcp.with_options(options.clone());
         let node = Node::start(configuration, me, Store::default(), storage(files), tcp)
             .map_err(Failed::other)?;
 
-        let network = TcpClient::new(configuration, nodes).map_err(Failed::other)?;
-        let client = Client::of_node(&node, configuration, SESSIONS.into(), network);
+        let network = || {
+            let network = TcpClient::new(configuration, nodes).map_err(Failed::other)?;
+            Ok(network.with_options(options.clone()))
+        };
+        let client = Client::of_node(&node, configuration, SESSIONS.into(), network()?);
         let batcher = Batcher::start(&client, usize::from(SESSIONS / 2), &memory_limit);
-        let command_size_max = configuration.body_size_max as usize - 64;
         tokio::spawn(monitor.run(batcher.clone()));
         if let Some(pages) = pages {
-            tokio::spawn(pages.serve(health.clone(), Source::new(&node, &client)));
+            let is_open = passwords.is_empty() && self.tls.tls_client_ca.is_none();
+            let passwords = (!is_open).then(|| passwords.clone());
+            let access = Access { passwords, is_local: tls.is_some() };
+            tokio::spawn(pages.serve(health.clone(), Source::new(&node, &client, &level, access)));
         }
-        let server =
-            Server::new(batcher, memory_limit, health, &node, me.to_string(), command_size_max);
-        let server = Arc::new(server);
-        let accepting = tokio::spawn(Arc::clone(&server).accept(listener));
-        tracing::info!(%me, clients = self.listen, "started");
+        let shared = Shared {
+            batcher,
+            memory_limit,
+            health,
+            state: node.watch(),
+            membership: node.membership(),
+            level,
+            nodes: network()?,
+            me,
+            passwords,
+            sentinel: self.sentinel.clone(),
+            command_size_max: configuration.body_size_max as usize - 64,
+            meters: Meters::new(),
+        };
+        tracing::info!(%me, clients = self.listen, level = shared.level.get(), "started");
+        self.serve(node, Server::new(shared, tls), listeners, stopped).await?;
+        tracing::info!(%me, "stopped");
+        Ok(())
+    }
 
+    /// Serves clients until the node ends or must stop.
+    async fn serve(
+        &self,
+        node: Node,
+        server: Server,
+        listeners: Listeners,
+        stopped: impl Future<Output = ()>,
+    ) -> Result<(), Failed> {
+        let server = Arc::new(server);
+        let accepting = tokio::spawn(Arc::clone(&server).accept(listeners));
         let ended = tokio::select! {
             ended = node.ended() => Some(ended),
             told = self.told_to_stop(stopped) => {
@@ -146,7 +199,6 @@ impl Serve {
             return Err(Failed::other(ended));
         }
         node.stop().await;
-        tracing::info!(%me, "stopped");
         Ok(())
     }
 

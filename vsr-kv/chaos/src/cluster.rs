@@ -279,7 +279,8 @@ impl Cluster {
         self.nodes[node].has_vote = false;
         self.changed(&format!("restore the disk of r{node}, in place: {in_place}"));
         let (folder, copy) = (self.folder(node), self.nodes[node].file("copy"));
-        if !in_place {
+        // The copy of a new disk may have a lower level, and so other names.
+        if !in_place || copy.join("log").is_file() {
             fs::remove_dir_all(&folder)?;
         }
         copy_files(&copy, &folder)?;

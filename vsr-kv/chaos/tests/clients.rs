@@ -37,15 +37,26 @@ fn refused_command_takes_the_commands_that_depend_on_it_with_it() -> Tested {
         let line = |line: &str| line.split(' ').next().unwrap_or_default().to_owned();
         Ok(replies.lines().map(line).collect())
     };
-    let cases: [(&[&str], &[&str]); 8] = [
-        (&["MULTI", "INCR n", "EXEC", "GET n"], &["+OK", "-ERR", "-EXECABORT", "$-1"]),
-        (&["MULTI", "INCR n", "DISCARD", "GET n"], &["+OK", "-ERR", "+OK", "$-1"]),
-        (&["WATCH n", "MULTI", "MULTI", "INCR n"], &["-ERR", "+OK", "-ERR", "-ERR"]),
+    let aborted = "-EXECABORT";
+    let keys = (0..1025).map(|key| format!(" {key}")).collect::<String>();
+    let (watch_all, set_half) = (format!("WATCH{keys}"), format!("SET a {}", "x".repeat(33_000)));
+    let cases: [(&[&str], &[&str]); 13] = [
+        (&["MULTI", "INCR n", "LPUSH l 1", "EXEC"], &["+OK", "+QUEUED", "-ERR", aborted]),
+        (&["MULTI", "SET a 1 EX 0", "INCR n", "EXEC"], &["+OK", "-ERR", "+QUEUED", aborted]),
+        (&["MULTI", &set_half, &set_half, "EXEC"], &["+OK", "+QUEUED", "-ERR", aborted]),
+        (&[&watch_all, "MULTI", "INCR n", "EXEC"], &["-ERR", "+OK", "+QUEUED", aborted]),
+        (
+            &["WATCH a", "INCR a", "MULTI", "INCR n", "EXEC"],
+            &["+OK", ":1", "+OK", "+QUEUED", "*-1"],
+        ),
+        (&["MULTI", "INCR n", "DISCARD", "GET n"], &["+OK", "+QUEUED", "+OK", "$-1"]),
+        (&["MULTI", "MULTI", "INCR n"], &["+OK", "-ERR", "+QUEUED"]),
+        (&["MULTI now", "INCR n"], &["-ERR"]),
         (&["SELECT 1", "INCR n", "SELECT 0", "GET n"], &["-ERR", "-ERR", "+OK", "$-1"]),
+        (&["SELECT 1", "MULTI", "INCR n", "EXEC"], &["-ERR", "+OK", "-ERR", aborted]),
         (&["AUTH password", "INCR n"], &["-ERR"]),
         (&["HELLO 2 AUTH default password", "INCR n"], &["-ERR"]),
         (&["CLIENT REPLY OFF", "INCR n"], &["-ERR"]),
-        (&["SET n 1 EX 10", "GET n"], &["-ERR", "$-1"]),
     ];
     for (commands, replies) in cases {
         assert_eq!(send(commands)?, replies, "{commands:?}");

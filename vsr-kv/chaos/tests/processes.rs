@@ -169,7 +169,7 @@ fn formatted_disk_of_an_old_cluster_has_no_vote() -> Tested {
     assert_eq!(Connection::open(cluster.port(0))?.call(&["INCR", "count"])?, Reply::Integer(1));
     cluster.kill(1)?;
     assert!(cluster.format(1).is_err(), "the disk is in use");
-    fs::remove_file(cluster.folder(1).join("log"))?;
+    fs::remove_file(cluster.folder(1).join("log.2"))?;
     cluster.format(1)?;
     cluster.kill(0)?;
     cluster.start_node(1)?;

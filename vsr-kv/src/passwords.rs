@@ -1,0 +1,129 @@
+//! The two users, `default` and `admin`, and their rights.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use ring::digest::{SHA256, digest};
+
+use crate::cli::Failed;
+
+/// The largest password. A client without one may send only small requests.
+const PASSWORD_SIZE_MAX: usize = 1024;
+
+/// The files with passwords.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct PasswordFiles {
+    /// A file with the password of clients. Each further line is another valid one
+    #[arg(long)]
+    password_file: Option<PathBuf>,
+    /// The same for the user `admin`, who may also change the cluster and take backups. Without it,
+    /// only clients on this machine may change the cluster
+    #[arg(long)]
+    admin_password_file: Option<PathBuf>,
+}
+
+/// The rights of a client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Role {
+    /// Reads and writes all keys.
+    User,
+    /// Also changes the cluster.
+    Admin,
+}
+
+/// The hashes of all valid passwords. The time to compare hashes reveals nothing about a password.
+#[derive(Clone, Debug)]
+pub(crate) struct Passwords {
+    users: Vec<Vec<u8>>,
+    admins: Vec<Vec<u8>>,
+}
+
+impl PasswordFiles {
+    pub(crate) fn read(&self) -> Result<Passwords, Failed> {
+        let hashes = |path: &Option<PathBuf>| {
+            let passwords = path.as_deref().map(read).transpose()?.unwrap_or_default();
+            Ok(passwords.iter().map(|password| hash(password.as_bytes())).collect::<Vec<_>>())
+        };
+        let (users, admins) = (hashes(&self.password_file)?, hashes(&self.admin_password_file)?);
+        if users.iter().any(|password| admins.contains(password)) {
+            let text = "--password-file and --admin-password-file must have different passwords";
+            return Err(Failed::Input(text.to_owned()));
+        }
+        Ok(Passwords { users, admins })
+    }
+}
+
+/// The passwords in a file. There is at least one.
+pub(crate) fn read(path: &Path) -> Result<Vec<String>, Failed> {
+    let invalid = |text: String| Failed::Input(format!("{}: {text}", path.display()));
+    let text = fs::read_to_string(path).map_err(|error| invalid(error.to_string()))?;
+    let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
+    let passwords: Vec<_> = lines.map(str::to_owned).collect();
+    if passwords.is_empty() || passwords.iter().any(|it| it.len() > PASSWORD_SIZE_MAX) {
+        return Err(invalid(format!("expected passwords of 1 to {PASSWORD_SIZE_MAX} bytes")));
+    }
+    Ok(passwords)
+}
+
+fn hash(password: &[u8]) -> Vec<u8> {
+    digest(&SHA256, password).as_ref().to_vec()
+}
+
+impl Passwords {
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.users.is_empty() && self.admins.is_empty()
+    }
+
+    /// Whether every client needs a password.
+    pub(crate) const fn is_required(&self) -> bool {
+        !self.users.is_empty()
+    }
+
+    /// The role of a client that has sent no password. `is_local` if it runs on this machine.
+    pub(crate) fn first_role(&self, is_local: bool) -> Option<Role> {
+        (!self.is_required()).then(|| self.default_role(is_local))
+    }
+
+    /// `None` if the password is wrong.
+    pub(crate) fn role(&self, user: &[u8], password: &[u8], is_local: bool) -> Option<Role> {
+        match user {
+            b"default" => self.users.contains(&hash(password)).then(|| self.default_role(is_local)),
+            b"admin" => self.is_admin(password).then_some(Role::Admin),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn is_admin(&self, password: &[u8]) -> bool {
+        self.admins.contains(&hash(password))
+    }
+
+    const fn default_role(&self, is_local: bool) -> Role {
+        if is_local && self.admins.is_empty() { Role::Admin } else { Role::User }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_local_client_is_admin_without_the_password() {
+        let open = Passwords { users: Vec::new(), admins: Vec::new() };
+        assert_eq!(
+            [false, true].map(|it| open.first_role(it)),
+            [Role::User, Role::Admin].map(Some)
+        );
+        assert_eq!(open.role(b"admin", b"", true), None);
+
+        let one = Passwords { users: vec![hash(b"u")], admins: Vec::new() };
+        assert_eq!(one.first_role(true), None);
+        assert_eq!(one.role(b"default", b"u", false), Some(Role::User));
+        assert_eq!(one.role(b"default", b"u", true), Some(Role::Admin));
+
+        let both = Passwords { admins: vec![hash(b"a")], ..one };
+        assert_eq!(both.role(b"default", b"u", true), Some(Role::User));
+        assert_eq!(both.role(b"admin", b"u", true), None);
+        assert_eq!(both.role(b"admin", b"a", false), Some(Role::Admin));
+    }
+}

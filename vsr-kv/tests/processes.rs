@@ -1,0 +1,232 @@
+//! Passwords, TLS and upgrades, with real processes. The certificates need `openssl`.
+
+use std::error::Error;
+use std::fs;
+use std::io::{self, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::process::{Child, Command, Output, Stdio};
+use std::sync::Arc;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+use tempfile::TempDir;
+
+type Tested<T = ()> = Result<T, Box<dyn Error>>;
+
+const TLS: &str = "--tls-cert nodes/127.0.0.1.pem --tls-key nodes/127.0.0.1.key \
+    --tls-node-ca nodes/ca.pem";
+
+/// The nodes end with this value, because their input does.
+struct Cluster {
+    nodes: Vec<Child>,
+    folder: TempDir,
+    /// For each node: the ports for clients, for nodes and for HTTP.
+    ports: Vec<[u16; 3]>,
+}
+
+impl Cluster {
+    fn format(count: usize) -> Tested<Self> {
+        let listeners: Vec<_> =
+            (0..3 * count).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<_, _>>()?;
+        let ports = listeners.iter().map(|listener| Ok(listener.local_addr()?.port()));
+        let ports = ports.collect::<io::Result<Vec<_>>>()?.as_chunks().0.to_vec();
+        drop(listeners);
+        let cluster = Self { nodes: Vec::new(), folder: tempfile::tempdir()?, ports };
+        for node in 0..count {
+            cluster.succeed(&format!("format {}", cluster.place(node)))?;
+        }
+        Ok(cluster)
+    }
+
+    fn place(&self, node: usize) -> String {
+        let nodes: Vec<_> = self.ports.iter().map(|it| format!("127.0.0.1:{}", it[1])).collect();
+        format!("--folder r{node} --index {node} --nodes {}", nodes.join(","))
+    }
+
+    fn command(&self, arguments: &str) -> Command {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_vsr-kv"));
+        command.args(arguments.split_whitespace()).current_dir(&self.folder);
+        command
+    }
+
+    fn run(&self, arguments: &str) -> io::Result<Output> {
+        self.command(arguments).output()
+    }
+
+    fn succeed(&self, arguments: &str) -> Tested {
+        let output = self.run(arguments)?;
+        assert!(output.status.success(), "{arguments}: {output:?}");
+        Ok(())
+    }
+
+    fn start(&mut self, node: usize, more: &str) -> Tested {
+        let ([clients, _, pages], place) = (self.ports[node], self.place(node));
+        let mut command = self.command(&format!(
+            "serve {place} --listen 127.0.0.1:{clients} --metrics 127.0.0.1:{pages} \
+             --memory-max 1 --follow-stdin {more}"
+        ));
+        let log = fs::File::create(self.folder.path().join(format!("r{node}.log")))?;
+        self.nodes.push(command.stdin(Stdio::piped()).stderr(log).env_remove("NO_COLOR").spawn()?);
+        wait_until(|| TcpStream::connect(("127.0.0.1", clients)).is_ok());
+        Ok(())
+    }
+
+    fn stop(&mut self) -> Tested {
+        for mut node in self.nodes.drain(..) {
+            node.kill()?;
+            node.wait()?;
+        }
+        Ok(())
+    }
+
+    fn ask(&self, node: usize, commands: &str) -> String {
+        talk(TcpStream::connect(("127.0.0.1", self.ports[node][0])).expect("it listens"), commands)
+    }
+
+    /// Creates an authority in `folder`, and certificates for two hosts.
+    fn certify(&self, folder: &str) -> Tested {
+        let mut script = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/certificates"));
+        let script = script.args([folder, "127.0.0.1", "other"]).current_dir(&self.folder);
+        assert!(script.status()?.success());
+        Ok(())
+    }
+
+    /// Connects with TLS, and with the certificate `name` if there is one.
+    #[expect(deprecated, reason = "the only provider is `ring`, as in the server")]
+    fn secure(&self, port: u16, name: Option<&str>) -> Tested<impl Read + Write> {
+        let file = |name: String| self.folder.path().join(name);
+        let mut roots = RootCertStore::empty();
+        roots.add(CertificateDer::from_pem_file(file("nodes/ca.pem".into()))?)?;
+        let builder = ClientConfig::builder().with_root_certificates(roots);
+        let configuration = match name {
+            Some(name) => builder.with_client_auth_cert(
+                vec![CertificateDer::from_pem_file(file(format!("{name}.pem")))?],
+                PrivateKeyDer::from_pem_file(file(format!("{name}.key")))?,
+            )?,
+            None => builder.with_no_client_auth(),
+        };
+        let session = ClientConnection::new(Arc::new(configuration), "127.0.0.1".try_into()?)?;
+        Ok(StreamOwned::new(session, TcpStream::connect(("127.0.0.1", port))?))
+    }
+}
+
+/// Sends inline commands, separated by commas. Returns the first word of each line of the replies.
+fn talk(mut stream: impl Read + Write, commands: &str) -> String {
+    let mut replies = Vec::new();
+    let sent = stream.write_all(format!("{}\nQUIT\n", commands.replace(',', "\n")).as_bytes());
+    let _refused = sent.and_then(|()| stream.read_to_end(&mut replies));
+    let replies = String::from_utf8_lossy(&replies);
+    let lines = replies.strip_suffix("+OK\r\n").unwrap_or(&replies).lines();
+    lines.filter_map(|line| line.split(' ').next()).collect::<Vec<_>>().join(" ")
+}
+
+#[track_caller]
+fn wait_until(mut condition: impl FnMut() -> bool) {
+    let began = Instant::now();
+    while !condition() {
+        assert!(began.elapsed() < Duration::from_secs(60), "waited for a minute");
+        sleep(Duration::from_millis(20));
+    }
+}
+
+#[test]
+fn passwords_guard_the_data_the_members_and_backups() -> Tested {
+    let mut cluster = Cluster::format(1)?;
+    fs::write(cluster.folder.path().join("user"), "old\nnew\n")?;
+    fs::write(cluster.folder.path().join("admin"), "root\n")?;
+    cluster.start(0, "--password-file user --admin-password-file admin")?;
+    wait_until(|| cluster.ask(0, "AUTH old,PING") == "+OK +PONG");
+    for (commands, replies) in [
+        ("INCR n,INFO,HELLO 3,MULTI,SENTINEL MASTERS", "-NOAUTH -NOAUTH -NOAUTH -NOAUTH -NOAUTH"),
+        ("AUTH root,INCR n,AUTH admin new,INCR n", "-WRONGPASS -NOAUTH -WRONGPASS -NOAUTH"),
+        ("HELLO 3 AUTH default root,INCR n", "-WRONGPASS -NOAUTH"),
+        (&format!("AUTH {},AUTH new,INCR n", "x".repeat(5000)), "-ERR"),
+        ("AUTH new,AUTH admin new,INCR n", "+OK -WRONGPASS"),
+        ("AUTH new,GET n,CLUSTER FORGET 5,CLUSTER UPGRADE", "+OK $-1 -NOPERM -NOPERM"),
+        ("AUTH admin root,GET n,CLUSTER FORGET 5,CLUSTER UPGRADE", "+OK $-1 -ERR +OK"),
+    ] {
+        assert_eq!(cluster.ask(0, commands), replies, "{commands}");
+    }
+    let replies = cluster.ask(0, "HELLO 3 AUTH default new SETNAME me,GET n");
+    assert!(replies.starts_with("%7 ") && replies.ends_with(" _"), "{replies}");
+
+    let backup = format!("backup --from 127.0.0.1:{} --to backup", cluster.ports[0][2]);
+    for more in ["", "--admin-password-file user"] {
+        let output = cluster.run(&format!("{backup} {more}"))?;
+        assert!(String::from_utf8(output.stderr)?.contains("needs a password"));
+    }
+    cluster.succeed(&format!("{backup} --admin-password-file admin"))?;
+    let log = fs::read_to_string(cluster.folder.path().join("r0.log"))?;
+    assert!(log.contains("started") && !log.contains('\x1b'), "{log}");
+    cluster.stop()
+}
+
+#[test]
+fn each_port_accepts_only_its_own_certificates() -> Tested {
+    let mut cluster = Cluster::format(2)?;
+    cluster.certify("nodes")?;
+    cluster.certify("clients")?;
+    for wrong in ["clients/127.0.0.1", "nodes/other"] {
+        let options = TLS.replace("nodes/127.0.0.1", wrong);
+        let output = cluster.run(&format!("serve {} {options}", cluster.place(0)))?;
+        assert_eq!(output.status.code(), Some(2), "{output:?}");
+    }
+    for node in 0..2 {
+        cluster.start(node, &format!("{TLS} --tls-client-ca clients/ca.pem"))?;
+    }
+    let [clients, nodes, _] = cluster.ports[0];
+    assert_eq!(talk(cluster.secure(clients, Some("clients/other"))?, "INCR n"), ":1");
+    for name in [None, Some("nodes/127.0.0.1")] {
+        assert_eq!(talk(cluster.secure(clients, name)?, "INCR n"), "");
+    }
+    assert!(!cluster.ask(0, "INCR n").contains(':'));
+
+    assert!(is_welcome(cluster.secure(nodes, Some("nodes/127.0.0.1"))?));
+    for name in [None, Some("clients/127.0.0.1"), Some("nodes/other")] {
+        assert!(!is_welcome(cluster.secure(nodes, name)?), "{name:?}");
+    }
+    assert!(!is_welcome(TcpStream::connect(("127.0.0.1", nodes))?));
+    cluster.stop()
+}
+
+/// Whether r0 answers the greeting of a client at its port for nodes.
+fn is_welcome(mut stream: impl Read + Write) -> bool {
+    let greeting = [&b"vsrnode2"[..], &[0; 12], &[255, 0, 0, 0]].concat();
+    stream.write_all(&greeting).and_then(|()| stream.read_exact(&mut [0; 9])).is_ok()
+}
+
+#[test]
+fn old_cluster_gets_new_commands_when_all_nodes_agree() -> Tested {
+    let mut cluster = Cluster::format(3)?;
+    let root = cluster.folder.path().to_owned();
+    for node in 0..3 {
+        // These are the files of release 0.1.0.
+        fs::remove_dir(root.join(format!("r{node}/log")))?;
+        fs::rename(root.join(format!("r{node}/log.2")), root.join(format!("r{node}/log")))?;
+    }
+    (0..2).try_for_each(|node| cluster.start(node, ""))?;
+    wait_until(|| cluster.ask(0, "PING") == "+PONG");
+    let commands = "SET a 1,EXPIRE a 999,MULTI,DEL a,EXEC,CLUSTER UPGRADE,TTL a";
+    assert_eq!(cluster.ask(0, commands), "+OK -ERR +OK +QUEUED -ERR -ERR -ERR");
+    assert!(root.join("r0/log").is_file());
+
+    cluster.start(2, "")?;
+    wait_until(|| cluster.ask(0, "CLUSTER UPGRADE") == "+OK");
+    wait_until(|| cluster.ask(2, "EXPIRE a 999") == ":1");
+    wait_until(|| (0..3).all(|node| root.join(format!("r{node}/log")).is_dir()));
+
+    cluster.succeed(&format!("backup --from 127.0.0.1:{} --to backup", cluster.ports[1][2]))?;
+    cluster.stop()?;
+    fs::remove_dir_all(root.join("r0"))?;
+    cluster.succeed(&format!("restore --from backup {}", cluster.place(0)))?;
+    cluster.start(0, "")?;
+    assert_eq!(cluster.ask(0, "PERSIST a,GET a"), ":1 $1 1");
+
+    fs::rename(root.join("r1/log.2"), root.join("r1/log.3"))?;
+    let output = cluster.run(&format!("serve {}", cluster.place(1)))?;
+    assert!(String::from_utf8(output.stderr)?.contains("level 3 needs a newer version"));
+    cluster.stop()
+}
