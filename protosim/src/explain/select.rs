@@ -118,6 +118,7 @@ pub(super) fn causes(
     }
     selection.turns();
     selection.changes();
+    selection.earlier_requests();
     selection.selected
 }
 
@@ -242,6 +243,15 @@ impl Selection<'_> {
         for node in NodeIndex::first(self.course.servers) {
             let last = self.latest(1, |place, it| it.node == Some(node) && is_last(place, it));
             last.into_iter().for_each(|place| self.add(place));
+        }
+    }
+
+    /// The last requests before a wrong answer. They made the state that the model expects.
+    fn earlier_requests(&mut self) {
+        let finding = self.subject.finding;
+        if finding.kind == FindingKind::NotLinearizable {
+            let requests = self.latest(4, |_, it| it.sort == Sort::Request && it.at < finding.at);
+            requests.into_iter().for_each(|place| self.add(place));
         }
     }
 
