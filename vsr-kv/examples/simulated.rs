@@ -22,6 +22,8 @@ fn test() -> Test<Host<Operation, Answer>> {
     protosim_tokio::test(node::serve, client::call)
         .operations(|draw| Operation::draw(draw, true))
         .nondeterministic_model(|operation| operation.group, model::step)
+        // Each request without an answer multiplies the orders that the checker has to try.
+        .requests(24)
         // Until a new cluster knows all of its nodes, it needs the ones that began it.
         .heal_all_servers()
         .regressions(concat!(env!("CARGO_MANIFEST_DIR"), "/regressions"))
