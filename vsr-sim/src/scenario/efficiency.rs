@@ -225,14 +225,17 @@ mod tests {
     fn judged(profile: Profile) -> usize {
         let overrides = Overrides { profile, ..Overrides::default() };
         let scenarios = (0..400).map(|number| draw::scenario(Seed::new(number), &overrides));
-        scenarios.filter(|scenario| crashes_if_healthy(scenario).is_some()).count()
+        // A wrong state may cause a view change, and has a judge of its own.
+        let is_judged = |scenario: &Scenario| {
+            crashes_if_healthy(scenario).is_some() || scenario.cluster.wrong_state.is_some()
+        };
+        scenarios.filter(is_judged).count()
     }
 
     #[test]
     fn calm_and_degraded_runs_are_judged_strictly() {
         let (calm, degraded, swarm) =
             (judged(Profile::Calm), judged(Profile::Degraded), judged(Profile::Swarm));
-        // A replica with a wrong state may cause a view change, and 15 % of degraded runs have one.
-        assert!(calm > 300 && degraded > 255 && swarm < 40, "{calm} {degraded} {swarm}");
+        assert!(calm > 300 && degraded > 300 && swarm < 40, "{calm} {degraded} {swarm}");
     }
 }
