@@ -1,6 +1,7 @@
-//! Draws almost calm runs: one harmless condition lasts, and perhaps the primary restarts.
+//! Draws almost calm runs: one harmless condition lasts, or harmless faults follow each other.
 //!
-//! They are judged like calm ones: see `efficiency.rs`.
+//! They are judged like calm ones: see `efficiency.rs`. In some, a replica has a wrong state
+//! instead, and must halt.
 
 use protosim::engine::{Seed, Span, Stream, Time};
 use protosim::faults::{Fault, Gate, Selector, Step, StepDuration, Trigger, WorldEventName};
