@@ -447,6 +447,9 @@ impl<S: StateMachine> Replica<S> {
         let Message { from, disk, view, .. } = message;
         if let Some(reason) = self.ignores(&message) {
             ignore(from, reason, effects);
+            if reason == Ignored::OtherCluster {
+                self.notice_other_cluster(&message, effects);
+            }
             return;
         }
         if self.is_outdated(&message, effects) {
@@ -567,7 +570,7 @@ impl<S: StateMachine> Replica<S> {
         assert_ne!(to, self.me);
         let durable = self.superblock.as_ref().expect("the superblock was read").durable();
         let message = Message {
-            cluster: self.cluster(),
+            cluster: self.cluster_for(&command),
             from: self.me,
             disk: durable.disk,
             start: self.start,

@@ -7,7 +7,8 @@
 //! root is certain when a quorum has the log of the view, and only then the primary prepares the
 //! first operation. So a log with an operation belongs to its cluster for good, and an empty one
 //! may still get another root. A replica that starts later finds that the root names no disk for
-//! it, and joins like one with a new disk.
+//! it, and joins like one with a new disk. So does a replica whose root has reached no quorum: the
+//! heartbeats of the others make it ask for their root.
 //!
 //! **A disk that went back in time.** An old copy of a disk, or one that has lost writes, has
 //! forgotten promises and acknowledgements. Each message has the view and the log that are durable
@@ -20,7 +21,7 @@
 
 use super::{Replica, ignore};
 use crate::header::{Disks, Header};
-use crate::io::{Effects, Event, Halt, Ignored};
+use crate::io::{Effects, Event, Halt, Ignored, Status};
 use crate::jitter::Jitter;
 use crate::message::{Command, LOG_END_UNKNOWN, Message, PeerState, StartView};
 use crate::number::{ClusterId, DiskId, OpNumber, ReplicaIndex, StartId, ViewNumber};
@@ -71,17 +72,53 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
+    /// Whether `root` may replace the root of this log. All roots that the same replicas propose
+    /// have a disk in common, because each names a quorum.
+    fn may_begin_with(&self, root: &Header) -> bool {
+        let mut disks = self.first_disks().iter().zip(root.disks);
+        let is_related = disks.any(|(own, other)| *own == other && !other.is_none());
+        self.is_log_empty() && (self.cluster().is_none() || is_related)
+    }
+
+    /// The cluster in the envelope of `command`.
+    pub(super) fn cluster_for(&self, command: &Command) -> ClusterId {
+        let asks_any_cluster = matches!(command, Command::GetView(_) | Command::Join(_));
+        if asks_any_cluster && self.is_log_empty() { ClusterId::NONE } else { self.cluster() }
+    }
+
+    /// Whether this replica may tell a client its cluster. A client without a cluster waits for a
+    /// quorum. Any other client fails at the first contradiction, so the root must be certain.
+    pub(super) fn may_introduce(&self, known: ClusterId) -> bool {
+        let is_confirmed = self.is_primary() && self.primary.founded_at.is_none();
+        let is_durable = self.status() == Status::Normal;
+        !self.is_log_empty() || is_confirmed || is_durable && known.is_none()
+    }
+
+    /// Handles a message of another cluster, which may have been founded without this replica.
+    #[cold]
+    pub(super) fn notice_other_cluster(&mut self, message: &Message, effects: &mut Effects) {
+        if self.is_log_empty() && matches!(message.command, Command::Commit(_)) {
+            self.request_view(message.from, message.view, effects);
+        }
+    }
+
     /// Why a message of another cluster, or of a replica without a cluster, is ignored.
     pub(super) fn ignores_cluster(&self, message: &Message) -> Option<Ignored> {
         if message.cluster == self.cluster() {
             return None;
         }
-        let is_allowed = match message.command {
-            // A replica that has no cluster yet asks for the log, and for its place.
-            Command::GetView(_) | Command::Join(_) | Command::DoViewChange(_) => {
-                message.cluster.is_none() || self.is_log_empty()
+        let is_allowed = match &message.command {
+            // A replica that is not sure of its cluster asks for the log, and for its place.
+            Command::GetView(_) | Command::Join(_) => message.cluster.is_none(),
+            Command::DoViewChange(promise) => {
+                message.cluster.is_none() || self.may_begin_with(&promise.root)
             }
-            Command::StartView(_) | Command::StartViewChange => self.is_log_empty(),
+            Command::StartView(start) => self.may_begin_with(&start.root),
+            // A founder may have missed the root.
+            Command::StartViewChange => {
+                self.is_log_empty()
+                    || message.cluster.is_none() && self.has_vote(message.from, message.disk)
+            }
             Command::Prepare(_)
             | Command::PrepareOk(_)
             | Command::Commit(_)
@@ -210,10 +247,10 @@ impl<S: StateMachine> Replica<S> {
         DiskId::new(Jitter::new(self.drawn ^ self.disk().get()).next())
     }
 
-    /// A replica that never had a cluster meets one. Returns whether it can take part.
+    /// A replica meets a cluster that it was never part of. Returns whether it can take part.
     pub(super) fn meets_cluster(&mut self, start: &StartView, effects: &mut Effects) -> bool {
         let own = self.superblock_newest();
-        if !own.is_new || own.is_joining {
+        if !own.is_new && own.root == start.root || own.is_joining {
             return true;
         }
         let head = start.headers.last().unwrap_or(&start.root);
@@ -225,6 +262,21 @@ impl<S: StateMachine> Replica<S> {
             return false;
         }
         true
+    }
+
+    /// Takes a certain root from the log of an older view. This replica cannot return to that view,
+    /// and without the root the cluster would not follow it.
+    pub(super) fn learn_root(&mut self, start: &StartView, effects: &mut Effects) {
+        let is_certain = start.op > OpNumber::ZERO;
+        let is_waiting = self.status() == Status::ViewChange && self.install.is_none();
+        if is_certain
+            && is_waiting
+            && *self.journal.root() != start.root
+            && self.meets_cluster(start, effects)
+        {
+            self.begin_with(&start.root);
+            self.write_version(|version| version.root = start.root, effects);
+        }
     }
 
     /// Whether the root of a new cluster should wait for the last replicas. Later, each of them

@@ -58,8 +58,10 @@ impl<S: StateMachine> Replica<S> {
         }
         self.on_progress();
         if op == self.journal.op().next() {
-            self.log_source = None;
             self.append_ahead(entry, effects);
+            if self.journal.op() >= op {
+                self.log_source = None;
+            }
         } else {
             self.keep_ahead(from, entry, effects);
         }

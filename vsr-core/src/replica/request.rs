@@ -57,7 +57,7 @@ impl<S: StateMachine> Replica<S> {
     ) {
         if let Some(reason) = self.ignores_request(&request, forwarder) {
             effects.event(Event::Ignored { from: forwarder, reason });
-            if reason == Ignored::OtherCluster && !self.cluster().is_none() {
+            if reason == Ignored::OtherCluster && self.may_introduce(request.cluster) {
                 self.introduce(request.client, effects);
             }
             return;

@@ -358,8 +358,10 @@ impl<S: StateMachine> Replica<S> {
         if !self.is_member() {
             return Some(Ignored::NewerView);
         }
-        // The sender is new. It has to join first.
-        if promise.root.cluster.is_none() && !self.is_log_empty() {
+        // The cluster was founded without the sender, which has to join first.
+        let is_stranger =
+            promise.root.cluster != self.cluster() && !self.has_vote(from, promise.disk);
+        if is_stranger && !self.is_log_empty() {
             return Some(Ignored::OtherCluster);
         }
         if self.was_removed(from, promise.disk) {
@@ -433,6 +435,9 @@ impl<S: StateMachine> Replica<S> {
         }
         if let Some(reason) = self.ignores_start_view(view, start) {
             ignore(from, reason, effects);
+            if reason == Ignored::OlderView {
+                self.learn_root(start, effects);
+            }
             return;
         }
         if !self.meets_cluster(start, effects) {

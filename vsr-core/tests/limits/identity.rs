@@ -46,6 +46,25 @@ fn replica_that_starts_after_the_others_joins_on_its_own() {
     assert_eq!(clusters, [clusters[0]; 3]);
 }
 
+/// The root of r0 reaches no other replica, and the others make one without r0.
+#[test]
+fn replica_whose_own_root_is_replaced_joins_on_its_own() {
+    let mut world = World::of(Configuration::of(3));
+    assert!(world.run_until(SECOND, |world| world.replica(0).is_primary()));
+    let lost = world.replica(0).cluster();
+    world.crash(0);
+    world.parcels.clear();
+    world.call();
+    grow(&mut world);
+    assert!(world.replica(1).cluster() != lost && world.replica(1).first_disks()[0].is_none());
+    world.start(0);
+    settle(&mut world);
+    world.crash(1);
+    world.is_load_on = true;
+    world.call();
+    grow(&mut world);
+}
+
 #[test]
 fn disk_that_was_formatted_for_a_new_cluster_is_refused() {
     let mut world = working();

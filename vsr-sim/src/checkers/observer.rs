@@ -319,6 +319,13 @@ impl<S: StateMachine> Checkers<S> {
         self.facts.members.excludes(replica)
     }
 
+    /// Whether the replicas have proposed several roots, and may still choose any of them.
+    #[must_use]
+    pub fn has_rival_roots(&self) -> bool {
+        let mut roots = self.facts.replicas.iter().filter_map(|replica| replica.disk.root());
+        self.committed() == OpNumber::ZERO && roots.any(|root| *root != self.facts.root.0)
+    }
+
     /// Whether `replica` still has the disk with which the cluster began.
     #[must_use]
     pub fn has_first_disk(&self, replica: ReplicaIndex) -> bool {

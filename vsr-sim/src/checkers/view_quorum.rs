@@ -11,7 +11,6 @@ use vsr_core::number::{ReplicaIndex, ViewNumber};
 use super::checker::{Checker, Judgement};
 use super::ground_truth::GroundTruth;
 use super::property::Property;
-use crate::cluster::founding;
 use crate::cluster::packet;
 
 const VIEW_QUORUM: Property =
@@ -24,9 +23,9 @@ impl Checker for ViewQuorum {
     fn message_sent(&mut self, facts: &GroundTruth, message: &Message) -> Judgement {
         let Message { from, view, ref command, .. } = *message;
         let head = if let Command::Prepare(prepare) = command {
-            Some(prepare.entry.header())
+            prepare.entry.header()
         } else if let Command::StartView(start) = command {
-            start.headers.last()
+            start.headers.last().unwrap_or(&start.root)
         } else {
             return None;
         };
@@ -34,8 +33,7 @@ impl Checker for ViewQuorum {
             return None;
         }
         let bound = facts.those(|replica| bound_to(facts, replica) >= view);
-        let head = head.copied().unwrap_or_else(founding::root);
-        if facts.configuration.is_view_quorum(&head, bound) {
+        if facts.configuration.is_view_quorum(head, bound) {
             return None;
         }
         let views = facts

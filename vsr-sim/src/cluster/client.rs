@@ -44,6 +44,10 @@ pub enum Work {
 #[derive(Debug)]
 pub struct ClientNode {
     configuration: Configuration,
+    /// The cluster that the user names after an error. `NONE` if the replicas found it in this run.
+    cluster: ClusterId,
+    /// How often the user has got this error.
+    wrong_clusters: u8,
     node: NodeIndex,
     seed: Seed,
     /// How many client ids this process has used.
@@ -74,18 +78,20 @@ impl ClientNode {
         let client = boot.node.number() - configuration.replica_count;
         let body_size_max = usize::try_from(configuration.body_size_max).expect("u32 fits usize");
         let assignment = Assignment { workload, seed, client, body_size_max };
+        let (cluster, remembered) = if blueprint.is_founding {
+            (ClusterId::NONE, ClusterId::NONE)
+        } else {
+            let remembered = founding::remembered_cluster(boot.seed, workload.strangers_ppm);
+            (founding::root().cluster, remembered)
+        };
         Self {
             configuration: *configuration,
+            cluster,
+            wrong_clusters: 0,
             node: boot.node,
             seed: boot.seed,
             ids_used: 0,
-            client: new_client(
-                configuration,
-                founding::remembered_cluster(boot.seed, workload.strangers_ppm),
-                boot.node,
-                boot.seed,
-                0,
-            ),
+            client: new_client(configuration, remembered, boot.node, boot.seed, 0),
             effects: ClientEffects::new(),
             service: service.clone(),
             script: service.script(&assignment),
@@ -248,12 +254,13 @@ impl ClientNode {
                 }
             }
         }
+        self.wrong_clusters += u8::from(is_other_cluster);
+        assert!(self.wrong_clusters < 3, "replicas send a client of their own cluster away");
         if evicted || is_other_cluster {
             // The pending request never returns. The client continues under a new client id.
             self.ids_used += 1;
-            let cluster = founding::root().cluster;
             self.client =
-                new_client(&self.configuration, cluster, self.node, self.seed, self.ids_used);
+                new_client(&self.configuration, self.cluster, self.node, self.seed, self.ids_used);
         }
         if is_other_cluster && let Some(operation) = self.pending.clone() {
             // The user has read the error, and names the right cluster. Nothing was executed.

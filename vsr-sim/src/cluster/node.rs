@@ -30,6 +30,8 @@ pub struct Blueprint {
     pub configuration: Configuration,
     /// The configuration of replicas that have restarted.
     pub configuration_after_restart: Configuration,
+    /// Whether the replicas found the cluster, so that no client knows its identity.
+    pub is_founding: bool,
     /// The replicas that an operator removes.
     pub removal: Option<Removal>,
     /// The replica whose memory is faulty.

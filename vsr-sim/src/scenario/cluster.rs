@@ -46,6 +46,9 @@ pub struct Cluster {
     pub fetch_window: u32,
     /// The timeouts of replicas and clients.
     pub timeouts: TimeoutSpans,
+    /// Whether the disks are formatted one by one, so that the replicas must found the cluster.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub founding: bool,
     /// The configuration changes of replicas that restart.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub upgrade: Option<Upgrade>,
@@ -71,6 +74,7 @@ impl Default for Cluster {
             sessions: configuration.clients_max,
             fetch_window: configuration.fetch_window,
             timeouts: TimeoutSpans::of(&configuration.timeouts),
+            founding: false,
             upgrade: None,
             removal: None,
             wrong_state: None,
@@ -277,6 +281,7 @@ impl guest::Cluster for Cluster {
     fn plainer(&self) -> Vec<Self> {
         let default = Self::default();
         let plainer = [
+            Self { founding: false, ..*self },
             Self { removal: None, ..*self },
             Self { wrong_state: None, ..*self },
             Self { timeouts: default.timeouts, ..*self },

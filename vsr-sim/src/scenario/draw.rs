@@ -5,7 +5,8 @@
 use super::draw_disks::{self, Size};
 use super::draw_size::Large;
 use super::{Action, Clocks, Cluster, Expect, FORMAT, Overrides, Profile, Scenario, TimeoutSpans};
-use super::{draw_around, draw_degraded, draw_load, draw_newcomers, draw_slow_return, upgrade};
+use super::{draw_around, draw_degraded, draw_founding, draw_load, draw_newcomers};
+use super::{draw_slow_return, upgrade};
 use crate::cluster::budget::Budget;
 use crate::cluster::workload::{Mix, Workload};
 use protosim::engine::node::NodeIndex;
@@ -28,9 +29,8 @@ pub fn scenario(seed: Seed, overrides: &Overrides) -> Scenario {
     match overrides.profile {
         Profile::Around => draw_around::scenario(seed, overrides),
         Profile::Degraded => draw_degraded::scenario(seed, overrides),
-        Profile::Swarm | Profile::Calm | Profile::HarshDisk | Profile::HarshDiskBeyond => {
-            ordinary(seed, overrides)
-        }
+        Profile::Swarm => draw_founding::apply(ordinary(seed, overrides)),
+        Profile::Calm | Profile::HarshDisk | Profile::HarshDiskBeyond => ordinary(seed, overrides),
     }
 }
 

@@ -18,9 +18,12 @@ const TEXTS: &[&str] = &include!(concat!(env!("OUT_DIR"), "/scenarios.rs"));
 /// All scenarios that a correct cluster passes.
 static SCENARIOS: LazyLock<Vec<Scenario>> = LazyLock::new(|| {
     let parse = |text: &&str| super::parse(text).expect("the tests run every scenario");
-    // With further faults, a wrong state may spread by state transfer.
-    let passes = |scenario: &Scenario| {
-        scenario.expect.verdict == ExpectedVerdict::Pass && scenario.cluster.wrong_state.is_none()
+    // With further faults, a wrong state may spread by state transfer. A cluster that was founded
+    // without some replicas tolerates less than the budget of a run assumes.
+    let passes = |Scenario { expect, cluster, .. }: &Scenario| {
+        expect.verdict == ExpectedVerdict::Pass
+            && cluster.wrong_state.is_none()
+            && !cluster.founding
     };
     TEXTS.iter().map(parse).filter(passes).collect()
 });

@@ -126,7 +126,10 @@ impl<'a> Run<'a> {
         stream.shuffle(&mut order);
         let quorums = self.driver.scenario.cluster.configuration().quorums();
         let quorum = usize::from(quorums.view_change().max(quorums.replication()));
-        let least = (quorum + self.spares()).min(order.len());
+        // Each root names other members, so any replica may be needed.
+        let has_rivals = self.monitor().checkers().has_rival_roots();
+        let least =
+            if has_rivals { order.len() } else { (quorum + self.spares()).min(order.len()) };
         let size = if stream.chance(500_000) {
             least
         } else {

@@ -195,6 +195,7 @@ impl Runner {
         let blueprint = Blueprint {
             configuration,
             configuration_after_restart: scenario.cluster.configuration_after_restart(),
+            is_founding: scenario.cluster.founding,
             removal: scenario.cluster.removal,
             wrong_state: scenario.cluster.wrong_state,
             service: self.service.clone(),
@@ -242,11 +243,15 @@ impl Runner {
     }
 
     fn format_disks(&mut self, world: &mut Watched) {
-        let configuration = world.blueprint().configuration;
+        let Blueprint { configuration, is_founding, .. } = *world.blueprint();
         for replica in configuration.replicas() {
-            let disks = &FIRST_DISKS;
-            vsr_core::format_together(&configuration, replica, disks, &[], &[], &mut self.effects)
-                .expect("a new disk is blank");
+            let (disk, effects) = (FIRST_DISKS[replica.index()], &mut self.effects);
+            let formatted = if is_founding {
+                vsr_core::format(&configuration, replica, disk, &[], &[], effects)
+            } else {
+                vsr_core::format_together(&configuration, replica, &FIRST_DISKS, &[], &[], effects)
+            };
+            formatted.expect("a new disk is blank");
             let (effects, bytes) = self.effects.drain();
             for effect in effects {
                 if let Effect::Write { zone, offset, bytes: range, .. } = effect {

@@ -8,7 +8,6 @@
 mod tests;
 
 use super::checkpoint_zone::CheckpointZone;
-use crate::cluster::founding;
 use vsr_core::checkpoint::Checkpoint;
 use vsr_core::checksum::Checksum;
 use vsr_core::configuration::Configuration;
@@ -93,8 +92,8 @@ struct Copy {
 /// One disk.
 #[derive(Debug, Default)]
 pub(in super::super) struct Disk {
-    /// The checksum that the first entry of the log names as its parent.
-    root: Checksum,
+    /// The root of the log, in the last decoded version of the superblock that has one.
+    root: Option<Header>,
     slot_count: u32,
     /// The ring of prepares, as far as it was ever written.
     slots: Vec<Slot>,
@@ -121,7 +120,7 @@ pub(in super::super) struct Disk {
 impl Disk {
     /// Starts over for another run. Keeps the allocated memory.
     pub(super) fn reset(&mut self, configuration: &Configuration) {
-        self.root = founding::root().checksum;
+        self.root = None;
         self.slot_count = configuration.slots;
         self.slots.clear();
         self.prefix = 0;
@@ -172,6 +171,11 @@ impl Disk {
     pub(in super::super) fn knows_slot(&self, op: OpNumber) -> bool {
         let slot = self.slot(op);
         slot.known == slot.on_disk
+    }
+
+    /// The root of the log, if the disk has ever had one.
+    pub(in super::super) const fn root(&self) -> Option<&Header> {
+        self.root.as_ref()
     }
 
     /// The newest checkpoint that was ever intact here.
@@ -391,11 +395,13 @@ impl Disk {
     }
 
     fn extend_prefix(&mut self) {
-        let checkpoint = self.superblock.checkpoint.map(|checkpoint| checkpoint.header);
-        let (base, root) =
-            checkpoint.map_or((0, self.root), |header| (header.op.get(), header.checksum));
+        let checkpoint = self.superblock.checkpoint.as_ref().map(|checkpoint| &checkpoint.header);
         let mut last = match self.prefix {
-            prefix if prefix == base => root,
+            // A new replica writes entries before its superblock has their root.
+            0 => self.known_entry(OpNumber::new(1)).map_or(Checksum::ZERO, |first| first.parent),
+            prefix if let Some(base) = checkpoint.filter(|it| it.op.get() == prefix) => {
+                base.checksum
+            }
             prefix => match self.known_entry(OpNumber::new(prefix)) {
                 Some(entry) => entry.checksum,
                 None => unreachable!("the replica knows all entries of the prefix"),
@@ -452,7 +458,10 @@ impl Disk {
         }
         let superblock = Superblock::decode(u32::try_from(index).ok()?, bytes)?;
         let Superblock { sequence, parent, view, log_view, op, checkpoint, .. } = superblock;
-        let Superblock { disk, is_new, is_joining, .. } = superblock;
+        let Superblock { disk, is_new, is_joining, root, .. } = superblock;
+        if !root.cluster.is_none() {
+            self.root = Some(root);
+        }
         // The bytes of a version begin with its checksum.
         let name = Checksum::new(u128::from_le_bytes(*version.first_chunk()?));
         let state = SuperblockState {

@@ -11,7 +11,6 @@ use vsr_core::header::{Header, Operation};
 use vsr_core::number::{OpNumber, ReplicaIndex, ViewNumber};
 
 use super::clients::Effect;
-use crate::cluster::founding;
 use protosim::engine::time::Time;
 
 /// The kind of observation that shows an operation to be committed.
@@ -216,7 +215,6 @@ pub(in super::super) struct Log {
     /// No log can contain a later operation: slots are reused only after a checkpoint.
     op_max: u64,
     slots: u64,
-    root: Checksum,
     /// All operations up to here are known to be committed.
     commit: u64,
     committed_at: Time,
@@ -239,7 +237,6 @@ impl Log {
         self.misses_pruned.set(false);
         self.slots = u64::from(configuration.slots);
         self.op_max = self.slots;
-        self.root = founding::root().checksum;
         self.commit = 0;
         self.committed_at = Time::ZERO;
         self.grown_at = Time::ZERO;
@@ -247,11 +244,6 @@ impl Log {
         self.applies_pruned = 0;
         self.last_pruned = (OpNumber::ZERO, None);
         self.newest = (ViewNumber::ZERO, OpNumber::ZERO);
-    }
-
-    /// The checksum that the first entry names as its parent.
-    pub(in super::super) const fn root(&self) -> Checksum {
-        self.root
     }
 
     pub(in super::super) const fn commit(&self) -> OpNumber {

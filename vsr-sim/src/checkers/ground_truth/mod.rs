@@ -33,6 +33,9 @@ use protosim::engine::time::Time;
 #[derive(Debug)]
 pub(super) struct GroundTruth {
     pub(super) configuration: Configuration,
+    /// The root of the log in the newest view that any disk has, and this view. Only an empty log
+    /// may get another root.
+    pub(super) root: (Header, ViewNumber),
     /// The header of the last committed entry that changed the members.
     pub(super) members: Header,
     /// The time of the current observation.
@@ -116,6 +119,7 @@ impl GroundTruth {
     pub(super) fn new(configuration: &Configuration) -> Self {
         let mut facts = Self {
             configuration: *configuration,
+            root: (founding::root(), ViewNumber::ZERO),
             members: founding::root(),
             now: Time::ZERO,
             all_down_at: None,
@@ -136,6 +140,7 @@ impl GroundTruth {
     pub(super) fn reset(&mut self, configuration: &Configuration) {
         self.configuration = *configuration;
         self.members = founding::root();
+        self.root = (self.members, ViewNumber::ZERO);
         self.now = Time::ZERO;
         self.all_down_at = None;
         self.log.reset(configuration);
@@ -206,6 +211,20 @@ impl GroundTruth {
         let SuperblockState { disk, sequence, .. } = *self.superblock(replica);
         if sequence > 1 {
             self.replica_mut(replica).old_copy = disk;
+        }
+    }
+
+    /// Records the root that `replica` has written to its superblock.
+    pub(super) fn record_root(&mut self, replica: ReplicaIndex) {
+        let disk = &self.replicas[replica.index()].disk;
+        let SuperblockState { log_view, is_new, .. } = *disk.superblock();
+        if let Some(root) = disk.root()
+            && !is_new
+            && log_view >= self.root.1
+            && self.log.newest().1 == OpNumber::ZERO
+            && self.log.commit() == OpNumber::ZERO
+        {
+            (self.root, self.members) = ((*root, log_view), *root);
         }
     }
 

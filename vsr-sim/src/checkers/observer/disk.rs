@@ -256,6 +256,7 @@ impl<S: StateMachine> Checkers<S> {
         let version = disk.decode_copy(copy, found.bytes);
         let established = disk.established();
         let before = disk.write_copy(copy, version.as_ref());
+        self.facts.record_root(replica);
         self.checkpoint_named(replica, &before);
         let written = SuperblockWritten { replica, before: &established, cause };
         self.judge(|all, facts| all.superblock_written(facts, &written));

@@ -43,7 +43,7 @@ impl<S: StateMachine> Checkers<S> {
             let known = self.facts.log.get(op);
             let header = known.and_then(|known| known.header(checksum));
             if op == OpNumber::ZERO {
-                if checksum != self.facts.log.root() {
+                if checksum != self.facts.root.0.checksum {
                     let finding = execution_order::broken_chain(&self.facts, claim, op);
                     self.report(Some(finding));
                     return false;

@@ -29,6 +29,8 @@ impl<S: StateMachine> Checkers<S> {
                 let (op, checksum, by) = (commit.commit, commit.checksum, from);
                 self.claimed(&Claim { op, checksum, view, by, evidence: Evidence::Commit });
             }
+            // The root names disks too, but it is no entry.
+            Command::Joined(header) if header.op == OpNumber::ZERO => {}
             Command::Joined(header) if self.entry_seen(from, header, kind) => {
                 let Header { op, checksum, .. } = **header;
                 let view = self.facts.superblock(from).log_view;
