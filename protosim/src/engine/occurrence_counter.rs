@@ -90,9 +90,8 @@ impl OccurrenceCounter {
 
 impl Stream {
     fn begin(&mut self, epoch: u32) {
-        if self.sets.is_empty() {
-            self.sets.resize(SETS_MIN, Set::default());
-        }
+        // A table that a long run has left would not fit into the cache.
+        self.sets.resize(SETS_MIN, Set::default());
         self.epoch = epoch;
         self.forgotten_max = None;
         self.revived = 0;

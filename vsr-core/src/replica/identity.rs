@@ -107,18 +107,16 @@ impl<S: StateMachine> Replica<S> {
         if message.cluster == self.cluster() {
             return None;
         }
+        // A founder may have missed the root, or have another one.
+        let is_founder = self.has_vote(message.from, message.disk);
         let is_allowed = match &message.command {
             // A replica that is not sure of its cluster asks for the log, and for its place.
             Command::GetView(_) | Command::Join(_) => message.cluster.is_none(),
             Command::DoViewChange(promise) => {
-                message.cluster.is_none() || self.may_begin_with(&promise.root)
+                message.cluster.is_none() || is_founder || self.may_begin_with(&promise.root)
             }
             Command::StartView(start) => self.may_begin_with(&start.root),
-            // A founder may have missed the root.
-            Command::StartViewChange => {
-                self.is_log_empty()
-                    || message.cluster.is_none() && self.has_vote(message.from, message.disk)
-            }
+            Command::StartViewChange => is_founder || self.is_log_empty(),
             Command::Prepare(_)
             | Command::PrepareOk(_)
             | Command::Commit(_)

@@ -259,8 +259,9 @@ impl ClientNode {
         if evicted || is_other_cluster {
             // The pending request never returns. The client continues under a new client id.
             self.ids_used += 1;
+            let cluster = if evicted { self.client.cluster() } else { self.cluster };
             self.client =
-                new_client(&self.configuration, self.cluster, self.node, self.seed, self.ids_used);
+                new_client(&self.configuration, cluster, self.node, self.seed, self.ids_used);
         }
         if is_other_cluster && let Some(operation) = self.pending.clone() {
             // The user has read the error, and names the right cluster. Nothing was executed.

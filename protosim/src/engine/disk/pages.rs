@@ -47,8 +47,8 @@ pub(super) struct Pool {
     free: Vec<u32>,
 }
 
-/// A page up to its last written byte, followed by zeros. Most records are much shorter than a
-/// sector, so this saves memory and copying.
+/// The beginning of a page, which zeros follow. Most records are much shorter than a sector, so
+/// this saves memory and copying.
 #[derive(Debug, Default)]
 struct Page(Vec<u8>);
 
@@ -62,17 +62,26 @@ impl Page {
     fn write(&mut self, start: usize, bytes: &[u8]) {
         let end = start + bytes.len();
         assert!(end <= SECTOR_SIZE);
-        if start > self.0.len() {
+        if end < self.0.len() {
+            self.0[start..end].copy_from_slice(bytes);
+        } else {
             self.0.resize(start, 0);
+            self.0.extend_from_slice(without_padding(bytes));
         }
-        let (over, behind) = bytes.split_at((self.0.len() - start).min(bytes.len()));
-        self.0[start..start + over.len()].copy_from_slice(over);
-        self.0.extend_from_slice(behind);
     }
 }
 
+/// `bytes` without most of the zeros at their end.
+fn without_padding(mut bytes: &[u8]) -> &[u8] {
+    const ZEROS: [u8; 256] = [0; 256];
+    while let Some(rest) = bytes.strip_suffix(&ZEROS) {
+        bytes = rest;
+    }
+    bytes
+}
+
 /// The memory of pages that the next run keeps, in bytes.
-const POOL_KEPT: usize = 1 << 20;
+const POOL_KEPT: usize = 4 << 20;
 
 impl Pool {
     /// Frees memory that most runs don't need. No page may be in use.
