@@ -2,10 +2,11 @@
 #
 # Each push gets five minutes, which are divided among all kinds of faults. Each night, eight
 # machines run new seeds. A failure becomes an annotation with its shrunk scenario. Commit scenarios
-# that you want to keep to `scenarios/regressions`: each sweep replays them first.
+# that you want to keep: each sweep replays them first. A report names their folder after `keep`.
 #
-# For a protocol of your own, replace `-p vsr-sim` by the program that ends with `.main()`, such as
-# `--example raft`.
+# `SIMULATE` runs your program that ends with `.main()`. In a workspace, add its `-p` or
+# `--example`. Commit `Cargo.lock`, and depend on protosim by a git address that the runners can
+# reach: they don't have your clone.
 name: simulate
 on:
   push:
@@ -15,7 +16,7 @@ on:
 permissions:
   contents: read
 env:
-  SIMULATE: cargo run --release --locked -p vsr-sim --
+  SIMULATE: cargo run --release --locked --
 
 jobs:
   push:

@@ -12,6 +12,9 @@ use std::process::Command;
 
 use super::{Patch, Simulator};
 
+/// The name of the build without a bug.
+const CLEAN: &str = "clean";
+
 /// The root of the workspace.
 #[must_use]
 pub fn workspace() -> PathBuf {
@@ -67,7 +70,7 @@ impl MutantBuilder {
             self.start_from(target)?;
         }
         let keep = || mirror(&self.folder.join("current"), &self.folder.join("clean"));
-        self.build("clean", keep)
+        self.build(CLEAN, keep)
     }
 
     /// Builds the checkout with `patch`.
@@ -140,7 +143,7 @@ impl MutantBuilder {
         if !executable.exists() || fs::read(&stamp_file).ok().as_ref() != Some(&stamp) {
             mirror(&self.folder.join("clean"), &current)?;
             update(&staging, &current.join("sources"))?;
-            copy(&compile(&current, self.profile)?, &executable)?;
+            copy(&compile(&current, self.profile, name != CLEAN)?, &executable)?;
             after_build()?;
             checked(&stamp_file, fs::write(&stamp_file, stamp))?;
         }
@@ -155,7 +158,7 @@ impl MutantBuilder {
 
 /// Compiles `current/sources`. With the profile `release`, the code is fast, but without
 /// whole-program optimization and debug information.
-fn compile(current: &Path, profile: &str) -> Result<PathBuf, String> {
+fn compile(current: &Path, profile: &str, is_planted: bool) -> Result<PathBuf, String> {
     let target = current.join("target");
     let mut cargo = Command::new(env!("CARGO"));
     cargo
@@ -163,7 +166,7 @@ fn compile(current: &Path, profile: &str) -> Result<PathBuf, String> {
         .args(["build", "--profile", profile, "--locked", "--quiet"])
         .args(["-p", "vsr-sim", "--bin", "vsr-sim"])
         .env("CARGO_TARGET_DIR", &target)
-        .env("CARGO_INCREMENTAL", "1")
+        .env("CARGO_PROFILE_RELEASE_INCREMENTAL", "true")
         .env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "2")
         .env("CARGO_PROFILE_RELEASE_DEBUG", "false")
         .env("CARGO_PROFILE_RELEASE_LTO", "off")
@@ -172,6 +175,11 @@ fn compile(current: &Path, profile: &str) -> Result<PathBuf, String> {
         // A planted bug may leave a result unused. With other flags than those of `cargo test`,
         // everything would be built again.
         cargo.env("RUSTFLAGS", "--cap-lints allow");
+    } else if is_planted {
+        // Each bug changes these two. All other crates keep the settings of `cargo test`.
+        for package in ["vsr-core", "vsr-sim"] {
+            cargo.args(["--config", &format!("profile.test.package.{package}.incremental=true")]);
+        }
     }
     run(&mut cargo)?;
     let profile = if profile == "test" { "debug" } else { profile };
@@ -219,7 +227,9 @@ fn synchronize(
     is_same: impl Fn(&Path, &Path) -> bool,
     copy: impl Fn(&Path, &Path) -> Result<(), String>,
 ) -> Result<(), String> {
-    for file in files_of(to)?.difference(wanted) {
+    // The compiler finds what it can reuse by content, so its cache is right for every build.
+    let is_cache = |file: &&PathBuf| file.iter().any(|part| part == "incremental");
+    for file in files_of(to)?.difference(wanted).filter(|file| !is_cache(file)) {
         checked(file, fs::remove_file(to.join(file)))?;
     }
     for file in wanted {
