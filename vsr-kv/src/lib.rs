@@ -2,6 +2,9 @@
 //!
 //! Every node accepts clients. It collects their commands into batches, and requests each batch
 //! from the cluster as one operation.
+//!
+//! This library is the program `vsr-kv`, so that tests can run it inside a simulator. To replicate
+//! a service of your own, use [`vsr_node`].
 
 mod backup;
 mod batch;
