@@ -18,8 +18,9 @@ use vsr_node::backup::{Backup, Backups, salvage};
 use vsr_node::storage::{self, Files};
 use vsr_node::{Client, Level, Node};
 
-use crate::cli::{Failed, Identity};
 use crate::command::LEVEL;
+use crate::failed::Failed;
+use crate::identity::Identity;
 use crate::passwords::{self, Passwords};
 use crate::store::Store;
 

@@ -6,15 +6,12 @@ use std::io::IsTerminal as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::{Args, Parser, Subcommand};
-use thiserror::Error;
+use clap::{Parser, Subcommand};
 use tracing_subscriber::EnvFilter;
-use vsr_core::configuration::{Configuration, SNAPSHOT_SIZE_MOST, Timeouts};
-use vsr_core::number::{REPLICA_COUNT_MAX, ReplicaIndex};
-use vsr_core::time::Duration;
 use vsr_node::storage::{Files, Storage};
 
-use crate::store::VALUE_SIZE_MAX;
+use crate::failed::Failed;
+use crate::identity::Identity;
 use crate::{backup, local, serve};
 
 /// A replicated key-value server that speaks the Redis protocol.
@@ -47,85 +44,6 @@ enum Command {
     Restore(backup::Restore),
     /// Run a node
     Serve(Box<serve::Serve>),
-}
-
-/// The place of a node in its cluster.
-#[derive(Clone, Debug, Args)]
-pub(crate) struct Identity {
-    /// The folder for the files of this node
-    #[arg(long)]
-    pub(crate) folder: PathBuf,
-    /// The position of this node in --nodes, starting at 0
-    #[arg(long)]
-    pub(crate) index: u8,
-    /// One HOST:PORT for each node, in the same order on all of them
-    #[arg(long, value_delimiter = ',', required = true)]
-    pub(crate) nodes: Vec<String>,
-}
-
-/// Values that may differ from one start to the next.
-#[derive(Clone, Copy, Debug, Args)]
-pub(crate) struct Limits {
-    /// The largest state in MiB. When it is reached, the server refuses to add data
-    #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=1024))]
-    pub(crate) memory_max: u32,
-    /// The number of sessions. Each node uses eight
-    #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=1024))]
-    pub(crate) sessions_max: u32,
-}
-
-impl Limits {
-    /// The number of sessions. It must suffice for a cluster of `nodes` nodes.
-    pub(crate) fn sessions(&self, nodes: u8) -> Result<u32, Failed> {
-        let least = u32::from(nodes) * u32::from(serve::SESSIONS);
-        if self.sessions_max < least {
-            let text = format!("--sessions-max must be at least {least} with {nodes} nodes");
-            return Err(Failed::Input(text));
-        }
-        Ok(self.sessions_max)
-    }
-}
-
-impl Identity {
-    /// The configuration and the position of the node.
-    pub(crate) fn configuration(&self) -> Result<(Configuration, ReplicaIndex), Failed> {
-        let count = u8::try_from(self.nodes.len()).unwrap_or(u8::MAX);
-        if count > REPLICA_COUNT_MAX {
-            let text =
-                format!("--nodes has {count} addresses, at most {REPLICA_COUNT_MAX} allowed");
-            return Err(Failed::Input(text));
-        }
-        if self.index >= count {
-            let text =
-                format!("--index {} must be below {count}, the number of --nodes", self.index);
-            return Err(Failed::Input(text));
-        }
-        let configuration = Configuration {
-            pipeline_max: 16,
-            slots: 2048,
-            checkpoint_interval: 1000,
-            body_size_max: u32::try_from(VALUE_SIZE_MAX).expect("small") - 256,
-            // The store has a limit of its own, which refuses data before a replica would halt.
-            snapshot_size_max: SNAPSHOT_SIZE_MOST,
-            timeouts: timeouts(),
-            ..Configuration::of(count)
-        };
-        Ok((configuration, ReplicaIndex::new(self.index)))
-    }
-}
-
-/// Timeouts for machines that do other work too: a busy processor or disk must not look like a
-/// crash. After a crash, clients wait for about half a second.
-fn timeouts() -> Timeouts {
-    Timeouts {
-        send_commit: Duration::from_ms(30),
-        resend_prepare: Duration::from_ms(100),
-        check_quorum: Duration::from_ms(350),
-        suspect_primary: Duration::from_ms(250),
-        abandon_view_change: Duration::from_ms(500),
-        retry_request: Duration::from_ms(30),
-        ..Timeouts::default()
-    }
 }
 
 /// Runs the command with these arguments. The first one is the name of the program. A node keeps
@@ -180,23 +98,6 @@ impl Command {
             Self::Restore(restore) => restore.run(),
             Self::Serve(serve) => serve.run(storage, stopped).await,
         }
-    }
-}
-
-/// The reason why a command failed.
-#[derive(Clone, Debug, PartialEq, Eq, Error)]
-pub enum Failed {
-    /// The arguments are wrong.
-    #[error("{0}")]
-    Input(String),
-    /// The machine or the cluster has a problem.
-    #[error("{0}")]
-    Other(String),
-}
-
-impl Failed {
-    pub(crate) fn other(error: impl Display) -> Self {
-        Self::Other(error.to_string())
     }
 }
 

@@ -11,7 +11,10 @@ mod batch;
 mod cli;
 mod command;
 mod connection;
+mod failed;
 mod health;
+mod identity;
+mod limits;
 mod local;
 mod memory_limit;
 mod metrics_page;
@@ -23,4 +26,5 @@ mod store;
 mod syntax;
 mod tls;
 
-pub use cli::{Failed, execute, run};
+pub use cli::{execute, run};
+pub use failed::Failed;

@@ -10,7 +10,8 @@ use tokio::process::{Child, Command};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
 
-use crate::cli::{Failed, Identity};
+use crate::failed::Failed;
+use crate::identity::Identity;
 use crate::serve;
 
 const NODES: u8 = 3;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use vsr_node::storage::Room;
 
-use crate::cli::Limits;
+use crate::limits::Limits;
 use crate::store::RESULT_SIZE_MAX;
 
 /// The pause between two attempts to reserve the rest.

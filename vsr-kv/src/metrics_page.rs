@@ -9,8 +9,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{interval, timeout};
 
 use crate::backup::Source;
-use crate::cli::Failed;
 use crate::connection::Ends;
+use crate::failed::Failed;
 use crate::health::Health;
 
 /// The time for the next bytes of a connection.

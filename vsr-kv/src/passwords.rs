@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use ring::digest::{SHA256, digest};
 
-use crate::cli::Failed;
+use crate::failed::Failed;
 
 /// The largest password. A client without one may send only small requests.
 const PASSWORD_SIZE_MAX: usize = 1024;

@@ -15,20 +15,18 @@ use vsr_node::{Client, Node};
 
 use crate::backup::{Access, Source};
 use crate::batch::Batcher;
-use crate::cli::{Failed, Identity, Limits};
 use crate::command::LEVEL;
 use crate::connection::{Meters, Sentinel, Shared};
+use crate::failed::Failed;
 use crate::health::Health;
+use crate::identity::Identity;
+use crate::limits::{Limits, SESSIONS};
 use crate::memory_limit::MemoryLimit;
 use crate::metrics_page::Pages;
 use crate::passwords::PasswordFiles;
 use crate::server::{Listeners, Server};
 use crate::store::Store;
 use crate::tls::TlsFiles;
-
-/// The number of sessions of each node: half for reads, and half for other commands. Each has one
-/// open batch.
-pub(crate) const SESSIONS: u8 = 8;
 
 /// What to do if the files of a node are a copy.
 const IS_COPY: &str = ". If the original has not run since the copy was made, use `accept-copy`. \

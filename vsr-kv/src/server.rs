@@ -14,8 +14,8 @@ use tokio::task::{JoinSet, yield_now};
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_rustls::TlsAcceptor;
 
-use crate::cli::Failed;
 use crate::connection::{Connection, Ends, Shared};
+use crate::failed::Failed;
 
 /// The size of a read. The commands of one read share an entry of the log.
 const READ_SIZE: usize = 64 << 10;

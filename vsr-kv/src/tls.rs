@@ -20,7 +20,8 @@ use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 use vsr_node::transport::{Handshake, Secured, Stream};
 
-use crate::cli::{Failed, Identity};
+use crate::failed::Failed;
+use crate::identity::Identity;
 
 /// The files for TLS, in the PEM format.
 #[derive(Clone, Debug, Args)]

@@ -6,7 +6,7 @@
 use clap::Args;
 
 use super::{Connection, NOT_READY};
-use crate::cli::Failed;
+use crate::failed::Failed;
 use crate::resp::Reply;
 
 /// The answers to Sentinel clients.
