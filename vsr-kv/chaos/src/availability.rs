@@ -12,7 +12,9 @@ use std::thread;
 use std::time::Duration;
 
 use crate::client::{Connection, REPLY_MAX, Reply};
-use crate::cluster::{Cluster, NODES};
+use crate::cluster::Cluster;
+use crate::demand::Demand;
+use crate::node::NODES;
 use crate::pace::Pace;
 
 /// The longest time without an answer. Clients usually wait for half a second after a crash.
@@ -20,24 +22,6 @@ const GAP_MAX: Duration = Duration::from_secs(5);
 
 /// The pause between two writes.
 const PAUSE: Duration = Duration::from_millis(20);
-
-/// The nodes that must answer.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Demand(Arc<Mutex<Nodes>>);
-
-#[derive(Clone, Copy, Debug, Default)]
-struct Nodes {
-    must_answer: [bool; NODES],
-    /// The time of the last change of the cluster.
-    since: Duration,
-}
-
-impl Demand {
-    /// States which nodes must answer from now on.
-    pub(crate) fn set(&self, must_answer: [bool; NODES], now: Duration) {
-        *lock(&self.0) = Nodes { must_answer, since: now };
-    }
-}
 
 /// Clients that watch a cluster.
 #[derive(Debug)]
@@ -122,7 +106,7 @@ impl Shared {
     fn judge(&self) {
         while !self.is_over() {
             thread::sleep(PAUSE);
-            let demand = *lock(&self.demand.0);
+            let demand = self.demand.get();
             let mut state = lock(&self.state);
             let now = self.pace.now();
             for node in (0..NODES).filter(|node| demand.must_answer[*node]) {

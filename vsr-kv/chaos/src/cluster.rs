@@ -1,6 +1,5 @@
 //! A cluster of real processes.
 
-use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::os::unix::fs::symlink;
@@ -12,16 +11,13 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
-use crate::availability::Demand;
 use crate::client::{Connection, Reply};
+use crate::demand::Demand;
 use crate::disk::DiskErrors;
 use crate::network::Network;
-use crate::node::{Node, PLACES, copy_files};
+use crate::node::{NODES, Node, Options, PLACES, copy_files};
 use crate::pace::Pace;
 use crate::ports::Ports;
-
-/// The number of nodes.
-pub const NODES: usize = 3;
 
 /// The number of intact nodes that must answer.
 const MAJORITY: usize = NODES / 2 + 1;
@@ -31,15 +27,6 @@ const PATIENCE: Duration = Duration::from_secs(30);
 
 /// The number of lines of a file that an error shows.
 const LINES_SHOWN: usize = 25;
-
-/// The parameters of a cluster.
-#[derive(Clone, Debug)]
-pub struct Options {
-    /// The server: a program, and the arguments before those of `vsr-kv`.
-    pub server: Vec<OsString>,
-    /// The value of `--sessions-max`.
-    pub sessions_max: u32,
-}
 
 /// Three `vsr-kv` nodes whose connections pass through proxies. They end with this value.
 #[derive(Debug)]

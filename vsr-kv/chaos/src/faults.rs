@@ -8,9 +8,10 @@ use std::time::Duration;
 use clap::ValueEnum;
 use vsr_core::jitter::Jitter;
 
-use crate::cluster::{Cluster, NODES};
+use crate::cluster::Cluster;
 use crate::disk::DiskErrors;
-use crate::operators;
+use crate::node::NODES;
+use crate::operators::{self, repair};
 
 /// A fault of a real cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
@@ -199,25 +200,4 @@ fn cut(cluster: &mut Cluster, node: usize, others: impl IntoIterator<Item = usiz
         cluster.hold(node, other, true);
         cluster.hold(other, node, true);
     }
-}
-
-/// Ends all faults, starts all nodes, and waits until they answer and have the same data.
-///
-/// # Errors
-///
-/// When a node has ended by itself without an error of its disk, or does not answer.
-pub fn repair(cluster: &mut Cluster) -> io::Result<()> {
-    for node in 0..NODES {
-        for other in 0..NODES {
-            cluster.hold(node, other, false);
-            cluster.delay(node, other, Duration::ZERO);
-        }
-        cluster.resume(node)?;
-        if cluster.is_disk_full(node) {
-            cluster.kill(node)?;
-            cluster.fill_disk(node, false)?;
-        }
-        cluster.start_node(node)?;
-    }
-    cluster.await_recovery()
 }

@@ -6,7 +6,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::client::{Connection, Reply};
-use crate::cluster::{Cluster, NODES};
+use crate::cluster::Cluster;
+use crate::node::NODES;
 
 /// Kills the primary while clients write, and starts it again. Returns the longest time between two
 /// replies to one client.

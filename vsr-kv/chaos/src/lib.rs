@@ -8,6 +8,7 @@
 mod availability;
 mod client;
 mod cluster;
+mod demand;
 mod disk;
 mod faults;
 mod gap;
@@ -21,10 +22,12 @@ mod ports;
 
 pub use availability::Watch;
 pub use client::{Connection, Reply};
-pub use cluster::{Cluster, NODES, Options};
+pub use cluster::Cluster;
 pub use disk::{DiskErrors, FailingFiles};
-pub use faults::{Fault, Injector, repair};
+pub use faults::{Fault, Injector};
 pub use gap::measure_gap;
 pub use history::{Answer, Call, Log, judge};
 pub use load::Load;
+pub use node::{NODES, Options};
+pub use operators::repair;
 pub use pace::Pace;

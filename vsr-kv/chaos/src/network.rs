@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use crate::cluster::NODES;
+use crate::node::NODES;
 
 /// The time between two looks at the state of a direction.
 const TICK: Duration = Duration::from_millis(5);

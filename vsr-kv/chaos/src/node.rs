@@ -1,5 +1,6 @@
 //! A process of a cluster, and its files.
 
+use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -7,14 +8,25 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::cluster::{NODES, Options};
 use crate::disk::{DiskErrors, ERRORS_PATH};
 
 /// The library that fakes the clock of a process, from the Debian package `faketime`.
 const FAKETIME: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
 
+/// The number of nodes.
+pub const NODES: usize = 3;
+
 /// The number of places between which a node moves. Each has a folder and an address.
 pub(crate) const PLACES: usize = 2;
+
+/// The parameters of a cluster.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// The server: a program, and the arguments before those of `vsr-kv`.
+    pub server: Vec<OsString>,
+    /// The value of `--sessions-max`.
+    pub sessions_max: u32,
+}
 
 #[derive(Debug)]
 pub(crate) struct Node {

@@ -5,11 +5,32 @@ use std::thread;
 use std::time::Duration;
 
 use crate::client::{Connection, Reply};
-use crate::cluster::{Cluster, NODES};
-use crate::faults::repair;
+use crate::cluster::Cluster;
+use crate::node::NODES;
 
 /// The time in which clients write what an old copy does not have.
 const LOAD_TIME: Duration = Duration::from_secs(1);
+
+/// Ends all faults, starts all nodes, and waits until they answer and have the same data.
+///
+/// # Errors
+///
+/// When a node has ended by itself without an error of its disk, or does not answer.
+pub fn repair(cluster: &mut Cluster) -> io::Result<()> {
+    for node in 0..NODES {
+        for other in 0..NODES {
+            cluster.hold(node, other, false);
+            cluster.delay(node, other, Duration::ZERO);
+        }
+        cluster.resume(node)?;
+        if cluster.is_disk_full(node) {
+            cluster.kill(node)?;
+            cluster.fill_disk(node, false)?;
+        }
+        cluster.start_node(node)?;
+    }
+    cluster.await_recovery()
+}
 
 /// "Restart or upgrade"
 pub(crate) fn restart_all(cluster: &mut Cluster) -> io::Result<()> {

@@ -8,8 +8,7 @@ use std::io;
 use std::net::{Ipv4Addr, TcpListener};
 use std::ops::Range;
 
-use crate::cluster::NODES;
-use crate::node::PLACES;
+use crate::node::{NODES, PLACES};
 
 /// The ports that clusters share.
 const ALL: Range<u16> = 10_000..32_000;
