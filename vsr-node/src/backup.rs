@@ -18,7 +18,7 @@ use vsr_core::state_machine::StateMachine;
 
 use crate::disk::read_error;
 use crate::inbox::{Arrival, send};
-use crate::node::{Ended, State};
+use crate::state::{Ended, State};
 use crate::storage::Storage;
 
 const MAGIC: [u8; 8] = *b"vsrstate";

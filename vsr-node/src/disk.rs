@@ -8,7 +8,7 @@ use std::thread::{self, JoinHandle};
 
 use vsr_core::io::{DiskError, ReadError, Token, Zone};
 
-use crate::inbox::Arrival;
+use crate::inbox::{Arrival, Done};
 use crate::storage::{Part, Storage};
 use crate::telemetry::FlushMeter;
 
@@ -17,13 +17,6 @@ use crate::telemetry::FlushMeter;
 pub(crate) enum Job {
     Write { token: Token, zone: Zone, offset: u64, bytes: Vec<u8> },
     Read { token: Token, zone: Zone, offset: u64, size: u32 },
-}
-
-/// The result of a [`Job`].
-#[derive(Debug)]
-pub(crate) enum Done {
-    Written(Token, Result<(), DiskError>),
-    Read(Token, Result<Vec<u8>, ReadError>),
 }
 
 /// The threads of one replica's disk. Dropping it ends them after their current batch.

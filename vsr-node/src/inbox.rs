@@ -9,11 +9,10 @@ use std::time::Duration;
 use metrics::counter;
 use tokio::sync::oneshot;
 use vsr_core::checkpoint::Checkpoint;
+use vsr_core::io::{DiskError, ReadError, Token};
 use vsr_core::message::{ClientMessage, Message, Request};
 use vsr_core::number::{ClusterId, ReplicaIndex};
 use vsr_core::quorum::ReplicaSet;
-
-use crate::disk::Done;
 
 /// The number of inputs that may wait. Messages beyond it are lost, and sent again later.
 const INPUTS_MAX: usize = 4096;
@@ -30,6 +29,13 @@ pub(crate) enum Arrival {
     /// Another cluster has replaced the one of this replica.
     Superseded(ClusterId),
     Stop,
+}
+
+/// The result of a read or a write.
+#[derive(Debug)]
+pub(crate) enum Done {
+    Written(Token, Result<(), DiskError>),
+    Read(Token, Result<Vec<u8>, ReadError>),
 }
 
 /// Sends an input that must not be lost.

@@ -69,11 +69,13 @@ mod inbox;
 mod level;
 mod log_name;
 mod node;
+mod state;
 pub mod storage;
 mod telemetry;
 pub mod transport;
 
 pub use client::Client;
 pub use level::Level;
-pub use node::{Ended, Membership, Node, StartError, State};
+pub use node::{Membership, Node, StartError};
+pub use state::{Ended, State};
 pub use vsr_core;

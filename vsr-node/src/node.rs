@@ -10,15 +10,16 @@ use std::time::Duration;
 use tokio::sync::watch;
 use vsr_core::Replica;
 use vsr_core::configuration::{Configuration, ConfigurationError};
-use vsr_core::io::{Effect, Effects, Halt, Input, Status};
-use vsr_core::number::{ClientId, ClusterId, OpNumber, ReplicaIndex, ViewNumber};
+use vsr_core::io::{Effect, Effects, Input, Status};
+use vsr_core::number::{ClientId, ReplicaIndex};
 use vsr_core::quorum::ReplicaSet;
 use vsr_core::state_machine::StateMachine;
 
 use crate::backup::Backups;
 use crate::clock::{self, Clock};
-use crate::disk::{Disk, Done, Job};
-use crate::inbox::{Arrival, Inbox, ReplyPath, send};
+use crate::disk::{Disk, Job};
+use crate::inbox::{Arrival, Done, Inbox, ReplyPath, send};
+use crate::state::{Ended, State};
 use crate::storage::Storage;
 use crate::telemetry::Telemetry;
 use crate::transport::Transport;
@@ -38,35 +39,6 @@ pub struct Node {
     state: watch::Receiver<State>,
     /// The reason if the replica ends by itself. It closes when its thread has ended.
     ended: watch::Receiver<Option<Ended>>,
-}
-
-/// The visible state of a replica.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct State {
-    /// Its cluster. `NONE` until it has found one.
-    pub cluster: ClusterId,
-    /// Its status.
-    pub status: Status,
-    /// Its view.
-    pub view: ViewNumber,
-    /// Whether it leads the view.
-    pub is_primary: bool,
-    /// The head of its log.
-    pub op: OpNumber,
-    /// The last executed operation.
-    pub commit: OpNumber,
-    /// The last operation in its durable checkpoint.
-    pub checkpoint: OpNumber,
-    /// The number of client sessions.
-    pub sessions: u32,
-    /// The replicas that were not removed from the cluster.
-    pub members: ReplicaSet,
-    /// Whether the replica counts for the majority. If it does not for long, the cluster survives
-    /// fewer crashes than it should, and an operator must act.
-    pub votes: bool,
-    /// The members that refuse the messages of this replica, because their addresses belong to
-    /// another cluster, or because it was formatted differently. The log has their reasons.
-    pub refused_by: ReplicaSet,
 }
 
 /// Changes the members of a cluster through one of its nodes.
@@ -113,23 +85,6 @@ pub enum StartError {
     /// The operating system refused a thread or a socket.
     #[error(transparent)]
     System(#[from] io::Error),
-}
-
-/// The reason why a node has ended by itself.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Ended {
-    /// The replica has halted.
-    #[error("the replica has halted ({0:?}): {text}", text = explain(*.0))]
-    Halted(Halt),
-    /// Another cluster has replaced the one of this replica.
-    #[error(
-        "an operator has restored the cluster without this node, and it is cluster {0} now. Create \
-         files with `replace` in another folder, and keep the old ones until nothing is missing"
-    )]
-    Superseded(ClusterId),
-    /// The replica or its service has panicked. This is a bug.
-    #[error("the replica has panicked")]
-    Panicked,
 }
 
 impl Node {
@@ -234,39 +189,6 @@ impl Node {
 impl Drop for Node {
     fn drop(&mut self) {
         send(&self.arrivals, Arrival::Stop);
-    }
-}
-
-/// The meaning of a halt and its remedy.
-const fn explain(halt: Halt) -> &'static str {
-    match halt {
-        Halt::OutOfSpace => "the state exceeds snapshot_size_max. Start with a larger value",
-        Halt::WrongDisk => "the disk belongs to another replica",
-        Halt::LogDamaged | Halt::CheckpointDamaged => {
-            "data on the disk is corrupt, and no other replica could send it. Start the others first"
-        }
-        Halt::DiskFailed => {
-            "the disk failed, but nothing is known to be lost. Check it and its free space, then start again"
-        }
-        Halt::LogLost => "an acknowledged operation is intact on no replica. Restore a backup",
-        Halt::OtherFormat => "another version of the program wrote the disk. Use that version",
-        Halt::DiskLost => "the disk is empty or was erased. Format a replacement",
-        Halt::Replaced => "a new disk has replaced this one",
-        Halt::UnknownDisk => {
-            "the cluster has another disk for this replica. If it was lost, format a replacement"
-        }
-        Halt::Forked => {
-            "the others have lost operations that this replica has. Keep its disk: it may be the last copy"
-        }
-        Halt::Removed => "an operator has removed the replica. It can join again with a new disk",
-        Halt::Diverged => {
-            "the state differs from the majority. Check the machine, clear the checkpoints and start again"
-        }
-        Halt::ReplicaCountDiffers
-        | Halt::SlotsDiffer
-        | Halt::BodySizeDiffers
-        | Halt::PipelineDiffers
-        | Halt::CheckpointIntervalDiffers => "the disk was formatted with another configuration",
     }
 }
 

@@ -9,7 +9,7 @@ use vsr_core::message::Command;
 use vsr_core::number::{OpNumber, ReplicaIndex, ViewNumber};
 use vsr_core::time;
 
-use crate::node::State;
+use crate::state::State;
 
 /// The metrics of one replica. Each has the label `replica`.
 #[derive(Debug)]
