@@ -6,6 +6,7 @@ mod input;
 mod objects;
 mod page;
 mod record;
+mod story;
 mod transactions;
 mod weaker;
 

@@ -34,22 +34,24 @@ mod porcupine;
 mod records;
 mod sessions;
 mod store;
+mod store_reader;
 mod tape;
 mod text;
 mod time;
 mod transactions;
+mod verb;
 
 pub use custom::read_as;
 pub use object::{Action, Object, ObjectKey, ObjectOperation, ObjectOutput, ObjectState};
 pub use objects::Objects;
-pub use store::FailedWrite;
+pub use store_reader::FailedWrite;
 pub use text::Text;
 pub use transactions::FileNames;
 
 use self::calls::{Calls, End};
-use self::functions::Verb;
 use self::records::Format;
 use self::tape::{Node, Tape, Value};
+use self::verb::Verb;
 use crate::transactions::History as Transactions;
 use crate::{History, HistoryError, KeyValue, KeyValueInput, KeyValueOutput};
 use std::collections::BTreeMap;

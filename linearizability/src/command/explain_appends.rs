@@ -1,6 +1,6 @@
 //! Explains a wrong read of a text that grows by appends.
 
-use super::explain_store::{Access, Story, read, written};
+use super::story::{Access, Story, read, written};
 use crate::{KeyValue, KeyValueCall, Symbol, Symbols};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};

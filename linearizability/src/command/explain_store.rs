@@ -1,46 +1,12 @@
 //! Explains a wrong read of a register by the writes of its value.
 
 use super::explain_appends;
+use super::story::{Access, Story, Value, read, written};
 use crate::read::{FailedWrite, Recording};
 use crate::{
     History, KeyValue, KeyValueCall, KeyValueInput, KeyValueOutput, KeyValueState, Model as _,
-    Operation, Symbol,
 };
 use std::collections::BTreeMap;
-
-pub(super) type Access = Operation<KeyValueInput, KeyValueOutput>;
-
-/// Why a read is impossible, and the operations that show it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Story {
-    pub(super) reason: String,
-    /// Indices in the history, by time of call.
-    pub(super) operations: Vec<usize>,
-}
-
-/// A value. `None` is a missing one.
-type Value = Option<Symbol>;
-
-/// The value that an operation read.
-pub(super) fn read(operation: &Access) -> Option<Value> {
-    match (operation.input.call, operation.output()?) {
-        (_, KeyValueOutput::Value(value)) => Some(Some(*value)),
-        (_, KeyValueOutput::Absent | KeyValueOutput::AbsentSince(_)) => Some(None),
-        (_, KeyValueOutput::Was(value)) => Some(*value),
-        (KeyValueCall::Cas { expected, .. }, KeyValueOutput::Swapped) => Some(expected),
-        _ => None,
-    }
-}
-
-/// The value that an operation may have written.
-pub(super) fn written(operation: &Access) -> Option<Value> {
-    match (operation.input.call, operation.output()) {
-        (_, Some(KeyValueOutput::NotSwapped | KeyValueOutput::Was(_)))
-        | (KeyValueCall::Append(_) | KeyValueCall::Get, _) => None,
-        (KeyValueCall::Put(value) | KeyValueCall::Cas { new: value, .. }, _) => Some(Some(value)),
-        (KeyValueCall::Delete, _) => Some(None),
-    }
-}
 
 /// Finds the simplest reason why the operation `culprit` is impossible. `None` if it needs more
 /// than a few operations.

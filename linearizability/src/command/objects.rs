@@ -1,11 +1,12 @@
 //! Checks registers, queues and other objects for linearizability.
 
-use super::explain_store::{self, Story};
+use super::explain_store;
 use super::page::{Page, PageOperation};
 use super::record::{
     AttemptRecord, CheckRecord, EvidenceRecord, ExhaustedRecord, LevelRecord, OperationRecord,
     ViolationRecord,
 };
+use super::story::Story;
 use super::{
     CommandError, Context, INTERRUPTED, PASS, UNKNOWN, VIOLATION, counted, end_text, weaker,
 };

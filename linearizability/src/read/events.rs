@@ -51,6 +51,19 @@ pub(super) fn scalar(tape: &Tape, node: Option<Node>) -> Option<Scalar> {
     }
 }
 
+/// The value of a field with one of these names.
+pub(super) fn field(tape: &Tape, object: Option<Node>, names: &[&str]) -> Option<Node> {
+    let mut parts = tape.parts(tape.map(object?)?);
+    while let (Some(name), Some(value)) = (parts.next(), parts.next()) {
+        let is_name = scalar(tape, Some(name))
+            .is_some_and(|name| names.iter().any(|it| tape.text(name).eq_ignore_ascii_case(it)));
+        if is_name && tape.value(value) != Value::Nil {
+            return Some(value);
+        }
+    }
+    None
+}
+
 /// Reads an event from a map.
 pub(super) fn of_map(tape: &Tape, line: u64, map: Parts) -> Result<Event, ReadErrorKind> {
     let record = Record::new(tape, map)?;

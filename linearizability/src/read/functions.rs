@@ -3,30 +3,9 @@
 use super::calls::Call;
 use super::tape::{Scalar, Tape};
 use super::transactions::is_transaction;
+use super::verb::Verb;
 use super::{ReadError, ReadErrorKind, porcupine, shorten};
 use std::collections::BTreeMap;
-
-/// What an operation does.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Verb {
-    Read,
-    Write,
-    Cas,
-    Append,
-    Delete,
-    Increase,
-    Decrease,
-    Enqueue,
-    Dequeue,
-    Drain,
-    Acquire,
-    Release,
-    Add,
-    Remove,
-    Contains,
-    Transfer,
-    Transaction,
-}
 
 /// The usual name of each function comes first.
 const NAMES: [(Verb, &[&str]); 17] = [

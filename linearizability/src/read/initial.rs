@@ -1,7 +1,8 @@
 //! Finds the first value of each key. Few files state it, and a store may hold data of an earlier
 //! run.
 
-use super::store::{Access, FailedWrite};
+use super::store::Access;
+use super::store_reader::FailedWrite;
 use crate::engine::{Meter, Outcome};
 use crate::part::{Engine, Part};
 use crate::{

@@ -4,10 +4,10 @@
 
 use super::calls::{Call, Calls, End};
 use super::events::scalar;
-use super::functions::Verb;
 use super::object::{Action, Object, ObjectOperation, ObjectOutput};
 use super::store::are_keyed;
 use super::tape::{Node, Scalar, Tape, Value};
+use super::verb::Verb;
 use super::{ModelName, ReadError, ReadErrorKind, Text};
 use crate::hash::Map;
 use crate::{

@@ -2,25 +2,13 @@
 //!
 //! etcd's robustness tests and the key-value store of Porcupine's examples are known.
 
+use super::ReadErrorKind;
 use super::calls::{Call, End};
-use super::functions::Verb;
-use super::store::{Read, Reader};
+use super::events::field;
+use super::store_reader::{Read, Reader};
 use super::tape::{Node, Tape, Value};
-use super::{ReadErrorKind, events};
+use super::verb::Verb;
 use crate::{KeyValueCall, KeyValueInput, KeyValueOutput};
-
-/// The value of a field with one of these names.
-pub(super) fn field(tape: &Tape, object: Option<Node>, names: &[&str]) -> Option<Node> {
-    let mut parts = tape.parts(tape.map(object?)?);
-    while let (Some(name), Some(value)) = (parts.next(), parts.next()) {
-        let is_name = events::scalar(tape, Some(name))
-            .is_some_and(|name| names.iter().any(|it| tape.text(name).eq_ignore_ascii_case(it)));
-        if is_name && tape.value(value) != Value::Nil {
-            return Some(value);
-        }
-    }
-    None
-}
 
 fn text(tape: &Tape, node: Option<Node>) -> String {
     node.map_or_else(String::new, |node| tape.show(node))

@@ -1,8 +1,7 @@
 //! Transactions: lists of reads and writes.
 
 use super::calls::{Call, Calls, End};
-use super::events::scalar;
-use super::porcupine::field;
+use super::events::{field, scalar};
 use super::tape::{Node, Scalar, Tape, Value};
 use super::{ReadError, ReadErrorKind};
 use crate::transactions::{Access, History, Names, Outcome, Transaction, TransactionError};

@@ -1,0 +1,23 @@
+//! The functions of all models.
+
+/// What an operation does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Verb {
+    Read,
+    Write,
+    Cas,
+    Append,
+    Delete,
+    Increase,
+    Decrease,
+    Enqueue,
+    Dequeue,
+    Drain,
+    Acquire,
+    Release,
+    Add,
+    Remove,
+    Contains,
+    Transfer,
+    Transaction,
+}
