@@ -1,34 +1,81 @@
-//! Three replicas and a client in one thread, with queues in memory as network and disks. These
-//! tests show the contract of `step`. The simulator tests faults and schedules.
+//! Replicas and a client with queues in memory. Their disks can be removed and corrupted.
+//!
+//! The fuzz target `log_recovery` includes this file too.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 
 use vsr_core::client::{Client, ClientEffect, ClientEffects, ClientInput};
 use vsr_core::configuration::Configuration;
-use vsr_core::io::{Effect, Effects, Input, Status, Token, Zone};
+use vsr_core::io::{DiskError, Effect, Effects, Input, ReadError, Token, Zone};
 use vsr_core::message::{ClientMessage, Message, Request};
 use vsr_core::number::{ClientId, ClusterId, DiskId, ReplicaIndex};
 use vsr_core::state_machine::StateMachine;
 use vsr_core::time::Instant;
-use vsr_core::{Replica, format};
+use vsr_core::{Replica, format, format_together};
 
-/// Counts bytes. The reply is the number of bytes in all operations.
+/// The size of a sector in bytes.
+pub(crate) const SECTOR: usize = 4096;
+
+/// Stores every operation in order. The reply is the number of bytes in all operations.
 #[derive(Debug, Default)]
-struct Sum(u64);
+pub(crate) struct Diary(pub(crate) Vec<u8>);
 
-impl StateMachine for Sum {
+impl StateMachine for Diary {
     fn apply(&mut self, operation: &[u8], reply: &mut Vec<u8>) {
-        self.0 += operation.len() as u64;
-        reply.extend_from_slice(&self.0.to_le_bytes());
+        self.0.extend_from_slice(operation);
+        reply.extend_from_slice(&(self.0.len() as u64).to_le_bytes());
     }
 
     fn snapshot(&self, snapshot: &mut Vec<u8>) {
-        snapshot.extend_from_slice(&self.0.to_le_bytes());
+        snapshot.extend_from_slice(&self.0);
     }
 
     fn restore(&mut self, snapshot: &[u8]) {
-        self.0 = u64::from_le_bytes(snapshot.try_into().expect("one number"));
+        self.0 = snapshot.to_vec();
+    }
+}
+
+/// A disk with bytes and unreadable sectors.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Disk {
+    pub(crate) zones: BTreeMap<Zone, Vec<u8>>,
+    pub(crate) unreadable: Vec<(Zone, usize)>,
+    /// The numbers of the next reads that fail, although the bytes are intact.
+    pub(crate) failing: Range<u32>,
+    reads: u32,
+}
+
+impl Disk {
+    /// Writes bytes, which makes their sectors readable again. To write a part of a sector the disk
+    /// must read it first.
+    fn write(&mut self, zone: Zone, start: usize, bytes: &[u8]) -> Result<(), DiskError> {
+        let end = start + bytes.len();
+        let is_met = |sector: usize| sector * SECTOR < end && (sector + 1) * SECTOR > start;
+        let is_covered = |sector: usize| sector * SECTOR >= start && (sector + 1) * SECTOR <= end;
+        let mut unreadable = self.unreadable.iter().filter(|(of, _)| *of == zone);
+        if unreadable.any(|(_, sector)| is_met(*sector) && !is_covered(*sector)) {
+            return Err(DiskError);
+        }
+        self.unreadable.retain(|(of, sector)| *of != zone || !is_met(*sector));
+        let zone = self.zones.entry(zone).or_default();
+        zone.resize(zone.len().max(end), 0);
+        zone[start..end].copy_from_slice(bytes);
+        Ok(())
+    }
+
+    fn read(&mut self, zone: Zone, start: usize, size: usize) -> Result<Vec<u8>, ReadError> {
+        self.reads += 1;
+        if self.failing.contains(&self.reads) {
+            return Err(ReadError::Failed);
+        }
+        let mut sectors = start / SECTOR..=(start + size).saturating_sub(1) / SECTOR;
+        if sectors.any(|sector| self.unreadable.contains(&(zone, sector))) {
+            return Err(ReadError::Unreadable);
+        }
+        let bytes = self.zones.get(&zone).map_or(&[][..], Vec::as_slice);
+        Ok((start..start + size).map(|at| bytes.get(at).copied().unwrap_or_default()).collect())
     }
 }
 
@@ -37,72 +84,124 @@ enum Parcel {
     Replica(ReplicaIndex, Message),
     Request(ReplicaIndex, Arc<Request>),
     Client(ClientMessage),
-    Written(ReplicaIndex, Token),
-    Read(ReplicaIndex, Token, Vec<u8>),
+    Written(ReplicaIndex, Token, Result<(), DiskError>),
+    Read(ReplicaIndex, Token, Result<Vec<u8>, ReadError>),
 }
 
-struct Group {
-    configuration: Configuration,
-    replicas: Vec<Option<Replica<Sum>>>,
-    starts: u64,
-    disks: Vec<BTreeMap<Zone, Vec<u8>>>,
+pub(crate) struct Group {
+    pub(crate) configuration: Configuration,
+    pub(crate) replicas: Vec<Option<Replica<Diary>>>,
+    pub(crate) disks: Vec<Disk>,
+    pub(crate) answers: Vec<u64>,
+    /// How often each replica has started.
+    starts: Vec<u64>,
     client: Client,
-    answers: Vec<u64>,
     parcels: VecDeque<Parcel>,
     now: Instant,
 }
 
 impl Group {
-    fn of(replica_count: u8) -> Self {
-        Self::with(Configuration::of(replica_count))
+    /// Stopped replicas whose disks were formatted together.
+    pub(crate) fn new(configuration: Configuration) -> Self {
+        let disks = [1, 2, 3, 4, 5, 6, 7].map(DiskId::new);
+        Self::formatted(configuration, |replica, effects| {
+            format_together(&configuration, replica, &disks, &[], &[], effects).expect("blank");
+        })
     }
 
-    /// A log of 32 operations, with a checkpoint after every eighth.
-    fn of_short_logs(replica_count: u8) -> Self {
-        let mut configuration = Configuration::of(replica_count);
-        configuration.slots = 32;
-        configuration.checkpoint_interval = 8;
-        Self::with(configuration)
+    /// Stopped replicas whose disks were formatted one by one. They must found their cluster.
+    pub(crate) fn founding(configuration: Configuration) -> Self {
+        Self::formatted(configuration, |replica, effects| {
+            let disk = DiskId::new(u64::from(replica.get()) + 1);
+            format(&configuration, replica, disk, &[], &[], effects).expect("blank");
+        })
     }
 
-    fn with(configuration: Configuration) -> Self {
-        let replica_count = configuration.replica_count;
-        let mut group = Self {
+    fn formatted(
+        configuration: Configuration,
+        format: impl Fn(ReplicaIndex, &mut Effects),
+    ) -> Self {
+        let disks = vec![Disk::default(); usize::from(configuration.replica_count)];
+        let mut group = Self::over(configuration, disks);
+        for replica in configuration.replicas() {
+            let mut effects = Effects::new();
+            format(replica, &mut effects);
+            group.carry_out(replica, &mut effects);
+        }
+        group.parcels.clear();
+        group
+    }
+
+    /// Stopped replicas with these disks.
+    pub(crate) fn over(configuration: Configuration, disks: Vec<Disk>) -> Self {
+        Self {
             configuration,
-            replicas: (0..replica_count).map(|_| None).collect(),
-            starts: 0,
-            disks: vec![BTreeMap::new(); usize::from(replica_count)],
+            replicas: disks.iter().map(|_| None).collect(),
+            starts: vec![0; disks.len()],
+            disks,
             client: Client::new(configuration, ClusterId::NONE, ClientId::new(7), 3),
             answers: Vec::new(),
             parcels: VecDeque::new(),
             now: Instant::ZERO,
-        };
-        for replica in configuration.replicas() {
-            let mut effects = Effects::new();
-            let disk = DiskId::new(u64::from(replica.get()) + 1);
-            format(&configuration, replica, disk, &[], &[], &mut effects).expect("blank");
-            group.carry_out(replica, &mut effects);
         }
-        group.parcels.clear();
-        for replica in configuration.replicas() {
-            group.start(replica);
-        }
-        group
     }
 
-    fn start(&mut self, replica: ReplicaIndex) {
-        self.starts += 1;
-        let seed = self.starts * 1_000 + u64::from(replica.get());
+    pub(crate) fn start(&mut self, replica: u8) {
+        let replica = ReplicaIndex::new(replica);
+        self.starts[replica.index()] += 1;
+        let seed = self.starts[replica.index()] * 1_000 + u64::from(replica.get());
         self.replicas[replica.index()] =
-            Some(Replica::new(self.configuration, replica, seed, Sum::default()));
+            Some(Replica::new(self.configuration, replica, seed, Diary::default()));
         self.step(replica, Input::Start);
     }
 
-    fn crash(&mut self, replica: ReplicaIndex) {
-        self.replicas[replica.index()] = None;
+    /// Stops a replica. Its messages still arrive.
+    pub(crate) fn crash(&mut self, replica: u8) {
+        self.replicas[usize::from(replica)] = None;
         self.parcels.retain(|parcel| {
-            !matches!(parcel, Parcel::Written(of, ..) | Parcel::Read(of, ..) if *of == replica)
+            !matches!(parcel, Parcel::Written(of, ..) | Parcel::Read(of, ..) if of.get() == replica)
         });
+    }
+
+    /// Stops all replicas that run, loses all messages, and starts all replicas.
+    pub(crate) fn restart_all(&mut self) {
+        self.parcels.clear();
+        (0..self.configuration.replica_count).for_each(|replica| self.start(replica));
+    }
+
+    /// Requests one operation, and runs until there is a reply. Returns whether there was one.
+    pub(crate) fn submit(&mut self, operation: &[u8]) -> bool {
+        let before = self.answers.len();
+        self.step_client(ClientInput::Submit(Arc::from(operation)));
+        self.run_until(20_000, |group| group.answers.len() > before)
+    }
+
+    /// Delivers messages, and advances time when there are none, until `done` or for this number of
+    /// steps.
+    pub(crate) fn run_until(&mut self, steps: u32, done: impl Fn(&Self) -> bool) -> bool {
+        for _ in 0..steps {
+            if done(self) {
+                return true;
+            }
+            match self.parcels.pop_front() {
+                Some(Parcel::Replica(to, message)) => self.step(to, Input::Message(message)),
+                Some(Parcel::Request(to, request)) => self.step(to, Input::Request(request)),
+                Some(Parcel::Client(message)) => self.step_client(ClientInput::Message(message)),
+                Some(Parcel::Written(to, token, result)) => {
+                    self.step(to, Input::Written { token, result });
+                }
+                Some(Parcel::Read(to, token, result)) => {
+                    let result = result.as_deref().map_err(|error| *error);
+                    self.step(to, Input::Read { token, result });
+                }
+                None => {
+                    if !self.advance_time() {
+                        return false;
+                    }
+                }
+            }
+        }
+        false
     }
 
     fn step(&mut self, replica: ReplicaIndex, input: Input<'_>) {
@@ -123,20 +222,14 @@ impl Group {
                 }
                 Effect::Reply { message, .. } => self.parcels.push_back(Parcel::Client(message)),
                 Effect::Write { token, zone, offset, bytes } => {
-                    let bytes = &arena[bytes];
                     let start = usize::try_from(offset).expect("fits");
-                    let zone = disk.entry(zone).or_default();
-                    zone.resize(zone.len().max(start + bytes.len()), 0);
-                    zone[start..start + bytes.len()].copy_from_slice(bytes);
-                    self.parcels.push_back(Parcel::Written(replica, token));
+                    let result = disk.write(zone, start, &arena[bytes]);
+                    self.parcels.push_back(Parcel::Written(replica, token, result));
                 }
                 Effect::Read { token, zone, offset, size } => {
-                    let start = usize::try_from(offset).expect("fits");
-                    let zone = disk.entry(zone).or_default();
-                    let bytes = (start..start + size as usize)
-                        .map(|at| zone.get(at).copied().unwrap_or_default())
-                        .collect();
-                    self.parcels.push_back(Parcel::Read(replica, token, bytes));
+                    let read =
+                        disk.read(zone, usize::try_from(offset).expect("fits"), size as usize);
+                    self.parcels.push_back(Parcel::Read(replica, token, read));
                 }
                 Effect::Event(_) => {}
             }
@@ -152,7 +245,7 @@ impl Group {
                     self.parcels.push_back(Parcel::Request(to, request));
                 }
                 ClientEffect::Completed { result, .. } => {
-                    self.answers.push(u64::from_le_bytes(result[..].try_into().expect("a sum")));
+                    self.answers.push(u64::from_le_bytes(result[..].try_into().expect("a size")));
                 }
                 ClientEffect::Registered { .. }
                 | ClientEffect::Evicted { .. }
@@ -163,33 +256,11 @@ impl Group {
         }
     }
 
-    /// Delivers messages, and advances time when there are none, until `done`. Returns whether that
-    /// happened.
-    fn run_until(&mut self, done: impl Fn(&Self) -> bool) -> bool {
-        for _ in 0..200_000 {
-            if done(self) {
-                return true;
-            }
-            match self.parcels.pop_front() {
-                Some(Parcel::Replica(to, message)) => self.step(to, Input::Message(message)),
-                Some(Parcel::Request(to, request)) => self.step(to, Input::Request(request)),
-                Some(Parcel::Client(message)) => self.step_client(ClientInput::Message(message)),
-                Some(Parcel::Written(to, token)) => {
-                    self.step(to, Input::Written { token, result: Ok(()) });
-                }
-                Some(Parcel::Read(to, token, bytes)) => {
-                    self.step(to, Input::Read { token, result: Ok(&bytes) });
-                }
-                None => self.advance_time(),
-            }
-        }
-        false
-    }
-
-    fn advance_time(&mut self) {
+    /// Returns whether anything is waiting.
+    fn advance_time(&mut self) -> bool {
         let replicas = self.replicas.iter().flatten().filter_map(Replica::deadline);
-        let next = replicas.chain(self.client.deadline()).min();
-        self.now = next.expect("a replica or the client has a deadline").max(self.now);
+        let Some(next) = replicas.chain(self.client.deadline()).min() else { return false };
+        self.now = next.max(self.now);
         for replica in self.configuration.replicas() {
             let deadline = self.replicas[replica.index()].as_ref().and_then(Replica::deadline);
             if deadline.is_some_and(|deadline| deadline <= self.now) {
@@ -199,154 +270,6 @@ impl Group {
         if self.client.deadline().is_some_and(|deadline| deadline <= self.now) {
             self.step_client(ClientInput::Deadline);
         }
+        true
     }
-
-    fn submit(&mut self, size: usize) {
-        self.step_client(ClientInput::Submit(Arc::from(vec![0; size])));
-        let before = self.answers.len();
-        assert!(self.run_until(|group| group.answers.len() > before), "no answer");
-    }
-
-    fn primary(&self) -> Option<ReplicaIndex> {
-        self.replicas.iter().flatten().find(|replica| replica.is_primary()).map(Replica::me)
-    }
-
-    fn has_converged(&self) -> bool {
-        let states = self
-            .replicas
-            .iter()
-            .flatten()
-            .map(|replica| (replica.status(), replica.view(), replica.op(), replica.commit()));
-        let mut states: Vec<_> = states.collect();
-        states.dedup();
-        states.len() == 1 && states[0].0 == Status::Normal && states[0].2 == states[0].3
-    }
-}
-
-#[test]
-fn clusters_of_every_size_answer_requests() {
-    for replica_count in 1..=7 {
-        let mut group = Group::of(replica_count);
-        group.submit(10);
-        group.submit(5);
-        assert_eq!(group.answers, [10, 15]);
-        assert!(group.run_until(Group::has_converged));
-    }
-    // Wrong quorum sizes stop clusters of even size first.
-}
-
-#[test]
-fn crashed_primary_is_replaced_and_rejoins_as_a_backup() {
-    for replica_count in 3..=7 {
-        let mut group = Group::of(replica_count);
-        group.submit(10);
-        let old = group.primary().expect("it answered");
-        group.crash(old);
-        group.submit(5);
-        let new = group.primary().expect("it answered");
-        assert_ne!(old, new);
-        group.start(old);
-        group.submit(1);
-        assert_eq!(group.answers, [10, 15, 16]);
-        assert!(group.run_until(Group::has_converged));
-        assert_eq!(group.replicas[old.index()].as_ref().unwrap().state_machine().0, 16);
-    }
-    // The sum reveals a request that a view change lost or repeated.
-}
-
-#[test]
-fn answered_operations_survive_a_restart_of_all_replicas() {
-    for replica_count in 1..=7 {
-        let mut group = Group::of(replica_count);
-        for size in 1..30 {
-            group.submit(size);
-        }
-        for replica in group.configuration.replicas() {
-            group.crash(replica);
-        }
-        group.parcels.clear();
-        for replica in group.configuration.replicas() {
-            group.start(replica);
-        }
-        group.submit(0);
-        assert_eq!(group.answers.last(), Some(&435));
-        assert!(group.run_until(Group::has_converged));
-    }
-    // No replica has the state in memory, so it must come from the disks.
-}
-
-#[test]
-fn log_slots_are_reused() {
-    for replica_count in 1..=7 {
-        let mut group = Group::of_short_logs(replica_count);
-        for _ in 0..320 {
-            group.submit(1);
-        }
-        assert_eq!(group.answers.last(), Some(&320));
-        assert!(group.run_until(Group::has_converged));
-        for replica in group.configuration.replicas() {
-            let zones = &group.disks[replica.index()];
-            let slot = group.configuration.prepare_slot_size();
-            let largest = usize::try_from(slot * 32).expect("fits");
-            assert!(zones[&Zone::Prepares].len() <= largest, "a ring does not grow");
-        }
-    }
-    // An operation whose slot is reused too early would be missing after a restart.
-}
-
-#[test]
-fn restart_replays_the_log_after_the_checkpoint() {
-    for replica_count in 1..=7 {
-        let mut group = Group::of_short_logs(replica_count);
-        for round in 0..6_u64 {
-            for _ in 0..21 {
-                group.submit(1);
-            }
-            for replica in group.configuration.replicas() {
-                group.crash(replica);
-            }
-            group.parcels.clear();
-            for replica in group.configuration.replicas() {
-                group.start(replica);
-            }
-            group.submit(0);
-            assert_eq!(group.answers.last(), Some(&(21 * (round + 1))));
-        }
-        assert!(group.run_until(Group::has_converged));
-    }
-    // Operations in both the checkpoint and the log are executed once. The sum would reveal a
-    // repetition.
-}
-
-#[test]
-fn long_absent_replica_fetches_a_checkpoint() {
-    for replica_count in 3..=7 {
-        for absent in 0..replica_count {
-            let absent = ReplicaIndex::new(absent);
-            let mut group = Group::of_short_logs(replica_count);
-            for _ in 0..20 {
-                group.submit(1);
-            }
-            group.crash(absent);
-            for _ in 0..200 {
-                group.submit(1);
-            }
-            group.start(absent);
-            for _ in 0..3 {
-                group.submit(1);
-            }
-            assert_eq!(group.answers.last(), Some(&223));
-            assert!(group.run_until(Group::has_converged));
-            let replica = group.replicas[absent.index()].as_ref().expect("it runs");
-            assert_eq!(replica.state_machine().0, 223);
-            // The next start finds the fetched checkpoint on disk.
-            group.crash(absent);
-            group.start(absent);
-            group.submit(1);
-            assert!(group.run_until(Group::has_converged));
-            let replica = group.replicas[absent.index()].as_ref().expect("it runs");
-            assert_eq!(replica.state_machine().0, 224);
-        }
-    }
-    // No log has the missed operations, so only a checkpoint helps.
 }

@@ -1,14 +1,11 @@
 //! Repair of disks that were corrupted while all replicas were down.
 
-#[path = "../fuzz/fuzz_targets/common/group.rs"]
-#[expect(unreachable_pub, reason = "the fuzz targets use it too, and there it is public")]
-mod group;
-
-use group::{Diary, Disk, Group, SECTOR};
 use vsr_core::Replica;
 use vsr_core::configuration::Configuration;
 use vsr_core::header::HEADER_SIZE;
 use vsr_core::io::{Halt, Zone};
+
+use crate::group::{Diary, Disk, Group, SECTOR};
 
 /// The registration comes first, so the last operation is 22. It is six after a checkpoint, and the
 /// log has not wrapped around.

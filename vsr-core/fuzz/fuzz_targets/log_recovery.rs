@@ -8,7 +8,8 @@
 //! both replicas must reach the complete state, unless the first one halts. If it does not know
 //! what it has acknowledged, both need the third replica.
 
-#[path = "common/group.rs"]
+#[path = "../../tests/group.rs"]
+#[expect(dead_code, reason = "the tests of the crate use the rest")]
 mod group;
 
 use std::sync::OnceLock;
