@@ -1,11 +1,18 @@
 //! The durable state of a server, in two areas that are written in turns. A crash damages at most
 //! one of them.
 
-use protosim::{Output, Protocol, Token};
+use protosim::{Output, Protocol, Request, Token};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::raft::Entry;
+use crate::store::Operation;
+
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Entry {
+    pub term: u64,
+    /// A new leader appends an entry without a request.
+    pub request: Option<(Request, Operation)>,
+}
 
 /// The durable state of a server.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -20,7 +20,8 @@ use std::process::ExitCode;
 
 use protosim::{Protocol as _, Servers, Test};
 
-use crate::raft::{Bug, Entry, Raft};
+use crate::disk::Entry;
+use crate::raft::{Bug, Raft};
 use crate::store::Operation;
 
 const BUGS: [Bug; 4] = [Bug::EarlyVote, Bug::OldTerm, Bug::StaleRead, Bug::FollowerRead];

@@ -6,17 +6,9 @@ use std::fmt;
 
 use protosim::engine::Stream;
 use protosim::{Boot, Fields, Input, LocalTime, Output, Protocol, Request, Span};
-use serde::{Deserialize, Serialize};
 
-use crate::disk;
+use crate::disk::{self, Entry};
 use crate::store::{Answer, Operation, Store};
-
-#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Entry {
-    pub term: u64,
-    /// A new leader appends an entry without a request.
-    pub request: Option<(Request, Operation)>,
-}
 
 #[derive(Clone, Hash)]
 pub struct Message {
