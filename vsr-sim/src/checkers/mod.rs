@@ -45,15 +45,16 @@ mod second_transfer;
 mod table_equal;
 #[cfg(test)]
 mod test_support;
+mod time_bounds;
 mod timestamp_monotone;
 mod view_monotone;
 mod view_quorum;
 mod view_survival;
 
 pub use coverage::{Coverage, CoverageMark};
-pub use liveness::{Bounds, Environment, TRIES};
 pub use observer::{Checkers, Delivery, DiskBytes};
 pub use protosim::run::{Finding, FindingKind};
+pub use time_bounds::{Bounds, Environment, TRIES};
 
 macro_rules! nested {
     ($last:ty $(,)?) => { $last };

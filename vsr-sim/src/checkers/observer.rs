@@ -21,9 +21,10 @@ use super::All;
 use super::Finding;
 use super::checker::{Checker as _, Delivered, Judgement, RequestDelivered, Returned, Sent};
 use super::coverage::{Coverage, CoverageMark};
-use super::ground_truth::{GroundTruth, ReplicaFacts, WrongIn};
-use super::liveness::{self, Bounds, Environment, Phase};
+use super::ground_truth::{GroundTruth, Phase, ReplicaFacts, WrongIn};
+use super::liveness;
 use super::recoverable;
+use super::time_bounds::{Bounds, Environment};
 use crate::cluster::founding::FIRST_DISKS;
 use protosim::engine::time::{Span, Time};
 

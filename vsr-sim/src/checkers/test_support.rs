@@ -32,7 +32,7 @@ use protosim::engine::time::{Span, Time};
 use vsr_core::message::CommitOk;
 use vsr_core::quorum::ReplicaSet;
 
-use super::liveness::Environment;
+use super::time_bounds::Environment;
 
 /// Small delays and a short log.
 pub(super) const ENVIRONMENT: Environment = Environment {

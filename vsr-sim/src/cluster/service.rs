@@ -10,7 +10,6 @@ use serde_json::{Map, Value};
 use vsr_core::paged_map::PagedMap;
 use vsr_core::state_machine::StateMachine;
 
-use super::key_value::service::KeyValueService;
 use super::workload::Workload;
 use protosim::engine::random::Seed;
 use protosim::engine::time::Time;
@@ -91,12 +90,6 @@ impl AnyService {
     /// Wraps `service`.
     pub fn new(service: impl Service + 'static) -> Self {
         Self(Arc::new(service))
-    }
-}
-
-impl Default for AnyService {
-    fn default() -> Self {
-        Self::new(KeyValueService)
     }
 }
 

@@ -9,7 +9,7 @@ use vsr_core::header::{Header, Operation};
 use vsr_core::message::{Reply, Request};
 use vsr_core::number::{ClientId, OpNumber, RequestNumber, Session, ViewNumber};
 
-use super::log::{Execution, OpFacts, RequestFacts};
+use super::log::{Effect, Execution, OpFacts, RequestFacts};
 use protosim::engine::time::Time;
 
 /// The checksum of a list of sessions in the order of their clients.
@@ -23,19 +23,6 @@ pub(in super::super) fn sessions_checksum(
         bytes.extend_from_slice(&request.get().to_le_bytes());
     }
     Checksum::of(&bytes)
-}
-
-/// The effect of a committed entry.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in super::super) enum Effect {
-    /// It opens a session.
-    Registered,
-    /// It reaches the service.
-    Applied,
-    /// Nothing: its session was evicted, or it is not the session's next request.
-    Nothing,
-    /// Nothing: its request was executed before.
-    Repeated,
 }
 
 /// A request as its client first sent it.

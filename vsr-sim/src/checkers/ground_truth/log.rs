@@ -10,7 +10,6 @@ use vsr_core::configuration::Configuration;
 use vsr_core::header::{Header, Operation};
 use vsr_core::number::{OpNumber, ReplicaIndex, ViewNumber};
 
-use super::clients::Effect;
 use protosim::engine::time::Time;
 
 /// The kind of observation that shows an operation to be committed.
@@ -98,6 +97,19 @@ pub(in super::super) struct ExpectedCheckpoint {
     pub(in super::super) first: Option<(Checksum, ReplicaIndex)>,
     /// Whether that one was compared with known sessions and a known state.
     pub(in super::super) is_verified: bool,
+}
+
+/// The effect of a committed entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in super::super) enum Effect {
+    /// It opens a session.
+    Registered,
+    /// It reaches the service.
+    Applied,
+    /// Nothing: its session was evicted, or it is not the session's next request.
+    Nothing,
+    /// Nothing: its request was executed before.
+    Repeated,
 }
 
 /// A request in a committed entry.

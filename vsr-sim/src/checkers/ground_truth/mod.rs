@@ -8,13 +8,15 @@ mod checkpoint_zone;
 mod clients;
 mod disk;
 mod log;
+mod phase;
 mod view_changes;
 
-pub(super) use clients::{Clients, Effect, ExpectedReply, Waiting, sessions_checksum};
+pub(super) use clients::{Clients, ExpectedReply, Waiting, sessions_checksum};
 pub(super) use disk::{Disk, EntryId, SuperblockState, body_in, entry_in};
 pub(super) use log::{
-    Claim, Committed, Evidence, Execution, ExpectedCheckpoint, Log, RequestFacts, describe,
+    Claim, Committed, Effect, Evidence, Execution, ExpectedCheckpoint, Log, RequestFacts, describe,
 };
+pub(super) use phase::Phase;
 pub(super) use view_changes::{Acknowledged, PromisedLog, StartedView, ViewChanges};
 
 use vsr_core::checksum::Checksum;
@@ -24,7 +26,6 @@ use vsr_core::number::{ClusterId, DiskId, OpNumber, ReplicaIndex, ViewNumber};
 use vsr_core::quorum::{Quorums, ReplicaSet};
 
 use super::Finding;
-use super::liveness::Phase;
 use super::property::Property;
 use crate::cluster::founding;
 use protosim::engine::time::Time;

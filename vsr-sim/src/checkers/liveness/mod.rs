@@ -4,22 +4,19 @@
 //! continue. In the idle phase, clients have stopped as well. The time limits of a phase follow
 //! from the configuration and from the worst delays of the network and the disks.
 
-mod bounds;
 mod catch_up;
 mod request_completes;
 mod view_converges;
 
-pub use bounds::{Bounds, Environment, TRIES};
 pub(super) use view_converges::is_converged;
 
 use vsr_core::number::ReplicaIndex;
-use vsr_core::quorum::ReplicaSet;
 
 use super::Finding;
 use super::checker::Judgement;
-use super::ground_truth::GroundTruth;
+use super::ground_truth::{GroundTruth, Phase};
 use super::property::Property;
-use protosim::engine::time::{Span, Time};
+use protosim::engine::time::Span;
 use protosim::format::seconds;
 
 /// Replaces the property of any liveness failure after all replicas were down at once.
@@ -28,29 +25,7 @@ const FULL_RESTART: Property = Property::liveness(
     "The cluster does not recover after all replicas were down at once.",
 );
 
-/// A period without new faults.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Phase {
-    pub(super) began: Time,
-    /// The replicas that are healed and must make progress.
-    pub(super) core: ReplicaSet,
-    pub(super) bounds: Bounds,
-    /// Whether clients have stopped.
-    pub(super) is_idle: bool,
-    /// When all of the core was first normal in one view.
-    pub(super) converged_at: Option<Time>,
-}
-
 impl Phase {
-    pub(super) const fn new(began: Time, core: ReplicaSet, bounds: Bounds, is_idle: bool) -> Self {
-        Self { began, core, bounds, is_idle, converged_at: None }
-    }
-
-    /// When the last bound expires.
-    pub(super) fn ends(&self) -> Time {
-        self.began.plus(self.bounds.longest())
-    }
-
     /// The replicas of the core, without those that were removed from the cluster since, and those
     /// that were started with a replaced disk.
     pub(super) fn members(&self, facts: &GroundTruth) -> impl Iterator<Item = ReplicaIndex> {

@@ -11,12 +11,18 @@ use super::{Answer, KeyValue, Operation, grammar};
 use crate::cluster::format;
 use crate::cluster::history::{Codec, KeptHistory, StreamedHistory};
 use crate::cluster::service::{
-    Assignment, HistoryRecorder, Machine, Script, Service, StreamingChecker,
+    AnyService, Assignment, HistoryRecorder, Machine, Script, Service, StreamingChecker,
 };
 
 /// The default service.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct KeyValueService;
+
+impl Default for AnyService {
+    fn default() -> Self {
+        Self::new(KeyValueService)
+    }
+}
 
 impl Service for KeyValueService {
     fn machine(&self) -> Machine {
