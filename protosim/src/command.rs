@@ -1,8 +1,6 @@
-//! The command line that starts this program again.
+//! Command lines to copy: the one that starts this program again, and its arguments.
 
 use std::path::Path;
-
-use crate::report::text::argument;
 
 /// `command` with what else decides how the program behaves: its Cargo profile, and the values of
 /// these environment variables.
@@ -18,6 +16,17 @@ pub fn complete(command: &str, variables: &[&str]) -> String {
     let command = with_example(command, program.as_deref());
     let profile = program.as_deref().and_then(profile_of);
     text + &with_profile(&command, profile.as_deref())
+}
+
+/// A path as one word of a shell command.
+#[must_use]
+pub fn argument(path: &Path) -> String {
+    let text = path.display().to_string();
+    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "/._-+:@%,=".contains(letter);
+    if !text.is_empty() && text.chars().all(is_plain) {
+        return text;
+    }
+    format!("'{}'", text.replace('\'', "'\\''"))
 }
 
 /// A command without the name of a program runs the main one of a package. This program may be one
@@ -79,5 +88,18 @@ mod tests {
         assert_eq!(with_example(short, Some(example)), long);
         assert_eq!(with_example(long, Some(example)), long);
         assert_eq!(with_example(short, Some(Path::new("target/debug/simulate"))), short);
+    }
+
+    #[test]
+    fn a_path_in_a_command_is_one_word() {
+        for (path, word) in [
+            ("target/vsr-sim/runs/a-1", "target/vsr-sim/runs/a-1"),
+            ("my runs/a", "'my runs/a'"),
+            ("it's", "'it'\\''s'"),
+            ("", "''"),
+        ] {
+            assert_eq!(argument(Path::new(path)), word);
+        }
+        // A command that loses half of its path reproduces nothing.
     }
 }

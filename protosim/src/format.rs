@@ -152,6 +152,12 @@ pub fn wall(ns: u64) -> String {
     }
 }
 
+/// The name of a signature.
+#[must_use]
+pub fn signature(signature: u64) -> String {
+    format!("{signature:016x}")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -7,114 +7,19 @@
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 
-use schemars::JsonSchema;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
 use crate::engine::{Mutation, PacketFault, PacketName, Process, Seed, Span, Time};
-use crate::faults::Selector;
+use crate::fields::Fields;
 use crate::model::HistoryVerdict;
 use crate::names::Party;
-use crate::protocol::Fields;
 use crate::run::history::History;
-use crate::run::{Finding, Listener, Outcome, Watch};
+use crate::run::{Controls, Finding, Listener, Outcome, Watch, downcast};
 use crate::scenario::validate::Validation;
-use crate::scenario::{Overrides, Scenario, source_location::Path};
-use crate::system::downcast;
+use crate::scenario::{Overrides, Scenario};
 
-/// A value that a scenario file can hold.
-pub trait Section:
-    Clone + Debug + Eq + Serialize + DeserializeOwned + JsonSchema + Send + Sync + 'static
-{
-}
-
-impl<T> Section for T where
-    T: Clone + Debug + Eq + Serialize + DeserializeOwned + JsonSchema + Send + Sync + 'static
-{
-}
-
-/// The section `cluster` of a scenario: the servers, the clients, and their configuration.
-pub trait Cluster: Section + Default {
-    /// Words for servers by role, such as `primary`. They may be used wherever a scenario names
-    /// nodes.
-    const ROLES: &'static [&'static str];
-
-    /// The number of servers. They are the first nodes.
-    fn servers(&self) -> u8;
-
-    /// The number of clients. They follow the servers.
-    fn clients(&self) -> u8;
-
-    /// Changes the number of servers.
-    fn set_servers(&mut self, count: u8);
-
-    /// Changes the number of clients.
-    fn set_clients(&mut self, count: u8);
-
-    /// Reports each value that no cluster can have.
-    fn validate(&self, validation: &mut Validation<'_>, path: &Path);
-
-    /// Clusters in which one more value has its default. The shrinker tries them.
-    fn plainer(&self) -> Vec<Self> {
-        Vec::new()
-    }
-
-    /// Clusters in which rare events need fewer requests, such as those with a shorter log. The
-    /// shrinker tries them.
-    fn smaller(&self) -> Vec<Self> {
-        Vec::new()
-    }
-}
-
-/// The section `workload` of a scenario: the requests of clients that no step lists.
-pub trait Workload: Section {
-    /// The number of requests of all clients together before the faults stop.
-    fn requests(&self) -> u32;
-
-    /// How many operations `client` requests. The shares of all `clients` add up to
-    /// [`Self::requests`].
-    fn share(&self, client: u8, clients: u8) -> u32 {
-        let (count, rest) =
-            (self.requests() / u32::from(clients), self.requests() % u32::from(clients));
-        count + u32::from(u32::from(client) < rest)
-    }
-
-    /// The same workload with another number of requests.
-    #[must_use]
-    fn with_requests(&self, count: u32) -> Self;
-
-    /// Reports each value that no workload can have.
-    fn validate(&self, validation: &mut Validation<'_>, path: &Path);
-
-    /// Simpler workloads. The shrinker tries them.
-    fn plainer(&self) -> Vec<Self> {
-        Vec::new()
-    }
-}
-
-/// The state that a step can expect of nodes at its moment.
-pub trait Expectation: Section + std::fmt::Display {
-    /// The nodes that it is about, if it names a single group.
-    fn nodes(&self) -> Option<&Selector>;
-
-    /// Reports each value that makes no sense.
-    fn validate(&self, validation: &mut Validation<'_>, path: &Path);
-
-    /// Renames all nodes in it. Returns `false` if `rename` does for any of them.
-    fn rename(&mut self, rename: &mut dyn FnMut(&mut Selector) -> bool) -> bool;
-}
-
-/// The part of an event that all guests share: its effect on a client's request.
-#[derive(Clone, Debug)]
-pub enum ClientEvent<O, A> {
-    /// The client requests an operation.
-    Invoked(O),
-    /// The client has an answer to its last request.
-    Returned(A),
-    /// The client gives up its request for good and continues as another process.
-    Restarted,
-}
+pub use crate::run::{ClientEvent, Relevance};
+pub use crate::scenario::sections::{Cluster, Expectation, Section, Workload};
 
 /// An event of a client process, for the checker of histories.
 #[derive(Clone, Debug)]
@@ -125,31 +30,6 @@ pub struct Seen<O, A> {
     pub at: Time,
     /// The event.
     pub event: ClientEvent<O, A>,
-}
-
-/// Which message or event belongs to the explanation of a failure.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Relevance {
-    /// An operation in the finding is created: one side of the contradiction.
-    Side {
-        /// The operation.
-        operation: u64,
-        /// Tells two operations with the same number apart.
-        identity: u128,
-    },
-    /// Something happens to an operation in the finding.
-    Step {
-        /// The operation.
-        operation: u64,
-    },
-    /// It changes the course of the run, such as the election of a leader.
-    Turn,
-    /// It may explain something, such as a warning in a log.
-    Hint,
-    /// Daily work.
-    Routine,
-    /// It only opens, confirms or closes a connection.
-    Transport,
 }
 
 /// The counter behind the identity of a packet or an event. The shrinker renumbers identities when
@@ -168,6 +48,9 @@ pub enum Subject {
 pub trait Runner<G: Guest>: Sized {
     /// A runner of clusters that run `service`.
     fn new(service: &G::Service) -> Self;
+
+    /// The settings for all later runs.
+    fn controls(&mut self) -> &mut Controls;
 
     /// Runs `scenario` under the eyes of `watch`.
     fn run_with(&mut self, scenario: &Scenario<G>, watch: Watch<G>) -> (Outcome, Watch<G>);
@@ -195,28 +78,19 @@ pub trait Runner<G: Guest>: Sized {
     }
 
     /// Runs `scenario`, and returns each packet that was lost, duplicated or delayed by chance.
-    fn run_recorded(&mut self, scenario: &Scenario<G>)
-    -> (Outcome, Vec<(PacketName, PacketFault)>);
+    fn run_recorded(
+        &mut self,
+        scenario: &Scenario<G>,
+    ) -> (Outcome, Vec<(PacketName, PacketFault)>) {
+        self.controls().recorded = Some(Vec::new());
+        let outcome = self.run(scenario);
+        (outcome, self.controls().recorded.take().unwrap_or_default())
+    }
 
     /// Says why two runs of `scenario` differ, if the guest can find out.
     fn explain_difference(&mut self, scenario: &Scenario<G>) -> Option<String> {
         let _ = scenario;
         None
-    }
-
-    /// Gives up each later run as unknown after `count` events.
-    fn limit_events(&mut self, count: u64);
-
-    /// Leaves each later run at this time.
-    fn stop_at(&mut self, time: Option<Time>);
-
-    /// Lets the servers of each later run make a mistake on purpose.
-    fn mutate(&mut self, mutation: Option<Mutation>);
-
-    /// Lets the check of each later history take at most this many steps, if the guest has such a
-    /// limit. A history that needs more has no verdict.
-    fn limit_check(&mut self, steps: u64) {
-        let _ = steps;
     }
 }
 

@@ -62,6 +62,7 @@ pub mod command;
 pub mod engine;
 pub mod explain;
 pub mod faults;
+mod fields;
 pub mod format;
 pub mod guest;
 pub mod model;
@@ -75,4 +76,5 @@ pub mod system;
 pub mod testing;
 
 pub use engine::{Boot, LocalTime, Span, Stream, Token};
-pub use protocol::{Draw, Fields, Input, Output, Protocol, Request, Servers, Test, same, test};
+pub use fields::Fields;
+pub use protocol::{Draw, Input, Output, Protocol, Request, Servers, Test, same, test};

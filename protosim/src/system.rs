@@ -3,7 +3,6 @@
 //! Sweeps, the shrinker, reports and the command line know nothing else of a guest. So they are
 //! compiled once, and a guest adds little more than its own code and the event loop.
 
-use std::any::Any;
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::ops::Deref;
@@ -15,7 +14,7 @@ use crate::engine::{Mutation, PacketFault, PacketName, Seed, Span, Time};
 use crate::guest::{self, Guest, Runner as _, Subject};
 use crate::names::Party;
 use crate::run::history::ClientHistory;
-use crate::run::{Finding, Listener, Outcome, Watch};
+use crate::run::{Controls, Finding, Listener, Outcome, Watch, downcast};
 use crate::scenario::untyped::SectionTypes;
 use crate::scenario::validate::Validation;
 use crate::scenario::{Overrides, Scenario};
@@ -69,7 +68,7 @@ impl System {
     #[must_use]
     pub fn runner(&self) -> Runner {
         let mut runner = self.interface.any_runner();
-        runner.mutate(self.mutation);
+        runner.controls().mutation = self.mutation;
         Runner(runner)
     }
 }
@@ -187,24 +186,18 @@ impl Runner {
 
     /// Gives up each later run as unknown after `count` events.
     pub fn limit_events(&mut self, count: u64) {
-        self.0.limit_events(count);
+        self.0.controls().events_max = Some(count);
     }
 
-    /// See [`guest::Runner::limit_check`].
+    /// See [`Controls::check_steps`].
     pub fn limit_check(&mut self, steps: u64) {
-        self.0.limit_check(steps);
+        self.0.controls().check_steps = Some(steps);
     }
 
     /// Leaves each later run at this time.
     pub fn stop_at(&mut self, time: Option<Time>) {
-        self.0.stop_at(time);
+        self.0.controls().until = time;
     }
-}
-
-/// The listener that a run returns, with its type.
-pub(crate) fn downcast<L: Listener>(listener: Box<dyn Listener>) -> L {
-    let listener: Box<dyn Any> = listener;
-    *listener.downcast().expect("a run returns its own listener")
 }
 
 /// A [`guest::Runner`] as an object.
@@ -227,17 +220,8 @@ pub trait AnyRunner {
     /// See [`guest::Runner::explain_difference`].
     fn explain_difference(&mut self, scenario: &Scenario) -> Option<String>;
 
-    /// See [`guest::Runner::limit_events`].
-    fn limit_events(&mut self, count: u64);
-
-    /// See [`guest::Runner::limit_check`].
-    fn limit_check(&mut self, steps: u64);
-
-    /// See [`guest::Runner::stop_at`].
-    fn stop_at(&mut self, time: Option<Time>);
-
-    /// See [`guest::Runner::mutate`].
-    fn mutate(&mut self, mutation: Option<Mutation>);
+    /// See [`guest::Runner::controls`].
+    fn controls(&mut self) -> &mut Controls;
 }
 
 /// The service of a guest.
@@ -362,19 +346,7 @@ impl<G: Guest> AnyRunner for TypedRunner<G> {
         self.0.explain_difference(&scenario.typed())
     }
 
-    fn limit_events(&mut self, count: u64) {
-        self.0.limit_events(count);
-    }
-
-    fn stop_at(&mut self, time: Option<Time>) {
-        self.0.stop_at(time);
-    }
-
-    fn limit_check(&mut self, steps: u64) {
-        self.0.limit_check(steps);
-    }
-
-    fn mutate(&mut self, mutation: Option<Mutation>) {
-        self.0.mutate(mutation);
+    fn controls(&mut self) -> &mut Controls {
+        self.0.controls()
     }
 }

@@ -7,16 +7,17 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
+use super::found::Found;
 use super::known::Known;
 use super::run::{FailureReport, context_of};
 use super::{CliError, Format, NONDETERMINISM, github, junit, print, print_record, say};
 use super::{interrupt, shrink, stopwatch};
 use crate::engine::Span;
 use crate::explain::Explanation;
-use crate::format::counted;
+use crate::format::{counted, signature};
 use crate::report::html;
 use crate::report::json::{Ending, FindingRecord, SweepRecord};
-use crate::report::json::{exit_code_of_sweep, signature, worse};
+use crate::report::json::{exit_code_of_sweep, worse};
 use crate::report::summary::{Failure, Regressions, Summary, Unmet};
 use crate::report::text::{self, FailureContext, SweepContext};
 use crate::run::{Outcome, Verdict};
@@ -57,14 +58,6 @@ pub(super) struct ConclusionArgs {
     /// Show all counters.
     #[arg(short, long)]
     pub(super) verbose: bool,
-}
-
-/// All failures with one signature.
-#[derive(Debug)]
-pub(super) struct Found {
-    pub(super) record: FindingRecord,
-    /// The report of the shortest run, for people. Known failures have none.
-    pub(super) report: Option<String>,
 }
 
 /// Results that are complete.

@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::Write as _;
 
-use super::conclusion::Found;
+use super::found::Found;
 use super::say;
 use crate::report::text;
 

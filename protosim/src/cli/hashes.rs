@@ -10,7 +10,7 @@ use clap::Args;
 use super::seeds::{Seeds, parse_seeds};
 use super::{CliError, OverrideArgs, ProfileName, print};
 use crate::engine::{Seed, Time};
-use crate::report::json::signature;
+use crate::format::signature;
 use crate::run::{Finding, FindingKind, Outcome, Verdict};
 use crate::search::settings::Settings;
 use crate::search::sweep::{Drawn, Subject};

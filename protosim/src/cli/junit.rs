@@ -6,7 +6,7 @@ use std::time::Duration;
 use quick_xml::Writer;
 use quick_xml::events::{BytesDecl, BytesText, Event};
 
-use super::conclusion::Found;
+use super::found::Found;
 use crate::report::summary::{Regressions, Summary};
 
 /// A test and its result.

@@ -9,6 +9,7 @@ use clap::Args;
 
 use super::conclusion::{Conclusion, ConclusionArgs, MERGE, warn_of};
 use super::{CliError, NONDETERMINISM, command_line, date, interrupt, known, say};
+use crate::command::argument;
 use crate::report::json::EventRecord;
 use crate::report::text;
 use crate::search::artefacts::{self, Folder, README, REPORT, SCENARIO};
@@ -106,7 +107,7 @@ fn copy(failure: &Path, to: &Path) -> io::Result<()> {
         if name == README || name == REPORT {
             // Their commands name the folder.
             let text = fs::read_to_string(&path)?;
-            fs::write(to.join(name), text.replace(&text::argument(failure), &text::argument(&to)))?;
+            fs::write(to.join(name), text.replace(&argument(failure), &argument(&to)))?;
         } else if path.is_file() {
             fs::copy(&path, to.join(name))?;
         }

@@ -6,11 +6,13 @@ mod color;
 mod conclusion;
 mod explore;
 mod failure_writer;
+mod found;
 mod github;
 mod hashes;
 mod interrupt;
 mod junit;
 mod known;
+mod list_record;
 mod merge;
 mod mutate;
 mod questions;
@@ -32,6 +34,7 @@ use std::process::ExitCode;
 use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand, ValueEnum};
 
 use self::color::{Color, Painted};
+use crate::command::argument;
 use crate::engine::Seed;
 use crate::engine::random::NoSeed;
 use crate::report::text;
@@ -269,7 +272,7 @@ fn date() -> String {
 fn command_line(system: &System) -> String {
     let words = std::env::args_os().skip(1);
     let name = system.names().name.to_owned();
-    words.fold(name, |line, word| line + " " + &text::argument(word.as_ref()))
+    words.fold(name, |line, word| line + " " + &argument(word.as_ref()))
 }
 
 /// Writes text to stdout. A closed pipe is no error.

@@ -5,9 +5,9 @@ use schemars::{JsonSchema, schema_for};
 use serde_json::Value;
 
 use super::explore::ExploreRecord;
+use super::list_record::ListRecord;
 use super::mutate::MutateRecord;
 use super::questions::{FollowRecord, VariantRecord};
-use super::scenario::ListRecord;
 use super::shrink::ShrinkRecord;
 use crate::report::json::{EventRecord, RunRecord, SweepRecord};
 use crate::report::moment::MomentRecord;

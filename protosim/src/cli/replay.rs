@@ -7,6 +7,7 @@ use clap::Args;
 use super::questions::Questions;
 use super::run::{TraceDetail, context_of, decide, print_lines, write_report};
 use super::{CliError, Format, print, print_record, resolve, say, stopwatch};
+use crate::command::argument;
 use crate::engine::{Span, Time};
 use crate::format::{count, time};
 use crate::report::event_at::event_at;
@@ -292,7 +293,7 @@ impl Replayed<'_> {
             if let Some(program) = self.failed_with() {
                 let words = "the failure is one of another program, so this run shows no fix";
                 line("differs", words.to_owned());
-                line("reproduce", format!("{program} replay {}", text::argument(self.path)));
+                line("reproduce", format!("{program} replay {}", argument(self.path)));
             } else if self.is_judged_otherwise() {
                 let words = "the same events passed: the test has changed, or is not deterministic";
                 line("differs", words.to_owned());
@@ -302,7 +303,7 @@ impl Replayed<'_> {
                 line("next", format!("{} sweep --duration 1m", self.system.names().command));
             }
             if self.path.ends_with(SHRUNK) {
-                let full = text::argument(&self.path.with_file_name(SCENARIO));
+                let full = argument(&self.path.with_file_name(SCENARIO));
                 line("full run", format!("{} replay {full}", self.system.names().command));
             }
         } else {

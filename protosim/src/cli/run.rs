@@ -8,6 +8,7 @@ use clap::{Args, ValueEnum};
 use super::color::Painted;
 use super::{CliError, Format, NONDETERMINISM, OverrideArgs, ProfileName};
 use super::{command_line, date, parse_seed, print, print_record, say, stopwatch};
+use crate::command::argument;
 use crate::engine::{Seed, Span};
 use crate::explain::Explanation;
 use crate::explain::decision::{self, Decision};
@@ -292,7 +293,7 @@ pub(super) fn context_of(
         return FailureContext::default();
     }
     let explanation = Explanation::of(system, scenario, outcome);
-    let path = text::argument(path);
+    let path = argument(path);
     let kept = Some(text::Kept { replay: path.clone(), scenario: path });
     FailureContext { explanation, by_seed: None, kept }
 }
@@ -302,5 +303,5 @@ pub(super) fn decide(context: &mut FailureContext, system: &System, run: (&Scena
     let clock = stopwatch();
     let is_over = || clock() >= DECISION_MAX.as_ns() || super::interrupt::is_interrupted();
     let explanation = &mut context.explanation;
-    explanation.decision = Decision::of(system, run, explanation, decision::RUNS, &is_over);
+    explanation.decision = Decision::of(system, run, &explanation.causes, decision::RUNS, &is_over);
 }

@@ -3,14 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use schemars::JsonSchema;
-use serde::Serialize;
 
+use super::list_record::record;
 use super::{CliError, Format, USAGE, print, print_record, records, say};
-use crate::report::json::FORMAT;
 use crate::report::{sentences, text};
 use crate::scenario::file::{self, FileError};
-use crate::scenario::{Scenario, schema};
+use crate::scenario::schema;
 use crate::search::artefacts::{SCENARIO, SHRUNK};
 use crate::search::regressions::files_in;
 use crate::system::System;
@@ -51,21 +49,6 @@ enum ScenarioCommand {
         #[arg(long)]
         records: bool,
     },
-}
-
-/// A line of the list.
-#[derive(Debug, Serialize, JsonSchema)]
-pub(super) struct ListRecord {
-    format: u32,
-    #[schemars(extend("const" = "scenario"))]
-    kind: &'static str,
-    path: String,
-    title: String,
-    seed: u64,
-    replicas: u8,
-    clients: u8,
-    steps: usize,
-    expect: String,
 }
 
 /// Runs the command. Returns its exit code.
@@ -117,20 +100,6 @@ fn list(folder: &Path, format: Format, system: &System) -> Result<u8, CliError> 
         }
     }
     Ok(code)
-}
-
-fn record(path: &str, scenario: &Scenario) -> ListRecord {
-    ListRecord {
-        format: FORMAT,
-        kind: "scenario",
-        path: path.to_owned(),
-        title: scenario.title.clone(),
-        seed: scenario.seed.number(),
-        replicas: scenario.cluster.servers(),
-        clients: scenario.cluster.clients(),
-        steps: scenario.steps.len(),
-        expect: scenario.expect.to_string(),
-    }
 }
 
 /// Checks all files, and reports the first error of each.

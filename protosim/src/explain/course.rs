@@ -8,10 +8,9 @@ use crate::engine::{
     Dropped, Incarnation, NodeIndex, NodeSet, PacketName, Span, Time, Token, Trace,
 };
 use crate::faults::Fault;
+use crate::fields::Fields;
 use crate::format;
-use crate::guest::{ClientEvent, Relevance};
-use crate::protocol::Fields;
-use crate::run::{EventView, Listener, NodeView, PacketView, Stimulus};
+use crate::run::{ClientEvent, EventView, Listener, NodeView, PacketView, Relevance, Stimulus};
 use crate::scenario::Scenario;
 use crate::system::System;
 

@@ -6,7 +6,7 @@
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::Explanation;
+use super::cause::Cause;
 use crate::engine::{Seed, Time};
 use crate::format;
 use crate::run::{Finding, FindingKind, Outcome};
@@ -47,11 +47,11 @@ pub(super) const fn events_max(events: u64) -> u64 {
 }
 
 /// The start and the times of the causes, as many as runs with this many events allow.
-fn moments(explanation: &Explanation, finding: &Finding, events: u64) -> Vec<Time> {
+fn moments(causes: &[Cause], finding: &Finding, events: u64) -> Vec<Time> {
     // The last causes of a failure without progress are what it repeats until the end.
     let is_waiting = finding.kind == FindingKind::NoProgress;
     let end = Time::from_ns(finding.at.as_ns() / if is_waiting { 2 } else { 1 });
-    let causes = explanation.causes.iter().map(|cause| cause.at);
+    let causes = causes.iter().map(|cause| cause.at);
     let mut all: Vec<_> =
         std::iter::once(Time::ZERO).chain(causes).filter(|at| *at < end).collect();
     all.dedup();
@@ -64,18 +64,18 @@ fn moments(explanation: &Explanation, finding: &Finding, events: u64) -> Vec<Tim
 }
 
 impl Decision {
-    /// Measures the curve at the causes of `explanation`, with at most `runs` runs. It ends early
+    /// Measures the curve at each of `causes`, with at most `runs` runs. It ends early
     /// when `is_over` says so. `None` if the runs were too few.
     #[must_use]
     pub fn of(
         system: &System,
         (scenario, outcome): (&Scenario, &Outcome),
-        explanation: &Explanation,
+        causes: &[Cause],
         runs: u64,
         is_over: &dyn Fn() -> bool,
     ) -> Option<Self> {
         let finding = outcome.finding()?;
-        let moments = moments(explanation, finding, outcome.counters.events);
+        let moments = moments(causes, finding, outcome.counters.events);
         let mut curve: Vec<(u64, u64)> = moments.iter().map(|at| (at.as_ns(), 0)).collect();
         let rounds_max = runs.checked_div(moments.len() as u64)?.min(ROUNDS_MAX);
         if rounds_max < ROUNDS_LEAST {

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Passing;
+use super::cause::Passing;
 use super::course::{Course, Entry, Part, Sort};
 use super::wording::{self, reaction, shape};
 use crate::engine::Time;

@@ -9,8 +9,7 @@ use super::nearest::Nearest;
 use super::wording::shape;
 use crate::engine::{NodeIndex, NodeSet};
 use crate::format::{self, numbers_in};
-use crate::guest::Relevance;
-use crate::run::{Finding, FindingKind};
+use crate::run::{Finding, FindingKind, Relevance};
 use crate::system::System;
 
 /// The most entries of an explanation.

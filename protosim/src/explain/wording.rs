@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::Cause;
+use super::cause::Cause;
 use super::course::{Course, Entry, Sent, Sort};
 use crate::engine::{Dropped, Time};
 use crate::format;
-use crate::guest::Relevance;
+use crate::run::Relevance;
 
 /// The most events, and the most different messages, that a step shows.
 const EVENTS: usize = 4;

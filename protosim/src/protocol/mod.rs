@@ -13,7 +13,6 @@ mod client;
 mod connection;
 mod draw;
 mod expectation;
-mod fields;
 mod guest;
 mod machines;
 mod monitor;
@@ -35,7 +34,6 @@ use serde::{Deserialize, Serialize};
 
 pub use self::draw::Draw;
 pub use self::expectation::Expectation;
-pub use self::fields::{Fields, Value};
 pub use self::guest::Simple;
 pub use self::node::Node;
 pub use self::sections::{Cluster, Workload};
@@ -50,6 +48,7 @@ use crate::engine::process::{Context, Effect};
 use crate::engine::{
     Boot, DiskError, LocalTime, Mutation, NodeIndex, Seed, Span, Token, WallTime, Zone,
 };
+pub use crate::fields::{Fields, Value};
 
 /// A replicated protocol: what one server does.
 ///

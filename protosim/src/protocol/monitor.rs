@@ -11,7 +11,7 @@ use super::{Node, Protocol, Servers, Simple, Spec, leads};
 use crate::engine::{Dropped, Incarnation, NodeIndex, Nodes, Observer, Packet, Process, Time};
 use crate::format;
 use crate::model::{HistoryVerdict, process_of};
-use crate::run::{Coverage, Finding, FindingKind, panics};
+use crate::run::{Coverage, Finding, FindingKind, Totals, panics};
 
 /// The state of a client.
 #[derive(Clone, Debug)]
@@ -122,14 +122,6 @@ impl<P: Protocol> Monitor<P> {
         self.finding.as_deref()
     }
 
-    pub(super) const fn requests(&self) -> u64 {
-        self.requests
-    }
-
-    pub(super) const fn leader_changes(&self) -> u64 {
-        self.leader_changes
-    }
-
     pub(super) fn answers(&self, client: u8) -> (u64, Option<&P::Answer>) {
         let client = &self.clients[usize::from(client)];
         (client.answered, client.answer.as_ref())
@@ -138,12 +130,6 @@ impl<P: Protocol> Monitor<P> {
     /// The clients that gave up their last request.
     pub(super) fn gave_up(&self) -> impl Iterator<Item = u8> + '_ {
         (0..).zip(&self.clients).filter(|(_, client)| client.gave_up).map(|(number, _)| number)
-    }
-
-    pub(super) fn coverage(&self) -> Coverage {
-        let names = self.spec.rules().sometimes.iter().map(|(name, _)| *name);
-        let sometimes = names.zip(self.sometimes.iter().copied());
-        Coverage::new(MARKS.into_iter().zip(self.marks).chain(sometimes))
     }
 
     /// Judges the history.
@@ -207,6 +193,13 @@ impl<P: Protocol> crate::run::Monitor<Simple<P>> for Monitor<P> {
 
     fn changed(&self) -> Time {
         self.changed
+    }
+
+    fn totals(&self) -> Totals {
+        let names = self.spec.rules().sometimes.iter().map(|(name, _)| *name);
+        let sometimes = names.zip(self.sometimes.iter().copied());
+        let coverage = Coverage::new(MARKS.into_iter().zip(self.marks).chain(sometimes));
+        Totals { requests: self.requests, view_changes: self.leader_changes, coverage }
     }
 }
 

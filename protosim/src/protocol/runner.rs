@@ -12,13 +12,12 @@ use super::client::Client;
 use super::monitor::Monitor;
 use super::node::{Config, Node};
 use super::{Fields, Protocol, Simple, Spec};
-use crate::engine::world::Setup;
-use crate::engine::{Mutation, NodeIndex, NodeSet, PacketFault, PacketName, Span, Time, World};
+use crate::engine::{NodeIndex, NodeSet, Span, Time, World};
 use crate::format;
 use crate::guest;
 use crate::model::HistoryVerdict;
 use crate::run::panics::RunGuard;
-use crate::run::{Driver, Ended, FindingKind, Outcome, Verdict, Watch, Watched, prepare};
+use crate::run::{self, Controls, Driver, Ended, FindingKind, Outcome, Verdict, Watch, Watched};
 use crate::scenario::Scenario as AnyScenario;
 
 type Scenario<P> = AnyScenario<Simple<P>>;
@@ -40,25 +39,16 @@ const REST_PATIENCES: u64 = 20;
 #[derive(Debug)]
 pub struct Runner<P: Protocol> {
     spec: Spec<P>,
-    events_max: u64,
-    check_steps: u64,
-    until: Option<Time>,
-    mutation: Option<Mutation>,
-    is_recording: bool,
-    recorded: Vec<(PacketName, PacketFault)>,
+    controls: Controls,
 }
 
 impl<P: Protocol> guest::Runner<Simple<P>> for Runner<P> {
     fn new(spec: &Spec<P>) -> Self {
-        Self {
-            spec: spec.clone(),
-            events_max: EVENTS_MAX,
-            check_steps: CHECK_STEPS,
-            until: None,
-            mutation: None,
-            is_recording: false,
-            recorded: Vec::new(),
-        }
+        Self { spec: spec.clone(), controls: Controls::default() }
+    }
+
+    fn controls(&mut self) -> &mut Controls {
+        &mut self.controls
     }
 
     fn run_with(
@@ -74,34 +64,8 @@ impl<P: Protocol> guest::Runner<Simple<P>> for Runner<P> {
         done.expect("`around_run` calls `run`")
     }
 
-    fn run_recorded(
-        &mut self,
-        scenario: &Scenario<P>,
-    ) -> (Outcome, Vec<(PacketName, PacketFault)>) {
-        self.is_recording = true;
-        let outcome = self.run(scenario);
-        self.is_recording = false;
-        (outcome, std::mem::take(&mut self.recorded))
-    }
-
     fn explain_difference(&mut self, scenario: &Scenario<P>) -> Option<String> {
         P::explain_difference(&mut || drop(self.run(scenario)))
-    }
-
-    fn limit_events(&mut self, count: u64) {
-        self.events_max = count;
-    }
-
-    fn limit_check(&mut self, steps: u64) {
-        self.check_steps = steps.min(CHECK_STEPS);
-    }
-
-    fn stop_at(&mut self, time: Option<Time>) {
-        self.until = time;
-    }
-
-    fn mutate(&mut self, mutation: Option<Mutation>) {
-        self.mutation = mutation;
     }
 }
 
@@ -115,30 +79,14 @@ impl<P: Protocol> Runner<P> {
         watch.run_begins(&self.spec);
         let mut world = self.world(scenario, watch);
         let down_max = u32::from((scenario.cluster.replicas - 1) / 2).max(1);
-        let mut driver = Driver::new(scenario, &self.spec, &mut world, down_max, self.until);
+        let mut driver =
+            Driver::new(scenario, &self.spec, &mut world, down_max, self.controls.until);
         let ended = phases(&mut driver, self.spec.rules().heals_all);
-        let verdict = verdict(&mut driver, ended, self.check_steps);
-        let (faults, unfired) = (driver.faults(), driver.unfired());
-        if self.is_recording {
-            self.recorded = world.network_mut().take_recorded();
-        }
-        let monitor = &world.observer().0;
-        let outcome = Outcome {
-            seed: scenario.reported_seed(),
-            verdict,
-            trace_hash: world.trace_hash(),
-            counters: *world.counters(),
-            requests: monitor.requests(),
-            view_changes: monitor.leader_changes(),
-            virtual_time: world.now().since(Time::ZERO),
-            faults,
-            unfired,
-            coverage: monitor.coverage().with_engine(&world),
-            replicas: scenario.cluster.replicas,
-            clients: scenario.cluster.clients,
-        };
+        let check_steps = self.controls.check_steps.map_or(CHECK_STEPS, |it| it.min(CHECK_STEPS));
+        let verdict = verdict(&mut driver, ended, check_steps);
+        let finished = driver.finish(verdict, &mut self.controls);
         drop(guard);
-        (outcome, std::mem::take(&mut world.observer_mut().1))
+        finished
     }
 
     fn world(&self, scenario: &Scenario<P>, watch: Watch<Simple<P>>) -> Watched<Simple<P>> {
@@ -146,19 +94,13 @@ impl<P: Protocol> Runner<P> {
         let think_max = scenario.workload.map_or(Span::ZERO, |workload| workload.think_max);
         let machines = if P::CLIENTS_ARE_MACHINES { servers + clients } else { servers };
         let spec = self.spec.clone();
-        let (seed, mutation) = (scenario.seed, self.mutation);
+        let (seed, mutation) = (scenario.seed, self.controls.mutation);
         let config = Config { servers, machines, seed, think_max, mutation, spec };
-        let setup = Setup {
-            nodes: servers + clients,
-            links: scenario.network,
-            disks: scenario.disk,
-            uptime: scenario.clock.uptime,
-            events_max: self.events_max,
-            mutation: mutation.map(|it| (it, NodeSet::first(servers))),
-        };
+        let events_max = self.controls.events_max.unwrap_or(EVENTS_MAX);
+        let setup = run::setup(scenario, &self.controls, events_max);
         let monitor = Monitor::new(&self.spec, servers, clients);
         let mut world = World::new(Arc::new(config), setup, scenario.seed, (monitor, watch));
-        prepare(scenario, &mut world, self.is_recording);
+        run::prepare(scenario, &mut world, &self.controls);
         world
     }
 }

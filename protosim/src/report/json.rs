@@ -11,6 +11,7 @@ use crate::engine::random::Seed;
 use crate::explain::Cause;
 use crate::explain::decision::Decision;
 use crate::faults::Fault;
+use crate::format::signature;
 use crate::run::{Finding, FindingKind, Outcome, Verdict};
 use crate::system::System;
 
@@ -306,12 +307,6 @@ pub fn worse(one: u8, other: u8) -> u8 {
     const ORDER: [u8; 8] = [1, 14, 10, 11, 13, 12, 15, 20];
     let rank = |code| ORDER.iter().position(|other| *other == code).unwrap_or(ORDER.len());
     if rank(other) < rank(one) { other } else { one }
-}
-
-/// The name of a signature.
-#[must_use]
-pub fn signature(signature: u64) -> String {
-    format!("{signature:016x}")
 }
 
 impl RunRecord {

@@ -9,10 +9,9 @@ use serde::Serialize;
 use crate::engine::disk::{Resolution, Write};
 use crate::engine::{Dropped, Incarnation, NodeIndex, NodeSet, PacketName, Time};
 use crate::faults::Fault;
+use crate::fields::Fields;
 use crate::format;
-use crate::guest::ClientEvent;
-use crate::protocol::Fields;
-use crate::run::{EventView, Listener, NodeView, PacketView};
+use crate::run::{ClientEvent, EventView, Listener, NodeView, PacketView};
 
 /// Follows a run, which stops at the moment.
 #[derive(Debug)]

@@ -6,12 +6,12 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use super::confidence;
-use super::json::signature;
 use super::summary::{Regressions, Summary, Unmet};
+use crate::command::argument;
 use crate::engine::Time;
 use crate::explain::{Cause, Explanation};
 use crate::faults::Fault;
-use crate::format::{count, counted, seconds, time, wall};
+use crate::format::{count, counted, seconds, signature, time, wall};
 use crate::run::{FaultCounts, Finding, Outcome, Verdict};
 use crate::system::{Names, System};
 
@@ -403,33 +403,4 @@ pub fn start(text: &str, bytes: usize) -> &str {
 #[must_use]
 pub fn path(path: &Path) -> String {
     path.display().to_string()
-}
-
-/// A path as one word of a shell command.
-#[must_use]
-pub fn argument(path: &Path) -> String {
-    let text = self::path(path);
-    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "/._-+:@%,=".contains(letter);
-    if !text.is_empty() && text.chars().all(is_plain) {
-        return text;
-    }
-    format!("'{}'", text.replace('\'', "'\\''"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_path_in_a_command_is_one_word() {
-        for (path, word) in [
-            ("target/vsr-sim/runs/a-1", "target/vsr-sim/runs/a-1"),
-            ("my runs/a", "'my runs/a'"),
-            ("it's", "'it'\\''s'"),
-            ("", "''"),
-        ] {
-            assert_eq!(argument(Path::new(path)), word);
-        }
-        // A command that loses half of its path reproduces nothing.
-    }
 }

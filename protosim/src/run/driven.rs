@@ -1,6 +1,6 @@
 //! The parts of a guest that the driver of a run needs.
 
-use super::{Finding, Watch};
+use super::{Coverage, Finding, Watch};
 use crate::engine::{NodeIndex, Observer, Time, World};
 use crate::faults::{Fault, Resolver, TriggerContext};
 use crate::guest::Guest;
@@ -46,10 +46,24 @@ pub trait Monitor<G: Guest>: Observer<G::Node> {
     /// When a server last changed its state.
     fn changed(&self) -> Time;
 
+    /// The counts of the run so far.
+    fn totals(&self) -> Totals;
+
     /// A fault begins.
     fn fault_begins(&mut self, now: Time, fault: &Fault) {
         let _ = (now, fault);
     }
+}
+
+/// The part of an [`Outcome`](super::Outcome) that a monitor counts.
+#[derive(Clone, Debug)]
+pub struct Totals {
+    /// The number of answered requests.
+    pub requests: u64,
+    /// How often leadership moved to another term or view.
+    pub view_changes: u64,
+    /// The coverage marks of the guest.
+    pub coverage: Coverage,
 }
 
 /// The operations that a client must request.

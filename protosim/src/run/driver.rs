@@ -2,8 +2,10 @@
 
 use std::fmt;
 
-use super::driven::{Driven, Monitor as _, Watched, Work};
-use super::{FaultCounts, Finding, FindingKind, Unfired, panics};
+use super::driven::{Driven, Monitor as _, Totals, Watched, Work};
+use super::{
+    Controls, FaultCounts, Finding, FindingKind, Outcome, Unfired, Verdict, Watch, panics,
+};
 use crate::engine::{
     Incarnation, NodeIndex, NodeSet, NodeState, Panicked, Seed, Span, Stop, Stream, Time,
 };
@@ -138,12 +140,6 @@ impl<'a, G: Driven> Driver<'a, G> {
     #[must_use]
     pub const fn seed(&self) -> Seed {
         self.world.seed()
-    }
-
-    /// How often each fault was injected.
-    #[must_use]
-    pub const fn faults(&self) -> FaultCounts {
-        self.faults
     }
 
     /// Boots all nodes. Clients get work after that.
@@ -484,9 +480,32 @@ impl<'a, G: Driven> Driver<'a, G> {
         self.violated(step, "unfired-step", &message)
     }
 
+    /// Ends the run with this verdict, and takes the listener out of the world. If the run was
+    /// recorded, `controls` get the record.
+    pub fn finish(self, verdict: Verdict, controls: &mut Controls) -> (Outcome, Watch<G>) {
+        if let Some(recorded) = &mut controls.recorded {
+            *recorded = self.world.network_mut().take_recorded();
+        }
+        let Totals { requests, view_changes, coverage } = self.world.observer().0.totals();
+        let outcome = Outcome {
+            seed: self.scenario.reported_seed(),
+            verdict,
+            trace_hash: self.world.trace_hash(),
+            counters: *self.world.counters(),
+            requests,
+            view_changes,
+            virtual_time: self.world.now().since(Time::ZERO),
+            faults: self.faults,
+            unfired: self.unfired(),
+            coverage: coverage.with_engine(self.world),
+            replicas: self.scenario.cluster.servers(),
+            clients: self.scenario.cluster.clients(),
+        };
+        (outcome, std::mem::take(&mut self.world.observer_mut().1))
+    }
+
     /// The steps that had no effect, with the reasons.
-    #[must_use]
-    pub fn unfired(&self) -> Vec<Unfired> {
+    fn unfired(&self) -> Vec<Unfired> {
         let unfired = |(step, state): (usize, &StepState)| match state {
             StepState::Waiting => Some(Unfired { step, skipped: None }),
             StepState::Skipped(skipped) => Some(Unfired { step, skipped: Some(*skipped) }),

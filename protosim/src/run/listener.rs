@@ -3,11 +3,11 @@
 
 use std::any::Any;
 
+use super::{ClientEvent, Relevance};
 use crate::engine::disk::{DiskIncident, Resolution, Write};
 use crate::engine::{Dropped, Incarnation, NodeIndex, NodeSet, PacketName, Time, Token, Trace};
 use crate::faults::Fault;
-use crate::guest::{ClientEvent, Relevance};
-use crate::protocol::Fields;
+use crate::fields::Fields;
 
 /// A message in the words of its guest.
 pub trait MessageView {
@@ -352,4 +352,10 @@ impl<A: Listener, B: Listener> Listener for (A, B) {
         self.0.phase_begins(now, text);
         self.1.phase_begins(now, text);
     }
+}
+
+/// The listener that a run returns, with its type.
+pub(crate) fn downcast<L: Listener>(listener: Box<dyn Listener>) -> L {
+    let listener: Box<dyn Any> = listener;
+    *listener.downcast().expect("a run returns its own listener")
 }

@@ -1,8 +1,10 @@
 //! The parts of every run: a verdict, coverage, and listeners that watch it.
 
+mod controls;
 mod coverage;
 mod driven;
 mod driver;
+mod event;
 mod finding;
 pub mod history;
 mod listener;
@@ -12,13 +14,16 @@ pub mod panics;
 mod prepare;
 mod watch;
 
+pub use controls::Controls;
 pub use coverage::Coverage;
-pub use driven::{Driven, Monitor, Watched, Work};
+pub use driven::{Driven, Monitor, Totals, Watched, Work};
 pub use driver::{Driver, Ended, QUIET_TIMEOUTS};
+pub use event::{ClientEvent, Relevance};
 pub(crate) use finding::STEP;
 pub use finding::{Finding, FindingKind};
+pub(crate) use listener::downcast;
 pub use listener::{EventView, Listener, MessageView, NodeView, PacketView, Stimulus};
 pub use name::Name;
 pub use outcome::{FaultCounts, Outcome, Unfired, Verdict};
-pub use prepare::prepare;
+pub use prepare::{prepare, setup};
 pub use watch::Watch;

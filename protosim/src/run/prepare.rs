@@ -1,12 +1,28 @@
 //! Prepares a new world for a scenario.
 
+use super::Controls;
 use crate::engine::random::Keyed;
-use crate::engine::{Kinds, Observer, Process, Seed, World};
-use crate::guest::Guest;
+use crate::engine::world::Setup;
+use crate::engine::{Kinds, NodeSet, Observer, Process, Seed, World};
+use crate::guest::{Cluster as _, Guest};
 use crate::scenario::{Clocks, Scenario};
 
+/// The machines of `scenario`, for a run with at most `events_max` events.
+#[must_use]
+pub fn setup<G: Guest>(scenario: &Scenario<G>, controls: &Controls, events_max: u64) -> Setup {
+    let servers = scenario.cluster.servers();
+    Setup {
+        nodes: servers + scenario.cluster.clients(),
+        links: scenario.network,
+        disks: scenario.disk,
+        uptime: scenario.clock.uptime,
+        events_max,
+        mutation: controls.mutation.map(|it| (it, NodeSet::first(servers))),
+    }
+}
+
 /// Applies the packet faults and the clock errors of `scenario`. The network records each packet
-/// fault if `is_recording` is set.
+/// fault if `controls` ask for that.
 ///
 /// # Panics
 ///
@@ -14,7 +30,7 @@ use crate::scenario::{Clocks, Scenario};
 pub fn prepare<G: Guest, O: Observer<G::Node>>(
     scenario: &Scenario<G>,
     world: &mut World<G::Node, O>,
-    is_recording: bool,
+    controls: &Controls,
 ) {
     let (names, kinds) = (scenario.names(), Kinds::of::<G::Node>());
     for fate in &scenario.fates {
@@ -23,7 +39,7 @@ pub fn prepare<G: Guest, O: Observer<G::Node>>(
             world.network_mut().decide(packet, fate.fate);
         }
     }
-    if is_recording {
+    if controls.recorded.is_some() {
         world.network_mut().record();
     }
     set_clocks(scenario.seed, &scenario.clock, world);

@@ -3,15 +3,15 @@
 use std::any::Any;
 use std::fmt;
 
-use super::Listener;
 use super::history::History;
 use super::listener::{EventView, MessageView, NodeView, PacketView, Stimulus};
+use super::{ClientEvent, Listener, Relevance};
 use crate::engine::disk::{Disk, DiskIncident, Resolution, Write};
 use crate::engine::{
     Dropped, Incarnation, Input, NodeIndex, Nodes, Observer, Packet, Process, Time, Trace, Zone,
 };
-use crate::guest::{ClientEvent, Guest, Relevance};
-use crate::protocol::Fields;
+use crate::fields::Fields;
+use crate::guest::Guest;
 
 /// The place of a listener in a run. A run without a listener pays almost nothing for it.
 pub struct Watch<G: Guest> {

@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use serde_json::error::Category;
 
+use super::check::problems;
 use super::source_location::{self, Part, Place};
 use super::untyped::Sections;
-use super::validate::problems;
 use super::{FORMAT, Scenario};
 use crate::system::System;
 

@@ -3,16 +3,19 @@
 
 pub mod action;
 pub mod around;
+mod check;
 pub mod fates;
 pub mod file;
 pub mod schema;
+pub(crate) mod sections;
 pub mod source_location;
+mod typed;
 pub mod untyped;
 pub mod validate;
 
 use std::fmt;
 
-use schemars::JsonSchema;
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::{DeserializeOwned, Deserializer, Error as _};
 use serde::{Deserialize, Serialize};
 
@@ -48,7 +51,7 @@ pub const FORMAT: u32 = 1;
 pub struct Scenario<S: Sections = Untyped> {
     /// Always [`FORMAT`].
     #[serde(deserialize_with = "format_version")]
-    #[schemars(schema_with = "schema::format")]
+    #[schemars(schema_with = "format_schema")]
     pub format: u32,
     /// The rule or the failure that the scenario shows, in one sentence. Empty if the scenario was
     /// drawn.
@@ -208,6 +211,11 @@ const fn first_seed() -> Seed {
 
 const fn default_duration() -> Span {
     Span::from_secs(10)
+}
+
+/// The only format.
+fn format_schema(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({ "description": "The version of the format.", "const": FORMAT })
 }
 
 fn format_version<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u32, D::Error> {

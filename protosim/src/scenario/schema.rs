@@ -1,10 +1,10 @@
 //! The JSON Schema of scenario files. It is generated from the types and completed with the names
 //! that only the guest knows.
 
-use schemars::{Schema, SchemaGenerator, generate::SchemaSettings, json_schema};
+use schemars::{SchemaGenerator, generate::SchemaSettings};
 use serde_json::{Map, Value, json};
 
-use super::{FORMAT, Scenario};
+use super::Scenario;
 use crate::engine::Kinds;
 use crate::system::System;
 
@@ -20,11 +20,6 @@ pub fn schema(system: &System) -> Value {
     insert_names(&mut schema, system);
     remove_links(&mut schema);
     schema
-}
-
-/// The only format.
-pub(super) fn format(_: &mut SchemaGenerator) -> Schema {
-    json_schema!({ "description": "The version of the format.", "const": FORMAT })
 }
 
 /// Replaces plain strings by the names of the guest.

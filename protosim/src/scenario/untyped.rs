@@ -11,30 +11,22 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::de::{Deserializer, Error as _};
 use serde::{Deserialize, Serialize, Serializer};
 
+use super::sections::{Cluster, Expectation, Section, Workload};
 use super::source_location::Path;
 use super::validate::Validation;
-use super::{Action, Expect, Scenario};
 use crate::faults::Selector;
-use crate::guest::{self, Guest, Section};
 use crate::names::NodeNames;
 
 /// The types of the sections that belong to a guest.
 pub trait Sections {
-    /// [`Guest::Cluster`].
+    /// [`Guest::Cluster`](crate::guest::Guest::Cluster).
     type Cluster;
-    /// [`Guest::Workload`].
+    /// [`Guest::Workload`](crate::guest::Guest::Workload).
     type Workload;
-    /// [`Guest::Budget`].
+    /// [`Guest::Budget`](crate::guest::Guest::Budget).
     type Budget;
-    /// [`Guest::Expectation`].
+    /// [`Guest::Expectation`](crate::guest::Guest::Expectation).
     type Expectation;
-}
-
-impl<G: Guest> Sections for G {
-    type Cluster = G::Cluster;
-    type Workload = G::Workload;
-    type Budget = G::Budget;
-    type Expectation = G::Expectation;
 }
 
 /// The sections of any guest.
@@ -49,7 +41,7 @@ impl Sections for Untyped {
 }
 
 /// A section whose type only its guest knows. Copies share it.
-pub struct Opaque<T: ?Sized>(Arc<T>);
+pub struct Opaque<T: ?Sized>(pub(super) Arc<T>);
 
 /// The type of a section, of which only its guest knows more.
 #[derive(Debug)]
@@ -83,9 +75,13 @@ thread_local! {
 }
 
 impl SectionTypes {
-    /// Those of `G`.
+    /// Those of the guest `G`.
     #[must_use]
-    pub fn of<G: Guest>() -> Self {
+    pub fn of<G>() -> Self
+    where
+        G: Sections<Cluster: Cluster, Workload: Workload, Expectation: Expectation>,
+        G::Budget: Section + Default,
+    {
         Self {
             cluster: SectionType {
                 read: |from| Ok(Arc::new(erased_serde::deserialize::<G::Cluster>(from)?)),
@@ -162,29 +158,29 @@ pub trait HasNodes {
     fn names(&self) -> NodeNames;
 }
 
-/// A [`guest::Cluster`] as an object.
+/// A [`Cluster`] as an object.
 pub trait AnyCluster: AnySection + HasNodes {
     /// The cluster with another number of servers.
     fn with_servers(&self, count: u8) -> Arc<dyn AnyCluster>;
     /// The cluster with another number of clients.
     fn with_clients(&self, count: u8) -> Arc<dyn AnyCluster>;
-    /// See [`guest::Cluster::validate`].
+    /// See [`Cluster::validate`].
     fn validate_any(&self, validation: &mut Validation<'_>, path: &Path);
-    /// See [`guest::Cluster::plainer`].
+    /// See [`Cluster::plainer`].
     fn any_plainer(&self) -> Vec<Arc<dyn AnyCluster>>;
-    /// See [`guest::Cluster::smaller`].
+    /// See [`Cluster::smaller`].
     fn any_smaller(&self) -> Vec<Arc<dyn AnyCluster>>;
 }
 
-/// A [`guest::Workload`] as an object.
+/// A [`Workload`] as an object.
 pub trait AnyWorkload: AnySection {
-    /// See [`guest::Workload::requests`].
+    /// See [`Workload::requests`].
     fn any_requests(&self) -> u32;
-    /// See [`guest::Workload::with_requests`].
+    /// See [`Workload::with_requests`].
     fn with_any_requests(&self, count: u32) -> Arc<dyn AnyWorkload>;
-    /// See [`guest::Workload::validate`].
+    /// See [`Workload::validate`].
     fn validate_any(&self, validation: &mut Validation<'_>, path: &Path);
-    /// See [`guest::Workload::plainer`].
+    /// See [`Workload::plainer`].
     fn any_plainer(&self) -> Vec<Arc<dyn AnyWorkload>>;
 }
 
@@ -197,9 +193,9 @@ pub trait IsDefault {
 /// A fault budget as an object.
 pub trait AnyBudget: AnySection + IsDefault {}
 
-/// A [`guest::Expectation`] as an object.
+/// A [`Expectation`] as an object.
 pub trait AnyExpectation: AnySection + Display {
-    /// See [`guest::Expectation::validate`].
+    /// See [`Expectation::validate`].
     fn validate_any(&self, validation: &mut Validation<'_>, path: &Path);
     /// The expectation with other names. `None` if `rename` returns `false` for any of them.
     fn renamed(
@@ -218,7 +214,7 @@ impl<T: Section> AnySection for T {
     }
 }
 
-impl<C: guest::Cluster> HasNodes for C {
+impl<C: Cluster> HasNodes for C {
     fn names(&self) -> NodeNames {
         NodeNames { servers: self.servers(), clients: self.clients(), roles: C::ROLES }
     }
@@ -230,7 +226,7 @@ impl HasNodes for Opaque<dyn AnyCluster> {
     }
 }
 
-impl<C: guest::Cluster> AnyCluster for C {
+impl<C: Cluster> AnyCluster for C {
     fn with_servers(&self, count: u8) -> Arc<dyn AnyCluster> {
         let mut changed = self.clone();
         changed.set_servers(count);
@@ -256,7 +252,7 @@ impl<C: guest::Cluster> AnyCluster for C {
     }
 }
 
-impl<W: guest::Workload> AnyWorkload for W {
+impl<W: Workload> AnyWorkload for W {
     fn any_requests(&self) -> u32 {
         self.requests()
     }
@@ -288,7 +284,7 @@ impl IsDefault for Opaque<dyn AnyBudget> {
 
 impl<B: Section + Default> AnyBudget for B {}
 
-impl<E: guest::Expectation> AnyExpectation for E {
+impl<E: Expectation> AnyExpectation for E {
     fn validate_any(&self, validation: &mut Validation<'_>, path: &Path) {
         self.validate(validation, path);
     }
@@ -466,72 +462,5 @@ impl Opaque<dyn AnyExpectation> {
             self.0 = renamed;
         }
         is_done
-    }
-}
-
-impl<G: Guest> Scenario<G> {
-    /// The scenario without the types of its guest.
-    #[must_use]
-    pub fn untyped(self) -> Scenario {
-        self.convert(
-            |cluster| -> Opaque<dyn AnyCluster> { Opaque(Arc::new(cluster)) },
-            |workload| -> Opaque<dyn AnyWorkload> { Opaque(Arc::new(workload)) },
-            |budget| -> Opaque<dyn AnyBudget> { Opaque(Arc::new(budget)) },
-            |expectation| -> Opaque<dyn AnyExpectation> { Opaque(Arc::new(expectation)) },
-        )
-    }
-}
-
-impl Scenario {
-    /// The scenario with the types of its guest.
-    ///
-    /// # Panics
-    ///
-    /// When the scenario belongs to another guest.
-    #[must_use]
-    pub fn typed<G: Guest>(&self) -> Scenario<G> {
-        self.clone().convert(
-            |cluster| cluster.get::<G::Cluster>().clone(),
-            |workload| workload.get::<G::Workload>().clone(),
-            |budget| budget.get::<G::Budget>().clone(),
-            |expectation| expectation.get::<G::Expectation>().clone(),
-        )
-    }
-}
-
-impl<S: Sections> Scenario<S> {
-    /// The same scenario with other types of sections.
-    fn convert<T: Sections>(
-        self,
-        cluster: impl FnOnce(S::Cluster) -> T::Cluster,
-        workload: impl FnOnce(S::Workload) -> T::Workload,
-        budget: impl FnOnce(S::Budget) -> T::Budget,
-        expectation: impl Fn(S::Expectation) -> T::Expectation,
-    ) -> Scenario<T> {
-        let action = |action| match action {
-            Action::Fault(fault) => Action::Fault(fault),
-            Action::Request(request) => Action::Request(request),
-            Action::Expect(expected) => Action::Expect(expectation(expected)),
-        };
-        let Expect { verdict, property, signature, states, may_skip_requests } = self.expect;
-        let states = states.into_iter().map(&expectation).collect();
-        Scenario {
-            format: self.format,
-            title: self.title,
-            story: self.story,
-            seed: self.seed,
-            shrunk_from: self.shrunk_from,
-            redraw: self.redraw,
-            cluster: cluster(self.cluster),
-            network: self.network,
-            disk: self.disk,
-            budget: budget(self.budget),
-            clock: self.clock,
-            workload: self.workload.map(workload),
-            fates: self.fates,
-            duration: self.duration,
-            steps: self.steps.into_iter().map(|step| step.map(action)).collect(),
-            expect: Expect { verdict, property, signature, states, may_skip_requests },
-        }
     }
 }

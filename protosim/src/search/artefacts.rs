@@ -9,6 +9,7 @@ use std::rc::Rc;
 use serde::Serialize;
 
 use super::recording::Recorder;
+use crate::command::argument;
 use crate::engine::Seed;
 use crate::report::grid::{Detail, Grid};
 use crate::report::html::{self, Diagram};
@@ -314,7 +315,7 @@ impl Evidence {
 /// The paths of a failure's folder and scenario, as the report prints them.
 #[must_use]
 pub fn kept_at(folder: &Path) -> Kept {
-    Kept { replay: text::argument(folder), scenario: text::argument(&folder.join(SCENARIO)) }
+    Kept { replay: argument(folder), scenario: argument(&folder.join(SCENARIO)) }
 }
 
 /// The README of a failure's folder.

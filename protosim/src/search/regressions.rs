@@ -6,7 +6,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::explain::Explanation;
-use crate::report::json::{exit_code_of_run, signature};
+use crate::format::signature;
+use crate::report::json::exit_code_of_run;
 use crate::report::summary::{Regressions, Unmet};
 use crate::report::text;
 use crate::run::Verdict;

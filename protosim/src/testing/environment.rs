@@ -93,7 +93,7 @@ impl Environment {
     /// The command that runs this test with some variables, named without their prefix.
     pub(super) fn command_with(&self, variables: &[(&str, &str)]) -> String {
         let set = |(name, value): &(&str, &str)| {
-            let value = crate::report::text::argument(Path::new(value));
+            let value = crate::command::argument(Path::new(value));
             format!("{}_{name}={value} ", self.prefix)
         };
         variables.iter().map(set).collect::<String>() + &self.command

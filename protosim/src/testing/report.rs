@@ -139,7 +139,7 @@ impl Reporter<'_> {
         let (system, run) = (&self.sweep.system, (&shrunk.scenario, &shrunk.outcome));
         let explanation = Explanation::of(system, run.0, run.1);
         let runs = decision::RUNS.min(shrunk.runs / 2);
-        let decision = Decision::of(system, run, &explanation, runs, &|| false);
+        let decision = Decision::of(system, run, &explanation.causes, runs, &|| false);
         Explanation { decision, ..explanation }
     }
 

@@ -30,6 +30,7 @@ use protosim::engine::process::{DiskError, Input};
 use protosim::engine::time::{Span, Time};
 use protosim::faults::Fault;
 use protosim::run::Monitor as _;
+use protosim::run::Totals;
 
 /// Besides the first [`WIRE_FIRST`] packets, one in this many is encoded and decoded.
 const WIRE_SAMPLE: u64 = 64;
@@ -339,6 +340,11 @@ impl protosim::run::Monitor<Vsr> for Monitor {
     /// When a replica last started, crashed, or changed its status, view, log or state.
     fn changed(&self) -> Time {
         self.changed
+    }
+
+    fn totals(&self) -> Totals {
+        let coverage = self.checkers.coverage().report();
+        Totals { requests: self.requests(), view_changes: self.view_changes, coverage }
     }
 
     fn fault_begins(&mut self, now: Time, fault: &Fault) {

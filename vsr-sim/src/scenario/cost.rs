@@ -1,68 +1,14 @@
-//! Compares a cluster that has recovered from its faults with the same cluster without faults.
-//!
-//! Some mistakes leave a cluster that answers correctly, but needs many more messages or much more
-//! time for each request than before the faults. Fixed bounds cannot detect this, because the cost
-//! depends on the configuration and on the links. So some runs are preceded by a short run of the
-//! same cluster without faults. Both measure the cost of the same number of requests at their end.
+//! The phase that measures the cost of requests, and compares it with a run without faults.
 
-use super::phases::Run;
-use super::{Scenario, draw_disks};
-use crate::cluster::budget::Budget;
-use crate::scenario::draw::LATE_REQUESTS;
+use super::Scenario;
+use super::comparison::{Comparison, Cost};
+use super::phases::{LATE_REQUESTS, Run};
 use protosim::engine::Span;
-use protosim::engine::random::Keyed;
 use protosim::run::{Ended, FindingKind};
-
-/// The share of runs whose cost is compared, in parts per million.
-const COMPARED_PPM: u32 = 60_000;
 
 /// How many times the cost without faults a recovered cluster may need. In 197 drawn runs, the core
 /// sent at most 1.35 times the packets.
 const FACTOR: u64 = 2;
-
-/// The cost of a few requests of every client.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Cost {
-    /// The packets that the replicas of the core sent.
-    packets: u64,
-    time: Span,
-}
-
-/// The use of a run for the comparison.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) enum Comparison {
-    #[default]
-    None,
-    /// This is the run without faults.
-    Measure,
-    /// The cost may not be much larger than this.
-    With(Cost),
-}
-
-/// Whether the cost of a run with this scenario is compared. A refused client waits for a random
-/// time, so clusters that may refuse one cannot be compared.
-pub(super) fn is_compared(scenario: &Scenario) -> bool {
-    scenario.workload.is_some()
-        && scenario.budget.is_within()
-        && !scenario.steps.is_empty()
-        && scenario.cluster.never_refuses()
-        && scenario.cluster.removal.is_none()
-        // A replica without room for a checkpoint restarts during the measurement.
-        && scenario.cluster.upgrade.is_none_or(|upgrade| upgrade.snapshot_size.is_none())
-        && Keyed::new(scenario.seed, "cost").fate(0, 0).chance(0, COMPARED_PPM)
-}
-
-/// A short run of the same cluster without faults.
-pub(super) fn without_faults(scenario: &Scenario) -> Scenario {
-    let mut calm = scenario.clone();
-    draw_disks::calm(&mut calm);
-    calm.fates.clear();
-    calm.budget = Budget::Nothing;
-    if let Some(workload) = &mut calm.workload {
-        (workload.requests, workload.load) = (calm.cluster.clients.into(), None);
-    }
-    calm
-}
 
 impl Run<'_> {
     /// Clients send a few more requests to the idle cluster, which then becomes idle again.

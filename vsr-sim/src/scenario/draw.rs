@@ -20,9 +20,6 @@ use protosim::guest::Cluster as _;
 use protosim::names::{BUSY, NodeNames};
 use protosim::scenario::validate::DURATION_MAX;
 
-/// Operations that each client requests after the faults have stopped.
-pub const LATE_REQUESTS: u32 = 2;
-
 /// Draws the scenario of `seed`.
 #[must_use]
 pub fn scenario(seed: Seed, overrides: &Overrides) -> Scenario {

@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use vsr_core::io::Status;
 
-use super::run::Watched;
+use super::Watched;
 use crate::cluster::node::Node;
 use crate::cluster::selector::Roles;
 use protosim::engine::{NodeIndex, NodeSet, NodeState};

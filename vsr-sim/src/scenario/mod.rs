@@ -1,6 +1,7 @@
 //! Scenarios of `vsr-core` clusters: drawing, running and checking them.
 
 mod cluster;
+mod comparison;
 mod cost;
 pub mod draw;
 mod draw_around;
@@ -38,6 +39,9 @@ pub type Scenario = protosim::scenario::Scenario<Vsr>;
 
 /// The action of a step.
 pub type Action = protosim::scenario::Action<expectation::Expectation>;
+
+/// A world with its monitor and the place of a listener.
+type Watched = protosim::run::Watched<Vsr>;
 
 /// Reads a scenario whose clients use the key-value store.
 ///

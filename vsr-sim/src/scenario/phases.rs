@@ -6,10 +6,8 @@ use vsr_core::io::Status;
 use vsr_core::number::ViewNumber;
 use vsr_core::quorum::ReplicaSet;
 
-use super::Scenario;
-use super::cost::{Comparison, Cost};
-use super::draw::LATE_REQUESTS;
-use super::run::Watched;
+use super::comparison::{Comparison, Cost};
+use super::{Scenario, Watched};
 use crate::checkers::Environment;
 use crate::cluster::monitor::Monitor;
 use crate::cluster::node::{Node, replica_at};
@@ -19,6 +17,9 @@ use protosim::engine::node::{NodeIndex, NodeSet};
 use protosim::engine::random::Keyed;
 use protosim::engine::time::Time;
 use protosim::run::{Driver, Ended, FindingKind, QUIET_TIMEOUTS};
+
+/// Operations that each client requests after the faults have stopped.
+pub(super) const LATE_REQUESTS: u32 = 2;
 
 /// A run in progress.
 pub(super) struct Run<'a> {

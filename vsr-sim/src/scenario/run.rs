@@ -3,21 +3,19 @@
 use crate::Vsr;
 use vsr_core::io::{Effect, Effects};
 
-use super::cost::{self, Comparison, Cost};
+use super::comparison::{self, Comparison, Cost};
 use super::phases::Run;
-use super::{Scenario, efficiency};
+use super::{Scenario, Watched, efficiency};
 use crate::cluster::budget;
 use crate::cluster::founding::FIRST_DISKS;
 use crate::cluster::monitor::Monitor;
 use crate::cluster::node::{Blueprint, node_of};
 use crate::cluster::replica::zone_of;
 use crate::cluster::service::AnyService;
-use protosim::engine::time::Time;
-use protosim::engine::world::{Setup, World};
-use protosim::engine::{Mutation, NodeSet, PacketFault, PacketName};
+use protosim::engine::World;
 use protosim::guest;
 use protosim::run::panics::RunGuard;
-use protosim::run::{Outcome, Verdict, Watch, prepare};
+use protosim::run::{Controls, Outcome, Verdict, Watch, prepare, setup};
 
 /// The event budget of a run. A run with many requests has a budget per request instead.
 const EVENTS_MAX: u64 = 20_000_000;
@@ -42,9 +40,6 @@ impl Default for Pruning {
     }
 }
 
-/// A world with its monitor and the place of a listener.
-pub(super) type Watched = protosim::run::Watched<Vsr>;
-
 /// Runs scenarios one after the other, and reuses their memory. The default service is the
 /// key-value store.
 #[derive(Debug, Default)]
@@ -52,14 +47,7 @@ pub struct Runner {
     service: AnyService,
     world: Option<Watched>,
     effects: Effects,
-    /// The event budget, if it is below [`EVENTS_MAX`].
-    events_max: Option<u64>,
-    /// The time at which a run is interrupted.
-    until: Option<Time>,
-    /// The mistake that the replicas make on purpose.
-    mutation: Option<Mutation>,
-    /// Whether the fates of packets are recorded.
-    is_recording: bool,
+    controls: Controls,
     pruning: Pruning,
     /// The number of runs that were repeated because pruned history was needed.
     repeated: u64,
@@ -73,6 +61,10 @@ pub struct Runner {
 impl guest::Runner<Vsr> for Runner {
     fn new(service: &AnyService) -> Self {
         Self { service: service.clone(), ..Self::default() }
+    }
+
+    fn controls(&mut self) -> &mut Controls {
+        &mut self.controls
     }
 
     fn run_with(&mut self, scenario: &Scenario, watch: Watch<Vsr>) -> (Outcome, Watch<Vsr>) {
@@ -97,26 +89,6 @@ impl guest::Runner<Vsr> for Runner {
         self.repeated += 1;
         self.run_once(scenario, watch, None)
     }
-
-    fn run_recorded(&mut self, scenario: &Scenario) -> (Outcome, Vec<(PacketName, PacketFault)>) {
-        self.is_recording = true;
-        let outcome = self.run(scenario);
-        self.is_recording = false;
-        let world = self.world.as_mut().expect("a run leaves its world behind");
-        (outcome, world.network_mut().take_recorded())
-    }
-
-    fn limit_events(&mut self, count: u64) {
-        self.events_max = Some(count);
-    }
-
-    fn stop_at(&mut self, time: Option<Time>) {
-        self.until = time;
-    }
-
-    fn mutate(&mut self, mutation: Option<Mutation>) {
-        self.mutation = mutation;
-    }
 }
 
 impl Runner {
@@ -138,13 +110,13 @@ impl Runner {
 
     /// Measures the cost of the same cluster without faults, if this run is compared.
     fn measure_twin(&mut self, scenario: &Scenario) -> Comparison {
-        if !cost::is_compared(scenario) {
+        if !comparison::is_compared(scenario) {
             return Comparison::None;
         }
         let service = &self.service;
         let twin = self.twin.get_or_insert_with(|| Box::new(guest::Runner::new(service)));
         twin.comparison = Comparison::Measure;
-        twin.run_once(&cost::without_faults(scenario), Watch::default(), None);
+        twin.run_once(&comparison::without_faults(scenario), Watch::default(), None);
         twin.cost.take().map_or(Comparison::None, Comparison::With)
     }
 
@@ -158,30 +130,15 @@ impl Runner {
         let running = RunGuard::new();
         watch.run_begins(&self.service);
         let mut world = self.begin(scenario, watch, operations_kept);
-        let mut run = Run::new(scenario, &self.service, &mut world, self.until, self.comparison);
+        let until = self.controls.until;
+        let mut run = Run::new(scenario, &self.service, &mut world, until, self.comparison);
         let ended = run.phases(&self.service);
         let verdict = run.judge(ended);
-        let (faults, unfired) = (run.driver.faults(), run.driver.unfired());
         self.cost = run.cost;
-        let monitor = &world.observer().0;
-        let outcome = Outcome {
-            seed: scenario.reported_seed(),
-            verdict,
-            trace_hash: world.trace_hash(),
-            counters: *world.counters(),
-            requests: monitor.requests(),
-            view_changes: monitor.view_changes(),
-            virtual_time: world.now().since(Time::ZERO),
-            faults,
-            unfired,
-            coverage: monitor.checkers().coverage().report().with_engine(&world),
-            replicas: scenario.cluster.replicas,
-            clients: scenario.cluster.clients,
-        };
-        let watch = std::mem::take(&mut world.observer_mut().1);
+        let finished = run.driver.finish(verdict, &mut self.controls);
         self.world = Some(world);
         drop(running);
-        (outcome, watch)
+        finished
     }
 
     /// A world at time zero, with formatted disks and set clocks.
@@ -202,17 +159,11 @@ impl Runner {
             workload: scenario.workload.unwrap_or_default(),
             seed: scenario.seed,
         };
-        let (replicas, clients) = (scenario.cluster.replicas, scenario.cluster.clients);
+        let clients = scenario.cluster.clients;
         let requests = scenario.workload.map_or(0, |workload| u64::from(workload.requests));
         let events_max = EVENTS_MAX.max(requests * EVENTS_PER_REQUEST_MAX);
-        let setup = Setup {
-            nodes: replicas + clients,
-            links: scenario.network,
-            disks: scenario.disk,
-            uptime: scenario.clock.uptime,
-            events_max: self.events_max.map_or(events_max, |most| most.min(events_max)),
-            mutation: self.mutation.map(|it| (it, NodeSet::first(replicas))),
-        };
+        let events_max = self.controls.events_max.map_or(events_max, |most| most.min(events_max));
+        let setup = setup(scenario, &self.controls, events_max);
         let mut world = match self.world.take() {
             Some(mut world) => {
                 *world.blueprint_mut() = blueprint;
@@ -227,7 +178,7 @@ impl Runner {
                 World::new(blueprint, setup, scenario.seed, (monitor, watch))
             }
         };
-        prepare(scenario, &mut world, self.is_recording);
+        prepare(scenario, &mut world, &self.controls);
         if let Some(kept) = operations_kept {
             world.observer_mut().0.prune(kept);
         }
@@ -271,9 +222,10 @@ mod tests {
     use protosim::guest::Runner as _;
 
     use super::*;
-    use crate::scenario::draw::{self, LATE_REQUESTS};
+    use crate::scenario::draw;
     use crate::scenario::file;
     use crate::scenario::parse;
+    use crate::scenario::phases::LATE_REQUESTS;
     use crate::scenario::{Overrides, Profile};
     use protosim::engine::random::Seed;
     use protosim::engine::time::Span;

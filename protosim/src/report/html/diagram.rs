@@ -9,10 +9,9 @@ use super::texts::Texts;
 use crate::engine::disk::{DiskIncident, Resolution, Write};
 use crate::engine::{Dropped, Incarnation, NodeIndex, NodeSet, PacketName, Time, Trace, Zone};
 use crate::faults::Fault;
+use crate::fields::Fields;
 use crate::format;
-use crate::guest::Relevance;
-use crate::protocol::Fields;
-use crate::run::{EventView, Listener, NodeView, PacketView};
+use crate::run::{EventView, Listener, NodeView, PacketView, Relevance};
 
 /// The most events that a diagram shows. Of a longer run, it shows the end.
 const EVENTS_MAX: u64 = 1 << 17;

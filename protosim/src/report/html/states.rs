@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::texts::Texts;
 use crate::engine::{NodeIndex, Time};
-use crate::protocol::Fields;
+use crate::fields::Fields;
 
 /// The role of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

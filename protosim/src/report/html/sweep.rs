@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use crate::engine::Seed;
 use crate::faults::Fault;
-use crate::report::json::signature;
+use crate::format::signature;
 use crate::report::summary::{Failure, Summary};
 use crate::report::text::{self, SweepContext};
 use crate::search::artefacts::{self, REPORT};

@@ -8,8 +8,7 @@ use super::search::Candidates;
 use super::simplify::{last_time, round_up};
 use crate::engine::{DiskRates, NodeIndex, NodeSet, Span, Time};
 use crate::faults::{Fault, Gate, Selector, Step, StepDuration};
-use crate::guest::ClientEvent;
-use crate::run::{EventView, Listener};
+use crate::run::{ClientEvent, EventView, Listener};
 use crate::scenario::{Action, Request, Scenario, UntypedStep};
 use crate::system::System;
 

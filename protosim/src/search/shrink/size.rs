@@ -6,8 +6,7 @@ use super::recorded;
 use crate::engine::{NodeIndex, NodeSet, Time};
 use crate::faults::Fault;
 use crate::format::counted;
-use crate::guest::ClientEvent;
-use crate::run::{EventView, FindingKind, Listener};
+use crate::run::{ClientEvent, EventView, FindingKind, Listener};
 use crate::scenario::Scenario;
 use crate::system::System;
 

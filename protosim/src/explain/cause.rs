@@ -1,0 +1,54 @@
+//! The parts of an explanation: events with their consequences, and a run without one of them.
+
+use crate::engine::{NodeIndex, Time};
+use crate::format;
+
+/// An event of a run, with its consequences.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Cause {
+    /// When it happened.
+    pub at: Time,
+    /// The node to which it happened. A fault of the network has none.
+    pub node: Option<NodeIndex>,
+    /// A fault, a request, or the input of a server, such as `r1 ← r0 Prepare op3`.
+    pub what: String,
+    /// What the server did then, such as `commit 2→3` and `sends PrepareOk op3 to r0`.
+    pub effects: Vec<String>,
+}
+
+/// A run that lacks one fault of the failing run, and passes.
+#[derive(Clone, Debug)]
+pub struct Passing {
+    /// The name of the fault for `replay --without`.
+    pub part: String,
+    /// The fault.
+    pub without: Cause,
+    /// Its first events that a cluster which waits forever never reaches.
+    pub instead: Vec<Cause>,
+}
+
+impl Cause {
+    /// The event and its effects, without the time.
+    #[must_use]
+    pub fn text(&self) -> String {
+        if self.effects.is_empty() {
+            return self.what.clone();
+        }
+        format!("{}: {}", self.what, self.effects.join("; "))
+    }
+
+    /// The same after the time.
+    #[must_use]
+    pub fn sentence(&self) -> String {
+        format!("{}  {}", format::time(self.at), self.text())
+    }
+}
+
+impl Passing {
+    /// Says how this run differs from the failing one.
+    #[must_use]
+    pub fn sentence(&self) -> String {
+        let Cause { at, what, .. } = &self.without;
+        format!("The run passes without `{what}` at {}.", format::time(*at))
+    }
+}

@@ -1,0 +1,19 @@
+//! The settings of a runner that no scenario contains.
+
+use crate::engine::{Mutation, PacketFault, PacketName, Time};
+
+/// Changes all later runs of a [`Runner`](crate::guest::Runner). The default changes nothing.
+#[derive(Debug, Default)]
+pub struct Controls {
+    /// A run with more events has no verdict. Without this limit, the guest has its own.
+    pub events_max: Option<u64>,
+    /// The most steps for the check of a history, if the guest has such a limit. A history that
+    /// needs more has no verdict.
+    pub check_steps: Option<u64>,
+    /// The time at which a run is interrupted.
+    pub until: Option<Time>,
+    /// The mistake that the servers make on purpose.
+    pub mutation: Option<Mutation>,
+    /// While runs are recorded: the packets of the last one that had a fault by chance.
+    pub(crate) recorded: Option<Vec<(PacketName, PacketFault)>>,
+}

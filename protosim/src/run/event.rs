@@ -1,0 +1,37 @@
+//! The meaning of events and messages that all guests share.
+
+/// The part of an event that all guests share: its effect on a client's request.
+#[derive(Clone, Debug)]
+pub enum ClientEvent<O, A> {
+    /// The client requests an operation.
+    Invoked(O),
+    /// The client has an answer to its last request.
+    Returned(A),
+    /// The client gives up its request for good and continues as another process.
+    Restarted,
+}
+
+/// Which message or event belongs to the explanation of a failure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Relevance {
+    /// An operation in the finding is created: one side of the contradiction.
+    Side {
+        /// The operation.
+        operation: u64,
+        /// Tells two operations with the same number apart.
+        identity: u128,
+    },
+    /// Something happens to an operation in the finding.
+    Step {
+        /// The operation.
+        operation: u64,
+    },
+    /// It changes the course of the run, such as the election of a leader.
+    Turn,
+    /// It may explain something, such as a warning in a log.
+    Hint,
+    /// Daily work.
+    Routine,
+    /// It only opens, confirms or closes a connection.
+    Transport,
+}

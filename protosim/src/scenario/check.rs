@@ -1,0 +1,346 @@
+//! Checks a scenario that parses: finds values that make no sense, and where they are in the file.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use super::action::{Action, Request};
+use super::fates::NamedFate;
+use super::source_location::Path;
+use super::validate::{DURATION_MAX, Problem, Validation};
+use super::{Scenario, UntypedStep};
+use crate::engine::clock::SKEW_PPM_MAX;
+use crate::engine::random::MILLION;
+use crate::engine::{Kinds, Span};
+use crate::faults::plan::{REPORTED, number_of};
+use crate::faults::{Fault, Gate, PlanError, Selector, StepDuration, Trigger, WorldEventName};
+use crate::names::{NodeNames, Party};
+use crate::system::System;
+
+/// The longest uptime: a century. A clock can't reach the end of its range from there.
+const UPTIME_MAX: Span = Span::from_secs(100 * 365 * 24 * 3_600);
+
+/// All invalid values in `scenario`.
+pub(super) fn problems(scenario: &Scenario, system: &System) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    let mut check = Check {
+        scenario,
+        system,
+        validation: Validation {
+            names: scenario.names(),
+            has_clients: system.has_clients(),
+            problems: &mut problems,
+        },
+    };
+    let whole = Path::default();
+    scenario.cluster.validate(&mut check.validation, &whole.field("cluster"));
+    check.rates(&whole);
+    if let Some(workload) = &scenario.workload {
+        workload.validate(&mut check.validation, &whole.field("workload"));
+    }
+    for (place, fate) in scenario.fates.iter().enumerate() {
+        check.fate(&whole.field("fates").item(place), fate);
+    }
+    for (place, step) in scenario.steps.iter().enumerate() {
+        check.step(&whole.field("steps").item(place), step);
+    }
+    check.expect(&whole.field("expect"));
+    if check.validation.problems.is_empty() {
+        system.validate(scenario, &mut check.validation);
+    }
+    problems
+}
+
+struct Check<'a> {
+    scenario: &'a Scenario,
+    system: &'a System,
+    validation: Validation<'a>,
+}
+
+impl Check<'_> {
+    fn kinds(&self) -> Kinds {
+        self.system.names().kinds
+    }
+
+    fn refuse(&mut self, path: &Path, message: impl Into<String>) {
+        self.validation.refuse(path, message);
+    }
+
+    /// Checks all rates and latencies.
+    fn rates(&mut self, path: &Path) {
+        let Scenario { network, disk, clock, .. } = self.scenario;
+        let whole = serde_json::to_value(self.scenario).expect("a scenario can be written");
+        self.rates_in(path, &whole);
+        if disk.crash_kept_ppm.saturating_add(disk.crash_lost_ppm) > MILLION {
+            let message = "crash_kept_ppm and crash_lost_ppm exceed 1000000 together";
+            self.refuse(&path.field("disk").field("crash_lost_ppm"), message);
+        }
+        self.skew(&path.field("clock").field("skew_ppm"), clock.skew_ppm);
+        let spans = [
+            ("network", "latency", network.latency),
+            ("network", "jitter", network.jitter),
+            ("network", "tail", network.tail),
+            ("disk", "write_latency", disk.write_latency),
+            ("disk", "read_latency", disk.read_latency),
+            ("disk", "jitter", disk.jitter),
+            ("disk", "sector_latency", disk.sector_latency),
+            ("disk", "tail", disk.tail),
+            ("disk", "crash_late", disk.crash_late),
+        ];
+        for (part, field, span) in spans {
+            self.validation.wait(&path.field(part).field(field), span);
+        }
+        let duration = self.scenario.duration;
+        self.validation.wait_up_to(&path.field("duration"), duration, DURATION_MAX);
+        let uptime = path.field("clock").field("uptime");
+        self.validation.wait_up_to(&uptime, clock.uptime, UPTIME_MAX);
+    }
+
+    fn skew(&mut self, path: &Path, ppm: u32) {
+        let most = SKEW_PPM_MAX.unsigned_abs();
+        if ppm > most {
+            self.refuse(path, format!("a clock skew of {ppm} ppm exceeds the maximum of {most}"));
+        }
+    }
+
+    fn rates_in(&mut self, path: &Path, value: &Value) {
+        match value {
+            Value::Object(fields) => {
+                for (name, value) in fields {
+                    let path = path.field(name);
+                    let is_rate = name.ends_with("_ppm") && name != "skew_ppm";
+                    if is_rate && value.as_u64().is_some_and(|rate| rate > MILLION.into()) {
+                        self.refuse(&path, format!("{value} ppm exceeds the maximum of {MILLION}"));
+                    }
+                    self.rates_in(&path, value);
+                }
+            }
+            Value::Array(items) => {
+                for (place, value) in items.iter().enumerate() {
+                    self.rates_in(&path.item(place), value);
+                }
+            }
+            Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+        }
+    }
+
+    fn fate(&mut self, path: &Path, fate: &NamedFate) {
+        for (field, node) in [("from", &fate.from), ("to", &fate.to)] {
+            if !NodeNames::is_numbered(node) {
+                let message = format!("`{node}` names no single node such as `r0` or `c1`");
+                return self.refuse(&path.field(field), message);
+            }
+        }
+        self.packet(path, (&fate.from, &fate.to), &fate.kind);
+    }
+
+    /// Checks the sender, the receiver and the kind of a packet.
+    fn packet(&mut self, path: &Path, (from, to): (&Selector, &Selector), kind: &str) {
+        let Some(number) = number_of(self.kinds().messages, kind) else {
+            return self.refuse(&path.field("kind"), format!("unknown kind `{kind}`"));
+        };
+        let (sender, receiver) = self.system.ends_of(number);
+        let validation = &mut self.validation;
+        validation.must_be(&path.field("from"), from, sender, &format!("sends a {kind}"));
+        validation.must_be(&path.field("to"), to, receiver, &format!("receives a {kind}"));
+    }
+
+    fn step(&mut self, path: &Path, step: &UntypedStep) {
+        let duration = self.scenario.duration;
+        let late = match step.gate {
+            Gate::At(time) if time.as_ns() > duration.as_ns() => Some("at"),
+            Gate::After(span) if span > duration => Some("after"),
+            Gate::Start | Gate::At(_) | Gate::After(_) | Gate::Settled(_) => None,
+        };
+        if let Some(field) = late {
+            self.refuse(&path.field(field), format!("never happens: steps end after {duration}"));
+        }
+        if let Some(trigger) = &step.on {
+            self.trigger(&path.field("on"), trigger);
+        }
+        let field = match &step.lasts {
+            StepDuration::Permanent => None,
+            StepDuration::For(_) => Some("for"),
+            StepDuration::Until(until) => {
+                self.trigger(&path.field("until"), until);
+                Some("until")
+            }
+        };
+        let name = step.action.name();
+        if let (Action::Request(_) | Action::Expect(_), Some(field)) = (&step.action, field) {
+            let message = format!("`{name}` has no duration");
+            self.validation.refuse_field(&path.field(field), message);
+        }
+        let path = path.field("do").field(name);
+        match &step.action {
+            Action::Fault(fault) => {
+                if let Err(error) = fault.check_trigger(step.on.as_ref()) {
+                    self.validation.refuse_field(&path, error.to_string());
+                }
+                self.fault(&path, fault);
+            }
+            Action::Request(request) => self.request(&path, request),
+            Action::Expect(expectation) => expectation.validate(&mut self.validation, &path),
+        }
+    }
+
+    fn trigger(&mut self, path: &Path, trigger: &Trigger) {
+        // Selectors are checked below, against this cluster.
+        if let Err(error) = trigger.check(self.kinds(), &|_| true) {
+            let field = match error {
+                PlanError::UnknownKind(_) => path.field("kind"),
+                PlanError::NeverComes => path.field("nth"),
+                PlanError::NoKind(_)
+                | PlanError::When
+                | PlanError::HowLong
+                | PlanError::NoPacket
+                | PlanError::UnknownWord(_) => path.clone(),
+            };
+            return self.refuse(&field, error.to_string());
+        }
+        let kind = trigger.kind.as_deref().unwrap_or_default();
+        if trigger.identity.is_some() && !has_identity(self.system, trigger.moment, kind) {
+            self.validation.refuse_field(&path.field("identity"), "this event has no identity");
+        }
+        if trigger.text.is_some() && (trigger.moment, kind) != (WorldEventName::Event, REPORTED) {
+            self.validation.refuse_field(&path.field("text"), "only a `Reported` event has a text");
+        }
+        let (node, peer) = parties(self.system, trigger.moment, kind);
+        let (does, is_done) = match trigger.moment {
+            WorldEventName::Sent => (format!("sends a {kind}"), format!("receives a {kind}")),
+            WorldEventName::Delivered => (format!("receives a {kind}"), format!("sends a {kind}")),
+            WorldEventName::WriteStarted | WorldEventName::WriteEnded => {
+                (format!("writes {kind}"), String::new())
+            }
+            WorldEventName::Event | WorldEventName::Booted | WorldEventName::Crashed => {
+                (format!("emits {kind}"), String::new())
+            }
+        };
+        for (field, selector, party, what) in
+            [("node", &trigger.node, node, does), ("peer", &trigger.peer, peer, is_done)]
+        {
+            let Some(selector) = selector else { continue };
+            let path = path.field(field);
+            match party {
+                Party::None => self.validation.refuse_field(&path, "only packets have a peer"),
+                Party::Server | Party::Client | Party::Any => {
+                    self.validation.must_be(&path, selector, party, &what);
+                }
+            }
+        }
+    }
+
+    fn fault(&mut self, path: &Path, fault: &Fault) {
+        for (path, selector) in selectors_in(path, fault) {
+            self.validation.nodes(&path, &selector);
+        }
+        if let Fault::Lose { from, to, kind, .. } = fault {
+            let names = self.validation.names;
+            let is_known = |selector| names.possible(selector).is_some_and(|set| !set.is_empty());
+            let is_kind = number_of(self.kinds().messages, kind).is_some();
+            if is_known(from) && is_known(to) && is_kind {
+                self.packet(path, (from, to), kind);
+            }
+        }
+        if let Fault::SlowProcess { step, .. } = fault {
+            self.validation.wait(&path.field("step"), *step);
+        }
+        if let Fault::Skew { ppm, .. } = fault {
+            self.skew(&path.field("ppm"), ppm.unsigned_abs());
+        }
+        if let Err(PlanError::UnknownKind(name)) = fault.check(self.kinds(), &|_| true) {
+            let field = if fault.zone() == Some(&name) { "zone" } else { "kind" };
+            let place = fault.message_kinds().iter().position(|kind| *kind == name);
+            let path = match (fault, place) {
+                (Fault::Hold { .. }, Some(place)) => path.field("kinds").item(place),
+                (_, _) => path.field(field),
+            };
+            self.refuse(&path, format!("unknown kind `{name}`"));
+        }
+    }
+
+    fn request(&mut self, path: &Path, request: &Request) {
+        let from = path.field("from");
+        self.validation.must_be(&from, &request.from, Party::Client, "sends a request");
+        if let Err(error) = self.system.check_operation(self.scenario, &request.operation) {
+            self.refuse(&path.field("operation"), error);
+        }
+    }
+
+    fn expect(&mut self, path: &Path) {
+        let expect = &self.scenario.expect;
+        for (field, error) in expect.check() {
+            self.refuse(&path.field(field), error);
+        }
+        for (place, state) in expect.states.iter().enumerate() {
+            state.validate(&mut self.validation, &path.field("states").item(place));
+        }
+    }
+}
+
+/// The party that emits events of this kind, and the party at the other end.
+fn parties(system: &System, event: WorldEventName, kind: &str) -> (Party, Party) {
+    let kinds = system.names().kinds;
+    let ends = number_of(kinds.messages, kind).map(|kind| system.ends_of(kind));
+    match (event, ends) {
+        (WorldEventName::Sent, Some((from, to))) => (from, to),
+        (WorldEventName::Delivered, Some((from, to))) => (to, from),
+        (WorldEventName::Sent | WorldEventName::Delivered, None) => (Party::Any, Party::Any),
+        (WorldEventName::WriteStarted | WorldEventName::WriteEnded, _) => {
+            (Party::Server, Party::None)
+        }
+        (WorldEventName::Event, _) => {
+            let emitter = number_of(kinds.events, kind).map(|kind| system.emitter_of(kind));
+            (emitter.unwrap_or(Party::Any), Party::None)
+        }
+        (WorldEventName::Booted | WorldEventName::Crashed, _) => (Party::Any, Party::None),
+    }
+}
+
+fn has_identity(system: &System, event: WorldEventName, kind: &str) -> bool {
+    match event {
+        WorldEventName::Sent | WorldEventName::Delivered => true,
+        WorldEventName::Event => {
+            let kind = number_of(system.names().kinds.events, kind);
+            kind.and_then(|kind| system.event_subject(kind)).is_some()
+        }
+        WorldEventName::WriteStarted
+        | WorldEventName::WriteEnded
+        | WorldEventName::Booted
+        | WorldEventName::Crashed => false,
+    }
+}
+
+/// All selectors in a fault, and where each is in the file.
+fn selectors_in(path: &Path, fault: &Fault) -> Vec<(Path, Selector)> {
+    let mut places: BTreeMap<String, Vec<Path>> = BTreeMap::new();
+    let written = serde_json::to_value(fault).expect("a fault can be written");
+    for content in written.as_object().into_iter().flat_map(serde_json::Map::values) {
+        strings_in(path, content, &mut places);
+    }
+    let mut selectors: Vec<Selector> = fault.selectors().into_iter().cloned().collect();
+    selectors.sort();
+    selectors.dedup();
+    let located = |selector: &Selector| {
+        let places = places.get(selector.word()).cloned().unwrap_or_default();
+        places.into_iter().map(|path| (path, selector.clone())).collect::<Vec<_>>()
+    };
+    selectors.iter().flat_map(located).collect()
+}
+
+fn strings_in(path: &Path, value: &Value, places: &mut BTreeMap<String, Vec<Path>>) {
+    match value {
+        Value::String(text) => places.entry(text.clone()).or_default().push(path.clone()),
+        Value::Object(fields) => {
+            for (name, value) in fields {
+                strings_in(&path.field(name), value, places);
+            }
+        }
+        Value::Array(items) => {
+            for (place, value) in items.iter().enumerate() {
+                strings_in(&path.item(place), value, places);
+            }
+        }
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
+    }
+}

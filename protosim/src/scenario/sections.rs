@@ -1,0 +1,93 @@
+//! The sections of a scenario file that belong to a guest.
+
+use std::fmt::Debug;
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::source_location::Path;
+use super::validate::Validation;
+use crate::faults::Selector;
+
+/// A value that a scenario file can hold.
+pub trait Section:
+    Clone + Debug + Eq + Serialize + DeserializeOwned + JsonSchema + Send + Sync + 'static
+{
+}
+
+impl<T> Section for T where
+    T: Clone + Debug + Eq + Serialize + DeserializeOwned + JsonSchema + Send + Sync + 'static
+{
+}
+
+/// The section `cluster` of a scenario: the servers, the clients, and their configuration.
+pub trait Cluster: Section + Default {
+    /// Words for servers by role, such as `primary`. They may be used wherever a scenario names
+    /// nodes.
+    const ROLES: &'static [&'static str];
+
+    /// The number of servers. They are the first nodes.
+    fn servers(&self) -> u8;
+
+    /// The number of clients. They follow the servers.
+    fn clients(&self) -> u8;
+
+    /// Changes the number of servers.
+    fn set_servers(&mut self, count: u8);
+
+    /// Changes the number of clients.
+    fn set_clients(&mut self, count: u8);
+
+    /// Reports each value that no cluster can have.
+    fn validate(&self, validation: &mut Validation<'_>, path: &Path);
+
+    /// Clusters in which one more value has its default. The shrinker tries them.
+    fn plainer(&self) -> Vec<Self> {
+        Vec::new()
+    }
+
+    /// Clusters in which rare events need fewer requests, such as those with a shorter log. The
+    /// shrinker tries them.
+    fn smaller(&self) -> Vec<Self> {
+        Vec::new()
+    }
+}
+
+/// The section `workload` of a scenario: the requests of clients that no step lists.
+pub trait Workload: Section {
+    /// The number of requests of all clients together before the faults stop.
+    fn requests(&self) -> u32;
+
+    /// How many operations `client` requests. The shares of all `clients` add up to
+    /// [`Self::requests`].
+    fn share(&self, client: u8, clients: u8) -> u32 {
+        let (count, rest) =
+            (self.requests() / u32::from(clients), self.requests() % u32::from(clients));
+        count + u32::from(u32::from(client) < rest)
+    }
+
+    /// The same workload with another number of requests.
+    #[must_use]
+    fn with_requests(&self, count: u32) -> Self;
+
+    /// Reports each value that no workload can have.
+    fn validate(&self, validation: &mut Validation<'_>, path: &Path);
+
+    /// Simpler workloads. The shrinker tries them.
+    fn plainer(&self) -> Vec<Self> {
+        Vec::new()
+    }
+}
+
+/// The state that a step can expect of nodes at its moment.
+pub trait Expectation: Section + std::fmt::Display {
+    /// The nodes that it is about, if it names a single group.
+    fn nodes(&self) -> Option<&Selector>;
+
+    /// Reports each value that makes no sense.
+    fn validate(&self, validation: &mut Validation<'_>, path: &Path);
+
+    /// Renames all nodes in it. Returns `false` if `rename` does for any of them.
+    fn rename(&mut self, rename: &mut dyn FnMut(&mut Selector) -> bool) -> bool;
+}
