@@ -37,7 +37,7 @@ fuzz_target!(|input: &[u8]| {
     for bytes in [input, &bytes] {
         let incomplete = Incomplete::read(Checksum::of(bytes), bytes);
         // A checkpoint that lists pages stays incomplete without them.
-        let Some(checkpoint) = incomplete.and_then(|it| it.finish().ok()) else { continue };
+        let Some(checkpoint) = incomplete.and_then(Incomplete::finish) else { continue };
         let mut clients = ClientTable::default();
         let mut service = Bytes(Vec::new());
         checkpoint.restore(&mut clients, &mut service);
