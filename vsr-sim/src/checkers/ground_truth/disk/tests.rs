@@ -5,6 +5,7 @@ use vsr_core::configuration::SECTOR_SIZE;
 
 use super::*;
 use crate::checkers::test_support::{Echo, record_at};
+use crate::cluster::founding;
 
 /// A version of the superblock whose parent is version 1 of view 4.
 #[expect(clippy::unnecessary_wraps, reason = "a copy holds an optional version")]
@@ -24,7 +25,7 @@ fn new_disk() -> Disk {
     configuration.slots = 8;
     let mut disk = Disk::default();
     disk.reset(&configuration);
-    disk.root = ROOT;
+    disk.root = Some(Header { checksum: ROOT, ..founding::root() });
     disk
 }
 
