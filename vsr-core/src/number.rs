@@ -13,24 +13,28 @@ macro_rules! number {
             pub const ZERO: Self = Self(0);
 
             /// A number that was read from a file or a message.
+            #[inline]
             #[must_use]
             pub const fn new(number: u64) -> Self {
                 Self(number)
             }
 
             /// The number as an integer.
+            #[inline]
             #[must_use]
             pub const fn get(self) -> u64 {
                 self.0
             }
 
             /// The next number. Overflow would take five centuries at one per nanosecond.
+            #[inline]
             #[must_use]
             pub const fn next(self) -> Self {
                 Self(self.0 + 1)
             }
 
             /// The previous number. `None` for zero.
+            #[inline]
             #[must_use]
             pub const fn previous(self) -> Option<Self> {
                 match self.0.checked_sub(1) {
@@ -40,12 +44,14 @@ macro_rules! number {
             }
 
             /// The number increased by `distance`.
+            #[inline]
             #[must_use]
             pub const fn plus(self, distance: u64) -> Self {
                 Self(self.0 + distance)
             }
 
             /// The number decreased by `distance`, but at least zero.
+            #[inline]
             #[must_use]
             pub const fn minus(self, distance: u64) -> Self {
                 Self(self.0.saturating_sub(distance))
@@ -107,18 +113,21 @@ macro_rules! identity {
             pub const NONE: Self = Self(0);
 
             /// An identity that was drawn, or read from a file or a message.
+            #[inline]
             #[must_use]
             pub const fn new(number: u64) -> Self {
                 Self(number)
             }
 
             /// The identity as an integer.
+            #[inline]
             #[must_use]
             pub const fn get(self) -> u64 {
                 self.0
             }
 
             /// Whether this is [`Self::NONE`].
+            #[inline]
             #[must_use]
             pub const fn is_none(self) -> bool {
                 self.0 == 0
@@ -155,30 +164,35 @@ pub struct StartId(u64);
 
 impl StartId {
     /// The start number `incarnation`, with the random number `drawn`.
+    #[inline]
     #[must_use]
     pub const fn of(incarnation: Incarnation, drawn: u32) -> Self {
         Self(incarnation.get() << 32 | drawn as u64)
     }
 
     /// A start that was read from a file or a message.
+    #[inline]
     #[must_use]
     pub const fn new(number: u64) -> Self {
         Self(number)
     }
 
     /// The start as an integer.
+    #[inline]
     #[must_use]
     pub const fn get(self) -> u64 {
         self.0
     }
 
     /// The number of the start: the last 32 bits of its [`Incarnation`].
+    #[inline]
     #[must_use]
     pub const fn number(self) -> u64 {
         self.0 >> 32
     }
 
     /// The random part.
+    #[inline]
     #[must_use]
     pub const fn drawn(self) -> u64 {
         self.0 & u32::MAX as u64
@@ -203,12 +217,14 @@ impl StartHistory {
     pub const LENGTH: usize = 8;
 
     /// A history that was read from a file or a message.
+    #[inline]
     #[must_use]
     pub const fn new(tags: [u16; Self::LENGTH]) -> Self {
         Self(tags)
     }
 
     /// The history as integers.
+    #[inline]
     #[must_use]
     pub const fn get(self) -> [u16; Self::LENGTH] {
         self.0
@@ -249,6 +265,7 @@ impl ReplicaIndex {
     /// # Panics
     ///
     /// When `index` is not below [`REPLICA_COUNT_MAX`].
+    #[inline]
     #[must_use]
     pub const fn new(index: u8) -> Self {
         assert!(index < REPLICA_COUNT_MAX);
@@ -256,18 +273,21 @@ impl ReplicaIndex {
     }
 
     /// The replica at `index`. `None` if no cluster can have one.
+    #[inline]
     #[must_use]
     pub const fn checked(index: u8) -> Option<Self> {
         if index < REPLICA_COUNT_MAX { Some(Self(index)) } else { None }
     }
 
     /// The position as an integer.
+    #[inline]
     #[must_use]
     pub const fn get(self) -> u8 {
         self.0
     }
 
     /// The position as an array index.
+    #[inline]
     #[must_use]
     pub const fn index(self) -> usize {
         self.0 as usize
@@ -289,12 +309,14 @@ impl ClientId {
     pub const NONE: Self = Self(0);
 
     /// A number that the client has drawn.
+    #[inline]
     #[must_use]
     pub const fn new(number: u128) -> Self {
         Self(number)
     }
 
     /// The number as an integer.
+    #[inline]
     #[must_use]
     pub const fn get(self) -> u128 {
         self.0

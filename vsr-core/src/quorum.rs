@@ -20,6 +20,7 @@ impl Quorums {
     /// # Panics
     ///
     /// When `replica_count` is 0 or above [`REPLICA_COUNT_MAX`].
+    #[inline]
     #[must_use]
     pub const fn of(replica_count: u8) -> Self {
         assert!(replica_count > 0);
@@ -28,6 +29,7 @@ impl Quorums {
     }
 
     /// The quorums among `members`.
+    #[inline]
     #[must_use]
     pub const fn among(members: ReplicaSet) -> Self {
         let count = members.count();
@@ -48,12 +50,14 @@ impl Quorums {
     }
 
     /// The replicas that have a vote.
+    #[inline]
     #[must_use]
     pub const fn members(&self) -> ReplicaSet {
         self.members
     }
 
     /// The number of members.
+    #[inline]
     #[must_use]
     pub const fn replica_count(&self) -> u8 {
         self.members.count()
@@ -61,36 +65,42 @@ impl Quorums {
 
     /// The number of replicas that must have an operation durably before it is committed, including
     /// the primary.
+    #[inline]
     #[must_use]
     pub const fn replication(&self) -> u8 {
         self.replication
     }
 
     /// The number of votes to leave a view, and of promises to start the next one.
+    #[inline]
     #[must_use]
     pub const fn view_change(&self) -> u8 {
         self.view_change
     }
 
     /// The number of nacks that prove that an operation was never committed.
+    #[inline]
     #[must_use]
     pub const fn nack(&self) -> u8 {
         self.nack
     }
 
     /// Whether `set` can commit.
+    #[inline]
     #[must_use]
     pub const fn is_replication_quorum(&self, set: ReplicaSet) -> bool {
         set.both(self.members).count() >= self.replication
     }
 
     /// Whether `set` can change the view.
+    #[inline]
     #[must_use]
     pub const fn is_view_change_quorum(&self, set: ReplicaSet) -> bool {
         set.both(self.members).count() >= self.view_change
     }
 
     /// Whether the nacks of `set` prove that an operation was never committed.
+    #[inline]
     #[must_use]
     pub const fn is_nack_quorum(&self, set: ReplicaSet) -> bool {
         set.both(self.members).count() >= self.nack
@@ -109,6 +119,7 @@ impl Quorums {
     }
 
     /// The number of replicas that may crash (f).
+    #[inline]
     #[must_use]
     pub const fn tolerated(&self) -> u8 {
         self.replica_count() - self.view_change
@@ -124,6 +135,7 @@ impl ReplicaSet {
     pub const EMPTY: Self = Self(0);
 
     /// The first `count` replicas.
+    #[inline]
     #[must_use]
     pub const fn first(count: u8) -> Self {
         Self((1 << count) - 1)
@@ -139,30 +151,35 @@ impl ReplicaSet {
     }
 
     /// The set with one bit for each replica. `None` if a bit is set for no replica.
+    #[inline]
     #[must_use]
     pub const fn from_bits(bits: u8) -> Option<Self> {
         if bits >> REPLICA_COUNT_MAX == 0 { Some(Self(bits)) } else { None }
     }
 
     /// One bit for each replica.
+    #[inline]
     #[must_use]
     pub const fn bits(self) -> u8 {
         self.0
     }
 
     /// The replicas in both sets.
+    #[inline]
     #[must_use]
     pub const fn both(self, other: Self) -> Self {
         Self(self.0 & other.0)
     }
 
     /// The replicas in either set.
+    #[inline]
     #[must_use]
     pub const fn either(self, other: Self) -> Self {
         Self(self.0 | other.0)
     }
 
     /// The replicas that are not in `other`.
+    #[inline]
     #[must_use]
     pub const fn without(self, other: Self) -> Self {
         Self(self.0 & !other.0)
@@ -182,6 +199,7 @@ impl ReplicaSet {
     }
 
     /// Whether the set contains `replica`.
+    #[inline]
     #[must_use]
     pub const fn contains(self, replica: ReplicaIndex) -> bool {
         self.0 & (1 << replica.get()) != 0
@@ -193,6 +211,7 @@ impl ReplicaSet {
     }
 
     /// The number of replicas in the set.
+    #[inline]
     #[must_use]
     pub const fn count(self) -> u8 {
         // The set has at most eight bits.

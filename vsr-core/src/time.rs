@@ -15,24 +15,28 @@ impl Instant {
     pub const ZERO: Self = Self(0);
 
     /// `ns` nanoseconds after the origin.
+    #[inline]
     #[must_use]
     pub const fn from_ns(ns: u64) -> Self {
         Self(ns)
     }
 
     /// Nanoseconds since the origin.
+    #[inline]
     #[must_use]
     pub const fn as_ns(self) -> u64 {
         self.0
     }
 
     /// The instant `span` later.
+    #[inline]
     #[must_use]
     pub const fn plus(self, span: Duration) -> Self {
         Self(self.0.saturating_add(span.0))
     }
 
     /// The time since `earlier`, or zero if it lies in the future.
+    #[inline]
     #[must_use]
     pub const fn since(self, earlier: Self) -> Duration {
         Duration(self.0.saturating_sub(earlier.0))
@@ -44,30 +48,35 @@ impl Duration {
     pub const ZERO: Self = Self(0);
 
     /// A span of `ns` nanoseconds.
+    #[inline]
     #[must_use]
     pub const fn from_ns(ns: u64) -> Self {
         Self(ns)
     }
 
     /// A span of `us` microseconds, at most the longest one.
+    #[inline]
     #[must_use]
     pub const fn from_us(us: u64) -> Self {
         Self(us.saturating_mul(1_000))
     }
 
     /// A span of `ms` milliseconds, at most the longest one.
+    #[inline]
     #[must_use]
     pub const fn from_ms(ms: u64) -> Self {
         Self(ms.saturating_mul(1_000_000))
     }
 
     /// Nanoseconds.
+    #[inline]
     #[must_use]
     pub const fn as_ns(self) -> u64 {
         self.0
     }
 
     /// The span multiplied by `factor`, at most the longest one.
+    #[inline]
     #[must_use]
     pub const fn times(self, factor: u64) -> Self {
         Self(self.0.saturating_mul(factor))

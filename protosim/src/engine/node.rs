@@ -16,6 +16,7 @@ impl NodeIndex {
     ///
     /// # Panics
     /// If `index` isn't less than [`Self::COUNT_MAX`].
+    #[inline]
     #[must_use]
     pub const fn new(index: u8) -> Self {
         assert!(index < Self::COUNT_MAX);
@@ -23,12 +24,14 @@ impl NodeIndex {
     }
 
     /// The index.
+    #[inline]
     #[must_use]
     pub const fn number(self) -> u8 {
         self.0
     }
 
     /// The index, for tables of nodes.
+    #[inline]
     #[must_use]
     pub const fn index(self) -> usize {
         self.0 as usize
@@ -55,12 +58,14 @@ impl Incarnation {
     pub const FIRST: Self = Self(0);
 
     /// The number of earlier boots.
+    #[inline]
     #[must_use]
     pub const fn number(self) -> u32 {
         self.0
     }
 
     /// The next process.
+    #[inline]
     #[must_use]
     pub const fn next(self) -> Self {
         Self(self.0 + 1)
@@ -76,6 +81,7 @@ impl NodeSet {
     pub const EMPTY: Self = Self(0);
 
     /// The first `count` nodes.
+    #[inline]
     #[must_use]
     pub const fn first(count: u8) -> Self {
         assert!(count <= NodeIndex::COUNT_MAX);
@@ -83,12 +89,14 @@ impl NodeSet {
     }
 
     /// The set of one node.
+    #[inline]
     #[must_use]
     pub const fn only(node: NodeIndex) -> Self {
         Self(1 << node.0)
     }
 
     /// Whether `node` belongs to the set.
+    #[inline]
     #[must_use]
     pub const fn contains(self, node: NodeIndex) -> bool {
         self.0 >> node.0 & 1 == 1
@@ -105,30 +113,35 @@ impl NodeSet {
     }
 
     /// The nodes in either set.
+    #[inline]
     #[must_use]
     pub const fn union(self, other: Self) -> Self {
         Self(self.0 | other.0)
     }
 
     /// The nodes in both sets.
+    #[inline]
     #[must_use]
     pub const fn intersection(self, other: Self) -> Self {
         Self(self.0 & other.0)
     }
 
     /// The nodes of this set that aren't in `other`.
+    #[inline]
     #[must_use]
     pub const fn difference(self, other: Self) -> Self {
         Self(self.0 & !other.0)
     }
 
     /// Whether the set is empty.
+    #[inline]
     #[must_use]
     pub const fn is_empty(self) -> bool {
         self.0 == 0
     }
 
     /// The number of nodes.
+    #[inline]
     #[must_use]
     pub const fn count(self) -> u32 {
         self.0.count_ones()

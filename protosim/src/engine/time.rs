@@ -38,24 +38,28 @@ macro_rules! moment {
             pub const MAX: Self = Self(u64::MAX);
 
             /// `ns` nanoseconds after the origin.
+            #[inline]
             #[must_use]
             pub const fn from_ns(ns: u64) -> Self {
                 Self(ns)
             }
 
             /// Nanoseconds since the origin.
+            #[inline]
             #[must_use]
             pub const fn as_ns(self) -> u64 {
                 self.0
             }
 
             /// The time `span` later, or the maximum.
+            #[inline]
             #[must_use]
             pub const fn plus(self, span: Span) -> Self {
                 Self(self.0.saturating_add(span.0))
             }
 
             /// The duration since `earlier`, or zero if `earlier` is later.
+            #[inline]
             #[must_use]
             pub const fn since(self, earlier: Self) -> Span {
                 Span(self.0.saturating_sub(earlier.0))
@@ -70,12 +74,14 @@ moment!(WallTime);
 
 impl WallTime {
     /// The time `span` earlier, or zero.
+    #[inline]
     #[must_use]
     pub const fn minus(self, span: Span) -> Self {
         Self(self.0.saturating_sub(span.0))
     }
 
     /// The time shifted by `by_ns` nanoseconds. It stops at either end of the range.
+    #[inline]
     #[must_use]
     pub const fn shifted(self, by_ns: i64) -> Self {
         Self(self.0.saturating_add_signed(by_ns))
@@ -97,48 +103,56 @@ impl Span {
     }
 
     /// `ns` nanoseconds.
+    #[inline]
     #[must_use]
     pub const fn from_ns(ns: u64) -> Self {
         Self(ns)
     }
 
     /// `us` microseconds.
+    #[inline]
     #[must_use]
     pub const fn from_us(us: u64) -> Self {
         Self(us.saturating_mul(1_000))
     }
 
     /// `ms` milliseconds.
+    #[inline]
     #[must_use]
     pub const fn from_ms(ms: u64) -> Self {
         Self(ms.saturating_mul(1_000_000))
     }
 
     /// `s` seconds.
+    #[inline]
     #[must_use]
     pub const fn from_secs(s: u64) -> Self {
         Self(s.saturating_mul(1_000_000_000))
     }
 
     /// Nanoseconds.
+    #[inline]
     #[must_use]
     pub const fn as_ns(self) -> u64 {
         self.0
     }
 
     /// The sum, or the maximum.
+    #[inline]
     #[must_use]
     pub const fn plus(self, other: Self) -> Self {
         Self(self.0.saturating_add(other.0))
     }
 
     /// The product, or the maximum.
+    #[inline]
     #[must_use]
     pub const fn times(self, factor: u64) -> Self {
         Self(self.0.saturating_mul(factor))
     }
 
     /// `percent` of the span.
+    #[inline]
     #[must_use]
     pub const fn percent(self, percent: u64) -> Self {
         Self(self.0.saturating_mul(percent) / 100)
