@@ -35,6 +35,8 @@ pub struct Disk {
     newest: Record,
     writing: Option<Versioned>,
     durable: Versioned,
+    /// The area of the durable version, 0 or 1. Not every version is written.
+    area: u64,
 }
 
 /// A version, and the length of its log.
@@ -54,8 +56,9 @@ pub fn read<P: Protocol>(out: &mut Output<'_, '_, P>) {
 impl Disk {
     /// Takes the newest intact state from both areas.
     pub fn recover(&mut self, bytes: &[u8]) -> State {
-        let records = bytes.chunks(AREA as usize).filter_map(decode);
-        self.newest = records.max_by_key(|record| record.version).unwrap_or_default();
+        let areas = (0..).zip(bytes.chunks(AREA as usize));
+        let records = areas.filter_map(|(area, bytes)| Some((area, decode(bytes)?)));
+        (self.area, self.newest) = records.max_by_key(|(_, it)| it.version).unwrap_or_default();
         self.durable = self.newest.versioned();
         self.newest.state.clone()
     }
@@ -68,7 +71,7 @@ impl Disk {
         let version = self.newest.version;
         if self.writing.is_none() && self.durable.version < version {
             self.writing = Some(self.newest.versioned());
-            out.write(Token(version), version % 2 * u64::from(AREA), &encode(&self.newest));
+            out.write(Token(version), (1 - self.area) * u64::from(AREA), &encode(&self.newest));
         }
         version
     }
@@ -78,7 +81,7 @@ impl Disk {
         if let Some(written) = self.writing.take()
             && is_durable
         {
-            self.durable = written;
+            (self.durable, self.area) = (written, 1 - self.area);
         }
     }
 

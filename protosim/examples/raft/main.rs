@@ -38,6 +38,7 @@ fn test(bugs: &[Bug]) -> Test<Raft> {
         .always("committed-entries-agree", |log, servers| {
             committed_stays(log, servers, |_, _| true)
         })
+        .always("durable-state-stays", durable_state_stays)
         .sometimes("long-log", |servers| servers.latest().1.durable.log.len() > 50)
 }
 
@@ -50,6 +51,22 @@ fn one_leader_per_term(
     match raft.is_leader().then(|| *leaders.entry(term).or_insert(me)) {
         Some(other) if other != me => {
             Err(format!("term {term} has two leaders, r{other} and r{me}"))
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// A restart finds the state that the server has relied on. Such a loss harms a client only after
+/// further faults, so the other properties need far more seeds.
+fn durable_state_stays(
+    versions: &mut BTreeMap<u8, u64>,
+    servers: &Servers<'_, Raft>,
+) -> Result<(), String> {
+    let (me, raft) = servers.latest();
+    let Some(version) = raft.durable_version() else { return Ok(()) };
+    match versions.insert(me, version) {
+        Some(before) if version < before => {
+            Err(format!("version {before} was durable, but the disk has version {version}"))
         }
         Some(_) | None => Ok(()),
     }
@@ -98,7 +115,7 @@ mod tests {
 
     #[test]
     fn raft_is_linearizable() {
-        test(&[]).seeds(0..500).run();
+        test(&[]).regressions("examples/raft/regressions").seeds(0..500).run();
     }
 
     /// About one seed in 1,500 shows this bug. The range is short, so that the test is fast.

@@ -196,6 +196,11 @@ impl Raft {
         matches!(self.role, Role::Leader { .. })
     }
 
+    /// The newest version of the state that is durable, once the server has read its disk.
+    pub fn durable_version(&self) -> Option<u64> {
+        (!matches!(self.role, Role::Booting)).then(|| self.disk.durable_version())
+    }
+
     /// The same server with planted bugs.
     pub fn with(self, bugs: &[Bug]) -> Self {
         Self { bugs: bugs.to_vec(), ..self }
