@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use protosim::Fields;
-use protosim::engine::{NodeIndex, Process as _, Seed, Span};
+use protosim::engine::{Mutation, NodeIndex, Process as _, Seed, Span};
 use protosim::faults::TriggerContext;
 use protosim::format::numbers_in;
 use protosim::guest::{ClientEvent, Guest, Relevance, Runner as _, Seen, Subject};
@@ -47,6 +47,8 @@ impl Guest for Vsr {
     const NAME: &'static str = "vsr-sim";
     const COMMAND: &'static str = "cargo run --release -p vsr-sim --";
     const SCENARIOS: &'static str = "scenarios";
+    const MUTATIONS: &'static [Mutation] =
+        &[Mutation::ExecutedTwice, Mutation::EarlierAnswer, Mutation::AlteredAnswer];
 
     type Node = Node;
     type Service = AnyService;

@@ -22,7 +22,7 @@ fn restart_loop_is_shrunk_and_explained() {
 
 #[test]
 fn mutate_finds_that_the_test_needs_each_fsync() {
-    let tried = test(Mistake::None).seeds(0..12).mutate().unwrap();
+    let tried = test(Mistake::None).seeds(0..12).mutate().unwrap().tried;
     let missed = tried.iter().filter(|tried| tried.failure.is_none()).map(|tried| tried.mutation);
     assert_eq!((tried.len(), missed.collect()), (7, vec![Mutation::SlowClock]));
 }

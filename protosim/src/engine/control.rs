@@ -86,6 +86,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
                 self.counters.commands_dropped += 1;
             }
             Scheduled::Drain { .. }
+            | Scheduled::WrittenEarly { .. }
             | Scheduled::Wake { .. }
             | Scheduled::Boot { .. }
             | Scheduled::TakeWaiting { .. } => {}

@@ -37,6 +37,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
             Scheduled::Arrive { packet } => self.arrive(packet),
             Scheduled::Deliver { packet } => self.deliver(packet),
             Scheduled::Written { write } => self.written(write),
+            Scheduled::WrittenEarly { write } => self.written_early(write),
             Scheduled::Read { read } => self.read(read),
             Scheduled::Wake { node } => self.wake(node),
             Scheduled::Command { node, command } => self.command_arrives(node, command),
@@ -176,8 +177,20 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         self.effects.recycle(write.bytes);
         if let WriteState::Done(result) = state
             && self.is_live(node, incarnation)
+            && self.setup.mutation_of(node) != Some(Mutation::DurableTooEarly)
         {
             self.step(node, Input::Written { token: write.token, result });
+        }
+    }
+
+    /// Reports a write that is still under way. Its completion comes later and frees the slot.
+    #[cold]
+    fn written_early(&mut self, slot: u32) {
+        let Write { node, incarnation, token, .. } = *self.disk.writes.get(slot);
+        if self.is_live(node, incarnation)
+            && !self.must_wait(node, Scheduled::WrittenEarly { write: slot })
+        {
+            self.step(node, Input::Written { token, result: Ok(()) });
         }
     }
 
@@ -458,6 +471,9 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         self.trace.add(node_words(tag::WRITE_STARTED, node, place.0.0, words));
         let write = Write::new((node, incarnation), self.now, token, place, bytes);
         let (slot, delay) = self.disk.start_write(write);
+        if self.setup.mutation_of(node) == Some(Mutation::DurableTooEarly) {
+            self.queue.push(self.now, Scheduled::WrittenEarly { write: slot });
+        }
         self.queue.push(self.now.plus(delay), Scheduled::Written { write: slot });
         self.observer.write_started(self.now, self.disk.writes.get(slot), &self.disk);
         self.see(WorldEvent::WriteStarted, place.0.0, (node, None), None);

@@ -14,6 +14,8 @@ pub enum Mutation {
     DeadlinesIgnored,
     /// The first server handles nothing after its first restart.
     NoRecovery,
+    /// A write is reported durable when it starts. A crash can still lose it.
+    DurableTooEarly,
     /// A restart loses the last write that was reported durable.
     LastWriteLost,
     /// A restart loses everything.
@@ -24,6 +26,8 @@ pub enum Mutation {
     ExecutedTwice,
     /// A server answers each request like the one before.
     EarlierAnswer,
+    /// One bit of each answer is wrong. Only a guest whose answers are bytes can make this mistake.
+    AlteredAnswer,
     /// `fsync` of a file does nothing.
     FileSyncIgnored,
     /// `fsync` of a folder does nothing.
@@ -36,6 +40,7 @@ impl Mutation {
         let others = [
             Self::DeadlinesIgnored,
             Self::NoRecovery,
+            Self::DurableTooEarly,
             Self::LastWriteLost,
             Self::DiskLost,
             Self::SlowClock,

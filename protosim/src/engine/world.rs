@@ -158,6 +158,8 @@ pub(super) enum Scheduled {
     Deliver { packet: u32 },
     /// A write completes.
     Written { write: u32 },
+    /// A write that has just started is reported, for [`Mutation::DurableTooEarly`].
+    WrittenEarly { write: u32 },
     /// A read completes.
     Read { read: u32 },
     /// A deadline may be due.

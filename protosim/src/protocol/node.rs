@@ -181,6 +181,13 @@ impl<P: Protocol> Node<P> {
         u8::try_from(kind).expect("at most 60 kinds")
     }
 
+    /// Whether the server makes this mistake, and not the engine. A message that the engine ignores
+    /// would also block all later ones of its connection.
+    pub(super) fn makes(mutation: Mutation) -> bool {
+        let kinds = OWN_KINDS..OWN_KINDS + P::MESSAGES.len();
+        matches!(mutation, Mutation::MessageIgnored(kind) if kinds.contains(&kind.into()))
+    }
+
     /// The protocol, if the node is a server.
     #[must_use]
     pub const fn server(&self) -> Option<&P> {
@@ -320,13 +327,22 @@ impl<P: Protocol> Server<P> {
     fn run(&mut self, now: LocalTime, input: Input<'_, P>, context: &mut Context<'_, Node<P>>) {
         self.step = StepKind { input: name_of(&input), leads: self.leads };
         let (machines, step, shell) = (self.machines, self.step, &mut self.shell);
-        let executes_twice = shell.mutation == Some(Mutation::ExecutedTwice);
-        let again = if executes_twice { twin_of(&input) } else { None };
+        let again = match (shell.mutation, &input) {
+            (Some(Mutation::ExecutedTwice), Input::Request { request, operation }) => {
+                shell.twin.replace((twin_of(*request), operation.clone()))
+            }
+            (Some(Mutation::MessageIgnored(kind)), Input::Message { message, .. })
+                if Node::<P>::kind_of(message) == kind =>
+            {
+                return;
+            }
+            _ => None,
+        };
         let server = context.node().number();
         let mut out = Output { context, shell, machines, server, step, ended: None };
         self.protocol.step(now, input, &mut out);
-        if let Some(again) = again {
-            self.protocol.step(now, again, &mut out);
+        if let Some((request, operation)) = again {
+            self.protocol.step(now, Input::Request { request, operation }, &mut out);
         }
     }
 
@@ -336,11 +352,10 @@ impl<P: Protocol> Server<P> {
 }
 
 /// The same request from a client that does not exist, so that a server executes it again. The
-/// answer is dropped.
-fn twin_of<P: Protocol>(input: &Input<'_, P>) -> Option<Input<'static, P>> {
-    let Input::Request { request, operation } = input else { return None };
-    let request = Request { client: request.client | TWIN, ..*request };
-    Some(Input::Request { request, operation: operation.clone() })
+/// answer is dropped. It follows the next request, as a late copy would: a second write of the same
+/// value does harm only after another write.
+const fn twin_of(request: Request) -> Request {
+    Request { client: request.client | TWIN, ..request }
 }
 
 /// The bit in the name of a client that does not exist.

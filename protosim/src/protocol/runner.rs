@@ -97,7 +97,8 @@ impl<P: Protocol> Runner<P> {
         let (seed, mutation) = (scenario.seed, self.controls.mutation);
         let config = Config { servers, machines, seed, think_max, mutation, spec };
         let events_max = self.controls.events_max.unwrap_or(EVENTS_MAX);
-        let setup = run::setup(scenario, &self.controls, events_max);
+        let mut setup = run::setup(scenario, &self.controls, events_max);
+        setup.mutation.take_if(|(mutation, _)| Node::<P>::makes(*mutation));
         let monitor = Monitor::new(&self.spec, servers, clients);
         let mut world = World::new(Arc::new(config), setup, scenario.seed, (monitor, watch));
         run::prepare(scenario, &mut world, &self.controls);

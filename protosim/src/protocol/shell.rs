@@ -31,6 +31,8 @@ pub(super) struct Shell<P: Protocol> {
     pub(super) connections: Option<Connections<P::Message>>,
     /// The mistake that the run makes on purpose.
     pub(super) mutation: Option<Mutation>,
+    /// The request that is executed again after the next one, for [`Mutation::ExecutedTwice`].
+    pub(super) twin: Option<(Request, P::Operation)>,
     is_writing: bool,
     /// The effects after the write that the machine waits for.
     held: VecDeque<Effect<Node<P>>>,
@@ -43,6 +45,7 @@ impl<P: Protocol> Shell<P> {
             timers: BTreeMap::new(),
             connections: P::CONNECTIONS.then(|| Connections::new(machines, P::PATIENCE, boot)),
             mutation,
+            twin: None,
             is_writing: false,
             held: VecDeque::new(),
             waiting: VecDeque::new(),

@@ -16,7 +16,7 @@ use crate::engine::{Boot, Span};
 use crate::model::{HistoryVerdict, judge, nondeterministic, sequential};
 use crate::report::summary::Summary;
 use crate::scenario::{Overrides, Profile};
-use crate::search::mutate::Tried;
+use crate::search::review::Review;
 use crate::system::System;
 use crate::testing::{Failed, Sweep};
 
@@ -309,8 +309,8 @@ impl<P: Protocol> Test<P> {
     ///
     /// # Errors
     ///
-    /// When a seed fails without a mistake.
-    pub fn mutate(self) -> Result<Vec<Tried>, Failed> {
+    /// When all seeds fail without a mistake.
+    pub fn mutate(self) -> Result<Review, Failed> {
         self.into_sweep().mutate()
     }
 

@@ -7,6 +7,7 @@ pub mod moments;
 pub mod mutate;
 pub mod recording;
 pub mod regressions;
+pub mod review;
 pub mod settings;
 pub mod shards;
 pub mod shrink;

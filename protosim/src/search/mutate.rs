@@ -6,30 +6,18 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::channel;
 use std::thread;
 
+use super::review::{Detection, Review, Tried, mistake};
 use super::settings::Settings;
 use crate::engine::{Mutation, Seed};
 use crate::run::Outcome;
 use crate::system::System;
 
-/// What became of one mistake.
-#[derive(Clone, Debug)]
-pub struct Tried {
-    /// The mistake.
-    pub mutation: Mutation,
-    /// The seeds that ran.
-    pub runs: u64,
-    /// How many of them it changed.
-    pub changed: u64,
-    /// The first failing run.
-    pub failure: Option<Outcome>,
-}
-
-/// Runs `seeds` with each mistake until one fails. `done` gets the results in the order of the
-/// mistakes, each as soon as it is known. They do not depend on the number of threads.
+/// Runs `seeds` with each mistake until the test notices it. `done` gets the results in the order
+/// of the mistakes, each as soon as it is known. They do not depend on the number of threads.
 ///
 /// # Errors
 ///
-/// When a seed does not pass without a mistake, with the command that shows it.
+/// When all seeds fail without a mistake, with the command that shows one.
 ///
 /// # Panics
 ///
@@ -39,36 +27,89 @@ pub fn mutate(
     settings: Settings,
     seeds: &Range<u64>,
     jobs: usize,
-    done: &mut dyn FnMut(Tried),
-) -> Result<(), String> {
+    done: &mut dyn FnMut(&Tried),
+) -> Result<Review, String> {
     let seeds: Vec<Seed> = seeds.clone().map(Seed::new).collect();
-    let run = |system: &System, seed| system.runner().run(&system.draw(seed, &settings.of(seed)));
-    let mut unchanged = Vec::new();
-    in_parallel(&seeds, jobs, |seed| run(system, *seed), &mut |outcome| unchanged.push(outcome));
-    if let Some(Outcome { seed, .. }) = unchanged.iter().find(|it| it.finding().is_some()) {
+    let mut originals = Vec::new();
+    let original = |seed: &Seed| run(system, settings, *seed);
+    in_parallel(&seeds, jobs, original, &mut |outcome| originals.push(outcome));
+    let failing: Vec<Seed> =
+        originals.iter().filter(|it| it.finding().is_some()).map(|it| it.seed).collect();
+    let command = failing.first().map(|seed| {
         let (command, flags) = (system.names().command, settings.of(*seed).flags());
-        let seed = seed.number();
-        return Err(format!(
-            "seed {seed} fails without a mistake, so repair that first: {command} run --seed \
-             {seed}{flags}"
-        ));
+        format!("{command} run --seed {}{flags}", seed.number())
+    });
+    if let Some(command) = command.as_ref().filter(|_| failing.len() == seeds.len()) {
+        return Err(format!("all seeds fail without a mistake, so repair that first: {command}"));
     }
-    let try_one = |mutation: &Mutation| {
-        let mutant = system.with(*mutation);
-        let mut tried = Tried { mutation: *mutation, runs: 0, changed: 0, failure: None };
-        for (seed, before) in seeds.iter().zip(&unchanged) {
-            let outcome = run(&mutant, *seed);
-            tried.runs += 1;
-            tried.changed += u64::from(outcome.trace_hash != before.trace_hash);
-            if outcome.finding().is_some() {
-                tried.failure = Some(outcome);
-                break;
+    let failing = command.map(|command| (failing.len() as u64, command));
+    let mut review = Review { seeds: seeds.len() as u64, failing, tried: Vec::new() };
+    let try_one = |mutation: &Mutation| try_mistake(system, settings, *mutation, &originals);
+    in_parallel(&system.mutations(), jobs, try_one, &mut |tried| {
+        done(&tried);
+        review.tried.push(tried);
+    });
+    Ok(review)
+}
+
+fn run(system: &System, settings: Settings, seed: Seed) -> Outcome {
+    system.runner().run(&system.draw(seed, &settings.of(seed)))
+}
+
+/// Repeats the runs of `originals` with one mistake.
+///
+/// A mistake changes the course of a run, so a bug of the code itself may appear in another seed. A
+/// property that fails without the mistake thus counts only if it fails clearly more often with it.
+fn try_mistake(
+    system: &System,
+    settings: Settings,
+    mutation: Mutation,
+    originals: &[Outcome],
+) -> Tried {
+    let mutant = system.with(mutation);
+    let known = || originals.iter().filter_map(Outcome::finding).map(|finding| finding.property);
+    let (mut runs, mut changed, mut broken, mut repaired) = (0, 0, 0, 0);
+    let (mut failure, mut is_new) = (None, false);
+    for original in originals {
+        let outcome = run(&mutant, settings, original.seed);
+        runs += 1;
+        changed += u64::from(outcome.trace_hash != original.trace_hash);
+        match (original.finding(), outcome.finding()) {
+            (None, Some(finding)) => {
+                broken += 1;
+                is_new = known().all(|property| property != finding.property);
+                if is_new {
+                    failure = Some(outcome);
+                    break;
+                }
+                failure.get_or_insert(outcome);
             }
+            (Some(_), None) => repaired += 1,
+            (None, None) | (Some(_), Some(_)) => {}
         }
-        tried
+    }
+    let detection = if is_new || is_clearly_more(broken, repaired) {
+        Detection::Noticed
+    } else if broken > 0 {
+        Detection::Unclear
+    } else if changed > 0 || is_always_made(mutation, system) {
+        Detection::Missed
+    } else {
+        Detection::NoEffect
     };
-    in_parallel(&system.mutations(), jobs, try_one, done);
-    Ok(())
+    let failure = failure.filter(|_| detection == Detection::Noticed);
+    Tried { mutation, mistake: mistake(mutation, system), detection, runs, changed, failure }
+}
+
+/// McNemar's test: whether more seeds begin to fail than to pass, by three standard deviations.
+const fn is_clearly_more(broken: u64, repaired: u64) -> bool {
+    broken.saturating_sub(repaired).pow(2) > 9 * (broken + repaired)
+}
+
+/// Whether each run with requests makes this mistake. If no run changes, the operations are weak.
+fn is_always_made(mutation: Mutation, system: &System) -> bool {
+    let is_repeated = mutation == Mutation::ExecutedTwice && !system.has_client_machines();
+    system.has_clients() && (is_repeated || mutation == Mutation::EarlierAnswer)
 }
 
 /// Applies `work` to all items on several threads. `done` gets the results in the order of the
@@ -110,8 +151,9 @@ fn in_parallel<T: Sync, R: Send>(
 mod tests {
     use std::collections::BTreeMap;
 
+    use super::{Detection, Review, is_clearly_more};
     use crate::engine::Mutation;
-    use crate::protocol::{Input, Output, Protocol, test};
+    use crate::protocol::{Input, Output, Protocol, Test, test};
     use crate::scenario::Profile;
     use crate::{Boot, LocalTime};
 
@@ -140,23 +182,52 @@ mod tests {
         }
     }
 
-    /// The mistakes that change a run, and whether a test notices them whose clients add `step`.
-    fn noticed(step: u64) -> Vec<(Mutation, bool)> {
-        let count = |count: &mut u64, step: &u64| {
-            *count += step;
-            *count
-        };
-        let test = test::<Counter>().operations(move |_| step).model(|_| (), count);
-        let tried = test.servers(1).profile(Profile::Calm).seeds(0..10).mutate().unwrap();
-        let changing = tried.into_iter().filter(|tried| tried.changed > 0);
-        changing.map(|tried| (tried.mutation, tried.failure.is_some())).collect()
+    const WRONG_ANSWERS: [Mutation; 2] = [Mutation::ExecutedTwice, Mutation::EarlierAnswer];
+
+    fn count(count: &mut u64, step: &u64) -> u64 {
+        *count += step;
+        *count
+    }
+
+    fn review(test: Test<Counter>) -> Review {
+        test.servers(1).profile(Profile::Calm).seeds(0..10).mutate().unwrap()
+    }
+
+    /// The mistakes that are missed. The counter has no clock.
+    fn missed(test: Test<Counter>) -> Vec<Mutation> {
+        review(test).missed().map(|tried| tried.mutation).collect()
     }
 
     #[test]
     fn operations_that_change_nothing_hide_mistakes() {
-        let mistakes =
-            [Mutation::MessageIgnored(0), Mutation::ExecutedTwice, Mutation::EarlierAnswer];
-        assert_eq!(noticed(1), mistakes.map(|mistake| (mistake, true)));
-        assert_eq!(noticed(0), [(Mutation::MessageIgnored(0), true)]);
+        let adding = |step| test::<Counter>().operations(move |_| step).model(|_| (), count);
+        assert_eq!(missed(adding(1)), []);
+        assert_eq!(missed(adding(0)), WRONG_ANSWERS);
+        let text = review(adding(0)).to_string();
+        assert!(text.contains("does not notice that requests are executed twice"), "{text}");
+    }
+
+    #[test]
+    fn a_test_without_a_model_misses_wrong_answers() {
+        let adding = test::<Counter>().operations(|_| 1);
+        let test = adding.nondeterministic_model(|_| (), |(): &(), _, _| vec![()]);
+        assert_eq!(missed(test), WRONG_ANSWERS);
+    }
+
+    /// The counter forgets everything in a crash, so some seeds fail by themselves.
+    #[test]
+    fn a_bug_of_the_code_does_not_count_as_a_noticed_mistake() {
+        let test = test::<Counter>().operations(|_| 1).model(|_| (), count);
+        let review = test.servers(1).seeds(0..60).mutate().unwrap();
+        assert!(review.failing.is_some(), "{review}");
+        let of = |mutation| review.of(mutation).unwrap().detection;
+        assert_eq!(of(Mutation::ExecutedTwice), Detection::Noticed, "{review}");
+        assert_eq!(of(Mutation::DiskLost), Detection::NoEffect, "{review}");
+    }
+
+    #[test]
+    fn chance_is_not_clearly_more() {
+        assert!(is_clearly_more(10, 0) && is_clearly_more(60, 20));
+        assert!(!is_clearly_more(9, 0) && !is_clearly_more(30, 20) && !is_clearly_more(0, 50));
     }
 }

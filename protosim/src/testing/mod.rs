@@ -30,7 +30,8 @@ use crate::run::{Outcome, Verdict, panics};
 use crate::scenario::{Overrides, Profile, Scenario, file};
 use crate::search::explore::{ExplorePlan, drawn_bases, explore};
 use crate::search::moments::Places;
-use crate::search::mutate::{Tried, mutate};
+use crate::search::mutate::mutate;
+use crate::search::review::Review;
 use crate::search::shrink::Shrunk;
 use crate::search::sweep::{Drawn, Subject, SweepPlan, run_twice, sweep};
 use crate::system::{Runner, System};
@@ -200,13 +201,11 @@ impl Sweep {
     ///
     /// # Errors
     ///
-    /// When a seed fails without a mistake.
-    pub fn mutate(&self) -> Result<Vec<Tried>, Failed> {
+    /// When all seeds fail without a mistake.
+    pub fn mutate(&self) -> Result<Review, Failed> {
         panics::install();
-        let (settings, mut all) = (self.overrides.into(), Vec::new());
-        mutate(&self.system, settings, &self.seeds, self.jobs, &mut |tried| all.push(tried))
-            .map_err(Failed::because)?;
-        Ok(all)
+        mutate(&self.system, self.overrides.into(), &self.seeds, self.jobs, &mut |_| {})
+            .map_err(Failed::because)
     }
 
     fn outcome_in(&self, environment: &Environment) -> Result<Summary, Failed> {

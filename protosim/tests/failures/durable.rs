@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use protosim::engine::Mutation;
+use protosim::search::review::Detection;
 use protosim::{Boot, Input, LocalTime, Output, Protocol, Span, Test, Token};
 
 /// Counts on its disk, and tells the others how far it is.
@@ -59,21 +61,24 @@ impl Protocol for Tally {
     }
 }
 
-fn test(waits: bool) -> Test<Tally> {
+fn without_invariant(waits: bool) -> Test<Tally> {
     protosim::test::<Tally>()
         .boot(move |me, servers, boot| Tally { waits, ..Tally::boot(me, servers, boot) })
         .no_clients()
-        .always("told-is-durable", |told: &mut BTreeMap<u8, u64>, servers| {
-            let (me, server) = servers.latest();
-            for (peer, count) in &server.told {
-                let known = told.entry(*peer).or_default();
-                *known = *count.max(known);
-            }
-            match (server.count, told.get(&me)) {
-                (Some(count), Some(told)) if count < *told => Err(format!("{told} was told")),
-                _ => Ok(()),
-            }
-        })
+}
+
+fn test(waits: bool) -> Test<Tally> {
+    without_invariant(waits).always("told-is-durable", |told: &mut BTreeMap<u8, u64>, servers| {
+        let (me, server) = servers.latest();
+        for (peer, count) in &server.told {
+            let known = told.entry(*peer).or_default();
+            *known = *count.max(known);
+        }
+        match (server.count, told.get(&me)) {
+            (Some(count), Some(told)) if count < *told => Err(format!("{told} was told")),
+            _ => Ok(()),
+        }
+    })
 }
 
 #[test]
@@ -85,4 +90,16 @@ fn what_was_told_is_durable() {
 fn telling_too_early_is_found() {
     let failed = test(false).seeds(0..100).outcome().unwrap_err();
     assert!(failed.text.contains("told-is-durable"), "{failed}");
+}
+
+#[test]
+fn mutate_misses_lost_writes_without_the_invariant() {
+    for (test, expected) in
+        [(test(true), Detection::Noticed), (without_invariant(true), Detection::Missed)]
+    {
+        let review = test.seeds(0..10).mutate().unwrap();
+        for mutation in [Mutation::DurableTooEarly, Mutation::LastWriteLost, Mutation::DiskLost] {
+            assert_eq!(review.of(mutation).unwrap().detection, expected, "{review}");
+        }
+    }
 }

@@ -14,6 +14,7 @@ use super::founding;
 use super::node::{Blueprint, Node, client_id, instant, node_of};
 use super::service::{AnyService, Assignment, Script};
 use super::workload::Pace;
+use protosim::engine::Mutation;
 use protosim::engine::node::NodeIndex;
 use protosim::engine::process::{Boot, Context, Input};
 use protosim::engine::random::Seed;
@@ -68,6 +69,8 @@ pub struct ClientNode {
     pending: Option<Arc<[u8]>>,
     /// The last operation that a result has named.
     known: OpNumber,
+    /// The last result, for [`Mutation::EarlierAnswer`].
+    earlier: Option<Arc<[u8]>>,
     bytes: Vec<u8>,
 }
 
@@ -102,6 +105,7 @@ impl ClientNode {
             send_at: None,
             pending: None,
             known: OpNumber::ZERO,
+            earlier: None,
             bytes: Vec::new(),
         }
     }
@@ -225,7 +229,7 @@ impl ClientNode {
                 ClientEffect::Registered { session } => {
                     context.event(Event::Client(ClientEvent::Registered { session }));
                 }
-                ClientEffect::Completed { result, op, .. } => {
+                ClientEffect::Completed { mut result, op, .. } => {
                     assert!(
                         op >= self.known,
                         "a result is of {op}, and the last one of {}",
@@ -234,6 +238,9 @@ impl ClientNode {
                     self.known = op;
                     if let Some(operation) = self.pending.take() {
                         self.script.completed(&operation, &result);
+                    }
+                    if self.service.mutation == Some(Mutation::EarlierAnswer) {
+                        result = self.earlier.replace(Arc::clone(&result)).unwrap_or(result);
                     }
                     context.event(Event::Client(ClientEvent::Returned { result }));
                 }

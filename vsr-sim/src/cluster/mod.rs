@@ -12,6 +12,7 @@ pub mod history;
 pub mod key_value;
 pub mod load;
 pub mod monitor;
+mod mutated;
 pub mod node;
 mod old_copy;
 pub mod packet;

@@ -10,7 +10,9 @@ use serde_json::{Map, Value};
 use vsr_core::paged_map::PagedMap;
 use vsr_core::state_machine::StateMachine;
 
+use super::mutated::Mutated;
 use super::workload::Workload;
+use protosim::engine::Mutation;
 use protosim::engine::random::Seed;
 use protosim::engine::time::Time;
 use protosim::model::HistoryVerdict;
@@ -84,12 +86,26 @@ pub trait Service: fmt::Debug + Send + Sync {
 
 /// The replicated service of a run. The default is the key-value store.
 #[derive(Clone, Debug)]
-pub struct AnyService(Arc<dyn Service>);
+pub struct AnyService {
+    service: Arc<dyn Service>,
+    /// The mistake that `mutate` tries.
+    pub(crate) mutation: Option<Mutation>,
+}
 
 impl AnyService {
     /// Wraps `service`.
     pub fn new(service: impl Service + 'static) -> Self {
-        Self(Arc::new(service))
+        Self { service: Arc::new(service), mutation: None }
+    }
+
+    /// As [`Service::machine`], with the mistake that `mutate` tries.
+    #[must_use]
+    pub fn machine(&self) -> Machine {
+        let machine = self.service.machine();
+        match self.mutation {
+            Some(mutation) => Box::new(Mutated { machine, mutation }),
+            None => machine,
+        }
     }
 }
 
@@ -97,7 +113,7 @@ impl Deref for AnyService {
     type Target = dyn Service;
 
     fn deref(&self) -> &Self::Target {
-        &*self.0
+        &*self.service
     }
 }
 

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use protosim::engine::{Seed, Span};
+use protosim::engine::{Mutation, Seed, Span};
 use protosim::guest::Runner as _;
 use protosim::run::Verdict;
 use protosim::scenario::file::write_atomically;
@@ -14,7 +14,8 @@ use super::{Draw, Operations, SweepBuilder, sweep};
 use crate::cluster::service::AnyService;
 use crate::scenario::run::Runner;
 use crate::scenario::{Overrides, Profile, draw};
-use protosim::model::{Whole, sequential};
+use protosim::model::{Whole, nondeterministic, sequential};
+use protosim::search::review::Detection;
 
 /// A sum of bytes.
 #[derive(Debug, Default)]
@@ -213,4 +214,22 @@ fn pruned_runs_have_the_same_outcome() {
         *sum + u64::from(*sum > 9_000)
     };
     assert_eq!(judged_by(miscounts), (false, 1));
+}
+
+/// The checkers compare replicas with each other, so a mistake of all of them needs the model.
+#[test]
+fn mutate_misses_mistakes_of_the_service_without_a_model() {
+    let builder = || sweep::<Sum>().operations(Additions);
+    let anything = nondeterministic(|_: &u8| Whole, |(): &(), _, _: Option<&u64>| vec![()]);
+    for (sweep, expected) in [
+        (builder().model(specification), Detection::Noticed),
+        (builder().judged_by(anything), Detection::Missed),
+    ] {
+        let review = sweep.profile(Profile::Calm).replicas(3).requests(8).seeds(0..1).mutate();
+        let review = review.unwrap();
+        let of = |mutation| review.of(mutation).unwrap().detection;
+        assert_eq!([Mutation::ExecutedTwice, Mutation::AlteredAnswer].map(of), [expected; 2]);
+        let others = [Mutation::EarlierAnswer, Mutation::DurableTooEarly];
+        assert_eq!(others.map(of), [Detection::Noticed; 2], "{review}");
+    }
 }

@@ -69,6 +69,7 @@ impl guest::Runner<Vsr> for Runner {
 
     fn run_with(&mut self, scenario: &Scenario, watch: Watch<Vsr>) -> (Outcome, Watch<Vsr>) {
         self.comparison = self.measure_twin(scenario);
+        self.service.mutation = self.controls.mutation;
         let requests = scenario.workload.map_or(0, |workload| workload.requests);
         let is_long = requests >= self.pruning.requests;
         if !is_long || !watch.is_repeatable() {

@@ -14,6 +14,15 @@ fn the_bank_survives() {
     vsr_sim::sweep::<Bank>().operations(BankOperations).model(specification).seeds(0..300).run();
 }
 
+/// Lists what the test above does not notice. Add `-- --ignored --nocapture` to read it.
+#[test]
+#[ignore = "it runs the seeds again for each harmless mistake"]
+#[expect(clippy::print_stdout, reason = "the output of the test")]
+fn review() {
+    let sweep = vsr_sim::sweep::<Bank>().operations(BankOperations).model(specification);
+    println!("{}", sweep.seeds(0..300).mutate().unwrap());
+}
+
 /// Draws and decodes operations.
 struct BankOperations;
 
