@@ -352,8 +352,10 @@ impl<P: Protocol> Server<P> {
 }
 
 /// The same request from a client that does not exist, so that a server executes it again. The
-/// answer is dropped. It follows the next request, as a late copy would: a second write of the same
-/// value does harm only after another write.
+/// answer is dropped.
+///
+/// It follows the next request, as a late copy would. A second write of the same value does harm
+/// only after another write.
 const fn twin_of(request: Request) -> Request {
     Request { client: request.client | TWIN, ..request }
 }

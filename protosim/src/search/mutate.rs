@@ -101,7 +101,7 @@ fn try_mistake(
     Tried { mutation, mistake: mistake(mutation, system), detection, runs, changed, failure }
 }
 
-/// McNemar's test: whether more seeds begin to fail than to pass, by three standard deviations.
+/// A sign test: whether more seeds begin to fail than to pass, by three standard deviations.
 const fn is_clearly_more(broken: u64, repaired: u64) -> bool {
     broken.saturating_sub(repaired).pow(2) > 9 * (broken + repaired)
 }
