@@ -75,6 +75,8 @@ observations! {
     fn entry_lost(lost: &LostEntry<'_>);
     /// A copy of a superblock was written. `facts` contain it.
     fn superblock_written(written: &SuperblockWritten<'_>);
+    /// Bytes of a checkpoint were written.
+    fn checkpoint_written(written: &CheckpointWritten<'_>);
     /// A superblock names an intact checkpoint that was not checked yet. `facts` contain it.
     fn checkpoint_named(named: &NamedCheckpoint<'_>);
     /// A replica completed a step.
@@ -97,6 +99,14 @@ pub(super) struct Sent {
 pub(super) struct Answer<'a> {
     pub(super) reply: &'a Reply,
     pub(super) expected: &'a ExpectedReply,
+}
+
+/// A write to the zone of checkpoints.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct CheckpointWritten<'a> {
+    pub(super) replica: ReplicaIndex,
+    pub(super) offset: u64,
+    pub(super) bytes: &'a [u8],
 }
 
 /// A message and its receiver.

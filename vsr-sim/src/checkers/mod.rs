@@ -12,6 +12,7 @@ mod agreement;
 mod bounds;
 mod checker;
 mod checkpoint_equal;
+mod checkpoint_kept;
 mod coverage;
 mod determinism;
 mod eviction_idle;
@@ -86,6 +87,7 @@ type All = nested![
     eviction_truthful::EvictionTruthful,
     table_equal::TableEqual,
     checkpoint_equal::CheckpointEqual,
+    checkpoint_kept::CheckpointKept,
     repeated_fetch::RepeatedFetch,
     second_transfer::SecondTransfer,
     fair_order::FairOrder,

@@ -18,12 +18,9 @@ const TEXTS: &[&str] = &include!(concat!(env!("OUT_DIR"), "/scenarios.rs"));
 /// All scenarios that a correct cluster passes.
 static SCENARIOS: LazyLock<Vec<Scenario>> = LazyLock::new(|| {
     let parse = |text: &&str| super::parse(text).expect("the tests run every scenario");
-    // With further faults, a wrong state may spread by state transfer. A cluster that was founded
-    // without some replicas tolerates less than the budget of a run assumes.
+    // With further faults, a wrong state may spread by state transfer.
     let passes = |Scenario { expect, cluster, .. }: &Scenario| {
-        expect.verdict == ExpectedVerdict::Pass
-            && cluster.wrong_state.is_none()
-            && !cluster.founding
+        expect.verdict == ExpectedVerdict::Pass && cluster.wrong_state.is_none()
     };
     TEXTS.iter().map(parse).filter(passes).collect()
 });
@@ -104,10 +101,10 @@ fn join(
         Workload { think_max: usual.think_max.max(pause), ..usual }
     };
     // Without one of its members, a cluster may not survive corruption on another.
-    let budget = match (cluster.removal, drawn.budget) {
-        (Some(_), _) => Budget::Nothing,
-        (None, Budget::ByHand) => draw_disks::draw_budget(stream),
-        (None, budget) => budget,
+    let budget = match (cluster.removal.is_some() || cluster.founding, drawn.budget) {
+        (true, _) => Budget::Nothing,
+        (false, Budget::ByHand) => draw_disks::draw_budget(stream),
+        (false, budget) => budget,
     };
     let (workload, fates) = (Some(workload), kept.fates.clone());
     let expect = Expect { may_skip_requests: true, ..Expect::default() };

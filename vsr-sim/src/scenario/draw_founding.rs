@@ -7,7 +7,7 @@ use protosim::faults::{Fault, Selector, Step, StepDuration, Trigger, WorldEventN
 use super::{Action, Scenario};
 
 /// The share of these runs among those whose disks lose nothing, in parts per million.
-const FOUNDING_PPM: u32 = 80_000;
+const FOUNDING_PPM: u32 = 200_000;
 
 /// The moments of a founding.
 const MOMENTS: [(WorldEventName, &str); 5] = [

@@ -88,6 +88,18 @@ impl CheckpointZone {
         self.named.is_some() && (self.corrupt.is_empty() || !self.extents.iter().any(is_corrupt))
     }
 
+    /// Whether a write would change the intact checkpoint that the superblock names.
+    pub(super) fn is_changed_by(&self, offset: u64, bytes: &[u8]) -> bool {
+        let differs = |extent: &Range<u64>| {
+            let (start, end) =
+                (extent.start.max(offset), extent.end.min(offset + bytes.len() as u64));
+            start < end
+                && !self
+                    .is_as_written(start, &bytes[place_of(start - offset)..place_of(end - offset)])
+        };
+        self.extents.iter().any(differs) && self.is_intact()
+    }
+
     /// Whether the checkpoint that the superblock names has the byte at `offset`.
     pub(super) fn is_named(&self, offset: u64) -> bool {
         self.extents.iter().any(|extent| extent.contains(&offset))

@@ -140,6 +140,11 @@ impl Disk {
         self.checkpoints.write(offset, bytes);
     }
 
+    /// Whether a write would change the intact checkpoint that the superblock names.
+    pub(in super::super) fn changes_checkpoint(&self, offset: u64, bytes: &[u8]) -> bool {
+        self.checkpoints.is_changed_by(offset, bytes)
+    }
+
     /// Records that a fault changed a sector of a checkpoint to these bytes.
     pub(in super::super) fn corrupt_checkpoint(&mut self, offset: u64, bytes: &[u8]) {
         self.checkpoints.corrupt(offset, bytes);

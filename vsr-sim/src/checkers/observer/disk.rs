@@ -8,7 +8,9 @@ use vsr_core::number::{OpNumber, ReplicaIndex};
 use vsr_core::state_machine::StateMachine;
 use vsr_core::superblock::Superblock;
 
-use super::super::checker::{Checker as _, LostEntry, NamedCheckpoint, SuperblockWritten};
+use super::super::checker::{
+    Checker as _, CheckpointWritten, LostEntry, NamedCheckpoint, SuperblockWritten,
+};
 use super::super::coverage::CoverageMark;
 use super::super::ground_truth::{
     Claim, EntryId, Evidence, SuperblockState, WrongIn, body_in, entry_in,
@@ -36,6 +38,10 @@ impl<S: StateMachine> Checkers<S> {
     pub fn write_completed(&mut self, now: Time, written: &DiskBytes<'_>) {
         self.facts.now = now;
         self.write_ended(written.replica);
+        if let DiskBytes { replica, zone: Zone::Snapshots, offset, bytes } = *written {
+            let written = CheckpointWritten { replica, offset, bytes };
+            self.judge(|all, facts| all.checkpoint_written(facts, &written));
+        }
         self.disk_holds(written, "overwritten");
     }
 
