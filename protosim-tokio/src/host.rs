@@ -82,6 +82,7 @@ impl<O: Value, A: Value> Protocol for Host<O, A> {
         let cause = self.cause(now, &input);
         let (load, kernel) = (out.load(), self.computer.kernel());
         kernel.machines = out.machines();
+        kernel.disk.failure = out.disk_failure();
         let stress = load.is_slowed.then_some(self.stress);
         if std::mem::replace(&mut kernel.schedule.stress, stress).is_none() && load.is_slowed {
             out.event(self.stress.text());
@@ -104,7 +105,7 @@ impl<O: Value, A: Value> Protocol for Host<O, A> {
                 self.computer.start_process();
                 self.start_main(out);
             }
-            Input::Written { token, result } => kernel.disk_answered(token.0, result.is_ok()),
+            Input::Written { token, result } => kernel.disk_answered(token.0, result),
             Input::Drain => self.computer.tell_to_stop(),
             Input::Start
             | Input::Deadline
@@ -152,6 +153,7 @@ impl<O: Value, A: Value> Protocol for Host<O, A> {
             fields.add("exits", *count);
             fields.add("last_exit", last.as_str());
         }
+        kernel.shown.iter().for_each(|(name, text)| fields.add(name, text.as_str()));
     }
 
     fn around_run(seed: Seed, run: &mut dyn FnMut()) {
@@ -170,6 +172,18 @@ impl<O: Value, A: Value> Host<O, A> {
         let stress = Stress::of_seed(boot.seed.number());
         let (restart_at, batch, exits, request) = (None, None, None, None);
         Self { program, computer, restart_at, incarnation, stress, batch, exits, request }
+    }
+
+    /// The text of [`Machine::show`] with this name, if the current process has shown one.
+    #[must_use]
+    pub fn shown(&self, name: &str) -> Option<&str> {
+        self.computer.known_kernel().shown.get(name).map(String::as_str)
+    }
+
+    /// How the last process has ended since the machine started: the `Debug` text of its result.
+    #[must_use]
+    pub fn last_exit(&self) -> Option<&str> {
+        self.exits.as_ref().map(|(_, last)| last.as_str())
     }
 
     /// Says what the crash before this start has lost.

@@ -61,6 +61,13 @@ impl Machine {
         self.servers().filter(move |server| server.number() != self.me)
     }
 
+    /// Shows a fact about this server until its process ends. Reports have it in the state of the
+    /// server, and properties read it with [`Host::shown`](crate::Host::shown).
+    pub fn show(self, name: &'static str, fact: impl Display) {
+        let text = fact.to_string();
+        with(|kernel| kernel.shown.insert(name, text));
+    }
+
     /// Waits until the machine is told to stop, as by `SIGTERM`. Some time later, the server stops
     /// in any case, and starts again.
     ///

@@ -9,6 +9,7 @@ pub(crate) mod kernel {
 
     pub(crate) struct Kernel {
         pub(crate) kept: BTreeMap<TypeId, Box<dyn Any + Send>>,
+        pub(crate) shown: BTreeMap<&'static str, String>,
         pub(crate) is_stopping: watch::Sender<bool>,
     }
 
@@ -40,6 +41,18 @@ pub(crate) mod host {
     impl<O, A> Host<O, A> {
         pub(crate) fn new(program: Arc<Program<O, A>>, _: (u8, u8), _: &Boot) -> Self {
             Self(program)
+        }
+
+        /// A text that the server has shown.
+        #[must_use]
+        pub const fn shown(&self, _: &str) -> Option<&str> {
+            None
+        }
+
+        /// How the last process has ended.
+        #[must_use]
+        pub const fn last_exit(&self) -> Option<&str> {
+            None
         }
     }
 

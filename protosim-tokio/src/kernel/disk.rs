@@ -3,10 +3,14 @@
 
 use std::collections::BTreeMap;
 
+use protosim::engine::{DiskError, DiskFailureMode, WriteFault};
+
 use super::Kernel;
 
 #[derive(Debug, Default)]
 pub(crate) struct Disk {
+    /// What a fault makes fail in this step.
+    pub(crate) failure: DiskFailureMode,
     last: u64,
     started: Vec<u64>,
     /// Whether the writes that a thread waits for have succeeded.
@@ -14,6 +18,10 @@ pub(crate) struct Disk {
 }
 
 impl Disk {
+    pub(crate) fn is_full(&self) -> bool {
+        self.failure.writes == Some(WriteFault::Full)
+    }
+
     /// Starts a write, and returns its token.
     pub(crate) fn start(&mut self) -> u64 {
         self.last += 1;
@@ -39,9 +47,10 @@ impl Disk {
 }
 
 impl Kernel {
-    pub(crate) fn disk_answered(&mut self, token: u64, is_ok: bool) {
+    pub(crate) fn disk_answered(&mut self, token: u64, result: Result<(), DiskError>) {
         if let Some(done) = self.disk.done.get_mut(&token) {
-            *done = Some(is_ok);
+            // Bytes get their space when they are written, so `fsync` needs none.
+            *done = Some(matches!(result, Ok(()) | Err(DiskError::Full)));
             self.threads.disk_answered(token);
         }
     }

@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -120,6 +121,13 @@ impl Kernel {
     ) -> Result<usize, Errno> {
         let inode = self.inode(fd)?;
         let mut place = offset.unwrap_or(self.open_file_at(fd)?.position);
+        // The page cache serves some reads while the disk fails.
+        if self.disk.failure.reads
+            && place < self.volume.borrow().size(inode)
+            && self.entropy.next().is_multiple_of(2)
+        {
+            return Err(Errno(libc::EIO));
+        }
         let mut count = 0;
         for buffer in buffers {
             let read = self.volume.borrow().read(inode, place, buffer);
@@ -151,11 +159,51 @@ impl Kernel {
         let (is_appending, position) = (file.is_appending, file.position);
         let end = self.volume.borrow().size(inode);
         let place = if is_appending { end } else { offset.unwrap_or(position) };
+        self.find_space(inode, place, data.len() as u64)?;
         self.volume.borrow_mut().write(inode, place, &data)?;
         if offset.is_none() {
             self.open_file_at(fd)?.position = place + data.len() as u64;
         }
         Ok(data.len())
+    }
+
+    /// The bytes of a file from `offset` on. A full disk has space only for those that had it.
+    fn find_space(&self, inode: Inode, offset: u64, size: u64) -> Result<Range<usize>, Errno> {
+        let place = |place| usize::try_from(place).map_err(|_| Errno(libc::EFBIG));
+        let bytes = place(offset)?..place(offset.saturating_add(size))?;
+        if self.disk.is_full() && !self.volume.borrow().has_space(inode, bytes.clone()) {
+            return Err(Errno(libc::ENOSPC));
+        }
+        Ok(bytes)
+    }
+
+    /// Reserves space, so that writes succeed on a full disk.
+    pub(crate) fn reserve_file(&mut self, fd: i32, offset: u64, size: u64) -> Result<(), Errno> {
+        let inode = self.inode(fd)?;
+        let bytes = self.find_space(inode, offset, size)?;
+        if !self.is_dead {
+            self.volume.borrow_mut().reserve(inode, bytes);
+        }
+        Ok(())
+    }
+
+    /// Copies a whole file of at most `most` bytes into an empty one, without reading it. In all
+    /// other cases, the error makes programs read and write instead.
+    pub(crate) fn copy_file(&mut self, from: i32, to: i32, most: usize) -> Result<usize, Errno> {
+        let (original, copy) = (self.inode(from)?, self.inode(to)?);
+        let (start, place) = (self.open_file_at(from)?.position, self.open_file_at(to)?.position);
+        let [size, filled] = [original, copy].map(|inode| self.volume.borrow().size(inode));
+        if start >= size {
+            return Ok(0);
+        }
+        let is_healthy = !(self.is_dead || self.disk.is_full() || self.disk.failure.reads);
+        let is_whole = |count: &usize| *count <= most && [start, place, filled] == [0; 3];
+        let count = usize::try_from(size).ok().filter(|count| is_healthy && is_whole(count));
+        let count = count.ok_or(Errno(libc::EXDEV))?;
+        self.volume.borrow_mut().copy(original, copy);
+        self.open_file_at(from)?.position = size;
+        self.open_file_at(to)?.position = size;
+        Ok(count)
     }
 
     pub(crate) fn resize_file(&mut self, fd: i32, size: u64) -> Result<(), Errno> {

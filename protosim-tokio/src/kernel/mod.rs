@@ -91,6 +91,8 @@ pub(crate) struct Kernel {
     pub(crate) hidden_port: Option<u16>,
     /// What the program has printed.
     pub(crate) log: Vec<u8>,
+    /// The facts that the process shows to properties, by their names.
+    pub(crate) shown: BTreeMap<&'static str, String>,
     /// How the program of the server has ended.
     pub(crate) process_end: Option<String>,
     /// Whether the process is told to stop.
@@ -202,6 +204,7 @@ impl Kernel {
             panic: None,
             hidden_port: None,
             log: Vec::new(),
+            shown: BTreeMap::new(),
             process_end: None,
             is_stopping: watch::Sender::default(),
             call_end: None,
@@ -237,6 +240,7 @@ impl Kernel {
         self.descriptors = Descriptors::default();
         self.threads = Threads::default();
         self.idle = Idle::default();
+        self.shown.clear();
         self.is_stopping = watch::Sender::default();
         self.device = files::new_device();
     }

@@ -1,6 +1,7 @@
 //! The bytes of a file. Parts that were never written take no memory.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::rc::Rc;
 
 const PAGE_SIZE: usize = 4096;
@@ -11,6 +12,13 @@ pub(super) struct Sparse {
     size: usize,
     /// The pages that were written, by their number. All bytes after `size` are zero.
     pages: BTreeMap<usize, Rc<[u8; PAGE_SIZE]>>,
+    /// The pages that have space on the disk even if they were not written.
+    reserved: Vec<Range<usize>>,
+}
+
+/// The numbers of the pages with these bytes.
+const fn pages_of(bytes: Range<usize>) -> Range<usize> {
+    bytes.start / PAGE_SIZE..bytes.end.div_ceil(PAGE_SIZE)
 }
 
 /// The pages of a range: their numbers, the place in the page, and the place in the range.
@@ -51,8 +59,23 @@ impl Sparse {
         }
     }
 
+    /// Whether these bytes have space on the disk.
+    pub(super) fn has_space(&self, bytes: Range<usize>) -> bool {
+        let is_reserved = |page| self.reserved.iter().any(|pages| pages.contains(&page));
+        pages_of(bytes).all(|page| is_reserved(page) || self.pages.contains_key(&page))
+    }
+
+    pub(super) fn reserve(&mut self, bytes: Range<usize>) {
+        let new = pages_of(bytes);
+        self.reserved.retain(|old| old.start < new.start || old.end > new.end);
+        self.reserved.push(new);
+    }
+
     pub(super) fn resize(&mut self, size: usize) {
         if size < self.size {
+            for pages in &mut self.reserved {
+                pages.end = pages.end.min(size.div_ceil(PAGE_SIZE));
+            }
             self.pages.split_off(&size.div_ceil(PAGE_SIZE));
             if let Some(last) = self.pages.get_mut(&(size / PAGE_SIZE)) {
                 Rc::make_mut(last)[size % PAGE_SIZE..].fill(0);

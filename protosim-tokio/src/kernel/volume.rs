@@ -5,6 +5,7 @@
 //! a point in their order.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 
 use protosim::engine::Mutation;
 
@@ -75,6 +76,9 @@ impl Rename {
 enum Change {
     Write { offset: usize, data: Box<[u8]> },
     Resize(usize),
+    Reserve(Range<usize>),
+    /// The file becomes a copy of another one.
+    Copy(Sparse),
 }
 
 impl Change {
@@ -82,6 +86,8 @@ impl Change {
         match self {
             Self::Write { offset, data } => content.write(*offset, data),
             Self::Resize(size) => content.resize(*size),
+            Self::Reserve(bytes) => content.reserve(bytes.clone()),
+            Self::Copy(original) => content.clone_from(original),
         }
     }
 
@@ -419,6 +425,22 @@ impl Volume {
         let size = usize::try_from(size).map_err(|_| Errno(libc::EFBIG))?;
         self.change(inode, Change::Resize(size));
         Ok(())
+    }
+
+    /// Whether these bytes of a file were written or reserved.
+    pub(crate) fn has_space(&self, inode: Inode, bytes: Range<usize>) -> bool {
+        self.contents.get(&inode).is_none_or(|content| content.current.has_space(bytes))
+    }
+
+    pub(crate) fn reserve(&mut self, inode: Inode, bytes: Range<usize>) {
+        self.change(inode, Change::Reserve(bytes));
+    }
+
+    /// Gives a file the content of another one. Both share their memory.
+    pub(crate) fn copy(&mut self, from: Inode, to: Inode) {
+        if let Some(original) = self.contents.get(&from) {
+            self.change(to, Change::Copy(original.current.clone()));
+        }
     }
 
     fn change(&mut self, inode: Inode, change: Change) {

@@ -213,17 +213,18 @@ unsafe extern "C" fn posix_fadvise64(
     unsafe { posix_fadvise(fd, at, size, advice) }
 }
 
-/// The volume of a machine has a terabyte, and is nearly empty.
+/// The volume of a machine has a terabyte, and is nearly empty unless a fault fills it.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn fstatvfs64(fd: c_int, out: *mut statvfs64) -> c_int {
     if !is_simulated(fd) {
         return call_real!(fstatvfs64: fn(fd => c_int, out => *mut statvfs64) -> c_int);
     }
+    let free = if on_machine(|kernel| Ok(kernel.disk.is_full())) == Ok(true) { 0 } else { 1 << 28 };
     // SAFETY: zero is a valid value of every field, and the caller passes a place.
     unsafe {
         let mut found: statvfs64 = std::mem::zeroed();
         (found.f_bsize, found.f_frsize, found.f_namemax) = (4096, 4096, 255);
-        (found.f_blocks, found.f_bfree, found.f_bavail) = (1 << 28, 1 << 28, 1 << 28);
+        (found.f_blocks, found.f_bfree, found.f_bavail) = (1 << 28, free, free);
         out.write(found);
     }
     0
@@ -245,7 +246,7 @@ unsafe extern "C" fn sync_file_range(
     ) -> c_int)
 }
 
-/// Programs read and write instead.
+/// `std::fs::copy` calls it. A copy takes no time and no memory.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn copy_file_range(
     from: c_int,
@@ -255,8 +256,12 @@ unsafe extern "C" fn copy_file_range(
     count: usize,
     flags: c_uint,
 ) -> ssize_t {
+    if is_simulated(from) && is_simulated(to) && from_at.is_null() && to_at.is_null() {
+        return answer(size(on_machine(|kernel| kernel.copy_file(from, to, count))));
+    }
     if is_simulated(from) || is_simulated(to) {
-        return answer(Err(Errno(libc::ENOSYS)));
+        // Programs read and write instead.
+        return answer(Err(Errno(libc::EXDEV)));
     }
     call_real!(copy_file_range: fn(
         from => c_int, from_at => *mut off64_t, to => c_int, to_at => *mut off64_t,
@@ -283,7 +288,6 @@ unsafe extern "C" fn mmap64(
     ) -> *mut c_void)
 }
 
-/// Files have room until the machine has none.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn fallocate64(fd: c_int, mode: c_int, at: off64_t, size: off64_t) -> c_int {
     if !is_simulated(fd) {
@@ -293,6 +297,9 @@ unsafe extern "C" fn fallocate64(fd: c_int, mode: c_int, at: off64_t, size: off6
     }
     answer(on_machine(|kernel| {
         let (end, now) = (offset(at)? + offset(size)?, kernel.attributes_of(fd)?.size);
+        if mode & !libc::FALLOC_FL_KEEP_SIZE == 0 {
+            kernel.reserve_file(fd, offset(at)?, offset(size)?)?;
+        }
         if end > now && mode & libc::FALLOC_FL_KEEP_SIZE == 0 {
             kernel.resize_file(fd, end)?;
         }

@@ -5,7 +5,10 @@ use std::io::{ErrorKind, Read as _, Seek as _, SeekFrom, Write as _};
 use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::FileExt as _;
 
+use protosim::engine::{DiskFailureMode, WriteFault};
+
 use super::run;
+use crate::kernel::with;
 
 #[test]
 fn files_work_as_on_a_real_machine() {
@@ -68,6 +71,63 @@ fn c_program_locks_a_file() {
                 fcntl64(file.as_raw_fd(), libc::F_SETLK, &raw const lock)
             };
             assert_eq!(locked, 0);
+            Ok(())
+        })
+    });
+}
+
+fn fail(failure: DiskFailureMode) {
+    with(|kernel| kernel.disk.failure = failure);
+}
+
+#[test]
+fn full_disk_has_only_written_and_reserved_space() {
+    run(1, |_| {
+        Box::pin(async {
+            let file = File::create("a")?;
+            // SAFETY: the file is open.
+            let reserve = |at| unsafe { libc::fallocate64(file.as_raw_fd(), 0, at, 4096) };
+            file.write_all_at(b"written", 0)?;
+            assert_eq!(reserve(8192), 0);
+            fail(DiskFailureMode { writes: Some(WriteFault::Full), ..DiskFailureMode::default() });
+            let write = |at| file.write_all_at(b"new", at).map_err(|error| error.kind());
+            let full = Err(ErrorKind::StorageFull);
+            assert_eq!([0, 4095, 8192, 12_288].map(write), [Ok(()), full, Ok(()), full]);
+            assert_eq!([reserve(8192), reserve(4096)], [0, -1]);
+            file.set_len(10)?;
+            assert_eq!(write(8192), full);
+            file.sync_all()
+        })
+    });
+}
+
+#[test]
+fn read_errors_pass_and_damage_nothing() {
+    run(1, |_| {
+        Box::pin(async {
+            fs::write("a", "text")?;
+            fail(DiskFailureMode { reads: true, ..DiskFailureMode::default() });
+            let errors: Vec<_> = (0..40).filter_map(|_| fs::read("a").err()).collect();
+            assert!((1..40).contains(&errors.len()));
+            assert!(errors.iter().all(|error| error.raw_os_error() == Some(libc::EIO)));
+            fail(DiskFailureMode::default());
+            assert_eq!(fs::read("a")?, b"text");
+            Ok(())
+        })
+    });
+}
+
+#[test]
+fn copy_of_a_large_file_is_independent() {
+    run(1, |_| {
+        Box::pin(async {
+            let file = File::create("a")?;
+            file.write_all_at(b"old", 1 << 29)?;
+            assert_eq!(fs::copy("a", "b")?, (1 << 29) + 3);
+            file.write_all_at(b"new", 1 << 29)?;
+            let mut bytes = [0; 3];
+            File::open("b")?.read_exact_at(&mut bytes, 1 << 29)?;
+            assert_eq!(&bytes, b"old");
             Ok(())
         })
     });

@@ -81,7 +81,7 @@ fn simulate(machines: u8, program: Program) -> Result<u64, String> {
             kernel.begin(now, WALL + now - START, mix2(me.into(), now));
             match arrival {
                 Some((_, Arrival::Packet { from, segment })) => kernel.take(from, segment),
-                Some((_, Arrival::Written { token })) => kernel.disk_answered(token, true),
+                Some((_, Arrival::Written { token })) => kernel.disk_answered(token, Ok(())),
                 None => {}
             }
             // A panic outside of tasks passes through the runtime. The kernel remembers it.

@@ -382,6 +382,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         let mut context = Context::new(&mut self.effects, index, node.clock.wall(self.now));
         context.load =
             Load { is_slowed: node.step_cost > Span::ZERO, has_backlog: node.has_backlog };
+        context.disk_failure = Some(self.disk.failing(index));
         self.stepping = Some(index);
         process.step(node.clock.local(self.now), input, &mut context);
         self.stepping = None;

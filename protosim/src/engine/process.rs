@@ -10,6 +10,7 @@ use std::fmt;
 
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::disk::DiskFailureMode;
 use super::disk::{Disk, DiskContent};
 use super::node::{Incarnation, NodeIndex};
 use super::random::Seed;
@@ -350,6 +351,7 @@ pub struct Context<'a, P: Process> {
     node: NodeIndex,
     wall: WallTime,
     pub(super) load: Load,
+    pub(super) disk_failure: Option<&'a DiskFailureMode>,
 }
 
 /// How busy a node is in a step.
@@ -364,7 +366,14 @@ pub struct Load {
 impl<'a, P: Process> Context<'a, P> {
     /// A context for `node` that appends to `effects`.
     pub const fn new(effects: &'a mut Effects<P>, node: NodeIndex, wall: WallTime) -> Self {
-        Self { effects, node, wall, load: Load { is_slowed: false, has_backlog: false } }
+        let load = Load { is_slowed: false, has_backlog: false };
+        Self { effects, node, wall, load, disk_failure: None }
+    }
+
+    /// The requests to the node's disk that fail now.
+    #[must_use]
+    pub fn disk_failure(&self) -> DiskFailureMode {
+        self.disk_failure.copied().unwrap_or_default()
     }
 
     /// How busy the node is.

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::ops::{Deref, DerefMut};
 
-use super::{Cluster, Protocol, Simple, Spec, Workload, machines};
+use super::{Cluster, Protocol, Simple, Spec, Workload, disk_errors, machines};
 use crate::engine::{DiskRates, NodeIndex, Seed, Span, Stream};
 use crate::faults::{
     Fault, Selector, Step, SwarmConfig, TriggerTemplate, WorldEventName, draw as draw_swarm,
@@ -214,6 +214,9 @@ pub(super) fn scenario<P: Protocol>(
         machines::adapt::<P>(seed, &fixed, &mut steps, &mut workload);
     } else if swarm.has_late_leader {
         workload = longer(&workload, duration, clients);
+    }
+    if spec.rules().has_disk_errors && has_clients {
+        steps.extend(disk_errors::draw(seed, workload.requests, P::PATIENCE));
     }
     let steps = steps.into_iter().map(|step| named(step, replicas));
     let mut scenario = Scenario {

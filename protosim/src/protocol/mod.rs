@@ -11,6 +11,7 @@
 
 mod client;
 mod connection;
+mod disk_errors;
 mod draw;
 mod expectation;
 mod guest;
@@ -345,6 +346,12 @@ impl<P: Protocol> Output<'_, '_, P> {
     #[must_use]
     pub const fn load(&self) -> Load {
         self.context.load()
+    }
+
+    /// The requests to the disk that fail now, for a protocol that simulates files of its own.
+    #[must_use]
+    pub fn disk_failure(&self) -> crate::engine::DiskFailureMode {
+        self.context.disk_failure()
     }
 
     /// The mistake that `mutate` tries in this run.
