@@ -24,16 +24,15 @@ pub(crate) enum Reply {
 }
 
 impl Reply {
-    /// Removes a reply from the start of `text`. `None` if it is incomplete. No value has a line
-    /// break.
+    /// Removes a reply from the start of `text`. `None` if it is incomplete.
     pub(crate) fn take(text: &mut &str) -> Option<Self> {
         let (line, rest) = text.split_once("\r\n")?;
         *text = rest;
         Some(match line.split_at(1) {
             ("$" | "*", "-1") | ("_", "") => Self::Text("nil".to_owned()),
-            ("$", _) => {
-                let (value, rest) = text.split_once("\r\n")?;
-                *text = rest;
+            ("$", size) => {
+                let (value, rest) = text.split_at_checked(size.parse().expect("a size"))?;
+                *text = rest.strip_prefix("\r\n")?;
                 Self::Text(value.to_owned())
             }
             (sign @ ("*" | "%"), count) => {
@@ -68,26 +67,31 @@ impl Reply {
 /// Sends an operation. As client libraries do, it repeats one whose connection ends without a
 /// reply: a server that stops has not executed it.
 pub(crate) async fn call(server: Server, operation: Operation) -> io::Result<Answer> {
+    loop {
+        match call_once(server, &operation).await {
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {}
+            result => return result,
+        }
+    }
+}
+
+/// Sends an operation at most once.
+pub(crate) async fn call_once(server: Server, operation: &Operation) -> io::Result<Answer> {
     let connection = server.keep(Connection::default);
     let mut connection = connection.lock().await;
-    loop {
+    let mut stream = loop {
         let opened = match connection.take() {
             Some(stream) => Ok(stream),
             None => connect(server, operation.kind != Kind::Old).await,
         };
-        let Ok(mut stream) = opened else {
-            sleep(Duration::from_millis(50)).await;
-            continue;
-        };
-        match perform(&mut stream, &operation).await {
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {}
-            Err(error) => return Err(error),
-            Ok(answer) => {
-                *connection = Some(stream);
-                return Ok(answer);
-            }
+        match opened {
+            Ok(stream) => break stream,
+            Err(_) => sleep(Duration::from_millis(50)).await,
         }
-    }
+    };
+    let answer = perform(&mut stream, operation).await?;
+    *connection = Some(stream);
+    Ok(answer)
 }
 
 async fn connect(server: Server, wants_version_3: bool) -> io::Result<TcpStream> {
@@ -111,8 +115,13 @@ async fn perform(stream: &mut TcpStream, operation: &Operation) -> io::Result<An
             answer.push(ask(stream, commands.next().map(arguments)).await?.text()?);
         }
     }
-    let commands = ["MULTI"].into_iter().chain(commands).chain(["EXEC"]);
-    answer.extend(ask(stream, commands.map(arguments)).await?.of_transaction()?);
+    let commands = ["MULTI"].into_iter().chain(operation.mistake).chain(commands).chain(["EXEC"]);
+    match ask(stream, commands.map(arguments)).await? {
+        Reply::Error(error) if operation.mistake.is_some() && error.starts_with("EXECABORT") => {}
+        reply @ (Reply::Text(_) | Reply::Error(_) | Reply::List(_)) => {
+            answer.extend(reply.of_transaction()?);
+        }
+    }
     Ok(answer)
 }
 

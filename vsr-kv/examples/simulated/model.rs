@@ -65,6 +65,8 @@ pub(crate) struct Operation {
     pub(crate) group: u8,
     pub(crate) kind: Kind,
     pub(crate) commands: Vec<String>,
+    /// A refused command after `MULTI`. The transaction must have no effect.
+    pub(crate) mistake: Option<&'static str>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -98,7 +100,7 @@ impl Operation {
             }
             Kind::Watched => vec!["GET a".to_owned(), command(draw, &["SET K N", "INCR a"])],
         };
-        Self { group: draw.chance(200_000).into(), kind, commands }
+        Self { group: draw.chance(200_000).into(), kind, commands, mistake: None }
     }
 
     /// The arguments of a command. The key `b` begins with the byte that the store reserves.
@@ -138,6 +140,10 @@ struct Key {
 /// The possible states after an operation with this answer, or with an unknown one.
 pub(crate) fn step(group: &Group, operation: &Operation, answer: Option<&Answer>) -> Vec<Group> {
     let mut groups = vec![group.clone()];
+    if operation.mistake.is_some() {
+        groups.retain(|_| answer.is_none_or(Vec::is_empty));
+        return groups;
+    }
     for key in (0..2).filter(|key| group.0[*key].life.is_some_and(|life| life < LONG)) {
         for mut expired in groups.clone() {
             expired.0[key] = Key::default();

@@ -38,7 +38,8 @@ pub(crate) async fn serve(machine: Machine) -> Result<(), Box<dyn Error>> {
     Ok(vsr_kv::execute(arguments(machine), machine.stopped()).await?)
 }
 
-fn command(machine: Machine, name: &str, folder: &str) -> Vec<String> {
+/// The arguments of a command for the node of this machine.
+pub(crate) fn command(machine: Machine, name: &str, folder: &str) -> Vec<String> {
     let nodes: Vec<_> = machine.servers().map(|server| format!("{server}:7000")).collect();
     let (index, nodes) = (machine.number().to_string(), nodes.join(","));
     let words = ["vsr-kv", name, "--folder", folder, "--index", &index, "--nodes", &nodes];
