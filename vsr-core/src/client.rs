@@ -459,7 +459,10 @@ impl Client {
             return;
         }
         if !self.cluster.is_none() {
-            if cluster != self.cluster {
+            // A replica whose root has reached no quorum may still answer the question for the name.
+            let has_just_asked = matches!(self.state, State::Registering { .. })
+                && self.introduced.contains(&self.cluster);
+            if cluster != self.cluster && !has_just_asked {
                 effects.push(ClientEffect::OtherCluster { replica: from, cluster });
             }
             return;

@@ -108,6 +108,6 @@ fn main() -> ExitCode {
 mod tests {
     #[test]
     fn shipped_server_is_linearizable() {
-        super::commands().seeds(0..6).run();
+        super::commands().seeds(0..20).run();
     }
 }

@@ -30,9 +30,22 @@ pub(super) enum Kind {
     /// The counter of an eventfd.
     Event(u64),
     /// A TCP socket that is neither connected nor listens, with its port or 0.
-    Socket { family: Family, scope: Scope, port: u16 },
-    Listener { family: Family, scope: Scope, port: u16, waiting: VecDeque<ConnectionId>, most: usize },
-    Stream { family: Family, connection: ConnectionId },
+    Socket {
+        family: Family,
+        scope: Scope,
+        port: u16,
+    },
+    Listener {
+        family: Family,
+        scope: Scope,
+        port: u16,
+        waiting: VecDeque<ConnectionId>,
+        most: usize,
+    },
+    Stream {
+        family: Family,
+        connection: ConnectionId,
+    },
     Datagrams(Mailbox),
     File(OpenFile),
 }
@@ -137,7 +150,8 @@ impl Kernel {
                 waiting.into_iter().for_each(|connection| self.abort(connection));
             }
             Some(Kind::Epoll(_)) => self.forget_epoll(id),
-            Some(Kind::Event(_) | Kind::Socket { .. } | Kind::Datagrams(_) | Kind::File(_)) | None => {}
+            Some(Kind::Event(_) | Kind::Socket { .. } | Kind::Datagrams(_) | Kind::File(_))
+            | None => {}
         }
         Ok(())
     }

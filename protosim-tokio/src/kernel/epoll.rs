@@ -135,7 +135,9 @@ impl Kernel {
                 continue;
             }
             let epoll = watch.epoll;
-            if let Some(Kind::Epoll(epoll)) = self.descriptors.file(epoll).map(|file| &mut file.kind) {
+            if let Some(Kind::Epoll(epoll)) =
+                self.descriptors.file(epoll).map(|file| &mut file.kind)
+            {
                 watch.is_queued = true;
                 epoll.queue.push_back((id, watch.fd));
                 self.idle.is_idle = false;
@@ -158,10 +160,22 @@ impl Kernel {
     pub(crate) fn readiness(&self, id: FileId) -> u32 {
         let Some(file) = self.descriptors.get(id) else { return 0 };
         match &file.kind {
-            Kind::Epoll(epoll) => if self.has_events(epoll) { IN } else { 0 },
+            Kind::Epoll(epoll) => {
+                if self.has_events(epoll) {
+                    IN
+                } else {
+                    0
+                }
+            }
             Kind::Event(count) => OUT | if *count > 0 { IN } else { 0 },
             Kind::Socket { .. } => OUT | HANG_UP,
-            Kind::Listener { waiting, .. } => if waiting.is_empty() { 0 } else { IN },
+            Kind::Listener { waiting, .. } => {
+                if waiting.is_empty() {
+                    0
+                } else {
+                    IN
+                }
+            }
             Kind::Stream { connection, .. } => self.connections.readiness(*connection),
             Kind::Datagrams(mailbox) => mailbox.readiness(),
             Kind::File(_) => IN | OUT,

@@ -250,11 +250,8 @@ impl Kernel {
 
     pub(crate) fn attributes_at(&mut self, path: &str, follows: bool) -> Result<Attributes, Errno> {
         let volume = self.volume.borrow();
-        let entry = if follows {
-            volume.find(path).map(|(_, entry)| entry)
-        } else {
-            volume.entry(path)
-        };
+        let entry =
+            if follows { volume.find(path).map(|(_, entry)| entry) } else { volume.entry(path) };
         let entry = entry.cloned().ok_or(Errno(libc::ENOENT))?;
         drop(volume);
         Ok(self.attributes(&entry))
@@ -263,7 +260,9 @@ impl Kernel {
     fn attributes(&self, entry: &Entry) -> Attributes {
         let device = self.device;
         match entry {
-            Entry::Directory => Attributes { device, mode: libc::S_IFDIR | 0o755, size: 4096, inode: 0 },
+            Entry::Directory => {
+                Attributes { device, mode: libc::S_IFDIR | 0o755, size: 4096, inode: 0 }
+            }
             Entry::Link(to) => {
                 Attributes { device, mode: libc::S_IFLNK | 0o777, size: to.len() as u64, inode: 0 }
             }

@@ -285,7 +285,11 @@ impl Kernel {
         let Some(end) = self.log.iter().rposition(|byte| *byte == b'\n') else { return Vec::new() };
         let rest = self.log.split_off(end + 1);
         let text = std::mem::replace(&mut self.log, rest);
-        String::from_utf8_lossy(&text).lines().map(without_colors).map(|line| line.trim().to_owned()).collect()
+        String::from_utf8_lossy(&text)
+            .lines()
+            .map(without_colors)
+            .map(|line| line.trim().to_owned())
+            .collect()
     }
 
     /// When the machine has to do something without any input.

@@ -62,8 +62,7 @@ struct Thread {
 }
 
 impl Thread {
-    const NEW: Self =
-        Self { state: State::Ready(Woken::ByEvent), name: None, is_detached: false };
+    const NEW: Self = Self { state: State::Ready(Woken::ByEvent), name: None, is_detached: false };
 }
 
 #[derive(Debug)]

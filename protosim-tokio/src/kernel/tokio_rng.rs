@@ -73,11 +73,9 @@ unsafe extern "C" fn add_states(
     candidates: *mut c_void,
 ) -> c_int {
     // SAFETY: `find` passes the candidates, and libc the library.
-    let (library, candidates) =
-        unsafe { (&*library, &mut *candidates.cast::<Vec<*mut State>>()) };
+    let (library, candidates) = unsafe { (&*library, &mut *candidates.cast::<Vec<*mut State>>()) };
     // SAFETY: libc describes the segments of the library.
-    let segments =
-        unsafe { slice::from_raw_parts(library.dlpi_phdr, library.dlpi_phnum.into()) };
+    let segments = unsafe { slice::from_raw_parts(library.dlpi_phdr, library.dlpi_phnum.into()) };
     let memory = library.dlpi_tls_data.cast::<u32>();
     let segment = segments.iter().find(|segment| segment.p_type == libc::PT_TLS);
     if let Some(segment) = segment

@@ -92,7 +92,7 @@ impl Kernel {
             from_port: port,
             to_port: to.port,
             connection: 0,
-accepted: 0,
+            accepted: 0,
             position: 0,
             acknowledged: 0,
             limit: 0,

@@ -74,7 +74,10 @@ impl Rename {
 
 #[derive(Clone, Debug)]
 enum Change {
-    Write { offset: usize, data: Box<[u8]> },
+    Write {
+        offset: usize,
+        data: Box<[u8]>,
+    },
     Resize(usize),
     Reserve(Range<usize>),
     /// The file becomes a copy of another one.

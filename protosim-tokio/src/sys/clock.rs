@@ -33,7 +33,9 @@ unsafe extern "C" fn clock_gettime(clock: clockid_t, time: *mut timespec) -> c_i
             kernel.block_until(kernel.clock.next_read());
         }
         match clock {
-            libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE | libc::CLOCK_TAI => kernel.clock.wall,
+            libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE | libc::CLOCK_TAI => {
+                kernel.clock.wall
+            }
             _ => kernel.clock.now,
         }
     });

@@ -7,7 +7,8 @@ use libc::{iovec, ssize_t};
 use crate::kernel::with;
 
 use super::{
-    Errno, answer, buffer, buffers, bytes, done, is_simulated, on_machine, call_real, size, wait_for,
+    Errno, answer, buffer, buffers, bytes, call_real, done, is_simulated, on_machine, size,
+    wait_for,
 };
 
 #[unsafe(no_mangle)]

@@ -4,7 +4,7 @@ use std::ffi::{c_int, c_uint};
 
 use libc::epoll_event;
 
-use super::{answer, done, is_simulated, on_machine, call_real};
+use super::{answer, call_real, done, is_simulated, on_machine};
 use crate::kernel::clock::MS;
 use crate::kernel::schedule::choose_tasks;
 use crate::kernel::threads::{Reason, Woken, block, is_main, run_others};
@@ -81,9 +81,8 @@ unsafe extern "C-unwind" fn epoll_wait(
         }
         if is_main() {
             run_others();
-            let may_continue = |kernel: &mut Kernel| {
-                Ok(!kernel.is_dead && kernel.has_waiting_events(epoll)?)
-            };
+            let may_continue =
+                |kernel: &mut Kernel| Ok(!kernel.is_dead && kernel.has_waiting_events(epoll)?);
             if on_machine(may_continue) == Ok(true) {
                 continue;
             }

@@ -114,7 +114,8 @@ unsafe extern "C" fn search_library(
     for segment in loaded.filter(|segment| segment.p_flags & libc::PF_W != 0) {
         let start = address(segment.p_vaddr).next_multiple_of(size_of::<usize>());
         let end = address(segment.p_vaddr + segment.p_memsz);
-        for place in (start..end.saturating_sub(size_of::<usize>() - 1)).step_by(size_of::<usize>()) {
+        for place in (start..end.saturating_sub(size_of::<usize>() - 1)).step_by(size_of::<usize>())
+        {
             let place = ptr::with_exposed_provenance_mut::<AtomicPtr<c_int>>(place);
             // SAFETY: the segment is readable, and a relaxed load cannot tear.
             if unsafe { &*place }.load(Ordering::Relaxed) == search.thread {

@@ -77,7 +77,12 @@ unsafe extern "C" fn pwrite64(
 }
 
 #[unsafe(no_mangle)]
-unsafe extern "C" fn preadv64(fd: c_int, parts: *const iovec, count: c_int, at: off64_t) -> ssize_t {
+unsafe extern "C" fn preadv64(
+    fd: c_int,
+    parts: *const iovec,
+    count: c_int,
+    at: off64_t,
+) -> ssize_t {
     if !is_simulated(fd) {
         return call_real!(preadv64: fn(
             fd => c_int, parts => *const iovec, count => c_int, at => off64_t
@@ -184,7 +189,11 @@ fn sync(fd: c_int) -> Result<(), Errno> {
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn flock(fd: c_int, operation: c_int) -> c_int {
-    if is_simulated(fd) { 0 } else { call_real!(flock: fn(fd => c_int, operation => c_int) -> c_int) }
+    if is_simulated(fd) {
+        0
+    } else {
+        call_real!(flock: fn(fd => c_int, operation => c_int) -> c_int)
+    }
 }
 
 #[unsafe(no_mangle)]

@@ -16,8 +16,7 @@ use crate::kernel::volume::Entry;
 use crate::kernel::{is_inside, with};
 
 /// Below these folders, a machine reads the real files.
-const REAL: [&str; 9] =
-    ["/dev", "/etc", "/lib", "/lib64", "/proc", "/sys", "/usr", "/nix", "/opt"];
+const REAL: [&str; 9] = ["/dev", "/etc", "/lib", "/lib64", "/proc", "/sys", "/usr", "/nix", "/opt"];
 
 /// The path of a simulated file, without `.` and `..`. `None` if the file is real.
 ///
@@ -93,9 +92,7 @@ unsafe extern "C" fn unlinkat(folder: c_int, path: *const c_char, flags: c_int) 
         ) -> c_int);
     };
     let is_folder = flags & libc::AT_REMOVEDIR != 0;
-    answer(on_machine(|kernel| {
-        done(kernel.change_names(|volume| volume.remove(&path, is_folder)))
-    }))
+    answer(on_machine(|kernel| done(kernel.change_names(|volume| volume.remove(&path, is_folder)))))
 }
 
 #[unsafe(no_mangle)]
@@ -347,7 +344,11 @@ unsafe extern "C" fn opendir(path: *const c_char) -> *mut DIR {
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn fdopendir(fd: c_int) -> *mut DIR {
-    if is_simulated(fd) { list_folder(fd) } else { call_real!(fdopendir: fn(fd => c_int) -> *mut DIR) }
+    if is_simulated(fd) {
+        list_folder(fd)
+    } else {
+        call_real!(fdopendir: fn(fd => c_int) -> *mut DIR)
+    }
 }
 
 #[unsafe(no_mangle)]

@@ -4,12 +4,11 @@ use std::ffi::{c_int, c_uint, c_void};
 use std::net::{IpAddr, SocketAddr};
 use std::ptr;
 
-use libc::{
-    mmsghdr, msghdr, sockaddr, sockaddr_in, sockaddr_in6, socklen_t, ssize_t, timespec,
-};
+use libc::{mmsghdr, msghdr, sockaddr, sockaddr_in, sockaddr_in6, socklen_t, ssize_t, timespec};
 
 use super::{
-    Errno, answer, buffer, buffers, bytes, done, is_simulated, on_machine, call_real, size, wait_for,
+    Errno, answer, buffer, buffers, bytes, call_real, done, is_simulated, on_machine, size,
+    wait_for,
 };
 use crate::kernel::names::Family;
 use crate::kernel::{Kernel, with};
@@ -29,9 +28,9 @@ unsafe extern "C" fn socket(domain: c_int, kind: c_int, protocol: c_int) -> c_in
             _ => None,
         })
     });
-    simulated.flatten().unwrap_or_else(|| {
-        call_real!(socket: fn(domain => c_int, kind => c_int, protocol => c_int) -> c_int)
-    })
+    simulated.flatten().unwrap_or_else(
+        || call_real!(socket: fn(domain => c_int, kind => c_int, protocol => c_int) -> c_int),
+    )
 }
 
 #[unsafe(no_mangle)]
@@ -279,7 +278,8 @@ unsafe extern "C" fn sendmsg(fd: c_int, message: *const msghdr, flags: c_int) ->
         return call_real!(sendmsg: fn(fd => c_int, message => *const msghdr, flags => c_int) -> ssize_t);
     }
     // SAFETY: the caller passes a message with its buffers.
-    let (message, parts) = unsafe { (&*message, buffers((*message).msg_iov, (*message).msg_iovlen)) };
+    let (message, parts) =
+        unsafe { (&*message, buffers((*message).msg_iov, (*message).msg_iovlen)) };
     let parts: Vec<&[u8]> = parts.into_iter().map(|part| &*part).collect();
     answer(size(wait_for(fd, flags & libc::MSG_DONTWAIT != 0, |kernel| {
         if !kernel.is_datagram(fd) {

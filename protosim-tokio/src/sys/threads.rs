@@ -6,11 +6,9 @@ use libc::{pthread_attr_t, pthread_t, timespec};
 
 use super::clock::from_timespec;
 use super::descriptors::fcntl;
-use super::{call_real, is_simulated};
 use super::real::syscall as real_syscall;
-use crate::kernel::threads::{
-    Launch, Reason, Woken, block, end_thread, wait_for_other_runs,
-};
+use super::{call_real, is_simulated};
+use crate::kernel::threads::{Launch, Reason, Woken, block, end_thread, wait_for_other_runs};
 use crate::kernel::{is_inside, with};
 
 type Start = extern "C" fn(*mut c_void) -> *mut c_void;
@@ -77,9 +75,7 @@ unsafe extern "C" fn pthread_detach(name: pthread_t) -> c_int {
         kernel.threads.detach(thread);
         Some(0)
     });
-    is_known.flatten().unwrap_or_else(|| {
-        call_real!(pthread_detach: fn(name => pthread_t) -> c_int)
-    })
+    is_known.flatten().unwrap_or_else(|| call_real!(pthread_detach: fn(name => pthread_t) -> c_int))
 }
 
 #[unsafe(no_mangle)]

@@ -75,7 +75,8 @@ impl Kernel {
             // It has overtaken the `SynAck`, and will be sent again.
             _ if connection.phase == Phase::Connecting => {}
             SegmentKind::Data | SegmentKind::Fin | SegmentKind::Ack | SegmentKind::Datagram => {
-                has_changed = connection.take_acknowledgement(now, segment.acknowledged, segment.limit);
+                has_changed =
+                    connection.take_acknowledgement(now, segment.acknowledged, segment.limit);
                 if segment.kind != SegmentKind::Ack {
                     connection.owes_ack = true;
                     if segment.kind == SegmentKind::Fin {

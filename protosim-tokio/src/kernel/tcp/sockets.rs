@@ -17,7 +17,8 @@ impl Kernel {
     pub(in crate::kernel) fn free_port(&mut self) -> u16 {
         loop {
             let last = self.connections.last_port;
-            self.connections.last_port = if last < EPHEMERAL { EPHEMERAL } else { last.wrapping_add(1) };
+            self.connections.last_port =
+                if last < EPHEMERAL { EPHEMERAL } else { last.wrapping_add(1) };
             let port = self.connections.last_port;
             if port >= EPHEMERAL && !self.is_port_used(port) {
                 return port;
@@ -37,7 +38,11 @@ impl Kernel {
         Ok(self.connections.get(connection).inbox.len())
     }
 
-    pub(in crate::kernel) fn bind_tcp(&mut self, id: FileId, to: (Scope, u16)) -> Result<(), Errno> {
+    pub(in crate::kernel) fn bind_tcp(
+        &mut self,
+        id: FileId,
+        to: (Scope, u16),
+    ) -> Result<(), Errno> {
         if to.1 != 0 && self.is_port_used(to.1) {
             return Err(Errno(libc::EADDRINUSE));
         }
@@ -64,7 +69,11 @@ impl Kernel {
     }
 
     /// Returns the descriptor of the next connection and its other end.
-    pub(crate) fn accept(&mut self, fd: i32, is_nonblocking: bool) -> Result<(i32, Address), Errno> {
+    pub(crate) fn accept(
+        &mut self,
+        fd: i32,
+        is_nonblocking: bool,
+    ) -> Result<(i32, Address), Errno> {
         let Kind::Listener { family, waiting, .. } = &mut self.file(fd)?.kind else {
             return Err(Errno(libc::EINVAL));
         };
@@ -76,7 +85,11 @@ impl Kernel {
         Ok((fd, accepted.key.peer))
     }
 
-    pub(in crate::kernel) fn connect_tcp(&mut self, id: FileId, peer: Address) -> Result<(), Errno> {
+    pub(in crate::kernel) fn connect_tcp(
+        &mut self,
+        id: FileId,
+        peer: Address,
+    ) -> Result<(), Errno> {
         let (family, port) = match &self.file_mut(id).kind {
             Kind::Socket { family, port, .. } => (*family, *port),
             Kind::Stream { connection, .. } => {
