@@ -459,10 +459,10 @@ impl Client {
             return;
         }
         if !self.cluster.is_none() {
-            // A replica whose root has reached no quorum may still answer the question for the name.
-            let has_just_asked = matches!(self.state, State::Registering { .. })
-                && self.introduced.contains(&self.cluster);
-            if cluster != self.cluster && !has_just_asked {
+            // A replica whose root has reached no quorum may answer the first question late.
+            let has_asked = self.introduced.contains(&self.cluster);
+            let before = core::mem::replace(&mut self.introduced[from.index()], cluster);
+            if cluster != self.cluster && !(has_asked && before.is_none()) {
                 effects.push(ClientEffect::OtherCluster { replica: from, cluster });
             }
             return;

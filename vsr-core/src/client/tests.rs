@@ -361,23 +361,35 @@ fn client_rejects_an_operation_that_is_too_large() {
     // Replicas ignore a larger operation, so the client would repeat it forever.
 }
 
-#[test]
-fn client_without_a_cluster_believes_a_majority() {
+/// A client that has asked all replicas for their cluster. The function gives it an answer.
+fn asking() -> impl FnMut(u8, u64) -> Vec<ClientEffect> {
     let mut harness = Harness::of(3);
     harness.client = Client::new(Configuration::of(3), ClusterId::NONE, ME, 5);
     let (register, to) = sent(&harness.submit(b"put a 1"));
     assert_eq!((register.cluster, to), (ClusterId::NONE, vec![0, 1, 2]));
-    let introduction = |from, cluster| Introduction {
-        cluster: ClusterId::new(cluster),
-        from: ReplicaIndex::new(from),
-        view: ViewNumber::new(4),
-        client: ME,
-        members: ReplicaSet::first(3),
-    };
-    let mut introduce = |from, cluster| {
-        let message = ClientMessage::Introduction(introduction(from, cluster));
-        harness.step(ClientInput::Message(message))
-    };
+    move |from, cluster| {
+        harness.step(ClientInput::Message(ClientMessage::Introduction(Introduction {
+            cluster: ClusterId::new(cluster),
+            from: ReplicaIndex::new(from),
+            view: ViewNumber::new(4),
+            client: ME,
+            members: ReplicaSet::first(3),
+        })))
+    }
+}
+
+#[test]
+fn late_answer_of_an_outvoted_founder_is_no_error() {
+    let mut introduce = asking();
+    introduce(1, 1);
+    introduce(2, 1);
+    assert_eq!(introduce(0, 9), []);
+    assert!(matches!(introduce(0, 9)[..], [ClientEffect::OtherCluster { .. }]));
+}
+
+#[test]
+fn client_without_a_cluster_believes_a_majority() {
+    let mut introduce = asking();
     // The address of r2 belongs to another cluster by now.
     assert_eq!(introduce(2, 9), []);
     assert_eq!(introduce(0, 1), []);

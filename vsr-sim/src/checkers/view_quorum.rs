@@ -4,7 +4,11 @@
 //! None of these replicas acknowledges anything in older views, so no older view can commit another
 //! operation. The checker counts disks rather than packets, because a promise that was counted
 //! twice or given to another view is not on a disk.
+//!
+//! In the same way, a log gets its first operation only after a quorum has its root. Until then,
+//! others may found the cluster with another root.
 
+use vsr_core::header::Header;
 use vsr_core::message::{Command, Message};
 use vsr_core::number::{ReplicaIndex, ViewNumber};
 
@@ -15,6 +19,9 @@ use crate::cluster::packet;
 
 const VIEW_QUORUM: Property =
     Property::safety("view-quorum", "A view started before a quorum was bound to it.");
+
+const ROOT_QUORUM: Property =
+    Property::safety("root-quorum", "A log got an operation before a quorum had its root.");
 
 #[derive(Debug, Default)]
 pub(super) struct ViewQuorum;
@@ -30,7 +37,7 @@ impl Checker for ViewQuorum {
             return None;
         };
         if view <= facts.log.newest().0 {
-            return None;
+            return refuse_uncertain_root(facts, from, head);
         }
         let bound = facts.those(|replica| bound_to(facts, replica) >= view);
         if facts.configuration.is_view_quorum(head, bound) {
@@ -49,6 +56,21 @@ impl Checker for ViewQuorum {
         );
         Some(facts.finding(&VIEW_QUORUM, kind, &evidence))
     }
+}
+
+/// Judges a message with `head`, which may be the first operation of the cluster.
+fn refuse_uncertain_root(facts: &GroundTruth, from: ReplicaIndex, head: &Header) -> Judgement {
+    if head.op.get() != 1 || facts.log.newest().1.get() > 0 {
+        return None;
+    }
+    let holders = facts.those(|replica| {
+        let disk = facts.voting_disk(replica);
+        !disk.superblock().is_new && disk.root().is_none_or(|root| root.checksum == head.parent)
+    });
+    (!facts.quorums().is_replication_quorum(holders)).then(|| {
+        let evidence = format!("{from} prepares op1, and {} disks have its root", holders.count());
+        facts.finding(&ROOT_QUORUM, "Prepare", &evidence)
+    })
 }
 
 /// The newest view that the superblock of `replica` names. A replica that has lost its disk takes

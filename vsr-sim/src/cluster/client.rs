@@ -45,10 +45,9 @@ pub enum Work {
 #[derive(Debug)]
 pub struct ClientNode {
     configuration: Configuration,
-    /// The cluster that the user names after an error. `NONE` if the replicas found it in this run.
+    /// The cluster that the user names after an error. `NONE` if the replicas found it in this run:
+    /// the client then keeps the one that a quorum has named.
     cluster: ClusterId,
-    /// How often the user has got this error.
-    wrong_clusters: u8,
     node: NodeIndex,
     seed: Seed,
     /// How many client ids this process has used.
@@ -90,7 +89,6 @@ impl ClientNode {
         Self {
             configuration: *configuration,
             cluster,
-            wrong_clusters: 0,
             node: boot.node,
             seed: boot.seed,
             ids_used: 0,
@@ -255,14 +253,12 @@ impl ClientNode {
                     context.event(Event::Client(ClientEvent::Evicted));
                 }
                 ClientEffect::Busy => context.event(Event::Client(ClientEvent::Busy)),
-                ClientEffect::OtherCluster { .. } => is_other_cluster = true,
+                ClientEffect::OtherCluster { .. } => is_other_cluster = !self.cluster.is_none(),
                 ClientEffect::Ignored(reason) => {
                     context.event(Event::Client(ClientEvent::Ignored(reason)));
                 }
             }
         }
-        self.wrong_clusters += u8::from(is_other_cluster);
-        assert!(self.wrong_clusters < 3, "replicas send a client of their own cluster away");
         if evicted || is_other_cluster {
             // The pending request never returns. The client continues under a new client id.
             self.ids_used += 1;

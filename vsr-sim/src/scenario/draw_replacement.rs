@@ -33,6 +33,9 @@ const RESTARTS_PPM: u32 = 500_000;
 /// The share of old copies that are followed by a crash as soon as the replica knows of it.
 const NOTICED_PPM: u32 = 300_000;
 
+/// The share of new disks at other moments that are lost before they have joined.
+const LOST_AGAIN_PPM: u32 = 400_000;
+
 /// Adds the replacements, if the seed has any. The same replica may lose its disk again.
 pub(super) fn apply(scenario: &mut Scenario, requests: u32) {
     let stream = &mut scenario.seed.stream("replacement");
@@ -144,6 +147,9 @@ impl Replacement<'_> {
             (Fault::ReplaceDisk { node: node.clone() }, "it has a new disk")
         };
         self.push(Step::after(Span::from_us(1), new), StepDuration::Permanent, why);
+        if !is_old && !is_worst && self.stream.chance(LOST_AGAIN_PPM) {
+            self.lose_while_joining();
+        }
         if is_old && self.stream.chance(NOTICED_PPM) {
             let mut on = Trigger::first(WorldEventName::Event, "Outdated");
             on.node = Some(node.clone());
@@ -159,6 +165,22 @@ impl Replacement<'_> {
             let alone = self.duration(self.timeout.as_ns(), 12);
             self.push(step, alone, "they are alone with the new disk");
         }
+    }
+
+    /// The new disk is lost too. Its request to join arrives when the next one has joined.
+    fn lose_while_joining(&mut self) {
+        let node = self.node.clone();
+        let of_node =
+            |moment, kind| Trigger { node: Some(node.clone()), ..Trigger::first(moment, kind) };
+        let mut delay = Step::on(of_node(WorldEventName::Sent, "Join"), Fault::Delay {});
+        delay.gate = Gate::After(Span::ZERO);
+        let until = StepDuration::Until(of_node(WorldEventName::Event, "Joined"));
+        self.push(delay, until, "its request to join is late");
+        let down = self.duration(10_000, 2);
+        let loss = Step::after(Span::from_us(1), Fault::PowerLoss { nodes: node.clone() });
+        self.push(loss, down, "the machine is lost again");
+        let new = Step::after(Span::from_us(1), Fault::ReplaceDisk { node });
+        self.push(new, StepDuration::Permanent, "it has another new disk");
     }
 
     /// Draws a copy of the disk. The others must remember more than it has, so a restart follows in
