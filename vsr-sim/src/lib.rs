@@ -1,8 +1,8 @@
 //! Viewstamped Replication as a guest of the simulator [`protosim`].
 //!
 //! A run starts a cluster of [`vsr_core`] with clients, injects faults of the network, of processes
-//! and of disks, and then lets the cluster recover. [`checkers`] judge each step, and the history of
-//! the clients must be linearizable.
+//! and of disks, and then lets the cluster recover. [`checkers`] judge each step, and the history
+//! of the clients must be linearizable.
 //!
 //! - [`sweep()`] tests a state machine of yours in this way, inside `cargo test`. The module
 //!   [`embed`] has a complete example.

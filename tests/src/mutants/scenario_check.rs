@@ -105,7 +105,7 @@ pub const SCENARIO_MUTANTS: &[(&str, &[&str])] = &[
     ("regressions/first-primary-joins-the-cluster-of-the-others", &["G-41"]),
     ("regressions/late-founder-is-ahead-of-the-cluster", &["G-44"]),
     ("regressions/full-log-keeps-the-source-of-its-checkpoint", &["T-33"]),
-    ("sessions/fetched-checkpoint-has-no-evicted-session", &["C-49"]),
+    ("regressions/fetched-checkpoint-has-no-evicted-session", &["C-49"]),
     ("storage/repeated-power-loss", &["S-11", "P-20"]),
     ("storage/promise-survives-corrupt-superblock-copies", &["S-25"]),
     ("storage/corrupt-headers-are-rewritten", &["S-24"]),

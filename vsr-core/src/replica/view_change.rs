@@ -596,7 +596,7 @@ impl<S: StateMachine> Replica<S> {
         self.send(to, Command::GetView(GetView { view, nonce }), effects);
     }
 
-    /// Requests the log of a view from its primary and one other replica.
+    /// Requests the log of a view from its primary and one other replica, or from all.
     pub(super) fn on_get_view_timeout(&mut self, effects: &mut Effects) {
         let view = match self.newer_view {
             Some(newer) if newer > self.view() => newer,
@@ -612,8 +612,12 @@ impl<S: StateMachine> Replica<S> {
         if primary != self.me {
             self.request_view(primary, view, effects);
         }
-        if let Some(peer) = self.random_peer().filter(|peer| *peer != primary) {
-            self.request_view(peer, view, effects);
+        // A disk that does not belong to the cluster must learn that before it leaves the view.
+        let (me, chosen, asks_all) = (self.me, self.random_peer(), self.cluster().is_none());
+        for peer in self.configuration.replicas().filter(|peer| *peer != me && *peer != primary) {
+            if asks_all || chosen == Some(peer) {
+                self.request_view(peer, view, effects);
+            }
         }
         self.timers.back_off(Timeout::GetView, self.now);
     }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use vsr_core::checkpoint::Checkpoint;
 use vsr_core::checksum::Checksum;
 use vsr_core::client_table::{ClientTable, SessionRecord};
-use vsr_core::configuration::Configuration;
+use vsr_core::configuration::{Configuration, SECTOR_SIZE};
 use vsr_core::header::{Entry, Header, Operation};
 use vsr_core::io::Zone;
 use vsr_core::message::{
@@ -63,6 +63,11 @@ pub(super) fn record_at(sector: u32, checkpoint: &Checkpoint) -> CheckpointRecor
         index: sector,
         end: sector + 1,
     }
+}
+
+/// The checkpoints after op 3, 6, 9 and so on take turns in two places.
+fn sector_of(checkpoint: &Checkpoint) -> u32 {
+    if checkpoint.op().get().is_multiple_of(2) { 16 } else { 0 }
 }
 
 /// A cluster that exists only as observations. r0 is the primary of view 0, and one client has the
@@ -460,7 +465,8 @@ impl TestCluster {
 
     /// The replica writes the checkpoint and then names it in its superblock.
     pub(super) fn store_checkpoint(&mut self, replica: u8, checkpoint: &Checkpoint) {
-        self.write(replica, Zone::Snapshots, 0, checkpoint.index());
+        let offset = u64::from(sector_of(checkpoint)) * SECTOR_SIZE;
+        self.write(replica, Zone::Snapshots, offset, checkpoint.index());
         self.name_checkpoint(replica, checkpoint);
     }
 
@@ -469,7 +475,7 @@ impl TestCluster {
         self.sequence += 1;
         let superblock = Superblock {
             sequence: self.sequence,
-            checkpoint: Some(record_at(0, checkpoint)),
+            checkpoint: Some(record_at(sector_of(checkpoint), checkpoint)),
             is_new: false,
             ..Superblock::first(&self.configuration, r(replica), FIRST_DISKS[usize::from(replica)])
         };
