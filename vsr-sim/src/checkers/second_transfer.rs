@@ -59,6 +59,9 @@ impl Checker for SecondTransfer {
                 transfer.sources.insert(message.from);
                 transfer.supplied_at = facts.now;
             }
+            // A source that answers with a later checkpoint no longer keeps this one.
+            let is_source = transfer.sources.contains(message.from);
+            transfer.has_asked |= is_source && piece.header.op > transfer.op;
             return None;
         }
         let transfer = &mut self.transfers[message.from.index()];
@@ -92,7 +95,9 @@ impl Checker for SecondTransfer {
         }
         let asks_after = |op| {
             matches!(message.command, Command::GetState(get) if get.op >= op)
-                || matches!(message.command, Command::GetHeaders(get) if get.op_max >= op)
+                // While it writes the checkpoint, it still compares its old log. A source that does
+                // not answer these requests is given up.
+                || matches!(message.command, Command::GetHeaders(_))
                 || matches!(message.command, Command::GetPrepare(get) if get.op >= op)
         };
         transfer.has_asked |= asks_after(transfer.op) && transfer.sources.contains(to);
