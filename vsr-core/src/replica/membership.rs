@@ -291,8 +291,8 @@ impl<S: StateMachine> Replica<S> {
         if let Some((replica, disk)) = joining {
             header.disks[replica.index()] = disk;
             header.removed.remove(replica);
-            // A removal that waits names the old disk.
-            self.primary.removing = self.primary.removing.filter(|removing| *removing != replica);
+            // A removal that waits was confirmed by other members. The operator repeats it.
+            (self.primary.removing, self.primary.removal_asked) = (None, None);
         } else if let Some(replica) = self.primary.removing.take() {
             header.removed.insert(replica);
         }
