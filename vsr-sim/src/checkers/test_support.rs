@@ -65,9 +65,9 @@ pub(super) fn record_at(sector: u32, checkpoint: &Checkpoint) -> CheckpointRecor
     }
 }
 
-/// The checkpoints after op 3, 6, 9 and so on take turns in two places.
+/// Each checkpoint has its own place. That of op 3 is the first one.
 fn sector_of(checkpoint: &Checkpoint) -> u32 {
-    if checkpoint.op().get().is_multiple_of(2) { 16 } else { 0 }
+    u32::try_from(checkpoint.op().minus(3).get()).unwrap()
 }
 
 /// A cluster that exists only as observations. r0 is the primary of view 0, and one client has the
