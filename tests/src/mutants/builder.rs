@@ -12,9 +12,6 @@ use std::process::Command;
 
 use super::{Patch, Simulator};
 
-/// The name of the build without a bug.
-const CLEAN: &str = "clean";
-
 /// The root of the workspace.
 #[must_use]
 pub fn workspace() -> PathBuf {
@@ -70,7 +67,7 @@ impl MutantBuilder {
             self.start_from(target)?;
         }
         let keep = || mirror(&self.folder.join("current"), &self.folder.join("clean"));
-        self.build(CLEAN, keep)
+        self.build("clean", keep)
     }
 
     /// Builds the checkout with `patch`.
@@ -143,7 +140,7 @@ impl MutantBuilder {
         if !executable.exists() || fs::read(&stamp_file).ok().as_ref() != Some(&stamp) {
             mirror(&self.folder.join("clean"), &current)?;
             update(&staging, &current.join("sources"))?;
-            copy(&compile(&current, self.profile, name != CLEAN)?, &executable)?;
+            copy(&compile(&current, self.profile)?, &executable)?;
             after_build()?;
             checked(&stamp_file, fs::write(&stamp_file, stamp))?;
         }
@@ -158,7 +155,7 @@ impl MutantBuilder {
 
 /// Compiles `current/sources`. With the profile `release`, the code is fast, but without
 /// whole-program optimization and debug information.
-fn compile(current: &Path, profile: &str, is_planted: bool) -> Result<PathBuf, String> {
+fn compile(current: &Path, profile: &str) -> Result<PathBuf, String> {
     let target = current.join("target");
     let mut cargo = Command::new(env!("CARGO"));
     cargo
@@ -175,11 +172,6 @@ fn compile(current: &Path, profile: &str, is_planted: bool) -> Result<PathBuf, S
         // A planted bug may leave a result unused. With other flags than those of `cargo test`,
         // everything would be built again.
         cargo.env("RUSTFLAGS", "--cap-lints allow");
-    } else if is_planted {
-        // Each bug changes these two. All other crates keep the settings of `cargo test`.
-        for package in ["vsr-core", "vsr-sim"] {
-            cargo.args(["--config", &format!("profile.test.package.{package}.incremental=true")]);
-        }
     }
     run(&mut cargo)?;
     let profile = if profile == "test" { "debug" } else { profile };

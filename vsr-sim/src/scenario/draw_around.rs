@@ -19,8 +19,8 @@ const TEXTS: &[&str] = &include!(concat!(env!("OUT_DIR"), "/scenarios.rs"));
 static SCENARIOS: LazyLock<Vec<Scenario>> = LazyLock::new(|| {
     let parse = |text: &&str| super::parse(text).expect("the tests run every scenario");
     // With further faults, a wrong state may spread by state transfer.
-    let passes = |Scenario { expect, cluster, .. }: &Scenario| {
-        expect.verdict == ExpectedVerdict::Pass && cluster.wrong_state.is_none()
+    let passes = |scenario: &Scenario| {
+        scenario.expect.verdict == ExpectedVerdict::Pass && scenario.cluster.wrong_state.is_none()
     };
     TEXTS.iter().map(parse).filter(passes).collect()
 });
