@@ -23,6 +23,9 @@ const SECOND_TRANSFER: Property = Property::liveness(
 /// How many checkpoints a replica may give up, one after another, although their sources keep them.
 const GIVEN_UP_MAX: u32 = 7;
 
+/// A replica may give up a source after this many requests for headers that have not helped.
+const SILENT_AFTER: u32 = 6;
+
 #[derive(Debug, Default)]
 pub(super) struct SecondTransfer {
     /// The newest transfer of each replica.
@@ -44,6 +47,9 @@ struct Transfer {
     completed_at: Option<Time>,
     /// Whether the replica has asked a source for the log after the checkpoint, or for a later one.
     has_asked: bool,
+    /// How often it has asked a source for headers. Until the checkpoint is written, they are those
+    /// of its old log.
+    header_requests: u32,
     /// How many checkpoints the replica has given up for newer ones since it last completed one.
     given_up: u32,
     /// The newest checkpoint of which the replica has ever requested pieces.
@@ -95,12 +101,15 @@ impl Checker for SecondTransfer {
         }
         let asks_after = |op| {
             matches!(message.command, Command::GetState(get) if get.op >= op)
-                // While it writes the checkpoint, it still compares its old log. A source that does
-                // not answer these requests is given up.
-                || matches!(message.command, Command::GetHeaders(_))
+                || matches!(message.command, Command::GetHeaders(get) if get.op_max >= op)
                 || matches!(message.command, Command::GetPrepare(get) if get.op >= op)
         };
-        transfer.has_asked |= asks_after(transfer.op) && transfer.sources.contains(to);
+        if transfer.sources.contains(to) {
+            transfer.header_requests +=
+                u32::from(matches!(message.command, Command::GetHeaders(_)));
+            transfer.has_asked |=
+                asks_after(transfer.op) || transfer.header_requests >= SILENT_AFTER;
+        }
         None
     }
 
