@@ -85,7 +85,27 @@ fn bound_to(facts: &GroundTruth, replica: ReplicaIndex) -> ViewNumber {
 mod tests {
     use std::sync::Arc;
 
-    use crate::checkers::test_support::TestCluster;
+    use vsr_core::io::Zone;
+    use vsr_core::superblock::Superblock;
+
+    use crate::checkers::test_support::{CLIENT, TestCluster, r};
+    use crate::cluster::founding::FIRST_DISKS;
+
+    #[test]
+    fn rejects_first_operation_while_a_majority_has_no_root() {
+        for (without_root, expected) in [(1, None), (2, Some("root-quorum"))] {
+            let mut cluster = TestCluster::silent(3);
+            for replica in 1..=without_root {
+                let (disk, mut bytes) = (FIRST_DISKS[usize::from(replica)], Vec::new());
+                Superblock::first(&cluster.configuration, r(replica), disk).encode(0, &mut bytes);
+                cluster.write(replica, Zone::Superblock, 0, &bytes);
+            }
+            let register = cluster.request_of(CLIENT, 0, b"");
+            let entry = cluster.next(0, &register);
+            cluster.prepare(0, &entry, 0);
+            assert_eq!(cluster.found(), expected);
+        }
+    }
 
     #[test]
     fn rejects_view_without_a_quorum() {
