@@ -104,6 +104,7 @@ pub const SCENARIO_MUTANTS: &[(&str, &[&str])] = &[
     ("storage/header-reveals-a-lost-write", &["S-18"]),
     ("regressions/first-primary-joins-the-cluster-of-the-others", &["G-41"]),
     ("regressions/acknowledgement-is-bound-to-its-view", &["N-23"]),
+    ("regressions/late-founder-is-ahead-of-the-cluster", &["G-44"]),
     ("regressions/full-log-keeps-the-source-of-its-checkpoint", &["T-33"]),
     ("regressions/fetched-checkpoint-has-no-evicted-session", &["C-49"]),
     ("storage/repeated-power-loss", &["S-11", "P-20"]),
