@@ -10,11 +10,19 @@ use protosim::scenario::source_location::Path;
 use protosim::scenario::validate::Validation;
 
 use super::Scenario;
+use crate::cluster::budget::Budget;
 
 const REMEDY: &str = "which no cluster survives. Add a budget, such as \"budget\": \"scattered\"";
 
 /// Reports faults that need a budget, if the scenario has none.
 pub(crate) fn validate(scenario: &Scenario, validation: &mut Validation<'_>) {
+    let is_minority =
+        matches!(scenario.budget, Budget::Minority | Budget::Scattered | Budget::Wiped);
+    if scenario.cluster.founding && is_minority {
+        let message = "this budget needs all replicas as members, but a cluster may be founded \
+                       without some. Remove `founding`, or use \"budget\": \"nothing\"";
+        validation.refuse(&Path::default().field("budget"), message.to_owned());
+    }
     if !scenario.budget.is_by_hand() {
         return;
     }
@@ -60,4 +68,19 @@ pub(crate) fn validate(scenario: &Scenario, validation: &mut Validation<'_>) {
 fn named(names: NodeNames, selector: &Selector) -> NodeSet {
     let word = if selector.word() == "all" { "replicas" } else { selector.word() };
     names.fixed(word).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::scenario::parse;
+
+    #[test]
+    fn founding_is_refused_with_corruption_on_a_minority() {
+        for (budget, is_valid) in [("nothing", true), ("scattered", false)] {
+            let text = format!(
+                r#"{{"format": 1, "cluster": {{"founding": true}}, "budget": "{budget}"}}"#
+            );
+            assert_eq!(parse(&text).is_ok(), is_valid, "{budget}");
+        }
+    }
 }
