@@ -159,7 +159,6 @@ fn changes_of_steps() -> Vec<(&'static str, Value)> {
     vec![
         ("/steps/0/then", json!({})),
         ("/steps/0/after", json!("1s")),
-        ("/steps/0/until", json!({ "moment": "booted" })),
         ("/steps/0/do", json!({ "explode": {} })),
         ("/steps/0/do", json!({})),
         ("/steps/0/do", json!({ "heal": {}, "crash": { "node": "r0" } })),

@@ -86,6 +86,36 @@ pub enum StepDuration {
     For(Span),
     /// Until this event occurs.
     Until(Trigger),
+    /// Until this event occurs, but at most this long. Other faults may prevent the event.
+    UntilOrFor(Trigger, Span),
+}
+
+impl StepDuration {
+    /// The event that ends the step, if there is one.
+    #[must_use]
+    pub const fn trigger(&self) -> Option<&Trigger> {
+        match self {
+            Self::Until(trigger) | Self::UntilOrFor(trigger, _) => Some(trigger),
+            Self::Permanent | Self::For(_) => None,
+        }
+    }
+
+    /// As [`Self::trigger`], to change it.
+    pub const fn trigger_mut(&mut self) -> Option<&mut Trigger> {
+        match self {
+            Self::Until(trigger) | Self::UntilOrFor(trigger, _) => Some(trigger),
+            Self::Permanent | Self::For(_) => None,
+        }
+    }
+
+    /// The longest time that the step lasts, if there is one.
+    #[must_use]
+    pub const fn span(&self) -> Option<Span> {
+        match self {
+            Self::For(span) | Self::UntilOrFor(_, span) => Some(*span),
+            Self::Permanent | Self::Until(_) => None,
+        }
+    }
 }
 
 /// The kind of an event whose words a protocol chooses.
@@ -290,13 +320,7 @@ impl<A> Step<A> {
         kinds: Kinds,
         knows: &impl Fn(&Selector) -> bool,
     ) -> Result<(), PlanError> {
-        if let Some(on) = &self.on {
-            on.check(kinds, knows)?;
-        }
-        match &self.lasts {
-            StepDuration::Until(until) => until.check(kinds, knows),
-            StepDuration::Permanent | StepDuration::For(_) => Ok(()),
-        }
+        self.on.iter().chain(self.lasts.trigger()).try_for_each(|it| it.check(kinds, knows))
     }
 }
 
@@ -355,8 +379,6 @@ impl Fault {
 pub enum PlanError {
     /// A step has several gates, or neither a gate nor `on`.
     When,
-    /// A step has two durations.
-    HowLong,
     /// A trigger lacks the kind that its event needs.
     NoKind(WorldEventName),
     /// No kind has this name.
@@ -375,7 +397,6 @@ impl fmt::Display for PlanError {
             Self::When => {
                 formatter.write_str("a step needs one of `at`, `after` and `settled`, or `on`")
             }
-            Self::HowLong => formatter.write_str("a step may have one of `for` and `until`"),
             Self::NoKind(moment) => write!(formatter, "`{moment:?}` needs a `kind`"),
             Self::UnknownKind(name) => write!(formatter, "unknown kind `{name}`"),
             Self::UnknownWord(word) => write!(formatter, "`{word}` names no nodes"),
@@ -427,7 +448,7 @@ impl<A> TryFrom<WrittenStep<A>> for Step<A> {
             (Some(span), None) => StepDuration::For(span),
             (None, Some(until)) => StepDuration::Until(until),
             (None, None) => StepDuration::Permanent,
-            (Some(_), Some(_)) => return Err(PlanError::HowLong),
+            (Some(span), Some(until)) => StepDuration::UntilOrFor(until, span),
         };
         Ok(Self { gate, on, action, lasts, why })
     }
@@ -443,11 +464,7 @@ impl<A> From<Step<A>> for WrittenStep<A> {
             Gate::After(span) => after = Some(span),
             Gate::Settled(what) => settled = Some(what),
         }
-        let (lasts, until) = match lasts {
-            StepDuration::Permanent => (None, None),
-            StepDuration::For(span) => (Some(span), None),
-            StepDuration::Until(until) => (None, Some(until)),
-        };
+        let (lasts, until) = (lasts.span(), lasts.trigger().cloned());
         Self { at, after, settled, on, action, lasts, until, why }
     }
 }
@@ -483,10 +500,6 @@ mod tests {
             (
                 r#"{"steps":[{"at":"1s","after":"1s","do":{"heal":{}}}]}"#,
                 "one of `at`, `after` and `settled`",
-            ),
-            (
-                r#"{"steps":[{"at":"1s","do":{"heal":{}},"for":"1s","until":{"moment":"booted"}}]}"#,
-                "one of `for`",
             ),
             (r#"{"steps":[{"at":"1s","do":{"heal":{}},"whi":"x"}]}"#, "unknown field `whi`"),
             (

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::plan::{Gate, Plan, PlanError, Settled, StepDuration, Trigger};
+use super::plan::{Gate, Plan, PlanError, Settled, Trigger};
 use super::selector::{Resolver, Selector, TriggerContext};
 use crate::engine::process::identity_of_text;
 use crate::engine::random::{Keyed, Seed};
@@ -61,14 +61,9 @@ struct StepTriggers {
     name: u64,
     gate: Gate,
     on: Option<ResolvedTrigger>,
-    lasts: LastsUntil,
-}
-
-#[derive(Debug)]
-enum LastsUntil {
-    Permanent,
-    For(Span),
-    Until(ResolvedTrigger),
+    /// The step ends after this time or at the event `until`, whichever comes first.
+    lasts: Option<Span>,
+    until: Option<ResolvedTrigger>,
 }
 
 #[derive(Clone, Debug)]
@@ -120,13 +115,13 @@ impl Scheduler {
         };
         let mut steps = Vec::new();
         for step in &plan.steps {
-            let lasts = match &step.lasts {
-                StepDuration::Permanent => LastsUntil::Permanent,
-                StepDuration::For(span) => LastsUntil::For(*span),
-                StepDuration::Until(until) => LastsUntil::Until(trigger(until)?),
-            };
-            let on = step.on.as_ref().map(trigger).transpose()?;
-            steps.push(StepTriggers { name: name_of(&step.action), gate: step.gate, on, lasts });
+            steps.push(StepTriggers {
+                name: name_of(&step.action),
+                gate: step.gate,
+                until: step.lasts.trigger().map(trigger).transpose()?,
+                lasts: step.lasts.span(),
+                on: step.on.as_ref().map(trigger).transpose()?,
+            });
         }
         Ok(Self {
             steps,
@@ -278,7 +273,7 @@ impl Scheduler {
         (_, step, kind): (Time, usize, TimerKind),
     ) -> Option<SchedulerEvent> {
         match kind {
-            TimerKind::End => Some(SchedulerEvent::End(step)),
+            TimerKind::End => Some(self.end_step(world, step)),
             TimerKind::Open => match self.steps[step].on.clone() {
                 Some(trigger) => {
                     self.wait(world, step, TimerKind::Open, trigger);
@@ -329,7 +324,7 @@ impl Scheduler {
         let Wait { step, kind, .. } = self.waits.swap_remove(place);
         match kind {
             TimerKind::Open => Some(self.begin_step(world, step, Some(hit.observation))),
-            TimerKind::End => Some(SchedulerEvent::End(step)),
+            TimerKind::End => Some(self.end_step(world, step)),
         }
     }
 
@@ -352,15 +347,23 @@ impl Scheduler {
             }
             Some(Gate::Start | Gate::At(_)) | None => {}
         }
-        match &self.steps[step].lasts {
-            LastsUntil::Permanent => {}
-            LastsUntil::For(span) => self.timer(now.plus(*span), step, TimerKind::End),
-            LastsUntil::Until(trigger) => {
-                let trigger = trigger.clone();
-                self.wait(world, step, TimerKind::End, trigger);
-            }
+        if let Some(span) = self.steps[step].lasts {
+            self.timer(now.plus(span), step, TimerKind::End);
+        }
+        if let Some(trigger) = self.steps[step].until.clone() {
+            self.wait(world, step, TimerKind::End, trigger);
         }
         SchedulerEvent::Begin(step, self.context(step, observation))
+    }
+
+    /// Ends a step once, although it may have two reasons to end.
+    fn end_step<P: Process, O: Observer<P>>(
+        &mut self,
+        world: &mut World<P, O>,
+        step: usize,
+    ) -> SchedulerEvent {
+        self.give_up(world, step);
+        SchedulerEvent::End(step)
     }
 }
 

@@ -155,6 +155,9 @@ const LIKELY_PPM: u32 = 600_000;
 const EVEN_PPM: u32 = 500_000;
 const CALM_PPM: u32 = 40_000;
 
+/// The longest time that a fault waits for a new leader, in timeouts.
+const UNTIL_TIMEOUTS: u64 = 7;
+
 fn draw_links(stream: &mut Stream, config: &SwarmConfig<'_>) -> LinkRates {
     let timeout = config.timeout.as_ns();
     let latency = stream.magnitude(20_000, (timeout / 20).max(20_000));
@@ -357,10 +360,11 @@ impl PlanGenerator<'_> {
                 let gap = self.stream.magnitude(1_000, self.config.timeout.as_ns());
                 Step::after(Span::from_ns(gap), away)
             };
-            self.push(first, StepDuration::Until(back.clone()), "the leader can't reach its peers");
+            let until = self.until(back.clone());
+            self.push(first, until.clone(), "the leader can't reach its peers");
             let deaf = Fault::Cut { from: peers, to: leader };
             let deaf = Step::after(Span::ZERO, deaf);
-            self.push(deaf, StepDuration::Until(back.clone()), "its peers can't reach the leader");
+            self.push(deaf, until, "its peers can't reach the leader");
             let mut gone = Step::after(Span::ZERO, Fault::Crash { node: Selector::subject() });
             gone.on = Some(back);
             let lasts = self.lasts();
@@ -508,6 +512,12 @@ impl PlanGenerator<'_> {
         StepDuration::For(Span::from_ns(
             self.stream.magnitude((timeout / 50).max(1), timeout.saturating_mul(8)),
         ))
+    }
+
+    /// Until `event`, or for several timeouts. Faults that wait for progress can prevent it
+    /// together. Without a limit, the rest of the plan would never happen.
+    const fn until(&self, event: Trigger) -> StepDuration {
+        StepDuration::UntilOrFor(event, self.config.timeout.times(UNTIL_TIMEOUTS))
     }
 
     /// A server, often the one at which the trigger occurs.

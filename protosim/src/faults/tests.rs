@@ -187,6 +187,26 @@ fn packets_held_back_over_a_restart_reach_the_next_process() {
     assert_eq!(world.process(SENDER).expect("nothing happened to it").settled_count(), 4);
 }
 
+#[test]
+fn step_with_two_ends_has_the_earlier_one() {
+    // The other server returns after 4 ms.
+    for (at_most, ends) in [(3, 3), (9, 4)] {
+        let mut world = world(0);
+        let mut run = PlanRun::of(&format!(
+            r#"{{"at":"1ms","do":{{"pause":{{"node":"n0"}}}},"for":"{}ms",
+                 "until":{{"moment":"booted","node":"n1"}}}},
+               {{"at":"2ms","do":{{"crash":{{"node":"n1"}}}},"for":"2ms"}}"#,
+            at_most - 1
+        ));
+        run.run_until(&mut world, Time::from_ns(ms(ends).as_ns() - 1), &mut ());
+        assert!(run.active[0].is_some());
+        run.run_until(&mut world, ms(ends), &mut ());
+        assert!(run.active[0].is_none());
+        run.run_until(&mut world, ms(5), &mut ());
+        assert!(run.scheduler.is_finished(), "nothing waits for the other end");
+    }
+}
+
 /// One acknowledgement of the first value is delayed until the tenth value is settled. Everything
 /// else goes on.
 #[test]

@@ -84,7 +84,7 @@ fn stretch(step: &mut Step, percent: u64, gap_max: Span) {
     if let Gate::After(gap) = &mut step.gate {
         *gap = gap.percent(percent).min(gap_max);
     }
-    if let StepDuration::For(span) = &mut step.lasts {
+    if let StepDuration::For(span) | StepDuration::UntilOrFor(_, span) = &mut step.lasts {
         *span = span.percent(percent).max(Span::from_ns(1));
     }
 }

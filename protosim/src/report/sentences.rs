@@ -1,7 +1,5 @@
 //! A scenario in sentences, for readers who don't want to run it.
 
-use std::fmt::Write as _;
-
 use crate::faults::{Fault, Gate, Selector, Settled, Step, StepDuration, Trigger, WorldEventName};
 use crate::format::count;
 use crate::scenario::{Action, Scenario};
@@ -78,12 +76,12 @@ pub fn step<E: std::fmt::Display>(step: &Step<Action<E>>) -> String {
         Action::Request(request) => request.to_string(),
         Action::Expect(expectation) => format!("expect {expectation}"),
     });
-    match &step.lasts {
-        StepDuration::Permanent => {}
-        // Writing to a string never fails.
-        StepDuration::For(span) => drop(write!(text, ", for {span}")),
-        StepDuration::Until(until) => drop(write!(text, ", until {}", on(until))),
-    }
+    text.push_str(&match &step.lasts {
+        StepDuration::Permanent => String::new(),
+        StepDuration::For(span) => format!(", for {span}"),
+        StepDuration::Until(until) => format!(", until {}", on(until)),
+        StepDuration::UntilOrFor(until, span) => format!(", until {} or for {span}", on(until)),
+    });
     if !step.why.is_empty() {
         text.push_str(&format!(" ({})", step.why));
     }

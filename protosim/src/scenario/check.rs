@@ -161,7 +161,7 @@ impl Check<'_> {
         let field = match &step.lasts {
             StepDuration::Permanent => None,
             StepDuration::For(_) => Some("for"),
-            StepDuration::Until(until) => {
+            StepDuration::Until(until) | StepDuration::UntilOrFor(until, _) => {
                 self.trigger(&path.field("until"), until);
                 Some("until")
             }
@@ -192,7 +192,6 @@ impl Check<'_> {
                 PlanError::NeverComes => path.field("nth"),
                 PlanError::NoKind(_)
                 | PlanError::When
-                | PlanError::HowLong
                 | PlanError::NoPacket
                 | PlanError::UnknownWord(_) => path.clone(),
             };

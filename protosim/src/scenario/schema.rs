@@ -147,17 +147,12 @@ fn event(text: &str, names: &[&str], kinds: Option<&[&str]>, further: &[&str]) -
     })
 }
 
-/// A step starts in one way and ends in one way.
+/// A step starts in one way.
 fn limit_step(step: &mut Value) {
     let needs = |field: &str| json!({ "required": [field] });
     let both = |one: &str, other: &str| json!({ "not": { "required": [one, other] } });
     step["anyOf"] = ["at", "after", "settled", "on"].map(needs).into_iter().collect();
-    step["allOf"] = json!([
-        both("at", "after"),
-        both("at", "settled"),
-        both("after", "settled"),
-        both("for", "until"),
-    ]);
+    step["allOf"] = json!([both("at", "after"), both("at", "settled"), both("after", "settled"),]);
 }
 
 /// Removes the brackets of rustdoc links from descriptions.

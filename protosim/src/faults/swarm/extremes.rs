@@ -125,12 +125,13 @@ impl PlanGenerator<'_> {
         let gap = self.stream.magnitude(1_000, self.config.timeout.as_ns());
         let gone = self.gone(self.leader());
         let first = Step::after(Span::from_ns(gap), gone);
-        self.push(first, StepDuration::Until(next_leader.clone()), "the next server must lead");
+        let until = self.until(next_leader.clone());
+        self.push(first, until.clone(), "the next server must lead");
         for _ in 1..leaders {
             let gone = self.gone(Selector::subject());
             let mut step = Step::after(Span::ZERO, gone);
             step.on = Some(next_leader.clone());
-            self.push(step, StepDuration::Until(next_leader.clone()), "and the next one");
+            self.push(step, until.clone(), "and the next one");
         }
     }
 

@@ -1,6 +1,6 @@
 //! Renames nodes in steps and packet faults after some of them were removed.
 
-use crate::faults::{Fault, Selector, StepDuration, Trigger};
+use crate::faults::{Fault, Selector, Trigger};
 use crate::names::{BUSY, split_server, with_server};
 use crate::scenario::{Action, NamedFate, Request, Scenario, UntypedStep};
 
@@ -15,13 +15,8 @@ pub(super) fn rename_nodes(scenario: &mut Scenario, name: &Rename<'_>) {
 }
 
 fn rename_step(step: &mut UntypedStep, name: &Rename<'_>) -> bool {
-    let triggers = step.on.iter_mut().all(|trigger| rename_trigger(trigger, name));
-    let lasts = match &mut step.lasts {
-        StepDuration::Until(until) => rename_trigger(until, name),
-        StepDuration::Permanent | StepDuration::For(_) => true,
-    };
-    triggers
-        && lasts
+    let mut triggers = step.on.iter_mut().chain(step.lasts.trigger_mut());
+    triggers.all(|trigger| rename_trigger(trigger, name))
         && match &mut step.action {
             Action::Fault(fault) => rename_fault(fault, name),
             Action::Request(request) => rename_request(request, name),

@@ -140,7 +140,7 @@ fn at_its_time<E: Clone>(
             Gate::At(Time::from_ns(begun.as_ns().saturating_sub(1)))
         }
     };
-    if let (StepDuration::Until(_), Some(ended)) = (&step.lasts, ended) {
+    if let (Some(_), Some(ended)) = (step.lasts.trigger(), ended) {
         step.lasts = StepDuration::For(ended.since(begun).max(Span::from_ns(1)));
     }
     step

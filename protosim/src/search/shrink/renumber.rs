@@ -5,7 +5,7 @@ use std::ops::Range;
 use super::names::numbered;
 use super::remove;
 use crate::faults::plan::number_of;
-use crate::faults::{Fault, Selector, StepDuration, WorldEventName};
+use crate::faults::{Fault, Selector, WorldEventName};
 use crate::guest::Subject;
 use crate::scenario::{Action, Scenario};
 use crate::system::System;
@@ -81,11 +81,7 @@ fn renumber(system: &System, scenario: &mut Scenario, operations: usize, clients
         if let Action::Fault(Fault::Lose { from, to, kind, identity, .. }) = &mut step.action {
             *identity = identity.saturating_sub(less(of_message(kind), [Some(from), Some(to)]));
         }
-        let until = match &mut step.lasts {
-            StepDuration::Until(until) => Some(until),
-            StepDuration::Permanent | StepDuration::For(_) => None,
-        };
-        for trigger in step.on.iter_mut().chain(until) {
+        for trigger in step.on.iter_mut().chain(step.lasts.trigger_mut()) {
             let kind = trigger.kind.as_deref().unwrap_or_default();
             let subject = match trigger.moment {
                 WorldEventName::Event => of_event(kind),

@@ -172,11 +172,7 @@ pub(super) fn round_up(span: Span) -> Span {
 /// Shorter faults, one step at a time.
 pub(super) fn shorter_faults(scenario: &Scenario) -> Candidates<'_, Scenario> {
     Box::new((0..scenario.steps.len()).flat_map(move |place| {
-        let lasts = match &scenario.steps[place].lasts {
-            StepDuration::For(span) => Some(*span),
-            StepDuration::Permanent | StepDuration::Until(_) => None,
-        };
-        lasts.into_iter().flat_map(move |span| {
+        scenario.steps[place].lasts.span().into_iter().flat_map(move |span| {
             let shorter = [Span::from_ms(1), span.percent(10), span.percent(50)];
             let rounded = [1_000_000_000, 100_000_000, 10_000_000, 1_000_000]
                 .map(|grain| Span::from_ns(span.as_ns() / grain * grain));
