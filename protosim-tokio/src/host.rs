@@ -73,6 +73,7 @@ impl<O: Value, A: Value> Protocol for Host<O, A> {
     ]);
     const PATIENCE: Span = PATIENCE;
     const CLIENTS_ARE_MACHINES: bool = true;
+    const HAS_WATCHDOG: bool = true;
 
     fn boot(_: u8, _: u8, _: &Boot) -> Self {
         unreachable!("`test` starts the machines with their program")

@@ -8,24 +8,19 @@
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::ffi::{c_int, c_void};
-use std::io::{Write as _, stderr};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicI32, AtomicU16, AtomicU64};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use std::{env, ptr, thread};
+use std::{ptr, thread};
 
 use libc::{clockid_t, pid_t, pthread_t, timespec};
-use protosim::engine::NodeIndex;
-use protosim::report::json::exit_code_of;
+use protosim::engine::{NodeIndex, Seed};
 use protosim::run::FindingKind;
+use protosim::run::watchdog::{limit, print_failure};
 
 use crate::kernel::panics::caller;
 use crate::kernel::with;
-
-/// The variable that sets the CPU time of a step in seconds, and its default.
-const LIMIT_VARIABLE: &str = "PROTOSIM_STEP_SECONDS";
-const LIMIT: u64 = 10;
 
 /// How long the stuck thread may take to name its place, in tenths of a second.
 const PLACE_TENTHS: u32 = 600;
@@ -88,8 +83,7 @@ pub(crate) fn join(run: pthread_t, progress: &Progress, seed: u64) {
         let Some(time) = read_clock(!thread << 3 | 6).filter(|_| thread != 0) else { continue };
         times.entry(thread).or_insert((time, time)).1 = time;
         let used: Duration = times.values().map(|(first, last)| last.saturating_sub(*first)).sum();
-        let limit = env::var(LIMIT_VARIABLE).ok().and_then(|text| text.parse().ok());
-        if used > Duration::from_secs(limit.unwrap_or(LIMIT)) {
+        if used > Duration::from_secs(limit()) {
             report(progress, thread, seed, used);
         }
     }
@@ -117,16 +111,11 @@ fn report(progress: &Progress, thread: pid_t, seed: u64, used: Duration) -> ! {
     let [me, servers] = progress.machine.load(Relaxed).to_le_bytes();
     let machine = protosim::format::node(NodeIndex::new(me), servers);
     let (place, seconds) = (place_of(thread), used.as_secs());
-    let text = format!(
-        "\nFAIL  seed {seed}  busy loop\n\n  \
-         {machine} has computed for {seconds} s without waiting for anything{place}\n\n  \
-         reproduce   PROTOSIM_SEED={seed} cargo test, or the command `run --seed {seed}`\n  \
-         no loop?    {LIMIT_VARIABLE}=600 gives each step more time\n\n"
-    );
-    // `cargo test` would swallow the output of `eprint`.
-    stderr().write_all(text.as_bytes()).ok();
+    let what =
+        format!("{machine} has computed for {seconds} s without waiting for anything{place}");
+    print_failure(Seed::new(seed), "busy loop", &what);
     // SAFETY: it ends the process, without destructors that the stuck thread could block.
-    unsafe { libc::_exit(exit_code_of(FindingKind::Panic).into()) }
+    unsafe { libc::_exit(FindingKind::Panic.exit_code().into()) }
 }
 
 /// Interrupts a thread, and lets it name the code under test that it runs.

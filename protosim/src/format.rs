@@ -41,7 +41,7 @@ pub const fn incident(kind: DiskIncidentKind) -> &'static str {
         DiskIncidentKind::WriteFailed => "a write fails",
         DiskIncidentKind::ReadFailed => "a read fails",
         DiskIncidentKind::ReadMisdirected => "a read returns another sector",
-        DiskIncidentKind::Wiped => "the disk is replaced by an empty one",
+        DiskIncidentKind::Wiped => "the disk loses its content",
     }
 }
 

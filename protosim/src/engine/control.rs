@@ -286,6 +286,14 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         self.now
     }
 
+    /// The node that has begun each packet, read and write under way, and a name for it.
+    pub(crate) fn under_way(&self) -> impl Iterator<Item = (NodeIndex, &'static str)> {
+        let packets = self.network.packets.iter().map(|packet| packet.name);
+        let packets = packets.map(|name| (name.from, P::MESSAGE_KINDS[usize::from(name.kind)]));
+        let reads = self.disk.reads.iter().map(|read| (read.node, "read"));
+        packets.chain(reads).chain(self.disk.writes.iter().map(|write| (write.node, "write")))
+    }
+
     /// The time of the next event, if there is one.
     #[must_use]
     pub fn next_time(&self) -> Option<Time> {

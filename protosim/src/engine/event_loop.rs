@@ -131,7 +131,8 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         self.observer.packet_delivered(self.now, &packet);
         let name = packet.name;
         self.see(WorldEvent::Delivered, name.kind, (name.to, Some(name.from)), Some(&packet));
-        self.step(name.to, Input::Message { from: name.from, message: packet.message });
+        let input = Input::Message { from: name.from, message: packet.message };
+        self.step_with(name.to, input, Some((name.from, name.kind)));
     }
 
     /// Reports an observation to the breakpoints, if one waits for its kind.
@@ -357,10 +358,12 @@ impl<P: Process, O: Observer<P>> World<P, O> {
             now: node.clock.local(self.now),
         };
         self.stepping = Some(index);
+        self.pulse.begin(self.now, index, None);
         match &mut node.process {
             Some(process) => process.reboot(&self.blueprint, &boot),
             none => *none = Some(P::boot(&self.blueprint, &boot)),
         }
+        self.pulse.end();
         self.stepping = None;
         self.counters.boots += 1;
         self.trace.add(node_words(tag::BOOTED, index, 0, [self.now.as_ns(), number]));
@@ -371,6 +374,16 @@ impl<P: Process, O: Observer<P>> World<P, O> {
 
     /// Gives an input to a process and carries out its effects.
     fn step(&mut self, index: NodeIndex, input: Input<'_, P>) {
+        self.step_with(index, input, None);
+    }
+
+    /// As [`Self::step`], with the sender and the kind of a message.
+    fn step_with(
+        &mut self,
+        index: NodeIndex,
+        input: Input<'_, P>,
+        message: Option<(NodeIndex, u8)>,
+    ) {
         let node = &mut self.nodes[index.index()];
         if let Some(mutation) = self.setup.mutation_of(index)
             && mutation.ignores(&input, index == NodeIndex::new(0), node.boots > 1)
@@ -384,7 +397,9 @@ impl<P: Process, O: Observer<P>> World<P, O> {
             Load { is_slowed: node.step_cost > Span::ZERO, has_backlog: node.has_backlog };
         context.disk_failure = Some(self.disk.failing(index));
         self.stepping = Some(index);
+        self.pulse.begin(self.now, index, message);
         process.step(node.clock.local(self.now), input, &mut context);
+        self.pulse.end();
         self.stepping = None;
         self.counters.steps += 1;
         let cost = self.effects.take_cost().plus(node.step_cost);

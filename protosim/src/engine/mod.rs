@@ -14,6 +14,7 @@ pub mod observer;
 mod occurrence_counter;
 mod packet_overrides;
 pub mod process;
+pub(crate) mod pulse;
 pub mod queue;
 pub mod random;
 mod slab;

@@ -7,6 +7,7 @@
 use std::any::Any;
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::Arc;
 
 use serde::Serialize;
 
@@ -18,6 +19,7 @@ use super::network::{Dropped, LinkRates, Network};
 use super::node::{Incarnation, NodeIndex, NodeSet};
 use super::observer::Observer;
 use super::process::{Effects, Process, Zone};
+use super::pulse::Pulse;
 use super::queue::Queue;
 use super::random::{Keyed, Seed};
 use super::slab::Slab;
@@ -84,6 +86,10 @@ pub(super) type Undo = (Zone, u64, Vec<u8>);
 /// The usual uptime at the start of a run.
 pub const UPTIME: Span = ORIGIN.since(LocalTime::ZERO);
 
+/// The most packets, disk requests and timers that may be under way. Work that multiplies would
+/// use up the real memory before any other limit is reached.
+pub const PENDING_MAX: usize = 250_000;
+
 /// The reason why a run stopped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Stop {
@@ -97,6 +103,8 @@ pub enum Stop {
     Observer,
     /// The run has used up [`Setup::events_max`].
     Budget,
+    /// More than [`PENDING_MAX`] events are scheduled.
+    Flood,
     /// A process panicked. The world doesn't run on.
     Panicked(Panicked),
 }
@@ -108,6 +116,15 @@ pub struct Panicked {
     pub node: NodeIndex,
     /// The panic message.
     pub message: String,
+}
+
+/// The message of a panic with this payload.
+pub(crate) fn message_of(payload: &(dyn Any + Send)) -> String {
+    payload
+        .downcast_ref::<&str>()
+        .map(|text| (*text).to_owned())
+        .or_else(|| payload.downcast_ref::<String>().cloned())
+        .unwrap_or_else(|| "a panic without words".to_owned())
 }
 
 /// Event counts since the start of the run.
@@ -233,6 +250,7 @@ pub struct World<P: Process, O: Observer<P> = ()> {
     /// The node whose process is running. It distinguishes a panic of the process from one of the
     /// engine.
     pub(super) stepping: Option<NodeIndex>,
+    pub(super) pulse: Arc<Pulse>,
     pub(super) breakpoints: Breakpoints,
     pub(super) trace: Trace,
     pub(super) counters: Counters,
@@ -265,6 +283,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
             effects: Effects::default(),
             acting: None,
             stepping: None,
+            pulse: Arc::default(),
             breakpoints: Breakpoints::default(),
             trace: Trace::default(),
             counters: Counters::default(),
@@ -353,6 +372,9 @@ impl<P: Process, O: Observer<P>> World<P, O> {
             if self.counters.events >= events_max {
                 return Stop::Budget;
             }
+            if self.queue.len() > PENDING_MAX {
+                return Stop::Flood;
+            }
             let Some((time, scheduled)) = self.queue.pop_until(limit) else {
                 self.now = if limit == Time::MAX { self.now } else { limit.max(self.now) };
                 return if self.queue.is_empty() { Stop::Idle } else { Stop::Reached };
@@ -366,15 +388,17 @@ impl<P: Process, O: Observer<P>> World<P, O> {
 
     fn on_panic(&mut self, payload: Box<dyn Any + Send>) -> Stop {
         let Some(node) = self.stepping else { resume_unwind(payload) };
-        let message = payload
-            .downcast_ref::<&str>()
-            .map(|text| (*text).to_owned())
-            .or_else(|| payload.downcast_ref::<String>().cloned())
-            .unwrap_or_else(|| "a panic without words".to_owned());
+        self.pulse.end();
+        let message = message_of(&*payload);
         self.observer.panicked(self.now, node, &message);
         let panicked = Panicked { node, message };
         self.panicked = Some(panicked.clone());
         Stop::Panicked(panicked)
+    }
+
+    /// Shows the steps of this world to another thread.
+    pub(crate) fn pulse(&self) -> Arc<Pulse> {
+        Arc::clone(&self.pulse)
     }
 
     /// Sets a breakpoint on the `nth` observation of `pattern` from now on.

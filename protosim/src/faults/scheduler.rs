@@ -162,7 +162,7 @@ impl Scheduler {
                         return due;
                     }
                 }
-                stop @ (Stop::Observer | Stop::Budget | Stop::Panicked(_)) => {
+                stop @ (Stop::Observer | Stop::Budget | Stop::Flood | Stop::Panicked(_)) => {
                     return SchedulerEvent::Stopped(stop);
                 }
             }

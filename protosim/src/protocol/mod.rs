@@ -98,6 +98,10 @@ pub trait Protocol: Debug + Sized + 'static {
     /// Without [`Self::IS_LEADER`], the server that gave the last answer counts as the leader.
     const CLIENTS_ARE_MACHINES: bool = false;
 
+    /// Whether [`Self::around_run`] reports steps that never return. Otherwise the simulator does:
+    /// see [`watchdog`](crate::run::watchdog).
+    const HAS_WATCHDOG: bool = false;
+
     /// Whether machines talk over connections instead of single packets.
     ///
     /// A connection delivers messages in order and loses none, until it breaks. Both ends learn

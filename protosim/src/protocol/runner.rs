@@ -16,7 +16,8 @@ use crate::engine::{NodeIndex, NodeSet, Span, Time, World};
 use crate::format;
 use crate::guest;
 use crate::model::HistoryVerdict;
-use crate::run::panics::RunGuard;
+use crate::run::panics::{self, RunGuard};
+use crate::run::watchdog::Watchdog;
 use crate::run::{self, Controls, Driver, Ended, FindingKind, Outcome, Verdict, Watch, Watched};
 use crate::scenario::Scenario as AnyScenario;
 
@@ -78,12 +79,16 @@ impl<P: Protocol> Runner<P> {
         let guard = RunGuard::new();
         watch.run_begins(&self.spec);
         let mut world = self.world(scenario, watch);
+        let _watchdog = (!P::HAS_WATCHDOG).then(|| Watchdog::new(scenario, &world));
         let down_max = u32::from((scenario.cluster.replicas - 1) / 2).max(1);
         let mut driver =
             Driver::new(scenario, &self.spec, &mut world, down_max, self.controls.until);
-        let ended = phases(&mut driver, self.spec.rules().heals_all);
         let check_steps = self.controls.check_steps.map_or(CHECK_STEPS, |it| it.min(CHECK_STEPS));
-        let verdict = verdict(&mut driver, ended, check_steps);
+        let verdict = panics::catch(|| {
+            let ended = phases(&mut driver, self.spec.rules().heals_all);
+            verdict(&mut driver, ended, check_steps)
+        });
+        let verdict = verdict.unwrap_or_else(|panic| panic.verdict(driver.world.now()));
         let finished = driver.finish(verdict, &mut self.controls);
         drop(guard);
         finished

@@ -12,7 +12,7 @@ use crate::explain::Cause;
 use crate::explain::decision::Decision;
 use crate::faults::Fault;
 use crate::format::signature;
-use crate::run::{Finding, FindingKind, Outcome, Verdict};
+use crate::run::{Finding, Outcome, Verdict};
 use crate::system::System;
 
 /// The version of the records. Fields are added within a version, never changed.
@@ -269,24 +269,12 @@ impl EventRecord {
     }
 }
 
-/// The exit code of a finding.
-#[must_use]
-pub const fn exit_code_of(kind: FindingKind) -> u8 {
-    match kind {
-        FindingKind::Nondeterminism => 14,
-        FindingKind::Safety => 10,
-        FindingKind::NotLinearizable => 11,
-        FindingKind::Panic => 13,
-        FindingKind::NoProgress => 12,
-    }
-}
-
 /// The exit code of a run's verdict.
 #[must_use]
 pub const fn exit_code_of_run(verdict: &Verdict) -> u8 {
     match verdict {
         Verdict::Pass => 0,
-        Verdict::Fail(finding) => exit_code_of(finding.kind),
+        Verdict::Fail(finding) => finding.kind.exit_code(),
         Verdict::Unknown(_) => 20,
     }
 }
@@ -295,7 +283,7 @@ pub const fn exit_code_of_run(verdict: &Verdict) -> u8 {
 #[must_use]
 pub fn exit_code_of_sweep(summary: &Summary, known: &BTreeSet<u64>) -> u8 {
     match summary.worst(known) {
-        Some(finding) => exit_code_of(finding.kind),
+        Some(finding) => finding.kind.exit_code(),
         None if summary.unknown > 0 => 20,
         None => 0,
     }

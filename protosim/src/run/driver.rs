@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::driven::{Driven, Monitor as _, Totals, Watched, Work};
 use super::{
-    Controls, FaultCounts, Finding, FindingKind, Outcome, Unfired, Verdict, Watch, panics,
+    Controls, FaultCounts, Finding, FindingKind, Outcome, Unfired, Verdict, Watch, flood, panics,
 };
 use crate::engine::{
     Incarnation, NodeIndex, NodeSet, NodeState, Panicked, Seed, Span, Stop, Stream, Time,
@@ -283,6 +283,10 @@ impl<'a, G: Driven> Driver<'a, G> {
                 }
                 SchedulerEvent::Stopped(Stop::Observer | Stop::Panicked(_)) => {
                     return Err(Ended::Violation);
+                }
+                SchedulerEvent::Stopped(Stop::Flood) => {
+                    let message = flood::describe(self.world, self.scenario.cluster.servers());
+                    return self.fail(FindingKind::NoProgress, "no-flood", String::new(), message);
                 }
                 SchedulerEvent::Stopped(Stop::Budget) => {
                     let most = self.world.setup().events_max;

@@ -22,6 +22,20 @@ pub enum FindingKind {
     NoProgress,
 }
 
+impl FindingKind {
+    /// The exit code of a command with such a finding.
+    #[must_use]
+    pub const fn exit_code(self) -> u8 {
+        match self {
+            Self::Safety => 10,
+            Self::NotLinearizable => 11,
+            Self::NoProgress => 12,
+            Self::Panic => 13,
+            Self::Nondeterminism => 14,
+        }
+    }
+}
+
 /// A violation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {

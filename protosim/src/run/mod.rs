@@ -6,6 +6,7 @@ mod driven;
 mod driver;
 mod event;
 mod finding;
+mod flood;
 pub mod history;
 mod listener;
 mod name;
@@ -13,6 +14,7 @@ mod outcome;
 pub mod panics;
 mod prepare;
 mod watch;
+pub mod watchdog;
 
 pub use controls::Controls;
 pub use coverage::Coverage;

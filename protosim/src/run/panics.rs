@@ -2,7 +2,7 @@
 //! hook knows the place.
 
 use std::backtrace::{Backtrace, BacktraceStatus};
-use std::panic::{self, PanicHookInfo};
+use std::panic::{self, AssertUnwindSafe, PanicHookInfo};
 use std::sync::Once;
 #[expect(
     clippy::disallowed_types,
@@ -10,6 +10,10 @@ use std::sync::Once;
 )]
 use std::sync::{Mutex, PoisonError};
 use std::thread::{self, ThreadId};
+
+use super::{Finding, FindingKind, Verdict};
+use crate::engine::Time;
+use crate::engine::world::message_of;
 
 /// The threads that are running a scenario.
 #[expect(clippy::disallowed_types, reason = "the panic hook is global, and sweeps have threads")]
@@ -63,6 +67,38 @@ fn keep(info: &PanicHookInfo<'_>) -> bool {
 #[must_use]
 pub fn take() -> Option<String> {
     with_active_run(|run| run.panicked.take()).flatten()?.place
+}
+
+/// A panic of the code under test outside of any step: a check has called it.
+#[derive(Debug)]
+pub struct Caught {
+    place: String,
+    message: String,
+}
+
+impl Caught {
+    /// The verdict of a run that has ended in this way at `at`.
+    #[must_use]
+    pub fn verdict(self, at: Time) -> Verdict {
+        let Self { place, message } = self;
+        let message = format!("A check of the run panicked at {place}:\n\n{message}");
+        let kind = FindingKind::Panic;
+        Verdict::Fail(Box::new(Finding { kind, property: "no-panic", place, message, at }))
+    }
+}
+
+/// Calls `work`, which drives and judges a run. A panic of the simulator itself goes on.
+///
+/// # Errors
+///
+/// When other code panics, and [`install`] was called.
+pub fn catch<T>(work: impl FnOnce() -> T) -> Result<T, Caught> {
+    panic::catch_unwind(AssertUnwindSafe(work)).map_err(|payload| {
+        match with_active_run(|run| run.panicked.as_ref()?.place.clone()).flatten() {
+            Some(place) => Caught { place, message: message_of(&*payload) },
+            None => panic::resume_unwind(payload),
+        }
+    })
 }
 
 /// Marks this thread as running a scenario until it is dropped.

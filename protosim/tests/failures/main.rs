@@ -3,6 +3,7 @@
 mod common_mistakes;
 mod connections;
 mod durable;
+mod endless;
 mod late_request;
 mod lost_write;
 mod needed_servers;

@@ -14,7 +14,8 @@ use crate::cluster::replica::zone_of;
 use crate::cluster::service::AnyService;
 use protosim::engine::World;
 use protosim::guest;
-use protosim::run::panics::RunGuard;
+use protosim::run::panics::{self, RunGuard};
+use protosim::run::watchdog::Watchdog;
 use protosim::run::{Controls, Outcome, Verdict, Watch, prepare, setup};
 
 /// The event budget of a run. A run with many requests has a budget per request instead.
@@ -131,10 +132,14 @@ impl Runner {
         let running = RunGuard::new();
         watch.run_begins(&self.service);
         let mut world = self.begin(scenario, watch, operations_kept);
+        let _watchdog = Watchdog::new(scenario, &world);
         let until = self.controls.until;
         let mut run = Run::new(scenario, &self.service, &mut world, until, self.comparison);
-        let ended = run.phases(&self.service);
-        let verdict = run.judge(ended);
+        let verdict = panics::catch(|| {
+            let ended = run.phases(&self.service);
+            run.judge(ended)
+        });
+        let verdict = verdict.unwrap_or_else(|panic| panic.verdict(run.driver.world.now()));
         self.cost = run.cost;
         let finished = run.driver.finish(verdict, &mut self.controls);
         self.world = Some(world);

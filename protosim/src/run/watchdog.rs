@@ -1,0 +1,129 @@
+//! Reports a step that never returns, such as one with an endless loop.
+//!
+//! Nothing can stop such a step, so there is no verdict and no shrinking. The watchdog names the
+//! seed and the step, and ends the whole process.
+
+#![expect(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "the watchdog is outside of all simulations"
+)]
+
+use std::io::{Write as _, stderr};
+use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
+use std::time::Duration;
+use std::{env, thread};
+
+use super::{Driven, FindingKind, Watched};
+use crate::engine::pulse::{OpenStep, Pulse};
+use crate::engine::{Process as _, Seed};
+use crate::format::node;
+use crate::scenario::Scenario;
+
+/// The variable that sets the longest time of a step in seconds.
+const LIMIT_VARIABLE: &str = "PROTOSIM_STEP_SECONDS";
+
+/// The longest time of a step in seconds: ten, unless `PROTOSIM_STEP_SECONDS` is set.
+#[must_use]
+pub fn limit() -> u64 {
+    env::var(LIMIT_VARIABLE).ok().and_then(|text| text.parse().ok()).unwrap_or(10)
+}
+
+/// Prints a failure that has no verdict, and how to repeat it. `what` says what has happened.
+pub fn print_failure(seed: Seed, title: &str, what: &str) {
+    let seed = seed.number();
+    let text = format!(
+        "\nFAIL  seed {seed}  {title}\n\n  {what}\n\n  \
+         reproduce   PROTOSIM_SEED={seed} cargo test, or `run --seed {seed}` with the same flags\n  \
+         no loop?    {LIMIT_VARIABLE}=600 gives each step more time\n\n"
+    );
+    // `cargo test` would swallow the output of `eprint`.
+    stderr().write_all(text.as_bytes()).ok();
+}
+
+/// The runs of all threads.
+static RUNS: Mutex<Vec<Run>> = Mutex::new(Vec::new());
+
+fn runs() -> MutexGuard<'static, Vec<Run>> {
+    RUNS.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[derive(Debug)]
+struct Run {
+    pulse: Arc<Pulse>,
+    seed: Seed,
+    /// The title of a scenario that was not drawn.
+    title: String,
+    servers: u8,
+    message_kinds: &'static [&'static str],
+    /// The step of the last look, and how many looks have found it again.
+    seen: Option<(OpenStep, u64)>,
+}
+
+/// Watches the steps of a run until it is dropped.
+#[derive(Debug)]
+pub struct Watchdog(Arc<Pulse>);
+
+impl Watchdog {
+    /// Watches the run of `scenario` in `world`.
+    #[must_use]
+    pub fn new<G: Driven>(scenario: &Scenario<G>, world: &Watched<G>) -> Self {
+        Self::watch(Run {
+            pulse: world.pulse(),
+            seed: scenario.reported_seed(),
+            title: scenario.title.clone(),
+            servers: scenario.names().servers,
+            message_kinds: G::Node::MESSAGE_KINDS,
+            seen: None,
+        })
+    }
+
+    fn watch(run: Run) -> Self {
+        static STARTED: Once = Once::new();
+        STARTED.call_once(|| drop(thread::spawn(look_for_ever)));
+        let pulse = Arc::clone(&run.pulse);
+        runs().push(run);
+        Self(pulse)
+    }
+}
+
+impl Drop for Watchdog {
+    fn drop(&mut self) {
+        runs().retain(|run| !Arc::ptr_eq(&run.pulse, &self.0));
+    }
+}
+
+/// It counts its looks instead of reading a clock, so a process that was suspended is not stuck.
+#[expect(clippy::exit, reason = "a thread that is stuck cannot be ended alone")]
+fn look_for_ever() {
+    let limit = limit().max(1);
+    loop {
+        thread::sleep(Duration::from_secs(1));
+        for run in runs().iter_mut() {
+            let before = run.seen.take();
+            let Some(step) = run.pulse.open_step() else { continue };
+            let same = before.filter(|(seen, _)| *seen == step);
+            let seconds = same.map_or(0, |(_, seconds)| seconds + 1);
+            if seconds >= limit {
+                print_failure(run.seed, "endless step", &run.describe(&step, seconds));
+                std::process::exit(FindingKind::Panic.exit_code().into());
+            }
+            run.seen = Some((step, seconds));
+        }
+    }
+}
+
+impl Run {
+    fn describe(&self, step: &OpenStep, seconds: u64) -> String {
+        let (who, time) = (node(step.node, self.servers), step.time);
+        let mut text = format!("{who} has not returned for {seconds} s from its step at {time}");
+        if let Some((from, kind)) = step.message {
+            let (kind, from) = (self.message_kinds[usize::from(kind)], node(from, self.servers));
+            text += &format!(", in which it takes {kind} from {from}");
+        }
+        if !self.title.is_empty() {
+            text += &format!("\n  The run is a scenario, which `replay` repeats: {}", self.title);
+        }
+        text
+    }
+}
