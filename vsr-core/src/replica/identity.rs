@@ -17,7 +17,8 @@
 //! ignores its votes, and tells it. The replica gives its disk a new identity and joins again, as
 //! with a new disk. It keeps its data until it has the log of the others.
 //!
-//! This cannot find every old copy: the others may have been down since the copy was made.
+//! This cannot find every old copy: the others may have been down since the copy was made. Or
+//! the copy promises a later view and restarts before they hear from it, so that it finds more.
 
 use super::{Replica, ignore};
 use crate::header::{Disks, Header};

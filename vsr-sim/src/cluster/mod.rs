@@ -4,6 +4,7 @@ pub mod budget;
 pub mod client;
 mod client_log;
 mod diagnosis;
+mod disguised_copy;
 pub mod disk_health;
 pub mod event;
 pub mod format;

@@ -11,6 +11,7 @@ use vsr_core::wire::{self, Frame};
 
 use super::client_log::ClientLog;
 use super::diagnosis::Diagnosis;
+use super::disguised_copy::DisguisedCopies;
 use super::disk_health::DiskHealth;
 use super::event::Event;
 use super::node::{Node, node_of, replica_at};
@@ -57,6 +58,7 @@ pub struct Monitor {
     /// Replicas that have halted and were not handled yet.
     halted: Vec<(NodeIndex, Halt)>,
     disk_health: DiskHealth,
+    disguised: DisguisedCopies,
     /// A read that has just failed or returned bytes from another offset. The process receives it
     /// next.
     misread: Option<DiskIncident>,
@@ -88,6 +90,7 @@ impl Monitor {
             finding: None,
             halted: Vec::new(),
             disk_health: DiskHealth::default(),
+            disguised: DisguisedCopies::default(),
             misread: None,
             view_max: ViewNumber::ZERO,
             view_changes: 0,
@@ -110,6 +113,7 @@ impl Monitor {
         self.finding = None;
         self.halted.clear();
         self.disk_health = DiskHealth::default();
+        self.disguised = DisguisedCopies::default();
         self.misread = None;
         self.view_max = ViewNumber::ZERO;
         self.view_changes = 0;
@@ -126,6 +130,12 @@ impl Monitor {
         if self.client_log.check_while_running() {
             self.checkers.prune(kept_ops);
         }
+    }
+
+    /// Whether an old copy of a disk passes for a good one. That ends the run.
+    #[must_use]
+    pub const fn has_disguised_copy(&self) -> bool {
+        self.disguised.is_found()
     }
 
     /// Whether the run needs pruned history for its verdict. Then it must be repeated without
@@ -382,6 +392,9 @@ impl Observer<Node> for Monitor {
     fn packet_delivered(&mut self, now: Time, packet: &Packet<Frame>) {
         let to = self.replica(packet.name.to);
         self.diagnosis.packet_delivered(packet.name.kind);
+        if let (Frame::Message(message), Some(to)) = (&packet.message, to) {
+            self.disguised.delivered(message, packet.sent, to);
+        }
         let delivery = Delivery { to, sent: packet.sent, is_copy: packet.copy > 0 };
         self.checkers.frame_delivered(now, &packet.message, &delivery);
     }
@@ -452,7 +465,9 @@ impl Observer<Node> for Monitor {
                 next = self.checkers.record_at(zone, next).end;
             }
         }
-        self.checkers.disk_filled(replica);
+        if let Some((disk, view)) = self.checkers.disk_filled(replica) {
+            self.disguised.restored(now, disk, view);
+        }
     }
 
     fn node_crashed(&mut self, now: Time, node: NodeIndex, process: &Node) {
@@ -465,6 +480,7 @@ impl Observer<Node> for Monitor {
                     self.departed = Some((now, Departure::Crash));
                 }
                 self.diagnosis.crashed(now, replica);
+                self.disguised.crashed(replica);
                 self.checkers.crashed(now, replica);
             }
             None => {
@@ -546,6 +562,9 @@ impl Observer<Node> for Monitor {
     }
 
     fn stops(&self) -> bool {
-        self.finding.is_some() || self.checkers.finding().is_some() || self.misses_pruned()
+        self.finding.is_some()
+            || self.checkers.finding().is_some()
+            || self.misses_pruned()
+            || self.has_disguised_copy()
     }
 }

@@ -3,6 +3,7 @@
 use vsr_core::state_machine::StateMachine as _;
 
 use super::phases::Run;
+use super::{Action, Scenario};
 use crate::cluster::service::Machine;
 use protosim::engine::node::NodeIndex;
 use protosim::model::HistoryVerdict;
@@ -21,6 +22,9 @@ impl Run<'_> {
         if let Some(finding) = self.driver.panic_finding() {
             return fail(finding);
         }
+        if self.monitor().has_disguised_copy() {
+            return self.judge_so_far();
+        }
         if let Some(finding) = self.monitor().finding() {
             return fail(finding);
         }
@@ -38,6 +42,20 @@ impl Run<'_> {
             (Judged::Fine, Err(Ended::Violation)) => {
                 unreachable!("a violation has a finding or a panic")
             }
+        }
+    }
+
+    /// The verdict of a run whose faults have gone beyond what the protocol survives.
+    fn judge_so_far(&mut self) -> Verdict {
+        let Scenario { steps, expect, .. } = self.driver.scenario;
+        let expects = steps.iter().any(|step| matches!(step.action, Action::Expect(_)));
+        match self.judge_history() {
+            Judged::Refused(finding) => fail(finding),
+            Judged::Unknown(what) => Verdict::Unknown(what),
+            Judged::Fine if expects || !expect.states.is_empty() => {
+                Verdict::Unknown("an old copy of a disk passes for a good one".to_owned())
+            }
+            Judged::Fine => Verdict::Pass,
         }
     }
 
