@@ -474,6 +474,10 @@ impl<S: StateMachine> Checkers<S> {
     /// Checks whether anything is overdue. To be called regularly, and after [`Self::phase_ends`].
     pub fn check_overdue(&mut self, now: Time) {
         self.facts.now = now;
+        let stable = liveness::stable_view(&self.facts);
+        if let Some(phase) = &mut self.facts.phase {
+            phase.stable = stable;
+        }
         let finding = liveness::check(&self.facts);
         self.report(finding);
     }

@@ -39,6 +39,9 @@ pub struct Bounds {
     pub request_completes: Span,
     /// Until every replica of the core has executed all operations.
     pub catch_up: Span,
+    /// The part of each bound that is for view changes. A core that stays in its view does not get
+    /// it.
+    pub view_changes: Span,
 }
 
 impl Bounds {
@@ -70,7 +73,8 @@ impl Bounds {
         let notice = wait(timeouts.suspect_primary).plus(wait(timeouts.check_quorum));
         // Each replica is primary once in as many views as there are replicas, so one of these
         // views has a primary in the core. The count may restart once, from the greatest view.
-        let view_converges = boot.plus(notice).plus(one_view.times(2 * replicas)).plus(transfer);
+        let view_changes = one_view.times(2 * replicas);
+        let view_converges = boot.plus(notice).plus(view_changes).plus(transfer);
 
         let commit = exchange(timeouts.resend_prepare).plus(exchange(timeouts.send_commit));
         let retry = Client::retry_wait_max(configuration);
@@ -79,7 +83,7 @@ impl Bounds {
         let request_completes =
             view_converges.plus(retry).plus(commit.times(environment.clients.max(1)));
         let catch_up = view_converges.plus(commit).plus(transfer);
-        Self { view_converges, request_completes, catch_up }
+        Self { view_converges, request_completes, catch_up, view_changes }
     }
 
     /// The longest bound.

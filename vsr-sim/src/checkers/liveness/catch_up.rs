@@ -46,10 +46,10 @@ fn obstacle(facts: &GroundTruth, replica: ReplicaIndex) -> Option<&'static str> 
 }
 
 pub(super) fn check(facts: &GroundTruth, phase: &Phase) -> Judgement {
-    let bound = phase.bounds.catch_up;
     // While the log grows, some operation is always missing somewhere.
     let since = phase.began.max(facts.log.grown_at());
-    if facts.now <= since.plus(bound) || is_complete(facts, phase) {
+    let bound = phase.exceeded(phase.bounds.catch_up, since, facts.now)?;
+    if is_complete(facts, phase) {
         return None;
     }
     let (view, head) = facts.log.newest();

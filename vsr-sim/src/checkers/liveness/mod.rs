@@ -8,7 +8,7 @@ mod catch_up;
 mod request_completes;
 mod view_converges;
 
-pub(super) use view_converges::is_converged;
+pub(super) use view_converges::{is_converged, stable_view};
 
 use vsr_core::number::ReplicaIndex;
 

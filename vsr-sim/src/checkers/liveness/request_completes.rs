@@ -20,9 +20,10 @@ pub(super) fn check(facts: &GroundTruth, phase: &Phase) -> Judgement {
     if phase.is_idle {
         return None;
     }
-    let bound = phase.bounds.request_completes;
-    let is_overdue = |waiting: &Waiting| facts.now > waiting.since.max(phase.began).plus(bound);
-    let Waiting { client, sent, since } = facts.clients.waiting().find(is_overdue)?;
+    let (Waiting { client, sent, since }, bound) = facts.clients.waiting().find_map(|waiting| {
+        let since = waiting.since.max(phase.began);
+        Some((waiting, phase.exceeded(phase.bounds.request_completes, since, facts.now)?))
+    })?;
     let place = if sent.session.get() == 0 { "registration" } else { "request" };
     let evidence = format!(
         "{client} sent {} at {since} and has waited for {}\n{}\n{}",
@@ -63,6 +64,20 @@ mod tests {
         assert!(!cluster.checkers.is_settled());
         cluster.overdue();
         assert_eq!(cluster.found(), Some("request-completes"));
+    }
+
+    #[test]
+    fn stable_view_has_no_time_for_view_changes() {
+        for (normal, expected) in [(&[0, 1, 2][..], Some("request-completes")), (&[0], None)] {
+            let mut cluster = TestCluster::of(3);
+            cluster.checkers.begin_liveness(cluster.now, core(&[0, 1, 2]), &ENVIRONMENT);
+            cluster.heartbeat(0, normal);
+            cluster.request(1, b"one");
+            cluster.checkers.check_overdue(cluster.now);
+            cluster.wait(cluster.checkers.phase_ends().unwrap().since(cluster.now).percent(50));
+            cluster.checkers.check_overdue(cluster.now);
+            assert_eq!(cluster.found(), expected);
+        }
     }
 
     #[test]

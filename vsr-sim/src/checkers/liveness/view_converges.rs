@@ -6,6 +6,7 @@ use super::{Phase, overdue};
 use crate::checkers::checker::Judgement;
 use crate::checkers::ground_truth::GroundTruth;
 use crate::checkers::property::Property;
+use protosim::engine::Time;
 
 const VIEW_CONVERGES: Property =
     Property::liveness("view-converges", "The replicas do not agree on a view.");
@@ -18,6 +19,13 @@ pub(in super::super) fn is_converged(facts: &GroundTruth) -> bool {
     let Some(view) = normal_view(facts, first) else { return false };
     members.all(|member| normal_view(facts, member) == Some(view))
         && phase.core.contains(facts.configuration.primary(view))
+}
+
+/// The view in which the core is normal, and since when it is known to be.
+pub(in super::super) fn stable_view(facts: &GroundTruth) -> Option<(ViewNumber, Time)> {
+    let phase = facts.phase.as_ref().filter(|_| is_converged(facts))?;
+    let view = normal_view(facts, phase.members(facts).next()?)?;
+    Some(phase.stable.filter(|(before, _)| *before == view).unwrap_or((view, facts.now)))
 }
 
 /// The view in which `replica` is normal. It must have sent a message that shows this, and its
