@@ -30,6 +30,7 @@ mod nack_truthful;
 mod no_fabrication;
 mod observer;
 mod one_log_per_view;
+mod other_source;
 mod progress_truthful;
 mod promise_kept;
 mod property;
@@ -90,6 +91,7 @@ type All = nested![
     checkpoint_kept::CheckpointKept,
     repeated_fetch::RepeatedFetch,
     second_transfer::SecondTransfer,
+    other_source::OtherSource,
     fair_order::FairOrder,
     progress_truthful::ProgressTruthful,
     missing_pages::MissingPages,
