@@ -50,7 +50,7 @@ pub(super) fn ordinary(seed: Seed, overrides: &Overrides) -> Scenario {
     }
     let patterns = match &large {
         Some(_) => Large::PATTERNS,
-        None if is_focused => (28, 64),
+        None if is_focused => (20, 56),
         None => (3, 40),
     };
     // Faults are drawn for the drawn cluster, whatever flags change later.
@@ -149,7 +149,7 @@ fn draw_cluster(stream: &mut Stream) -> Cluster {
     let replicas =
         *stream.pick_weighted(&[(4, 1_u8), (6, 2), (38, 3), (12, 4), (26, 5), (6, 6), (8, 7)]);
     let clients = small(stream.within(1, 8));
-    let pipeline = *stream.pick_weighted(&[(6, 8_u32), (1, 1), (1, 2), (2, 4), (1, 16)]);
+    let pipeline = *stream.pick_weighted(&[(4, 8_u32), (1, 1), (3, 2), (2, 4), (1, 16)]);
     // Sometimes the table is so small that returning clients evict others.
     let sessions =
         if stream.chance(250_000) { u32::from(clients) + word(stream.within(1, 3)) } else { 64 };
@@ -158,7 +158,7 @@ fn draw_cluster(stream: &mut Stream) -> Cluster {
 
 /// The share of focused runs, in parts per million. The other runs have broad ranges, because a
 /// range that suits known bugs may miss others.
-const FOCUSED_PPM: u32 = 700_000;
+const FOCUSED_PPM: u32 = 820_000;
 
 /// Narrows the cluster and the workload to the ranges that find most planted bugs per event: three
 /// replicas, several clients, short pauses, and few requests with many faults.
@@ -170,7 +170,7 @@ fn focus(stream: &mut Stream, cluster: &mut Cluster, workload: &mut Workload) {
     // Keeps the room for further sessions.
     cluster.sessions = cluster.sessions + u32::from(clients) - u32::from(cluster.clients);
     cluster.clients = clients;
-    workload.requests = word(stream.within(40, 64));
+    workload.requests = word(stream.within(24, 52));
     workload.think_max = workload.think_max.min(Span::from_us(stream.magnitude(100, 5_000)));
 }
 
@@ -430,7 +430,7 @@ fn draw_workload(stream: &mut Stream) -> Workload {
 
 /// In some runs, the primary refuses requests.
 fn draw_queue(stream: &mut Stream) -> u32 {
-    if stream.chance(150_000) { word(stream.within(1, 4)) } else { Cluster::default().queue }
+    if stream.chance(250_000) { word(stream.within(1, 4)) } else { Cluster::default().queue }
 }
 
 /// Half of the runs have reads without the log, with any share of all reads. In every fifth run,

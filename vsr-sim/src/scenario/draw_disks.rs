@@ -225,7 +225,7 @@ mod tests {
             (harsh.workload, harsh.cluster.founding) = (swarm.workload, swarm.cluster.founding);
             assert_eq!(harsh, swarm);
         }
-        assert!((200..360).contains(&compared) && alone > 30, "{compared} {alone}");
+        assert!((150..360).contains(&compared) && alone > 30, "{compared} {alone}");
     }
 
     /// [`Budget::Nothing`] permits no corruption, so none is drawn.

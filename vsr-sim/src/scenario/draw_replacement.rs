@@ -14,7 +14,7 @@ use protosim::engine::time::Span;
 use protosim::faults::{Fault, Gate, Selector, Step, StepDuration, Trigger, WorldEventName};
 
 /// The share of routine runs with a new disk, in parts per million.
-const REPLACED_PPM: u32 = 200_000;
+const REPLACED_PPM: u32 = 330_000;
 
 /// The share of these runs in which an operator removes the replica first, and the share of those
 /// in which it joins again, in parts per million.
