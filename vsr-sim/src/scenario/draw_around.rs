@@ -90,6 +90,11 @@ fn join(
         // A run that waits for a step in vain should be short.
         let end = Time::ZERO.plus(duration);
         steps.retain(|step| !matches!(step.gate, Gate::At(time) if time > end));
+        for step in &mut steps {
+            if let Gate::After(gap) = &mut step.gate {
+                *gap = duration.min(*gap);
+            }
+        }
         let kept = kept.workload.unwrap_or(Workload { requests: 0, load: None, ..usual });
         Workload { requests: kept.requests.min(REQUESTS_MAX), ..kept }
     } else {
