@@ -234,6 +234,7 @@ impl Superblock {
     /// contains.
     fn encode_version(&self, bytes: &mut Vec<u8>) -> Checksum {
         let start = bytes.len();
+        bytes.reserve(FIXED_SIZE + self.headers.len() * HEADER_SIZE);
         bytes.extend_from_slice(&[0; 16]);
         bytes.extend_from_slice(&self.parent.get().to_le_bytes());
         for long in [
@@ -464,8 +465,7 @@ pub fn is_chain(headers: &[Header]) -> bool {
 
 /// The checksum at the start of every copy. It identifies the version.
 fn checksum_of(superblock: &Superblock) -> Checksum {
-    let size = FIXED_SIZE + superblock.headers.len() * HEADER_SIZE;
-    superblock.encode_version(&mut Vec::with_capacity(size))
+    superblock.encode_version(&mut Vec::new())
 }
 
 #[cfg(test)]

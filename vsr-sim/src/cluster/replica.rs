@@ -52,6 +52,11 @@ impl ReplicaNode {
         Self { replica, effects: Effects::new(), wall: None, removal }
     }
 
+    /// Takes the buffers of an earlier process. They are empty between steps.
+    pub(super) fn reuse(&mut self, before: Self) {
+        self.effects = before.effects;
+    }
+
     /// The replica. Reports and selectors use its state, checkers do not.
     #[must_use]
     pub const fn replica(&self) -> &Replica<Recorded<Machine>> {
