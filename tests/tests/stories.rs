@@ -150,6 +150,7 @@ stories! {
         corrupt_entry_is_not_truncated
         corrupt_entry_gets_no_nack
         torn_entry_is_truncated
+        truncated_corrupt_entry_is_forgotten
         unreadable_entries_are_fetched
         empty_disk_does_not_vote
         write_repairs_an_unreadable_sector
