@@ -112,6 +112,7 @@ pub(super) fn causes(
     selection.requests();
     selection.operations();
     selection.arrivals();
+    selection.repetitions();
     if let Some(nearest) = nearest {
         selection.differences(nearest);
     }
@@ -351,6 +352,32 @@ impl Selection<'_> {
                 .find(|it| entries[*it].trigger == Some(*request) && works(&entries[*it]))
         };
         requests.iter().filter_map(arrival).for_each(|place| self.add(place));
+    }
+
+    /// The last requests before a wrong answer that servers worked on twice.
+    fn repetitions(&mut self) {
+        if self.subject.finding.kind != FindingKind::NotLinearizable {
+            return;
+        }
+        let entries = &self.course.entries;
+        let (mut first, mut repeated) = (BTreeMap::new(), BTreeMap::new());
+        for (place, entry) in entries.iter().enumerate() {
+            let works = self.is_of_server(entry) && (entry.acts() || !entry.writes.is_empty());
+            let request = entry.trigger.filter(|it| works && entries[*it].sort == Sort::Request);
+            let Some((request, (_, packet))) = request.zip(entry.what.split_once('←')) else {
+                continue;
+            };
+            let first = *first.entry((request, packet)).or_insert(place);
+            if first < place {
+                repeated.entry(request).or_insert((first, place));
+            }
+        }
+        for (request, (first, again)) in repeated.into_iter().rev().take(2) {
+            self.add(request);
+            self.add(first);
+            let time = format::time(entries[first].at);
+            self.remark(again, format!("the same request as at {time}"));
+        }
     }
 
     /// The last changes of the servers in the finding.

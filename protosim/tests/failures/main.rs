@@ -7,5 +7,6 @@ mod endless;
 mod late_request;
 mod lost_write;
 mod needed_servers;
+mod repeated_request;
 mod reported;
 mod waiting;
