@@ -191,7 +191,7 @@ impl From<io::Error> for CliError {
 #[must_use]
 pub fn main(system: &System) -> ExitCode {
     let name = system.names().name;
-    let matches = Cli::command().name(name).bin_name(name).get_matches();
+    let matches = Cli::command().name(name).get_matches();
     let cli = match Cli::from_arg_matches(&matches) {
         Ok(cli) => cli,
         Err(error) => error.exit(),
