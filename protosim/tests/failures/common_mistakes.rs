@@ -12,6 +12,7 @@ enum Mistake {
     NoReply,
     OnlyFirstReplies,
     UnknownServer,
+    Echo,
 }
 
 static GLOBAL: AtomicU64 = AtomicU64::new(0);
@@ -39,6 +40,7 @@ impl Protocol for Seven {
         match input {
             Input::Request { .. } if has(Mistake::UnknownServer) => out.send(3, 0),
             Input::Request { request, .. } if replies => out.answer(request, 7),
+            Input::Message { message, .. } if has(Mistake::Echo) => out.send_all(&message),
             Input::Deadline if !has(Mistake::StuckDeadline) => {
                 let global = GLOBAL.fetch_add(1, Ordering::Relaxed);
                 out.send_all(&if has(Mistake::GlobalState) { global } else { 0 });
@@ -180,4 +182,18 @@ fn coverage_mark_that_is_never_reached_fails_the_test() {
 #[test]
 fn empty_range_of_seeds_is_no_pass() {
     assert_reported(test(None).seeds(5..5), &["nothing to run"]);
+}
+
+#[test]
+fn packets_that_multiply_are_reported() {
+    // Each run has many events, so one without shrinking is enough.
+    let test = test(Some(Mistake::Echo)).seeds(1..2).shrink_runs(0);
+    assert_reported(test, &["no-flood", "Work multiplies", "under way from r"]);
+}
+
+#[test]
+fn panic_of_the_model_is_reported_with_its_seed() {
+    let test = protosim::test::<Seven>().operations(|_| ());
+    let test = test.model(|()| (), |(): &mut (), ()| panic!("the model gives up")).seeds(0..20);
+    assert_reported(test, &["seed ", "common_mistakes.rs:", "the model gives up"]);
 }

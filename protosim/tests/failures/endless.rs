@@ -23,8 +23,10 @@ impl Protocol for Greeter {
         if self.0 == 0 && matches!(input, Input::Start) {
             out.send(1, ());
         }
-        while matches!(input, Input::Message { .. }) {
-            std::thread::park();
+        if matches!(input, Input::Message { .. }) {
+            loop {
+                std::thread::park();
+            }
         }
     }
 }

@@ -1,6 +1,8 @@
 //! The view of the clients: their operations, and the order that explains the answers or the
 //! operations that contradict each other.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
 use linearizability::Evidence;
 use serde::Serialize;
 
@@ -68,7 +70,9 @@ impl Clients {
             let times = (at(seen.call), seen.returned.map(at));
             clients.push(seen.node.number().into(), times, words);
         }
-        match history.judge(STEPS_MAX) {
+        // The panic of a model may be the failure that this report is about.
+        let verdict = catch_unwind(AssertUnwindSafe(|| history.judge(STEPS_MAX)));
+        match verdict.unwrap_or_else(|_| HistoryVerdict::Unknown("the model panics".to_owned())) {
             HistoryVerdict::Linearizable(witness) => clients.explain(witness.order()),
             HistoryVerdict::Holds => {}
             HistoryVerdict::NotLinearizable(evidence, finding) => {
