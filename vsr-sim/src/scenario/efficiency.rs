@@ -84,7 +84,12 @@ fn is_handover_fast(scenario: &Scenario) -> bool {
     let write = disk.write_latency.plus(disk.jitter);
     // If the pipeline has no room for all clients, some wait for the commits of others.
     let waits = u64::from(u32::from(cluster.clients).div_ceil(cluster.pipeline)) - 1;
-    packet.plus(write).times(12 + 4 * waits) < cluster.timeouts.retry_request.percent(45)
+    // An operation that is due for a checkpoint waits until the last one is written.
+    let checkpoints = u32::from(cluster.clients) / cluster.configuration().checkpoint_interval;
+    // Two commits of three writes, and three versions of a superblock. A version takes two writes,
+    // and may wait for one that names a checkpoint.
+    let rounds = 2 * 3 + 3 * 4 + 4 * waits + 4 * u64::from(checkpoints);
+    packet.plus(write).times(rounds) < cluster.timeouts.retry_request.percent(45)
         && cluster.never_refuses()
 }
 
