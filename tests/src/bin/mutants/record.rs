@@ -27,6 +27,8 @@ Each row is a patch in [tests/planted](../tests/planted), with the first seed th
 violated property, and the failures per core-second of one sweep. CPU time depends on the machine.
 If no seed fails, the row has the first scenario that does. Every sweep replays all scenarios.
 
+Seeds draw other runs when the simulator changes. `git blame` shows the commit of each row.
+
 | planted bug | profile | first seed | violated | failures |
 |---|---|---:|---|---|
 ";
