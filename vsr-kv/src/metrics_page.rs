@@ -19,6 +19,9 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// The size of a write.
 const CHUNK_SIZE: usize = 1 << 16;
 
+/// The rest of a longer request is ignored.
+const HEAD_SIZE_MAX: u64 = 1 << 14;
+
 /// The address for HTTP, and the metrics since it was bound.
 #[derive(Debug)]
 pub(crate) struct Pages {
@@ -60,18 +63,16 @@ impl Pages {
 
 impl Page {
     async fn answer(self, mut stream: TcpStream) -> io::Result<()> {
-        let mut request = [0; 4096];
-        let size = timeout(PATIENCE, stream.read(&mut request)).await??;
+        let head = timeout(PATIENCE, read_head(&mut stream)).await??;
         // The first line is `GET /readyz HTTP/1.1`.
-        let line = String::from_utf8_lossy(&request[..size]);
-        let mut words = line.split([' ', '\r', '\n', '?']);
+        let mut words = head.split([' ', '\r', '\n', '?']);
         let (method, path) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
         let is_local = Ends::of(&stream)?.is_local();
         let (status, content) = match path {
             "/" | "/metrics" => (OK, self.metrics.render()),
             "/livez" => (OK, "the node runs\n".to_owned()),
             "/readyz" if self.health.is_ready().await => (OK, "commands work\n".to_owned()),
-            "/backup" if let Err(text) = self.source.access.check(password(&line), is_local) => {
+            "/backup" if let Err(text) = self.source.access.check(password(&head), is_local) => {
                 (FORBIDDEN, text.to_owned())
             }
             "/backup" => match self.source.take().await {
@@ -88,6 +89,15 @@ impl Page {
         let body = if method == "HEAD" { "" } else { &content };
         send(&mut stream, status, content.len() as u64, [body.as_bytes()].into_iter()).await
     }
+}
+
+/// The request line and the headers, which may arrive in several packets.
+async fn read_head(stream: &mut TcpStream) -> io::Result<String> {
+    let (mut head, mut stream) = (Vec::new(), stream.take(HEAD_SIZE_MAX));
+    let is_whole =
+        |head: &[u8]| head.windows(3).any(|end| matches!(end, b"\n\r\n" | [_, b'\n', b'\n']));
+    while !is_whole(&head) && stream.read_buf(&mut head).await? > 0 {}
+    Ok(String::from_utf8_lossy(&head).into_owned())
 }
 
 /// The password in the header `Authorization: Bearer PASSWORD`, or nothing.

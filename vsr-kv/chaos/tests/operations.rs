@@ -36,7 +36,10 @@ fn wait(cluster: &Cluster, node: usize, what: &str, mut holds: impl FnMut() -> b
 /// The status of a page, as a load balancer asks for it.
 fn status(cluster: &Cluster, node: usize, path: &str) -> std::io::Result<String> {
     let mut stream = TcpStream::connect(("127.0.0.1", cluster.metrics_port(node)))?;
-    write!(stream, "GET {path} HTTP/1.0\r\n\r\n")?;
+    // A request may arrive in several packets.
+    stream.write_all(b"GET ")?;
+    thread::sleep(Duration::from_millis(20));
+    write!(stream, "{path} HTTP/1.0\r\n\r\n")?;
     let mut page = String::new();
     stream.read_to_string(&mut page)?;
     Ok(page.split(' ').nth(1).unwrap_or_default().to_owned())
