@@ -210,8 +210,11 @@ impl GroundTruth {
     /// Records that the new disk of a replica has its first content, which may be an old copy.
     pub(super) fn disk_filled(&mut self, replica: ReplicaIndex) {
         let SuperblockState { disk, sequence, .. } = *self.superblock(replica);
-        if sequence > 1 {
-            self.replica_mut(replica).old_copy = disk;
+        let known = self.replica_mut(replica);
+        // A copy may be from before the first start of its disk.
+        let is_same = known.lost_disk.as_ref().is_some_and(|lost| lost.superblock().disk == disk);
+        if sequence > 1 || is_same {
+            known.old_copy = disk;
         }
     }
 
