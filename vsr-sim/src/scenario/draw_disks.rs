@@ -205,7 +205,7 @@ mod tests {
     fn harsh_disk_profile_changes_only_disks_and_value_sizes() {
         let mut alone = 0;
         let mut compared = 0;
-        for number in 0..400 {
+        for number in 0..500 {
             let swarm = draw(number, Profile::Swarm);
             let mut harsh = draw(number, Profile::HarshDisk);
             let names = harsh.names();
@@ -225,7 +225,7 @@ mod tests {
             (harsh.workload, harsh.cluster.founding) = (swarm.workload, swarm.cluster.founding);
             assert_eq!(harsh, swarm);
         }
-        assert!((150..360).contains(&compared) && alone > 30, "{compared} {alone}");
+        assert!((200..360).contains(&compared) && alone > 30, "{compared} {alone}");
     }
 
     /// [`Budget::Nothing`] permits no corruption, so none is drawn.
