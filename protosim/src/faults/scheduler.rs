@@ -169,7 +169,7 @@ impl Scheduler {
         }
     }
 
-    /// Cancels the end of a step whose action had no effect.
+    /// Cancels the end of a step, because its action had no effect or it has ended already.
     pub fn give_up<P: Process, O: Observer<P>>(&mut self, world: &mut World<P, O>, step: usize) {
         self.timers.retain(|(_, other, kind)| (*other, *kind) != (step, TimerKind::End));
         self.waits.retain(|wait| {
