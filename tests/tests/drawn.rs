@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protosim::engine::{Dropped, Kinds, PacketFault, PacketName, Seed, Time};
-use protosim::faults::Fault;
-use protosim::guest::Runner as _;
-use protosim::guest::Workload as _;
-use protosim::run::{Listener, PacketView};
+use protosim_engine::engine::{Dropped, Kinds, PacketFault, PacketName, Seed, Time};
+use protosim_engine::faults::Fault;
+use protosim_engine::guest::Runner as _;
+use protosim_engine::guest::Workload as _;
+use protosim_engine::run::{Listener, PacketView};
 use vsr_sim::cluster::Node;
 use vsr_sim::scenario;
 use vsr_sim::scenario::run::Runner;

@@ -2,9 +2,9 @@
 
 use std::fs;
 
-use protosim::guest::Guest as _;
-use protosim::scenario::file;
-use protosim::search::regressions;
+use protosim_engine::guest::Guest as _;
+use protosim_engine::scenario::file;
+use protosim_engine::search::regressions;
 use vsr_sim::Vsr;
 use vsr_sim::cluster::service::AnyService;
 use vsr_tests::mutants::workspace;

@@ -6,8 +6,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use boon::{Compiler, SchemaIndex, Schemas};
-use protosim::engine::{Kinds, Seed};
-use protosim::guest::Runner as _;
+use protosim_engine::engine::{Kinds, Seed};
+use protosim_engine::guest::Runner as _;
 use serde_json::{Value, json};
 use vsr_sim::cluster::Node;
 use vsr_sim::scenario::run::Runner;

@@ -9,10 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::PathBuf;
 
-use protosim::engine::{NodeIndex, Time};
-use protosim::guest::Runner as _;
-use protosim::report::transcript::Transcript;
-use protosim::run::{EventView, Listener};
+use protosim_engine::engine::{NodeIndex, Time};
+use protosim_engine::guest::Runner as _;
+use protosim_engine::report::transcript::Transcript;
+use protosim_engine::run::{EventView, Listener};
 use vsr_core::io::{Event as ReplicaEvent, Ignored};
 use vsr_sim::cluster::event::Event;
 use vsr_sim::scenario;

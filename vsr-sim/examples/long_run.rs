@@ -7,10 +7,10 @@
 
 use std::fs;
 
-use protosim::engine::{NodeIndex, Span, Time};
-use protosim::faults::{Fault, Gate, Selector, Step, StepDuration};
-use protosim::guest::{ClientEvent, Runner as _};
-use protosim::run::{EventView, Listener};
+use protosim_engine::engine::{NodeIndex, Span, Time};
+use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration};
+use protosim_engine::guest::{ClientEvent, Runner as _};
+use protosim_engine::run::{EventView, Listener};
 use vsr_sim::checkers::CoverageMark;
 use vsr_sim::cluster::workload::Workload;
 use vsr_sim::scenario::Action;
@@ -76,7 +76,7 @@ fn main() {
         }),
         duration: Span::from_secs(1_000_000),
         steps: sleepers(),
-        ..draw::scenario(protosim::engine::Seed::new(1), &overrides)
+        ..draw::scenario(protosim_engine::engine::Seed::new(1), &overrides)
     };
     let tenths = Tenths { requests: requests.into(), answered: 0 };
     let (outcome, _) = Runner::default().run_watched(&scenario, tenths);

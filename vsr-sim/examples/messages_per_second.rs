@@ -11,8 +11,8 @@
 
 use std::time::Instant;
 
-use protosim::engine::broadcast::{Broadcast, BroadcastNode};
-use protosim::engine::{LinkRates, Seed, Setup, Span, Time, World};
+use protosim_engine::engine::broadcast::{Broadcast, BroadcastNode};
+use protosim_engine::engine::{LinkRates, Seed, Setup, Span, Time, World};
 
 fn main() {
     let values =

@@ -4,8 +4,8 @@
 
 #![expect(clippy::print_stdout, reason = "an example that tells figures")]
 
-use protosim::engine::Seed;
-use protosim::guest::Runner as _;
+use protosim_engine::engine::Seed;
+use protosim_engine::guest::Runner as _;
 use vsr_sim::scenario::run::Runner;
 use vsr_sim::scenario::{Overrides, draw};
 

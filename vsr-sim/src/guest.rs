@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use protosim::Fields;
-use protosim::engine::{Mutation, NodeIndex, Process as _, Seed, Span};
-use protosim::faults::TriggerContext;
-use protosim::format::numbers_in;
-use protosim::guest::{ClientEvent, Guest, Relevance, Runner as _, Seen, Subject};
-use protosim::model::HistoryVerdict;
-use protosim::names::{NodeNames, Party};
-use protosim::run::{self as driven, Driven, Finding, Watched};
-use protosim::scenario::validate::Validation;
-use protosim::system::System;
+use protosim_engine::Fields;
+use protosim_engine::engine::{Mutation, NodeIndex, Process as _, Seed, Span};
+use protosim_engine::faults::TriggerContext;
+use protosim_engine::format::numbers_in;
+use protosim_engine::guest::{ClientEvent, Guest, Relevance, Runner as _, Seen, Subject};
+use protosim_engine::model::HistoryVerdict;
+use protosim_engine::names::{NodeNames, Party};
+use protosim_engine::run::{self as driven, Driven, Finding, Watched};
+use protosim_engine::scenario::validate::Validation;
+use protosim_engine::system::System;
 use serde_json::{Map, Value};
 use vsr_core::io::{Event as ReplicaEvent, Status};
 use vsr_core::message::{ClientMessage, Command};

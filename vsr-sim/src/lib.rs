@@ -1,4 +1,4 @@
-//! Viewstamped Replication as a guest of the simulator [`protosim`].
+//! Viewstamped Replication as a guest of the simulator `protosim`.
 //!
 //! A run starts a cluster of [`vsr_core`] with clients, injects faults of the network, of processes
 //! and of disks, and then lets the cluster recover. [`checkers`] judge each step, and the history

@@ -3,5 +3,5 @@
 use vsr_sim::cluster::service::AnyService;
 
 fn main() -> std::process::ExitCode {
-    protosim::cli::main(&vsr_sim::system(AnyService::default()))
+    protosim_engine::cli::main(&vsr_sim::system(AnyService::default()))
 }

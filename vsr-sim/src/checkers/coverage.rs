@@ -208,8 +208,8 @@ impl Coverage {
 
     /// The counters by name, for reports.
     #[must_use]
-    pub fn report(&self) -> protosim::run::Coverage {
-        protosim::run::Coverage::new(self.iter().map(|(mark, count)| (mark.name(), count)))
+    pub fn report(&self) -> protosim_engine::run::Coverage {
+        protosim_engine::run::Coverage::new(self.iter().map(|(mark, count)| (mark.name(), count)))
     }
 
     /// All marks with their counts, zeros included.

@@ -8,7 +8,7 @@ use vsr_core::client::Client;
 use super::checker::{Checker, Judgement, NewlyCommitted};
 use super::ground_truth::GroundTruth;
 use super::property::Property;
-use protosim::engine::Span;
+use protosim_engine::engine::Span;
 
 const EVICTION_IDLE: Property =
     Property::liveness("eviction-idle", "A new client evicted a session that was in use.");
@@ -39,7 +39,7 @@ mod tests {
     use vsr_core::number::ClientId;
 
     use crate::checkers::test_support::TestCluster;
-    use protosim::engine::Span;
+    use protosim_engine::engine::Span;
 
     #[test]
     fn rejects_eviction_of_a_session_that_was_just_used() {

@@ -11,7 +11,7 @@ use vsr_core::number::{ClientId, ReplicaIndex, RequestNumber, ViewNumber};
 use super::checker::{Checker, Judgement, RequestDelivered};
 use super::ground_truth::{Effect, GroundTruth, RequestFacts};
 use super::property::Property;
-use protosim::engine::time::Time;
+use protosim_engine::engine::time::Time;
 
 const FAIR_ORDER: Property = Property::liveness(
     "fair-order",

@@ -10,7 +10,7 @@ use vsr_core::number::REPLICA_COUNT_MAX;
 use super::checker::{Checker, Delivered, Judgement};
 use super::ground_truth::GroundTruth;
 use super::property::Property;
-use protosim::engine::Time;
+use protosim_engine::engine::Time;
 
 const MISSING_PAGES: Property =
     Property::liveness("missing-pages", "A replica fetches a page that it has.");

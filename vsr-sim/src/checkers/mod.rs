@@ -55,7 +55,7 @@ mod view_survival;
 
 pub use coverage::{Coverage, CoverageMark};
 pub use observer::{Checkers, Delivery, DiskBytes};
-pub use protosim::run::{Finding, FindingKind};
+pub use protosim_engine::run::{Finding, FindingKind};
 pub use time_bounds::{Bounds, Environment, TRIES};
 
 macro_rules! nested {

@@ -26,7 +26,7 @@ use super::liveness;
 use super::recoverable;
 use super::time_bounds::{Bounds, Environment};
 use crate::cluster::founding::FIRST_DISKS;
-use protosim::engine::time::{Span, Time};
+use protosim_engine::engine::time::{Span, Time};
 
 /// Bytes on the disk of a replica.
 #[derive(Clone, Copy, Debug)]

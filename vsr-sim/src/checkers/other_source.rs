@@ -10,7 +10,7 @@ use vsr_core::number::{REPLICA_COUNT_MAX, ReplicaIndex};
 use super::checker::{Checker, Delivered, Judgement};
 use super::ground_truth::GroundTruth;
 use super::property::Property;
-use protosim::engine::Time;
+use protosim_engine::engine::Time;
 
 const OTHER_SOURCE: Property =
     Property::liveness("other-source", "A replica asks only a silent peer for a checkpoint.");
@@ -68,7 +68,7 @@ mod tests {
 
     use super::*;
     use crate::checkers::test_support::TestCluster;
-    use protosim::engine::Span;
+    use protosim_engine::engine::Span;
 
     fn ask(cluster: &mut TestCluster, peer: u8, times: u32) {
         for _ in 0..times {

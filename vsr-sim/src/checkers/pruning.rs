@@ -13,7 +13,7 @@ use vsr_core::number::{ClientId, OpNumber, Session};
 
 use super::observer::{Checkers, DiskBytes};
 use super::test_support::{CLIENT, Echo, TestCluster, r};
-use protosim::engine::disk::DiskIncidentKind;
+use protosim_engine::engine::disk::DiskIncidentKind;
 
 /// A client with a single request, which is op 3.
 const QUIET: ClientId = ClientId::new(0xc2);

@@ -13,7 +13,7 @@ use vsr_core::number::REPLICA_COUNT_MAX;
 use super::checker::{Checker, Delivered, Judgement};
 use super::ground_truth::GroundTruth;
 use super::property::Property;
-use protosim::engine::time::Time;
+use protosim_engine::engine::time::Time;
 
 pub(super) const REPEATED_FETCH: Property = Property::liveness(
     "repeated-fetch",

@@ -13,7 +13,7 @@ use super::checker::{Checker, Delivered, Judgement, Restored, SuperblockWritten}
 use super::ground_truth::GroundTruth;
 use super::property::Property;
 use super::repeated_fetch::REPEATED_FETCH;
-use protosim::engine::time::Time;
+use protosim_engine::engine::time::Time;
 
 const SECOND_TRANSFER: Property = Property::liveness(
     "second-transfer",
@@ -195,7 +195,7 @@ mod tests {
 
     use super::GIVEN_UP_MAX;
     use crate::checkers::test_support::{TestCluster, r};
-    use protosim::engine::time::Span;
+    use protosim_engine::engine::time::Span;
 
     /// r2 has fetched a checkpoint from r0.
     fn fetched() -> TestCluster {

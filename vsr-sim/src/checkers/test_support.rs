@@ -27,8 +27,8 @@ use vsr_core::wire::Frame;
 use crate::cluster::founding::{self, FIRST_DISKS};
 
 use super::observer::{Checkers, Delivery, DiskBytes};
-use protosim::engine::disk::{DiskIncidentKind, Resolution};
-use protosim::engine::time::{Span, Time};
+use protosim_engine::engine::disk::{DiskIncidentKind, Resolution};
+use protosim_engine::engine::time::{Span, Time};
 use vsr_core::message::CommitOk;
 use vsr_core::quorum::ReplicaSet;
 

@@ -5,7 +5,7 @@ use vsr_core::configuration::Configuration;
 use vsr_core::time::Duration;
 use vsr_core::timeout::{BACKOFF_DOUBLINGS_MAX, VIEW_DOUBLINGS_MAX};
 
-use protosim::engine::time::Span;
+use protosim_engine::engine::time::Span;
 
 /// The worst delays while no fault is active.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use vsr_core::number::OpNumber;
 use super::checker::{Checker, Judgement, StepEnded};
 use super::ground_truth::{GroundTruth, describe};
 use super::property::Property;
-use protosim::engine::time::Time;
+use protosim_engine::engine::time::Time;
 
 const TIMESTAMP_MONOTONE: Property =
     Property::safety("timestamp-monotone", "A primary assigned a timestamp from the past.");

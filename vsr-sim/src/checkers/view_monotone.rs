@@ -77,7 +77,7 @@ mod tests {
     use crate::checkers::observer::DiskBytes;
     use crate::checkers::test_support::TestCluster;
     use crate::checkers::test_support::r;
-    use protosim::engine::disk::Resolution;
+    use protosim_engine::engine::disk::Resolution;
     use vsr_core::io::Zone;
     use vsr_core::message::Command;
 

@@ -23,8 +23,8 @@ use vsr_core::superblock::{COPIES, Superblock};
 
 use super::node::node_of;
 use super::replica::zone_of;
-use protosim::engine::random::{Fate, Keyed};
-use protosim::engine::{Disk, DiskFaultClass, NodeIndex, NodeSet, SECTOR_SIZE, Seed};
+use protosim_engine::engine::random::{Fate, Keyed};
+use protosim_engine::engine::{Disk, DiskFaultClass, NodeIndex, NodeSet, SECTOR_SIZE, Seed};
 
 /// Which stored bytes the faults of a run may corrupt.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -249,7 +249,7 @@ fn shuffle(nodes: &mut [NodeIndex], fate: Fate) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use protosim::engine::disk::DiskRates;
+    use protosim_engine::engine::disk::DiskRates;
 
     const ZONES: usize = 4;
 

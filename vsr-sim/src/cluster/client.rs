@@ -14,11 +14,11 @@ use super::founding;
 use super::node::{Blueprint, Node, client_id, instant, node_of};
 use super::service::{AnyService, Assignment, Script};
 use super::workload::Pace;
-use protosim::engine::Mutation;
-use protosim::engine::node::NodeIndex;
-use protosim::engine::process::{Boot, Context, Input};
-use protosim::engine::random::Seed;
-use protosim::engine::time::LocalTime;
+use protosim_engine::engine::Mutation;
+use protosim_engine::engine::node::NodeIndex;
+use protosim_engine::engine::process::{Boot, Context, Input};
+use protosim_engine::engine::random::Seed;
+use protosim_engine::engine::time::LocalTime;
 
 /// The requests that a client has to send.
 #[derive(Clone, Debug, PartialEq, Eq)]

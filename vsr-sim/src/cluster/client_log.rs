@@ -12,9 +12,9 @@ use super::event::ClientEvent;
 use super::service::{AnyService, HistoryRecorder, Machine, RecordError};
 use super::streaming_check::StreamingCheck;
 use crate::checkers::{Checkers, Finding, FindingKind};
-use protosim::engine::node::NodeIndex;
-use protosim::engine::time::Time;
-use protosim::model::process_of;
+use protosim_engine::engine::node::NodeIndex;
+use protosim_engine::engine::time::Time;
+use protosim_engine::model::process_of;
 
 /// The state of one client node.
 #[derive(Clone, Debug, Default)]
@@ -288,7 +288,7 @@ impl ClientLog {
 
     /// A violation of the client protocol, which the history cannot represent.
     fn finding(&self, now: Time, node: NodeIndex, error: &RecordError) -> Finding {
-        let name = protosim::format::node(node, self.replica_count);
+        let name = protosim_engine::format::node(node, self.replica_count);
         let (place, reason) = match error {
             RecordError::Operation => ("question", "its request is not an operation".to_owned()),
             RecordError::Result => {

@@ -12,7 +12,7 @@ use vsr_core::number::{OpNumber, ReplicaIndex, ViewNumber};
 use vsr_core::quorum::ReplicaSet;
 
 use super::packet::PACKET_KINDS;
-use protosim::engine::time::Time;
+use protosim_engine::engine::time::Time;
 
 /// A message that a replica ignored.
 #[derive(Clone, Copy, Debug)]

@@ -4,7 +4,7 @@
 //! copy may promise a later view and restart before that replica hears from it. Then it has found
 //! more, and its votes count. The protocol does not claim to survive this, so the run ends.
 
-use protosim::engine::Time;
+use protosim_engine::engine::Time;
 use vsr_core::message::Message;
 use vsr_core::number::{DiskId, ReplicaIndex, ViewNumber};
 use vsr_core::quorum::ReplicaSet;

@@ -5,7 +5,7 @@ use vsr_core::io::Zone;
 use vsr_core::superblock::{COPIES, Superblock};
 
 use super::replica::zone_of;
-use protosim::engine::{Disk, DiskIncident, DiskIncidentKind, NodeIndex, NodeSet};
+use protosim_engine::engine::{Disk, DiskIncident, DiskIncidentKind, NodeIndex, NodeSet};
 
 /// The nodes whose current process has met disk failures, by kind of failure. Failures of earlier
 /// processes do not count.

@@ -8,9 +8,9 @@ use vsr_core::io::{Event as ReplicaEvent, Status};
 use vsr_core::number::Session;
 
 use super::packet::Fold;
-use protosim::engine::process;
-use protosim::engine::trace::digest;
-use protosim::guest::Relevance;
+use protosim_engine::engine::process;
+use protosim_engine::engine::trace::digest;
+use protosim_engine::guest::Relevance;
 
 /// An event of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]

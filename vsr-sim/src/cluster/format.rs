@@ -11,7 +11,7 @@ use crate::cluster::event::{ClientEvent, Event};
 use crate::cluster::key_value::{Answer, Operation};
 use crate::cluster::packet;
 use crate::cluster::service::Service;
-use protosim::engine::node::NodeIndex;
+use protosim_engine::engine::node::NodeIndex;
 
 /// How many bytes of a value are shown.
 const VALUE_SHOWN: usize = 16;
@@ -26,7 +26,7 @@ pub fn with_client_names(text: &str, replica_count: u8) -> String {
         let index = u8::from_str_radix(digits.get(digits.len() - 2..)?, 16).ok()?;
         u128::from_str_radix(digits, 16).ok()?;
         (index < NodeIndex::COUNT_MAX)
-            .then(|| protosim::format::node(NodeIndex::new(index), replica_count))
+            .then(|| protosim_engine::format::node(NodeIndex::new(index), replica_count))
     };
     text.split_inclusive(|letter: char| !letter.is_ascii_alphanumeric())
         .map(|word| {

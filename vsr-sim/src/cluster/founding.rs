@@ -1,6 +1,6 @@
 //! The identities of the simulated cluster and of its disks.
 
-use protosim::engine::{Incarnation, NodeIndex, Seed};
+use protosim_engine::engine::{Incarnation, NodeIndex, Seed};
 use vsr_core::header::{Disks, Header};
 use vsr_core::number::{ClusterId, DiskId, ViewNumber};
 

@@ -5,8 +5,8 @@ use std::fmt;
 use linearizability::{Budget, History, HistoryError, Model, Recorder, Stream, check_order};
 
 use super::service::{HistoryRecorder, RecordError, StreamingChecker};
-use protosim::engine::time::Time;
-use protosim::model::{HistoryVerdict, explained};
+use protosim_engine::engine::time::Time;
+use protosim_engine::model::{HistoryVerdict, explained};
 
 /// Converts the bytes of operations and results to the inputs and outputs of a model.
 pub trait Codec {

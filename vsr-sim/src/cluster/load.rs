@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use protosim::faults::{Fault, Selector};
+use protosim_engine::faults::{Fault, Selector};
 
 /// Requests after the faults have stopped.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -20,18 +20,18 @@ use super::replica::{zone_at, zone_of};
 use super::service::{AnyService, HistoryRecorder, Machine};
 use crate::Vsr;
 use crate::checkers::{Checkers, CoverageMark, Delivery, DiskBytes, Finding, FindingKind};
-use protosim::engine::Nodes;
-use protosim::engine::disk::{
+use protosim_engine::engine::Nodes;
+use protosim_engine::engine::disk::{
     Disk, DiskContent, DiskIncident, DiskIncidentKind, Resolution, SECTOR_SIZE, Write,
 };
-use protosim::engine::network::Packet;
-use protosim::engine::node::{Incarnation, NodeIndex, NodeSet};
-use protosim::engine::observer::Observer;
-use protosim::engine::process::{DiskError, Input};
-use protosim::engine::time::{Span, Time};
-use protosim::faults::Fault;
-use protosim::run::Monitor as _;
-use protosim::run::Totals;
+use protosim_engine::engine::network::Packet;
+use protosim_engine::engine::node::{Incarnation, NodeIndex, NodeSet};
+use protosim_engine::engine::observer::Observer;
+use protosim_engine::engine::process::{DiskError, Input};
+use protosim_engine::engine::time::{Span, Time};
+use protosim_engine::faults::Fault;
+use protosim_engine::run::Monitor as _;
+use protosim_engine::run::Totals;
 
 /// Besides the first [`WIRE_FIRST`] packets, one in this many is encoded and decoded.
 const WIRE_SAMPLE: u64 = 64;
@@ -338,7 +338,7 @@ const fn is_change(event: &ReplicaEvent) -> bool {
     )
 }
 
-impl protosim::run::Monitor<Vsr> for Monitor {
+impl protosim_engine::run::Monitor<Vsr> for Monitor {
     fn report(&mut self, finding: Finding) {
         self.finding.get_or_insert_with(|| Box::new(finding));
     }

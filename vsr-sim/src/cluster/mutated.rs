@@ -3,7 +3,7 @@
 //! The reference of the checkers makes it too, as it would with a bug in the service. So only the
 //! model can notice it.
 
-use protosim::engine::Mutation;
+use protosim_engine::engine::Mutation;
 use vsr_core::paged_map::PagedMap;
 use vsr_core::state_machine::StateMachine;
 

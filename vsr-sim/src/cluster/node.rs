@@ -17,11 +17,11 @@ use super::replica::{ReplicaNode, zone_of};
 use super::service::AnyService;
 use super::workload::Workload;
 use super::wrong_state::WrongState;
-use protosim::engine::disk::{Disk, DiskContent};
-use protosim::engine::node::{Incarnation, NodeIndex};
-use protosim::engine::process::{Boot, Context, Input, MessageInfo, Process};
-use protosim::engine::random::Seed;
-use protosim::engine::time::LocalTime;
+use protosim_engine::engine::disk::{Disk, DiskContent};
+use protosim_engine::engine::node::{Incarnation, NodeIndex};
+use protosim_engine::engine::process::{Boot, Context, Input, MessageInfo, Process};
+use protosim_engine::engine::random::Seed;
+use protosim_engine::engine::time::LocalTime;
 
 /// The settings from which every process starts.
 #[derive(Clone, Debug)]

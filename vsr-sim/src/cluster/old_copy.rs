@@ -8,7 +8,7 @@ use vsr_core::superblock::{COPIES, Superblock};
 
 use super::node::node_of;
 use super::replica::zone_of;
-use protosim::engine::{Disk, DiskContent, NodeIndex};
+use protosim_engine::engine::{Disk, DiskContent, NodeIndex};
 
 /// Whether every other replica must notice that the disk of `node` has gone back to this copy.
 ///

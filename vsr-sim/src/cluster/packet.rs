@@ -8,9 +8,9 @@ use vsr_core::header::Header;
 use vsr_core::message::{ClientMessage, Command, Commit, Message, Reply, Request};
 use vsr_core::wire::{self, Frame};
 
-use protosim::engine::Span;
-use protosim::engine::process::MessageInfo;
-use protosim::guest::Subject;
+use protosim_engine::engine::Span;
+use protosim_engine::engine::process::MessageInfo;
+use protosim_engine::guest::Subject;
 
 macro_rules! kinds {
     ($($name:ident: $subject:ident, $sender:ident;)*) => {

@@ -1,6 +1,6 @@
 //! Replicas that an operator removes from the cluster.
 
-use protosim::engine::Span;
+use protosim_engine::engine::Span;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use vsr_core::number::{OpNumber, REPLICA_COUNT_MAX, ReplicaIndex};

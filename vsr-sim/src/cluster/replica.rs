@@ -13,9 +13,9 @@ use super::node::{Blueprint, Node, instant, node_of, node_of_client};
 use super::recorded::Recorded;
 use super::removal::Removal;
 use super::service::Machine;
-use protosim::engine::process::{self, Boot, Context, Input, Zone};
-use protosim::engine::time::LocalTime;
-use protosim::engine::{Incarnation, Span};
+use protosim_engine::engine::process::{self, Boot, Context, Input, Zone};
+use protosim_engine::engine::time::LocalTime;
+use protosim_engine::engine::{Incarnation, Span};
 
 /// How long a step takes for each KiB of a snapshot: 74 ms for 64 MiB.
 const SNAPSHOT_NS_PER_KIB: u64 = 1_129;

@@ -7,14 +7,14 @@ use super::monitor::Monitor;
 use super::node::Node;
 use super::replica::ReplicaNode;
 use crate::Vsr;
-use protosim::engine::{NodeIndex, NodeSet, Span};
-use protosim::faults::selector::any_of;
-use protosim::faults::{Resolver, Selector, TriggerContext};
-use protosim::names::{BUSY, NodeNames, Party};
-use protosim::run::Watch;
+use protosim_engine::engine::{NodeIndex, NodeSet, Span};
+use protosim_engine::faults::selector::any_of;
+use protosim_engine::faults::{Resolver, Selector, TriggerContext};
+use protosim_engine::names::{BUSY, NodeNames, Party};
+use protosim_engine::run::Watch;
 
 /// A simulated cluster with its monitor.
-type Watched = protosim::run::Watched<Vsr>;
+type Watched = protosim_engine::run::Watched<Vsr>;
 
 /// Finds the nodes that a scenario names by role.
 ///

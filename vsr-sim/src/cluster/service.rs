@@ -12,10 +12,10 @@ use vsr_core::state_machine::StateMachine;
 
 use super::mutated::Mutated;
 use super::workload::Workload;
-use protosim::engine::Mutation;
-use protosim::engine::random::Seed;
-use protosim::engine::time::Time;
-use protosim::model::HistoryVerdict;
+use protosim_engine::engine::Mutation;
+use protosim_engine::engine::random::Seed;
+use protosim_engine::engine::time::Time;
+use protosim_engine::model::HistoryVerdict;
 
 /// A replicated service, with its clients and its correctness criterion.
 pub trait Service: fmt::Debug + Send + Sync {

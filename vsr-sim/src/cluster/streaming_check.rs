@@ -7,7 +7,7 @@ use vsr_core::number::{ClientId, RequestNumber};
 
 use super::service::{Machine, RecordError, StreamingChecker};
 use crate::checkers::Checkers;
-use protosim::engine::time::Time;
+use protosim_engine::engine::time::Time;
 
 /// An operation that a request carries.
 #[derive(Clone, Copy, Debug)]

@@ -7,11 +7,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::load::{LastingFailure, Load, Role};
-use protosim::engine::random::{Keyed, Seed};
-use protosim::engine::time::Span;
-use protosim::guest;
-use protosim::scenario::source_location::Path;
-use protosim::scenario::validate::Validation;
+use protosim_engine::engine::random::{Keyed, Seed};
+use protosim_engine::engine::time::Span;
+use protosim_engine::guest;
+use protosim_engine::scenario::source_location::Path;
+use protosim_engine::scenario::validate::Validation;
 
 /// The maximum number of keys.
 pub const KEY_COUNT_MAX: u8 = 100;
@@ -227,7 +227,7 @@ impl Pace {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use protosim::guest::Workload as _;
+    use protosim_engine::guest::Workload as _;
 
     #[test]
     fn shares_add_up() {

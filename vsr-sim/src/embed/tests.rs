@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use protosim::engine::{Mutation, Seed, Span};
-use protosim::guest::Runner as _;
-use protosim::run::Verdict;
-use protosim::scenario::file::write_atomically;
+use protosim_engine::engine::{Mutation, Seed, Span};
+use protosim_engine::guest::Runner as _;
+use protosim_engine::run::Verdict;
+use protosim_engine::scenario::file::write_atomically;
 use vsr_core::state_machine::StateMachine;
 
 use super::service::Embedded;
@@ -14,8 +14,8 @@ use super::{Draw, Operations, SweepBuilder, sweep};
 use crate::cluster::service::AnyService;
 use crate::scenario::run::Runner;
 use crate::scenario::{Overrides, Profile, draw};
-use protosim::model::{Whole, nondeterministic, sequential};
-use protosim::search::review::Detection;
+use protosim_engine::model::{Whole, nondeterministic, sequential};
+use protosim_engine::search::review::Detection;
 
 /// A sum of bytes.
 #[derive(Debug, Default)]

@@ -1,10 +1,10 @@
 //! The section `cluster` of a scenario.
 
-use protosim::engine::Span;
-use protosim::guest;
-use protosim::names::CLIENT_COUNT_MAX;
-use protosim::scenario::source_location::Path;
-use protosim::scenario::validate::Validation;
+use protosim_engine::engine::Span;
+use protosim_engine::guest;
+use protosim_engine::names::CLIENT_COUNT_MAX;
+use protosim_engine::scenario::source_location::Path;
+use protosim_engine::scenario::validate::Validation;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use vsr_core::configuration::{Configuration, ConfigurationError, Timeouts};

@@ -7,8 +7,8 @@
 
 use super::{Scenario, draw_disks};
 use crate::cluster::budget::Budget;
-use protosim::engine::Span;
-use protosim::engine::random::Keyed;
+use protosim_engine::engine::Span;
+use protosim_engine::engine::random::Keyed;
 
 /// The share of runs whose cost is compared, in parts per million.
 const COMPARED_PPM: u32 = 60_000;

@@ -3,8 +3,8 @@
 use super::Scenario;
 use super::comparison::{Comparison, Cost};
 use super::phases::{LATE_REQUESTS, Run};
-use protosim::engine::Span;
-use protosim::run::{Ended, FindingKind};
+use protosim_engine::engine::Span;
+use protosim_engine::run::{Ended, FindingKind};
 
 /// How many times the cost without faults a recovered cluster may need. In 197 drawn runs, the core
 /// sent at most 1.35 times the packets.

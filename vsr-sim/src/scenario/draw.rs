@@ -9,16 +9,16 @@ use super::{draw_around, draw_degraded, draw_founding, draw_load, draw_newcomers
 use super::{draw_slow_return, upgrade};
 use crate::cluster::budget::Budget;
 use crate::cluster::workload::{Mix, Workload};
-use protosim::engine::node::NodeIndex;
-use protosim::engine::random::{Seed, Stream};
-use protosim::engine::time::{Span, Time};
-use protosim::faults::{
+use protosim_engine::engine::node::NodeIndex;
+use protosim_engine::engine::random::{Seed, Stream};
+use protosim_engine::engine::time::{Span, Time};
+use protosim_engine::faults::{
     Fault, Gate, Selector, Step, StepDuration, Swarm, SwarmConfig, Trigger, TriggerTemplate,
     WorldEventName, draw,
 };
-use protosim::guest::Cluster as _;
-use protosim::names::{BUSY, NodeNames};
-use protosim::scenario::validate::DURATION_MAX;
+use protosim_engine::guest::Cluster as _;
+use protosim_engine::names::{BUSY, NodeNames};
+use protosim_engine::scenario::validate::DURATION_MAX;
 
 /// Draws the scenario of `seed`.
 #[must_use]
@@ -384,7 +384,8 @@ fn named(mut step: Step, replicas: u8) -> Step {
         for selector in sides.iter_mut().flatten() {
             let number = selector.word().strip_prefix('n').and_then(|digits| digits.parse().ok());
             if let Some(number) = number {
-                *selector = Selector::new(protosim::format::node(NodeIndex::new(number), replicas));
+                *selector =
+                    Selector::new(protosim_engine::format::node(NodeIndex::new(number), replicas));
             }
         }
     }

@@ -3,10 +3,10 @@
 
 use std::sync::LazyLock;
 
-use protosim::engine::{Seed, Span, Stream, Time};
-use protosim::faults::Gate;
-use protosim::scenario::ExpectedVerdict;
-use protosim::scenario::around::{few, situation};
+use protosim_engine::engine::{Seed, Span, Stream, Time};
+use protosim_engine::faults::Gate;
+use protosim_engine::scenario::ExpectedVerdict;
+use protosim_engine::scenario::around::{few, situation};
 
 use super::{Cluster, Expect, Overrides, Profile, Scenario, draw, draw_disks};
 use crate::cluster::budget::Budget;

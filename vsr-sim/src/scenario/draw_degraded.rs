@@ -3,8 +3,8 @@
 //! They are judged like calm ones: see `efficiency.rs`. In some, a replica has a wrong state
 //! instead, and must halt.
 
-use protosim::engine::{Seed, Span, Stream, Time};
-use protosim::faults::{Fault, Gate, Selector, Step, StepDuration, Trigger, WorldEventName};
+use protosim_engine::engine::{Seed, Span, Stream, Time};
+use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration, Trigger, WorldEventName};
 
 use super::efficiency::RETURN_TIMEOUTS;
 use super::{Action, Overrides, Profile, Scenario, draw};

@@ -2,11 +2,11 @@
 
 use super::{Action, Clocks, Cluster, Profile, Scenario, TimeoutSpans, draw_replacement};
 use crate::cluster::budget::Budget;
-use protosim::engine::DiskRates;
-use protosim::engine::random::Stream;
-use protosim::engine::time::Span;
-use protosim::engine::{Corruption, CorruptionTarget};
-use protosim::faults::{
+use protosim_engine::engine::DiskRates;
+use protosim_engine::engine::random::Stream;
+use protosim_engine::engine::time::Span;
+use protosim_engine::engine::{Corruption, CorruptionTarget};
+use protosim_engine::faults::{
     DiskSwarmConfig, Fault, Selector, Step, StepDuration, Trigger, TriggerTemplate, WorldEventName,
     draw_disk_plan, draw_failing_reads, draw_rates,
 };
@@ -194,8 +194,8 @@ mod tests {
     use super::*;
     use crate::cluster::Node;
     use crate::scenario::{Overrides, draw};
-    use protosim::engine::disk::DiskRates;
-    use protosim::engine::{Kinds, random::Seed};
+    use protosim_engine::engine::disk::DiskRates;
+    use protosim_engine::engine::{Kinds, random::Seed};
 
     fn draw(number: u64, profile: Profile) -> Scenario {
         draw::scenario(Seed::new(number), &Overrides { profile, ..Overrides::default() })

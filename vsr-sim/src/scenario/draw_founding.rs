@@ -1,8 +1,8 @@
 //! Draws runs that begin with disks that were formatted one by one. Faults strike while the
 //! replicas found their cluster, so that several of them may propose a root.
 
-use protosim::engine::{Span, Stream, Time};
-use protosim::faults::{Fault, Selector, Step, StepDuration, Trigger, WorldEventName};
+use protosim_engine::engine::{Span, Stream, Time};
+use protosim_engine::faults::{Fault, Selector, Step, StepDuration, Trigger, WorldEventName};
 
 use super::{Action, Scenario};
 

@@ -1,7 +1,7 @@
 //! Draws the load after the faults have stopped, and the failure that lasts.
 
 use crate::cluster::load::{LastingFailure, Load, Role};
-use protosim::engine::Stream;
+use protosim_engine::engine::Stream;
 
 /// The share of runs in which clients continue after the faults, in parts per million.
 const LOAD_PPM: u32 = 120_000;

@@ -3,8 +3,8 @@
 //! A session may be evicted only after many retry timeouts of a client. So these runs have a short
 //! one, and slow clients.
 
-use protosim::engine::{Span, Stream};
-use protosim::faults::{Fault, Selector, Step, StepDuration, Trigger, WorldEventName};
+use protosim_engine::engine::{Span, Stream};
+use protosim_engine::faults::{Fault, Selector, Step, StepDuration, Trigger, WorldEventName};
 
 use super::{Action, Cluster};
 use crate::cluster::workload::Workload;

@@ -8,10 +8,10 @@
 use super::{Action, Scenario};
 use crate::cluster::budget::{self, Budget};
 use crate::cluster::removal::Removal;
-use protosim::engine::NodeIndex;
-use protosim::engine::random::Stream;
-use protosim::engine::time::Span;
-use protosim::faults::{Fault, Gate, Selector, Step, StepDuration, Trigger, WorldEventName};
+use protosim_engine::engine::NodeIndex;
+use protosim_engine::engine::random::Stream;
+use protosim_engine::engine::time::Span;
+use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration, Trigger, WorldEventName};
 
 /// The share of routine runs with a new disk, in parts per million.
 const REPLACED_PPM: u32 = 330_000;

@@ -7,8 +7,8 @@
 use super::{Action, Cluster};
 use crate::cluster::load::Load;
 use crate::cluster::workload::{KEY_COUNT_MAX, Mix, Workload};
-use protosim::engine::{LinkRates, Span, Stream};
-use protosim::faults::{Fault, Selector, Step, Trigger, WorldEventName};
+use protosim_engine::engine::{LinkRates, Span, Stream};
+use protosim_engine::faults::{Fault, Selector, Step, Trigger, WorldEventName};
 
 /// The share of large runs, in parts per million.
 const LARGE_PPM: u32 = 5_000;

@@ -6,8 +6,8 @@
 
 use super::{Action, Cluster};
 use crate::cluster::workload::{Mix, Workload};
-use protosim::engine::{LinkRates, RateChange, Span, Stream};
-use protosim::faults::{Fault, Selector, Step, StepDuration, Trigger, WorldEventName};
+use protosim_engine::engine::{LinkRates, RateChange, Span, Stream};
+use protosim_engine::faults::{Fault, Selector, Step, StepDuration, Trigger, WorldEventName};
 
 /// The share of these runs, in parts per million.
 const SLOW_RETURN_PPM: u32 = 15_000;

@@ -5,10 +5,10 @@ use super::phases::Run;
 use super::{Action, Scenario};
 use crate::checkers::CoverageMark;
 use crate::cluster::monitor::Departure;
-use protosim::engine::{Span, Time};
-use protosim::faults::{Fault, Gate, Selector, Step, StepDuration};
-use protosim::names::NodeNames;
-use protosim::run::{Ended, FindingKind};
+use protosim_engine::engine::{Span, Time};
+use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration};
+use protosim_engine::names::NodeNames;
+use protosim_engine::run::{Ended, FindingKind};
 
 /// The maximum number of packets that each replica of an idle core sends to each other replica
 /// between two heartbeats. Most send one. Some answer replicas that are cut off in one direction.
@@ -225,7 +225,7 @@ fn is_harmless(step: &Step<Action>) -> bool {
 mod tests {
     use super::*;
     use crate::scenario::{Overrides, Profile, draw};
-    use protosim::engine::Seed;
+    use protosim_engine::engine::Seed;
 
     fn judged(profile: Profile) -> usize {
         let overrides = Overrides { profile, ..Overrides::default() };

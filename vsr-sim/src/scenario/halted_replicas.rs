@@ -9,10 +9,10 @@ use super::phases::Run;
 use crate::cluster::budget::SLOTS_PER_HEADER_SECTOR;
 use crate::cluster::node::{node_of, replica_at};
 use crate::cluster::replica::zone_of;
-use protosim::engine::SECTOR_SIZE;
-use protosim::engine::node::{Incarnation, NodeIndex, NodeSet};
-use protosim::run::Ended;
-use protosim::run::FindingKind;
+use protosim_engine::engine::SECTOR_SIZE;
+use protosim_engine::engine::node::{Incarnation, NodeIndex, NodeSet};
+use protosim_engine::run::Ended;
+use protosim_engine::run::FindingKind;
 
 /// How long a cluster beyond its fault budget runs after the faults have stopped, in view change
 /// timeouts.

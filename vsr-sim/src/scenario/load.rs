@@ -10,11 +10,11 @@ use crate::checkers::{Bounds, CoverageMark};
 use crate::cluster::client::ClientNode;
 use crate::cluster::load::{LastingFailure, Load};
 use crate::cluster::node::{Node, replica_at};
-use protosim::engine::disk::{HUNG, ORDINARY};
-use protosim::engine::{NodeIndex, NodeSet, NodeState, Process as _, Span, Time, Zone};
-use protosim::faults::{Fault, FaultId, Skipped, TriggerContext};
-use protosim::format;
-use protosim::run::{Ended, FindingKind, Monitor as _};
+use protosim_engine::engine::disk::{HUNG, ORDINARY};
+use protosim_engine::engine::{NodeIndex, NodeSet, NodeState, Process as _, Span, Time, Zone};
+use protosim_engine::faults::{Fault, FaultId, Skipped, TriggerContext};
+use protosim_engine::format;
+use protosim_engine::run::{Ended, FindingKind, Monitor as _};
 
 /// How often the driver checks the progress, in hundredths of the suspicion timeout.
 const LOOK_PERCENT: u64 = 5;
@@ -331,8 +331,8 @@ impl Run<'_> {
 mod tests {
     use crate::scenario::parse;
     use crate::scenario::run::Runner;
-    use protosim::guest::Runner as _;
-    use protosim::run::{Outcome, Verdict};
+    use protosim_engine::guest::Runner as _;
+    use protosim_engine::run::{Outcome, Verdict};
 
     /// A run of three replicas and two clients with this lasting failure.
     fn run_with(failure: &str) -> Outcome {

@@ -26,7 +26,7 @@ mod upgrade;
 mod verdict;
 
 pub use cluster::{Cluster, TimeoutSpans};
-pub use protosim::scenario::{Clocks, Expect, FORMAT, Overrides, Profile, file};
+pub use protosim_engine::scenario::{Clocks, Expect, FORMAT, Overrides, Profile, file};
 pub use upgrade::Upgrade;
 
 use std::path::Path;
@@ -35,13 +35,13 @@ use crate::Vsr;
 use crate::cluster::service::AnyService;
 
 /// A scenario of a `vsr-core` cluster.
-pub type Scenario = protosim::scenario::Scenario<Vsr>;
+pub type Scenario = protosim_engine::scenario::Scenario<Vsr>;
 
 /// The action of a step.
-pub type Action = protosim::scenario::Action<expectation::Expectation>;
+pub type Action = protosim_engine::scenario::Action<expectation::Expectation>;
 
 /// A world with its monitor and the place of a listener.
-type Watched = protosim::run::Watched<Vsr>;
+type Watched = protosim_engine::run::Watched<Vsr>;
 
 /// Reads a scenario whose clients use the key-value store.
 ///

@@ -4,7 +4,7 @@
 //! packets pass in both directions. The cluster serves clients if a quorum of working replicas is
 //! linked pairwise, and if that quorum can recover every entry of the log.
 
-use protosim::engine::{NodeIndex, NodeSet};
+use protosim_engine::engine::{NodeIndex, NodeSet};
 
 /// The nodes that must make progress.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -13,10 +13,10 @@ use crate::cluster::monitor::Monitor;
 use crate::cluster::node::{Node, replica_at};
 use crate::cluster::replica::ReplicaNode;
 use crate::cluster::service::AnyService;
-use protosim::engine::node::{NodeIndex, NodeSet};
-use protosim::engine::random::Keyed;
-use protosim::engine::time::Time;
-use protosim::run::{Driver, Ended, FindingKind, QUIET_TIMEOUTS};
+use protosim_engine::engine::node::{NodeIndex, NodeSet};
+use protosim_engine::engine::random::Keyed;
+use protosim_engine::engine::time::Time;
+use protosim_engine::run::{Driver, Ended, FindingKind, QUIET_TIMEOUTS};
 
 /// Operations that each client requests after the faults have stopped.
 pub(super) const LATE_REQUESTS: u32 = 2;
@@ -176,7 +176,7 @@ impl<'a> Run<'a> {
     fn liveness(&mut self) -> Result<(), Ended> {
         let replicas = self.driver.scenario.cluster.replicas;
         let outside = NodeSet::first(replicas).difference(self.core);
-        let rest = format!("; not healed: {}", protosim::format::nodes(outside, replicas));
+        let rest = format!("; not healed: {}", protosim_engine::format::nodes(outside, replicas));
         self.begin_phase(&format!(
             "faults have stopped{}",
             if outside.is_empty() { "" } else { &rest }

@@ -12,11 +12,11 @@ use crate::cluster::monitor::Monitor;
 use crate::cluster::node::{Blueprint, node_of};
 use crate::cluster::replica::zone_of;
 use crate::cluster::service::AnyService;
-use protosim::engine::World;
-use protosim::guest;
-use protosim::run::panics::{self, RunGuard};
-use protosim::run::watchdog::Watchdog;
-use protosim::run::{Controls, Outcome, Verdict, Watch, prepare, setup};
+use protosim_engine::engine::World;
+use protosim_engine::guest;
+use protosim_engine::run::panics::{self, RunGuard};
+use protosim_engine::run::watchdog::Watchdog;
+use protosim_engine::run::{Controls, Outcome, Verdict, Watch, prepare, setup};
 
 /// The event budget of a run. A run with many requests has a budget per request instead.
 const EVENTS_MAX: u64 = 20_000_000;
@@ -225,7 +225,7 @@ impl Runner {
 mod tests {
     use vsr_core::number::OpNumber;
 
-    use protosim::guest::Runner as _;
+    use protosim_engine::guest::Runner as _;
 
     use super::*;
     use crate::scenario::draw;
@@ -233,8 +233,8 @@ mod tests {
     use crate::scenario::parse;
     use crate::scenario::phases::LATE_REQUESTS;
     use crate::scenario::{Overrides, Profile};
-    use protosim::engine::random::Seed;
-    use protosim::engine::time::Span;
+    use protosim_engine::engine::random::Seed;
+    use protosim_engine::engine::time::Span;
 
     fn drawn(number: u64) -> Scenario {
         draw::scenario(Seed::new(number), &Overrides::default())

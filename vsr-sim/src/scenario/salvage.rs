@@ -2,8 +2,8 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use protosim::engine::random::Keyed;
-use protosim::run::{Ended, FindingKind};
+use protosim_engine::engine::random::Keyed;
+use protosim_engine::run::{Ended, FindingKind};
 
 use super::phases::Run;
 use super::verdict::state_of;

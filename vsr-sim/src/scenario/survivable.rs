@@ -3,11 +3,11 @@
 //! A budget limits what faults destroy. Without one, a run would only show that data is gone when
 //! every disk has lost it.
 
-use protosim::engine::NodeSet;
-use protosim::faults::{Fault, Selector};
-use protosim::names::NodeNames;
-use protosim::scenario::source_location::Path;
-use protosim::scenario::validate::Validation;
+use protosim_engine::engine::NodeSet;
+use protosim_engine::faults::{Fault, Selector};
+use protosim_engine::names::NodeNames;
+use protosim_engine::scenario::source_location::Path;
+use protosim_engine::scenario::validate::Validation;
 
 use super::Scenario;
 use crate::cluster::budget::Budget;

@@ -9,8 +9,8 @@ use vsr_core::configuration::Configuration;
 
 use super::{Action, Cluster, TimeoutSpans};
 use crate::cluster::workload::Workload;
-use protosim::engine::{Span, Stream};
-use protosim::faults::{Fault, Selector, Step, StepDuration, Trigger, WorldEventName};
+use protosim_engine::engine::{Span, Stream};
+use protosim_engine::faults::{Fault, Selector, Step, StepDuration, Trigger, WorldEventName};
 
 /// New values of the configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -5,10 +5,10 @@ use vsr_core::state_machine::StateMachine as _;
 use super::phases::Run;
 use super::{Action, Scenario};
 use crate::cluster::service::Machine;
-use protosim::engine::node::NodeIndex;
-use protosim::model::HistoryVerdict;
-use protosim::run::Ended;
-use protosim::run::{Finding, FindingKind, Verdict};
+use protosim_engine::engine::node::NodeIndex;
+use protosim_engine::model::HistoryVerdict;
+use protosim_engine::run::Ended;
+use protosim_engine::run::{Finding, FindingKind, Verdict};
 
 /// The checker's budget of steps for each key. A history that needs more is unknown.
 const CHECK_STEPS: u64 = 5_000_000;

@@ -2,9 +2,9 @@
 
 use linearizability::read::{Initial, ReadOptions, read};
 use linearizability::{Budget, Verdict};
-use protosim::engine::Seed;
-use protosim::guest::Runner as _;
-use protosim::run::history::ClientHistory as _;
+use protosim_engine::engine::Seed;
+use protosim_engine::guest::Runner as _;
+use protosim_engine::run::history::ClientHistory as _;
 
 use crate::scenario::run::Runner;
 use crate::scenario::{Overrides, draw};

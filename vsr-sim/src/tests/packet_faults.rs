@@ -1,9 +1,9 @@
 //! Packet faults in scenario files.
 
-use protosim::engine::{Kinds, PacketFault, Seed, Span};
-use protosim::guest::Runner as _;
-use protosim::names::NodeNames;
-use protosim::scenario::NamedFate;
+use protosim_engine::engine::{Kinds, PacketFault, Seed, Span};
+use protosim_engine::guest::Runner as _;
+use protosim_engine::names::NodeNames;
+use protosim_engine::scenario::NamedFate;
 
 use crate::cluster::Node;
 use crate::scenario::run::Runner;

@@ -1,9 +1,9 @@
 //! Runs that take another course after a moment.
 
-use protosim::engine::{Seed, Time};
-use protosim::run::Verdict;
-use protosim::scenario::{Overrides, Redraw, Scenario};
-use protosim::search::recording::{EventHash, Recorder};
+use protosim_engine::engine::{Seed, Time};
+use protosim_engine::run::Verdict;
+use protosim_engine::scenario::{Overrides, Redraw, Scenario};
+use protosim_engine::search::recording::{EventHash, Recorder};
 
 use crate::cluster::service::AnyService;
 

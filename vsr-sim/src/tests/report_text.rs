@@ -1,12 +1,12 @@
 //! Human-readable reports.
 
-use protosim::engine::world::Counters;
-use protosim::engine::{Seed, Span, Time};
-use protosim::explain::decision::Decision;
-use protosim::explain::{Cause, Explanation, Passing};
-use protosim::report::summary::{Regressions, Summary, Unmet};
-use protosim::report::text::{self, FailureContext, Kept, SweepContext};
-use protosim::run::{Coverage, FaultCounts, Finding, FindingKind, Outcome, Verdict};
+use protosim_engine::engine::world::Counters;
+use protosim_engine::engine::{Seed, Span, Time};
+use protosim_engine::explain::decision::Decision;
+use protosim_engine::explain::{Cause, Explanation, Passing};
+use protosim_engine::report::summary::{Regressions, Summary, Unmet};
+use protosim_engine::report::text::{self, FailureContext, Kept, SweepContext};
+use protosim_engine::run::{Coverage, FaultCounts, Finding, FindingKind, Outcome, Verdict};
 
 use crate::cluster::service::AnyService;
 

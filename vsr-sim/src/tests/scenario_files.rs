@@ -1,6 +1,6 @@
 //! Reading scenario files: each error has a line and a column.
 
-use protosim::engine::Seed;
+use protosim_engine::engine::Seed;
 
 use crate::cluster::service::AnyService;
 use crate::scenario::{Overrides, draw, file, parse};

@@ -1,6 +1,6 @@
 //! Scenarios in sentences.
 
-use protosim::report::sentences;
+use protosim_engine::report::sentences;
 
 use crate::scenario::parse;
 

@@ -2,8 +2,8 @@
 
 use crate::scenario::parse;
 use crate::scenario::run::Runner;
-use protosim::guest::Runner as _;
-use protosim::run::{Outcome, Verdict};
+use protosim_engine::guest::Runner as _;
+use protosim_engine::run::{Outcome, Verdict};
 
 /// A scenario with three replicas and two clients without a workload.
 fn run(rest: &str) -> Outcome {
@@ -164,7 +164,7 @@ fn unfired_faults_are_reported_and_do_not_fail_the_run() {
     assert_eq!(outcome.verdict, Verdict::Pass);
     let unfired: Vec<_> =
         outcome.unfired.iter().map(|unfired| (unfired.step, unfired.skipped)).collect();
-    assert_eq!(unfired, [(1, Some(protosim::faults::Skipped::NoEffect)), (2, None)]);
+    assert_eq!(unfired, [(1, Some(protosim_engine::faults::Skipped::NoEffect)), (2, None)]);
 }
 
 /// The cluster settles in the next view some time after the primary has crashed, even if an

@@ -1,7 +1,7 @@
 //! The trace of a hand-written scenario.
 
-use protosim::guest::Runner as _;
-use protosim::report::transcript::Transcript;
+use protosim_engine::guest::Runner as _;
+use protosim_engine::report::transcript::Transcript;
 
 use crate::scenario::parse;
 use crate::scenario::run::Runner;

@@ -10,7 +10,7 @@ use vsr_core::message::{Reply, Request};
 use vsr_core::number::{ClientId, OpNumber, RequestNumber, Session, ViewNumber};
 
 use super::log::{Effect, Execution, OpFacts, RequestFacts};
-use protosim::engine::time::Time;
+use protosim_engine::engine::time::Time;
 
 /// The checksum of a list of sessions in the order of their clients.
 pub(in super::super) fn sessions_checksum(

@@ -10,7 +10,7 @@ use vsr_core::configuration::Configuration;
 use vsr_core::header::{Header, Operation};
 use vsr_core::number::{OpNumber, ReplicaIndex, ViewNumber};
 
-use protosim::engine::time::Time;
+use protosim_engine::engine::time::Time;
 
 /// The kind of observation that shows an operation to be committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -28,7 +28,7 @@ use vsr_core::quorum::{Quorums, ReplicaSet};
 use super::Finding;
 use super::property::Property;
 use crate::cluster::founding;
-use protosim::engine::time::Time;
+use protosim_engine::engine::time::Time;
 
 /// Everything that is certain about a cluster.
 #[derive(Debug)]

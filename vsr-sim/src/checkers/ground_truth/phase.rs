@@ -4,7 +4,7 @@ use vsr_core::number::ViewNumber;
 use vsr_core::quorum::ReplicaSet;
 
 use crate::checkers::time_bounds::Bounds;
-use protosim::engine::time::{Span, Time};
+use protosim_engine::engine::time::{Span, Time};
 
 /// A period without new faults.
 #[derive(Clone, Copy, Debug)]

@@ -78,7 +78,7 @@ pub(super) fn check(facts: &GroundTruth, phase: &Phase) -> Judgement {
 #[cfg(test)]
 mod tests {
     use crate::checkers::test_support::{CLIENT, ENVIRONMENT, TestCluster, core, r};
-    use protosim::engine::time::Span;
+    use protosim_engine::engine::time::Span;
 
     /// r2 lacks the last operation.
     fn behind() -> TestCluster {

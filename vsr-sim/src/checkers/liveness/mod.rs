@@ -16,8 +16,8 @@ use super::Finding;
 use super::checker::Judgement;
 use super::ground_truth::{GroundTruth, Phase};
 use super::property::Property;
-use protosim::engine::time::Span;
-use protosim::format::seconds;
+use protosim_engine::engine::time::Span;
+use protosim_engine::format::seconds;
 
 /// Replaces the property of any liveness failure after all replicas were down at once.
 const FULL_RESTART: Property = Property::liveness(

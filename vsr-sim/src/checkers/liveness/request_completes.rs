@@ -6,7 +6,7 @@ use super::{Phase, overdue};
 use crate::checkers::checker::Judgement;
 use crate::checkers::ground_truth::{GroundTruth, Waiting};
 use crate::checkers::property::Property;
-use protosim::format::seconds;
+use protosim_engine::format::seconds;
 
 const REQUEST_COMPLETES: Property =
     Property::liveness("request-completes", "A client does not receive a reply.");

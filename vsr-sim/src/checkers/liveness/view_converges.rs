@@ -6,7 +6,7 @@ use super::{Phase, overdue};
 use crate::checkers::checker::Judgement;
 use crate::checkers::ground_truth::GroundTruth;
 use crate::checkers::property::Property;
-use protosim::engine::Time;
+use protosim_engine::engine::Time;
 
 const VIEW_CONVERGES: Property =
     Property::liveness("view-converges", "The replicas do not agree on a view.");

@@ -17,8 +17,8 @@ use super::super::ground_truth::{
 };
 use super::super::{bounds, checkpoint_equal};
 use super::{Checkers, DiskBytes};
-use protosim::engine::disk::{DiskIncidentKind, Resolution};
-use protosim::engine::time::Time;
+use protosim_engine::engine::disk::{DiskIncidentKind, Resolution};
+use protosim_engine::engine::time::Time;
 
 /// The cause of a change that a crash has left.
 const CRASH: &str = "crash";

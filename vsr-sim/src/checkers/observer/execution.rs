@@ -14,7 +14,7 @@ use super::super::ground_truth::{Claim, Committed, EntryId, Evidence, Execution,
 use super::super::{agreement, bounds, execution_order, quorum_durable, reply_match};
 use super::Checkers;
 use crate::cluster::founding;
-use protosim::engine::time::Time;
+use protosim_engine::engine::time::Time;
 
 impl<S: StateMachine> Checkers<S> {
     /// Handles a claim: a replica treats an entry, and so all earlier ones, as committed.

@@ -14,7 +14,7 @@ use super::super::ground_truth::{
 };
 use super::{Checkers, Delivery};
 use crate::cluster::packet;
-use protosim::engine::time::Time;
+use protosim_engine::engine::time::Time;
 
 impl<S: StateMachine> Checkers<S> {
     pub(super) fn message_sent(&mut self, message: &Message) {

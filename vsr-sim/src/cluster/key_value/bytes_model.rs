@@ -88,7 +88,7 @@ mod tests {
 
     use super::super::KeyValue;
     use super::*;
-    use protosim::engine::random::{Keyed, Seed};
+    use protosim_engine::engine::random::{Keyed, Seed};
 
     /// The model accepts the results of the store and no others.
     #[test]

@@ -192,7 +192,7 @@ mod tests {
     use crate::cluster::key_value::script::KeyValueScript;
     use crate::cluster::service::{Assignment, Script as _};
     use crate::cluster::workload::Workload;
-    use protosim::engine::random::Seed;
+    use protosim_engine::engine::random::Seed;
 
     #[test]
     fn formatted_operations_parse_to_the_same_bytes() {

@@ -10,7 +10,7 @@ use std::io::Write as _;
 use super::{Answer, Operation};
 use crate::cluster::service::{Assignment, Script};
 use crate::cluster::workload::Workload;
-use protosim::engine::random::{Fate, Keyed, MILLION};
+use protosim_engine::engine::random::{Fate, Keyed, MILLION};
 
 /// More than the size of an operation without its value.
 const OPERATION_SIZE: usize = 32;
@@ -210,7 +210,7 @@ fn key_index(key: &[u8]) -> Option<u8> {
 mod tests {
     use super::*;
     use crate::cluster::workload::{KEY_COUNT_MAX, Mix};
-    use protosim::engine::random::Seed;
+    use protosim_engine::engine::random::Seed;
     use std::collections::BTreeSet;
 
     fn script_of(workload: Workload, seed: u64, client: u8) -> KeyValueScript {

@@ -2,7 +2,7 @@
 
 use linearizability::{KeyValue as Model, KeyValueCall, KeyValueInput, KeyValueOutput, Symbols};
 
-use protosim::engine::Seed;
+use protosim_engine::engine::Seed;
 use serde_json::{Map, Value, json};
 
 use super::bytes_model::BytesModel;

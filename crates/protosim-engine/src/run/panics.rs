@@ -1,0 +1,186 @@
+//! Finds out where the code under test panicked. The world catches the panic, but only the panic
+//! hook knows the place.
+
+use std::backtrace::{Backtrace, BacktraceStatus};
+use std::panic::{self, AssertUnwindSafe, PanicHookInfo};
+use std::sync::Once;
+#[expect(
+    clippy::disallowed_types,
+    reason = "the panic hook is global, and sweeps have threads"
+)]
+use std::sync::{Mutex, PoisonError};
+use std::thread::{self, ThreadId};
+
+use super::{Finding, FindingKind, Verdict};
+use crate::engine::Time;
+use crate::engine::world::message_of;
+
+/// The threads that are running a scenario.
+#[expect(clippy::disallowed_types, reason = "the panic hook is global, and sweeps have threads")]
+static RUNS: Mutex<Vec<ActiveRun>> = Mutex::new(Vec::new());
+
+static INSTALLED: Once = Once::new();
+
+#[derive(Debug)]
+struct ActiveRun {
+    thread: ThreadId,
+    panicked: Option<Panicked>,
+}
+
+/// The last panic of a run. The default hook has not printed it.
+#[derive(Debug)]
+struct Panicked {
+    /// Its place, if that is in the code under test.
+    place: Option<String>,
+    text: String,
+    backtrace: Backtrace,
+}
+
+/// Installs a panic hook that keeps the panics of runs quiet, and their places for [`take`].
+///
+/// Panics on threads that run no scenario still print their message.
+pub fn install() {
+    INSTALLED.call_once(|| {
+        let before = panic::take_hook();
+        panic::set_hook(Box::new(move |info| {
+            if !keep(info) {
+                before(info);
+            }
+        }));
+    });
+}
+
+/// Keeps the panic if this thread runs a scenario. Returns whether it does.
+fn keep(info: &PanicHookInfo<'_>) -> bool {
+    let place = info.location().and_then(|location| {
+        let file = file_under_test(location.file())?;
+        Some(format!("{file}:{}:{}", location.line(), location.column()))
+    });
+    let keep = |run: &mut ActiveRun| {
+        let (text, backtrace) = (info.to_string(), Backtrace::capture());
+        run.panicked = Some(Panicked { place, text, backtrace });
+    };
+    with_active_run(keep).is_some()
+}
+
+/// Takes the place of this run's panic, if the code under test panicked and [`install`] was called.
+#[must_use]
+pub fn take() -> Option<String> {
+    with_active_run(|run| run.panicked.take()).flatten()?.place
+}
+
+/// A panic of the code under test outside of any step: a check has called it.
+#[derive(Debug)]
+pub struct Caught {
+    place: String,
+    message: String,
+}
+
+impl Caught {
+    /// The verdict of a run that has ended in this way at `at`.
+    #[must_use]
+    pub fn verdict(self, at: Time) -> Verdict {
+        let Self { place, message } = self;
+        let message = format!("A check of the run panicked at {place}:\n\n{message}");
+        let kind = FindingKind::Panic;
+        Verdict::Fail(Box::new(Finding { kind, property: "no-panic", place, message, at }))
+    }
+}
+
+/// Calls `work`, which drives and judges a run. A panic of the simulator itself goes on.
+///
+/// # Errors
+///
+/// When other code panics, and [`install`] was called.
+pub fn catch<T>(work: impl FnOnce() -> T) -> Result<T, Caught> {
+    panic::catch_unwind(AssertUnwindSafe(work)).map_err(|payload| {
+        match with_active_run(|run| run.panicked.as_ref()?.place.clone()).flatten() {
+            Some(place) => Caught { place, message: message_of(&*payload) },
+            None => panic::resume_unwind(payload),
+        }
+    })
+}
+
+/// Marks this thread as running a scenario until it is dropped.
+#[derive(Debug)]
+pub struct RunGuard(());
+
+impl RunGuard {
+    /// Marks this thread.
+    #[must_use]
+    pub fn new() -> Self {
+        let run = ActiveRun { thread: thread::current().id(), panicked: None };
+        RUNS.lock().unwrap_or_else(PoisonError::into_inner).push(run);
+        Self(())
+    }
+}
+
+impl Default for RunGuard {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl Drop for RunGuard {
+    #[expect(clippy::print_stderr, reason = "the panic hook would have printed it")]
+    fn drop(&mut self) {
+        let me = thread::current().id();
+        let mut runs = RUNS.lock().unwrap_or_else(PoisonError::into_inner);
+        let place = runs.iter().rposition(|run| run.thread == me);
+        let run = place.map(|place| runs.swap_remove(place));
+        drop(runs);
+        // The world did not catch this panic, so it was no process that panicked: print it after
+        // all.
+        if let Some(Panicked { text, backtrace, .. }) = run.and_then(|run| run.panicked)
+            && thread::panicking()
+        {
+            eprintln!("{text}");
+            if backtrace.status() == BacktraceStatus::Captured {
+                eprintln!("{backtrace}");
+            }
+        }
+    }
+}
+
+/// Changes the record of the scenario that this thread runs, if it runs one.
+fn with_active_run<T>(change: impl FnOnce(&mut ActiveRun) -> T) -> Option<T> {
+    let me = thread::current().id();
+    let mut runs = RUNS.lock().unwrap_or_else(PoisonError::into_inner);
+    runs.iter_mut().rfind(|run| run.thread == me).map(change)
+}
+
+/// The path of a file from the folder of its package on, unless the file belongs to the simulator.
+fn file_under_test(file: &str) -> Option<&str> {
+    let simulator = file!().strip_suffix("run/panics.rs").unwrap_or("protosim-engine/src/");
+    if file.starts_with(simulator) {
+        return None;
+    }
+    let package = file.rfind("/src/").and_then(|end| file[..end].rfind('/'));
+    Some(package.map_or(file, |start| &file[start + 1..]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_code_under_test_has_a_place() {
+        assert_eq!(file_under_test("/a/b/vsr-core/src/x.rs"), Some("vsr-core/src/x.rs"));
+        assert_eq!(file_under_test("vsr-core/src/x.rs"), Some("vsr-core/src/x.rs"));
+        assert_eq!(file_under_test("src/bank.rs"), Some("src/bank.rs"));
+        assert_eq!(file_under_test(file!()), None);
+    }
+
+    #[test]
+    fn a_panic_is_kept_only_while_this_thread_runs_a_scenario() {
+        assert_eq!(with_active_run(|_| ()), None);
+        let guard = RunGuard::new();
+        let place = Some("a:1:1".to_owned());
+        let panicked = Panicked { place, text: String::new(), backtrace: Backtrace::disabled() };
+        assert_eq!(with_active_run(|run| run.panicked = Some(panicked)), Some(()));
+        assert_eq!(take().as_deref(), Some("a:1:1"));
+        assert_eq!(take(), None);
+        drop(guard);
+        assert_eq!(with_active_run(|_| ()), None);
+    }
+}
