@@ -1,0 +1,54 @@
+//! The clocks of a machine.
+
+use syscalls::Errno;
+
+/// A span, or a reading of a clock, in nanoseconds. Deadlines are readings of the monotonic clock.
+pub(crate) type Nanos = u64;
+
+pub(crate) const MICROSECOND: Nanos = 1_000;
+pub(crate) const MILLISECOND: Nanos = 1_000_000;
+pub(crate) const SECOND: Nanos = 1_000_000_000;
+
+/// The readings of a machine's two clocks at one instant, in nanoseconds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Clocks {
+    /// The time since the machine was switched on. It never decreases until a power loss.
+    pub monotonic: u64,
+    /// The time since 1970. It may jump in both directions.
+    pub realtime: u64,
+}
+
+/// A clock that a program can name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ClockId {
+    Realtime,
+    Monotonic,
+    /// The time that a process or a thread has run.
+    Processor,
+}
+
+impl ClockId {
+    pub(crate) fn new(number: u64) -> Result<Self, Errno> {
+        match number as i32 {
+            0 | 5 | 8 | 11 => Ok(Self::Realtime),
+            1 | 4 | 6 | 7 | 9 => Ok(Self::Monotonic),
+            2 | 3 | ..0 => Ok(Self::Processor),
+            _ => Err(Errno::EINVAL),
+        }
+    }
+}
+
+impl Clocks {
+    pub(crate) const fn advance(&mut self, span: Nanos) {
+        self.monotonic += span;
+        self.realtime += span;
+    }
+
+    /// The deadline at which `clock` will show `reading`, unless it jumps before.
+    pub(crate) const fn deadline(self, clock: ClockId, reading: Nanos) -> Nanos {
+        match clock {
+            ClockId::Realtime => self.monotonic + reading.saturating_sub(self.realtime),
+            ClockId::Monotonic | ClockId::Processor => reading,
+        }
+    }
+}

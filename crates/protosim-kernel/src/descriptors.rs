@@ -1,0 +1,250 @@
+//! Open files, and the descriptors that name them.
+
+use std::collections::BTreeMap;
+use std::ops::{Index, IndexMut};
+
+use syscalls::Errno;
+
+use crate::abi::{O_ACCMODE, O_APPEND, O_CLOEXEC, O_NONBLOCK, O_RDONLY, O_WRONLY};
+use crate::call::{Call, Outcome};
+use crate::console::Console;
+use crate::kernel::Kernel;
+use crate::platform::Platform;
+use crate::process::{Pid, SignalSet};
+use crate::{fs, net, poll};
+
+/// Identifies an open file. The numbers of closed files are not used again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct FileId(pub(crate) u64);
+
+/// What an open file gives access to.
+#[derive(Clone, Debug)]
+pub(crate) enum Object {
+    /// A regular file, a directory or a device.
+    Node(fs::Handle),
+    Socket(net::SocketId),
+    Pipe(net::PipeEnd),
+    /// An instance of epoll, an eventfd or a timerfd.
+    Notifier(poll::Notifier),
+    Signals(SignalSet),
+    Console(Console),
+}
+
+/// An open file description, which `dup` and `fork` share.
+#[derive(Clone, Debug)]
+pub(crate) struct OpenFile {
+    pub(crate) object: Object,
+    /// The access mode and the status flags, as `F_GETFL` returns them.
+    pub(crate) flags: u32,
+    references: u32,
+}
+
+impl OpenFile {
+    pub(crate) const fn is_nonblocking(&self) -> bool {
+        self.flags & O_NONBLOCK != 0
+    }
+
+    pub(crate) const fn is_readable(&self) -> bool {
+        self.flags & O_ACCMODE != O_WRONLY
+    }
+
+    pub(crate) const fn is_writable(&self) -> bool {
+        self.flags & O_ACCMODE != O_RDONLY
+    }
+}
+
+/// The open files of a machine.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct OpenFiles {
+    files: BTreeMap<FileId, OpenFile>,
+    opened: u64,
+}
+
+impl OpenFiles {
+    /// Adds a file with one reference, which belongs to the caller.
+    pub(crate) fn insert(&mut self, object: Object, flags: u32) -> FileId {
+        self.opened += 1;
+        let file = OpenFile { object, flags: flags & !O_CLOEXEC, references: 1 };
+        self.files.insert(FileId(self.opened), file);
+        FileId(self.opened)
+    }
+
+    /// The file, unless it has been closed.
+    pub(crate) fn get(&self, id: FileId) -> Option<&OpenFile> {
+        self.files.get(&id)
+    }
+
+    /// Adds a reference, which [`release`] must remove.
+    pub(crate) fn retain(&mut self, id: FileId) {
+        self[id].references += 1;
+    }
+}
+
+impl Index<FileId> for OpenFiles {
+    type Output = OpenFile;
+
+    fn index(&self, id: FileId) -> &OpenFile {
+        &self.files[&id]
+    }
+}
+
+impl IndexMut<FileId> for OpenFiles {
+    fn index_mut(&mut self, id: FileId) -> &mut OpenFile {
+        self.files.get_mut(&id).expect("a reference keeps a file open")
+    }
+}
+
+/// Removes a reference. The last one closes the file.
+pub(crate) fn release(kernel: &mut Kernel, platform: &mut dyn Platform, id: FileId) {
+    kernel.files[id].references -= 1;
+    if kernel.files[id].references > 0 {
+        return;
+    }
+    kernel.changes += 1;
+    match kernel.files.files.remove(&id).expect("the file was just used").object {
+        Object::Node(handle) => fs::close(kernel, platform, id, &handle),
+        Object::Socket(socket) => net::close(kernel, platform, socket),
+        Object::Pipe(end) => net::close_pipe(kernel, end),
+        Object::Notifier(_) | Object::Signals(_) | Object::Console(_) => {}
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Descriptor {
+    pub(crate) file: FileId,
+    pub(crate) closes_on_exec: bool,
+}
+
+/// The descriptors of a process. Each holds a reference to its file.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Descriptors(pub(crate) BTreeMap<u32, Descriptor>);
+
+impl Descriptors {
+    pub(crate) fn get(&self, number: u64) -> Result<FileId, Errno> {
+        self.0.get(&(number as u32)).map(|descriptor| descriptor.file).ok_or(Errno::EBADF)
+    }
+}
+
+/// Removes a descriptor of a process.
+pub(crate) fn close(
+    kernel: &mut Kernel,
+    platform: &mut dyn Platform,
+    pid: Pid,
+    number: u32,
+) -> Result<(), Errno> {
+    let file = kernel.tasks.process(pid).descriptors.0.remove(&number).ok_or(Errno::EBADF)?.file;
+    fs::descriptor_closed(kernel, pid, file);
+    release(kernel, platform, file);
+    Ok(())
+}
+
+impl Call<'_> {
+    /// The lowest unused descriptor from `least` on.
+    pub(crate) fn free_descriptor(&mut self, least: u32) -> Result<u32, Errno> {
+        let process = self.process();
+        let used = process.descriptors.0.range(least..).map(|(number, _)| *number);
+        let free = least + used.zip(least..).take_while(|(used, next)| used == next).count() as u32;
+        if u64::from(free) < process.limits.open_files() { Ok(free) } else { Err(Errno::EMFILE) }
+    }
+
+    /// Opens a file and returns its descriptor. `flags` may contain `O_CLOEXEC`.
+    pub(crate) fn open(&mut self, object: Object, flags: u32) -> Outcome {
+        let file = self.kernel.files.insert(object, flags);
+        self.adopt(file, 0, flags & O_CLOEXEC != 0)
+    }
+
+    /// Moves a reference into a new descriptor. If none is free, the reference is released.
+    pub(crate) fn adopt(&mut self, file: FileId, least: u32, closes_on_exec: bool) -> Outcome {
+        let number = self
+            .free_descriptor(least)
+            .inspect_err(|_| release(self.kernel, self.platform, file))?;
+        self.process().descriptors.0.insert(number, Descriptor { file, closes_on_exec });
+        Ok(number.into())
+    }
+}
+
+pub(crate) fn close_range(call: &mut Call<'_>, first: u32, last: u32, flags: u64) -> Outcome {
+    const CLOSE_RANGE_CLOEXEC: u64 = 4;
+    if first > last {
+        return Err(Errno::EINVAL.into());
+    }
+    let descriptors = call.process().descriptors.0.range_mut(first..=last);
+    if flags & CLOSE_RANGE_CLOEXEC != 0 {
+        descriptors.for_each(|(_, descriptor)| descriptor.closes_on_exec = true);
+    } else {
+        for number in descriptors.map(|(number, _)| *number).collect::<Vec<_>>() {
+            close(call.kernel, call.platform, call.pid, number)?;
+        }
+    }
+    Ok(0)
+}
+
+pub(crate) fn dup(call: &mut Call<'_>, old: u64, least: u32, closes_on_exec: bool) -> Outcome {
+    let file = call.file_id(old)?;
+    if u64::from(least) >= call.process().limits.open_files() {
+        return Err(Errno::EINVAL.into());
+    }
+    call.kernel.files.retain(file);
+    call.adopt(file, least, closes_on_exec)
+}
+
+pub(crate) fn dup3(call: &mut Call<'_>, old: u64, new: u32, flags: u32) -> Outcome {
+    if old as u32 == new || flags & !O_CLOEXEC != 0 {
+        return Err(Errno::EINVAL.into());
+    }
+    call.file_id(old)?;
+    if u64::from(new) >= call.process().limits.open_files() {
+        return Err(Errno::EBADF.into());
+    }
+    if call.file_id(new.into()).is_ok() {
+        close(call.kernel, call.platform, call.pid, new)?;
+    }
+    dup(call, old, new, flags != 0)
+}
+
+fn set_closes_on_exec(call: &mut Call<'_>, number: u64, value: bool) -> Outcome {
+    let descriptor = call.process().descriptors.0.get_mut(&(number as u32));
+    descriptor.ok_or(Errno::EBADF)?.closes_on_exec = value;
+    Ok(0)
+}
+
+pub(crate) fn fcntl(call: &mut Call<'_>, number: u64, command: u32, argument: u64) -> Outcome {
+    const SETTABLE: u32 = O_APPEND | O_NONBLOCK | 0o40_000 /* O_DIRECT */;
+    let id = call.file_id(number)?;
+    match command {
+        0 /* F_DUPFD */ => dup(call, number, argument as u32, false),
+        1030 /* F_DUPFD_CLOEXEC */ => dup(call, number, argument as u32, true),
+        1 /* F_GETFD */ => Ok(call.process().descriptors.0[&(number as u32)].closes_on_exec.into()),
+        2 /* F_SETFD */ => set_closes_on_exec(call, number, argument & 1 != 0),
+        3 /* F_GETFL */ => Ok(call.kernel.files[id].flags.into()),
+        4 /* F_SETFL */ => {
+            let flags = &mut call.kernel.files[id].flags;
+            *flags = *flags & !SETTABLE | argument as u32 & SETTABLE;
+            Ok(0)
+        }
+        5..=7 | 36..=38 => fs::lock_range(call, id, command, argument),
+        1031 | 1032 => net::pipe_size(call, id, command, argument),
+        _ => Err(call.unsupported(command, Errno::EINVAL)),
+    }
+}
+
+pub(crate) fn ioctl(call: &mut Call<'_>, number: u64, request: u32, argument: u64) -> Outcome {
+    let id = call.file_id(number)?;
+    match request {
+        0x5421 /* FIONBIO */ => {
+            let flag = if call.read_u32(argument)? == 0 { 0 } else { O_NONBLOCK };
+            let flags = &mut call.kernel.files[id].flags;
+            *flags = *flags & !O_NONBLOCK | flag;
+            Ok(0)
+        }
+        0x5450 /* FIONCLEX */ => set_closes_on_exec(call, number, false),
+        0x5451 /* FIOCLEX */ => set_closes_on_exec(call, number, true),
+        _ => match call.kernel.files[id].object {
+            Object::Node(_) => fs::ioctl(call, id, request, argument),
+            Object::Socket(_) | Object::Pipe(_) => net::ioctl(call, id, request, argument),
+            Object::Notifier(_) | Object::Signals(_) | Object::Console(_) => {
+                Err(Errno::ENOTTY.into())
+            }
+        },
+    }
+}

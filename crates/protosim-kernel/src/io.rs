@@ -1,0 +1,73 @@
+//! Reading from, writing to and polling any kind of open file.
+
+use syscalls::Errno;
+
+use crate::call::{Buffers, Call, Outcome};
+use crate::descriptors::{FileId, Object};
+use crate::kernel::Kernel;
+use crate::poll::Readiness;
+use crate::process::{self, Pid};
+use crate::{console, fs, net, poll};
+
+/// Takes at most `size` bytes from a file: at `offset`, or at its position.
+pub(crate) fn take(
+    call: &mut Call<'_>,
+    id: FileId,
+    size: usize,
+    offset: Option<u64>,
+) -> Outcome<Vec<u8>> {
+    let file = &call.kernel.files[id];
+    match file.object {
+        _ if !file.is_readable() => Err(Errno::EBADF.into()),
+        Object::Node(_) => fs::read(call, id, size, offset),
+        _ if offset.is_some() => Err(Errno::ESPIPE.into()),
+        Object::Socket(_) | Object::Pipe(_) => net::read(call, id, size),
+        Object::Notifier(_) => poll::read(call, id, size),
+        Object::Signals(set) => process::read_signals(call, id, set, size),
+        Object::Console(console) => console::read(call, id, console, size),
+    }
+}
+
+/// Gives bytes to a file, at `offset` or at its position. Returns how many it has accepted.
+pub(crate) fn give(call: &mut Call<'_>, id: FileId, bytes: &[u8], offset: Option<u64>) -> Outcome {
+    let file = &call.kernel.files[id];
+    match file.object {
+        _ if !file.is_writable() => Err(Errno::EBADF.into()),
+        Object::Node(_) => fs::write(call, id, bytes, offset),
+        _ if offset.is_some() => Err(Errno::ESPIPE.into()),
+        Object::Socket(_) | Object::Pipe(_) => net::write(call, id, bytes),
+        Object::Notifier(_) => poll::write(call, id, bytes),
+        Object::Signals(_) => Err(Errno::EINVAL.into()),
+        Object::Console(console) => Ok(console::write(call.kernel, console, bytes)),
+    }
+}
+
+fn check_offset(offset: Option<u64>) -> Result<(), Errno> {
+    if offset.is_some_and(|offset| (offset as i64) < 0) { Err(Errno::EINVAL) } else { Ok(()) }
+}
+
+pub(crate) fn read(call: &mut Call<'_>, fd: u64, to: &Buffers, offset: Option<u64>) -> Outcome {
+    check_offset(offset)?;
+    let id = call.file_id(fd)?;
+    let bytes = take(call, id, to.size(), offset)?;
+    Ok(call.scatter(to, &bytes)?)
+}
+
+pub(crate) fn write(call: &mut Call<'_>, fd: u64, from: &Buffers, offset: Option<u64>) -> Outcome {
+    check_offset(offset)?;
+    let id = call.file_id(fd)?;
+    let bytes = call.gather(from)?;
+    give(call, id, &bytes, offset)
+}
+
+/// What the thread `tid` could do with a file without blocking.
+pub(crate) fn readiness(kernel: &Kernel, tid: Pid, id: FileId) -> Readiness {
+    match &kernel.files[id].object {
+        Object::Node(_) => Readiness { events: poll::IN | poll::OUT, ..Readiness::default() },
+        Object::Socket(socket) => net::readiness(kernel, *socket),
+        Object::Pipe(end) => net::pipe_readiness(kernel, *end),
+        Object::Notifier(notifier) => poll::readiness(kernel, tid, notifier),
+        Object::Signals(set) => process::signal_readiness(kernel, tid, *set),
+        Object::Console(console) => console::readiness(kernel, *console),
+    }
+}

@@ -1,0 +1,71 @@
+//! The state of a machine.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::clock::{Clocks, Nanos};
+use crate::config::Config;
+use crate::console::Consoles;
+use crate::descriptors::OpenFiles;
+use crate::event::Event;
+use crate::fs::FileSystem;
+use crate::net::Network;
+use crate::process::Tasks;
+use crate::random::Seed;
+
+/// The size of a region of shared memory, and so the largest offset in a mapped file.
+pub(crate) const REGION_SIZE: u64 = 1 << 36;
+
+/// Everything that a machine knows, except the memory of its programs. A snapshot is a clone.
+#[derive(Clone, Debug)]
+pub(crate) struct Kernel {
+    pub(crate) config: Arc<Config>,
+    pub(crate) seed: Seed,
+    pub(crate) clocks: Clocks,
+    pub(crate) tasks: Tasks,
+    pub(crate) files: OpenFiles,
+    pub(crate) fs: FileSystem,
+    pub(crate) net: Network,
+    pub(crate) consoles: Consoles,
+    pub(crate) events: Vec<Event>,
+    /// Counts what may end the wait of a blocked call. See [`Stop::Blocked`](crate::call::Stop).
+    pub(crate) changes: u64,
+    regions: u64,
+    reported: BTreeSet<String>,
+}
+
+impl Kernel {
+    pub(crate) fn new(config: Config, seed: Seed) -> Self {
+        Self {
+            fs: FileSystem::new(&config),
+            net: Network::new(&config),
+            config: Arc::new(config),
+            seed,
+            clocks: Clocks::default(),
+            tasks: Tasks::default(),
+            files: OpenFiles::default(),
+            consoles: Consoles::default(),
+            events: Vec::new(),
+            changes: 0,
+            regions: 0,
+            reported: BTreeSet::new(),
+        }
+    }
+
+    pub(crate) const fn now(&self) -> Nanos {
+        self.clocks.monotonic
+    }
+
+    /// Reserves [`REGION_SIZE`] bytes of shared memory, which are zero, and returns their offset.
+    pub(crate) const fn new_region(&mut self) -> u64 {
+        self.regions += 1;
+        self.regions * REGION_SIZE
+    }
+
+    /// Tells the user, once, that a program has asked for something that is not simulated.
+    pub(crate) fn unsupported(&mut self, what: String) {
+        if self.reported.insert(what.clone()) {
+            self.events.push(Event::Unsupported(what));
+        }
+    }
+}

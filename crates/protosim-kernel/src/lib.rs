@@ -1,0 +1,40 @@
+//! A deterministic model of Linux on x86-64: processes, files, sockets and time.
+//!
+//! A [`Machine`] serves the system calls of unmodified programs. It is a function of its inputs:
+//! commands, packets, clock readings and a seed. It does no I/O of its own. A [`Platform`] executes
+//! the instructions of the programs and returns at each call. gVisor has the same split.
+//!
+//! This crate makes no promise of stability. Users run the command `protosim`.
+
+#![expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_possible_wrap,
+    clippy::cast_sign_loss,
+    reason = "arguments of calls are 64-bit registers, of which Linux reads the declared type"
+)]
+
+mod abi;
+mod call;
+mod clock;
+mod config;
+mod console;
+mod descriptors;
+mod event;
+mod fs;
+mod io;
+mod kernel;
+mod machine;
+mod net;
+pub mod platform;
+mod poll;
+mod process;
+mod random;
+mod syscalls;
+
+pub use clock::Clocks;
+pub use config::{Command, Config};
+pub use event::{Event, Exit, Job, Stream};
+pub use machine::{Hold, Machine, Snapshot};
+pub use net::Packet;
+pub use platform::Platform;
+pub use process::Signal;

@@ -1,0 +1,171 @@
+//! A simulated computer, as the rest of the simulator sees it.
+
+use crate::clock::Clocks;
+use crate::config::{Command, Config};
+use crate::event::{Event, Job};
+use crate::fs;
+use crate::kernel::Kernel;
+use crate::net::{self, Packet};
+use crate::platform::Platform;
+use crate::process::Signal;
+use crate::random::Seed;
+
+/// A fault that stops one thread just before a call, while all others go on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Hold {
+    /// The number of calls that pass first. Only calls that use files, sockets or locks count.
+    pub after: u32,
+    /// How long the thread stands still, in nanoseconds.
+    pub span: u64,
+}
+
+/// A computer with its programs, files and sockets.
+///
+/// Each step of a simulation calls [`set_clocks`](Self::set_clocks), then delivers its input, and
+/// then calls [`run`](Self::run). Dropping a machine ends its real processes.
+#[derive(Debug)]
+pub struct Machine {
+    kernel: Kernel,
+    platform: Box<dyn Platform>,
+}
+
+/// A stopped machine from which any number of runs can start, one at a time.
+#[derive(Debug)]
+pub struct Snapshot(Machine);
+
+impl Snapshot {
+    /// A copy of the machine. Its previous copy must have been dropped.
+    pub fn resume(&mut self) -> Machine {
+        Machine { kernel: self.0.kernel.clone(), platform: self.0.platform.duplicate() }
+    }
+}
+
+impl Machine {
+    /// A machine without programs. It has the empty directories `/data` and `/tmp`.
+    #[must_use]
+    pub fn new(config: Config, seed: u64, platform: Box<dyn Platform>) -> Self {
+        Self { kernel: Kernel::new(config, Seed(seed)), platform }
+    }
+
+    /// Stops the machine for good, so that runs can start from its state.
+    #[must_use]
+    pub const fn snapshot(self) -> Snapshot {
+        Snapshot(self)
+    }
+
+    /// Replaces the seed of all later schedules, latencies and random bytes.
+    pub const fn reseed(&mut self, seed: u64) {
+        self.kernel.seed = Seed(seed);
+    }
+
+    /// The machine's own time. Calls take time, so after [`run`](Self::run) it is up to 250 µs later
+    /// than the one that was set.
+    #[must_use]
+    pub const fn clocks(&self) -> Clocks {
+        self.kernel.clocks
+    }
+
+    /// Lets time pass. If the machine's own time is later already, only the distance between the two
+    /// clocks changes.
+    pub fn set_clocks(&mut self, mut clocks: Clocks) {
+        clocks.advance(self.kernel.now().saturating_sub(clocks.monotonic));
+        self.kernel.clocks = clocks;
+    }
+
+    /// Runs threads until none can go on, or for 250 µs. Returns all events since the last call.
+    pub fn run(&mut self) -> Vec<Event> {
+        std::mem::take(&mut self.kernel.events)
+    }
+
+    /// The reading of the monotonic clock at which the machine needs its next step, in nanoseconds.
+    /// It is later than the time of the last step.
+    #[must_use]
+    pub fn deadline(&self) -> Option<u64> {
+        None
+    }
+
+    /// Delivers a packet from another machine.
+    pub fn receive(&mut self, packet: Packet) {
+        self.kernel.changes += 1;
+        net::receive(&mut self.kernel, packet);
+    }
+
+    /// Starts a program in a session of its own. Its standard input stays open until
+    /// [`close_input`](Self::close_input).
+    ///
+    /// # Errors
+    ///
+    /// If the program cannot be loaded. The string names the file and the reason.
+    pub fn start(&mut self, _command: &Command) -> Result<Job, String> {
+        Err(String::new())
+    }
+
+    /// Appends bytes to the standard input of a job.
+    pub fn write_input(&mut self, job: Job, bytes: &[u8]) {
+        self.kernel.changes += 1;
+        self.kernel.consoles.feed(job, Some(bytes));
+    }
+
+    /// Ends the standard input of a job.
+    pub fn close_input(&mut self, job: Job) {
+        self.kernel.changes += 1;
+        self.kernel.consoles.feed(job, None);
+    }
+
+    /// Sends a signal to the first process of a job.
+    pub fn signal(&mut self, _job: Job, _signal: Signal) {}
+
+    /// Ends all processes of a job with `SIGKILL`. The kernel closes their sockets, and keeps the data
+    /// that they have not synced.
+    pub fn kill(&mut self, _job: Job) {}
+
+    /// Holds the thread that makes a certain later call. It replaces a hold that has not struck yet.
+    pub fn hold(&mut self, _hold: Hold) {}
+
+    /// Cuts the power: all jobs and sockets vanish without an event or a packet, and `seed` decides
+    /// which unsynced changes reach the disk. Afterwards the machine is on again, without programs and
+    /// with its monotonic clock at zero. Returns what was lost, in phrases for a report.
+    pub fn lose_power(&mut self, seed: u64) -> Vec<String> {
+        fs::lose_power(&mut self.kernel, &mut *self.platform, Seed(seed))
+    }
+
+    /// Makes all files durable, as `sync` does.
+    pub fn sync(&mut self) {
+        fs::sync_all(&mut self.kernel, &mut *self.platform);
+    }
+
+    /// Creates a durable file and its parents. Without contents, it is a directory.
+    ///
+    /// # Errors
+    ///
+    /// If the path is not writable. The string gives the reason.
+    pub fn install(
+        &mut self,
+        path: &str,
+        contents: Option<&[u8]>,
+        mode: u32,
+    ) -> Result<(), String> {
+        fs::install(&mut self.kernel, &mut *self.platform, path, contents, mode)
+            .map_err(|error| format!("cannot create {path}: {error}"))
+    }
+
+    /// The paths and contents of the machine's own regular files.
+    pub fn files(&mut self) -> Vec<(String, Vec<u8>)> {
+        fs::export(&mut self.kernel, &mut *self.platform)
+    }
+
+    /// Whether a TCP socket listens on this port.
+    #[must_use]
+    pub fn is_listening(&self, port: u16) -> bool {
+        net::is_listening(&self.kernel, port)
+    }
+
+    /// Switches [`Event::Call`] on or off. It does not change the run.
+    pub fn trace(&mut self, _is_on: bool) {}
+
+    /// A hash of all calls so far: thread, time, number, arguments, result and place in the program.
+    #[must_use]
+    pub fn hash(&self) -> u64 {
+        0
+    }
+}

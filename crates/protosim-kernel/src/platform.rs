@@ -1,0 +1,209 @@
+//! What the kernel needs of a real computer: address spaces that execute instructions, memory that
+//! they share, and a read-only view of the host's files.
+
+use std::fmt::Debug;
+use std::ops::Range;
+
+use crate::clock::Clocks;
+
+/// Programs get addresses below this one. The platform owns all others.
+pub const ADDRESS_END: u64 = 0x6000_0000_0000;
+
+/// The address of the platform's vDSO in each address space.
+pub const VDSO: u64 = ADDRESS_END;
+
+/// The address of a private region in each address space, where the kernel keeps the vector
+/// registers of threads that are not running.
+pub const VECTOR_AREAS: Range<u64> = ADDRESS_END + (1 << 32)..ADDRESS_END + (1 << 32) + (1 << 27);
+
+/// Identifies an address space.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Space(pub u32);
+
+/// The general registers of a thread. The first 18 have the order of Linux's `sigcontext`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Registers(pub [u64; 20]);
+
+#[expect(missing_docs, reason = "these are the processor's names")]
+impl Registers {
+    pub const R8: usize = 0;
+    pub const R9: usize = 1;
+    pub const R10: usize = 2;
+    pub const R11: usize = 3;
+    pub const RDI: usize = 8;
+    pub const RSI: usize = 9;
+    pub const RBP: usize = 10;
+    pub const RBX: usize = 11;
+    pub const RDX: usize = 12;
+    pub const RAX: usize = 13;
+    pub const RCX: usize = 14;
+    pub const RSP: usize = 15;
+    pub const RIP: usize = 16;
+    pub const FLAGS: usize = 17;
+    pub const FS_BASE: usize = 18;
+    pub const GS_BASE: usize = 19;
+}
+
+/// What a thread needs in order to run without the kernel for a while.
+#[derive(Clone, Copy, Debug)]
+pub struct Turn {
+    /// The clocks. Each read advances both by [`Turn::CLOCK_READ`].
+    pub clocks: Clocks,
+    /// The number of clock reads after which the thread returns with [`Trap::Preempted`].
+    pub clock_reads: u32,
+    /// Whether the thread's last turn ended with [`Trap::Spinning`].
+    pub was_spinning: bool,
+}
+
+impl Turn {
+    /// The nanoseconds that it takes to read a clock.
+    pub const CLOCK_READ: u64 = 100;
+}
+
+/// The reason why a thread has stopped.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Trap {
+    /// It makes the system call in `rax`. `rip` points behind the instruction.
+    Call,
+    /// The processor has raised an exception.
+    Fault {
+        /// The signal that Linux sends for it.
+        signal: u8,
+        /// The `si_code` of the signal.
+        code: i32,
+        /// The `si_addr` of the signal.
+        address: u64,
+        /// The error code and the number of the exception, as in `sigcontext`.
+        exception: [u64; 2],
+    },
+    /// It has used up its clock reads.
+    Preempted,
+    /// It waits for another thread in a loop without calls.
+    Spinning,
+    /// The platform cannot go on, for the given reason.
+    Failed(String),
+}
+
+/// The origin of the bytes of a mapping.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Backing {
+    /// Zeros.
+    Anonymous,
+    /// A file of the host, from an offset on. The mapping is always private.
+    Host(String, u64),
+    /// The machine's shared memory, from an offset on.
+    Shared(u64),
+}
+
+/// A change of an address space. Addresses and lengths are multiples of the page size.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Change {
+    /// Replaces the range by a new mapping.
+    Map {
+        /// The `PROT_` bits.
+        protection: u32,
+        /// The origin of the bytes.
+        backing: Backing,
+        /// Whether writes reach [`Backing::Shared`].
+        is_shared: bool,
+    },
+    /// Removes the range.
+    Unmap,
+    /// Sets the `PROT_` bits.
+    Protect(u32),
+    /// Drops private changes, like `MADV_DONTNEED`.
+    Discard,
+    /// Moves the pages to another address.
+    Move(u64),
+}
+
+/// A file of the host. Times, owners and inode numbers are left out, because they differ between
+/// hosts with equal files.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum HostFile {
+    /// A regular file.
+    Regular {
+        /// The size in bytes.
+        size: u64,
+        /// Whether it may be executed.
+        is_executable: bool,
+    },
+    /// A directory.
+    Directory,
+    /// A symbolic link, with its target.
+    Link(String),
+}
+
+/// Executes the programs of one machine.
+///
+/// Most methods return nothing, so that a platform can queue them. If one fails, the next
+/// [`run`](Self::run) returns [`Trap::Failed`]. The kernel passes only addresses that it has mapped.
+pub trait Platform: Debug {
+    /// Makes an empty address space.
+    fn create(&mut self) -> Space;
+
+    /// Makes a copy of an address space, as `fork` does.
+    fn fork(&mut self, space: Space) -> Space;
+
+    /// Frees an address space.
+    fn destroy(&mut self, space: Space);
+
+    /// Changes the mappings of a range of addresses.
+    fn change(&mut self, space: Space, range: Range<u64>, change: Change);
+
+    /// Copies bytes out of an address space.
+    fn read(&mut self, space: Space, address: u64, bytes: &mut [u8]);
+
+    /// Copies bytes into an address space.
+    fn write(&mut self, space: Space, address: u64, bytes: &[u8]);
+
+    /// The size of the vector registers in memory, in bytes.
+    fn vector_size(&self) -> u64;
+
+    /// Stores the vector registers of an address space at `address`, in the format of `xsave`.
+    fn save_vectors(&mut self, space: Space, address: u64);
+
+    /// Loads the vector registers from `address`, or resets them.
+    fn load_vectors(&mut self, space: Space, address: Option<u64>);
+
+    /// Executes instructions until the next trap, and updates `registers` and `turn`.
+    fn run(&mut self, space: Space, registers: &mut Registers, turn: &mut Turn) -> Trap;
+
+    /// Describes the frames of a stopped thread, innermost first. `files` has the mappings of the
+    /// host's files, each with its path and offset.
+    fn backtrace(
+        &mut self,
+        space: Space,
+        registers: &Registers,
+        files: &[(Range<u64>, String, u64)],
+    ) -> Vec<String>;
+
+    /// Reads shared memory: a sparse array of 2<sup>56</sup> bytes, which are zero at first.
+    fn read_shared(&mut self, offset: u64, bytes: &mut [u8]);
+
+    /// Writes shared memory.
+    fn write_shared(&mut self, offset: u64, bytes: &[u8]);
+
+    /// Sets a range of shared memory to zero, and frees its pages.
+    fn clear_shared(&mut self, range: Range<u64>);
+
+    /// The parts of a range of shared memory that may differ from zero, in order. The result may
+    /// depend on the host, so it must not influence a run.
+    fn used_shared(&mut self, range: Range<u64>) -> Vec<Range<u64>>;
+
+    /// Looks up an absolute path of the host, in which no directory is a symbolic link. Devices,
+    /// sockets and pipes don't exist. Results are cached, so this is cheap.
+    fn host_file(&mut self, path: &str) -> Option<HostFile>;
+
+    /// The names in a directory of the host, sorted.
+    fn host_directory(&mut self, path: &str) -> Vec<String>;
+
+    /// Reads a regular file of the host. Returns the number of bytes, which is less than requested
+    /// only at the end of the file, or `None` if the host refuses.
+    fn read_host(&mut self, path: &str, offset: u64, bytes: &mut [u8]) -> Option<usize>;
+
+    /// Makes a platform with copies of all address spaces, under the same identifiers, and with the
+    /// shared memory as it was at the first call. The original must not run any more, and its
+    /// previous copy must have been dropped.
+    fn duplicate(&mut self) -> Box<dyn Platform>;
+}
