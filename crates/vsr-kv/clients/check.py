@@ -27,7 +27,7 @@ CLIENTS = {
 
 def table(heading):
     """The rows of the first table after a heading of the page."""
-    lines = Path("../../docs/clients.md").read_text().split(f"## {heading}\n")[1]
+    lines = Path("../../../docs/clients.md").read_text().split(f"## {heading}\n")[1]
     lines = lines[lines.index("|---"):].split("\n\n")[0].splitlines()[1:]
     return [[cell.strip() for cell in line.split("|")[1:-1]] for line in lines]
 

@@ -20,7 +20,7 @@ use todc_utils::WGLChecker;
 use todc_utils::specifications::etcd::{EtcdSpecification, history_from_log};
 
 fn data(path: &str) -> PathBuf {
-    let data = std::env::var("LINEARIZABILITY_DATA").unwrap_or("../../../shared/data".to_owned());
+    let data = std::env::var("LINEARIZABILITY_DATA").unwrap_or("../../../../shared/data".to_owned());
     PathBuf::from(data).join("porcupine").join(path)
 }
 

@@ -92,7 +92,7 @@ impl Protocol for Machine {
     type Operation = Operation;
     type Answer = Answer;
 
-    const COMMAND: &'static str = "vsr-kv/upgrade/run replicas";
+    const COMMAND: &'static str = "crates/vsr-kv/upgrade/run replicas";
     const CLIENTS_ARE_MACHINES: bool = true;
     const IS_LEADER: Option<fn(&Self) -> bool> = Some(|machine| match machine {
         Self::Server(server) => server.replica.as_ref().is_some_and(|it| it.is_primary()),

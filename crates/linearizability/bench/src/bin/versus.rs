@@ -49,7 +49,7 @@ fn main() {
             }
         }
     }
-    let data = std::env::var("LINEARIZABILITY_DATA").unwrap_or("../../../shared/data".to_owned());
+    let data = std::env::var("LINEARIZABILITY_DATA").unwrap_or("../../../../shared/data".to_owned());
     for folder in ["kv", "etcd"] {
         let Ok(files) = Path::new(&data).join("porcupine").join(folder).read_dir() else {
             continue;

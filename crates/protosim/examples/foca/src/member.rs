@@ -75,7 +75,7 @@ impl Protocol for Member {
     type Answer = ();
 
     const NAME: &'static str = "foca";
-    const COMMAND: &'static str = "cargo run --manifest-path protosim/examples/foca/Cargo.toml --";
+    const COMMAND: &'static str = "cargo run --manifest-path crates/protosim/examples/foca/Cargo.toml --";
     const MESSAGES: &'static [&'static str] =
         &["Probe", "IndirectProbe", "Join", "Gossip", "TurnUndead"];
 

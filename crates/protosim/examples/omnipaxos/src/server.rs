@@ -48,7 +48,7 @@ impl Protocol for Server {
 
     const NAME: &'static str = "omnipaxos";
     const COMMAND: &'static str =
-        "cargo run --manifest-path protosim/examples/omnipaxos/Cargo.toml --";
+        "cargo run --manifest-path crates/protosim/examples/omnipaxos/Cargo.toml --";
     const MESSAGES: &'static [&'static str] =
         &["Heartbeat", "PrepareReq", "Prepare", "Promise", "Accept", "Accepted", "Decide", "Other"];
     const CONNECTIONS: bool = true;

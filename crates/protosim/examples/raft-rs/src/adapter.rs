@@ -68,7 +68,7 @@ impl Protocol for Server {
 
     const NAME: &'static str = "raft-rs";
     const COMMAND: &'static str =
-        "cargo run --manifest-path protosim/examples/raft-rs/Cargo.toml --";
+        "cargo run --manifest-path crates/protosim/examples/raft-rs/Cargo.toml --";
     const MESSAGES: &'static [&'static str] =
         &["Append", "AppendResponse", "RequestVote", "Vote", "Heartbeat", "Other"];
 
