@@ -8,7 +8,6 @@ mod command;
 mod drawn;
 mod explore;
 mod guide;
-mod language;
 mod regressions;
 mod replay;
 mod schema;

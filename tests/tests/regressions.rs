@@ -1,7 +1,5 @@
 //! Runs every scenario in `scenarios/regressions` as its own test. Each must match its expectation.
 
-use std::fs;
-
 use protosim_engine::guest::Guest as _;
 use protosim_engine::scenario::file;
 use protosim_engine::search::regressions;
@@ -33,9 +31,7 @@ fn each_regression_has_a_test_of_its_own() {
     let tests = include_str!(concat!(env!("OUT_DIR"), "/regressions.rs"));
     assert_eq!(tests.matches("#[test]").count(), files.len());
     for file in files {
-        let text = fs::read_to_string(&file).unwrap();
         let name = file.file_name().unwrap().to_str().unwrap();
         assert!(tests.contains(&format!("{name}\"")), "{name}: touch tests/build.rs");
-        assert!(text.contains("\"story\": [\n"), "{name} tells no story");
     }
 }

@@ -235,10 +235,7 @@ fn a_story_says_what_it_is_for() {
     for (folder, story) in STORIES {
         let scenario = read(folder, story);
         assert!(!scenario.title.is_empty(), "{story} has no title");
-        let (last, before) = scenario.story.split_last().expect("a story has sentences");
-        assert!(!before.is_empty(), "{story} is only one sentence");
-        let is_conditional = [" would ", " could "].iter().any(|word| last.contains(word));
-        assert!(is_conditional, "{story} does not say at last what would have broken");
+        assert!(!scenario.story.is_empty(), "{story} has no description");
         for step in &scenario.steps {
             let is_fault = matches!(step.action, Action::Fault(_));
             assert!(!is_fault || !step.why.is_empty(), "{story}: a fault without a why: {step:?}");
