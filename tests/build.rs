@@ -9,11 +9,11 @@ use std::path::{Path, PathBuf};
 #[expect(clippy::disallowed_methods, reason = "how cargo tells its build scripts where things are")]
 fn main() -> io::Result<()> {
     let home = PathBuf::from(env::var("CARGO_MANIFEST_DIR").unwrap_or_default());
-    let folder = home.join("../scenarios/regressions");
-    println!("cargo::rerun-if-changed={}", folder.display());
+    let directory = home.join("../scenarios/regressions");
+    println!("cargo::rerun-if-changed={}", directory.display());
     let mut files = Vec::new();
-    if folder.is_dir() {
-        find(&folder, &folder, &mut files)?;
+    if directory.is_dir() {
+        find(&directory, &directory, &mut files)?;
     }
     files.sort();
     let tests: String = files.iter().map(|file| test_of(file)).collect();
@@ -33,9 +33,9 @@ fn first_test(guide: &str) -> String {
         .replace("#[test]", "#[test]\n#[should_panic(expected = \"linearizable\")]")
 }
 
-/// The scenarios in a folder and its subfolders, as paths relative to `root`.
-fn find(root: &Path, folder: &Path, files: &mut Vec<String>) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
+/// The scenarios in a directory and its subdirectories, as paths relative to `root`.
+fn find(root: &Path, directory: &Path, files: &mut Vec<String>) -> io::Result<()> {
+    for entry in fs::read_dir(directory)? {
         let path = entry?.path();
         if path.is_dir() {
             find(root, &path, files)?;

@@ -7,12 +7,12 @@ use std::path::{Path, PathBuf};
 
 #[expect(clippy::disallowed_methods, reason = "how cargo tells its build scripts where things are")]
 fn main() -> io::Result<()> {
-    // A package has a copy of the folder. In a repository without symbolic links, it is above.
-    let folders = ["scenarios", "../scenarios"].map(Path::new);
+    // A package has a copy of the directory. In a repository without symbolic links, it is above.
+    let directories = ["scenarios", "../scenarios"].map(Path::new);
     let mut files = Vec::new();
-    if let Some(folder) = folders.iter().find(|folder| folder.is_dir()) {
-        println!("cargo::rerun-if-changed={}", folder.display());
-        find(&folder.canonicalize()?, &mut files)?;
+    if let Some(directory) = directories.iter().find(|directory| directory.is_dir()) {
+        println!("cargo::rerun-if-changed={}", directory.display());
+        find(&directory.canonicalize()?, &mut files)?;
     }
     files.sort();
     let texts: String = files.iter().map(|file| format!("include_str!({file:?}),\n")).collect();
@@ -20,8 +20,8 @@ fn main() -> io::Result<()> {
     fs::write(out.join("scenarios.rs"), format!("[\n{texts}]\n"))
 }
 
-fn find(folder: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
+fn find(directory: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
+    for entry in fs::read_dir(directory)? {
         let path = entry?.path();
         if path.is_dir() {
             find(&path, files)?;

@@ -19,19 +19,19 @@ pub struct Browser {
 }
 
 impl Browser {
-    /// Starts Chromium, which keeps its profile in `folder`.
+    /// Starts Chromium, which keeps its profile in `directory`.
     ///
     /// # Panics
     ///
     /// When it is not installed or does not start.
     #[must_use]
-    pub fn start(folder: &Path) -> Self {
+    pub fn start(directory: &Path) -> Self {
         // Chromium reads requests from file descriptor 3 and replies to 4.
         let script = "exec chromium \"$@\" 3<&0 4>&1 1>&2";
         let mut command = Command::new("sh");
         command.args(["-c", script, "chromium", "--headless=new", "--no-sandbox", "--disable-gpu"]);
         command.args(["--remote-debugging-pipe", "--window-size=1440,900"]);
-        command.arg(format!("--user-data-dir={}", folder.join("profile").display()));
+        command.arg(format!("--user-data-dir={}", directory.join("profile").display()));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
         let mut process = command.spawn().expect("there is a shell");
         let requests = process.stdin.take().expect("it is piped");

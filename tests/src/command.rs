@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::sync::OnceLock;
 
-/// Builds the command with the profile and target folder of the calling test.
+/// Builds the command with the profile and target directory of the calling test.
 ///
 /// # Panics
 ///
@@ -29,26 +29,26 @@ fn executable(name: &str) -> String {
     format!("{name}{}", std::env::consts::EXE_SUFFIX)
 }
 
-/// Builds all commands that tests run. Returns the folder of the profile.
+/// Builds all commands that tests run. Returns the directory of the profile.
 ///
 /// Building them one by one, without the rest of the workspace, would select other features of the
 /// dependencies, and so compile everything again.
 fn build() -> PathBuf {
     let me = std::env::current_exe().expect("a test knows where it is");
     let profile = me.parent().and_then(Path::parent).expect("a test lies in `deps`");
-    let target = profile.parent().expect("a profile has a folder in the target folder");
+    let target = profile.parent().expect("a profile has a directory in the target directory");
     let mut build = Command::new(env!("CARGO"));
     build.args(["build", "--quiet", "--locked", "--workspace", "--bin", "vsr-sim"]);
     build.args(["--example", "pair", "--example", "raft"]);
     build.arg("--target-dir").arg(target);
-    // The profiles `dev` and `test` share a folder. Tests have the second one.
+    // The profiles `dev` and `test` share a directory. Tests have the second one.
     let name = profile.file_name().filter(|name| *name != "debug");
     build.arg("--profile").arg(name.unwrap_or_else(|| "test".as_ref()));
     assert!(build.status().expect("cargo runs").success(), "the command does not build");
     profile.to_owned()
 }
 
-/// A command that ignores the CI system and the target folder of the calling test.
+/// A command that ignores the CI system and the target directory of the calling test.
 #[must_use]
 pub fn isolated(executable: &Path) -> Command {
     let mut command = Command::new(executable);
@@ -117,13 +117,13 @@ pub fn printed_command(printed: &str, label: &str) -> Option<Vec<String>> {
     Some(line.split_whitespace().map(str::to_owned).collect())
 }
 
-/// Runs the command in `folder`.
+/// Runs the command in `directory`.
 ///
 /// # Panics
 ///
 /// When it cannot be run.
 #[must_use]
-pub fn run_in<A: AsRef<std::ffi::OsStr>>(folder: &Path, arguments: &[A]) -> Done {
-    let output = isolated(vsr_sim()).current_dir(folder).args(arguments).output();
+pub fn run_in<A: AsRef<std::ffi::OsStr>>(directory: &Path, arguments: &[A]) -> Done {
+    let output = isolated(vsr_sim()).current_dir(directory).args(arguments).output();
     Done::of(output.expect("the command runs"))
 }

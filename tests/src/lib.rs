@@ -1,4 +1,4 @@
-//! End-to-end tests of the workspace; see the `tests` folder.
+//! End-to-end tests of the workspace; see the `tests` directory.
 
 pub mod browser;
 pub mod command;

@@ -89,8 +89,8 @@ fn cases() -> Vec<(String, &'static str, &'static str)> {
 
 #[test]
 fn every_command_that_reads_a_scenario_refuses_bad_ones_in_the_same_words() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("bad.json");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("bad.json");
     for (text, place, words) in cases() {
         fs::write(&path, &text).unwrap();
         let place = format!("bad.json:{place}");
@@ -102,28 +102,28 @@ fn every_command_that_reads_a_scenario_refuses_bad_ones_in_the_same_words() {
             &["scenario", "validate", "bad.json"],
             &["sweep", "--seeds", "0..1", "--regressions", "."],
         ] {
-            let done = run_in(folder.path(), arguments);
+            let done = run_in(directory.path(), arguments);
             let place = if arguments[0] == "sweep" { format!("./{place}") } else { place.clone() };
             refused(&done, &place, words);
         }
-        assert_eq!(run_in(folder.path(), &["replay", "bad.json", "--bisect"]).code, 125);
-        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1, "nothing is left behind");
+        assert_eq!(run_in(directory.path(), &["replay", "bad.json", "--bisect"]).code, 125);
+        assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1, "nothing is left behind");
     }
     fs::write(&path, b"{ \"format\": 1,\n \"title\": \"\xff\" }").unwrap();
-    let done = run_in(folder.path(), &["run", "--scenario", "bad.json"]);
+    let done = run_in(directory.path(), &["run", "--scenario", "bad.json"]);
     refused(&done, "bad.json:2:12", "invalid UTF-8");
     // The author of a scenario needs the position of the error.
 }
 
 #[test]
 fn validate_reports_each_bad_file_once() {
-    let folder = tempfile::tempdir().unwrap();
-    let write = |name: &str, text: &str| fs::write(folder.path().join(name), text).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let write = |name: &str, text: &str| fs::write(directory.path().join(name), text).unwrap();
     write("good.json", "{ \"format\": 1, \"title\": \"Nothing happens.\" }");
     write("bad.json", "{ \"format\": 1, \"sed\": 7, \"tittle\": 1 }");
     write("worse.json", "{");
     let validate =
-        |files: &[&str]| run_in(folder.path(), &[&["scenario", "validate"], files].concat());
+        |files: &[&str]| run_in(directory.path(), &[&["scenario", "validate"], files].concat());
     let done = validate(&["good.json"]);
     assert_eq!((done.code, done.printed.as_str(), done.said.as_str()), (0, "", ""));
     let done = validate(&["bad.json", "good.json", "worse.json", "nowhere.json"]);
@@ -134,13 +134,13 @@ fn validate_reports_each_bad_file_once() {
     assert!(said[1].starts_with("error: worse.json:1:2: the file ends too early"), "{}", done.said);
     assert!(said[2].starts_with("error: nowhere.json: "), "{}", done.said);
 
-    let list = run_in(folder.path(), &["scenario", "list", "."]);
+    let list = run_in(directory.path(), &["scenario", "list", "."]);
     assert_eq!((list.code, list.printed.as_str()), (2, "./good.json  Nothing happens.\n"));
     assert_eq!(list.said.lines().count(), 2, "{}", list.said);
-    let list = run_in(folder.path(), &["scenario", "list"]);
+    let list = run_in(directory.path(), &["scenario", "list"]);
     assert_eq!(
         (list.code, list.said.as_str()),
-        (0, "no scenarios: there is no folder `scenarios`\n")
+        (0, "no scenarios: there is no directory `scenarios`\n")
     );
 }
 

@@ -20,8 +20,8 @@ const SEEDS: u64 = 300;
 #[test]
 fn three_planted_bugs_are_found() {
     let temporary = Path::new(env!("CARGO_TARGET_TMPDIR"));
-    let (folder, target) = (temporary.join("canaries"), temporary.parent().unwrap());
-    let builder = MutantBuilder::new(&workspace(), &folder).unwrap().for_few_seeds(target);
+    let (directory, target) = (temporary.join("canaries"), temporary.parent().unwrap());
+    let builder = MutantBuilder::new(&workspace(), &directory).unwrap().for_few_seeds(target);
     let clean = builder.clean().unwrap();
     let bugs = ["N-15", "N-01", "S-01"].map(String::from);
     check_scenarios(&builder, &bugs, |check| assert!(check.is_good(), "{check}")).unwrap();
@@ -34,7 +34,7 @@ fn three_planted_bugs_are_found() {
         let seed = seed.unwrap_or_else(|| panic!("{} {}: {detection}", patch.id, patch.name));
         assert_eq!(detection.clean_failures, [0; 0], "seeds also fail without {}", patch.id);
         counting_finds_each_failure(&mutant.planted);
-        comes_back(&folder.join(&patch.id), &mutant, seed);
+        comes_back(&directory.join(&patch.id), &mutant, seed);
     }
 }
 
@@ -42,7 +42,7 @@ fn three_planted_bugs_are_found() {
 fn counting_finds_each_failure(planted: &Simulator) {
     let seeds = "0..60";
     let (counted, _) = failing_seeds(planted, seeds, "swarm").unwrap();
-    let written = planted.folder.join("written");
+    let written = planted.directory.join("written");
     if written.exists() {
         fs::remove_dir_all(&written).unwrap();
     }
@@ -56,20 +56,20 @@ fn counting_finds_each_failure(planted: &Simulator) {
 
 /// A killed sweep leaves its failure on disk. The failure needs the bug; it can be replayed, shrunk
 /// and kept as a regression.
-fn comes_back(folder: &Path, mutant: &Mutant, seed: u64) {
-    if folder.exists() {
-        fs::remove_dir_all(folder).unwrap();
+fn comes_back(directory: &Path, mutant: &Mutant, seed: u64) {
+    if directory.exists() {
+        fs::remove_dir_all(directory).unwrap();
     }
-    fs::create_dir_all(folder).unwrap();
+    fs::create_dir_all(directory).unwrap();
     let (planted, clean) = (&mutant.planted.executable, &mutant.clean.executable);
-    killed_once_it_has_found_something(folder, planted, seed);
-    let latest = folder.join("target/vsr-sim/latest");
+    killed_once_it_has_found_something(directory, planted, seed);
+    let latest = directory.join("target/vsr-sim/latest");
     let events = fs::read_to_string(latest.join("events.ndjson")).unwrap();
     let whole = events.rsplit_once('\n').unwrap().0;
     assert!(whole.lines().all(|line| serde_json::from_str::<Value>(line).is_ok()), "{events}");
 
     let run = |command: &Path, arguments: &[&str]| {
-        let output = isolated(command).current_dir(folder).args(arguments).output().unwrap();
+        let output = isolated(command).current_dir(directory).args(arguments).output().unwrap();
         Done::of(output)
     };
     let failed = run(planted, &["replay", "latest", "--exact"]);
@@ -82,7 +82,7 @@ fn comes_back(folder: &Path, mutant: &Mutant, seed: u64) {
     assert_eq!(diverged.code, 30, "{diverged:?}");
     assert!(diverged.record()["diverged_at_event"].is_u64(), "{diverged:?}");
 
-    let kept = folder.join("scenarios/regressions");
+    let kept = directory.join("scenarios/regressions");
     fs::create_dir_all(&kept).unwrap();
     let to = kept.join("kept.json");
     let to = to.to_str().unwrap();
@@ -97,19 +97,19 @@ fn comes_back(folder: &Path, mutant: &Mutant, seed: u64) {
 }
 
 /// Sweeps from `seed` on without an end, and kills the process after the first failure is written.
-fn killed_once_it_has_found_something(folder: &Path, command: &Path, seed: u64) {
+fn killed_once_it_has_found_something(directory: &Path, command: &Path, seed: u64) {
     let seeds = format!("{seed}..{}", u64::MAX);
     let mut child = isolated(command)
-        .current_dir(folder)
+        .current_dir(directory)
         .args(["sweep", "--seeds", &seeds, "--jobs", "1"])
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .spawn()
         .unwrap();
-    let failures = folder.join("target/vsr-sim/latest/failures");
+    let failures = directory.join("target/vsr-sim/latest/failures");
     let is_written = || {
-        let folders = fs::read_dir(&failures).into_iter().flatten().flatten();
-        folders.map(|failure| failure.path()).any(|failure| failure.join("scenario.json").exists())
+        let directories = fs::read_dir(&failures).into_iter().flatten().flatten();
+        directories.map(|failure| failure.path()).any(|failure| failure.join("scenario.json").exists())
     };
     while !is_written() {
         assert_eq!(child.try_wait().unwrap(), None, "the sweep ended by itself");

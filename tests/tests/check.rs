@@ -8,11 +8,11 @@ use std::process::{Command, Stdio};
 
 use vsr_tests::command::{self, Done};
 
-/// Checks a history in a new folder.
+/// Checks a history in a new directory.
 fn check(history: &str, arguments: &[&str]) -> Done {
-    let folder = tempfile::tempdir().unwrap();
-    fs::write(folder.path().join("history"), history).unwrap();
-    command::run_in(folder.path(), &[&["check", "history"], arguments].concat())
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("history"), history).unwrap();
+    command::run_in(directory.path(), &[&["check", "history"], arguments].concat())
 }
 
 /// Two keys of a store return values that no operation wrote. One of them is long.

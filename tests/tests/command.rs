@@ -7,16 +7,16 @@ use std::path::Path;
 use serde_json::Value;
 use vsr_tests::command::{self, Done};
 
-/// Runs the command in a new folder; returns exit code, stdout and stderr.
-fn run_in(folder: &Path, arguments: &[&str]) -> (i32, String, String) {
-    let Done { code, printed, said } = command::run_in(folder, arguments);
+/// Runs the command in a new directory; returns exit code, stdout and stderr.
+fn run_in(directory: &Path, arguments: &[&str]) -> (i32, String, String) {
+    let Done { code, printed, said } = command::run_in(directory, arguments);
     (code, printed, said)
 }
 
 fn run(arguments: &[&str]) -> (i32, String, String) {
-    let folder = tempfile::tempdir().unwrap();
-    let result = run_in(folder.path(), arguments);
-    let left = fs::read_dir(folder.path()).unwrap().map(|entry| entry.unwrap().file_name());
+    let directory = tempfile::tempdir().unwrap();
+    let result = run_in(directory.path(), arguments);
+    let left = fs::read_dir(directory.path()).unwrap().map(|entry| entry.unwrap().file_name());
     let left: Vec<_> = left.collect();
     let is_sweep = arguments.first() == Some(&"sweep") && result.0 == 0;
     let expected: &[&str] = if is_sweep { &["target"] } else { &[] };
@@ -130,21 +130,21 @@ fn a_sweep_without_an_end_ends_when_its_time_is_up() {
 
 #[test]
 fn a_scenario_that_was_written_runs_as_the_seed_it_was_drawn_from() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     for seed in ["11", "12", "13"] {
         let (code, drawn, _) = run_in(
-            folder.path(),
+            directory.path(),
             &["--seed", seed, "--write-scenario", "deep/drawn.json", "--format", "json"],
         );
         assert_eq!(code, 0);
         let (code, read, _) =
-            run_in(folder.path(), &["--scenario", "deep/drawn.json", "--format", "json"]);
+            run_in(directory.path(), &["--scenario", "deep/drawn.json", "--format", "json"]);
         assert_eq!(code, 0);
         let hash = |text: &str| serde_json::from_str::<Value>(text).unwrap()["trace_hash"].clone();
         assert_eq!(hash(&drawn), hash(&read), "seed {seed}");
     }
     // No temporary file is left beside it.
-    assert_eq!(fs::read_dir(folder.path().join("deep")).unwrap().count(), 1);
+    assert_eq!(fs::read_dir(directory.path().join("deep")).unwrap().count(), 1);
 }
 
 #[test]
@@ -183,7 +183,7 @@ fn bad_input_is_refused_with_one_clear_message() {
 
 #[test]
 fn a_scenario_that_is_none_is_refused_with_its_place() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     for (text, place, words) in [
         ("{\n  \"format\": 1,\n  \"sed\": 7\n}\n", "bad.json:3:", "unknown field `sed`"),
         ("{ \"format\": 9 }", "bad.json:1:", "format 9"),
@@ -195,8 +195,8 @@ fn a_scenario_that_is_none_is_refused_with_its_place() {
         ),
         ("not json", "bad.json:1:", "expected"),
     ] {
-        fs::write(folder.path().join("bad.json"), text).unwrap();
-        let (code, stdout, stderr) = run_in(folder.path(), &["--scenario", "bad.json"]);
+        fs::write(directory.path().join("bad.json"), text).unwrap();
+        let (code, stdout, stderr) = run_in(directory.path(), &["--scenario", "bad.json"]);
         assert_eq!((code, stdout.as_str()), (2, ""), "{stderr}");
         assert!(stderr.contains(place) && stderr.contains(words), "{stderr}");
     }
@@ -205,15 +205,15 @@ fn a_scenario_that_is_none_is_refused_with_its_place() {
 /// Three replicas without faults and one client: the complete trace.
 #[test]
 fn a_grid_shows_a_calm_run() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let scenario = r#"{
         "format": 1, "seed": 5,
         "cluster": { "replicas": 3, "clients": 1, "slots": 64 },
         "workload": { "requests": 3, "keys": 1 }
     }"#;
-    fs::write(folder.path().join("calm.json"), scenario).unwrap();
+    fs::write(directory.path().join("calm.json"), scenario).unwrap();
     let (code, stdout, _) =
-        run_in(folder.path(), &["--scenario", "calm.json", "--trace", "grid", "--format", "json"]);
+        run_in(directory.path(), &["--scenario", "calm.json", "--trace", "grid", "--format", "json"]);
     assert_eq!(code, 0);
     let grid: Vec<&str> = stdout.lines().filter(|line| !line.starts_with('{')).collect();
     insta::with_settings!({
@@ -229,12 +229,12 @@ fn a_grid_shows_a_calm_run() {
 /// An interrupted run proves nothing, and must say so.
 #[test]
 fn a_budget_that_runs_out_is_unknown_and_never_a_pass() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let short = ["--seed", "42", "--events-max", "1000"];
-    let (code, stdout, _) = run_in(folder.path(), &short);
+    let (code, stdout, _) = run_in(directory.path(), &short);
     assert_eq!(code, 20);
     assert!(stdout.starts_with("UNKNOWN  "), "{stdout}");
-    let (code, stdout, _) = run_in(folder.path(), &[&short[..], &["--format", "json"]].concat());
+    let (code, stdout, _) = run_in(directory.path(), &[&short[..], &["--format", "json"]].concat());
     let record: Value = serde_json::from_str(&stdout).unwrap();
     assert_eq!((code, &record["verdict"]), (20, &Value::from("unknown")));
     // If this were a pass, a hanging run would pass too.
@@ -244,10 +244,10 @@ fn a_budget_that_runs_out_is_unknown_and_never_a_pass() {
 /// before the run.
 #[test]
 fn a_log_that_is_too_small_is_rejected_with_its_position() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let scenario = r#"{ "format": 1, "cluster": { "slots": 16 }, "workload": { "requests": 60 } }"#;
-    fs::write(folder.path().join("small.json"), scenario).unwrap();
-    let (code, stdout, stderr) = run_in(folder.path(), &["--scenario", "small.json"]);
+    fs::write(directory.path().join("small.json"), scenario).unwrap();
+    let (code, stdout, stderr) = run_in(directory.path(), &["--scenario", "small.json"]);
     assert_eq!((code, stdout.as_str()), (2, ""));
     assert!(stderr.starts_with("error: small.json:1:38: 16 slots: "), "{stderr}");
 }
@@ -255,13 +255,13 @@ fn a_log_that_is_too_small_is_rejected_with_its_position() {
 /// Checks a recorded history: a valid one, an invalid one and a truncated one.
 #[test]
 fn a_stored_history_gets_a_verdict_or_a_line_number() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let put = r#"{"process":0,"f":"put","key":"a","value":"1","call":0,"return":10,"output":null}"#;
     let get = r#"{"process":1,"f":"get","key":"a","call":12,"return":20,"output":"1"}"#;
     let stale = get.replace("\"1\"", "null");
     let check = |text: &str| {
-        fs::write(folder.path().join("history"), text).unwrap();
-        run_in(folder.path(), &["check", "history", "--model", "kv", "--input-format", "jsonl"])
+        fs::write(directory.path().join("history"), text).unwrap();
+        run_in(directory.path(), &["check", "history", "--model", "kv", "--input-format", "jsonl"])
     };
 
     let (code, stdout, _) = check(&format!("{put}\n{get}\n"));
@@ -287,12 +287,12 @@ fn a_stored_history_gets_a_verdict_or_a_line_number() {
 fn every_kept_scenario_passes() {
     let kept = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios");
     let mut count = 0;
-    for folder in fs::read_dir(kept).unwrap() {
-        let folder = folder.unwrap().path();
-        if !folder.is_dir() {
+    for directory in fs::read_dir(kept).unwrap() {
+        let directory = directory.unwrap().path();
+        if !directory.is_dir() {
             continue;
         }
-        for file in fs::read_dir(folder).unwrap() {
+        for file in fs::read_dir(directory).unwrap() {
             let path = file.unwrap().path();
             if path.extension().is_none_or(|extension| extension != "json") {
                 continue;

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use protosim_engine::engine::{Dropped, Kinds, PacketFault, PacketName, Seed, Time};
 use protosim_engine::faults::Fault;
-use protosim_engine::guest::Runner as _;
-use protosim_engine::guest::Workload as _;
+use protosim_engine::sut::Runner as _;
+use protosim_engine::sut::Workload as _;
 use protosim_engine::run::{Listener, PacketView};
 use vsr_sim::cluster::Node;
 use vsr_sim::scenario;
@@ -42,7 +42,7 @@ fn the_bad_luck_of_a_hundred_clients_can_be_written_down() {
         let (outcome, recorded) = runner.run_recorded(&scenario);
         scenario.decide(Kinds::of::<Node>(), recorded);
         let of_late_ones = |word: &str| word.starts_with('c') && word.len() == 3 && word > "c63";
-        named += scenario.fates.iter().filter(|fate| of_late_ones(fate.from.word())).count();
+        named += scenario.packet_faults.iter().filter(|fault| of_late_ones(fault.from.word())).count();
         let read = scenario::parse(&file::text_of(&scenario))
             .unwrap_or_else(|error| panic!("seed {number}: {error}"));
         assert_eq!(runner.run(&read).trace_hash, outcome.trace_hash, "seed {number}");
@@ -50,7 +50,7 @@ fn the_bad_luck_of_a_hundred_clients_can_be_written_down() {
     assert!(named > 0);
 }
 
-/// The fates of the packets of one run.
+/// The outcomes of the packets of one run.
 #[derive(Debug, Default)]
 struct Packets {
     sent: BTreeMap<PacketName, Time>,
@@ -68,14 +68,14 @@ struct Packets {
 impl Packets {
     fn of(runner: &mut Runner, scenario: &Scenario) -> Self {
         let (_, mut packets) = runner.run_watched(scenario, Self::default());
-        for (name, fate) in runner.run_recorded(scenario).1 {
-            packets.luck.entry(name).or_default().push(fate);
+        for (name, fault) in runner.run_recorded(scenario).1 {
+            packets.luck.entry(name).or_default().push(fault);
         }
         packets
     }
 
-    /// The number of packets in both runs, and of those with a fate. Both runs must agree on the
-    /// fates.
+    /// The number of packets in both runs, and of those with a fault. Both runs must agree on the
+    /// outcomes.
     fn compare(&self, other: &Self, what: &str) -> (usize, usize) {
         let (mut common, mut unlucky) = (0, 0);
         for name in self.sent.keys().filter(|name| other.sent.contains_key(name)) {
@@ -126,7 +126,7 @@ impl Listener for Packets {
     }
 }
 
-/// A drawn scenario without checkpoints, and without the faults that change the fate of packets:
+/// A drawn scenario without checkpoints, and without the faults that change the fault of packets:
 /// degraded links and paused nodes.
 fn plain(number: u64) -> Scenario {
     let overrides = Overrides { requests: Some(24), ..Overrides::default() };
@@ -151,7 +151,7 @@ fn plain(number: u64) -> Scenario {
 }
 
 #[test]
-fn a_fault_that_is_taken_out_leaves_the_fate_of_every_other_packet_alone() {
+fn a_fault_that_is_taken_out_leaves_the_outcome_of_every_other_packet_alone() {
     let mut runner: Runner = Runner::default();
     let (mut common, mut unlucky, mut taken) = (0, 0, 0);
     for number in 0..60 {
@@ -175,7 +175,7 @@ fn a_fault_that_is_taken_out_leaves_the_fate_of_every_other_packet_alone() {
 }
 
 #[test]
-fn a_client_that_is_taken_out_leaves_the_fate_of_every_other_packet_alone() {
+fn a_client_that_is_taken_out_leaves_the_outcome_of_every_other_packet_alone() {
     let mut runner: Runner = Runner::default();
     let (mut common, mut unlucky) = (0, 0);
     for number in 0..60 {

@@ -11,14 +11,14 @@ mod guide;
 mod regressions;
 mod replay;
 mod schema;
-mod stories;
+mod scenarios;
 mod sweep;
 
 /// Cargo finds the files of tests itself, but not the modules of this one.
 #[test]
 fn every_file_beside_this_one_is_a_module() {
-    let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests");
-    for entry in std::fs::read_dir(folder).expect("the folder of this file") {
+    let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests");
+    for entry in std::fs::read_dir(directory).expect("the directory of this file") {
         let name = entry.expect("a file").file_name().into_string().expect("text");
         let Some(module) = name.strip_suffix(".rs") else { continue };
         let is_known = include_str!("main.rs").contains(&format!("\nmod {module};\n"));

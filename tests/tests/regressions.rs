@@ -1,6 +1,6 @@
 //! Runs every scenario in `scenarios/regressions` as its own test. Each must match its expectation.
 
-use protosim_engine::guest::Guest as _;
+use protosim_engine::sut::SystemUnderTest as _;
 use protosim_engine::scenario::file;
 use protosim_engine::search::regressions;
 use vsr_sim::Vsr;

@@ -19,33 +19,33 @@ const FAILING: &str = r#"{
 }
 "#;
 
-/// A folder in which this scenario has failed, and the folder of the failure.
+/// A directory in which this scenario has failed, and the directory of the failure.
 fn failed() -> (TempDir, PathBuf, Done) {
-    let folder = tempfile::tempdir().unwrap();
-    fs::write(folder.path().join("story.json"), FAILING).unwrap();
-    let done = run_in(folder.path(), &["run", "--scenario", "story.json"]);
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("story.json"), FAILING).unwrap();
+    let done = run_in(directory.path(), &["run", "--scenario", "story.json"]);
     assert_eq!((done.code, done.said.as_str()), (10, ""), "{}", done.printed);
-    let latest = folder.path().join("target/vsr-sim/latest");
+    let latest = directory.path().join("target/vsr-sim/latest");
     assert!(fs::symlink_metadata(&latest).unwrap().is_symlink());
     let failures = fs::read_dir(latest.join("failures")).unwrap();
     let failures: Vec<PathBuf> = failures.map(|failure| failure.unwrap().path()).collect();
     assert_eq!(failures.len(), 1);
-    (folder, failures[0].clone(), done)
+    (directory, failures[0].clone(), done)
 }
 
-fn replay(folder: &Path, arguments: &[&str]) -> Done {
-    run_in(folder, &[&["replay"], arguments].concat())
+fn replay(directory: &Path, arguments: &[&str]) -> Done {
+    run_in(directory, &[&["replay"], arguments].concat())
 }
 
 #[test]
 fn the_commands_that_a_failure_prints_bring_it_back() {
-    let (folder, failure, done) = failed();
-    let again = run_in(folder.path(), &done.command("reproduce"));
+    let (directory, failure, done) = failed();
+    let again = run_in(directory.path(), &done.command("reproduce"));
     assert_eq!((again.code, again.said.as_str()), (10, ""));
     let first = |done: &Done| done.printed.lines().next().unwrap().to_owned();
     assert_eq!(first(&again), first(&done));
     assert!(again.printed.contains("as recorded "), "{}", again.printed);
-    let look = run_in(folder.path(), &done.command("look"));
+    let look = run_in(directory.path(), &done.command("look"));
     assert_eq!(look.code, 10);
     let trace = fs::read_to_string(failure.join("trace.txt")).unwrap();
     assert!(look.printed.starts_with(&trace), "the trace that was kept is the one that is shown");
@@ -53,52 +53,52 @@ fn the_commands_that_a_failure_prints_bring_it_back() {
     let keep = format!("cp {}/scenario.json ", done.command("reproduce")[1]);
     assert!(done.printed.contains(&keep), "{}", done.printed);
     let shrunk = run_in(
-        folder.path(),
+        directory.path(),
         &[&done.command("shrink")[..], &["--runs".into(), "200".into()]].concat(),
     );
     assert_eq!(shrunk.code, 10);
-    let again = run_in(folder.path(), &shrunk.command("reproduce"));
+    let again = run_in(directory.path(), &shrunk.command("reproduce"));
     assert_eq!(again.code, 10, "{}", again.printed);
     // A command that does not reproduce the failure wastes the time of its reader.
 }
 
 #[test]
 fn replay_answers_questions_about_a_run() {
-    let (folder, _, done) = failed();
-    let state = run_in(folder.path(), &done.command("state"));
+    let (directory, _, done) = failed();
+    let state = run_in(directory.path(), &done.command("state"));
     assert_eq!(state.code, 0, "{state:?}");
     assert!(state.printed.contains("At 0.060000s") && state.printed.contains("  r0   "));
-    let moment = replay(folder.path(), &["latest", "--at", "0.0005s", "--format", "json"]).record();
+    let moment = replay(directory.path(), &["latest", "--at", "0.0005s", "--format", "json"]).record();
     assert_eq!((&moment["kind"], &moment["at_ns"]), (&"moment".into(), &500_000.into()));
     assert_eq!(moment["nodes"].as_array().unwrap().len(), 5);
 
-    let each = replay(folder.path(), &["latest", "--without", "each"]);
+    let each = replay(directory.path(), &["latest", "--without", "each"]);
     let parts: Vec<_> = each.printed.lines().map(|line| line.split_whitespace().next()).collect();
     assert_eq!(parts, [Some("1"), Some("c0"), Some("c1")], "{each:?}");
     assert!(each.printed.starts_with("  1     passes "), "{each:?}");
     let other = r#"{ "at": "5ms", "do": { "expect": { "nodes": "r0", "view": 8 } } }"#;
     let with = ["latest", "--with", other, "--format", "json"];
-    let record = replay(folder.path(), &with).record();
+    let record = replay(directory.path(), &with).record();
     let found = (&record["verdict"], &record["property"], &record["at_ns"]);
     assert_eq!(found, (&"fail".into(), &"expectation".into(), &5_000_000.into()));
 
-    let followed = replay(folder.path(), &["latest", "--follow", "op2"]);
+    let followed = replay(directory.path(), &["latest", "--follow", "op2"]);
     assert!(followed.printed.lines().count() > 3, "{followed:?}");
     assert!(followed.printed.lines().all(|line| line.contains("op2")), "{followed:?}");
     for (option, value) in [("--without", "2"), ("--with", "{}"), ("--follow", "op99999")] {
-        let refused = replay(folder.path(), &["latest", option, value]);
+        let refused = replay(directory.path(), &["latest", option, value]);
         assert_eq!(refused.code, 2, "{refused:?}");
         assert!(refused.said.starts_with(&format!("error: {option}: ")), "{refused:?}");
     }
     // A question has no verdict to compare.
-    assert_eq!(replay(folder.path(), &["latest", "--at", "1s", "--exact"]).code, 2);
+    assert_eq!(replay(directory.path(), &["latest", "--at", "1s", "--exact"]).code, 2);
 }
 
 #[test]
-fn a_folder_of_a_failure_holds_all_about_it() {
-    let (folder, failure, done) = failed();
+fn a_directory_of_a_failure_holds_all_about_it() {
+    let (directory, failure, done) = failed();
     let name = failure.file_name().unwrap().to_str().unwrap();
-    let record = replay(folder.path(), &["latest", "--format", "json", "--exact"]);
+    let record = replay(directory.path(), &["latest", "--format", "json", "--exact"]);
     assert_eq!(record.code, 10);
     let record = record.record();
     assert_eq!(record["kind"], "replay");
@@ -107,13 +107,13 @@ fn a_folder_of_a_failure_holds_all_about_it() {
     assert_eq!((&record["verdict"], &record["property"]), (&"fail".into(), &"expectation".into()));
 
     let history = failure.join("history.jsonl");
-    let checked = run_in(folder.path(), &["check", history.to_str().unwrap()]);
+    let checked = run_in(directory.path(), &["check", history.to_str().unwrap()]);
     assert_eq!(checked.code, 0, "{}{}", checked.printed, checked.said);
     let readme = fs::read_to_string(failure.join("README.md")).unwrap();
     let first = done.printed.lines().next().unwrap();
     assert!(readme.contains(first) && readme.contains("  reproduce "), "{readme}");
 
-    let latest = folder.path().join("target/vsr-sim/latest");
+    let latest = directory.path().join("target/vsr-sim/latest");
     let summary = fs::read_to_string(latest.join("summary.json")).unwrap();
     let summary: serde_json::Value = serde_json::from_str(&summary).unwrap();
     assert_eq!((&summary["kind"], &summary["exit_code"]), (&"run".into(), &10.into()));
@@ -126,26 +126,26 @@ fn a_folder_of_a_failure_holds_all_about_it() {
 }
 
 #[test]
-fn folder_of_a_failure_stands_for_its_shrunk_scenario() {
-    let (folder, failure, _) = failed();
+fn directory_of_a_failure_stands_for_its_shrunk_scenario() {
+    let (directory, failure, _) = failed();
     // A bug that has been fixed since.
     fs::write(failure.join("shrunk.json"), r#"{ "format": 1, "seed": 5 }"#).unwrap();
-    let shrunk = replay(folder.path(), &["latest"]);
+    let shrunk = replay(directory.path(), &["latest"]);
     assert_eq!(shrunk.code, 0, "{}", shrunk.printed);
     assert!(shrunk.printed.contains("this scenario no longer fails"));
-    assert_eq!(run_in(folder.path(), &shrunk.command("full run")).code, 10);
-    assert_eq!(replay(folder.path(), &["latest", "--exact"]).code, 10);
-    let again = run_in(folder.path(), &["shrink", "latest"]);
+    assert_eq!(run_in(directory.path(), &shrunk.command("full run")).code, 10);
+    assert_eq!(replay(directory.path(), &["latest", "--exact"]).code, 10);
+    let again = run_in(directory.path(), &["shrink", "latest"]);
     assert!(again.said.contains("shrunk.json is shrunk already"), "{again:?}");
 }
 
 #[test]
 fn a_program_that_was_started_in_another_way_shows_no_fix() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let raft = vsr_tests::command::example("raft");
     let run = |bug: Option<&str>, arguments: &str| {
         let mut command = isolated(&raft);
-        command.current_dir(folder.path()).envs(bug.map(|bug| ("BUG", bug)));
+        command.current_dir(directory.path()).envs(bug.map(|bug| ("BUG", bug)));
         Done::of(command.args(arguments.split(' ')).output().unwrap())
     };
     let swept = run(Some("4"), "sweep --seeds 0..20 --max-failures 1 --shrink 0s --format json");
@@ -159,20 +159,20 @@ fn a_program_that_was_started_in_another_way_shows_no_fix() {
 }
 
 #[test]
-fn files_are_written_to_the_target_folder_of_cargo() {
-    let folder = tempfile::tempdir().unwrap();
-    fs::write(folder.path().join("story.json"), FAILING).unwrap();
+fn files_are_written_to_the_target_directory_of_cargo() {
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("story.json"), FAILING).unwrap();
     let mut run = isolated(vsr_sim());
-    run.current_dir(folder.path()).env("CARGO_TARGET_DIR", "elsewhere");
+    run.current_dir(directory.path()).env("CARGO_TARGET_DIR", "elsewhere");
     let run = Done::of(run.args(["run", "--scenario", "story.json"]).output().unwrap());
     assert_eq!(run.code, 10);
-    assert!(folder.path().join("elsewhere/vsr-sim/latest/summary.json").is_file());
-    assert!(!folder.path().join("target").exists());
+    assert!(directory.path().join("elsewhere/vsr-sim/latest/summary.json").is_file());
+    assert!(!directory.path().join("target").exists());
 }
 
 #[test]
 fn a_replay_that_is_not_the_recorded_run_names_the_first_event_that_differs() {
-    let (folder, failure, _) = failed();
+    let (directory, failure, _) = failed();
     let path = failure.join("events.hash");
     let recorded = fs::read_to_string(&path).unwrap();
     let mut lines: Vec<String> = recorded.lines().map(str::to_owned).collect();
@@ -183,7 +183,7 @@ fn a_replay_that_is_not_the_recorded_run_names_the_first_event_that_differs() {
     lines[120] = format!("{at} {}{last}", &hash[..15]);
     fs::write(&path, lines.join("\n") + "\n").unwrap();
 
-    let exact = replay(folder.path(), &["latest", "--exact", "--format", "json"]);
+    let exact = replay(directory.path(), &["latest", "--exact", "--format", "json"]);
     assert_eq!(exact.code, 30, "{}", exact.said);
     let record = exact.record();
     assert_eq!((&record["exit_code"], &record["exact"]), (&30.into(), &false.into()));
@@ -196,7 +196,7 @@ fn a_replay_that_is_not_the_recorded_run_names_the_first_event_that_differs() {
     );
 
     // Otherwise a warning is printed, and the verdict counts.
-    let told = replay(folder.path(), &["latest"]);
+    let told = replay(directory.path(), &["latest"]);
     assert_eq!(told.code, 10);
     assert!(told.printed.contains("differs     "), "{}", told.printed);
     // The first difference shows where a code change affects the run.
@@ -207,37 +207,37 @@ fn an_artefact_that_is_cut_in_half_is_refused_with_its_place() {
     for (name, words) in
         [("events.hash", "the file ends"), ("scenario.json", "the file ends too early")]
     {
-        let (folder, failure, _) = failed();
+        let (directory, failure, _) = failed();
         let path = failure.join(name);
         let whole = fs::read_to_string(&path).unwrap();
         let half = &whole[..whole.len() / 2];
         fs::write(&path, half).unwrap();
-        let done = replay(folder.path(), &["latest"]);
+        let done = replay(directory.path(), &["latest"]);
         assert_eq!((done.code, done.printed.as_str()), (2, ""), "{}", done.said);
         let place = format!("{name}:{}:", half.matches('\n').count() + 1);
         assert!(done.said.contains(&place) && done.said.contains(words), "{}", done.said);
         assert_eq!(done.said.lines().count(), 1, "{}", done.said);
-        let bisect = replay(folder.path(), &["latest", "--bisect"]);
+        let bisect = replay(directory.path(), &["latest", "--bisect"]);
         assert_eq!(bisect.code, 125, "such a commit is skipped");
     }
-    let (folder, failure, _) = failed();
+    let (directory, failure, _) = failed();
     let path = failure.join("history.jsonl");
     let whole = fs::read_to_string(&path).unwrap();
     let half = &whole[..whole.len() / 2];
     fs::write(&path, half).unwrap();
-    let done = run_in(folder.path(), &["check", path.to_str().unwrap()]);
+    let done = run_in(directory.path(), &["check", path.to_str().unwrap()]);
     assert_eq!((done.code, done.printed.as_str()), (2, ""), "{}", done.said);
     assert!(done.said.contains(&format!("line {}", half.lines().count())), "{}", done.said);
 }
 
 #[test]
 fn a_kept_scenario_is_judged_by_what_it_expects() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let replay_with = |expect: &str, flags: &[&str]| {
         let story = FAILING.trim_end().strip_suffix('}').unwrap().trim_end();
         let story = format!("{story},\n  \"expect\": {expect}\n}}\n");
-        fs::write(folder.path().join("kept.json"), story).unwrap();
-        replay(folder.path(), &[&["kept.json"], flags].concat())
+        fs::write(directory.path().join("kept.json"), story).unwrap();
+        replay(directory.path(), &[&["kept.json"], flags].concat())
     };
     let unmet = replay_with(r#"{ "verdict": "pass" }"#, &[]);
     assert_eq!(unmet.code, 10);
@@ -271,8 +271,8 @@ fn a_kept_scenario_is_judged_by_what_it_expects() {
 
 #[test]
 fn a_replay_may_be_left_before_its_end() {
-    let (folder, failure, _) = failed();
-    let done = replay(folder.path(), &["latest", "--until", "40ms"]);
+    let (directory, failure, _) = failed();
+    let done = replay(directory.path(), &["latest", "--until", "40ms"]);
     assert_eq!(done.code, 20, "{}", done.said);
     let (trace, verdict) = done.printed.split_once("UNKNOWN").unwrap();
     assert!(verdict.contains("stopped at 0.040000s"), "{verdict}");
@@ -286,7 +286,7 @@ fn a_replay_may_be_left_before_its_end() {
 
 #[test]
 fn what_cannot_be_replayed_is_refused() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     for (arguments, words) in [
         (&["latest"][..], "latest: no scenario"),
         (&["nowhere.json"], "nowhere.json: no scenario"),
@@ -294,8 +294,8 @@ fn what_cannot_be_replayed_is_refused() {
         (&["story.json", "--until", "soon"], "invalid duration"),
         (&["story.json", "--exact", "--bisect"], "cannot be used with"),
     ] {
-        fs::write(folder.path().join("story.json"), FAILING).unwrap();
-        let done = replay(folder.path(), arguments);
+        fs::write(directory.path().join("story.json"), FAILING).unwrap();
+        let done = replay(directory.path(), arguments);
         assert_eq!((done.code, done.printed.as_str()), (2, ""), "{arguments:?}: {}", done.said);
         assert!(done.said.contains(words), "{arguments:?}: {}", done.said);
     }

@@ -10,8 +10,8 @@ use vsr_tests::command::{self, Done};
 
 /// Opens a report, runs `script` in it, and returns its result and the problems of the page.
 fn browse(report: &Path, script: &str) -> Value {
-    let folder = tempfile::tempdir().unwrap();
-    let mut browser = Browser::start(folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let mut browser = Browser::start(directory.path());
     browser.open(report);
     let mut found = browser.run(&format!("{}\n{script}", include_str!("report/reader.js")));
     found["problems"] = browser.problems().into();
@@ -19,7 +19,7 @@ fn browse(report: &Path, script: &str) -> Value {
 }
 
 /// A run of `vsr-sim` that fails, because its scenario expects the wrong answer.
-fn failing_run(folder: &Path) {
+fn failing_run(directory: &Path) {
     let scenario = json!({
         "format": 1,
         "cluster": { "replicas": 3, "clients": 1 },
@@ -31,17 +31,17 @@ fn failing_run(folder: &Path) {
         ],
         "expect": { "verdict": "pass", "states": [{ "nodes": "c0", "answer": "8" }] }
     });
-    fs::write(folder.join("scenario.json"), scenario.to_string()).unwrap();
+    fs::write(directory.join("scenario.json"), scenario.to_string()).unwrap();
     let run = ["run", "--scenario", "scenario.json", "--report", "report.html", "--out", "out"];
-    let done = command::run_in(folder, &run);
+    let done = command::run_in(directory, &run);
     assert_eq!(done.code, 10, "{done:?}");
 }
 
 #[test]
 fn a_reader_sees_the_violation_and_travels_in_time() {
-    let folder = tempfile::tempdir().unwrap();
-    failing_run(folder.path());
-    let found = browse(&folder.path().join("report.html"), include_str!("report/run.js"));
+    let directory = tempfile::tempdir().unwrap();
+    failing_run(directory.path());
+    let found = browse(&directory.path().join("report.html"), include_str!("report/run.js"));
     assert_eq!(found["problems"], json!([]));
     assert_eq!(found["verdict"], "FAIL");
     assert!(found["title"].as_str().unwrap().contains("answer 8"), "{found}");
@@ -55,8 +55,8 @@ fn a_reader_sees_the_violation_and_travels_in_time() {
     assert_eq!(found["commitAtTheEnd"], "3");
     assert_eq!(found["commitAtTheStart"], "0");
     assert_eq!(found["causeMovesTheCursor"], true);
-    // The folder of the failure has the same page.
-    let failures = fs::read_dir(folder.path().join("out/failures")).unwrap();
+    // The directory of the failure has the same page.
+    let failures = fs::read_dir(directory.path().join("out/failures")).unwrap();
     let failure = failures.map(|entry| entry.unwrap().path()).next().unwrap();
     assert!(fs::read_to_string(failure.join("report.html")).unwrap().contains("id=\"data\""));
 }
@@ -64,12 +64,12 @@ fn a_reader_sees_the_violation_and_travels_in_time() {
 /// The limit is far above the usual time, which is below one second.
 #[test]
 fn a_run_of_a_hundred_thousand_events_opens_within_seconds() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let size = ["--replicas", "5", "--clients", "8", "--requests", "6000"];
     let run = ["run", "--seed", "7", "--profile", "calm", "--report", "report.html"];
-    let done = command::run_in(folder.path(), &[&run[..], &size].concat());
+    let done = command::run_in(directory.path(), &[&run[..], &size].concat());
     assert_eq!(done.code, 0, "{done:?}");
-    let report = folder.path().join("report.html");
+    let report = directory.path().join("report.html");
     let found = browse(&report, "return { opened: performance.now(), facts: texts('.facts')[0] };");
     assert_eq!(found["problems"], json!([]));
     let events = found["facts"].as_str().unwrap().rsplit_once(" event").unwrap().0;
@@ -80,15 +80,15 @@ fn a_run_of_a_hundred_thousand_events_opens_within_seconds() {
 
 #[test]
 fn a_checked_history_shows_the_contradiction_in_real_time() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let history = r#"{"process":0,"f":"put","key":"x","value":"1","call":0,"return":10}
 {"process":0,"f":"put","key":"x","value":"2","call":20,"return":30}
 {"process":1,"f":"get","key":"x","call":40,"return":50,"output":"1"}
 "#;
-    fs::write(folder.path().join("history.jsonl"), history).unwrap();
-    let done = command::run_in(folder.path(), &["check", "history.jsonl", "--report", "page.html"]);
+    fs::write(directory.path().join("history.jsonl"), history).unwrap();
+    let done = command::run_in(directory.path(), &["check", "history.jsonl", "--report", "page.html"]);
     assert_eq!(done.code, 11, "{done:?}");
-    let found = browse(&folder.path().join("page.html"), include_str!("report/check.js"));
+    let found = browse(&directory.path().join("page.html"), include_str!("report/check.js"));
     assert_eq!(found["problems"], json!([]));
     assert_eq!(found["verdict"], "not linearizable: key x");
     let reason = "line 3 read 1, but line 2 had replaced it by 2 before the read began";
@@ -99,16 +99,16 @@ fn a_checked_history_shows_the_contradiction_in_real_time() {
 
 #[test]
 fn a_small_protocol_gets_the_same_report_from_its_inspect_method() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let raft = command::example("raft");
     let run = |arguments: &[&str]| {
         let mut command = command::isolated(&raft);
-        command.current_dir(folder.path()).env("BUG", "3").args(arguments);
+        command.current_dir(directory.path()).env("BUG", "3").args(arguments);
         Done::of(command.output().unwrap())
     };
     assert_eq!(run(&["sweep", "--seeds", "0..50", "--max-failures", "1"]).code, 11);
     assert_eq!(run(&["shrink", "latest", "--runs", "300"]).code, 11);
-    let latest = folder.path().join("target/raft/latest");
+    let latest = directory.path().join("target/raft/latest");
     let failures = fs::read_dir(latest.join("failures")).unwrap();
     let shrunk = failures.map(|entry| entry.unwrap().path().join("shrunk.html")).next().unwrap();
     let size = fs::metadata(&shrunk).unwrap().len();

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use boon::{Compiler, SchemaIndex, Schemas};
 use protosim_engine::engine::{Kinds, Seed};
-use protosim_engine::guest::Runner as _;
+use protosim_engine::sut::Runner as _;
 use serde_json::{Value, json};
 use vsr_sim::cluster::Node;
 use vsr_sim::scenario::run::Runner;
@@ -45,8 +45,8 @@ impl Judge {
     }
 }
 
-fn scenarios_below(folder: &Path, found: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(folder).unwrap() {
+fn scenarios_below(directory: &Path, found: &mut Vec<PathBuf>) {
+    for entry in fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
             scenarios_below(&path, found);
@@ -68,7 +68,7 @@ fn every_scenario_of_the_repository_is_one_by_the_schema() {
     }
 }
 
-/// Scenarios of all profiles; each one again with the fates of its packets.
+/// Scenarios of all profiles; each one again with the outcomes of its packets.
 #[test]
 fn drawn_and_decided_scenarios_are_scenarios_by_the_schema() {
     let judge = Judge::new();
@@ -92,7 +92,7 @@ fn drawn_and_decided_scenarios_are_scenarios_by_the_schema() {
     }
 }
 
-/// One of each kind of step, trigger and fate.
+/// One of each kind of step, trigger and fault.
 fn story() -> Value {
     json!({
         "format": 1,
@@ -102,7 +102,7 @@ fn story() -> Value {
         "network": { "latency": "1ms" },
         "budget": "minority",
         "workload": { "requests": 9, "mix": { "get": 1, "put": 1, "append": 0, "delete": 0, "swap": 0 } },
-        "fates": [{ "from": "r0", "to": "c1", "kind": "Reply", "identity": 7, "nth": 2, "fate": { "late": { "by": "3ms" } } }],
+        "packet_faults": [{ "from": "r0", "to": "c1", "kind": "Reply", "identity": 7, "nth": 2, "fault": { "late": { "by": "3ms" } } }],
         "steps": [
             { "at": "1s", "do": { "crash": { "node": "busy-backup" } }, "for": "30ms", "why": "x" },
             { "on": { "moment": "sent", "kind": "Prepare", "node": "primary", "peer": "r1", "identity": 3, "nth": 2 }, "do": { "heal": {} } },
@@ -130,11 +130,11 @@ fn changes_of_the_frame() -> Vec<(&'static str, Value)> {
         ("/seed", json!("x")),
         ("/seed", json!(-1)),
         ("/title", json!(7)),
-        ("/story", json!("Once.")),
+        ("/description", json!("Once.")),
         ("/cluster/replicas", json!(8)),
         ("/cluster/replicas", json!(0)),
         ("/cluster/clients", json!(101)),
-        ("/fates/0/from", json!("c100")),
+        ("/packet_faults/0/from", json!("c100")),
         ("/cluster/leader", json!("r0")),
         ("/cluster/timeouts/repairs", json!("1ms")),
         ("/cluster/timeouts/repair", json!("1 ms")),
@@ -145,11 +145,11 @@ fn changes_of_the_frame() -> Vec<(&'static str, Value)> {
         ("/clock", json!({ "skew": 1 })),
         ("/workload/mix/get", json!(-1)),
         ("/workload/mix/read", json!(1)),
-        ("/fates/0/kind", json!("Answer")),
-        ("/fates/0/from", json!("all")),
-        ("/fates/0/fate", json!("eaten")),
-        ("/fates/0/fate", json!({ "late": {} })),
-        ("/fates/0/fate", json!({ "late": { "by": "3ms", "or": 1 } })),
+        ("/packet_faults/0/kind", json!("Answer")),
+        ("/packet_faults/0/from", json!("all")),
+        ("/packet_faults/0/fault", json!("eaten")),
+        ("/packet_faults/0/fault", json!({ "late": {} })),
+        ("/packet_faults/0/fault", json!({ "late": { "by": "3ms", "or": 1 } })),
         ("/duration", json!("soon")),
     ]
 }
@@ -204,11 +204,11 @@ fn changes_of_steps() -> Vec<(&'static str, Value)> {
 #[test]
 fn what_the_reader_refuses_is_refused_by_the_schema() {
     let judge = Judge::new();
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("story.json");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("story.json");
     let reader_refuses = |story: &Value| {
         fs::write(&path, story.to_string()).unwrap();
-        let done = run_in(folder.path(), &["scenario", "validate", "story.json"]);
+        let done = run_in(directory.path(), &["scenario", "validate", "story.json"]);
         (done.code == 2).then_some(done.said)
     };
     judge.accept("the story", &story());
@@ -231,7 +231,7 @@ fn what_the_reader_refuses_is_refused_by_the_schema() {
         "/steps/1/on/kind",
         "/steps/1/on/moment",
         "/expect/verdict",
-        "/fates/0/to",
+        "/packet_faults/0/to",
     ] {
         let mut changed = story();
         let (parent, field) = gone.rsplit_once('/').unwrap();
@@ -253,11 +253,11 @@ fn every_record_is_one_by_the_published_schema() {
         "write it again: vsr-sim scenario schema --records > docs/records.schema.json"
     );
     let judge = Judge::of(serde_json::from_str(&published).unwrap());
-    let folder = tempfile::tempdir().unwrap();
-    fs::create_dir(folder.path().join("kept")).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    fs::create_dir(directory.path().join("kept")).unwrap();
     let failing = r#"{"format":1,"cluster":{"replicas":3,"clients":2},"workload":{"requests":20},
         "steps":[{"at":"60ms","do":{"expect":{"nodes":"r0","view":7}}}]}"#;
-    fs::write(folder.path().join("kept/failing.json"), failing).unwrap();
+    fs::write(directory.path().join("kept/failing.json"), failing).unwrap();
     let mut lines = String::new();
     for command in [
         "run --scenario kept/failing.json --out failed",
@@ -271,16 +271,16 @@ fn every_record_is_one_by_the_published_schema() {
         "mutate --seeds 0..1 --requests 5",
     ] {
         let history = || {
-            let failure = fs::read_dir(folder.path().join("failed/failures")).unwrap().next();
+            let failure = fs::read_dir(directory.path().join("failed/failures")).unwrap().next();
             failure.unwrap().unwrap().path().join("history.jsonl").display().to_string()
         };
         let word = |word: &str| if word.contains('*') { history() } else { word.to_owned() };
         let words: Vec<String> = command.split(' ').map(word).collect();
         let words = [words, vec!["--format".to_owned(), "json".to_owned()]].concat();
-        lines.push_str(&run_in(folder.path(), &words).printed);
+        lines.push_str(&run_in(directory.path(), &words).printed);
     }
     for events in ["failed/events.ndjson", "swept/events.ndjson"] {
-        lines.push_str(&fs::read_to_string(folder.path().join(events)).unwrap());
+        lines.push_str(&fs::read_to_string(directory.path().join(events)).unwrap());
     }
     let mut kinds = Vec::new();
     for line in lines.lines() {

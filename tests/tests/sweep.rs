@@ -14,18 +14,18 @@ fn story(view: u64, expect: &str) -> String {
     format!("{{\"format\":1,\n\"steps\":[{step}],\n\"expect\":{{\"verdict\":\"{expect}\"}}}}\n")
 }
 
-fn sweep(folder: &Path, arguments: &[&str]) -> Done {
-    run_in(folder, &[&["sweep", "--seeds", "0..8", "--jobs", "1"], arguments].concat())
+fn sweep(directory: &Path, arguments: &[&str]) -> Done {
+    run_in(directory, &[&["sweep", "--seeds", "0..8", "--jobs", "1"], arguments].concat())
 }
 
 #[test]
 fn regressions_are_replayed_first_and_must_come_out_as_they_say() {
-    let folder = tempfile::tempdir().unwrap();
-    let kept = folder.path().join("scenarios/regressions");
+    let directory = tempfile::tempdir().unwrap();
+    let kept = directory.path().join("scenarios/regressions");
     fs::create_dir_all(kept.join("deep")).unwrap();
     fs::write(kept.join("good.json"), story(0, "pass")).unwrap();
     fs::write(kept.join("deep/bad-as-expected.json"), story(7, "fail")).unwrap();
-    let done = sweep(folder.path(), &[]);
+    let done = sweep(directory.path(), &[]);
     assert_eq!((done.code, done.said.as_str()), (0, ""), "{}", done.printed);
     assert!(done.printed.starts_with("PASS  8 seeds"), "{}", done.printed);
     assert!(
@@ -36,56 +36,56 @@ fn regressions_are_replayed_first_and_must_come_out_as_they_say() {
 
     fs::write(kept.join("came-back.json"), story(7, "pass")).unwrap();
     fs::write(kept.join("gone.json"), story(0, "fail")).unwrap();
-    let done = sweep(folder.path(), &[]);
+    let done = sweep(directory.path(), &[]);
     assert_eq!(done.code, 10);
     let unmet = "FAIL  regression scenarios/regressions/came-back.json\n\n  step 1: r0: view 7; ";
     assert!(done.printed.starts_with(unmet), "{}", done.printed);
     let unmet = "\n\n  expected    pass\n  found       fail expectation ";
     assert!(done.printed.contains(unmet), "{}", done.printed);
     assert!(done.printed.contains("FAIL  8 seeds"), "{}", done.printed);
-    let again = run_in(folder.path(), &done.command("reproduce"));
+    let again = run_in(directory.path(), &done.command("reproduce"));
     assert_eq!(again.code, 10);
-    let done = sweep(folder.path(), &["--format", "json"]);
+    let done = sweep(directory.path(), &["--format", "json"]);
     let record = done.record();
     assert_eq!((&record["regressions"], &record["exit_code"]), (&4.into(), &10.into()));
     let unmet = ["came-back", "gone"].map(|name| format!("scenarios/regressions/{name}.json"));
     assert_eq!(record["regressions_unmet"], serde_json::json!(unmet));
     assert_eq!((&record["failed"], &record["passed"]), (&0.into(), &8.into()));
 
-    let done = sweep(folder.path(), &["--max-failures", "2"]);
+    let done = sweep(directory.path(), &["--max-failures", "2"]);
     assert!(done.printed.contains("FAIL  0 seeds"), "{}", done.printed);
     assert!(done.said.ends_with("stopped after the regressions\n"), "{}", done.said);
 
-    assert_eq!(sweep(folder.path(), &["--no-regressions"]).code, 0);
-    assert_eq!(sweep(folder.path(), &["--regressions", "scenarios/regressions/deep"]).code, 0);
+    assert_eq!(sweep(directory.path(), &["--no-regressions"]).code, 0);
+    assert_eq!(sweep(directory.path(), &["--regressions", "scenarios/regressions/deep"]).code, 0);
     // A known bug must show at once, not after a million seeds.
 }
 
 #[test]
 fn a_regression_that_cannot_be_read_stops_a_sweep_before_it_begins() {
-    let folder = tempfile::tempdir().unwrap();
-    fs::create_dir_all(folder.path().join("kept")).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    fs::create_dir_all(directory.path().join("kept")).unwrap();
     let bad = story(0, "pass").replace("expect\":{\"nodes", "expect\":{\"knodes");
-    fs::write(folder.path().join("kept/bad.json"), bad).unwrap();
-    let done = sweep(folder.path(), &["--regressions", "kept"]);
+    fs::write(directory.path().join("kept/bad.json"), bad).unwrap();
+    let done = sweep(directory.path(), &["--regressions", "kept"]);
     assert_eq!((done.code, done.printed.as_str()), (2, ""), "{}", done.said);
     assert!(
         done.said.starts_with("error: kept/bad.json:2:39: unknown field `knodes`"),
         "{}",
         done.said
     );
-    assert!(!folder.path().join("target").exists(), "nothing was begun");
-    let done = sweep(folder.path(), &["--regressions", "nowhere"]);
+    assert!(!directory.path().join("target").exists(), "nothing was begun");
+    let done = sweep(directory.path(), &["--regressions", "nowhere"]);
     assert_eq!((done.code, done.printed.as_str()), (2, ""), "{}", done.said);
 }
 
 #[test]
-fn each_sweep_leaves_a_folder_of_its_own() {
-    let folder = tempfile::tempdir().unwrap();
+fn each_sweep_leaves_a_directory_of_its_own() {
+    let directory = tempfile::tempdir().unwrap();
     for _ in 0..2 {
-        assert_eq!(sweep(folder.path(), &[]).code, 0);
+        assert_eq!(sweep(directory.path(), &[]).code, 0);
     }
-    let root = folder.path().join("target/vsr-sim");
+    let root = directory.path().join("target/vsr-sim");
     let mut runs: Vec<_> =
         fs::read_dir(root.join("runs")).unwrap().map(|run| run.unwrap().path()).collect();
     runs.sort();
@@ -96,19 +96,19 @@ fn each_sweep_leaves_a_folder_of_its_own() {
     assert_eq!((&summary["kind"], &summary["seeds"]), (&"sweep".into(), &8.into()));
     let begun: Value = serde_json::from_str(read("events.ndjson").lines().next().unwrap()).unwrap();
     assert_eq!(begun["message"], "vsr-sim sweep --seeds 0..8 --jobs 1");
-    let out = sweep(folder.path(), &["--out", "here"]);
+    let out = sweep(directory.path(), &["--out", "here"]);
     assert_eq!(out.code, 0);
-    assert!(folder.path().join("here/summary.json").exists());
+    assert!(directory.path().join("here/summary.json").exists());
     assert_eq!(fs::read_dir(root.join("runs")).unwrap().count(), 2);
 }
 
 #[test]
 fn counting_failures_runs_the_same_seeds_and_writes_no_files() {
-    let folder = tempfile::tempdir().unwrap();
-    let counted = sweep(folder.path(), &["--count-failures", "--format", "json"]);
+    let directory = tempfile::tempdir().unwrap();
+    let counted = sweep(directory.path(), &["--count-failures", "--format", "json"]);
     assert_eq!(counted.code, 0, "{}", counted.said);
-    assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 0);
-    let (counted, kept) = (counted.record(), sweep(folder.path(), &["--format", "json"]).record());
+    assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 0);
+    let (counted, kept) = (counted.record(), sweep(directory.path(), &["--format", "json"]).record());
     for field in ["seeds", "passed", "events", "messages", "failures", "faults"] {
         assert_eq!(counted[field], kept[field], "{field}");
     }
@@ -117,9 +117,9 @@ fn counting_failures_runs_the_same_seeds_and_writes_no_files() {
 
 /// A sweep that would take hours.
 #[cfg(unix)]
-fn endless(folder: &Path, arguments: &[&str]) -> Child {
+fn endless(directory: &Path, arguments: &[&str]) -> Child {
     Command::new(vsr_sim())
-        .current_dir(folder)
+        .current_dir(directory)
         .args(["sweep", "--seeds", "0..100000000", "--jobs", "2", "--out", "out"])
         .args(arguments)
         .stdout(Stdio::piped())
@@ -130,9 +130,9 @@ fn endless(folder: &Path, arguments: &[&str]) -> Child {
 
 /// Waits until the event file has this many lines.
 #[cfg(unix)]
-fn wait_for_lines(folder: &Path, count: usize) -> String {
+fn wait_for_lines(directory: &Path, count: usize) -> String {
     loop {
-        let written = fs::read_to_string(folder.join("out/events.ndjson")).unwrap_or_default();
+        let written = fs::read_to_string(directory.join("out/events.ndjson")).unwrap_or_default();
         if written.matches('\n').count() >= count {
             return written;
         }
@@ -144,14 +144,14 @@ fn wait_for_lines(folder: &Path, count: usize) -> String {
 #[cfg(unix)]
 #[test]
 fn what_a_sweep_has_found_survives_its_being_killed() {
-    let folder = tempfile::tempdir().unwrap();
-    fs::create_dir_all(folder.path().join("kept")).unwrap();
-    fs::write(folder.path().join("kept/came-back.json"), story(7, "pass")).unwrap();
-    let mut child = endless(folder.path(), &["--regressions", "kept"]);
-    wait_for_lines(folder.path(), 2);
+    let directory = tempfile::tempdir().unwrap();
+    fs::create_dir_all(directory.path().join("kept")).unwrap();
+    fs::write(directory.path().join("kept/came-back.json"), story(7, "pass")).unwrap();
+    let mut child = endless(directory.path(), &["--regressions", "kept"]);
+    wait_for_lines(directory.path(), 2);
     child.kill().unwrap();
     assert_eq!(child.wait().unwrap().code(), None, "it was killed");
-    let written = wait_for_lines(folder.path(), 2);
+    let written = wait_for_lines(directory.path(), 2);
     let records: Vec<Value> =
         written.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert_eq!((&records[0]["kind"], &records[1]["kind"]), (&"begun".into(), &"regression".into()));
@@ -164,15 +164,15 @@ fn what_a_sweep_has_found_survives_its_being_killed() {
 #[cfg(unix)]
 #[test]
 fn a_sweep_that_is_interrupted_finishes_what_is_under_way_and_says_so() {
-    let folder = tempfile::tempdir().unwrap();
-    let child = endless(folder.path(), &[]);
-    wait_for_lines(folder.path(), 1);
+    let directory = tempfile::tempdir().unwrap();
+    let child = endless(directory.path(), &[]);
+    wait_for_lines(directory.path(), 1);
     let pid = child.id().to_string();
     assert!(Command::new("kill").args(["-INT", &pid]).status().unwrap().success());
     let done = Done::of(child.wait_with_output().unwrap());
     assert_eq!(done.code, 130, "{}", done.said);
     assert!(done.printed.starts_with("INTERRUPTED  "), "{}", done.printed);
-    let summary = fs::read_to_string(folder.path().join("out/summary.json")).unwrap();
+    let summary = fs::read_to_string(directory.path().join("out/summary.json")).unwrap();
     let summary: Value = serde_json::from_str(&summary).unwrap();
     assert_eq!((&summary["interrupted"], &summary["exit_code"]), (&true.into(), &130.into()));
     let seeds = summary["seeds"].as_u64().unwrap();

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant as Clock};
 
 use vsr_core::client::{Client, ClientEffect, ClientEffects, ClientInput};
-use vsr_core::configuration::{Configuration, SNAPSHOT_SIZE_MOST};
+use vsr_core::configuration::{Configuration, SNAPSHOT_SIZE_LIMIT};
 use vsr_core::io::{Effect, Effects, Input, Zone};
 use vsr_core::message::ClientMessage;
 use vsr_core::number::{ClientId, ClusterId, DiskId, ReplicaIndex};
@@ -106,7 +106,7 @@ enum Event {
 impl Cluster {
     fn start(service: Store) -> Self {
         let (mut configuration, me) = (Configuration::of(1), ReplicaIndex::new(0));
-        configuration.snapshot_size_max = SNAPSHOT_SIZE_MOST;
+        configuration.snapshot_size_max = SNAPSHOT_SIZE_LIMIT;
         let mut effects = Effects::new();
         format(&configuration, me, DiskId::new(5), &[], &[], &mut effects)
             .expect("a new disk is blank");

@@ -17,17 +17,17 @@ pub const PIPELINE_MAX: u32 = 64;
 
 /// The largest number of [`Configuration::slots`]. A restart reads the whole ring of headers, which
 /// then has 512 MiB.
-pub const SLOTS_MOST: u32 = 1 << 21;
+pub const SLOTS_LIMIT: u32 = 1 << 21;
 
 /// The largest [`Configuration::body_size_max`]: 16 MiB. A message contains several operations and
 /// must stay below 4 GiB.
-pub const BODY_SIZE_MOST: u32 = 1 << 24;
+pub const BODY_SIZE_LIMIT: u32 = 1 << 24;
 
 /// The smallest [`Configuration::snapshot_size_max`].
-pub const SNAPSHOT_SIZE_LEAST: u32 = 4096;
+pub const SNAPSHOT_SIZE_MIN: u32 = 4096;
 
 /// The largest [`Configuration::snapshot_size_max`]: 2 GiB.
-pub const SNAPSHOT_SIZE_MOST: u32 = 1 << 31;
+pub const SNAPSHOT_SIZE_LIMIT: u32 = 1 << 31;
 
 /// The parameters of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,7 +37,7 @@ pub struct Configuration {
     /// The largest number of uncommitted operations: 1 to [`PIPELINE_MAX`].
     pub pipeline_max: u32,
     /// The number of log entries on disk: at least two checkpoint intervals and two pipelines, at
-    /// most [`SLOTS_MOST`].
+    /// most [`SLOTS_LIMIT`].
     ///
     /// One interval of entries follows the last checkpoint. The next interval fills up while the
     /// next checkpoint is written. The pipelines hold uncommitted operations.
@@ -51,7 +51,7 @@ pub struct Configuration {
     /// [`Halt::OutOfSpace`](crate::io::Halt::OutOfSpace), and continues when it is started with a
     /// larger value. The value may change with each start, and may differ between replicas.
     pub snapshot_size_max: u32,
-    /// The largest body of an operation in bytes: at most [`BODY_SIZE_MOST`].
+    /// The largest body of an operation in bytes: at most [`BODY_SIZE_LIMIT`].
     pub body_size_max: u32,
     /// The number of sessions. One more registration evicts the session that was idle for longest.
     pub clients_max: u32,
@@ -162,19 +162,19 @@ impl fmt::Display for ConfigurationError {
             }
             Self::Slots { slots, least } => write!(
                 formatter,
-                "{slots} slots: must be a power of two from {least} (two checkpoint intervals and two pipelines) to {SLOTS_MOST}"
+                "{slots} slots: must be a power of two from {least} (two checkpoint intervals and two pipelines) to {SLOTS_LIMIT}"
             ),
             Self::ZeroInterval => {
                 write!(formatter, "a checkpoint interval of 0 operations: must be at least 1")
             }
             Self::SnapshotSize(size) => write!(
                 formatter,
-                "a maximum checkpoint size of {size} bytes: must be {SNAPSHOT_SIZE_LEAST} to {SNAPSHOT_SIZE_MOST}"
+                "a maximum checkpoint size of {size} bytes: must be {SNAPSHOT_SIZE_MIN} to {SNAPSHOT_SIZE_LIMIT}"
             ),
             Self::BodySize(size) => {
                 write!(
                     formatter,
-                    "operations of {size} bytes exceed the maximum of {BODY_SIZE_MOST}"
+                    "operations of {size} bytes exceed the maximum of {BODY_SIZE_LIMIT}"
                 )
             }
             Self::Clients { clients_max, most } => {
@@ -230,15 +230,15 @@ impl Configuration {
         if self.checkpoint_interval == 0 {
             return Err(ConfigurationError::ZeroInterval);
         }
-        let least = self.slots_least();
-        let is_large_enough = (least..=SLOTS_MOST.into()).contains(&self.slots.into());
+        let least = self.slots_min();
+        let is_large_enough = (least..=SLOTS_LIMIT.into()).contains(&self.slots.into());
         if !self.slots.is_power_of_two() || !is_large_enough {
             return Err(ConfigurationError::Slots { slots: self.slots, least });
         }
-        if !(SNAPSHOT_SIZE_LEAST..=SNAPSHOT_SIZE_MOST).contains(&self.snapshot_size_max) {
+        if !(SNAPSHOT_SIZE_MIN..=SNAPSHOT_SIZE_LIMIT).contains(&self.snapshot_size_max) {
             return Err(ConfigurationError::SnapshotSize(self.snapshot_size_max));
         }
-        if self.body_size_max > BODY_SIZE_MOST {
+        if self.body_size_max > BODY_SIZE_LIMIT {
             return Err(ConfigurationError::BodySize(self.body_size_max));
         }
         let most = checkpoint::sessions_most(self.snapshot_size_max);
@@ -250,7 +250,7 @@ impl Configuration {
 
     /// The smallest log for these values.
     #[must_use]
-    pub fn slots_least(&self) -> u64 {
+    pub fn slots_min(&self) -> u64 {
         2 * (u64::from(self.checkpoint_interval) + u64::from(self.pipeline_max))
     }
 
@@ -387,15 +387,15 @@ mod tests {
     #[test]
     fn limits_are_valid_and_values_beyond_them_are_not() {
         assert_eq!(with(|_| {}), Ok(()));
-        assert_eq!(with(|it| it.slots = SLOTS_MOST), Ok(()));
+        assert_eq!(with(|it| it.slots = SLOTS_LIMIT), Ok(()));
         assert!(
-            with(|it| it.slots = SLOTS_MOST * 2).is_err(),
+            with(|it| it.slots = SLOTS_LIMIT * 2).is_err(),
             "tokens have no bits for more slots"
         );
-        assert_eq!(with(|it| it.body_size_max = BODY_SIZE_MOST), Ok(()));
-        assert!(with(|it| it.body_size_max = BODY_SIZE_MOST + 1).is_err());
+        assert_eq!(with(|it| it.body_size_max = BODY_SIZE_LIMIT), Ok(()));
+        assert!(with(|it| it.body_size_max = BODY_SIZE_LIMIT + 1).is_err());
         assert!(with(|it| it.body_size_max = u32::MAX).is_err());
-        assert!(with(|it| it.snapshot_size_max = SNAPSHOT_SIZE_MOST + 1).is_err());
+        assert!(with(|it| it.snapshot_size_max = SNAPSHOT_SIZE_LIMIT + 1).is_err());
         assert!(with(|it| it.checkpoint_interval = u32::MAX).is_err());
         assert!(with(|it| it.clients_max = 0).is_err());
         assert!(with(|it| it.clients_max = u32::MAX).is_err(), "no checkpoint has room for them");
@@ -410,7 +410,7 @@ mod tests {
 
     #[test]
     fn client_table_of_the_largest_size_fits_a_checkpoint() {
-        for size in [SNAPSHOT_SIZE_LEAST, SNAPSHOT_SIZE_MOST] {
+        for size in [SNAPSHOT_SIZE_MIN, SNAPSHOT_SIZE_LIMIT] {
             let most = checkpoint::sessions_most(size);
             let change = |clients_max| {
                 with(|it| (it.snapshot_size_max, it.clients_max) = (size, clients_max))

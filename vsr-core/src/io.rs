@@ -244,12 +244,12 @@ pub enum Event {
         op: OpNumber,
     },
     /// After a start, an entry that was durable is corrupt. The replica will fetch it from a peer.
-    SpoiledFound {
+    CorruptionFound {
         /// The operation.
         op: OpNumber,
     },
     /// An intact copy of a corrupt entry has arrived from a peer.
-    SpoiledRepaired {
+    CorruptionRepaired {
         /// The operation.
         op: OpNumber,
     },
@@ -264,7 +264,7 @@ pub enum Event {
         op: OpNumber,
     },
     /// After a start, the checkpoint is unreadable. The replica will fetch one from a peer.
-    CheckpointSpoiled {
+    CheckpointCorrupt {
         /// The last operation in the checkpoint.
         op: OpNumber,
     },

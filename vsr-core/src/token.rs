@@ -2,7 +2,7 @@
 //! newer one.
 
 use crate::checkpoint::PAGES_MOST;
-use crate::configuration::SLOTS_MOST;
+use crate::configuration::SLOTS_LIMIT;
 use crate::io::Token;
 
 /// The purpose of a read or write.
@@ -36,7 +36,7 @@ pub struct Tokens {
 const COUNT_BITS: u32 = 40;
 const PLACE_BITS: u32 = 21;
 
-const _: () = assert!(SLOTS_MOST <= 1 << PLACE_BITS);
+const _: () = assert!(SLOTS_LIMIT <= 1 << PLACE_BITS);
 const _: () = assert!(PAGES_MOST <= 1 << PLACE_BITS);
 
 impl Tokens {
@@ -94,8 +94,8 @@ mod tests {
     fn tokens_keep_their_subject_when_the_counter_wraps() {
         let mut tokens = Tokens { count: (1 << COUNT_BITS) - 2, active: 0 };
         let subjects = [
-            Subject::Prepare(SLOTS_MOST - 1),
-            Subject::HeaderSector(SLOTS_MOST - 1),
+            Subject::Prepare(SLOTS_LIMIT - 1),
+            Subject::HeaderSector(SLOTS_LIMIT - 1),
             Subject::CheckpointPage(PAGES_MOST - 1),
             Subject::CheckpointIndex,
             Subject::HeaderRing,

@@ -9,7 +9,7 @@ use std::fs;
 
 use protosim_engine::engine::{NodeIndex, Span, Time};
 use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration};
-use protosim_engine::guest::{ClientEvent, Runner as _};
+use protosim_engine::sut::{ClientEvent, Runner as _};
 use protosim_engine::run::{EventView, Listener};
 use vsr_sim::checkers::CoverageMark;
 use vsr_sim::cluster::workload::Workload;

@@ -5,7 +5,7 @@
 #![expect(clippy::print_stdout, reason = "an example that tells figures")]
 
 use protosim_engine::engine::Seed;
-use protosim_engine::guest::Runner as _;
+use protosim_engine::sut::Runner as _;
 use vsr_sim::scenario::run::Runner;
 use vsr_sim::scenario::{Overrides, draw};
 

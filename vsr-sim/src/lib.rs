@@ -1,4 +1,4 @@
-//! Viewstamped Replication as a guest of the simulator `protosim`.
+//! Viewstamped Replication under test in the simulator `protosim`.
 //!
 //! A run starts a cluster of [`vsr_core`] with clients, injects faults of the network, of processes
 //! and of disks, and then lets the cluster recover. [`checkers`] judge each step, and the history
@@ -12,10 +12,10 @@
 pub mod checkers;
 pub mod cluster;
 pub mod embed;
-mod guest;
+mod sut;
 pub mod scenario;
 #[cfg(test)]
 mod tests;
 
 pub use embed::{Draw, Failed, Operations, Sweep, sweep};
-pub use guest::{Vsr, system};
+pub use sut::{Vsr, system};

@@ -4,7 +4,7 @@ use std::path::Path;
 
 /// `command` with what else decides how the program behaves: its Cargo profile, and the values of
 /// these environment variables.
-#[expect(clippy::disallowed_methods, reason = "reports repeat the variables of a guest")]
+#[expect(clippy::disallowed_methods, reason = "reports repeat the variables of a system")]
 pub fn complete(command: &str, variables: &[&str]) -> String {
     let mut text = String::new();
     for name in variables {
@@ -32,8 +32,8 @@ pub fn argument(path: &Path) -> String {
 /// A command without the name of a program runs the main one of a package. This program may be one
 /// of its examples.
 fn with_example(command: &str, program: Option<&Path>) -> String {
-    let folder = program.and_then(Path::parent).filter(|folder| folder.ends_with("examples"));
-    let name = folder.and(program).and_then(Path::file_name);
+    let directory = program.and_then(Path::parent).filter(|directory| directory.ends_with("examples"));
+    let name = directory.and(program).and_then(Path::file_name);
     match name {
         Some(name) if command == "cargo run --" => {
             format!("cargo run --example {} --", name.to_string_lossy())
@@ -56,13 +56,13 @@ fn with_profile(command: &str, profile: Option<&str>) -> String {
     }
 }
 
-/// The folder of the profile, if the program is where Cargo has built it.
+/// The directory of the profile, if the program is where Cargo has built it.
 fn profile_of(program: &Path) -> Option<String> {
-    let folder = program.parent()?;
-    let is_inner = folder.ends_with("examples") || folder.ends_with("deps");
-    let folder = if is_inner { folder.parent()? } else { folder };
-    let name = folder.file_name()?.to_str()?;
-    folder.join(".cargo-lock").exists().then(|| name.to_owned())
+    let directory = program.parent()?;
+    let is_inner = directory.ends_with("examples") || directory.ends_with("deps");
+    let directory = if is_inner { directory.parent()? } else { directory };
+    let name = directory.file_name()?.to_str()?;
+    directory.join(".cargo-lock").exists().then(|| name.to_owned())
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ pub mod explain;
 pub mod faults;
 mod fields;
 pub mod format;
-pub mod guest;
+pub mod sut;
 pub mod model;
 pub mod names;
 pub mod protocol;

@@ -12,7 +12,7 @@ pub const SERVER_COUNT_MAX: u8 = 7;
 /// The prefix that restricts a word to nodes that are busy.
 pub const BUSY: &str = "busy-";
 
-/// Words that every guest has.
+/// Words that every system has.
 const WORDS: [&str; 6] = ["replica", "replicas", "client", "clients", "subject", "peer"];
 
 /// Which nodes a message or an event belongs to.
@@ -29,19 +29,19 @@ pub enum Party {
 }
 
 /// Names the nodes of one cluster: `r0` and `c0` by number, `replicas` and `clients` for all of
-/// them, `replica` and `client` for any of them, and the guest's own words for servers by role.
+/// them, `replica` and `client` for any of them, and the system's own words for servers by role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NodeNames {
     /// The number of servers.
     pub servers: u8,
     /// The number of clients.
     pub clients: u8,
-    /// The guest's words for servers by role.
+    /// The system's words for servers by role.
     pub roles: &'static [&'static str],
 }
 
 impl NodeNames {
-    /// Whether `selector` can name nodes in some cluster of this guest.
+    /// Whether `selector` can name nodes in some cluster of this system.
     #[must_use]
     pub fn is_word(self, selector: &Selector) -> bool {
         let word = selector.word();
@@ -101,7 +101,7 @@ impl NodeNames {
         self.numbered(numbered(selector.word())?).iter().next()
     }
 
-    /// The nodes that a word names at every moment, or the set from which the guest draws one of
+    /// The nodes that a word names at every moment, or the set from which the system draws one of
     /// them.
     #[must_use]
     pub fn fixed(self, word: &str) -> Option<NodeSet> {

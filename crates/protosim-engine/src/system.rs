@@ -1,7 +1,7 @@
-//! The system under test without its types: a guest and its service behind one interface.
+//! The system under test without its types: its code and its service behind one interface.
 //!
-//! Sweeps, the shrinker, reports and the command line know nothing else of a guest. So they are
-//! compiled once, and a guest adds little more than its own code and the event loop.
+//! Sweeps, the shrinker, reports and the command line know nothing else of a system. So they are
+//! compiled once, and a system adds little more than its own code and the event loop.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -11,7 +11,7 @@ use std::sync::Arc;
 use crate::command;
 use crate::engine::process::{Kinds, Process as _};
 use crate::engine::{Mutation, PacketFault, PacketName, Seed, Span, Time};
-use crate::guest::{self, Guest, Runner as _, Subject};
+use crate::sut::{self, SystemUnderTest, Runner as _, Subject};
 use crate::names::Party;
 use crate::run::history::ClientHistory;
 use crate::run::{Controls, Finding, Listener, Outcome, Watch, downcast};
@@ -19,24 +19,24 @@ use crate::scenario::untyped::SectionTypes;
 use crate::scenario::validate::Validation;
 use crate::scenario::{Overrides, Scenario};
 
-/// The names that a guest uses.
+/// The names that a system uses.
 #[derive(Clone, Copy, Debug)]
 pub struct Names {
-    /// [`Guest::NAME`].
+    /// [`SystemUnderTest::NAME`].
     pub name: &'static str,
-    /// [`Guest::COMMAND`], with all that it needs to start this program again.
+    /// [`SystemUnderTest::COMMAND`], with all that it needs to start this program again.
     pub command: &'static str,
-    /// [`Guest::REGRESSIONS`].
+    /// [`SystemUnderTest::REGRESSIONS`].
     pub regressions: &'static str,
-    /// [`Guest::SCENARIOS`].
+    /// [`SystemUnderTest::SCENARIOS`].
     pub scenarios: &'static str,
-    /// [`guest::Cluster::ROLES`].
+    /// [`sut::Cluster::ROLES`].
     pub roles: &'static [&'static str],
     /// The kinds of messages, events and disk zones.
     pub kinds: Kinds,
 }
 
-/// A guest and its service. Copies share them.
+/// A system under test and its service. Copies share them.
 #[derive(Clone, Debug)]
 pub struct System {
     interface: Arc<dyn Interface>,
@@ -46,7 +46,7 @@ pub struct System {
 impl System {
     /// Clusters of `G` that run `service`.
     #[must_use]
-    pub fn new<G: Guest>(service: G::Service) -> Self {
+    pub fn new<G: SystemUnderTest>(service: G::Service) -> Self {
         // Names live as long as the program, which has a few systems.
         let command = command::complete(G::COMMAND, G::VARIABLES).leak();
         Self { interface: Arc::new(Typed::<G> { service, command }), mutation: None }
@@ -81,67 +81,67 @@ impl Deref for System {
     }
 }
 
-/// What the framework asks of a guest. Most methods are those of [`Guest`].
+/// What the framework asks of a system. Most methods are those of [`SystemUnderTest`].
 pub trait Interface: Debug + Send + Sync {
-    /// The names that the guest uses.
+    /// The names that the system uses.
     fn names(&self) -> Names;
 
-    /// See [`Guest::draw`].
+    /// See [`SystemUnderTest::draw`].
     fn draw(&self, seed: Seed, overrides: &Overrides) -> Scenario;
 
-    /// See [`Guest::validate`].
+    /// See [`SystemUnderTest::validate`].
     fn validate(&self, scenario: &Scenario, validation: &mut Validation<'_>);
 
-    /// The types of the guest's sections of a scenario.
+    /// The types of the system's sections of a scenario.
     fn section_types(&self) -> SectionTypes;
 
     /// Memory for runs.
     fn any_runner(&self) -> Box<dyn AnyRunner>;
 
-    /// Checks the text of an operation: see [`Guest::parse_operation`].
+    /// Checks the text of an operation: see [`SystemUnderTest::parse_operation`].
     ///
     /// # Errors
     ///
     /// When the clients of this scenario can request no such operation.
     fn check_operation(&self, scenario: &Scenario, text: &str) -> Result<(), String>;
 
-    /// See [`Guest::readable`].
+    /// See [`SystemUnderTest::readable`].
     fn readable(&self, text: &str, servers: u8) -> String;
 
-    /// See [`Guest::glossary`].
+    /// See [`SystemUnderTest::glossary`].
     fn glossary(&self, scenario: &Scenario, finding: &Finding) -> String;
 
-    /// See [`Guest::words_for`].
+    /// See [`SystemUnderTest::words_for`].
     fn words_for(&self, finding: &Finding, message: &str) -> Vec<String>;
 
-    /// See [`Guest::operations_in`].
+    /// See [`SystemUnderTest::operations_in`].
     fn operations_in(&self, finding: &Finding, message: &str) -> BTreeSet<u64>;
 
-    /// See [`Guest::HAS_CLIENT_MACHINES`].
+    /// See [`SystemUnderTest::HAS_CLIENT_MACHINES`].
     fn has_client_machines(&self) -> bool;
 
     /// The mistakes that the servers can make on purpose.
     fn mutations(&self) -> Vec<Mutation>;
 
-    /// See [`Guest::ends_of`].
+    /// See [`SystemUnderTest::ends_of`].
     fn ends_of(&self, kind: u8) -> (Party, Party);
 
-    /// See [`Guest::emitter_of`].
+    /// See [`SystemUnderTest::emitter_of`].
     fn emitter_of(&self, kind: u8) -> Party;
 
-    /// See [`Guest::event_subject`].
+    /// See [`SystemUnderTest::event_subject`].
     fn event_subject(&self, kind: u8) -> Option<Subject>;
 
-    /// See [`Guest::message_subject`].
+    /// See [`SystemUnderTest::message_subject`].
     fn message_subject(&self, kind: u8) -> Subject;
 
-    /// See [`Guest::required_marks`].
+    /// See [`SystemUnderTest::required_marks`].
     fn required_marks(&self) -> Vec<&'static str>;
 
-    /// See [`Guest::fixed`].
+    /// See [`SystemUnderTest::fixed`].
     fn fixed(&self) -> Overrides;
 
-    /// See [`Guest::suspicion`].
+    /// See [`SystemUnderTest::suspicion`].
     fn suspicion(&self, scenario: &Scenario) -> Span;
 }
 
@@ -179,7 +179,7 @@ impl Runner {
         self.0.run_recorded(scenario)
     }
 
-    /// Says why two runs of `scenario` differ, if the guest can find out.
+    /// Says why two runs of `scenario` differ, if the system can find out.
     pub fn explain_difference(&mut self, scenario: &Scenario) -> Option<String> {
         self.0.explain_difference(scenario)
     }
@@ -200,9 +200,9 @@ impl Runner {
     }
 }
 
-/// A [`guest::Runner`] as an object.
+/// A [`sut::Runner`] as an object.
 pub trait AnyRunner {
-    /// See [`guest::Runner::run`].
+    /// See [`sut::Runner::run`].
     fn run(&mut self, scenario: &Scenario) -> Outcome;
 
     /// Runs `scenario` and lets `listener` watch it. Records the clients' history if `has_history`
@@ -214,31 +214,31 @@ pub trait AnyRunner {
         has_history: bool,
     ) -> (Outcome, Box<dyn Listener>, Box<dyn ClientHistory>);
 
-    /// See [`guest::Runner::run_recorded`].
+    /// See [`sut::Runner::run_recorded`].
     fn run_recorded(&mut self, scenario: &Scenario) -> (Outcome, Vec<(PacketName, PacketFault)>);
 
-    /// See [`guest::Runner::explain_difference`].
+    /// See [`sut::Runner::explain_difference`].
     fn explain_difference(&mut self, scenario: &Scenario) -> Option<String>;
 
-    /// See [`guest::Runner::controls`].
+    /// See [`sut::Runner::controls`].
     fn controls(&mut self) -> &mut Controls;
 }
 
-/// The service of a guest.
+/// The service of a system.
 #[derive(Debug)]
-struct Typed<G: Guest> {
+struct Typed<G: SystemUnderTest> {
     service: G::Service,
     command: &'static str,
 }
 
-impl<G: Guest> Interface for Typed<G> {
+impl<G: SystemUnderTest> Interface for Typed<G> {
     fn names(&self) -> Names {
         Names {
             name: G::NAME,
             command: self.command,
             regressions: G::REGRESSIONS,
             scenarios: G::SCENARIOS,
-            roles: <G::Cluster as guest::Cluster>::ROLES,
+            roles: <G::Cluster as sut::Cluster>::ROLES,
             kinds: Kinds::of::<G::Node>(),
         }
     }
@@ -319,11 +319,11 @@ impl<G: Guest> Interface for Typed<G> {
     }
 }
 
-struct TypedRunner<G: Guest>(G::Runner);
+struct TypedRunner<G: SystemUnderTest>(G::Runner);
 
-impl<G: Guest> AnyRunner for TypedRunner<G> {
+impl<G: SystemUnderTest> AnyRunner for TypedRunner<G> {
     fn run(&mut self, scenario: &Scenario) -> Outcome {
-        guest::Runner::run(&mut self.0, &scenario.typed())
+        sut::Runner::run(&mut self.0, &scenario.typed())
     }
 
     fn run_watched(

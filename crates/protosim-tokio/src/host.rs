@@ -26,10 +26,10 @@ const PLACE_SIZE: u64 = 4_096;
 const RESTART_AFTER: u64 = 1_000_000_000;
 
 /// The measure for the length of faults and runs.
-const PATIENCE: Span = Span::from_ms(500);
+const TIMEOUT: Span = Span::from_ms(500);
 
 /// A client gives up a request after this time.
-const CALL_PATIENCE: Duration = Duration::from_secs(5);
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The most inputs that the programs of a machine get together.
 const BATCH_MAX: u32 = 64;
@@ -64,14 +64,14 @@ impl<O: Value, A: Value> Protocol for Host<O, A> {
     const MESSAGE_WEIGHTS: &'static [u32] = SegmentKind::WEIGHTS;
     const MUTATIONS: Option<&'static [Mutation]> = Some(&[
         Mutation::FileSyncIgnored,
-        Mutation::FolderSyncIgnored,
+        Mutation::DirectorySyncIgnored,
         Mutation::DiskLost,
         Mutation::NoRecovery,
         Mutation::SlowClock,
         Mutation::ExecutedTwice,
         Mutation::EarlierAnswer,
     ]);
-    const PATIENCE: Span = PATIENCE;
+    const TIMEOUT: Span = TIMEOUT;
     const CLIENTS_ARE_MACHINES: bool = true;
     const HAS_WATCHDOG: bool = true;
 
@@ -212,8 +212,8 @@ impl<O: Value, A: Value> Host<O, A> {
                 }
                 (program.call)(server, operation).await
             };
-            let late = |_| Err(format!("no answer within {CALL_PATIENCE:?}"));
-            let result = timeout(CALL_PATIENCE, call).await.unwrap_or_else(late);
+            let late = |_| Err(format!("no answer within {CALL_TIMEOUT:?}"));
+            let result = timeout(CALL_TIMEOUT, call).await.unwrap_or_else(late);
             with(|kernel| kernel.call_end = Some(Box::new(result)));
         }));
     }

@@ -109,7 +109,7 @@ impl Lock {
 
     fn follow(&mut self, now: LocalTime, term: u64) {
         (self.term, self.role) = (term, Role::Follower);
-        self.deadline = now.plus(Self::PATIENCE.percent(100 + 40 * u64::from(self.me)));
+        self.deadline = now.plus(Self::TIMEOUT.percent(100 + 40 * u64::from(self.me)));
     }
 
     fn request(
@@ -125,7 +125,7 @@ impl Lock {
         times.sort_unstable();
         // With its own, this is a majority.
         let has_lease = (times.iter().rev().nth(majority.saturating_sub(2)))
-            .is_some_and(|sent| now < sent.plus(Self::PATIENCE));
+            .is_some_and(|sent| now < sent.plus(Self::TIMEOUT));
         if self.trusts_lease && has_lease && operation == Operation::Ask {
             return out.answer(request, *holder);
         }
@@ -185,7 +185,7 @@ impl Lock {
             }
             Message::Copy(term, state, sent) if term >= self.term => {
                 self.follow(now, term);
-                self.promised = now.plus(Self::PATIENCE);
+                self.promised = now.plus(Self::TIMEOUT);
                 if state.version > self.state.version {
                     self.state = state;
                     self.save(out);
@@ -234,7 +234,7 @@ impl Protocol for Lock {
             role: Role::Booting,
             deadline: LocalTime::MAX,
             // It may have promised something just before it crashed.
-            promised: boot.now.plus(Self::PATIENCE),
+            promised: boot.now.plus(Self::TIMEOUT),
             expires: boot.now,
         }
     }

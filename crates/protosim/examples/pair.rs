@@ -36,8 +36,8 @@ impl Pair {
     const HEARTBEAT: Span = Span::from_ms(20);
 
     /// Servers with higher numbers wait longer before they take over.
-    fn patience(me: u8) -> Span {
-        Self::PATIENCE.times(u64::from(me))
+    fn timeout(me: u8) -> Span {
+        Self::TIMEOUT.times(u64::from(me))
     }
 }
 
@@ -49,11 +49,11 @@ impl Protocol for Pair {
     const NAME: &'static str = "pair";
     const COMMAND: &'static str = "cargo run -p protosim --example pair --";
     const MESSAGES: &'static [&'static str] = &["Heartbeat", "Copy"];
-    const PATIENCE: Span = Span::from_ms(100);
+    const TIMEOUT: Span = Span::from_ms(100);
     const IS_LEADER: Option<fn(&Self) -> bool> = Some(|pair| pair.leads);
 
     fn boot(me: u8, _servers: u8, boot: &Boot) -> Self {
-        let deadline = boot.now.plus(Self::patience(me));
+        let deadline = boot.now.plus(Self::timeout(me));
         Self { me, leads: false, deadline, store: BTreeMap::new() }
     }
 
@@ -72,7 +72,7 @@ impl Protocol for Pair {
                     self.store.insert(key, value);
                 }
                 if from < self.me {
-                    (self.leads, self.deadline) = (false, now.plus(Self::patience(self.me)));
+                    (self.leads, self.deadline) = (false, now.plus(Self::timeout(self.me)));
                 }
             }
             Input::Deadline => {

@@ -49,6 +49,6 @@
 //! ```
 //!
 //! The same test also runs as a command line ([`Test::main`](protocol::Test::main)). A protocol
-//! with its own clients and checkers implements [`guest::Guest`].
+//! with its own clients and checkers implements [`sut::SystemUnderTest`].
 
 pub use protosim_engine::*;

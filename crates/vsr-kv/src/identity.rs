@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use vsr_core::configuration::{Configuration, SNAPSHOT_SIZE_MOST, Timeouts};
+use vsr_core::configuration::{Configuration, SNAPSHOT_SIZE_LIMIT, Timeouts};
 use vsr_core::number::{REPLICA_COUNT_MAX, ReplicaIndex};
 use vsr_core::time::Duration;
 
@@ -44,7 +44,7 @@ impl Identity {
             checkpoint_interval: 1000,
             body_size_max: u32::try_from(VALUE_SIZE_MAX).expect("small") - 256,
             // The store has a limit of its own, which refuses data before a replica would halt.
-            snapshot_size_max: SNAPSHOT_SIZE_MOST,
+            snapshot_size_max: SNAPSHOT_SIZE_LIMIT,
             timeouts: timeouts(),
             ..Configuration::of(count)
         };

@@ -169,7 +169,7 @@ impl Telemetry {
             | Event::LogChosen { .. }
             | Event::StateTransferBegun { .. }
             | Event::StateRestored { .. }
-            | Event::SpoiledRepaired { .. }
+            | Event::CorruptionRepaired { .. }
             | Event::HeadCertain { .. }
             | Event::Truncated { .. } => {
                 tracing::info!(replica, ?event);
@@ -177,9 +177,9 @@ impl Telemetry {
             }
             Event::Voted { .. }
             | Event::SteppedDown { .. }
-            | Event::SpoiledFound { .. }
+            | Event::CorruptionFound { .. }
             | Event::HeadUncertain { .. }
-            | Event::CheckpointSpoiled { .. }
+            | Event::CheckpointCorrupt { .. }
             | Event::CheckpointDiffers { .. } => {
                 tracing::warn!(replica, ?event);
                 self.count("vsr_events_total", "event", name(&event));

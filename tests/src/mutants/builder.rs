@@ -16,41 +16,41 @@ use super::{Patch, Simulator};
 #[must_use]
 pub fn workspace() -> PathBuf {
     let tests = Path::new(env!("CARGO_MANIFEST_DIR"));
-    tests.parent().expect("the tests are a folder of the workspace").to_path_buf()
+    tests.parent().expect("the tests are a directory of the workspace").to_path_buf()
 }
 
 /// Builds mutants of one checkout, one at a time.
 #[derive(Clone, Debug)]
 pub struct MutantBuilder {
     checkout: PathBuf,
-    /// Holds these folders:
+    /// Holds these directories:
     /// - `staging`: the sources that are wanted next.
-    /// - `current`: sources and target folder of the build in progress. At another path, cargo
+    /// - `current`: sources and target directory of the build in progress. At another path, cargo
     ///   would build everything again.
     /// - `clean`: a copy of `current` after the clean build.
     /// - `builds`: the executables.
-    folder: PathBuf,
+    directory: PathBuf,
     profile: &'static str,
-    /// The target folder of `cargo test`, if builds start from it.
+    /// The target directory of `cargo test`, if builds start from it.
     tested: Option<PathBuf>,
 }
 
 impl MutantBuilder {
-    /// Builds from `checkout`, and keeps builds in `folder`. Only one builder may use a folder at a
-    /// time.
+    /// Builds from `checkout`, and keeps builds in `directory`. Only one builder may use a
+    /// directory at a time.
     ///
     /// # Errors
     ///
-    /// When the folder cannot be created.
-    pub fn new(checkout: &Path, folder: &Path) -> Result<Self, String> {
-        checked(folder, fs::create_dir_all(folder))?;
+    /// When the directory cannot be created.
+    pub fn new(checkout: &Path, directory: &Path) -> Result<Self, String> {
+        checked(directory, fs::create_dir_all(directory))?;
         // GIT_CEILING_DIRECTORIES must be absolute.
-        let folder = checked(folder, folder.canonicalize())?;
-        Ok(Self { checkout: checkout.to_path_buf(), folder, profile: "release", tested: None })
+        let directory = checked(directory, directory.canonicalize())?;
+        Ok(Self { checkout: checkout.to_path_buf(), directory, profile: "release", tested: None })
     }
 
     /// Builds within seconds, for a few hundred seeds: `cargo test` has already compiled the
-    /// checkout into the folder `target`.
+    /// checkout into the directory `target`.
     #[must_use]
     pub fn for_few_seeds(self, target: &Path) -> Self {
         Self { profile: "test", tested: Some(target.to_path_buf()), ..self }
@@ -63,10 +63,10 @@ impl MutantBuilder {
     /// When the sources do not compile.
     pub fn clean(&self) -> Result<Simulator, String> {
         self.stage()?;
-        if let Some(target) = self.tested.as_ref().filter(|_| !self.folder.join("clean").exists()) {
+        if let Some(target) = self.tested.as_ref().filter(|_| !self.directory.join("clean").exists()) {
             self.start_from(target)?;
         }
-        let keep = || mirror(&self.folder.join("current"), &self.folder.join("clean"));
+        let keep = || mirror(&self.directory.join("current"), &self.directory.join("clean"));
         self.build("clean", keep)
     }
 
@@ -77,10 +77,10 @@ impl MutantBuilder {
     /// When the patch does not apply or the sources do not compile.
     pub fn mutant(&self, patch: &Patch) -> Result<Simulator, String> {
         self.stage()?;
-        let staging = self.folder.join("staging");
+        let staging = self.directory.join("staging");
         let mut apply = Command::new("git");
         // Inside a repository, git would silently skip files that are not below its root.
-        apply.current_dir(&staging).env("GIT_CEILING_DIRECTORIES", &self.folder);
+        apply.current_dir(&staging).env("GIT_CEILING_DIRECTORIES", &self.directory);
         run(apply.arg("apply").arg(&patch.path))?;
         self.build(&patch.id, || Ok(()))
     }
@@ -88,7 +88,7 @@ impl MutantBuilder {
     /// Copies what `cargo test` has compiled, and gives the sources their times. So cargo sees that
     /// nothing has changed since.
     fn start_from(&self, target: &Path) -> Result<(), String> {
-        let (staging, clean) = (self.folder.join("staging"), self.folder.join("clean"));
+        let (staging, clean) = (self.directory.join("staging"), self.directory.join("clean"));
         for file in files_of(&staging)? {
             copy_with_time(&self.checkout.join(&file), &staging.join(&file))?;
         }
@@ -110,7 +110,7 @@ impl MutantBuilder {
 
     /// Copies the files of the checkout into an empty `staging`.
     fn stage(&self) -> Result<(), String> {
-        let staging = self.folder.join("staging");
+        let staging = self.directory.join("staging");
         if staging.exists() {
             checked(&staging, fs::remove_dir_all(&staging))?;
         }
@@ -133,23 +133,23 @@ impl MutantBuilder {
         name: &str,
         after_build: impl FnOnce() -> Result<(), String>,
     ) -> Result<Simulator, String> {
-        let (staging, current) = (self.folder.join("staging"), self.folder.join("current"));
-        let build = self.folder.join("builds").join(name);
+        let (staging, current) = (self.directory.join("staging"), self.directory.join("current"));
+        let build = self.directory.join("builds").join(name);
         let executable = build.join(format!("vsr-sim{}", std::env::consts::EXE_SUFFIX));
         let (stamp_file, stamp) = (build.join("stamp"), stamp_of(&staging)?);
         if !executable.exists() || fs::read(&stamp_file).ok().as_ref() != Some(&stamp) {
-            mirror(&self.folder.join("clean"), &current)?;
+            mirror(&self.directory.join("clean"), &current)?;
             update(&staging, &current.join("sources"))?;
             copy(&compile(&current, self.profile)?, &executable)?;
             after_build()?;
             checked(&stamp_file, fs::write(&stamp_file, stamp))?;
         }
-        let folder = build.join("runs");
-        if folder.exists() {
-            checked(&folder, fs::remove_dir_all(&folder))?;
+        let directory = build.join("runs");
+        if directory.exists() {
+            checked(&directory, fs::remove_dir_all(&directory))?;
         }
-        checked(&folder, fs::create_dir_all(&folder))?;
-        Ok(Simulator { executable, folder })
+        checked(&directory, fs::create_dir_all(&directory))?;
+        Ok(Simulator { executable, directory })
     }
 }
 
@@ -178,11 +178,11 @@ fn compile(current: &Path, profile: &str) -> Result<PathBuf, String> {
     Ok(target.join(profile).join(format!("vsr-sim{}", std::env::consts::EXE_SUFFIX)))
 }
 
-/// The paths and contents of all files below `folder`: equal only for equal sources.
-fn stamp_of(folder: &Path) -> Result<Vec<u8>, String> {
+/// The paths and contents of all files below `directory`: equal only for equal sources.
+fn stamp_of(directory: &Path) -> Result<Vec<u8>, String> {
     let mut stamp = Vec::new();
-    for file in files_of(folder)? {
-        let bytes = checked(&file, fs::read(folder.join(&file)))?;
+    for file in files_of(directory)? {
+        let bytes = checked(&file, fs::read(directory.join(&file)))?;
         stamp.extend_from_slice(format!("{} {}\n", file.display(), bytes.len()).as_bytes());
         stamp.extend_from_slice(&bytes);
     }
@@ -233,9 +233,9 @@ fn synchronize(
     Ok(())
 }
 
-/// Copies a file into a folder that may not exist yet.
+/// Copies a file into a directory that may not exist yet.
 fn copy(from: &Path, to: &Path) -> Result<(), String> {
-    let parent = to.parent().expect("a file in a folder");
+    let parent = to.parent().expect("a file in a directory");
     checked(parent, fs::create_dir_all(parent))?;
     // Cargo links files to each other: writing into one would change the others.
     if to.exists() {
@@ -251,20 +251,20 @@ fn copy_with_time(from: &Path, to: &Path) -> Result<(), String> {
     checked(to, fs::File::open(to).and_then(|file| file.set_modified(time)))
 }
 
-/// The paths of all files below `folder`; empty if it does not exist.
-fn files_of(folder: &Path) -> Result<BTreeSet<PathBuf>, String> {
+/// The paths of all files below `directory`; empty if it does not exist.
+fn files_of(directory: &Path) -> Result<BTreeSet<PathBuf>, String> {
     let mut files = BTreeSet::new();
-    let mut folders = vec![folder.to_path_buf()];
-    while let Some(next) = folders.pop() {
+    let mut directories = vec![directory.to_path_buf()];
+    while let Some(next) = directories.pop() {
         if !next.exists() {
             continue;
         }
         for entry in checked(&next, fs::read_dir(&next))? {
             let path = checked(&next, entry)?.path();
             if path.is_dir() {
-                folders.push(path);
+                directories.push(path);
             } else {
-                files.insert(path.strip_prefix(folder).expect("found below it").to_path_buf());
+                files.insert(path.strip_prefix(directory).expect("found below it").to_path_buf());
             }
         }
     }

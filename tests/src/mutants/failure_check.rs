@@ -57,7 +57,7 @@ impl Mutant {
         let replay = printed_command(&String::from_utf8_lossy(&run.stdout), "reproduce");
         let replay = replay.ok_or("the failure printed no command that reproduces it")?;
         let replay: Vec<&str> = replay.iter().map(String::as_str).collect();
-        let file = self.planted.folder.join("shrunk.json").display().to_string();
+        let file = self.planted.directory.join("shrunk.json").display().to_string();
         let is_reproduced = fails_again(&replay)?;
         let shrunk =
             self.planted.record(&["shrink", "latest", "--budget", budget, "--to", &file])?;

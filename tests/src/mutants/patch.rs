@@ -19,16 +19,16 @@ pub struct Patch {
 }
 
 impl Patch {
-    /// All patches of `folder`, by id.
+    /// All patches of `directory`, by id.
     ///
     /// # Errors
     ///
     /// When a file cannot be read or is malformed.
-    pub fn all(folder: &Path) -> Result<Vec<Self>, String> {
+    pub fn all(directory: &Path) -> Result<Vec<Self>, String> {
         let mut patches = Vec::new();
-        // Git applies them in another folder.
-        let entries = folder.canonicalize().and_then(fs::read_dir);
-        for entry in entries.map_err(|error| format!("{}: {error}", folder.display()))? {
+        // Git applies them in another directory.
+        let entries = directory.canonicalize().and_then(fs::read_dir);
+        for entry in entries.map_err(|error| format!("{}: {error}", directory.display()))? {
             let path = entry.map_err(|error| error.to_string())?.path();
             if path.extension() == Some(OsStr::new("patch")) {
                 let read = fs::read_to_string(&path).map_err(|error| error.to_string());
@@ -40,13 +40,13 @@ impl Patch {
         Ok(patches)
     }
 
-    /// The patches of `folder` with these ids, in this order; all patches if there are no ids.
+    /// The patches of `directory` with these ids, in this order; all patches if there are no ids.
     ///
     /// # Errors
     ///
     /// As [`Patch::all`], and when no patch has an id.
-    pub fn only(folder: &Path, ids: &[String]) -> Result<Vec<Self>, String> {
-        let all = Self::all(folder)?;
+    pub fn only(directory: &Path, ids: &[String]) -> Result<Vec<Self>, String> {
+        let all = Self::all(directory)?;
         if ids.is_empty() {
             return Ok(all);
         }
@@ -96,19 +96,19 @@ mod tests {
 
     #[test]
     fn patches_are_well_formed_and_have_different_ids() {
-        let folder = crate::mutants::workspace().join("tests/planted");
-        let patches = Patch::all(&folder).unwrap();
+        let directory = crate::mutants::workspace().join("tests/planted");
+        let patches = Patch::all(&directory).unwrap();
         assert!(patches.len() >= 100, "{}", patches.len());
         let ids: std::collections::BTreeSet<_> = patches.iter().map(|patch| &patch.id).collect();
-        assert_eq!(ids.len(), patches.len(), "patches with one id would share a folder");
+        assert_eq!(ids.len(), patches.len(), "patches with one id would share a directory");
     }
 
     #[test]
     fn every_patch_applies_to_the_current_sources() {
         let root = crate::mutants::workspace();
         let mut outdated = Vec::new();
-        for folder in ["tests/planted", "tests/planted/undetected"] {
-            for patch in Patch::all(&root.join(folder)).unwrap() {
+        for directory in ["tests/planted", "tests/planted/undetected"] {
+            for patch in Patch::all(&root.join(directory)).unwrap() {
                 let mut apply = Command::new("git");
                 apply.current_dir(&root).args(["apply", "--check"]).arg(&patch.path);
                 if !apply.output().unwrap().status.success() {

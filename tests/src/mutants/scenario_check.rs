@@ -5,7 +5,7 @@ use std::fmt;
 use super::simulator::text;
 use super::{MutantBuilder, Patch, Simulator, workspace};
 
-/// The scenarios, by folder and name, with the planted bugs that must make them fail.
+/// The scenarios, by directory and name, with the planted bugs that must make them fail.
 ///
 /// Lists only bugs that break the rule of the scenario. Other bugs may make it fail as well.
 pub const SCENARIO_MUTANTS: &[(&str, &[&str])] = &[
@@ -144,7 +144,7 @@ pub const SCENARIO_MUTANTS: &[(&str, &[&str])] = &[
 /// The result of one scenario with one bug.
 #[derive(Debug)]
 pub struct ScenarioCheck {
-    /// The scenario, by folder and name.
+    /// The scenario, by directory and name.
     pub scenario: &'static str,
     /// The bug.
     pub patch: Patch,
@@ -194,8 +194,8 @@ pub fn check_scenarios(
         return Err(format!("no scenario must fail with {id}"));
     }
     let clean = builder.clean()?;
-    let folder = workspace().join("tests/planted");
-    let patches = [Patch::all(&folder)?, Patch::all(&folder.join("undetected"))?].concat();
+    let directory = workspace().join("tests/planted");
+    let patches = [Patch::all(&directory)?, Patch::all(&directory.join("undetected"))?].concat();
     for patch in patches.iter().filter(|patch| ids.is_empty() || ids.contains(&patch.id)) {
         let scenarios = scenarios_of(&patch.id);
         if scenarios.is_empty() {

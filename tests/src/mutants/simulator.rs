@@ -12,8 +12,8 @@ use crate::command::isolated;
 pub struct Simulator {
     /// The executable.
     pub executable: PathBuf,
-    /// The folder in which it runs, and to which it writes failures.
-    pub folder: PathBuf,
+    /// The directory in which it runs, and to which it writes failures.
+    pub directory: PathBuf,
 }
 
 impl Simulator {
@@ -77,7 +77,7 @@ impl Simulator {
     /// When it does not start.
     pub fn output(&self, arguments: &[&str]) -> Result<Output, String> {
         let mut command = isolated(&self.executable);
-        let output = command.current_dir(&self.folder).args(arguments).output();
+        let output = command.current_dir(&self.directory).args(arguments).output();
         output.map_err(|error| format!("{}: {error}", self.executable.display()))
     }
 }

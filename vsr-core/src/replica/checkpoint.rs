@@ -257,7 +257,7 @@ impl<S: StateMachine> Replica<S> {
         self.checkpoints.is_corrupt = true;
         self.checkpoints.remains = remains;
         self.journal.release(op);
-        effects.event(Event::CheckpointSpoiled { op });
+        effects.event(Event::CheckpointCorrupt { op });
     }
 
     /// The checkpoint for a replica that needs one of `least` or later.

@@ -140,7 +140,7 @@ impl<S: StateMachine> Replica<S> {
         effects: &mut Effects,
     ) {
         let op = entry.header().op;
-        effects.event(Event::SpoiledRepaired { op });
+        effects.event(Event::CorruptionRepaired { op });
         self.note_install_progress();
         self.timers.forget_attempts(Timeout::Repair);
         let (before, parent) = (op.minus(1), entry.header().parent);

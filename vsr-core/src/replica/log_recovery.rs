@@ -388,7 +388,7 @@ impl<S: StateMachine> Replica<S> {
             (SlotDecision::Repair(expected), entry) => {
                 let found = entry.filter(|_| expected == Expected::Unknown);
                 self.journal.restore_missing(Missing::new(expected, found));
-                effects.event(Event::SpoiledFound { op });
+                effects.event(Event::CorruptionFound { op });
             }
             (
                 SlotDecision::Clean

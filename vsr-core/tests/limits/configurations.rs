@@ -1,6 +1,6 @@
 //! Every accepted configuration works, also at its limits.
 
-use vsr_core::configuration::{Configuration, PIPELINE_MAX, SNAPSHOT_SIZE_LEAST};
+use vsr_core::configuration::{Configuration, PIPELINE_MAX, SNAPSHOT_SIZE_MIN};
 use vsr_core::io::Halt;
 use vsr_core::time::Duration;
 
@@ -23,7 +23,7 @@ fn every_accepted_configuration_answers_requests() {
         with(3, |it| (it.pipeline_max, it.queue_max) = (2, u32::MAX)),
         with(3, |it| it.body_size_max = 8),
         with(3, |it| it.body_size_max = 1 << 16),
-        with(3, |it| (it.snapshot_size_max, it.clients_max) = (SNAPSHOT_SIZE_LEAST, 50)),
+        with(3, |it| (it.snapshot_size_max, it.clients_max) = (SNAPSHOT_SIZE_MIN, 50)),
         with(3, |it| {
             let long = Duration::from_ns(u64::MAX);
             (it.timeouts.abandon_view_change, it.timeouts.retry_request) = (long, long);
@@ -38,7 +38,7 @@ fn every_accepted_configuration_answers_requests() {
         if configuration.clients_max > 1 {
             world.call();
         }
-        let enough = if configuration.snapshot_size_max == SNAPSHOT_SIZE_LEAST { 100 } else { 300 };
+        let enough = if configuration.snapshot_size_max == SNAPSHOT_SIZE_MIN { 100 } else { 300 };
         let is_enough = |world: &World| world.answer_count() >= enough;
         assert!(world.run_until(Duration::from_ms(20_000), is_enough), "{configuration:?}");
     }

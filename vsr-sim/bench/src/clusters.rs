@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 use protosim::engine::{Seed, Span};
-use protosim::guest::Runner as _;
+use protosim::sut::Runner as _;
 use protosim::run::{Outcome, Verdict};
 use vsr_sim::cluster::workload::Workload;
 use vsr_sim::scenario::run::Runner;

@@ -25,7 +25,7 @@ use super::ground_truth::{GroundTruth, Phase, ReplicaFacts, WrongIn};
 use super::liveness;
 use super::recoverable;
 use super::time_bounds::{Bounds, Environment};
-use crate::cluster::founding::FIRST_DISKS;
+use crate::cluster::bootstrap::FIRST_DISKS;
 use protosim_engine::engine::time::{Span, Time};
 
 /// Bytes on the disk of a replica.

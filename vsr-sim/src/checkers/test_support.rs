@@ -24,7 +24,7 @@ use vsr_core::superblock::{CheckpointRecord, Superblock};
 use vsr_core::time::Instant;
 use vsr_core::wire::Frame;
 
-use crate::cluster::founding::{self, FIRST_DISKS};
+use crate::cluster::bootstrap::{self, FIRST_DISKS};
 
 use super::observer::{Checkers, Delivery, DiskBytes};
 use protosim_engine::engine::disk::{DiskIncidentKind, Resolution};
@@ -158,7 +158,7 @@ impl TestCluster {
         let parent = Checksum::ZERO;
         let checksum = Request::checksum_of(client, session, number, parent, operation, body);
         let request = Request {
-            cluster: founding::root().cluster,
+            cluster: bootstrap::root().cluster,
             client,
             session,
             request: number,
@@ -184,7 +184,7 @@ impl TestCluster {
         parent: Checksum,
         request: &Request,
     ) -> Arc<Entry> {
-        let mut header = founding::root();
+        let mut header = bootstrap::root();
         header.view = v(view);
         header.op = OpNumber::new(op);
         header.parent = parent;
@@ -202,7 +202,7 @@ impl TestCluster {
     }
 
     pub(super) fn head(&self) -> Checksum {
-        let root = founding::root().checksum;
+        let root = bootstrap::root().checksum;
         self.log.last().map_or(root, |entry| entry.header().checksum)
     }
 
@@ -227,7 +227,7 @@ impl TestCluster {
 
     fn message(&self, from: u8, view: u64, command: Command) -> Message {
         Message {
-            cluster: founding::root().cluster,
+            cluster: bootstrap::root().cluster,
             from: r(from),
             disk: FIRST_DISKS[usize::from(from)],
             start: StartId::default(),
@@ -269,7 +269,7 @@ impl TestCluster {
     /// A replica reports the client's session as evicted, or a `later` one that does not exist.
     pub(super) fn evict(&mut self, from: u8, later: u64) {
         let eviction = Eviction {
-            cluster: founding::root().cluster,
+            cluster: bootstrap::root().cluster,
             from: r(from),
             view: v(0),
             client: CLIENT,
@@ -327,7 +327,7 @@ impl TestCluster {
     pub(super) fn start_view(&mut self, from: u8, view: u64, log: &[&Arc<Entry>], commit: u64) {
         let headers: Vec<Header> = log.iter().map(|entry| *entry.header()).collect();
         let start = StartView {
-            root: founding::root(),
+            root: bootstrap::root(),
             op: headers.last().map_or(OpNumber::ZERO, |header| header.op),
             commit: OpNumber::new(commit),
             headers: headers.into(),
@@ -353,7 +353,7 @@ impl TestCluster {
             reach: headers.last().map_or(OpNumber::ZERO, |header| header.op),
             headers: headers.into(),
             disk: FIRST_DISKS[usize::from(from)],
-            root: founding::root(),
+            root: bootstrap::root(),
         };
         self.send(from, view, Command::DoViewChange(Arc::new(promise)));
     }
@@ -522,7 +522,7 @@ impl TestCluster {
             | Operation::Reconfigure => entry.header().session,
         };
         Reply {
-            cluster: founding::root().cluster,
+            cluster: bootstrap::root().cluster,
             from: r(from),
             view: v(view),
             client,
@@ -539,7 +539,7 @@ impl TestCluster {
     pub(super) fn read_reply(&mut self, from: u8, read: &Request, op: OpNumber, result: &[u8]) {
         let Request { client, session, request, checksum, .. } = *read;
         let reply = Reply {
-            cluster: founding::root().cluster,
+            cluster: bootstrap::root().cluster,
             from: r(from),
             view: v(0),
             client,

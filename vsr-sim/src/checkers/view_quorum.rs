@@ -89,7 +89,7 @@ mod tests {
     use vsr_core::superblock::Superblock;
 
     use crate::checkers::test_support::{CLIENT, TestCluster, r};
-    use crate::cluster::founding::FIRST_DISKS;
+    use crate::cluster::bootstrap::FIRST_DISKS;
 
     #[test]
     fn rejects_first_operation_while_a_majority_has_no_root() {

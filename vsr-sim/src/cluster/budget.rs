@@ -23,7 +23,7 @@ use vsr_core::superblock::{COPIES, Superblock};
 
 use super::node::node_of;
 use super::replica::zone_of;
-use protosim_engine::engine::random::{Fate, Keyed};
+use protosim_engine::engine::random::{Dice, Keyed};
 use protosim_engine::engine::{Disk, DiskFaultClass, NodeIndex, NodeSet, SECTOR_SIZE, Seed};
 
 /// Which stored bytes the faults of a run may corrupt.
@@ -82,7 +82,7 @@ fn keyed(seed: Seed) -> Keyed {
 
 fn wiped(configuration: &Configuration, keyed: Keyed) -> Option<NodeIndex> {
     let count = configuration.replica_count;
-    let number = keyed.fate(draw::WIPED, 0).up_to(0, u64::from(count) - 1);
+    let number = keyed.dice(draw::WIPED, 0).up_to(0, u64::from(count) - 1);
     let number = u8::try_from(number).expect("at most seven replicas");
     (count >= 3).then(|| NodeIndex::new(number))
 }
@@ -119,7 +119,7 @@ impl FaultBudget<'_> {
             let draw = if budget == Budget::Minority { 0 } else { group };
             for node in self.corrupt_logs(draw, wiped, corrupt_checkpoints).iter() {
                 let name = group << 8 | u64::from(node.number());
-                let ring = match self.keyed.fate(draw::RING, name).up_to(0, 2) {
+                let ring = match self.keyed.dice(draw::RING, name).up_to(0, 2) {
                     0 => Zone::Headers,
                     _ => Zone::Prepares,
                 };
@@ -174,17 +174,17 @@ impl FaultBudget<'_> {
         if budget == Budget::Minority {
             return self.corrupt_logs(0, wiped, NodeSet::EMPTY);
         }
-        let fate = self.keyed.fate(draw::CHECKPOINTS, 0);
+        let dice = self.keyed.dice(draw::CHECKPOINTS, 0);
         let count =
-            fate.up_to(u64::from(self.configuration.replica_count), self.room(wiped) as u64);
+            dice.up_to(u64::from(self.configuration.replica_count), self.room(wiped) as u64);
         let count = usize::try_from(count).expect("at most seven replicas");
-        self.shuffled(fate).into_iter().filter(|node| !wiped.contains(*node)).take(count).collect()
+        self.shuffled(dice).into_iter().filter(|node| !wiped.contains(*node)).take(count).collect()
     }
 
     /// The replicas whose copies of a group of operations may be corrupt, without the `wiped` ones.
     /// Replicas with `corrupt_checkpoints` come first, because they count for every operation.
     fn corrupt_logs(&self, group: u64, wiped: NodeSet, corrupt_checkpoints: NodeSet) -> NodeSet {
-        let order = self.shuffled(self.keyed.fate(draw::GROUP, group));
+        let order = self.shuffled(self.keyed.dice(draw::GROUP, group));
         let others = order
             .into_iter()
             .filter(|node| !wiped.contains(*node) && !corrupt_checkpoints.contains(*node));
@@ -197,10 +197,10 @@ impl FaultBudget<'_> {
         usize::try_from(room).expect("at most seven replicas")
     }
 
-    fn shuffled(&self, fate: Fate) -> Vec<NodeIndex> {
+    fn shuffled(&self, dice: Dice) -> Vec<NodeIndex> {
         let mut nodes: Vec<NodeIndex> =
             NodeIndex::first(self.configuration.replica_count).collect();
-        shuffle(&mut nodes, fate);
+        shuffle(&mut nodes, dice);
         nodes
     }
 
@@ -228,8 +228,8 @@ impl FaultBudget<'_> {
         let size = Superblock::copy_size(self.configuration);
         for replica in self.configuration.replicas() {
             let node = node_of(replica);
-            let fate = self.keyed.fate(draw::COPY, u64::from(replica.get()));
-            let copy = fate.up_to(0, u64::from(COPIES) - 1);
+            let dice = self.keyed.dice(draw::COPY, u64::from(replica.get()));
+            let copy = dice.up_to(0, u64::from(COPIES) - 1);
             for class in [DiskFaultClass::Detectable, DiskFaultClass::Silent] {
                 let bytes = copy * size..(copy + 1) * size;
                 self.disk.permit(node, zone_of(Zone::Superblock), class, bytes);
@@ -238,10 +238,10 @@ impl FaultBudget<'_> {
     }
 }
 
-/// Shuffles `nodes`. The order depends on `fate` only.
-fn shuffle(nodes: &mut [NodeIndex], fate: Fate) {
+/// Shuffles `nodes`. The order depends on `dice` only.
+fn shuffle(nodes: &mut [NodeIndex], dice: Dice) {
     for last in (1..nodes.len()).rev() {
-        let other = fate.up_to(last as u64, last as u64);
+        let other = dice.up_to(last as u64, last as u64);
         nodes.swap(last, usize::try_from(other).expect("at most seven replicas"));
     }
 }

@@ -10,7 +10,7 @@ use vsr_core::time::{Duration, Instant};
 use vsr_core::wire::Frame;
 
 use super::event::{ClientEvent, Event};
-use super::founding;
+use super::bootstrap;
 use super::node::{Blueprint, Node, client_id, instant, node_of};
 use super::service::{AnyService, Assignment, Script};
 use super::workload::Pace;
@@ -80,11 +80,11 @@ impl ClientNode {
         let client = boot.node.number() - configuration.replica_count;
         let body_size_max = usize::try_from(configuration.body_size_max).expect("u32 fits usize");
         let assignment = Assignment { workload, seed, client, body_size_max };
-        let (cluster, remembered) = if blueprint.is_founding {
+        let (cluster, remembered) = if blueprint.bootstraps {
             (ClusterId::NONE, ClusterId::NONE)
         } else {
-            let remembered = founding::remembered_cluster(boot.seed, workload.strangers_ppm);
-            (founding::root().cluster, remembered)
+            let remembered = bootstrap::remembered_cluster(boot.seed, workload.strangers_ppm);
+            (bootstrap::root().cluster, remembered)
         };
         Self {
             configuration: *configuration,

@@ -10,7 +10,7 @@ use vsr_core::number::Session;
 use super::packet::Fold;
 use protosim_engine::engine::process;
 use protosim_engine::engine::trace::digest;
-use protosim_engine::guest::Relevance;
+use protosim_engine::sut::Relevance;
 
 /// An event of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -141,11 +141,11 @@ pub const fn relevance(event: &Event) -> Relevance {
         | ReplicaEvent::SessionEvicted { .. }
         | ReplicaEvent::StateTransferBegun { .. }
         | ReplicaEvent::StateRestored { .. }
-        | ReplicaEvent::SpoiledFound { .. }
-        | ReplicaEvent::SpoiledRepaired { .. }
+        | ReplicaEvent::CorruptionFound { .. }
+        | ReplicaEvent::CorruptionRepaired { .. }
         | ReplicaEvent::HeadUncertain { .. }
         | ReplicaEvent::HeadCertain { .. }
-        | ReplicaEvent::CheckpointSpoiled { .. }
+        | ReplicaEvent::CheckpointCorrupt { .. }
         | ReplicaEvent::CheckpointDiffers { .. }
         | ReplicaEvent::Halted(_) => Relevance::Turn,
         ReplicaEvent::Prepared { op }
@@ -175,11 +175,11 @@ const fn replica_identity(event: &ReplicaEvent) -> Option<u64> {
         | ReplicaEvent::Checkpointed { op }
         | ReplicaEvent::StateTransferBegun { op }
         | ReplicaEvent::StateRestored { op }
-        | ReplicaEvent::SpoiledFound { op }
-        | ReplicaEvent::SpoiledRepaired { op }
+        | ReplicaEvent::CorruptionFound { op }
+        | ReplicaEvent::CorruptionRepaired { op }
         | ReplicaEvent::HeadUncertain { op }
         | ReplicaEvent::HeadCertain { op }
-        | ReplicaEvent::CheckpointSpoiled { op }
+        | ReplicaEvent::CheckpointCorrupt { op }
         | ReplicaEvent::CheckpointDiffers { op, .. } => Some(op.get()),
         ReplicaEvent::StatusChanged { view, .. }
         | ReplicaEvent::Voted { view }
@@ -226,11 +226,11 @@ fn replica_event(event: &ReplicaEvent) -> (u8, Fold) {
         ReplicaEvent::Checkpointed { op } => (21, about(op.get())),
         ReplicaEvent::StateTransferBegun { op } => (22, about(op.get())),
         ReplicaEvent::StateRestored { op } => (23, about(op.get())),
-        ReplicaEvent::SpoiledFound { op } => (24, about(op.get())),
-        ReplicaEvent::SpoiledRepaired { op } => (25, about(op.get())),
+        ReplicaEvent::CorruptionFound { op } => (24, about(op.get())),
+        ReplicaEvent::CorruptionRepaired { op } => (25, about(op.get())),
         ReplicaEvent::HeadUncertain { op } => (26, about(op.get())),
         ReplicaEvent::HeadCertain { op } => (27, about(op.get())),
-        ReplicaEvent::CheckpointSpoiled { op } => (28, about(op.get())),
+        ReplicaEvent::CheckpointCorrupt { op } => (28, about(op.get())),
         ReplicaEvent::CheckpointDiffers { op, from } => {
             (29, about(op.get()).with(u64::from(from.get())))
         }

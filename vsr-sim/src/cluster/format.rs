@@ -222,13 +222,13 @@ fn replica_event(event: &ReplicaEvent) -> String {
         ReplicaEvent::Checkpointed { op } => format!("has stored the checkpoint at {op}"),
         ReplicaEvent::StateTransferBegun { op } => format!("fetches the checkpoint at {op}"),
         ReplicaEvent::StateRestored { op } => format!("restores the checkpoint at {op}"),
-        ReplicaEvent::SpoiledFound { op } => format!("finds {op} corrupt on its disk"),
-        ReplicaEvent::SpoiledRepaired { op } => format!("has repaired the corrupt {op}"),
+        ReplicaEvent::CorruptionFound { op } => format!("finds {op} corrupt on its disk"),
+        ReplicaEvent::CorruptionRepaired { op } => format!("has repaired the corrupt {op}"),
         ReplicaEvent::HeadUncertain { op } => {
             format!("cannot decide where its log ends, at most at {op}")
         }
         ReplicaEvent::HeadCertain { op } => format!("has decided that its log ends at {op}"),
-        ReplicaEvent::CheckpointSpoiled { op } => format!("finds its checkpoint at {op} corrupt"),
+        ReplicaEvent::CheckpointCorrupt { op } => format!("finds its checkpoint at {op} corrupt"),
         ReplicaEvent::CheckpointDiffers { op, from } => {
             format!("finds that {from} has another checkpoint of {op}")
         }

@@ -8,7 +8,7 @@ mod disguised_copy;
 pub mod disk_health;
 pub mod event;
 pub mod format;
-pub mod founding;
+pub mod bootstrap;
 pub mod history;
 pub mod key_value;
 pub mod load;

@@ -9,7 +9,7 @@ use vsr_core::wire::Frame;
 
 use super::client::{ClientNode, Work};
 use super::event::{EVENT_KINDS, Event};
-use super::founding::new_disk;
+use super::bootstrap::new_disk;
 use super::old_copy;
 use super::packet::{self, PACKET_KINDS};
 use super::removal::Removal;
@@ -31,7 +31,7 @@ pub struct Blueprint {
     /// The configuration of replicas that have restarted.
     pub configuration_after_restart: Configuration,
     /// Whether the replicas found the cluster, so that no client knows its identity.
-    pub is_founding: bool,
+    pub bootstraps: bool,
     /// The replicas that an operator removes.
     pub removal: Option<Removal>,
     /// The replica whose memory is faulty.

@@ -10,7 +10,7 @@ use vsr_core::wire::{self, Frame};
 
 use protosim_engine::engine::Span;
 use protosim_engine::engine::process::MessageInfo;
-use protosim_engine::guest::Subject;
+use protosim_engine::sut::Subject;
 
 macro_rules! kinds {
     ($($name:ident: $subject:ident, $sender:ident;)*) => {

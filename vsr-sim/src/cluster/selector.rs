@@ -75,7 +75,7 @@ impl Roles {
 
     /// The nodes for a name without the prefix `busy-`, or `None` for an unknown name.
     fn plain(self, world: &Watched, word: &str, context: &TriggerContext) -> Option<NodeSet> {
-        let any = |set| any_of(set, context.fate, 0);
+        let any = |set| any_of(set, context.dice, 0);
         Some(match word {
             "replicas" => self.0.party(Party::Server),
             "clients" => self.0.party(Party::Client),
@@ -109,8 +109,8 @@ impl Resolver<Node, (Monitor, Watch<Vsr>)> for Roles {
         };
         let busy = self.busy(world);
         Some(match among {
-            "replica" => any_of(busy, context.fate, 0),
-            "backup" => any_of(busy.intersection(self.backups(world)), context.fate, 0),
+            "replica" => any_of(busy, context.dice, 0),
+            "backup" => any_of(busy.intersection(self.backups(world)), context.dice, 0),
             "subject" => match context.observation {
                 Some(sight) => busy.intersection(NodeSet::only(sight.node)),
                 None => NodeSet::EMPTY,

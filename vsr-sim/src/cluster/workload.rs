@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::load::{LastingFailure, Load, Role};
 use protosim_engine::engine::random::{Keyed, Seed};
 use protosim_engine::engine::time::Span;
-use protosim_engine::guest;
+use protosim_engine::sut;
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
 
@@ -130,7 +130,7 @@ impl Workload {
     }
 }
 
-impl guest::Workload for Workload {
+impl sut::Workload for Workload {
     fn requests(&self) -> u32 {
         self.requests
     }
@@ -212,22 +212,22 @@ impl Pace {
     #[must_use]
     pub fn skips_log(&self, number: u32) -> bool {
         let name = u64::from(self.client) << 32 | u64::from(number);
-        self.keyed.fate(DIRECT, name).chance(0, self.workload.direct_reads_ppm)
+        self.keyed.dice(DIRECT, name).chance(0, self.workload.direct_reads_ppm)
     }
 
     /// The pause of the client before its operation `number`.
     #[must_use]
     pub fn pause(&self, number: u32) -> Span {
         let (least, most) = (self.workload.think_min.as_ns(), self.workload.think_max.as_ns());
-        let fate = self.keyed.fate(u64::from(self.client), u64::from(number));
-        Span::from_ns(least + fate.up_to(PAUSE, most - least))
+        let dice = self.keyed.dice(u64::from(self.client), u64::from(number));
+        Span::from_ns(least + dice.up_to(PAUSE, most - least))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use protosim_engine::guest::Workload as _;
+    use protosim_engine::sut::Workload as _;
 
     #[test]
     fn shares_add_up() {

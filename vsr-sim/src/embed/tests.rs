@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use protosim_engine::engine::{Mutation, Seed, Span};
-use protosim_engine::guest::Runner as _;
+use protosim_engine::sut::Runner as _;
 use protosim_engine::run::Verdict;
 use protosim_engine::scenario::file::write_atomically;
 use vsr_core::state_machine::StateMachine;
@@ -109,11 +109,11 @@ fn answers_that_contradict_the_model_fail() {
 
 #[test]
 fn regression_without_an_answered_request_fails() {
-    let folder = PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../target/vsr-sim/embed"));
-    let path = folder.join("scenario.json");
+    let directory = PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../target/vsr-sim/embed"));
+    let path = directory.join("scenario.json");
     let outcome = |text: &str| {
         write_atomically(&path, text.as_bytes()).unwrap();
-        sweep_builder::<Sum>().model(specification).seeds(0..1).regressions(&folder).outcome()
+        sweep_builder::<Sum>().model(specification).seeds(0..1).regressions(&directory).outcome()
     };
     let failed = outcome("{ \"format\": 1, \"duration\": \"10ms\" }").unwrap_err();
     assert!(failed.text.contains("no request was answered"), "{failed}");

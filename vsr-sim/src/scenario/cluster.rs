@@ -1,7 +1,7 @@
 //! The section `cluster` of a scenario.
 
 use protosim_engine::engine::Span;
-use protosim_engine::guest;
+use protosim_engine::sut;
 use protosim_engine::names::CLIENT_COUNT_MAX;
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
@@ -48,7 +48,8 @@ pub struct Cluster {
     pub timeouts: TimeoutSpans,
     /// Whether the disks are formatted one by one, so that the replicas must found the cluster.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub founding: bool,
+    #[serde(alias = "founding")]
+    pub bootstrap: bool,
     /// The configuration changes of replicas that restart.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub upgrade: Option<Upgrade>,
@@ -74,7 +75,7 @@ impl Default for Cluster {
             sessions: configuration.clients_max,
             fetch_window: configuration.fetch_window,
             timeouts: TimeoutSpans::of(&configuration.timeouts),
-            founding: false,
+            bootstrap: false,
             upgrade: None,
             removal: None,
             wrong_state: None,
@@ -204,7 +205,7 @@ impl Default for TimeoutSpans {
     }
 }
 
-impl guest::Cluster for Cluster {
+impl sut::Cluster for Cluster {
     const ROLES: &'static [&'static str] = &["primary", "backup", "backup1", "busy"];
 
     fn servers(&self) -> u8 {
@@ -281,7 +282,7 @@ impl guest::Cluster for Cluster {
     fn plainer(&self) -> Vec<Self> {
         let default = Self::default();
         let plainer = [
-            Self { founding: false, ..*self },
+            Self { bootstrap: false, ..*self },
             Self { removal: None, ..*self },
             Self { wrong_state: None, ..*self },
             Self { timeouts: default.timeouts, ..*self },

@@ -42,14 +42,14 @@ pub(super) fn is_compared(scenario: &Scenario) -> bool {
         && scenario.cluster.removal.is_none()
         // A replica without room for a checkpoint restarts during the measurement.
         && scenario.cluster.upgrade.is_none_or(|upgrade| upgrade.snapshot_size.is_none())
-        && Keyed::new(scenario.seed, "cost").fate(0, 0).chance(0, COMPARED_PPM)
+        && Keyed::new(scenario.seed, "cost").dice(0, 0).chance(0, COMPARED_PPM)
 }
 
 /// A short run of the same cluster without faults.
 pub(super) fn without_faults(scenario: &Scenario) -> Scenario {
     let mut calm = scenario.clone();
     draw_disks::calm(&mut calm);
-    calm.fates.clear();
+    calm.packet_faults.clear();
     calm.budget = Budget::Nothing;
     if let Some(workload) = &mut calm.workload {
         (workload.requests, workload.load) = (calm.cluster.clients.into(), None);

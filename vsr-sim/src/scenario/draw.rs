@@ -5,7 +5,7 @@
 use super::draw_disks::{self, Size};
 use super::draw_size::Large;
 use super::{Action, Clocks, Cluster, Expect, FORMAT, Overrides, Profile, Scenario, TimeoutSpans};
-use super::{draw_around, draw_degraded, draw_founding, draw_load, draw_newcomers};
+use super::{draw_around, draw_degraded, draw_bootstrap, draw_load, draw_newcomers};
 use super::{draw_slow_return, upgrade};
 use crate::cluster::budget::Budget;
 use crate::cluster::workload::{Mix, Workload};
@@ -16,7 +16,7 @@ use protosim_engine::faults::{
     Fault, Gate, Selector, Step, StepDuration, Swarm, SwarmConfig, Trigger, TriggerTemplate,
     WorldEventName, draw,
 };
-use protosim_engine::guest::Cluster as _;
+use protosim_engine::sut::Cluster as _;
 use protosim_engine::names::{BUSY, NodeNames};
 use protosim_engine::scenario::validate::DURATION_MAX;
 
@@ -26,7 +26,7 @@ pub fn scenario(seed: Seed, overrides: &Overrides) -> Scenario {
     match overrides.profile {
         Profile::Around => draw_around::scenario(seed, overrides),
         Profile::Degraded => draw_degraded::scenario(seed, overrides),
-        Profile::Swarm => draw_founding::apply(ordinary(seed, overrides)),
+        Profile::Swarm => draw_bootstrap::apply(ordinary(seed, overrides)),
         Profile::Calm | Profile::HarshDisk | Profile::HarshDiskBeyond => ordinary(seed, overrides),
     }
 }
@@ -85,7 +85,8 @@ pub(super) fn ordinary(seed: Seed, overrides: &Overrides) -> Scenario {
     let mut scenario = Scenario {
         format: FORMAT,
         title: String::new(),
-        story: Vec::new(),
+        description: Vec::new(),
+        catches: Vec::new(),
         seed,
         shrunk_from: None,
         redraw: None,
@@ -97,7 +98,7 @@ pub(super) fn ordinary(seed: Seed, overrides: &Overrides) -> Scenario {
         clock: draw_clocks(&mut seed.stream("clock"), swarm.uptime),
         workload: Some(workload),
         steps,
-        fates: Vec::new(),
+        packet_faults: Vec::new(),
         expect: Expect::default(),
     };
     draw_disks::apply(&mut scenario, overrides.profile, size);

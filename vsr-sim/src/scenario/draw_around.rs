@@ -106,14 +106,14 @@ fn join(
         Workload { think_max: usual.think_max.max(pause), ..usual }
     };
     // Without one of its members, a cluster may not survive corruption on another.
-    let budget = match (cluster.removal.is_some() || cluster.founding, drawn.budget) {
+    let budget = match (cluster.removal.is_some() || cluster.bootstrap, drawn.budget) {
         (true, _) => Budget::Nothing,
         (false, Budget::ByHand) => draw_disks::draw_budget(stream),
         (false, budget) => budget,
     };
-    let (workload, fates) = (Some(workload), kept.fates.clone());
+    let (workload, packet_faults) = (Some(workload), kept.packet_faults.clone());
     let expect = Expect { may_skip_requests: true, ..Expect::default() };
-    Scenario { cluster, workload, budget, duration, steps, fates, expect, ..drawn }
+    Scenario { cluster, workload, budget, duration, steps, packet_faults, expect, ..drawn }
 }
 
 /// The cluster of `kept` with the clients of `drawn`. Timeouts, links and disks fit together, so

@@ -222,7 +222,7 @@ mod tests {
             alone += u32::from(!harsh.steps.starts_with(&swarm.steps));
             harsh.steps.clone_from(&swarm.steps);
             (harsh.budget, harsh.disk) = (swarm.budget, swarm.disk);
-            (harsh.workload, harsh.cluster.founding) = (swarm.workload, swarm.cluster.founding);
+            (harsh.workload, harsh.cluster.bootstrap) = (swarm.workload, swarm.cluster.bootstrap);
             assert_eq!(harsh, swarm);
         }
         assert!((200..360).contains(&compared) && alone > 30, "{compared} {alone}");

@@ -147,7 +147,7 @@ fn crashes_if_healthy(scenario: &Scenario) -> Option<u64> {
     };
     let is_healthy = is_tolerated
         && cluster.wrong_state.is_none()
-        && scenario.fates.is_empty()
+        && scenario.packet_faults.is_empty()
         && network.loss_ppm == 0
         && network.tail_ppm == 0
         && disk.tail_ppm == 0

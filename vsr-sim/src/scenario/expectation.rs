@@ -13,7 +13,7 @@ use crate::cluster::selector::Roles;
 use protosim_engine::engine::{NodeIndex, NodeSet, NodeState};
 use protosim_engine::faults::{Selector, TriggerContext};
 use protosim_engine::format::counted;
-use protosim_engine::guest;
+use protosim_engine::sut;
 use protosim_engine::names::Party;
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
@@ -152,7 +152,7 @@ impl Expectation {
     }
 }
 
-impl guest::Expectation for Expectation {
+impl sut::Expectation for Expectation {
     fn nodes(&self) -> Option<&Selector> {
         self.nodes.as_ref()
     }

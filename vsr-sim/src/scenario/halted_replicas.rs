@@ -104,10 +104,10 @@ impl Run<'_> {
     ///
     /// A replica that is joining or leaving the cluster does not count. If it is healed with the
     /// others, it must finish joining. It is needed if there are not enough others, and otherwise
-    /// `heals_guests` decides.
-    pub(super) fn core_of(&self, order: &[NodeIndex], size: usize, heals_guests: bool) -> NodeSet {
+    /// `heals_learners` decides.
+    pub(super) fn core_of(&self, order: &[NodeIndex], size: usize, heals_learners: bool) -> NodeSet {
         let whole = order.iter().copied().filter(|node| !self.is_out(*node));
-        let (guests, members): (Vec<_>, Vec<_>) =
+        let (learners, members): (Vec<_>, Vec<_>) =
             whole.partition(|node| self.is_joining(*node) || self.is_leaving(*node));
         let mut core: NodeSet = members.iter().take(size).copied().collect();
         for node in members.iter().skip(size) {
@@ -117,7 +117,7 @@ impl Run<'_> {
             core.insert(*node);
         }
         let is_enough = members.len() >= size && self.can_make_progress(core);
-        if heals_guests || !is_enough { core.union(guests.into_iter().collect()) } else { core }
+        if heals_learners || !is_enough { core.union(learners.into_iter().collect()) } else { core }
     }
 
     /// Whether an operator removes the replica now, or may do so in the next phases.

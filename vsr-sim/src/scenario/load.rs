@@ -331,7 +331,7 @@ impl Run<'_> {
 mod tests {
     use crate::scenario::parse;
     use crate::scenario::run::Runner;
-    use protosim_engine::guest::Runner as _;
+    use protosim_engine::sut::Runner as _;
     use protosim_engine::run::{Outcome, Verdict};
 
     /// A run of three replicas and two clients with this lasting failure.

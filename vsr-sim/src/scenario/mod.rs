@@ -7,7 +7,7 @@ pub mod draw;
 mod draw_around;
 mod draw_degraded;
 mod draw_disks;
-mod draw_founding;
+mod draw_bootstrap;
 mod draw_load;
 mod draw_newcomers;
 mod draw_replacement;

@@ -103,7 +103,7 @@ impl<'a> Run<'a> {
         let keyed = Keyed::new(self.driver.scenario.seed, "outside");
         let (mut deaf, mut mute) = (NodeSet::EMPTY, NodeSet::EMPTY);
         for node in outside.iter() {
-            match keyed.fate(u64::from(node.number()), 0).up_to(0, 3) {
+            match keyed.dice(u64::from(node.number()), 0).up_to(0, 3) {
                 0 => deaf.insert(node),
                 1 => mute.insert(node),
                 _ => {}

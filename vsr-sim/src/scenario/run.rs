@@ -7,13 +7,13 @@ use super::comparison::{self, Comparison, Cost};
 use super::phases::Run;
 use super::{Scenario, Watched, efficiency};
 use crate::cluster::budget;
-use crate::cluster::founding::FIRST_DISKS;
+use crate::cluster::bootstrap::FIRST_DISKS;
 use crate::cluster::monitor::Monitor;
 use crate::cluster::node::{Blueprint, node_of};
 use crate::cluster::replica::zone_of;
 use crate::cluster::service::AnyService;
 use protosim_engine::engine::World;
-use protosim_engine::guest;
+use protosim_engine::sut;
 use protosim_engine::run::panics::{self, RunGuard};
 use protosim_engine::run::watchdog::Watchdog;
 use protosim_engine::run::{Controls, Outcome, Verdict, Watch, prepare, setup};
@@ -59,7 +59,7 @@ pub struct Runner {
     cost: Option<Cost>,
 }
 
-impl guest::Runner<Vsr> for Runner {
+impl sut::Runner<Vsr> for Runner {
     fn new(service: &AnyService) -> Self {
         Self { service: service.clone(), ..Self::default() }
     }
@@ -116,7 +116,7 @@ impl Runner {
             return Comparison::None;
         }
         let service = &self.service;
-        let twin = self.twin.get_or_insert_with(|| Box::new(guest::Runner::new(service)));
+        let twin = self.twin.get_or_insert_with(|| Box::new(sut::Runner::new(service)));
         twin.comparison = Comparison::Measure;
         twin.run_once(&comparison::without_faults(scenario), Watch::default(), None);
         twin.cost.take().map_or(Comparison::None, Comparison::With)
@@ -158,7 +158,7 @@ impl Runner {
         let blueprint = Blueprint {
             configuration,
             configuration_after_restart: scenario.cluster.configuration_after_restart(),
-            is_founding: scenario.cluster.founding,
+            bootstraps: scenario.cluster.bootstrap,
             removal: scenario.cluster.removal,
             wrong_state: scenario.cluster.wrong_state,
             service: self.service.clone(),
@@ -200,10 +200,10 @@ impl Runner {
     }
 
     fn format_disks(&mut self, world: &mut Watched) {
-        let Blueprint { configuration, is_founding, .. } = *world.blueprint();
+        let Blueprint { configuration, bootstraps, .. } = *world.blueprint();
         for replica in configuration.replicas() {
             let (disk, effects) = (FIRST_DISKS[replica.index()], &mut self.effects);
-            let formatted = if is_founding {
+            let formatted = if bootstraps {
                 vsr_core::format(&configuration, replica, disk, &[], &[], effects)
             } else {
                 vsr_core::format_together(&configuration, replica, &FIRST_DISKS, &[], &[], effects)
@@ -225,7 +225,7 @@ impl Runner {
 mod tests {
     use vsr_core::number::OpNumber;
 
-    use protosim_engine::guest::Runner as _;
+    use protosim_engine::sut::Runner as _;
 
     use super::*;
     use crate::scenario::draw;

@@ -18,9 +18,9 @@ const REMEDY: &str = "which no cluster survives. Add a budget, such as \"budget\
 pub(crate) fn validate(scenario: &Scenario, validation: &mut Validation<'_>) {
     let is_minority =
         matches!(scenario.budget, Budget::Minority | Budget::Scattered | Budget::Wiped);
-    if scenario.cluster.founding && is_minority {
+    if scenario.cluster.bootstrap && is_minority {
         let message = "this budget needs all replicas as members, but a cluster may be founded \
-                       without some. Remove `founding`, or use \"budget\": \"nothing\"";
+                       without some. Remove `bootstrap`, or use \"budget\": \"nothing\"";
         validation.refuse(&Path::default().field("budget"), message.to_owned());
     }
     if !scenario.budget.is_by_hand() {
@@ -75,10 +75,10 @@ mod tests {
     use crate::scenario::parse;
 
     #[test]
-    fn founding_is_refused_with_corruption_on_a_minority() {
+    fn bootstrap_is_refused_with_corruption_on_a_minority() {
         for (budget, is_valid) in [("nothing", true), ("scattered", false)] {
             let text = format!(
-                r#"{{"format": 1, "cluster": {{"founding": true}}, "budget": "{budget}"}}"#
+                r#"{{"format": 1, "cluster": {{"bootstrap": true}}, "budget": "{budget}"}}"#
             );
             assert_eq!(parse(&text).is_ok(), is_valid, "{budget}");
         }

@@ -1,4 +1,4 @@
-//! Tests of the simulator through its first guest.
+//! Tests of the simulator through VSR.
 
 mod action;
 mod history;

@@ -1,37 +1,37 @@
 //! Packet faults in scenario files.
 
 use protosim_engine::engine::{Kinds, PacketFault, Seed, Span};
-use protosim_engine::guest::Runner as _;
+use protosim_engine::sut::Runner as _;
 use protosim_engine::names::NodeNames;
-use protosim_engine::scenario::NamedFate;
+use protosim_engine::scenario::NamedPacketFault;
 
 use crate::cluster::Node;
 use crate::scenario::run::Runner;
 use crate::scenario::{Overrides, draw, file, parse};
 
-fn read(text: &str) -> Result<NamedFate, String> {
-    let whole = format!("{{\"format\":1,\"fates\":[{text}]}}");
-    parse(&whole).map(|mut scenario| scenario.fates.remove(0)).map_err(|error| error.to_string())
+fn read(text: &str) -> Result<NamedPacketFault, String> {
+    let whole = format!("{{\"format\":1,\"packet_faults\":[{text}]}}");
+    parse(&whole).map(|mut scenario| scenario.packet_faults.remove(0)).map_err(|error| error.to_string())
 }
 
 #[test]
 fn packet_fault_survives_a_file() {
-    let text = r#"{"from":"r0","to":"c1","kind":"Reply","identity":7,"nth":2,"fate":{"late":{"by":"3ms"}}}"#;
-    let fate = read(text).unwrap();
-    assert_eq!(fate.fate, PacketFault::Late { by: Span::from_ms(3) });
-    assert_eq!(serde_json::to_string(&fate).unwrap(), text);
+    let text = r#"{"from":"r0","to":"c1","kind":"Reply","identity":7,"nth":2,"fault":{"late":{"by":"3ms"}}}"#;
+    let fault = read(text).unwrap();
+    assert_eq!(fault.fault, PacketFault::Late { by: Span::from_ms(3) });
+    assert_eq!(serde_json::to_string(&fault).unwrap(), text);
     let names = NodeNames { servers: 3, clients: 2, roles: &[] };
     let kinds = Kinds::of::<Node>();
-    let packet = fate.packet(names, kinds).unwrap();
-    assert_eq!(NamedFate::of(names, kinds, &packet, fate.fate), fate);
-    assert_eq!(fate.packet(NodeNames { clients: 1, ..names }, kinds), None);
+    let packet = fault.packet(names, kinds).unwrap();
+    assert_eq!(NamedPacketFault::of(names, kinds, &packet, fault.fault), fault);
+    assert_eq!(fault.packet(NodeNames { clients: 1, ..names }, kinds), None);
     for (text, words) in [
         (
-            r#"{"from":"all","to":"r1","kind":"Reply","identity":7,"fate":"lost"}"#,
+            r#"{"from":"all","to":"r1","kind":"Reply","identity":7,"fault":"lost"}"#,
             "names no single node",
         ),
-        (r#"{"from":"r0","to":"r1","kind":"Answer","identity":7,"fate":"lost"}"#, "unknown kind"),
-        (r#"{"from":"r0","to":"r1","kind":"Reply","identity":7,"fate":"eaten"}"#, "eaten"),
+        (r#"{"from":"r0","to":"r1","kind":"Answer","identity":7,"fault":"lost"}"#, "unknown kind"),
+        (r#"{"from":"r0","to":"r1","kind":"Reply","identity":7,"fault":"eaten"}"#, "eaten"),
     ] {
         let error = read(text).unwrap_err();
         assert!(error.contains(words), "{error}");
@@ -42,16 +42,16 @@ fn packet_fault_survives_a_file() {
 #[test]
 fn recorded_packet_faults_replace_rates() {
     let mut runner: Runner = Runner::default();
-    let mut fates = 0;
+    let mut packet_faults = 0;
     for number in 0..40 {
         let mut scenario = draw::scenario(Seed::new(number), &Overrides::default());
         let (outcome, recorded) = runner.run_recorded(&scenario);
-        fates += recorded.len();
+        packet_faults += recorded.len();
         scenario.decide(Kinds::of::<Node>(), recorded);
         assert_eq!(scenario.network.loss_ppm, 0);
         let written = file::text_of(&scenario);
         let written = parse(&written).unwrap();
         assert_eq!(runner.run(&written).trace_hash, outcome.trace_hash, "seed {number}");
     }
-    assert!(fates > 1_000, "{fates}");
+    assert!(packet_faults > 1_000, "{packet_faults}");
 }

@@ -1,7 +1,7 @@
 //! Recordings of runs, and the first difference between two of them.
 
 use protosim_engine::engine::{Seed, Time};
-use protosim_engine::guest::Runner as _;
+use protosim_engine::sut::Runner as _;
 use protosim_engine::search::recording::{Divergence, EventHash, Recorder, Recording};
 
 use crate::scenario::run::Runner;

@@ -154,7 +154,7 @@ fn missing_nodes_are_refused() {
         "no `r3`",
     );
     refuse(
-        "{ \"format\": 1, \"fates\": [{ \"from\": \"r0\", \"to\": ^\"c9\", \"kind\": \"Reply\", \"identity\": 1, \"fate\": \"lost\" }] }",
+        "{ \"format\": 1, \"packet_faults\": [{ \"from\": \"r0\", \"to\": ^\"c9\", \"kind\": \"Reply\", \"identity\": 1, \"fault\": \"lost\" }] }",
         "no `c9`",
     );
     refuse(

@@ -41,7 +41,7 @@ fn keeps_only_the_crash_that_matters() {
     let finding = one.outcome.finding().unwrap();
     assert_eq!(finding.property, "expectation");
     assert!(one.scenario.title.ends_with("r1 is down"), "{}", one.scenario.title);
-    assert!(one.scenario.story.iter().any(|line| line.contains("r1 crashes")));
+    assert!(one.scenario.description.iter().any(|line| line.contains("r1 crashes")));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use crate::scenario::parse;
 use crate::scenario::run::Runner;
-use protosim_engine::guest::Runner as _;
+use protosim_engine::sut::Runner as _;
 use protosim_engine::run::{Outcome, Verdict};
 
 /// A scenario with three replicas and two clients without a workload.

@@ -1,6 +1,6 @@
 //! The trace of a hand-written scenario.
 
-use protosim_engine::guest::Runner as _;
+use protosim_engine::sut::Runner as _;
 use protosim_engine::report::transcript::Transcript;
 
 use crate::scenario::parse;

@@ -22,7 +22,7 @@ use crate::report::summary::{Failure, Regressions, Summary, Unmet};
 use crate::report::text::{self, FailureContext, SweepContext};
 use crate::run::{Outcome, Verdict};
 use crate::scenario::{Scenario, file};
-use crate::search::artefacts::{self, Folder, REPORT, SCENARIO, SHRUNK, SUMMARY};
+use crate::search::artefacts::{self, Directory, REPORT, SCENARIO, SHRUNK, SUMMARY};
 use crate::search::shards::Results;
 use crate::search::shrink::Budget;
 use crate::system::System;
@@ -79,8 +79,8 @@ pub(super) struct Conclusion<'a> {
 }
 
 impl Conclusion<'_> {
-    /// Reports the results, and writes them to `folder`. Returns the exit code.
-    pub(super) fn conclude(&self, folder: Option<&Folder>) -> Result<u8, CliError> {
+    /// Reports the results, and writes them to `directory`. Returns the exit code.
+    pub(super) fn conclude(&self, directory: Option<&Directory>) -> Result<u8, CliError> {
         let Self { kind, results, known, args, jobs, .. } = *self;
         let summary = results.summary();
         let (wall_ns, cpu_ns) = results.times();
@@ -92,7 +92,7 @@ impl Conclusion<'_> {
         if let Some(seed) = self.nondeterministic {
             say(&format!("seed {seed} gave two different runs"));
         }
-        let found = self.explain_all(&summary, folder);
+        let found = self.explain_all(&summary, directory);
         let context = SweepContext {
             wall_ns,
             jobs: if kind == MERGE { 0 } else { jobs },
@@ -133,10 +133,10 @@ impl Conclusion<'_> {
         if args.format == Format::Json {
             print_record(&record)?;
         }
-        let written = folder.map_or(Ok(()), |folder| {
-            folder.write(REPORT, &page)?;
-            folder.write("junit.xml", &tests)?;
-            folder.write_record(SUMMARY, &record)
+        let written = directory.map_or(Ok(()), |directory| {
+            directory.write(REPORT, &page)?;
+            directory.write("junit.xml", &tests)?;
+            directory.write_record(SUMMARY, &record)
         });
         warn_of(written);
         Ok(exit_code)
@@ -160,7 +160,7 @@ impl Conclusion<'_> {
     }
 
     /// Explains the failures of each signature. The most frequent ones come first.
-    fn explain_all(&self, summary: &Summary, folder: Option<&Folder>) -> Vec<Found> {
+    fn explain_all(&self, summary: &Summary, directory: Option<&Directory>) -> Vec<Found> {
         let mut groups: Vec<(u64, &Failure)> =
             summary.failures.iter().map(|(signature, kept)| (*signature, &kept[0])).collect();
         let seeds = |signature| summary.failures_by_signature[&signature];
@@ -180,22 +180,22 @@ impl Conclusion<'_> {
             let is_reported = record.known.is_none() && reports < REPORTS_MAX;
             reports += usize::from(is_reported);
             let report = is_reported.then(|| {
-                let FailureReport { text, message, explained } = self.explain(failure, folder);
+                let FailureReport { text, message, explained } = self.explain(failure, directory);
                 (record.message, record.explained) = (message, Some(explained));
                 text
             });
-            record.shrunk = folder.and_then(|folder| {
-                let shrunk = artefacts::shrunk_failure(folder.path(), group)?.join(SHRUNK);
-                Some(text::path(shrunk.strip_prefix(folder.path()).ok()?))
+            record.shrunk = directory.and_then(|directory| {
+                let shrunk = artefacts::shrunk_failure(directory.path(), group)?.join(SHRUNK);
+                Some(text::path(shrunk.strip_prefix(directory.path()).ok()?))
             });
             Found { record, report }
         });
         found.collect()
     }
 
-    /// The report of a failure. Shrinks it, unless the folder has a shrunk scenario of its
+    /// The report of a failure. Shrinks it, unless the directory has a shrunk scenario of its
     /// signature.
-    fn explain(&self, failure: &Failure, folder: Option<&Folder>) -> FailureReport {
+    fn explain(&self, failure: &Failure, directory: Option<&Directory>) -> FailureReport {
         let by_seed = format!(
             "{} run --seed {}{}",
             self.system.names().command,
@@ -203,13 +203,13 @@ impl Conclusion<'_> {
             failure.flags
         );
         let signature = failure.finding.signature();
-        let shrunk = folder.and_then(|folder| artefacts::shrunk_failure(folder.path(), signature));
+        let shrunk = directory.and_then(|directory| artefacts::shrunk_failure(directory.path(), signature));
         if let Some(path) = shrunk.map(|path| path.join(SHRUNK))
             && let Ok(scenario) = file::read(&path, self.system)
         {
             return self.describe(failure, &scenario, &path, by_seed);
         }
-        let kept = folder.map(|folder| artefacts::failure_folder(folder, failure));
+        let kept = directory.map(|directory| artefacts::directory_in_sweep(directory, failure));
         let read = |kept: &PathBuf| file::read(&kept.join(SCENARIO), self.system).ok();
         let Some((scenario, kept)) = kept.and_then(|kept| Some((read(&kept)?, kept))) else {
             return self.undocumented(failure, by_seed);

@@ -25,7 +25,7 @@ use crate::report::text::{self, FailureContext};
 use crate::run::{Outcome, Verdict};
 use crate::scenario::file::{self, write_atomically};
 use crate::scenario::{Overrides, Scenario};
-use crate::search::artefacts::{self, Evidence, Folder, SUMMARY};
+use crate::search::artefacts::{self, Evidence, Directory, SUMMARY};
 use crate::search::explore::{ExplorePlan, Explored, base, drawn_bases, explore, stages};
 use crate::search::moments::Places;
 use crate::search::shards::build_of;
@@ -34,7 +34,7 @@ use crate::system::System;
 /// How often the progress is saved and reported, in nanoseconds.
 const PROGRESS_NS: u64 = 10_000_000_000;
 
-/// The file in the folder of the exploration from which it can continue.
+/// The file in the directory of the exploration from which it can continue.
 const PROGRESS: &str = "progress.json";
 
 /// The base runs, and the faults to try.
@@ -75,10 +75,10 @@ pub(super) struct ExploreArgs {
     /// A list of known failures: a signature and a reason in each line. They are ignored.
     #[arg(long, value_name = "FILE")]
     known: Option<PathBuf>,
-    /// The folder for the files of the exploration. A new folder below `target` if left out.
+    /// The directory for the files of the exploration. A new directory below `target` if left out.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
-    /// Continue the exploration in the folder of `--out`, if one has begun there.
+    /// Continue the exploration in the directory of `--out`, if one has begun there.
     #[arg(long, requires = "out")]
     resume: bool,
     /// The output format.
@@ -128,15 +128,15 @@ pub(super) fn run(args: &ExploreArgs, system: &System) -> Result<u8, CliError> {
         Some(path) if args.resume => read_progress(&path, identity)?,
         Some(path) => {
             let path = text::path(&path);
-            let message = format!("{path} exists: add --resume, or choose a new folder");
+            let message = format!("{path} exists: add --resume, or choose a new directory");
             return Err(CliError::Usage(message));
         }
         None => Progress { identity, ..Progress::default() },
     };
     let known = known::read(args.known.as_deref())?;
     interrupt::listen()?;
-    let mut folder = Folder::create(system, args.out.as_deref(), &date(), "explore")?;
-    folder.note(&EventRecord::begun(command_line(system)))?;
+    let mut directory = Directory::create(system, args.out.as_deref(), &date(), "explore")?;
+    directory.note(&EventRecord::begun(command_line(system)))?;
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let plan = ExplorePlan {
         faults_max: args.faults,
@@ -149,7 +149,7 @@ pub(super) fn run(args: &ExploreArgs, system: &System) -> Result<u8, CliError> {
         args,
         system,
         known,
-        folder: folder.path().to_owned(),
+        directory: directory.path().to_owned(),
         finished: BTreeMap::new(),
         saved_at: 0,
         progress,
@@ -180,7 +180,7 @@ pub(super) fn run(args: &ExploreArgs, system: &System) -> Result<u8, CliError> {
         failures: &progress.failures,
         wall_ns,
     };
-    folder.write_record(SUMMARY, &record)?;
+    directory.write_record(SUMMARY, &record)?;
     match args.format {
         Format::Json => print_record(&record)?,
         Format::Human => print(&text_of(&record, args.known.is_some()))?,
@@ -226,7 +226,7 @@ struct Explorer<'a> {
     args: &'a ExploreArgs,
     system: &'a System,
     known: Known,
-    folder: PathBuf,
+    directory: PathBuf,
     /// The finished schedules from `progress.done` on: their stages, and whether they have no
     /// verdict.
     finished: BTreeMap<u64, (usize, bool)>,
@@ -278,11 +278,11 @@ impl Explorer<'_> {
     fn report(&mut self, scenario: &Scenario, outcome: &Outcome) {
         let Some(finding) = outcome.finding() else { return };
         let evidence = Evidence::collect(self.system, scenario, outcome);
-        let folder = artefacts::failure_directory(&self.folder, scenario, finding, "");
-        let kept = Some(artefacts::kept_at(&folder));
+        let directory = artefacts::failure_directory(&self.directory, scenario, finding, "");
+        let kept = Some(artefacts::kept_at(&directory));
         let explanation = Explanation::of(self.system, scenario, outcome);
         let mut context = FailureContext { explanation, by_seed: None, kept };
-        if let Err(error) = evidence.write(&folder, scenario, &context) {
+        if let Err(error) = evidence.write(&directory, scenario, &context) {
             context.kept = None;
             self.error.get_or_insert(error);
         }
@@ -294,7 +294,7 @@ impl Explorer<'_> {
 
     fn save(&mut self) {
         let text = serde_json::to_string_pretty(&self.progress).expect("numbers and texts");
-        if let Err(error) = write_atomically(&self.folder.join(PROGRESS), text.as_bytes()) {
+        if let Err(error) = write_atomically(&self.directory.join(PROGRESS), text.as_bytes()) {
             self.error.get_or_insert(error);
         }
     }

@@ -11,7 +11,7 @@ use crate::report::json::EventRecord;
 use crate::report::summary::{SEEDS_PER_SIGNATURE, Summary};
 use crate::report::text::FailureContext;
 use crate::run::Outcome;
-use crate::search::artefacts::{self, Evidence, FAILURES, Folder, SHRUNK};
+use crate::search::artefacts::{self, Evidence, FAILURES, Directory, SHRUNK};
 use crate::search::settings::Settings;
 use crate::search::shards::{RESULTS, Results};
 use crate::system::System;
@@ -32,9 +32,9 @@ pub(super) enum SweepEvent {
 pub(super) struct FailureWriter {
     system: System,
     /// `None` if it cannot be created.
-    folder: Option<Folder>,
+    directory: Option<Directory>,
     settings: Settings,
-    /// The shortest failures of each signature, and their folders.
+    /// The shortest failures of each signature, and their directories.
     failures: BTreeMap<u64, BTreeMap<(u64, u64), Option<PathBuf>>>,
     /// A seed whose second run differed from the first one.
     pub(super) nondeterministic: Option<u64>,
@@ -43,35 +43,35 @@ pub(super) struct FailureWriter {
 }
 
 impl FailureWriter {
-    /// A writer to `folder`, which already has the failures in `earlier`.
+    /// A writer to `directory`, which already has the failures in `earlier`.
     pub(super) fn new(
-        folder: io::Result<Folder>,
+        directory: io::Result<Directory>,
         system: &System,
         settings: Settings,
         earlier: &Summary,
     ) -> Self {
-        let (folder, error) = match folder {
-            Ok(folder) => (Some(folder), None),
+        let (directory, error) = match directory {
+            Ok(directory) => (Some(directory), None),
             Err(error) => (None, Some(error)),
         };
         let mut failures = BTreeMap::<u64, BTreeMap<_, _>>::new();
         for failure in earlier.failures.values().flatten() {
-            let path = folder.as_ref().map(|folder| artefacts::failure_folder(folder, failure));
+            let path = directory.as_ref().map(|directory| artefacts::directory_in_sweep(directory, failure));
             let rank = (failure.events, failure.seed.number());
             failures.entry(failure.finding.signature()).or_default().insert(rank, path);
         }
         let system = system.clone();
-        Self { system, folder, settings, failures, nondeterministic: None, error }
+        Self { system, directory, settings, failures, nondeterministic: None, error }
     }
 
     /// Removes the failures that a killed process has written after its last results. The sweep
     /// will find them again.
     pub(super) fn remove_unlisted(&mut self) {
-        let Some(folder) = &self.folder else { return };
+        let Some(directory) = &self.directory else { return };
         let is_listed = |path: &PathBuf| {
             self.failures.values().flat_map(BTreeMap::values).flatten().any(|kept| kept == path)
         };
-        let failures = fs::read_dir(folder.path().join(FAILURES)).into_iter().flatten();
+        let failures = fs::read_dir(directory.path().join(FAILURES)).into_iter().flatten();
         let paths = failures.filter_map(|entry| Some(entry.ok()?.path()));
         let removed = paths
             .filter(|path| !is_listed(path) && !path.join(SHRUNK).exists())
@@ -96,16 +96,16 @@ impl FailureWriter {
         self
     }
 
-    /// Appends a record to the folder of the sweep.
+    /// Appends a record to the directory of the sweep.
     pub(super) fn note(&mut self, record: &EventRecord) {
-        let noted = self.folder.as_mut().map_or(Ok(()), |folder| folder.note(record));
+        let noted = self.directory.as_mut().map_or(Ok(()), |directory| directory.note(record));
         self.remember(noted);
     }
 
     /// Writes the results, from which the sweep can be resumed.
     pub(super) fn write_results(&mut self, results: &Results) {
-        let write = |folder: &Folder| folder.write_record(RESULTS, results);
-        let written = self.folder.as_ref().map_or(Ok(()), write);
+        let write = |directory: &Directory| directory.write_record(RESULTS, results);
+        let written = self.directory.as_ref().map_or(Ok(()), write);
         self.remember(written);
     }
 
@@ -129,8 +129,8 @@ impl FailureWriter {
         if !evidence.is_same(outcome) {
             self.nondeterministic = self.nondeterministic.or(Some(rank.1));
         }
-        let path = self.folder.as_ref().map(|folder| {
-            artefacts::failure_directory(folder.path(), &scenario, finding, &overrides.flags())
+        let path = self.directory.as_ref().map(|directory| {
+            artefacts::failure_directory(directory.path(), &scenario, finding, &overrides.flags())
         });
         let written = path.as_ref().map_or(Ok(()), |path| {
             let context = FailureContext {
@@ -151,8 +151,8 @@ impl FailureWriter {
         self.remember(written.and(removed));
     }
 
-    /// The folder of the sweep, and the first error of the file system.
-    pub(super) fn into_parts(self) -> (Option<Folder>, Option<io::Error>) {
-        (self.folder, self.error)
+    /// The directory of the sweep, and the first error of the file system.
+    pub(super) fn into_parts(self) -> (Option<Directory>, Option<io::Error>) {
+        (self.directory, self.error)
     }
 }

@@ -12,7 +12,7 @@ use super::{CliError, NONDETERMINISM, command_line, date, interrupt, known, say}
 use crate::command::argument;
 use crate::report::json::EventRecord;
 use crate::report::text;
-use crate::search::artefacts::{self, Folder, README, REPORT, SCENARIO};
+use crate::search::artefacts::{self, Directory, README, REPORT, SCENARIO};
 use crate::search::shards::{RESULTS, Results, ResultsError};
 use crate::system::System;
 
@@ -23,11 +23,11 @@ use crate::system::System;
 /// absent or incomplete.
 #[derive(Debug, Args)]
 pub(super) struct MergeArgs {
-    /// The folders of the sweeps, or of earlier results of `merge`.
+    /// The directories of the sweeps, or of earlier results of `merge`.
     #[arg(value_name = "DIR", required = true)]
-    folders: Vec<PathBuf>,
-    /// The folder for the result, which may be one of the others. A new folder below `target` if
-    /// left out.
+    directories: Vec<PathBuf>,
+    /// The directory for the result, which may be one of the others. A new directory below `target`
+    /// if left out.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     #[command(flatten)]
@@ -39,15 +39,15 @@ pub(super) fn run(args: &MergeArgs, system: &System) -> Result<u8, CliError> {
     let known = known::read(args.conclusion.known.as_deref())?;
     if let Some(out) = &args.out
         && out.join(RESULTS).exists()
-        && !args.folders.contains(out)
+        && !args.directories.contains(out)
     {
         let out = text::path(out);
-        let words = format!("{out} has other results: merge it too, or choose a new folder");
+        let words = format!("{out} has other results: merge it too, or choose a new directory");
         return Err(CliError::Usage(words));
     }
     let mut shards = Vec::new();
-    for folder in &args.folders {
-        let results = Results::read(folder).map_err(|error| CliError::Usage(error.to_string()))?;
+    for directory in &args.directories {
+        let results = Results::read(directory).map_err(|error| CliError::Usage(error.to_string()))?;
         shards.extend(results.shards);
     }
     let results = match Results::join(shards) {
@@ -58,10 +58,10 @@ pub(super) fn run(args: &MergeArgs, system: &System) -> Result<u8, CliError> {
         joined => joined?,
     };
     interrupt::listen()?;
-    let mut folder = Folder::create(system, args.out.as_deref(), &date(), MERGE)?;
-    folder.note(&EventRecord::begun(command_line(system)))?;
-    warn_of(collect_failures(&results, &args.folders, &folder));
-    folder.write_record(RESULTS, &results)?;
+    let mut directory = Directory::create(system, args.out.as_deref(), &date(), MERGE)?;
+    directory.note(&EventRecord::begun(command_line(system)))?;
+    warn_of(collect_failures(&results, &args.directories, &directory));
+    directory.write_record(RESULTS, &results)?;
     let conclusion = Conclusion {
         kind: MERGE,
         system,
@@ -72,18 +72,18 @@ pub(super) fn run(args: &MergeArgs, system: &System) -> Result<u8, CliError> {
         jobs: thread::available_parallelism().map_or(1, usize::from),
         nondeterministic: None,
     };
-    conclusion.conclude(Some(&folder))
+    conclusion.conclude(Some(&directory))
 }
 
 /// Copies the shortest failures of each signature, and a failure that is already shrunk.
-fn collect_failures(results: &Results, from: &[PathBuf], to: &Folder) -> io::Result<()> {
+fn collect_failures(results: &Results, from: &[PathBuf], to: &Directory) -> io::Result<()> {
     for (signature, failures) in results.summary().failures {
         let shrunk = from.iter().find_map(|from| artefacts::shrunk_failure(from, signature));
         if let Some(shrunk) = shrunk {
             copy(&shrunk, to.path())?;
         }
         for failure in failures {
-            let target = artefacts::failure_folder(to, &failure);
+            let target = artefacts::directory_in_sweep(to, &failure);
             let name = target.file_name().unwrap_or_default();
             let kept = from.iter().map(|from| from.join(artefacts::FAILURES).join(name));
             if let Some(kept) = kept.into_iter().find(|kept| kept.join(SCENARIO).is_file()) {
@@ -94,7 +94,7 @@ fn collect_failures(results: &Results, from: &[PathBuf], to: &Folder) -> io::Res
     Ok(())
 }
 
-/// Copies the folder of a failure, unless it is already there.
+/// Copies the directory of a failure, unless it is already there.
 fn copy(failure: &Path, to: &Path) -> io::Result<()> {
     let to = to.join(artefacts::FAILURES).join(failure.file_name().unwrap_or_default());
     if to.join(SCENARIO).is_file() {
@@ -105,7 +105,7 @@ fn copy(failure: &Path, to: &Path) -> io::Result<()> {
         let path = entry?.path();
         let name = path.file_name().unwrap_or_default();
         if name == README || name == REPORT {
-            // Their commands name the folder.
+            // Their commands name the directory.
             let text = fs::read_to_string(&path)?;
             fs::write(to.join(name), text.replace(&argument(failure), &argument(&to)))?;
         } else if path.is_file() {

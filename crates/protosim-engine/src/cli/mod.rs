@@ -1,5 +1,5 @@
-//! The command line of a guest. Each subcommand has its own file. Results go to stdout, diagnostics
-//! to stderr.
+//! The command line of a system. Each subcommand has its own file. Results go to stdout,
+//! diagnostics to stderr.
 
 mod check;
 mod color;
@@ -261,7 +261,7 @@ const NONDETERMINISM: u8 = 14;
 #[expect(
     clippy::disallowed_methods,
     clippy::disallowed_types,
-    reason = "folders are named after the time at which they were created"
+    reason = "directories are named after the time at which they were created"
 )]
 fn date() -> String {
     let now = std::time::SystemTime::now();
@@ -284,8 +284,8 @@ fn print(text: &str) -> Result<(), CliError> {
     }
 }
 
-/// Finds the scenario at a path: a file, the folder of a failure, or `latest`. In a folder, it has
-/// one of these `names`.
+/// Finds the scenario at a path: a file, the directory of a failure, or `latest`. In a directory,
+/// it has one of these `names`.
 fn resolve(system: &System, path: &Path, names: &[&str]) -> Result<PathBuf, CliError> {
     artefacts::resolve(system, path, names).map_err(|searched| {
         let searched = text::path(&searched);

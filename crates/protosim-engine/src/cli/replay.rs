@@ -29,12 +29,12 @@ const NOT_JUDGED: u8 = 125;
 
 /// The scenario, and how to judge it.
 ///
-/// The folder of a failure exits with the code of its run. Any other scenario exits with 0 if it
+/// The directory of a failure exits with the code of its run. Any other scenario exits with 0 if it
 /// has the expected result.
 #[derive(Debug, Args)]
 pub(super) struct ReplayArgs {
-    /// A scenario, the folder of a failure, or `latest`. A folder stands for its shrunk scenario if
-    /// it has one.
+    /// A scenario, the directory of a failure, or `latest`. A directory stands for its shrunk
+    /// scenario if it has one.
     #[arg(value_name = "PATH")]
     path: PathBuf,
     /// Print the run as it happens, with a column for each replica.
@@ -198,7 +198,7 @@ struct Replayed<'a> {
 }
 
 impl Replayed<'_> {
-    /// Whether the scenario is in the folder of a failure.
+    /// Whether the scenario is in the directory of a failure.
     fn is_artefact(&self) -> bool {
         self.path.with_file_name(EVENTS).exists()
     }

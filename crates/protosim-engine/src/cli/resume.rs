@@ -14,15 +14,15 @@ use crate::system::System;
 /// The results of a sweep that has begun.
 #[derive(Clone, Debug)]
 pub(super) struct Begun {
-    /// The folder that the user has chosen, or that of the resumed sweep.
-    pub(super) folder: Option<PathBuf>,
+    /// The directory that the user has chosen, or that of the resumed sweep.
+    pub(super) directory: Option<PathBuf>,
     /// The results of earlier builds.
     earlier: Vec<Shard>,
     /// The results of this build.
     pub(super) shard: Shard,
     /// The times of earlier processes of this build.
     times: (u64, u64),
-    /// Whether the folder has the files of an earlier process.
+    /// Whether the directory has the files of an earlier process.
     pub(super) is_resumed: bool,
 }
 
@@ -38,7 +38,7 @@ impl From<ResultsError> for CliError {
 }
 
 impl Begun {
-    /// A sweep over `seeds`, which are a slice of `whole`. `out` is the folder, if the user has
+    /// A sweep over `seeds`, which are a slice of `whole`. `out` is the directory, if the user has
     /// chosen one, and whether to continue an earlier sweep.
     pub(super) fn new(
         (out, is_resumed): (Option<&Path>, bool),
@@ -48,7 +48,7 @@ impl Begun {
         whole: &Range<u64>,
     ) -> Result<Self, CliError> {
         let latest = || std::fs::canonicalize(artefacts::root(system).join(LATEST)).ok();
-        let folder = match out {
+        let directory = match out {
             Some(out) => Some(out.to_owned()),
             None if is_resumed => Some(latest().ok_or_else(nothing_to_resume)?),
             None => None,
@@ -65,20 +65,20 @@ impl Begun {
             summary: Summary::default(),
         };
         let begun = Self {
-            folder: folder.clone(),
+            directory: directory.clone(),
             earlier: Vec::new(),
             shard,
             times: (0, 0),
             is_resumed: false,
         };
-        let Some(folder) = folder else { return Ok(begun) };
-        let has_results = folder.join(RESULTS).exists();
-        let path = text::path(&folder);
+        let Some(directory) = directory else { return Ok(begun) };
+        let has_results = directory.join(RESULTS).exists();
+        let path = text::path(&directory);
         match (has_results, is_resumed) {
-            (true, true) => begun.after(Results::read(&folder)?.shards, &path),
+            (true, true) => begun.after(Results::read(&directory)?.shards, &path),
             (true, false) => Err(CliError::Usage(format!(
                 "{path} has the results of another sweep: add --resume to continue it, or choose a \
-                 new folder"
+                 new directory"
             ))),
             (false, true) if out.is_none() => Err(nothing_to_resume()),
             (false, _) => Ok(begun),

@@ -19,7 +19,7 @@ use crate::report::transcript::Transcript;
 use crate::run::{Finding, Outcome};
 use crate::scenario::Scenario;
 use crate::scenario::file::{self, FileError};
-use crate::search::artefacts::{self, Evidence, Folder, SCENARIO, SUMMARY};
+use crate::search::artefacts::{self, Evidence, Directory, SCENARIO, SUMMARY};
 use crate::search::settings::Settings;
 use crate::system::{Runner, System};
 
@@ -52,7 +52,7 @@ pub(super) struct RunArgs {
     /// The output format.
     #[arg(long, value_name = "FORMAT", default_value = "human")]
     format: Format,
-    /// The folder for the files of a failure. A new folder below `target` if left out.
+    /// The directory for the files of a failure. A new directory below `target` if left out.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
 }
@@ -65,7 +65,8 @@ pub(super) enum TraceDetail {
     /// Every packet and write too.
     Full,
     /// The steps of a scenario and their effects.
-    Story,
+    #[value(alias = "story")]
+    Steps,
 }
 
 impl From<FileError> for CliError {
@@ -206,13 +207,13 @@ impl Failure<'_> {
         let mut context = FailureContext { explanation, by_seed: self.by_seed, kept: None };
         let mut path = None;
         let written =
-            Folder::create(system, args.out.as_deref(), &date(), "run").and_then(|mut folder| {
-                folder.note(&EventRecord::begun(command_line(system)))?;
+            Directory::create(system, args.out.as_deref(), &date(), "run").and_then(|mut directory| {
+                directory.note(&EventRecord::begun(command_line(system)))?;
                 if let Some(record) = EventRecord::of(self.outcome) {
-                    folder.note(&record)?;
+                    directory.note(&record)?;
                 }
                 let place = artefacts::failure_directory(
-                    folder.path(),
+                    directory.path(),
                     self.scenario,
                     self.finding,
                     &self.flags,
@@ -222,7 +223,7 @@ impl Failure<'_> {
                 self.evidence.write(&place, self.scenario, &kept)?;
                 let scenario = text::path(&place.join(SCENARIO));
                 let record = RunRecord::of(self.outcome, wall_ns, Some(scenario.clone()));
-                folder.write_record(SUMMARY, &record)?;
+                directory.write_record(SUMMARY, &record)?;
                 (context, path) = (kept, Some(scenario));
                 Ok(())
             });
@@ -265,12 +266,12 @@ pub(super) fn print_lines(transcript: &Transcript) {
 }
 
 impl TraceDetail {
-    /// A trace to stdout with a column for each server. `None` for [`TraceDetail::Story`].
+    /// A trace to stdout with a column for each server. `None` for [`TraceDetail::Steps`].
     pub(super) fn grid(self, servers: u8) -> Option<Grid> {
         let detail = match self {
             Self::Grid => Detail::Grid,
             Self::Full => Detail::Full,
-            Self::Story => return None,
+            Self::Steps => return None,
         };
         Some(Grid::new(Box::new(io::BufWriter::new(Painted::default())), detail, servers))
     }

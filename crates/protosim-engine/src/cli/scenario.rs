@@ -22,18 +22,18 @@ pub(super) struct ScenarioArgs {
 
 #[derive(Debug, Subcommand)]
 enum ScenarioCommand {
-    /// List the titles of all scenarios in a folder and below it.
+    /// List the titles of all scenarios in a directory and below it.
     List {
-        /// The folder. All scenarios of the protocol if left out.
-        #[arg(value_name = "FOLDER")]
-        folder: Option<PathBuf>,
+        /// The directory. All scenarios of the protocol if left out.
+        #[arg(value_name = "DIR")]
+        directory: Option<PathBuf>,
         /// The output format.
         #[arg(long, value_name = "FORMAT", default_value = "human")]
         format: Format,
     },
     /// Show a scenario in sentences.
     Show {
-        /// The file, the folder of a failure, or `latest`.
+        /// The file, the directory of a failure, or `latest`.
         #[arg(value_name = "PATH")]
         path: PathBuf,
     },
@@ -54,13 +54,13 @@ enum ScenarioCommand {
 /// Runs the command. Returns its exit code.
 pub(super) fn run(args: &ScenarioArgs, system: &System) -> Result<u8, CliError> {
     match &args.command {
-        ScenarioCommand::List { folder, format } => {
+        ScenarioCommand::List { directory, format } => {
             let default = Path::new(system.names().scenarios);
-            if folder.is_none() && !default.is_dir() {
-                say(&format!("no scenarios: there is no folder `{}`", text::path(default)));
+            if directory.is_none() && !default.is_dir() {
+                say(&format!("no scenarios: there is no directory `{}`", text::path(default)));
                 return Ok(0);
             }
-            list(folder.as_deref().unwrap_or(default), *format, system)
+            list(directory.as_deref().unwrap_or(default), *format, system)
         }
         ScenarioCommand::Show { path } => {
             let path = super::resolve(system, path, &[SHRUNK, SCENARIO])?;
@@ -79,8 +79,8 @@ pub(super) fn run(args: &ScenarioArgs, system: &System) -> Result<u8, CliError> 
 }
 
 /// Lists all scenarios. Invalid files are reported, and fail the command.
-fn list(folder: &Path, format: Format, system: &System) -> Result<u8, CliError> {
-    let files = files_in(folder)?;
+fn list(directory: &Path, format: Format, system: &System) -> Result<u8, CliError> {
+    let files = files_in(directory)?;
     let mut code = 0;
     let mut listed = Vec::new();
     for path in files {

@@ -29,7 +29,7 @@ const NOTHING_TO_RUN: u8 = 4;
 /// The exit code is that of the failure, or 4 if the scenario does not fail.
 #[derive(Debug, Args)]
 pub(super) struct ShrinkArgs {
-    /// A scenario, the folder of a failure, or `latest`.
+    /// A scenario, the directory of a failure, or `latest`.
     #[arg(value_name = "PATH")]
     path: PathBuf,
     /// Stop after this time, such as 60s. Usually, a limit of simulated events ends the search much

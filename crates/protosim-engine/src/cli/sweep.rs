@@ -24,7 +24,7 @@ use crate::report::summary::Unmet;
 use crate::report::text::{self, SweepContext};
 use crate::run::{Outcome, Verdict};
 use crate::scenario::Scenario;
-use crate::search::artefacts::Folder;
+use crate::search::artefacts::Directory;
 use crate::search::finished::Finished;
 use crate::search::regressions;
 use crate::search::settings::Settings;
@@ -65,14 +65,14 @@ pub(super) struct SweepArgs {
     max_failures: Option<u64>,
     #[command(flatten)]
     conclusion: ConclusionArgs,
-    /// The folder for the files of the sweep. A new folder below `target` if left out.
+    /// The directory for the files of the sweep. A new directory below `target` if left out.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
-    /// Continue the sweep in the folder `--out`, or the last one, after it was killed or has ended.
-    /// Begins a new one if the folder `--out` has none.
+    /// Continue the sweep in the directory `--out`, or the last one, after it was killed or has
+    /// ended. Begins a new one if the directory `--out` has none.
     #[arg(long)]
     resume: bool,
-    /// The folder of scenarios that are replayed first. Each file holds its expected result. By
+    /// The directory of scenarios that are replayed first. Each file holds its expected result. By
     /// default, these are all scenarios of the protocol.
     #[arg(long, value_name = "DIR")]
     regressions: Option<PathBuf>,
@@ -118,9 +118,9 @@ pub(super) fn run(args: &SweepArgs, system: &System) -> Result<u8, CliError> {
     let scenarios = regressions_of(args, system)?;
     let out = (args.out.as_deref(), args.resume);
     let begun = Begun::new(out, system, args.settings(), &plan.seeds, &whole.0)?;
-    let folder = Folder::create(system, begun.folder.as_deref(), &date(), "sweep");
+    let directory = Directory::create(system, begun.directory.as_deref(), &date(), "sweep");
     let mut writer =
-        FailureWriter::new(folder, system, args.settings(), &begun.results().summary());
+        FailureWriter::new(directory, system, args.settings(), &begun.results().summary());
     if begun.is_resumed {
         writer.remove_unlisted();
     }
@@ -143,7 +143,7 @@ pub(super) fn run(args: &SweepArgs, system: &System) -> Result<u8, CliError> {
     sweeping.begun.shard.regressions = regressions;
     let (begun, writer) = sweeping.sweep(writer);
     let nondeterministic = writer.nondeterministic;
-    let (folder, error) = writer.into_parts();
+    let (directory, error) = writer.into_parts();
     let conclusion = Conclusion {
         kind: "sweep",
         system,
@@ -154,7 +154,7 @@ pub(super) fn run(args: &SweepArgs, system: &System) -> Result<u8, CliError> {
         jobs: args.jobs.map_or(cores, usize::from),
         nondeterministic,
     };
-    let exit_code = conclusion.conclude(folder.as_ref())?;
+    let exit_code = conclusion.conclude(directory.as_ref())?;
     warn_of(error.map_or(Ok(()), Err));
     Ok(exit_code)
 }
@@ -203,15 +203,15 @@ fn regressions_of(
     args: &SweepArgs,
     system: &System,
 ) -> Result<Option<Vec<(PathBuf, Scenario)>>, CliError> {
-    let folder = match &args.regressions {
+    let directory = match &args.regressions {
         _ if args.no_regressions || args.partition.is_some_and(|slice| slice.index > 1) => {
             return Ok(None);
         }
-        Some(folder) => folder,
+        Some(directory) => directory,
         None if Path::new(system.names().scenarios).is_dir() => Path::new(system.names().scenarios),
         None => return Ok(None),
     };
-    let scenarios = regressions::read_all(folder, system);
+    let scenarios = regressions::read_all(directory, system);
     scenarios.map(Some).map_err(|mut errors| errors.swap_remove(0).into())
 }
 

@@ -369,7 +369,7 @@ mod tests {
     /// Compares two runs of one seed. The second has an isolated node, lossy links and a slow disk.
     /// Packets on links without a fault take the same time in both.
     #[test]
-    fn faults_do_not_change_the_fate_of_other_packets() {
+    fn faults_do_not_change_the_outcome_of_other_packets() {
         let arrivals = |with_faults: bool| {
             let mut world = world(harsh(), 50, 3);
             if with_faults {

@@ -8,7 +8,7 @@ use super::node::{Incarnation, NodeIndex, NodeSet};
 use super::nodes::Nodes;
 use super::observer::Observer;
 use super::process::{Process, Zone};
-use super::random::{Fate, Seed};
+use super::random::{Dice, Seed};
 use super::time::{LocalTime, Span, Time, WallTime};
 use super::world::{Counters, NodeState, Scheduled, Setup, World};
 
@@ -185,7 +185,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         is_up
     }
 
-    /// Corrupts a sector of a disk. The fate decides the details.
+    /// Corrupts a sector of a disk. The dice decide the details.
     ///
     /// Returns false if no such sector may be corrupted.
     pub fn corrupt(
@@ -193,9 +193,9 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         (node, zone): (NodeIndex, Zone),
         target: CorruptionTarget,
         corruption: Corruption,
-        fate: Fate,
+        dice: Dice,
     ) -> bool {
-        let is_done = self.disk.corrupt((node, zone), target, corruption, fate);
+        let is_done = self.disk.corrupt((node, zone), target, corruption, dice);
         self.report_incidents();
         is_done
     }
@@ -221,7 +221,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
     /// Lets the disk of a node that is down go back to its last copy.
     ///
     /// Returns false, without an effect, if there is no copy, the node isn't down, its disk may not
-    /// be lost, or the guest does not permit this copy: see [`Process::may_restore`].
+    /// be lost, or the system does not permit this copy: see [`Process::may_restore`].
     pub fn restore_disk(&mut self, node: NodeIndex) -> bool {
         let Some(copy) = self.disk.last_copy(node).cloned() else { return false };
         let is_done = P::may_restore(&self.blueprint, &self.disk, node, &copy) && self.wipe(node);

@@ -444,13 +444,13 @@ impl<P: Process, O: Observer<P>> World<P, O> {
     fn send(&mut self, from: NodeIndex, to: NodeIndex, message: P::Message) {
         assert!(to.number() < self.setup.nodes);
         let info = P::describe(&message);
-        let (packet, fate) = self.network.pack(self.now, (from, to), message, info);
+        let (packet, dice) = self.network.pack(self.now, (from, to), message, info);
         let name = packet.name;
         self.counters.sent += 1;
         self.counters.sent_bytes += u64::from(info.size);
         self.observer.packet_sent(self.now, &packet);
         self.see(WorldEvent::Sent, name.kind, (from, Some(to)), Some(&packet));
-        match self.network.route(self.now, &name, fate, info.resent_after) {
+        match self.network.route(self.now, &name, dice, info.resent_after) {
             Route::Drop(reason) => self.note_dropped(&packet, reason),
             Route::Hold => {
                 self.trace_packet(tag::HELD, &packet, 0);

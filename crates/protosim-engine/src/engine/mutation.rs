@@ -26,16 +26,17 @@ pub enum Mutation {
     ExecutedTwice,
     /// A server answers each request like the one before.
     EarlierAnswer,
-    /// One bit of each answer is wrong. Only a guest whose answers are bytes can make this mistake.
+    /// One bit of each answer is wrong. Only a system whose answers are bytes can make this
+    /// mistake.
     AlteredAnswer,
     /// `fsync` of a file does nothing.
     FileSyncIgnored,
-    /// `fsync` of a folder does nothing.
-    FolderSyncIgnored,
+    /// `fsync` of a directory does nothing.
+    DirectorySyncIgnored,
 }
 
 impl Mutation {
-    /// The mistakes that the engine makes, for a guest with these kinds of messages to servers.
+    /// The mistakes that the engine makes, for a system with these kinds of messages to servers.
     pub fn of_engine(kinds: impl Iterator<Item = u8>) -> impl Iterator<Item = Self> {
         let others = [
             Self::DeadlinesIgnored,

@@ -18,7 +18,7 @@ pub trait Observer<P: Process> {
         let _ = (now, number, trace);
     }
 
-    /// A process sent a packet. A call for its fate follows.
+    /// A process sent a packet. A call for its outcome follows.
     fn packet_sent(&mut self, now: Time, packet: &Packet<P::Message>) {
         let _ = (now, packet);
     }

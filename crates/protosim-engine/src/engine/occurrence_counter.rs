@@ -30,8 +30,8 @@ const SETS_MAX: usize = 256;
 
 /// An identity that may have been evicted starts again at a new multiple of this.
 ///
-/// With an old count it would get an old fate. A packet whose first copy is lost could then be lost
-/// every time.
+/// With an old count it would get an old outcome. A packet whose first copy is lost could then be
+/// lost every time.
 const REVIVED_SHIFT: u32 = 16;
 
 /// One cache line.

@@ -39,7 +39,7 @@ fn is_zero(span: &Span) -> bool {
 /// The decided faults in order of packets. A packet may be both late and duplicated.
 #[derive(Debug, Default)]
 pub(super) struct PacketOverrides {
-    fates: Vec<(PacketName, PacketFault)>,
+    faults: Vec<(PacketName, PacketFault)>,
 }
 
 /// The sum of the decided faults of one packet.
@@ -52,31 +52,31 @@ pub(super) struct PacketOverride {
 
 impl PacketOverrides {
     pub(super) fn clear(&mut self) {
-        self.fates.clear();
+        self.faults.clear();
     }
 
     /// Drops each fault with a probability of one half.
     pub(super) fn halve(&mut self, stream: &mut Stream) {
-        self.fates.retain(|_| stream.below(2) == 0);
+        self.faults.retain(|_| stream.below(2) == 0);
     }
 
-    pub(super) fn add(&mut self, name: PacketName, fate: PacketFault) {
-        if let Err(place) = self.fates.binary_search(&(name, fate)) {
-            self.fates.insert(place, (name, fate));
+    pub(super) fn add(&mut self, name: PacketName, fault: PacketFault) {
+        if let Err(place) = self.faults.binary_search(&(name, fault)) {
+            self.faults.insert(place, (name, fault));
         }
     }
 
     /// The decided faults of the packet called `name`.
     #[inline]
     pub(super) fn of(&self, name: &PacketName) -> PacketOverride {
-        if self.fates.is_empty() { PacketOverride::default() } else { self.look_up(name) }
+        if self.faults.is_empty() { PacketOverride::default() } else { self.look_up(name) }
     }
 
     fn look_up(&self, name: &PacketName) -> PacketOverride {
-        let first = self.fates.partition_point(|(other, _)| other < name);
+        let first = self.faults.partition_point(|(other, _)| other < name);
         let mut decision = PacketOverride::default();
-        for (_, fate) in self.fates[first..].iter().take_while(|(other, _)| other == name) {
-            match *fate {
+        for (_, fault) in self.faults[first..].iter().take_while(|(other, _)| other == name) {
+            match *fault {
                 PacketFault::Lost => decision.is_lost = true,
                 PacketFault::Late { by } => decision.late = decision.late.plus(by),
                 PacketFault::Twice { late } => {
@@ -108,9 +108,9 @@ impl PacketFaultRecorder {
     }
 
     #[inline]
-    pub(super) fn note(&mut self, name: &PacketName, fate: PacketFault) {
+    pub(super) fn note(&mut self, name: &PacketName, fault: PacketFault) {
         if let Some(recorded) = &mut self.recorded {
-            recorded.push((*name, fate));
+            recorded.push((*name, fault));
         }
     }
 }

@@ -1,7 +1,7 @@
 //! All randomness of a run, derived from one seed.
 //!
 //! A [`Stream`] is for values that are drawn once. They depend on the number of earlier draws. A
-//! [`Fate`] is for one packet or disk request. Its values depend only on the identity of that
+//! [`Dice`] is for one packet or disk request. Its values depend only on the identity of that
 //! request, so removing another one doesn't change them.
 //!
 //! All sampling uses integer code in this file, so no library update can change a value.
@@ -52,7 +52,7 @@ impl Seed {
     /// numbers.
     #[must_use]
     pub fn derive(self, name: &str, number: u64) -> Self {
-        Self(Keyed::new(self, name).fate(number, 0).lane(0))
+        Self(Keyed::new(self, name).dice(number, 0).lane(0))
     }
 }
 
@@ -204,14 +204,14 @@ fn halves(product: u128) -> [u64; 2] {
         .map(|half| u64::from_be_bytes(half.try_into().expect("half of sixteen bytes is eight")))
 }
 
-/// A keyed hash that gives each packet or disk request its [`Fate`].
+/// A keyed hash that gives each packet or disk request its [`Dice`].
 #[derive(Clone, Copy, Debug)]
 pub struct Keyed {
     key: u64,
 }
 
 impl Keyed {
-    /// The hash for one kind of fate, such as "packet" or "disk".
+    /// The hash for one kind of dice, such as "packet" or "disk".
     #[must_use]
     pub fn new(seed: Seed, name: &str) -> Self {
         Self { key: xxh3_64_with_seed(name.as_bytes(), seed.0) }
@@ -226,10 +226,10 @@ impl Keyed {
         xxh3_64_with_seed(&bytes, self.key)
     }
 
-    /// The fate of (`what`, `which`).
+    /// The dice of (`what`, `which`).
     #[must_use]
-    pub fn fate(self, what: u64, which: u64) -> Fate {
-        Fate::of(self.name(what, which), 0)
+    pub fn dice(self, what: u64, which: u64) -> Dice {
+        Dice::of(self.name(what, which), 0)
     }
 }
 
@@ -237,12 +237,12 @@ impl Keyed {
 ///
 /// A value is addressed by its lane, not by order, so an additional draw doesn't change the others.
 #[derive(Clone, Copy, Debug)]
-pub struct Fate {
+pub struct Dice {
     state: u64,
 }
 
-impl Fate {
-    /// The fate for `name` (see [`Keyed::name`]), after `before` earlier ones with the same name.
+impl Dice {
+    /// The dice for `name` (see [`Keyed::name`]), after `before` earlier ones with the same name.
     #[must_use]
     pub const fn of(name: u64, before: u32) -> Self {
         Self { state: mix(name ^ (before as u64).wrapping_mul(0xd1b5_4a32_d192_ed03)) }
@@ -338,23 +338,23 @@ mod tests {
         let mut stream = Seed::new(5).stream("chance");
         let keyed = Keyed::new(Seed::new(5), "chance");
         let streamed = (0..100_000).filter(|_| stream.chance(100_000)).count();
-        let fated = (0..100_000).filter(|which| keyed.fate(1, *which).chance(0, 100_000)).count();
+        let hits = (0..100_000).filter(|which| keyed.dice(1, *which).chance(0, 100_000)).count();
         assert!((9_500..10_500).contains(&streamed), "{streamed}");
-        assert!((9_500..10_500).contains(&fated), "{fated}");
-        assert!((0..1_000).all(|which| keyed.fate(1, which).chance(0, MILLION)));
-        assert!(!(0..1_000).any(|which| keyed.fate(1, which).chance(0, 0)));
+        assert!((9_500..10_500).contains(&hits), "{hits}");
+        assert!((0..1_000).all(|which| keyed.dice(1, which).chance(0, MILLION)));
+        assert!(!(0..1_000).any(|which| keyed.dice(1, which).chance(0, 0)));
     }
 
     #[test]
-    fn fate_depends_on_identity_alone() {
+    fn outcome_depends_on_identity_alone() {
         let keyed = Keyed::new(Seed::new(6), "packet");
-        let fate = keyed.fate(7, 8);
-        let asked_late = fate.lane(3);
-        assert_eq!(keyed.fate(7, 8).lane(3), asked_late);
-        assert_ne!(keyed.fate(8, 7).lane(3), asked_late);
-        assert_ne!(Fate::of(keyed.name(7, 8), 1).lane(3), asked_late);
-        assert_ne!(Keyed::new(Seed::new(6), "write").fate(7, 8).lane(3), asked_late);
-        assert!((0..64).all(|lane| fate.up_to(lane, 9) <= 9));
-        assert_eq!(fate.up_to(0, u64::MAX), fate.lane(0));
+        let dice = keyed.dice(7, 8);
+        let asked_late = dice.lane(3);
+        assert_eq!(keyed.dice(7, 8).lane(3), asked_late);
+        assert_ne!(keyed.dice(8, 7).lane(3), asked_late);
+        assert_ne!(Dice::of(keyed.name(7, 8), 1).lane(3), asked_late);
+        assert_ne!(Keyed::new(Seed::new(6), "write").dice(7, 8).lane(3), asked_late);
+        assert!((0..64).all(|lane| dice.up_to(lane, 9) <= 9));
+        assert_eq!(dice.up_to(0, u64::MAX), dice.lane(0));
     }
 }

@@ -72,9 +72,9 @@ impl Setup {
         if self.uptime == UPTIME {
             return Clock::default();
         }
-        let fate = Keyed::new(seed, "uptime").fate(node.number().into(), 0);
-        let most = if fate.chance(1, 500_000) { UPTIME } else { self.uptime };
-        let less = fate.up_to(0, most.as_ns());
+        let dice = Keyed::new(seed, "uptime").dice(node.number().into(), 0);
+        let most = if dice.chance(1, 500_000) { UPTIME } else { self.uptime };
+        let less = dice.up_to(0, most.as_ns());
         let local = LocalTime::from_ns(self.uptime.as_ns().saturating_sub(less));
         Clock::starting_at(local.max(ORIGIN))
     }
@@ -295,7 +295,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         world
     }
 
-    /// Draws the fates of all later packets, disk requests and processes from another seed.
+    /// Draws the outcomes of all later packets, disk requests and processes from another seed.
     pub fn reseed(&mut self, seed: Seed) {
         self.seed = seed;
         self.network.reseed(seed);

@@ -4,7 +4,7 @@
 //! Texts, records and pages show the same [`Explanation`].
 
 mod cause;
-mod course;
+mod causal_trace;
 pub mod decision;
 mod nearest;
 mod select;
@@ -13,7 +13,7 @@ mod wording;
 use std::collections::BTreeSet;
 
 pub use self::cause::{Cause, Passing};
-use self::course::Course;
+use self::causal_trace::CausalTrace;
 use self::decision::Decision;
 use self::nearest::Nearest;
 use self::select::Subject;
@@ -50,14 +50,14 @@ impl Explanation {
         }
         let events = outcome.counters.events;
         // The history of a run is judged at its end, long after the contradiction.
-        let course = Course::new(system, scenario, events, finding.at);
-        let course = system.runner().run_watched(scenario, course).1;
-        let nearest = Nearest::find(system, scenario, &course, events);
-        let subject = Subject::of(system, finding, &message, course.servers);
-        let selected = select::causes(&course, &subject, nearest.as_ref());
+        let trace = CausalTrace::new(system, scenario, events, finding.at);
+        let trace = system.runner().run_watched(scenario, trace).1;
+        let nearest = Nearest::find(system, scenario, &trace, events);
+        let subject = Subject::of(system, finding, &message, trace.servers);
+        let selected = select::causes(&trace, &subject, nearest.as_ref());
         let shown: BTreeSet<usize> = selected.keys().copied().collect();
         let causes = selected.into_iter().map(|(place, remarks)| {
-            let mut cause = wording::cause(&course, place, &shown);
+            let mut cause = wording::cause(&trace, place, &shown);
             cause.effects.extend(remarks);
             cause
         });
@@ -67,13 +67,13 @@ impl Explanation {
             at: finding.at,
             node: None,
             what: format!("{} is violated", finding.property),
-            effects: named.filter_map(|node| course.state_of(node)).take(3).collect(),
+            effects: named.filter_map(|node| trace.state_of(node)).take(3).collect(),
         };
         Self {
             title,
             causes: causes.collect(),
             violation: Some(violation),
-            passing: nearest.map(|nearest| nearest.passing(&course, subject.is_waiting)),
+            passing: nearest.map(|nearest| nearest.passing(&trace, subject.is_waiting)),
             decision: None,
         }
     }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::cause::Passing;
-use super::course::{Course, Entry, Part, Sort};
+use super::causal_trace::{CausalTrace, Entry, Part, Sort};
 use super::wording::{self, reaction, shape};
 use crate::engine::Time;
 use crate::run::Verdict;
@@ -23,13 +23,13 @@ const INSTEAD: usize = 4;
 /// The nearest passing run.
 #[derive(Debug)]
 pub(super) struct Nearest {
-    /// The place of the fault that it lacks, in the course of the failing run.
+    /// The place of the fault that it lacks, in the trace of the failing run.
     pub(super) fault: usize,
     /// The name of that fault for `replay --without`.
     part: String,
     /// When the runs part.
     since: Time,
-    course: Course,
+    trace: CausalTrace,
     /// The later entries, by their input.
     by_input: BTreeMap<String, Vec<usize>>,
 }
@@ -39,10 +39,10 @@ impl Nearest {
     pub(super) fn find(
         system: &System,
         scenario: &Scenario,
-        failing: &Course,
+        failing: &CausalTrace,
         events: u64,
     ) -> Option<Self> {
-        if scenario.steps.len() + scenario.fates.len() > PARTS_MAX {
+        if scenario.steps.len() + scenario.packet_faults.len() > PARTS_MAX {
             return None;
         }
         let mut runner = system.runner();
@@ -53,19 +53,19 @@ impl Nearest {
             .take(TRIES);
         let (fault, (part, rest)) =
             variants.find(|(_, (_, rest))| runner.run(rest).verdict == Verdict::Pass)?;
-        let course = runner.run_watched(&rest, Course::new(system, &rest, 0, Time::MAX)).1;
+        let trace = runner.run_watched(&rest, CausalTrace::new(system, &rest, 0, Time::MAX)).1;
         let since = failing.entries[fault].at;
         let mut by_input = BTreeMap::<String, Vec<usize>>::new();
-        for (place, entry) in course.entries.iter().enumerate().filter(|(_, it)| it.at >= since) {
+        for (place, entry) in trace.entries.iter().enumerate().filter(|(_, it)| it.at >= since) {
             by_input.entry(entry.what.clone()).or_default().push(place);
         }
-        Some(Self { fault, part, since, course, by_input })
+        Some(Self { fault, part, since, trace, by_input })
     }
 
     /// The steps of the passing run with the same node and input as a step of the failing one.
     fn twins(&self, entry: &Entry) -> impl Iterator<Item = &Entry> {
         let places = self.by_input.get(&entry.what).into_iter().flatten();
-        places.map(|place| &self.course.entries[*place])
+        places.map(|place| &self.trace.entries[*place])
     }
 
     /// Whether only the failing run has this step.
@@ -82,13 +82,13 @@ impl Nearest {
         };
         let mine = nth(entry).filter(|_| self.lacks(entry))?;
         let twin = self.twins(entry).find(|twin| nth(twin) == Some(mine))?;
-        let effects = wording::effects(&self.course, twin, &BTreeSet::new());
+        let effects = wording::effects(&self.trace, twin, &BTreeSet::new());
         Some(format!("in the passing run: {}", effects.join(", ")))
     }
 
     /// The result of the comparison. If the failing run waits forever, it has the first steps that
     /// this run never takes.
-    pub(super) fn passing(self, failing: &Course, is_waiting: bool) -> Passing {
+    pub(super) fn passing(self, failing: &CausalTrace, is_waiting: bool) -> Passing {
         let is_later = |entry: &&Entry| entry.at >= self.since;
         let key = |entry: &Entry| (entry.node, shape(entry));
         let mut known: BTreeSet<_> = failing.entries.iter().filter(is_later).map(key).collect();
@@ -96,12 +96,12 @@ impl Nearest {
             let acts = entry.sort == Sort::Answer || !entry.changes.is_empty();
             is_later(entry) && entry.sort != Sort::Fault && acts && known.insert(key(entry))
         };
-        let missing = self.course.entries.iter().enumerate().filter(is_missing);
+        let missing = self.trace.entries.iter().enumerate().filter(is_missing);
         let shown: BTreeSet<usize> =
             missing.take(if is_waiting { INSTEAD } else { 0 }).map(|(place, _)| place).collect();
         Passing {
             without: wording::cause(failing, self.fault, &BTreeSet::new()),
-            instead: shown.iter().map(|it| wording::cause(&self.course, *it, &shown)).collect(),
+            instead: shown.iter().map(|it| wording::cause(&self.trace, *it, &shown)).collect(),
             part: self.part,
         }
     }
@@ -117,8 +117,8 @@ fn without(system: &System, scenario: &Scenario, part: Part) -> Option<(String, 
         }
         Part::Packet(packet) => {
             let (names, kinds) = (scenario.names(), system.names().kinds);
-            let place = rest.fates.iter().position(|it| it.packet(names, kinds) == Some(packet))?;
-            rest.fates.remove(place);
+            let place = rest.packet_faults.iter().position(|it| it.packet(names, kinds) == Some(packet))?;
+            rest.packet_faults.remove(place);
             format!("p{}", place + 1)
         }
     };

@@ -1,10 +1,10 @@
-//! Selects the few entries of a course that explain a finding.
+//! Selects the few entries of a trace that explain a finding.
 //!
 //! The rules come in the order of their worth, and each takes a few entries until the list is full.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::course::{Course, Entry, Sort};
+use super::causal_trace::{CausalTrace, Entry, Sort};
 use super::nearest::Nearest;
 use super::wording::shape;
 use crate::engine::{NodeIndex, NodeSet};
@@ -71,7 +71,7 @@ impl<'a> Subject<'a> {
 pub(super) type Selected = BTreeMap<usize, Vec<String>>;
 
 struct Selection<'a> {
-    course: &'a Course,
+    trace: &'a CausalTrace,
     subject: &'a Subject<'a>,
     /// For each entry: whether the violation can depend on it.
     is_past: Vec<bool>,
@@ -80,7 +80,7 @@ struct Selection<'a> {
 
 /// Selects the entries that led to the finding.
 pub(super) fn causes(
-    course: &Course,
+    trace: &CausalTrace,
     subject: &Subject<'_>,
     nearest: Option<&Nearest>,
 ) -> Selected {
@@ -94,13 +94,13 @@ pub(super) fn causes(
         };
         is_meant && entry.at == subject.finding.at
     };
-    let last = course.entries.iter().rposition(is_last);
-    let is_past = causal_past(course, last);
-    let mut selection = Selection { course, subject, is_past, selected: Selected::new() };
+    let last = trace.entries.iter().rposition(is_last);
+    let is_past = causal_past(trace, last);
+    let mut selection = Selection { trace, subject, is_past, selected: Selected::new() };
     if let Some(last) = last {
         selection.chain(last, 5);
         // One step of a client may end a request and begin the next one.
-        let Entry { at, node, .. } = course.entries[last];
+        let Entry { at, node, .. } = trace.entries[last];
         let answers =
             selection.latest(2, |_, it| (it.at, it.node, it.sort) == (at, node, Sort::Answer));
         answers.into_iter().for_each(|place| selection.chain(place, 5));
@@ -123,12 +123,12 @@ pub(super) fn causes(
 }
 
 /// For each entry: whether a chain of steps and packets leads from it to `last`.
-fn causal_past(course: &Course, last: Option<usize>) -> Vec<bool> {
-    let mut is_past = vec![last.is_none(); course.entries.len()];
+fn causal_past(trace: &CausalTrace, last: Option<usize>) -> Vec<bool> {
+    let mut is_past = vec![last.is_none(); trace.entries.len()];
     let Some(last) = last else { return is_past };
     is_past[last] = true;
     let mut nodes = BTreeSet::new();
-    for (place, entry) in course.entries[..=last].iter().enumerate().rev() {
+    for (place, entry) in trace.entries[..=last].iter().enumerate().rev() {
         if is_past[place] || entry.node.is_none_or(|node| nodes.contains(&node)) {
             is_past[place] = true;
             nodes.extend(entry.node);
@@ -159,7 +159,7 @@ impl Selection<'_> {
     /// Adds an entry, the one that triggered it, and so on: at most `length` of them. Steps
     /// that only continue a write or a connection are left out.
     fn chain(&mut self, place: usize, length: usize) {
-        let entries = &self.course.entries;
+        let entries = &self.trace.entries;
         let places = std::iter::successors(Some(place), |place| entries[*place].trigger);
         let is_relay = |it: &Entry| {
             matches!(it.sort, Sort::Input | Sort::Transport) && it.trigger.is_some() && !it.acts()
@@ -175,12 +175,12 @@ impl Selection<'_> {
 
     /// The places of the entries with this property, the latest first.
     fn latest(&self, most: usize, mut has: impl FnMut(usize, &Entry) -> bool) -> Vec<usize> {
-        let entries = self.course.entries.iter().enumerate().rev();
+        let entries = self.trace.entries.iter().enumerate().rev();
         entries.filter(|(place, it)| has(*place, it)).map(|(place, _)| place).take(most).collect()
     }
 
     fn is_of_server(&self, entry: &Entry) -> bool {
-        entry.is_step() && entry.node.is_some_and(|node| self.course.is_server(node))
+        entry.is_step() && entry.node.is_some_and(|node| self.trace.is_server(node))
     }
 
     /// The faults, the steps whose writes they undid, and the effects of late packets.
@@ -206,8 +206,8 @@ impl Selection<'_> {
 
     /// What a cluster without progress does again and again, and the last thing before that.
     fn loops(&mut self) {
-        let entries = &self.course.entries;
-        let begin = self.course.healed.unwrap_or(0);
+        let entries = &self.trace.entries;
+        let begin = self.trace.healed.unwrap_or(0);
         let mut shapes = BTreeMap::<_, Vec<usize>>::new();
         for (place, entry) in entries
             .iter()
@@ -240,7 +240,7 @@ impl Selection<'_> {
         let is_last = |place, entry: &Entry| {
             (place < begin || once.contains(&place)) && !entry.changes.is_empty()
         };
-        for node in NodeIndex::first(self.course.servers) {
+        for node in NodeIndex::first(self.trace.servers) {
             let last = self.latest(1, |place, it| it.node == Some(node) && is_last(place, it));
             last.into_iter().for_each(|place| self.add(place));
         }
@@ -260,7 +260,7 @@ impl Selection<'_> {
         let listed = self.latest(8, |_, entry| self.subject.lists(entry));
         listed.iter().for_each(|place| self.add(*place));
         listed.iter().take(6).for_each(|place| self.chain(*place, 2));
-        let entries = &self.course.entries;
+        let entries = &self.trace.entries;
         for request in self.latest(2, |_, entry| listed.is_empty() && self.subject.quotes(entry)) {
             self.add(request);
             let key = (entries[request].node, Sort::Answer);
@@ -273,7 +273,7 @@ impl Selection<'_> {
     /// The first steps that the passing run lacks, and those in which a node reacts to the same
     /// packet in another way.
     fn differences(&mut self, nearest: &Nearest) {
-        let entries = &self.course.entries;
+        let entries = &self.trace.entries;
         self.add(nearest.fault);
         let later = (nearest.fault..entries.len())
             .filter(|place| self.is_past[*place] && self.is_of_server(&entries[*place]));
@@ -296,21 +296,21 @@ impl Selection<'_> {
             matches!(relevance, Relevance::Side { operation, identity }
                 if operations.contains(&operation) && known.insert((operation, identity)))
         };
-        let entries = self.course.entries.iter().enumerate();
+        let entries = self.trace.entries.iter().enumerate();
         let sides = entries.filter(|(_, entry)| relevances(entry).any(&mut is_new_side));
         let sides: Vec<usize> = sides.map(|(place, _)| place).collect();
         sides.into_iter().rev().take(3).for_each(|place| self.add(place));
         let is_step = |relevance| matches!(relevance, Relevance::Step { operation } if operations.contains(&operation));
         // Protocols have no numbers for their operations. The last ones stand in for quoted ones.
         let has_request =
-            self.selected.keys().any(|it| self.course.entries[*it].sort == Sort::Request);
+            self.selected.keys().any(|it| self.trace.entries[*it].sort == Sort::Request);
         let takes_any = operations.contains(&0) && !has_request;
         let steps = self.latest(3, |_, entry| {
             let is_request = matches!(entry.sort, Sort::Request | Sort::Answer);
             relevances(entry).any(is_step) || is_request && takes_any
         });
         for place in steps {
-            let is_answer = self.course.entries[place].sort == Sort::Answer;
+            let is_answer = self.trace.entries[place].sort == Sort::Answer;
             self.chain(place, if is_answer { 2 } else { 1 });
         }
     }
@@ -321,7 +321,7 @@ impl Selection<'_> {
         // Of the servers that follow the same turn, the first one says enough. A cluster without
         // progress may take the same turn with ever new numbers.
         let mut first = BTreeMap::new();
-        for (place, entry) in self.course.entries.iter().enumerate() {
+        for (place, entry) in self.trace.entries.iter().enumerate() {
             let events = entry.events.iter().map(|(text, relevance)| (text, *relevance));
             let sent = entry.sent.iter().map(|sent| (&sent.text, sent.relevance));
             for (text, _) in events.chain(sent).filter(|it| it.1 == Relevance::Turn) {
@@ -342,7 +342,7 @@ impl Selection<'_> {
 
     /// The first step in which a server worked on each of the last selected requests.
     fn arrivals(&mut self) {
-        let entries = &self.course.entries;
+        let entries = &self.trace.entries;
         let requests = self.latest(3, |place, entry| {
             entry.sort == Sort::Request && self.selected.contains_key(&place)
         });
@@ -359,7 +359,7 @@ impl Selection<'_> {
         if self.subject.finding.kind != FindingKind::NotLinearizable {
             return;
         }
-        let entries = &self.course.entries;
+        let entries = &self.trace.entries;
         let (mut first, mut repeated) = (BTreeMap::new(), BTreeMap::new());
         for (place, entry) in entries.iter().enumerate() {
             let works = self.is_of_server(entry) && (entry.acts() || !entry.writes.is_empty());

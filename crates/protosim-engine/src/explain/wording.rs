@@ -1,9 +1,9 @@
-//! The words for the entries of a course.
+//! The words for the entries of a trace.
 
 use std::collections::BTreeSet;
 
 use super::cause::Cause;
-use super::course::{Course, Entry, Sent, Sort};
+use super::causal_trace::{CausalTrace, Entry, Sent, Sort};
 use crate::engine::{Dropped, Time};
 use crate::format;
 use crate::run::Relevance;
@@ -16,19 +16,19 @@ const MESSAGES: usize = 3;
 const LETTERS: usize = 130;
 
 /// The entry at `place`. A message that arrives in one of the `shown` entries has only its kind.
-pub(super) fn cause(course: &Course, place: usize, shown: &BTreeSet<usize>) -> Cause {
-    let entry = &course.entries[place];
+pub(super) fn cause(trace: &CausalTrace, place: usize, shown: &BTreeSet<usize>) -> Cause {
+    let entry = &trace.entries[place];
     let mut what = shorten(&entry.what);
     if let (Sort::Packet { is_stray: true, .. }, Some(sender)) = (entry.sort, entry.trigger) {
-        what += &format!(" (sent at {})", format::time(course.entries[sender].at));
+        what += &format!(" (sent at {})", format::time(trace.entries[sender].at));
     }
     let is_client = matches!(entry.sort, Sort::Request | Sort::Answer);
-    let effects = if is_client { Vec::new() } else { effects(course, entry, shown) };
+    let effects = if is_client { Vec::new() } else { effects(trace, entry, shown) };
     Cause { at: entry.at, node: entry.node, what, effects }
 }
 
 /// All that a node did in a step.
-pub(super) fn effects(course: &Course, entry: &Entry, shown: &BTreeSet<usize>) -> Vec<String> {
+pub(super) fn effects(trace: &CausalTrace, entry: &Entry, shown: &BTreeSet<usize>) -> Vec<String> {
     let mut effects = events(entry);
     if !entry.changes.is_empty() {
         effects.push(entry.changes.join(", "));
@@ -36,7 +36,7 @@ pub(super) fn effects(course: &Course, entry: &Entry, shown: &BTreeSet<usize>) -
     if !entry.writes.is_empty() {
         effects.push(format!("writes to {}", entry.writes.join(", ")));
     }
-    effects.extend(messages(course, entry, shown));
+    effects.extend(messages(trace, entry, shown));
     if effects.is_empty() && entry.is_step() {
         effects.push("no visible effect".to_owned());
     }
@@ -55,7 +55,7 @@ fn events(entry: &Entry) -> Vec<String> {
 }
 
 /// Each different message of a step, with its receivers.
-fn messages(course: &Course, entry: &Entry, shown: &BTreeSet<usize>) -> Vec<String> {
+fn messages(trace: &CausalTrace, entry: &Entry, shown: &BTreeSet<usize>) -> Vec<String> {
     let mut groups: Vec<Vec<&Sent>> = Vec::new();
     for sent in entry.messages() {
         match groups.iter_mut().find(|group| group[0].text == sent.text) {
@@ -64,16 +64,16 @@ fn messages(course: &Course, entry: &Entry, shown: &BTreeSet<usize>) -> Vec<Stri
         }
     }
     // A packet of the last step had no time to arrive, and a passing run has no last moment.
-    let is_earlier = entry.at < course.until && course.until < Time::MAX;
+    let is_earlier = entry.at < trace.until && trace.until < Time::MAX;
     let receiver = |sent: &&Sent| {
-        let fate = match sent.dropped {
+        let outcome = match sent.dropped {
             None if sent.arrival.is_none() && is_earlier => " (on its way)",
             None => "",
             Some(Dropped::Lost | Dropped::Listed) => " (lost)",
             Some(Dropped::Cut) => " (cut off)",
             Some(Dropped::NodeDown) => " (down)",
         };
-        course.name(sent.to) + fate
+        trace.name(sent.to) + outcome
     };
     let text = |group: &Vec<&Sent>| {
         let is_shown = group.iter().any(|it| it.arrival.is_some_and(|it| shown.contains(&it)));

@@ -216,8 +216,8 @@ pub enum Fault {
         /// The node.
         node: Selector,
     },
-    /// The disk of a node that is down is replaced by a new one, which the guest has formatted as a
-    /// replacement. Instant.
+    /// The disk of a node that is down is replaced by a new one, which the system has formatted as
+    /// a replacement. Instant.
     ReplaceDisk {
         /// The node.
         node: Selector,

@@ -211,7 +211,7 @@ impl<P: Process, O: Observer<P>, R: Resolver<P, O>> Injection<'_, P, O, R> {
         match fault {
             Fault::Rot { node, zone, target, how } => {
                 self.on_disks(node, zone, |world, node, zone| {
-                    world.corrupt((node, zone), *target, *how, context.fate)
+                    world.corrupt((node, zone), *target, *how, context.dice)
                 })
             }
             Fault::LoseWrite { node, zone } => self.on_disks(node, zone, |world, node, zone| {
@@ -594,6 +594,6 @@ impl TriggerContext {
     /// The context of a fault at `time`.
     #[must_use]
     pub const fn at(time: Time) -> Self {
-        Self { observation: None, fate: crate::engine::random::Fate::of(time.as_ns(), 0) }
+        Self { observation: None, dice: crate::engine::random::Dice::of(time.as_ns(), 0) }
     }
 }

@@ -329,7 +329,7 @@ impl Scheduler {
     }
 
     fn context(&self, step: usize, observation: Option<Observation>) -> TriggerContext {
-        TriggerContext { observation, fate: self.keyed.fate(self.steps[step].name, 0) }
+        TriggerContext { observation, dice: self.keyed.dice(self.steps[step].name, 0) }
     }
 
     /// Begins a step, and opens the gate of the next one if it follows this step.

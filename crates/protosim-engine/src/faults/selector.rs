@@ -5,7 +5,7 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::engine::random::Fate;
+use crate::engine::random::Dice;
 use crate::engine::{NodeIndex, NodeSet, Observation, Observer, Process, World};
 
 /// A word that stands for a set of nodes.
@@ -101,7 +101,7 @@ pub struct TriggerContext {
     /// The observation that the step waited for.
     pub observation: Option<Observation>,
     /// Randomness of this step, for selectors such as "any backup".
-    pub fate: Fate,
+    pub dice: Dice,
 }
 
 /// Defines the selectors of a protocol, such as `primary`.
@@ -131,9 +131,9 @@ impl<P: Process, O: Observer<P>> Resolver<P, O> for () {
 
 /// A random node of `set`, for selectors such as "any backup".
 #[must_use]
-pub fn any_of(set: NodeSet, fate: Fate, lane: u64) -> NodeSet {
+pub fn any_of(set: NodeSet, dice: Dice, lane: u64) -> NodeSet {
     let Some(most) = set.count().checked_sub(1) else { return NodeSet::EMPTY };
-    let place = fate.up_to(lane, most.into());
+    let place = dice.up_to(lane, most.into());
     let place = usize::try_from(place).expect("a set of nodes is small");
     set.iter().nth(place).map_or(NodeSet::EMPTY, NodeSet::only)
 }
@@ -157,11 +157,11 @@ mod tests {
         let set: NodeSet = [1, 4, 9].map(NodeIndex::new).into_iter().collect();
         let mut seen = NodeSet::EMPTY;
         for name in 0..100 {
-            let one = any_of(set, Fate::of(name, 0), 0);
+            let one = any_of(set, Dice::of(name, 0), 0);
             assert_eq!(one.count(), 1);
             seen = seen.union(one);
         }
         assert_eq!(seen, set);
-        assert!(any_of(NodeSet::EMPTY, Fate::of(0, 0), 0).is_empty());
+        assert!(any_of(NodeSet::EMPTY, Dice::of(0, 0), 0).is_empty());
     }
 }

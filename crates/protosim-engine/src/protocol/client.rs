@@ -31,7 +31,7 @@ impl<P: Protocol> Work<P> {
 }
 
 /// How long a machine waits after it gave up one, two or more requests in a row, in percent of
-/// [`Protocol::PATIENCE`]. Otherwise a server that is down would use up the workload at once.
+/// [`Protocol::TIMEOUT`]. Otherwise a server that is down would use up the workload at once.
 const BACKOFF_PERCENTS: [u64; 6] = [0, 2, 8, 30, 120, 400];
 
 /// A client process. After a crash, the next process has a new name and new request numbers.
@@ -211,7 +211,7 @@ impl<P: Protocol> Client<P> {
         let round = self.config.think_max;
         let backoff = BACKOFF_PERCENTS[self.failures.min(BACKOFF_PERCENTS.len() - 1)];
         let pause =
-            draw.pause(Span::from_ns(round.as_ns() / 200).max(P::PATIENCE.percent(backoff)));
+            draw.pause(Span::from_ns(round.as_ns() / 200).max(P::TIMEOUT.percent(backoff)));
         if round.is_zero() || self.work.is_late || !draw.begins_round() {
             return pause;
         }

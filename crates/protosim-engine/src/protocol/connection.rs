@@ -80,7 +80,7 @@ enum State<M> {
 #[derive(Debug)]
 pub(super) struct Connections<M> {
     me: u8,
-    patience: Span,
+    timeout: Span,
     /// By the number of the other machine.
     peers: Vec<State<M>>,
     /// Earlier connections whose end the program has not noticed yet, and when it will.
@@ -93,10 +93,10 @@ pub(super) struct Connections<M> {
 type Inputs<P> = VecDeque<Waiting<P>>;
 
 impl<M: Clone> Connections<M> {
-    pub(super) fn new(machines: u8, patience: Span, boot: &Boot) -> Self {
+    pub(super) fn new(machines: u8, timeout: Span, boot: &Boot) -> Self {
         Self {
             me: boot.node.number(),
-            patience,
+            timeout,
             peers: (0..machines).map(|_| State::Idle(boot.now)).collect(),
             dying: Vec::new(),
             opened: boot.incarnation.number() << 16,
@@ -109,7 +109,7 @@ impl<M: Clone> Connections<M> {
         let of_peers = (0..).zip(&self.peers).filter_map(|(peer, state)| match state {
             State::Idle(at) => (peer < self.me).then_some(*at),
             State::Opening(_, until) => Some(*until),
-            State::Open(end) => Some(end.alive_at.min(end.complete.plus(self.patience))),
+            State::Open(end) => Some(end.alive_at.min(end.complete.plus(self.timeout))),
         });
         let of_dying = self.dying.iter().map(|(_, _, until)| *until);
         of_peers.chain(of_dying).min().unwrap_or(LocalTime::MAX)
@@ -143,17 +143,17 @@ impl<M: Clone> Connections<M> {
                 State::Idle(at) | State::Opening(_, at) if *at <= now && peer < self.me => {
                     self.opened += 1;
                     let id = self.opened;
-                    *state = State::Opening(id, now.plus(self.patience.percent(50)));
+                    *state = State::Opening(id, now.plus(self.timeout.percent(50)));
                     send(Segment::Open { id });
                 }
-                State::Open(end) if end.complete.plus(self.patience) <= now => {
+                State::Open(end) if end.complete.plus(self.timeout) <= now => {
                     let id = end.id;
-                    *state = State::Idle(now.plus(self.patience.percent(10)));
+                    *state = State::Idle(now.plus(self.timeout.percent(10)));
                     send(Segment::Reset { id });
                     inputs.push_back(Waiting::Disconnected { peer, connection: id });
                 }
                 State::Open(end) if end.alive_at <= now => {
-                    end.alive_at = now.plus(self.patience.percent(25));
+                    end.alive_at = now.plus(self.timeout.percent(25));
                     send(Segment::Alive { id: end.id, sent: end.sent });
                 }
                 State::Idle(_) | State::Opening(..) | State::Open(_) => {}
@@ -194,7 +194,7 @@ impl<M: Clone> Connections<M> {
             Segment::Reset { id } => {
                 let state = &mut self.peers[usize::from(from)];
                 if matches!(state, State::Open(end) if end.id == id) {
-                    *state = State::Idle(now.plus(self.patience.percent(10)));
+                    *state = State::Idle(now.plus(self.timeout.percent(10)));
                     inputs.push_back(Waiting::Disconnected { peer: from, connection: id });
                 }
             }
@@ -241,12 +241,12 @@ impl<M: Clone> Connections<M> {
         id: u32,
         inputs: &mut Inputs<P>,
     ) {
-        let (early, alive_at) = (BTreeMap::new(), now.plus(self.patience.percent(25)));
+        let (early, alive_at) = (BTreeMap::new(), now.plus(self.timeout.percent(25)));
         let end = End { id, sent: 0, received: 0, early, complete: now, alive_at };
         let before = std::mem::replace(&mut self.peers[usize::from(peer)], State::Open(end));
         if let State::Open(before) = before {
             if self.stream.chance(500_000) {
-                let late = Span::from_ns(self.stream.within(1, self.patience.as_ns()));
+                let late = Span::from_ns(self.stream.within(1, self.timeout.as_ns()));
                 self.dying.push((peer, before, now.plus(late)));
             } else {
                 inputs.push_back(Waiting::Disconnected { peer, connection: before.id });

@@ -14,7 +14,7 @@ const FULL_DISKS_PPM: u32 = 300_000;
 const DISKS: [(u32, &str); 2] = [(3, "replicas"), (1, "replica")];
 
 /// The steps to add to a run with this many requests.
-pub(super) fn draw(seed: Seed, requests: u32, patience: Span) -> Vec<Step> {
+pub(super) fn draw(seed: Seed, requests: u32, timeout: Span) -> Vec<Step> {
     let stream = &mut seed.stream("disk errors");
     let answer = |stream: &mut Stream| {
         let nth = stream.within(1, u64::from(requests / 2).max(1));
@@ -30,16 +30,16 @@ pub(super) fn draw(seed: Seed, requests: u32, patience: Span) -> Vec<Step> {
     let mut steps = Vec::new();
     if stream.chance(READ_ERRORS_PPM) {
         // Most servers read their disks only when they start.
-        let (on, down) = (answer(stream), patience.percent(stream.magnitude(2, 100)));
+        let (on, down) = (answer(stream), timeout.percent(stream.magnitude(2, 100)));
         let power_loss = Fault::PowerLoss { nodes: Selector::new("replicas") };
         steps.push(lasting(Step::on(on.clone(), power_loss), down, "power loss"));
         let errors = Step::on(on, Fault::ReadError { node: disks(stream) });
-        let span = down.plus(patience.percent(stream.within(1, 800)));
+        let span = down.plus(timeout.percent(stream.within(1, 800)));
         steps.push(lasting(errors, span, "reads fail while the servers start"));
     }
     if stream.chance(FULL_DISKS_PPM) {
         let full = Step::on(answer(stream), Fault::FullDisk { node: disks(stream) });
-        steps.push(lasting(full, patience.percent(stream.within(10, 800)), "disks are full"));
+        steps.push(lasting(full, timeout.percent(stream.within(10, 800)), "disks are full"));
     }
     steps
 }

@@ -165,10 +165,10 @@ pub(super) fn around<P: Protocol>(
     let clients = Some(usual.clients.max(kept.cluster.clients));
     let replicas = Some(kept.cluster.replicas);
     let drawn = scenario(seed, &Overrides { replicas, clients, ..*overrides }, spec);
-    let mut steps = situation(stream, &kept.steps, false, P::PATIENCE);
+    let mut steps = situation(stream, &kept.steps, false, P::TIMEOUT);
     steps.extend(few(stream, drawn.steps, 1));
     let duration = drawn.duration.max(kept.duration);
-    Scenario { duration, steps, fates: kept.fates.clone(), ..drawn }
+    Scenario { duration, steps, packet_faults: kept.packet_faults.clone(), ..drawn }
 }
 
 /// Draws the scenario of `seed`.
@@ -182,7 +182,7 @@ pub(super) fn scenario<P: Protocol>(
     let clients = u8::try_from(stream.within(2, 8)).expect("a small number");
     let requests = u32::try_from(stream.within(30, 70)).expect("a small number");
     let think_max = Span::from_us(stream.magnitude(100, 50_000));
-    let duration = P::PATIENCE.times(stream.within(20, 60));
+    let duration = P::TIMEOUT.times(stream.within(20, 60));
     let fixed = if P::CLIENTS_ARE_MACHINES { *overrides } else { Overrides::default() };
     let (replicas, clients) =
         (fixed.replicas.unwrap_or(replicas), fixed.clients.unwrap_or(clients));
@@ -198,7 +198,7 @@ pub(super) fn scenario<P: Protocol>(
             all_servers: "replicas",
             patterns: (3, 40),
             span: duration,
-            timeout: P::PATIENCE,
+            timeout: P::TIMEOUT,
             triggers: &triggers::<P>(if has_clients { requests } else { 0 }, replicas),
             handovers: if has_leader { &HANDOVERS } else { &[] },
             leader: if knows_leader { LEADER } else { "replica" },
@@ -216,13 +216,14 @@ pub(super) fn scenario<P: Protocol>(
         workload = longer(&workload, duration, clients);
     }
     if spec.rules().has_disk_errors && has_clients {
-        steps.extend(disk_errors::draw(seed, workload.requests, P::PATIENCE));
+        steps.extend(disk_errors::draw(seed, workload.requests, P::TIMEOUT));
     }
     let steps = steps.into_iter().map(|step| named(step, replicas));
     let mut scenario = Scenario {
         format: FORMAT,
         title: String::new(),
-        story: Vec::new(),
+        description: Vec::new(),
+        catches: Vec::new(),
         seed,
         shrunk_from: None,
         redraw: None,
@@ -238,7 +239,7 @@ pub(super) fn scenario<P: Protocol>(
             requests: overrides.requests.unwrap_or(workload.requests),
             ..workload
         }),
-        fates: Vec::new(),
+        packet_faults: Vec::new(),
         duration,
         steps: steps.map(|step| step.map(Action::Fault)).collect(),
         expect: Expect::default(),

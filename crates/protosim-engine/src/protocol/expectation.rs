@@ -7,11 +7,11 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::guest::{Roles, Simple};
+use super::sut::{Roles, Simple};
 use super::{Fields, Protocol, Value, leads};
 use crate::engine::{NodeIndex, NodeState};
 use crate::faults::{Selector, TriggerContext};
-use crate::guest;
+use crate::sut;
 use crate::names::Party;
 use crate::run::Watched;
 use crate::scenario::source_location::Path;
@@ -130,7 +130,7 @@ impl fmt::Display for Expectation {
     }
 }
 
-impl guest::Expectation for Expectation {
+impl sut::Expectation for Expectation {
     fn nodes(&self) -> Option<&Selector> {
         Some(&self.nodes)
     }

@@ -13,7 +13,7 @@ use crate::scenario::Overrides;
 const STRETCHES: [(u32, u64); 3] = [(2, 25), (4, 100), (4, 400)];
 
 /// The longest gap between two steps. A scenario with a gap beyond its duration is invalid.
-const GAP_PATIENCES: u64 = 19;
+const GAP_TIMEOUTS: u64 = 19;
 
 /// The share of runs whose requests come in rounds, so that clients still work after a failover.
 const ROUNDS_PPM: u32 = 750_000;
@@ -37,21 +37,21 @@ pub(super) fn adapt<P: Protocol>(
     let stream = &mut seed.stream("machines");
     let percent = *stream.pick_weighted(&STRETCHES);
     for step in &mut *steps {
-        stretch(step, percent, P::PATIENCE.times(GAP_PATIENCES));
+        stretch(step, percent, P::TIMEOUT.times(GAP_TIMEOUTS));
         aim_at_servers(step);
     }
     if stream.chance(ROUNDS_PPM) {
-        let patience = P::PATIENCE.percent(percent).as_ns();
-        workload.think_max = Span::from_ns(stream.magnitude(patience / 4, patience * 2));
+        let timeout = P::TIMEOUT.percent(percent).as_ns();
+        workload.think_max = Span::from_ns(stream.magnitude(timeout / 4, timeout * 2));
     }
     if stream.chance(BUSY_PPM) {
-        steps.push(busy(stream, P::PATIENCE));
+        steps.push(busy(stream, P::TIMEOUT));
     }
     if stream.chance(LONG_PPM) && fixed.clients != Some(0) {
         steps.truncate(LONG_STEPS);
         workload.requests = fixed.requests.unwrap_or(workload.requests * LONG_FACTOR);
-        workload.think_max = workload.think_max.min(P::PATIENCE);
-        long_absence(stream, workload.requests, fixed.replicas != Some(1), P::PATIENCE, steps);
+        workload.think_max = workload.think_max.min(P::TIMEOUT);
+        long_absence(stream, workload.requests, fixed.replicas != Some(1), P::TIMEOUT, steps);
     }
 }
 
@@ -61,7 +61,7 @@ fn long_absence(
     stream: &mut Stream,
     requests: u32,
     has_peers: bool,
-    patience: Span,
+    timeout: Span,
     steps: &mut Vec<Step>,
 ) {
     let answer = |percent: u64| {
@@ -76,7 +76,7 @@ fn long_absence(
     }
     let fault = Fault::PowerLoss { nodes: Selector::new("replicas") };
     let step = Step::on(answer(returns + stream.within(5, 35)), fault);
-    let lasts = StepDuration::For(patience.percent(stream.magnitude(2, 200)));
+    let lasts = StepDuration::For(timeout.percent(stream.magnitude(2, 200)));
     steps.push(Step { lasts, why: "power loss after a long history".to_owned(), ..step });
 }
 
@@ -99,8 +99,8 @@ fn aim_at_servers(step: &mut Step) {
 }
 
 /// All servers are slow until the faults stop, so that inputs meet in one step.
-fn busy(stream: &mut Stream, patience: Span) -> Step {
-    let step = Span::from_ns(stream.magnitude(10_000, (patience.as_ns() / 100).max(10_000)));
+fn busy(stream: &mut Stream, timeout: Span) -> Step {
+    let step = Span::from_ns(stream.magnitude(10_000, (timeout.as_ns() / 100).max(10_000)));
     let fault = Fault::SlowProcess { node: Selector::new("replicas"), step };
     Step { why: "the servers are busy".to_owned(), ..Step::at(Time::ZERO, fault) }
 }

@@ -14,7 +14,7 @@ mod connection;
 mod disk_errors;
 mod draw;
 mod expectation;
-mod guest;
+mod sut;
 mod machines;
 mod monitor;
 mod node;
@@ -35,7 +35,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::draw::Draw;
 pub use self::expectation::Expectation;
-pub use self::guest::Simple;
+pub use self::sut::Simple;
 pub use self::node::Node;
 pub use self::sections::{Cluster, Workload};
 pub use self::servers::Servers;
@@ -63,7 +63,7 @@ pub trait Protocol: Debug + Sized + 'static {
     /// The answer to a request.
     type Answer: Clone + Debug + Eq + Hash + Send + Sync + 'static;
 
-    /// The name of the command, of the folder below `target/`, and, in capital letters, of the
+    /// The name of the command, of the directory below `target/`, and, in capital letters, of the
     /// environment variables.
     const NAME: &'static str = "protosim";
 
@@ -87,7 +87,7 @@ pub trait Protocol: Debug + Sized + 'static {
 
     /// How long a server waits before it suspects another one. It is the measure for the length of
     /// faults and runs.
-    const PATIENCE: Span = Span::from_ms(150);
+    const TIMEOUT: Span = Span::from_ms(150);
 
     /// Whether clients are machines of the protocol, as servers are.
     ///
@@ -129,9 +129,9 @@ pub trait Protocol: Debug + Sized + 'static {
         0
     }
 
-    /// Names a message without regard to its content. The fate of a packet depends on this number,
-    /// so it should not change when other messages are lost. By default, it is a hash of the
-    /// message.
+    /// Names a message without regard to its content. The outcome of a packet depends on this
+    /// number, so it should not change when other messages are lost. By default, it is a hash of
+    /// the message.
     fn message_identity(message: &Self::Message) -> Option<u64> {
         let _ = message;
         None

@@ -253,8 +253,8 @@ impl<P: Protocol> Process for Node<P> {
             Packet::Request { .. } | Packet::Answer { .. } => None,
         };
         let is_resent = matches!(packet, Packet::Segment(_));
-        let resent_after = if is_resent { P::PATIENCE.percent(20) } else { Span::ZERO };
-        // Equal messages share an identity, so that a lost message does not change the fate of
+        let resent_after = if is_resent { P::TIMEOUT.percent(20) } else { Span::ZERO };
+        // Equal messages share an identity, so that a lost message does not change the outcome of
         // others.
         MessageInfo { kind, identity: named.unwrap_or(digest), digest, size: 0, resent_after }
     }
@@ -477,7 +477,7 @@ impl Hasher for StableHasher {
 mod tests {
     use super::*;
 
-    /// Trace hashes depend on it, and so do the fates of packets.
+    /// Trace hashes depend on it, and so do the outcomes of packets.
     #[test]
     fn hash_does_not_depend_on_how_a_value_is_buffered() {
         let bytes: Vec<u8> = (0..=255).cycle().take(1_000).collect();

@@ -14,7 +14,7 @@ use super::node::{Config, Node};
 use super::{Fields, Protocol, Simple, Spec};
 use crate::engine::{NodeIndex, NodeSet, Span, Time, World};
 use crate::format;
-use crate::guest;
+use crate::sut;
 use crate::model::HistoryVerdict;
 use crate::run::panics::{self, RunGuard};
 use crate::run::watchdog::Watchdog;
@@ -33,8 +33,8 @@ const CHECK_STEPS: u64 = 5_000_000;
 const LATE_REQUESTS: u32 = 2;
 
 /// How long a run without clients goes on after the last property was judged, in multiples of
-/// [`Protocol::PATIENCE`]. Invariants can demand peace in this time.
-const REST_PATIENCES: u64 = 20;
+/// [`Protocol::TIMEOUT`]. Invariants can demand peace in this time.
+const REST_TIMEOUTS: u64 = 20;
 
 /// Runs the scenarios of a protocol.
 #[derive(Debug)]
@@ -43,7 +43,7 @@ pub struct Runner<P: Protocol> {
     controls: Controls,
 }
 
-impl<P: Protocol> guest::Runner<Simple<P>> for Runner<P> {
+impl<P: Protocol> sut::Runner<Simple<P>> for Runner<P> {
     fn new(spec: &Spec<P>) -> Self {
         Self { spec: spec.clone(), controls: Controls::default() }
     }
@@ -140,7 +140,7 @@ fn convergence<P: Protocol>(driver: &mut SimpleDriver<'_, P>, healed: Time) -> R
         }
     }
     if driver.scenario.cluster.clients == 0 {
-        driver.run_until(driver.world.now().plus(P::PATIENCE.times(REST_PATIENCES)))?;
+        driver.run_until(driver.world.now().plus(P::TIMEOUT.times(REST_TIMEOUTS)))?;
     }
     Ok(())
 }

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::engine::Span;
-use crate::guest;
+use crate::sut;
 use crate::scenario::source_location::Path;
 use crate::scenario::validate::Validation;
 
@@ -24,7 +24,7 @@ impl Default for Cluster {
     }
 }
 
-impl guest::Cluster for Cluster {
+impl sut::Cluster for Cluster {
     const ROLES: &'static [&'static str] = &["leader", "follower"];
 
     fn servers(&self) -> u8 {
@@ -64,7 +64,7 @@ impl Default for Workload {
     }
 }
 
-impl guest::Workload for Workload {
+impl sut::Workload for Workload {
     fn requests(&self) -> u32 {
         self.requests
     }

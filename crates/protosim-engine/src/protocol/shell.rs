@@ -43,7 +43,7 @@ impl<P: Protocol> Shell<P> {
     pub(super) fn new(machines: u8, mutation: Option<Mutation>, boot: &Boot) -> Self {
         Self {
             timers: BTreeMap::new(),
-            connections: P::CONNECTIONS.then(|| Connections::new(machines, P::PATIENCE, boot)),
+            connections: P::CONNECTIONS.then(|| Connections::new(machines, P::TIMEOUT, boot)),
             mutation,
             twin: None,
             is_writing: false,
@@ -106,7 +106,7 @@ impl<P: Protocol> Shell<P> {
             // Nothing is known about the bytes, so the program cannot go on.
             self.held.clear();
             self.waiting.clear();
-            return context.carry_out(Effect::Stop { restart_after: P::PATIENCE });
+            return context.carry_out(Effect::Stop { restart_after: P::TIMEOUT });
         }
         while let Some(effect) = self.held.pop_front() {
             self.is_writing = matches!(effect, Effect::Write { token: AWAITED, .. });

@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 use super::node::{Drawn, Node};
 use super::{Draw, Protocol, Servers, Simple};
 use crate::engine::{Boot, Span};
-use crate::guest::Guest as _;
+use crate::sut::SystemUnderTest as _;
 use crate::model::HistoryVerdict;
 use crate::scenario::{Overrides, Profile, Scenario};
 use crate::search::regressions;
@@ -65,11 +65,11 @@ pub(super) struct Rules<P: Protocol> {
     pub(super) timing: Timing,
     /// Settings of the test that apply to every scenario.
     pub(super) fixed: Overrides,
-    /// The scenarios in the folder of regressions, once they are needed.
+    /// The scenarios in the directory of regressions, once they are needed.
     pub(super) regressions: OnceLock<Vec<Scenario<Simple<P>>>>,
 }
 
-/// The time scales of a test. All defaults are multiples of [`Protocol::PATIENCE`].
+/// The time scales of a test. All defaults are multiples of [`Protocol::TIMEOUT`].
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Timing {
     /// The longest way of a packet, if the test limits it.
@@ -86,9 +86,9 @@ impl Timing {
     pub(super) fn of<P: Protocol>() -> Self {
         Self {
             latency_max: None,
-            retry: P::PATIENCE.percent(50).max(Span::from_ns(1)),
+            retry: P::TIMEOUT.percent(50).max(Span::from_ns(1)),
             give_up: None,
-            progress: P::PATIENCE.times(200),
+            progress: P::TIMEOUT.times(200),
         }
     }
 }
@@ -120,12 +120,12 @@ impl<P: Protocol> Spec<P> {
             .expect("only listeners start without rules, and they get them before a run")
     }
 
-    /// The scenarios in the folder of regressions. Sweeps report those that cannot be read.
+    /// The scenarios in the directory of regressions. Sweeps report those that cannot be read.
     pub(super) fn regressions(&self) -> &[Scenario<Simple<P>>] {
         self.rules().regressions.get_or_init(|| {
             let system = System::new::<Simple<P>>(self.clone());
-            let folder = Path::new(Simple::<P>::REGRESSIONS);
-            let read = regressions::read_all(folder, &system).unwrap_or_default();
+            let directory = Path::new(Simple::<P>::REGRESSIONS);
+            let read = regressions::read_all(directory, &system).unwrap_or_default();
             read.into_iter().map(|(_, scenario)| scenario.typed()).collect()
         })
     }

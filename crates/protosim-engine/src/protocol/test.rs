@@ -213,7 +213,7 @@ impl<P: Protocol> Test<P> {
     }
 
     /// A client sends its request to another server after this time. The default is half of
-    /// [`Protocol::PATIENCE`].
+    /// [`Protocol::TIMEOUT`].
     pub fn retry_after(mut self, span: Span) -> Self {
         self.rules.timing.retry = span;
         self
@@ -227,7 +227,7 @@ impl<P: Protocol> Test<P> {
     }
 
     /// The healed servers must answer all requests within this time. The default is 200 times
-    /// [`Protocol::PATIENCE`].
+    /// [`Protocol::TIMEOUT`].
     pub fn progress_within(mut self, span: Span) -> Self {
         self.rules.timing.progress = span;
         self
@@ -277,9 +277,9 @@ impl<P: Protocol> Test<P> {
         self
     }
 
-    /// A folder of scenarios that failed once. They run first, and each must pass.
-    pub fn regressions(mut self, folder: impl Into<PathBuf>) -> Self {
-        self.sweep = self.sweep.regressions(folder);
+    /// A directory of scenarios that failed once. They run first, and each must pass.
+    pub fn regressions(mut self, directory: impl Into<PathBuf>) -> Self {
+        self.sweep = self.sweep.regressions(directory);
         self
     }
 

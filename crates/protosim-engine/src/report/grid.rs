@@ -25,7 +25,7 @@ const COLUMN_WIDTH: usize = 22;
 
 /// Writes the trace while the scenario runs.
 ///
-/// The guest decides what a column shows. A dash marks a server that is down.
+/// The system decides what a column shows. A dash marks a server that is down.
 pub struct Grid {
     out: Option<Box<dyn Write>>,
     detail: Detail,

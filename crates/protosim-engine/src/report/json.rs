@@ -139,7 +139,7 @@ pub struct FindingRecord {
     /// The text in the list of known failures, if it is there.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub known: Option<String>,
-    /// The shrunk scenario, from the folder of the command.
+    /// The shrunk scenario, from the directory of the command.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shrunk: Option<String>,
     /// The explanation of that scenario, or else of the shortest run. Known failures have none.

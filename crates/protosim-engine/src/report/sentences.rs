@@ -21,10 +21,10 @@ pub fn scenario(scenario: &Scenario) -> String {
         text.push_str(words.trim_end());
         text.push('\n');
     };
-    for sentence in &scenario.story {
+    for sentence in &scenario.description {
         line(format!("  {sentence}"));
     }
-    if !scenario.story.is_empty() {
+    if !scenario.description.is_empty() {
         line(String::new());
     }
     let cluster = &scenario.cluster;
@@ -37,8 +37,8 @@ pub fn scenario(scenario: &Scenario) -> String {
         "  {replicas} replicas; {clients} clients {asked}; at most {}",
         scenario.duration
     ));
-    if !scenario.fates.is_empty() {
-        line(format!("  {} packet faults", scenario.fates.len()));
+    if !scenario.packet_faults.is_empty() {
+        line(format!("  {} packet faults", scenario.packet_faults.len()));
     }
     if !scenario.steps.is_empty() {
         line(String::new());

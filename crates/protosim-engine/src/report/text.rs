@@ -106,7 +106,7 @@ pub struct FailureContext {
 /// Where a failure was kept, quoted for a command line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Kept {
-    /// The argument of `replay` and `shrink`: a folder or a file.
+    /// The argument of `replay` and `shrink`: a directory or a file.
     pub replay: String,
     /// The file with the scenario.
     pub scenario: String,
@@ -210,7 +210,7 @@ pub fn commands(
     let by_seed = context.by_seed.iter().map(|command| ("by seed", command.clone()));
     let mut commands: Vec<_> = by_seed.collect();
     if let Some(Kept { replay, scenario }) = &context.kept {
-        let Names { command: program, regressions: folder, .. } = system.names();
+        let Names { command: program, regressions: directory, .. } = system.names();
         commands.extend([
             ("reproduce", format!("{program} replay {replay}")),
             ("look", format!("{program} replay {replay} --trace grid")),
@@ -222,7 +222,7 @@ pub fn commands(
         } else {
             commands.push(("shrink", format!("{program} shrink {replay}")));
         }
-        commands.push(("keep", format!("mkdir -p {folder} && cp {scenario} {folder}/NAME.json")));
+        commands.push(("keep", format!("mkdir -p {directory} && cp {scenario} {directory}/NAME.json")));
     }
     commands
 }

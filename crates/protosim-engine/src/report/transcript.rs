@@ -17,7 +17,7 @@ use crate::scenario::Scenario;
 const EVENT_WIDTH: usize = 60;
 const COLUMN_WIDTH: usize = 12;
 
-/// Writes the trace of a scenario. The guest decides what a column shows. A dash marks a server
+/// Writes the trace of a scenario. The system decides what a column shows. A dash marks a server
 /// that is down.
 #[derive(Debug, Default)]
 pub struct Transcript {

@@ -2,12 +2,12 @@
 
 use crate::engine::{Mutation, PacketFault, PacketName, Time};
 
-/// Changes all later runs of a [`Runner`](crate::guest::Runner). The default changes nothing.
+/// Changes all later runs of a [`Runner`](crate::sut::Runner). The default changes nothing.
 #[derive(Debug, Default)]
 pub struct Controls {
-    /// A run with more events has no verdict. Without this limit, the guest has its own.
+    /// A run with more events has no verdict. Without this limit, the system has its own.
     pub events_max: Option<u64>,
-    /// The most steps for the check of a history, if the guest has such a limit. A history that
+    /// The most steps for the check of a history, if the system has such a limit. A history that
     /// needs more has no verdict.
     pub check_steps: Option<u64>,
     /// The time at which a run is interrupted.

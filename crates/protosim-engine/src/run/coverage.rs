@@ -10,7 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use super::name::Read;
 use crate::engine::{Observer, Process, World};
 
-/// A counter for each coverage mark of a guest, in the guest's order.
+/// A counter for each coverage mark of a system, in the system's order.
 #[derive(Clone, Default, PartialEq, Eq, Serialize)]
 pub struct Coverage(Vec<(&'static str, u64)>);
 
@@ -27,7 +27,7 @@ impl Coverage {
         Self(counters.into_iter().collect())
     }
 
-    /// Adds the marks of the engine, which all guests share.
+    /// Adds the marks of the engine, which all systems share.
     #[must_use]
     pub fn with_engine<P: Process, O: Observer<P>>(mut self, world: &World<P, O>) -> Self {
         let counters = world.counters();
@@ -49,7 +49,7 @@ impl Coverage {
     pub fn merge(&mut self, other: &Self) {
         for (place, (name, count)) in other.0.iter().enumerate() {
             let mine = match self.0.get(place) {
-                // Runs of one guest have the same marks in the same order.
+                // Runs of one system have the same marks in the same order.
                 Some((mine, _)) if mine == name => Some(place),
                 Some(_) | None => self.0.iter().position(|(mine, _)| mine == name),
             };

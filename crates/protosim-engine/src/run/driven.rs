@@ -1,16 +1,16 @@
-//! The parts of a guest that the driver of a run needs.
+//! The parts of a system that the driver of a run needs.
 
 use super::{Coverage, Finding, Watch};
 use crate::engine::{NodeIndex, Observer, Time, World};
 use crate::faults::{Fault, Resolver, TriggerContext};
-use crate::guest::Guest;
+use crate::sut::SystemUnderTest;
 use crate::names::NodeNames;
 
 /// The world of a run, with its monitor and the place of a listener.
-pub type Watched<G> = World<<G as Guest>::Node, (<G as Driven>::Monitor, Watch<G>)>;
+pub type Watched<G> = World<<G as SystemUnderTest>::Node, (<G as Driven>::Monitor, Watch<G>)>;
 
-/// A guest whose runs a [`Driver`](super::Driver) can drive.
-pub trait Driven: Guest {
+/// A system whose runs a [`Driver`](super::Driver) can drive.
+pub trait Driven: SystemUnderTest {
     /// Observes each run.
     type Monitor: Monitor<Self>;
 
@@ -36,7 +36,7 @@ pub trait Driven: Guest {
 }
 
 /// Records the history of a run, and its first finding.
-pub trait Monitor<G: Guest>: Observer<G::Node> {
+pub trait Monitor<G: SystemUnderTest>: Observer<G::Node> {
     /// Reports a finding, unless there is an earlier one.
     fn report(&mut self, finding: Finding);
 
@@ -62,7 +62,7 @@ pub struct Totals {
     pub requests: u64,
     /// How often leadership moved to another term or view.
     pub view_changes: u64,
-    /// The coverage marks of the guest.
+    /// The coverage marks of the system.
     pub coverage: Coverage,
 }
 

@@ -13,11 +13,11 @@ use crate::faults::{
     Fault, FaultId, Gate, Injector, Limits, Plan, Scheduler, SchedulerEvent, Settled, Skipped,
     TriggerContext,
 };
-use crate::guest::{Cluster as _, Expectation as _, Workload as _};
+use crate::sut::{Cluster as _, Expectation as _, Workload as _};
 use crate::scenario::{Action, Redraw, Request, Scenario};
 
 /// How often clients get new work and the driver checks whether a phase is over, in hundredths of
-/// the guest's suspicion timeout.
+/// the system's suspicion timeout.
 const LOOK_PERCENT: u64 = 20;
 
 /// The same while a step waits for a settled cluster.

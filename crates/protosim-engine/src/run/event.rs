@@ -1,6 +1,6 @@
-//! The meaning of events and messages that all guests share.
+//! The meaning of events and messages that all systems share.
 
-/// The part of an event that all guests share: its effect on a client's request.
+/// The part of an event that all systems share: its effect on a client's request.
 #[derive(Clone, Debug)]
 pub enum ClientEvent<O, A> {
     /// The client requests an operation.

@@ -6,7 +6,7 @@ use std::fmt::Debug;
 use serde_json::{Map, Value};
 
 use crate::engine::{NodeIndex, Process, Time};
-use crate::guest::{ClientEvent, Guest, Seen};
+use crate::sut::{ClientEvent, SystemUnderTest, Seen};
 use crate::model::HistoryVerdict;
 
 /// Records each operation with its answer.
@@ -14,7 +14,7 @@ use crate::model::HistoryVerdict;
 /// A client that restarts, or loses its session, continues as another process. Its open operation
 /// stays open.
 #[derive(Debug)]
-pub struct History<G: Guest> {
+pub struct History<G: SystemUnderTest> {
     service: G::Service,
     processes: u64,
     /// For each client: its process, and its open operation.
@@ -25,7 +25,7 @@ pub struct History<G: Guest> {
 }
 
 #[derive(Debug)]
-struct Entry<G: Guest> {
+struct Entry<G: SystemUnderTest> {
     node: NodeIndex,
     process: u64,
     call: Time,
@@ -33,7 +33,7 @@ struct Entry<G: Guest> {
     answer: Option<(Time, G::Answer)>,
 }
 
-/// An operation in the words of the guest.
+/// An operation in the words of the system.
 #[derive(Clone, Debug)]
 pub struct Described {
     /// The client.
@@ -48,7 +48,7 @@ pub struct Described {
     pub answer: String,
 }
 
-/// The history of a run's clients in the words of the guest.
+/// The history of a run's clients in the words of the system.
 pub trait ClientHistory: Debug {
     /// The text of the history, in the order of the requests.
     fn lines(&self) -> String;
@@ -60,7 +60,7 @@ pub trait ClientHistory: Debug {
     fn judge(&self, steps: u64) -> HistoryVerdict;
 }
 
-impl<G: Guest> Default for History<G> {
+impl<G: SystemUnderTest> Default for History<G> {
     fn default() -> Self {
         Self {
             service: G::Service::default(),
@@ -72,7 +72,7 @@ impl<G: Guest> Default for History<G> {
     }
 }
 
-impl<G: Guest> History<G> {
+impl<G: SystemUnderTest> History<G> {
     /// An empty history of clients of `service`.
     pub(super) fn new(service: &G::Service) -> Self {
         Self { service: service.clone(), ..Self::default() }
@@ -128,7 +128,7 @@ impl<G: Guest> History<G> {
     }
 }
 
-impl<G: Guest> ClientHistory for History<G> {
+impl<G: SystemUnderTest> ClientHistory for History<G> {
     fn lines(&self) -> String {
         let mut text = String::new();
         for entry in &self.operations {

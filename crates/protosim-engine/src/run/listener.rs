@@ -1,5 +1,5 @@
-//! Listeners watch a run for reports. They know none of the guest's types, so they are compiled
-//! once for all guests.
+//! Listeners watch a run for reports. They know none of the system's types, so they are compiled
+//! once for all systems.
 
 use std::any::Any;
 
@@ -9,7 +9,7 @@ use crate::engine::{Dropped, Incarnation, NodeIndex, NodeSet, PacketName, Time, 
 use crate::faults::Fault;
 use crate::fields::Fields;
 
-/// A message in the words of its guest.
+/// A message in the words of its system.
 pub trait MessageView {
     /// A short text.
     fn text(&self) -> String;
@@ -33,7 +33,7 @@ pub struct PacketView<'a> {
     pub message: &'a dyn MessageView,
 }
 
-/// An event of a node, in the words of its guest.
+/// An event of a node, in the words of its system.
 pub trait EventView {
     /// The text, which follows the name of the node.
     fn text(&self) -> String;
@@ -44,7 +44,7 @@ pub trait EventView {
     /// Whether a trace leaves the event out unless it shows everything.
     fn is_minor(&self) -> bool;
 
-    /// See [`Guest::repeat_key`](crate::guest::Guest::repeat_key).
+    /// See [`SystemUnderTest::repeat_key`](crate::sut::SystemUnderTest::repeat_key).
     fn repeat_key(&self) -> Option<u64>;
 
     /// Whether a trace joins consecutive events of this kind into one line.
@@ -59,11 +59,11 @@ pub trait EventView {
     /// The requested operation as a scenario can request it, if there is such a text.
     fn operation_source(&self) -> Option<String>;
 
-    /// The event itself, for a listener that knows the guest.
+    /// The event itself, for a listener that knows the system.
     fn event(&self) -> &dyn Any;
 }
 
-/// The process of a node, in the words of its guest.
+/// The process of a node, in the words of its system.
 pub trait NodeView {
     /// The state of a server in a few letters.
     fn state_text(&self) -> Option<String>;
@@ -119,7 +119,7 @@ pub trait Listener: Any {
         let _ = (now, number, trace);
     }
 
-    /// A process sent a packet. A call for its fate follows.
+    /// A process sent a packet. A call for its outcome follows.
     fn packet_sent(&mut self, now: Time, packet: PacketView<'_>) {
         let _ = (now, packet);
     }

@@ -149,7 +149,8 @@ fn with_active_run<T>(change: impl FnOnce(&mut ActiveRun) -> T) -> Option<T> {
     runs.iter_mut().rfind(|run| run.thread == me).map(change)
 }
 
-/// The path of a file from the folder of its package on, unless the file belongs to the simulator.
+/// The path of a file from the directory of its package on, unless the file belongs to the
+/// simulator.
 fn file_under_test(file: &str) -> Option<&str> {
     let simulator = file!().strip_suffix("run/panics.rs").unwrap_or("protosim-engine/src/");
     if file.starts_with(simulator) {

@@ -4,12 +4,12 @@ use super::Controls;
 use crate::engine::random::Keyed;
 use crate::engine::world::Setup;
 use crate::engine::{Kinds, NodeSet, Observer, Process, Seed, World};
-use crate::guest::{Cluster as _, Guest};
+use crate::sut::{Cluster as _, SystemUnderTest};
 use crate::scenario::{Clocks, Scenario};
 
 /// The machines of `scenario`, for a run with at most `events_max` events.
 #[must_use]
-pub fn setup<G: Guest>(scenario: &Scenario<G>, controls: &Controls, events_max: u64) -> Setup {
+pub fn setup<G: SystemUnderTest>(scenario: &Scenario<G>, controls: &Controls, events_max: u64) -> Setup {
     let servers = scenario.cluster.servers();
     Setup {
         nodes: servers + scenario.cluster.clients(),
@@ -27,16 +27,16 @@ pub fn setup<G: Guest>(scenario: &Scenario<G>, controls: &Controls, events_max: 
 /// # Panics
 ///
 /// When the skew is a million parts per million or more. Validation refuses that.
-pub fn prepare<G: Guest, O: Observer<G::Node>>(
+pub fn prepare<G: SystemUnderTest, O: Observer<G::Node>>(
     scenario: &Scenario<G>,
     world: &mut World<G::Node, O>,
     controls: &Controls,
 ) {
     let (names, kinds) = (scenario.names(), Kinds::of::<G::Node>());
-    for fate in &scenario.fates {
+    for named in &scenario.packet_faults {
         // The shrinker may have removed the node.
-        if let Some(packet) = fate.packet(names, kinds) {
-            world.network_mut().decide(packet, fate.fate);
+        if let Some(packet) = named.packet(names, kinds) {
+            world.network_mut().decide(packet, named.fault);
         }
     }
     if controls.recorded.is_some() {
@@ -49,10 +49,10 @@ pub fn prepare<G: Guest, O: Observer<G::Node>>(
 fn set_clocks<P: Process, O: Observer<P>>(seed: Seed, clocks: &Clocks, world: &mut World<P, O>) {
     let keyed = Keyed::new(seed, "clock");
     for node in world.nodes() {
-        let fate = keyed.fate(u64::from(node.number()), 0);
+        let dice = keyed.dice(u64::from(node.number()), 0);
         let either_way = |lane, most: u64| {
             let most = most.min(i64::MAX.unsigned_abs() / 2);
-            let drawn = fate.up_to(lane, 2 * most);
+            let drawn = dice.up_to(lane, 2 * most);
             drawn.cast_signed() - most.cast_signed()
         };
         let skew = either_way(0, clocks.skew_ppm.into());

@@ -1,4 +1,4 @@
-//! Connects a listener to the world of a guest. It translates everything into the guest's words.
+//! Connects a listener to the world of a system. It translates everything into the system's words.
 
 use std::any::Any;
 use std::fmt;
@@ -11,16 +11,16 @@ use crate::engine::{
     Dropped, Incarnation, Input, NodeIndex, Nodes, Observer, Packet, Process, Time, Trace, Zone,
 };
 use crate::fields::Fields;
-use crate::guest::Guest;
+use crate::sut::SystemUnderTest;
 
 /// The place of a listener in a run. A run without a listener pays almost nothing for it.
-pub struct Watch<G: Guest> {
+pub struct Watch<G: SystemUnderTest> {
     watching: Option<Box<Watching<G>>>,
     /// Takes the place of an absent listener.
     nobody: (),
 }
 
-struct Watching<G: Guest> {
+struct Watching<G: SystemUnderTest> {
     listener: Box<dyn Listener>,
     service: G::Service,
     history: History<G>,
@@ -28,19 +28,19 @@ struct Watching<G: Guest> {
     has_history: bool,
 }
 
-impl<G: Guest> Default for Watch<G> {
+impl<G: SystemUnderTest> Default for Watch<G> {
     fn default() -> Self {
         Self { watching: None, nobody: () }
     }
 }
 
-impl<G: Guest> fmt::Debug for Watch<G> {
+impl<G: SystemUnderTest> fmt::Debug for Watch<G> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.debug_struct("Watch").field("is_on", &self.watching.is_some()).finish()
     }
 }
 
-impl<G: Guest> Watch<G> {
+impl<G: SystemUnderTest> Watch<G> {
     /// Lets `listener` watch a run. Records the clients' history too if `has_history` is set.
     #[must_use]
     pub fn new(listener: Box<dyn Listener>, has_history: bool) -> Self {
@@ -84,14 +84,14 @@ impl<G: Guest> Watch<G> {
     }
 }
 
-fn zone_name<G: Guest>(zone: Zone) -> &'static str {
+fn zone_name<G: SystemUnderTest>(zone: Zone) -> &'static str {
     G::Node::ZONES[zone.index()]
 }
 
-/// A value of the guest, and the service that gives it a text.
-struct View<'a, G: Guest, T>(&'a G::Service, &'a T);
+/// A value of the system, and the service that gives it a text.
+struct View<'a, G: SystemUnderTest, T>(&'a G::Service, &'a T);
 
-impl<G: Guest> Watching<G> {
+impl<G: SystemUnderTest> Watching<G> {
     /// Passes a packet to the listener.
     fn packet(
         &mut self,
@@ -103,7 +103,7 @@ impl<G: Guest> Watching<G> {
     }
 }
 
-impl<G: Guest> MessageView for View<'_, G, <G::Node as Process>::Message> {
+impl<G: SystemUnderTest> MessageView for View<'_, G, <G::Node as Process>::Message> {
     fn text(&self) -> String {
         G::message_text(self.0, self.1)
     }
@@ -117,7 +117,7 @@ impl<G: Guest> MessageView for View<'_, G, <G::Node as Process>::Message> {
     }
 }
 
-impl<G: Guest> EventView for View<'_, G, <G::Node as Process>::Event> {
+impl<G: SystemUnderTest> EventView for View<'_, G, <G::Node as Process>::Event> {
     fn text(&self) -> String {
         G::event_text(self.0, self.1)
     }
@@ -162,7 +162,7 @@ impl<G: Guest> EventView for View<'_, G, <G::Node as Process>::Event> {
     }
 }
 
-impl<G: Guest> NodeView for View<'_, G, G::Node> {
+impl<G: SystemUnderTest> NodeView for View<'_, G, G::Node> {
     fn state_text(&self) -> Option<String> {
         G::state_text(self.1)
     }
@@ -180,7 +180,7 @@ impl<G: Guest> NodeView for View<'_, G, G::Node> {
     }
 }
 
-impl<G: Guest> Observer<G::Node> for Watch<G> {
+impl<G: SystemUnderTest> Observer<G::Node> for Watch<G> {
     fn event_begins(&mut self, now: Time, number: u64, trace: &Trace) {
         if let Some(watching) = &mut self.watching {
             watching.listener.event_begins(now, number, trace);

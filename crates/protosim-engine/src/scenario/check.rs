@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::action::{Action, Request};
-use super::fates::NamedFate;
+use super::packet_faults::NamedPacketFault;
 use super::source_location::Path;
 use super::validate::{DURATION_MAX, Problem, Validation};
 use super::{Scenario, UntypedStep};
@@ -38,8 +38,8 @@ pub(super) fn problems(scenario: &Scenario, system: &System) -> Vec<Problem> {
     if let Some(workload) = &scenario.workload {
         workload.validate(&mut check.validation, &whole.field("workload"));
     }
-    for (place, fate) in scenario.fates.iter().enumerate() {
-        check.fate(&whole.field("fates").item(place), fate);
+    for (place, fault) in scenario.packet_faults.iter().enumerate() {
+        check.packet_fault(&whole.field("packet_faults").item(place), fault);
     }
     for (place, step) in scenario.steps.iter().enumerate() {
         check.step(&whole.field("steps").item(place), step);
@@ -124,14 +124,14 @@ impl Check<'_> {
         }
     }
 
-    fn fate(&mut self, path: &Path, fate: &NamedFate) {
-        for (field, node) in [("from", &fate.from), ("to", &fate.to)] {
+    fn packet_fault(&mut self, path: &Path, fault: &NamedPacketFault) {
+        for (field, node) in [("from", &fault.from), ("to", &fault.to)] {
             if !NodeNames::is_numbered(node) {
                 let message = format!("`{node}` names no single node such as `r0` or `c1`");
                 return self.refuse(&path.field(field), message);
             }
         }
-        self.packet(path, (&fate.from, &fate.to), &fate.kind);
+        self.packet(path, (&fault.from, &fault.to), &fault.kind);
     }
 
     /// Checks the sender, the receiver and the kind of a packet.

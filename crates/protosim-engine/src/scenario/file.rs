@@ -229,7 +229,7 @@ pub fn write(path: &Path, scenario: &Scenario) -> Result<(), FileError> {
         .map_err(|error| FileError::Io { path: path.to_owned(), error })
 }
 
-/// Writes a file atomically, and creates the folders above it.
+/// Writes a file atomically, and creates the directories above it.
 ///
 /// # Errors
 ///

@@ -4,7 +4,7 @@
 pub mod action;
 pub mod around;
 mod check;
-pub mod fates;
+pub mod packet_faults;
 pub mod file;
 pub mod schema;
 pub(crate) mod sections;
@@ -26,7 +26,7 @@ use crate::names::NodeNames;
 use crate::run::{Finding, Verdict};
 
 pub use action::{Action, Request};
-pub use fates::NamedFate;
+pub use packet_faults::NamedPacketFault;
 use untyped::{HasNodes, IsDefault, Optional, Sections, Untyped};
 
 /// The version of the scenario format.
@@ -34,7 +34,7 @@ pub const FORMAT: u32 = 1;
 
 /// Everything that a run is a function of.
 ///
-/// The framework uses scenarios without the types of their guest. A guest `G` draws and runs
+/// The framework uses scenarios without the types of their system. A system `G` draws and runs
 /// `Scenario<G>`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(
@@ -57,9 +57,13 @@ pub struct Scenario<S: Sections = Untyped> {
     /// drawn.
     #[serde(default)]
     pub title: String,
-    /// The course of the run, one sentence for each event.
-    #[serde(default)]
-    pub story: Vec<String>,
+    /// What happens in the run, one sentence for each event.
+    #[serde(default, alias = "story")]
+    pub description: Vec<String>,
+    /// The bugs with which this scenario fails: names of planted bugs, or the commits that fixed
+    /// them. It does not affect the run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub catches: Vec<String>,
     /// The source of all remaining randomness, such as packet delays and the clients' operations.
     #[serde(default = "first_seed")]
     pub seed: Seed,
@@ -67,7 +71,7 @@ pub struct Scenario<S: Sections = Untyped> {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shrunk_from: Option<Seed>,
     /// The servers, the clients and their configuration.
-    #[serde(default = "S::Cluster::default_of_guest")]
+    #[serde(default = "S::Cluster::default_of_system")]
     pub cluster: S::Cluster,
     /// Latency, loss and duplication of links without a fault.
     #[serde(default)]
@@ -77,7 +81,7 @@ pub struct Scenario<S: Sections = Untyped> {
     pub disk: DiskRates,
     /// Which disk corruption the cluster must survive.
     #[serde(
-        default = "S::Budget::default_of_guest",
+        default = "S::Budget::default_of_system",
         skip_serializing_if = "IsDefault::is_default"
     )]
     pub budget: S::Budget,
@@ -88,8 +92,8 @@ pub struct Scenario<S: Sections = Untyped> {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workload: Option<S::Workload>,
     /// Faults of single packets. They override the rates.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub fates: Vec<NamedFate>,
+    #[serde(default, alias = "fates", skip_serializing_if = "Vec::is_empty")]
+    pub packet_faults: Vec<NamedPacketFault>,
     /// The longest time before the faults stop.
     #[serde(default = "default_duration")]
     pub duration: Span,
@@ -192,8 +196,8 @@ impl<S: Sections<Cluster: HasNodes>> Scenario<S> {
     pub fn decide(&mut self, kinds: Kinds, recorded: Vec<(PacketName, PacketFault)>) {
         let names = self.names();
         let named =
-            |(name, fate): &(PacketName, PacketFault)| NamedFate::of(names, kinds, name, *fate);
-        self.fates = recorded.iter().map(named).collect();
+            |(name, fault): &(PacketName, PacketFault)| NamedPacketFault::of(names, kinds, name, *fault);
+        self.packet_faults = recorded.iter().map(named).collect();
         let rates = &mut self.network;
         (rates.loss_ppm, rates.duplicate_ppm) = (0, 0);
         (rates.tail_ppm, rates.tail) = (0, Span::ZERO);

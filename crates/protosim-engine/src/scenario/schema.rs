@@ -1,5 +1,5 @@
 //! The JSON Schema of scenario files. It is generated from the types and completed with the names
-//! that only the guest knows.
+//! that only the system knows.
 
 use schemars::{SchemaGenerator, generate::SchemaSettings};
 use serde_json::{Map, Value, json};
@@ -8,7 +8,7 @@ use super::Scenario;
 use crate::engine::Kinds;
 use crate::system::System;
 
-/// The schema of a guest's scenarios.
+/// The schema of a system's scenarios.
 ///
 /// It accepts some files that the parser refuses, because it does not check that nodes exist or
 /// that the time of a step can come.
@@ -22,7 +22,7 @@ pub fn schema(system: &System) -> Value {
     schema
 }
 
-/// Replaces plain strings by the names of the guest.
+/// Replaces plain strings by the names of the system.
 fn insert_names(schema: &mut Value, system: &System) {
     let kinds = system.names().kinds;
     let definitions = schema["$defs"].as_object_mut().expect("a schema has definitions");
@@ -31,10 +31,10 @@ fn insert_names(schema: &mut Value, system: &System) {
     let step = definitions.iter_mut().find(|(name, _)| name.starts_with("Step"));
     let (_, step) = step.expect("a scenario has steps");
     limit_step(step);
-    let fate = &mut definitions["NamedFate"]["properties"];
-    fate["kind"] = json!({ "enum": kinds.messages });
+    let packet_fault = &mut definitions["NamedPacketFault"]["properties"];
+    packet_fault["kind"] = json!({ "enum": kinds.messages });
     for end in ["from", "to"] {
-        fate[end] = json!({ "description": "A single node.", "type": "string", "pattern": format!("^{NUMBERED}$") });
+        packet_fault[end] = json!({ "description": "A single node.", "type": "string", "pattern": format!("^{NUMBERED}$") });
     }
     let commits = definitions.get_mut("Expectation").map(|one| &mut one["properties"]["commits"]);
     if let Some(commits) = commits.filter(|commits| commits.is_object()) {

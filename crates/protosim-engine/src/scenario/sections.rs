@@ -1,4 +1,4 @@
-//! The sections of a scenario file that belong to a guest.
+//! The sections of a scenario file that belong to a system.
 
 use std::fmt::Debug;
 

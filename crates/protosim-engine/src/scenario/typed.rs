@@ -1,20 +1,20 @@
-//! Converts between the scenarios of a guest and those without types.
+//! Converts between the scenarios of a system and those without types.
 
 use std::sync::Arc;
 
 use super::untyped::{AnyBudget, AnyCluster, AnyExpectation, AnyWorkload, Opaque, Sections};
 use super::{Action, Expect, Scenario};
-use crate::guest::Guest;
+use crate::sut::SystemUnderTest;
 
-impl<G: Guest> Sections for G {
+impl<G: SystemUnderTest> Sections for G {
     type Cluster = G::Cluster;
     type Workload = G::Workload;
     type Budget = G::Budget;
     type Expectation = G::Expectation;
 }
 
-impl<G: Guest> Scenario<G> {
-    /// The scenario without the types of its guest.
+impl<G: SystemUnderTest> Scenario<G> {
+    /// The scenario without the types of its system.
     #[must_use]
     pub fn untyped(self) -> Scenario {
         self.convert(
@@ -27,13 +27,13 @@ impl<G: Guest> Scenario<G> {
 }
 
 impl Scenario {
-    /// The scenario with the types of its guest.
+    /// The scenario with the types of its system.
     ///
     /// # Panics
     ///
-    /// When the scenario belongs to another guest.
+    /// When the scenario belongs to another system.
     #[must_use]
-    pub fn typed<G: Guest>(&self) -> Scenario<G> {
+    pub fn typed<G: SystemUnderTest>(&self) -> Scenario<G> {
         self.clone().convert(
             |cluster| cluster.get::<G::Cluster>().clone(),
             |workload| workload.get::<G::Workload>().clone(),
@@ -62,7 +62,8 @@ impl<S: Sections> Scenario<S> {
         Scenario {
             format: self.format,
             title: self.title,
-            story: self.story,
+            description: self.description,
+            catches: self.catches,
             seed: self.seed,
             shrunk_from: self.shrunk_from,
             redraw: self.redraw,
@@ -72,7 +73,7 @@ impl<S: Sections> Scenario<S> {
             budget: budget(self.budget),
             clock: self.clock,
             workload: self.workload.map(workload),
-            fates: self.fates,
+            packet_faults: self.packet_faults,
             duration: self.duration,
             steps: self.steps.into_iter().map(|step| step.map(action)).collect(),
             expect: Expect { verdict, property, signature, states, may_skip_requests },

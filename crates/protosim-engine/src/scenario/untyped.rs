@@ -1,5 +1,5 @@
-//! Scenarios without the types of their guest. Everything above a run uses them, so it is compiled
-//! once for all guests.
+//! Scenarios without the types of their system. Everything above a run uses them, so it is compiled
+//! once for all systems.
 
 use std::any::Any;
 use std::borrow::Cow;
@@ -17,19 +17,19 @@ use super::validate::Validation;
 use crate::faults::Selector;
 use crate::names::NodeNames;
 
-/// The types of the sections that belong to a guest.
+/// The types of the sections that belong to a system.
 pub trait Sections {
-    /// [`Guest::Cluster`](crate::guest::Guest::Cluster).
+    /// [`SystemUnderTest::Cluster`](crate::sut::SystemUnderTest::Cluster).
     type Cluster;
-    /// [`Guest::Workload`](crate::guest::Guest::Workload).
+    /// [`SystemUnderTest::Workload`](crate::sut::SystemUnderTest::Workload).
     type Workload;
-    /// [`Guest::Budget`](crate::guest::Guest::Budget).
+    /// [`SystemUnderTest::Budget`](crate::sut::SystemUnderTest::Budget).
     type Budget;
-    /// [`Guest::Expectation`](crate::guest::Guest::Expectation).
+    /// [`SystemUnderTest::Expectation`](crate::sut::SystemUnderTest::Expectation).
     type Expectation;
 }
 
-/// The sections of any guest.
+/// The sections of any system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Untyped;
 
@@ -40,10 +40,10 @@ impl Sections for Untyped {
     type Expectation = Opaque<dyn AnyExpectation>;
 }
 
-/// A section whose type only its guest knows. Copies share it.
+/// A section whose type only its system knows. Copies share it.
 pub struct Opaque<T: ?Sized>(pub(super) Arc<T>);
 
-/// The type of a section, of which only its guest knows more.
+/// The type of a section, of which only its system knows more.
 #[derive(Debug)]
 pub struct SectionType<T: ?Sized> {
     read: fn(&mut dyn erased_serde::Deserializer<'_>) -> Result<Arc<T>, erased_serde::Error>,
@@ -58,7 +58,7 @@ impl<T: ?Sized> Clone for SectionType<T> {
     }
 }
 
-/// The types of a guest's sections.
+/// The types of a system's sections.
 #[derive(Clone, Copy, Debug)]
 pub struct SectionTypes {
     cluster: SectionType<dyn AnyCluster>,
@@ -75,7 +75,7 @@ thread_local! {
 }
 
 impl SectionTypes {
-    /// Those of the guest `G`.
+    /// Those of the system `G`.
     #[must_use]
     pub fn of<G>() -> Self
     where
@@ -145,7 +145,7 @@ impl HasType for dyn AnyExpectation {
 
 /// A [`Section`] as an object.
 pub trait AnySection: Debug + erased_serde::Serialize + Send + Sync {
-    /// The section, for the guest that it belongs to.
+    /// The section, for the system that it belongs to.
     fn as_any(&self) -> &dyn Any;
 
     /// Whether `other` is the same section with the same values.
@@ -324,32 +324,32 @@ impl<T: ?Sized + AnySection> Serialize for Opaque<T> {
     }
 }
 
-fn types_of_guest() -> SectionTypes {
+fn types_of_system() -> SectionTypes {
     TYPES.get().expect("called inside of `SectionTypes::during`")
 }
 
 /// A section that a file may leave out.
 pub trait Optional {
-    /// What the guest of the scenario assumes then.
-    fn default_of_guest() -> Self;
+    /// What the system of the scenario assumes then.
+    fn default_of_system() -> Self;
 }
 
 impl Optional for Opaque<dyn AnyCluster> {
-    fn default_of_guest() -> Self {
-        Self((types_of_guest().default_cluster)())
+    fn default_of_system() -> Self {
+        Self((types_of_system().default_cluster)())
     }
 }
 
 impl Optional for Opaque<dyn AnyBudget> {
-    fn default_of_guest() -> Self {
-        Self((types_of_guest().default_budget)())
+    fn default_of_system() -> Self {
+        Self((types_of_system().default_budget)())
     }
 }
 
 impl<'de, T: ?Sized + HasType> Deserialize<'de> for Opaque<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let mut erased = <dyn erased_serde::Deserializer<'_>>::erase(deserializer);
-        (T::type_in(&types_of_guest()).read)(&mut erased).map(Self).map_err(D::Error::custom)
+        (T::type_in(&types_of_system()).read)(&mut erased).map(Self).map_err(D::Error::custom)
     }
 }
 
@@ -363,7 +363,7 @@ impl<T: ?Sized + HasType> JsonSchema for Opaque<T> {
     }
 
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
-        (T::type_in(&types_of_guest()).schema)(generator)
+        (T::type_in(&types_of_system()).schema)(generator)
     }
 }
 
@@ -378,10 +378,10 @@ impl<T: ?Sized + AnySection> Opaque<T> {
     ///
     /// # Panics
     ///
-    /// When the section belongs to another guest.
+    /// When the section belongs to another system.
     #[must_use]
     pub fn get<S: Section>(&self) -> &S {
-        self.0.as_any().downcast_ref().expect("a scenario belongs to one guest")
+        self.0.as_any().downcast_ref().expect("a scenario belongs to one system")
     }
 }
 

@@ -25,7 +25,7 @@ pub struct Validation<'a> {
     pub(super) names: NodeNames,
     /// Whether the test has clients.
     pub(super) has_clients: bool,
-    /// The parts of the scenario that all guests share.
+    /// The parts of the scenario that all systems share.
     pub(super) problems: &'a mut Vec<Problem>,
 }
 

@@ -1,4 +1,5 @@
-//! The files of a command: one folder for each command, and inside it one folder for each failure.
+//! The files of a command: one directory for each command, and inside it one directory for each
+//! failure.
 
 use std::cell::RefCell;
 use std::fs::{self, File};
@@ -21,10 +22,10 @@ use crate::scenario::Scenario;
 use crate::scenario::file::{text_of, write_atomically};
 use crate::system::System;
 
-/// The name that stands for the newest folder of a guest.
+/// The name that stands for the newest directory of a system.
 pub const LATEST: &str = "latest";
 
-/// The folder with a folder for each failure.
+/// The directory with a directory for each failure.
 pub const FAILURES: &str = "failures";
 
 /// The file with the scenario.
@@ -54,23 +55,23 @@ const EVENTS_MAX: u64 = 1 << 21;
 /// How many bytes of a trace are kept. The end is kept.
 const TRACE_MAX: usize = 16 << 20;
 
-/// The folder of all output of a guest, in the target folder of Cargo.
+/// The directory of all output of a system, in the target directory of Cargo.
 #[must_use]
 pub fn root(system: &System) -> PathBuf {
     let target = std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
     Path::new(&target).join(system.names().name)
 }
 
-/// The folder of one command.
+/// The directory of one command.
 #[derive(Debug)]
-pub struct Folder {
+pub struct Directory {
     path: PathBuf,
     events: File,
 }
 
-impl Folder {
-    /// Creates the folder `out`. Without `out`, creates a new folder named after date and command,
-    /// and points [`LATEST`] to it.
+impl Directory {
+    /// Creates the directory `out`. Without `out`, creates a new directory named after date and
+    /// command, and points [`LATEST`] to it.
     ///
     /// # Errors
     ///
@@ -96,7 +97,7 @@ impl Folder {
         Ok(Self { path, events })
     }
 
-    /// The path of the folder.
+    /// The path of the directory.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
@@ -132,7 +133,7 @@ impl Folder {
     }
 }
 
-/// Creates a folder called `name`, or with a number behind the name if that exists.
+/// Creates a directory called `name`, or with a number behind the name if that exists.
 fn create_new(runs: &Path, name: &str) -> io::Result<PathBuf> {
     fs::create_dir_all(runs)?;
     let mut path = runs.join(name);
@@ -144,7 +145,7 @@ fn create_new(runs: &Path, name: &str) -> io::Result<PathBuf> {
             done => return done.map(|()| path),
         }
     }
-    unreachable!("there are more numbers than folders")
+    unreachable!("there are more numbers than directories")
 }
 
 #[cfg(unix)]
@@ -156,7 +157,7 @@ fn point_latest_to(root: &Path, path: &Path) -> io::Result<()> {
     fs::rename(&beside, &link)
 }
 
-/// Without symbolic links, [`latest`] finds the newest folder by its name.
+/// Without symbolic links, [`latest`] finds the newest directory by its name.
 #[cfg(not(unix))]
 fn point_latest_to(_: &Path, _: &Path) -> io::Result<()> {
     Ok(())
@@ -171,31 +172,31 @@ fn latest(root: &Path) -> Option<PathBuf> {
     runs.filter_map(|entry| Some(entry.ok()?.path())).max()
 }
 
-/// Finds the scenario at `path`: a file, the folder of a failure, the folder of a command, or
-/// [`LATEST`]. In a folder, it has one of these `names`. The first name that exists wins.
+/// Finds the scenario at `path`: a file, the directory of a failure, the directory of a command, or
+/// [`LATEST`]. In a directory, it has one of these `names`. The first name that exists wins.
 ///
 /// # Errors
 ///
-/// When there is no scenario, with the folder that was searched.
+/// When there is no scenario, with the directory that was searched.
 pub fn resolve(system: &System, path: &Path, names: &[&str]) -> Result<PathBuf, PathBuf> {
     if path.is_file() {
         return Ok(path.to_owned());
     }
-    let folder = if path == Path::new(LATEST) && !path.exists() {
+    let directory = if path == Path::new(LATEST) && !path.exists() {
         let root = root(system);
         latest(&root).ok_or_else(|| root.join(LATEST))?
     } else {
         path.to_owned()
     };
-    let failures = fs::read_dir(folder.join(FAILURES)).into_iter().flatten();
-    let mut folders: Vec<_> = failures.filter_map(|entry| Some(entry.ok()?.path())).collect();
-    folders.push(folder.clone());
+    let failures = fs::read_dir(directory.join(FAILURES)).into_iter().flatten();
+    let mut directories: Vec<_> = failures.filter_map(|entry| Some(entry.ok()?.path())).collect();
+    directories.push(directory.clone());
     let find =
-        |name| folders.iter().map(|folder| folder.join(name)).filter(|it| it.is_file()).min();
-    names.iter().find_map(find).ok_or(folder)
+        |name| directories.iter().map(|directory| directory.join(name)).filter(|it| it.is_file()).min();
+    names.iter().find_map(find).ok_or(directory)
 }
 
-/// The folder of a failure below `directory`. `flags` repeat the run together with its seed.
+/// The directory of a failure below `directory`. `flags` repeat the run together with its seed.
 #[must_use]
 pub fn failure_directory(
     directory: &Path,
@@ -206,21 +207,21 @@ pub fn failure_directory(
     directory.join(FAILURES).join(failure_name(scenario.seed, finding, flags))
 }
 
-/// The folder of a failure in the folder of a sweep.
+/// The directory of a failure in the directory of a sweep.
 #[must_use]
-pub fn failure_folder(folder: &Folder, failure: &Failure) -> PathBuf {
+pub fn directory_in_sweep(directory: &Directory, failure: &Failure) -> PathBuf {
     let Failure { seed, finding, flags, .. } = failure;
-    folder.path().join(FAILURES).join(failure_name(*seed, finding, flags))
+    directory.path().join(FAILURES).join(failure_name(*seed, finding, flags))
 }
 
-/// The name of the folder of a failure, such as `0123456789abcdef-seed-42-profile-calm`.
+/// The name of the directory of a failure, such as `0123456789abcdef-seed-42-profile-calm`.
 #[must_use]
 pub fn failure_name(seed: Seed, finding: &Finding, flags: &str) -> String {
     let flags = flags.replace(" --", "-").replace(' ', "-");
     format!("{:016x}-seed-{}{flags}", finding.signature(), seed.number())
 }
 
-/// The folder of a failure with this signature whose scenario is shrunk, if there is one below
+/// The directory of a failure with this signature whose scenario is shrunk, if there is one below
 /// `directory`.
 #[must_use]
 pub fn shrunk_failure(directory: &Path, signature: u64) -> Option<PathBuf> {
@@ -286,7 +287,7 @@ impl Evidence {
         self.outcome.equals(outcome)
     }
 
-    /// Writes everything to `folder`. The scenario comes last, so a folder with a scenario is
+    /// Writes everything to `directory`. The scenario comes last, so a directory with a scenario is
     /// complete.
     ///
     /// # Errors
@@ -294,16 +295,16 @@ impl Evidence {
     /// When the file system refuses.
     pub fn write(
         mut self,
-        folder: &Path,
+        directory: &Path,
         scenario: &Scenario,
         context: &FailureContext,
     ) -> io::Result<()> {
-        let write = |name: &str, text: &str| write_atomically(&folder.join(name), text.as_bytes());
+        let write = |name: &str, text: &str| write_atomically(&directory.join(name), text.as_bytes());
         write(README, &readme(&self.system, &self.outcome, context))?;
         write(REPORT, &self.page(context))?;
         write(PROGRAM, &format!("{}\n", self.system.names().command))?;
         write("history.jsonl", &self.history.lines())?;
-        write_atomically(&folder.join("trace.txt"), &self.trace.take())?;
+        write_atomically(&directory.join("trace.txt"), &self.trace.take())?;
         if self.outcome.counters.events <= EVENTS_MAX {
             let recording = self.recorder.finish(self.outcome.trace_hash);
             write(EVENTS, &recording.text())?;
@@ -312,13 +313,13 @@ impl Evidence {
     }
 }
 
-/// The paths of a failure's folder and scenario, as the report prints them.
+/// The paths of a failure's directory and scenario, as the report prints them.
 #[must_use]
-pub fn kept_at(folder: &Path) -> Kept {
-    Kept { replay: argument(folder), scenario: argument(&folder.join(SCENARIO)) }
+pub fn kept_at(directory: &Path) -> Kept {
+    Kept { replay: argument(directory), scenario: argument(&directory.join(SCENARIO)) }
 }
 
-/// The README of a failure's folder.
+/// The README of a failure's directory.
 fn readme(system: &System, outcome: &Outcome, context: &FailureContext) -> String {
     let (text, name) = (text::run(system, outcome, 0, context), system.names().name);
     format!(

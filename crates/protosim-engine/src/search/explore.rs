@@ -20,7 +20,7 @@ use super::moments::{Moments, Places};
 use crate::engine::{Kinds, NodeIndex, NodeSet, PacketFault, PacketName, Seed, Span, Time};
 use crate::faults::{Fault, Gate, Selector, Step, StepDuration};
 use crate::run::{Listener, Outcome, Verdict};
-use crate::scenario::{Action, Expect, NamedFate, Overrides, Profile, Scenario};
+use crate::scenario::{Action, Expect, NamedPacketFault, Overrides, Profile, Scenario};
 use crate::system::{Runner, System};
 
 /// How many later inputs of the receiver a packet may fall behind, one place at a time.
@@ -407,7 +407,7 @@ fn with_faults(base: &Scenario, faults: &[Deviation], kinds: Kinds) -> Scenario 
     for Deviation { at, change } in faults {
         let (node, what, lasts) = match change {
             Change::Packet(name, fault) => {
-                scenario.fates.push(NamedFate::of(names, kinds, name, *fault));
+                scenario.packet_faults.push(NamedPacketFault::of(names, kinds, name, *fault));
                 continue;
             }
             Change::Node { node, what, lasts } => (names.name(*node), what, lasts),

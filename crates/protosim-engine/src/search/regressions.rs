@@ -18,15 +18,15 @@ use crate::system::System;
 /// The exit code of a run that passes but should fail.
 const UNEXPECTED: u8 = 10;
 
-/// All scenario files in a folder and below it, sorted by name.
+/// All scenario files in a directory and below it, sorted by name.
 ///
 /// # Errors
 ///
-/// When the folder cannot be read.
-pub fn files_in(folder: &Path) -> Result<Vec<PathBuf>, FileError> {
-    let io = |error: io::Error| FileError::Io { path: folder.to_owned(), error };
+/// When the directory cannot be read.
+pub fn files_in(directory: &Path) -> Result<Vec<PathBuf>, FileError> {
+    let io = |error: io::Error| FileError::Io { path: directory.to_owned(), error };
     let mut files = Vec::new();
-    for entry in fs::read_dir(folder).map_err(io)? {
+    for entry in fs::read_dir(directory).map_err(io)? {
         let path = entry.map_err(io)?.path();
         if path.is_dir() {
             files.extend(files_in(&path)?);
@@ -38,17 +38,17 @@ pub fn files_in(folder: &Path) -> Result<Vec<PathBuf>, FileError> {
     Ok(files)
 }
 
-/// Reads all scenarios in a folder.
+/// Reads all scenarios in a directory.
 ///
 /// # Errors
 ///
 /// The first error of each file that cannot be read.
 pub fn read_all(
-    folder: &Path,
+    directory: &Path,
     system: &System,
 ) -> Result<Vec<(PathBuf, Scenario)>, Vec<FileError>> {
     let (mut scenarios, mut errors) = (Vec::new(), Vec::new());
-    for path in files_in(folder).map_err(|error| vec![error])? {
+    for path in files_in(directory).map_err(|error| vec![error])? {
         match file::read(&path, system) {
             Ok(scenario) => scenarios.push((path, scenario)),
             Err(error) => errors.push(error),

@@ -150,7 +150,7 @@ pub(super) fn mistake(mutation: Mutation, system: &System) -> String {
         Mutation::EarlierAnswer => "clients get the answer to their previous request",
         Mutation::AlteredAnswer => "one bit of each answer is wrong",
         Mutation::FileSyncIgnored => "`fsync` of a file does nothing",
-        Mutation::FolderSyncIgnored => "`fsync` of a folder does nothing",
+        Mutation::DirectorySyncIgnored => "`fsync` of a directory does nothing",
     }
     .to_owned()
 }
@@ -165,7 +165,7 @@ const fn why_no_effect(mutation: Mutation) -> &'static str {
         Mutation::LastWriteLost
         | Mutation::DiskLost
         | Mutation::FileSyncIgnored
-        | Mutation::FolderSyncIgnored => "no server restarts and reads its data",
+        | Mutation::DirectorySyncIgnored => "no server restarts and reads its data",
         Mutation::ExecutedTwice | Mutation::EarlierAnswer | Mutation::AlteredAnswer => {
             "no server gets a request"
         }
@@ -194,7 +194,7 @@ const fn advice(mutation: Mutation) -> [&'static str; 2] {
         Mutation::LastWriteLost
         | Mutation::DiskLost
         | Mutation::FileSyncIgnored
-        | Mutation::FolderSyncIgnored => [
+        | Mutation::DirectorySyncIgnored => [
             "Nothing checks the lost data, or other servers always still have it.",
             "Add operations that read it, or an invariant that a server keeps it.",
         ],

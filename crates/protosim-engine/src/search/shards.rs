@@ -13,7 +13,7 @@ use crate::report::summary::{Regressions, Summary};
 use crate::scenario::Overrides;
 use crate::system::System;
 
-/// The file with the results, in the folder of a sweep.
+/// The file with the results, in the directory of a sweep.
 pub const RESULTS: &str = "results.json";
 
 /// The version of the file.
@@ -150,13 +150,13 @@ impl Results {
         Ok(Self { format: FORMAT, shards: joined })
     }
 
-    /// Reads the results in `folder`.
+    /// Reads the results in `directory`.
     ///
     /// # Errors
     ///
     /// When the file cannot be read.
-    pub fn read(folder: &Path) -> Result<Self, ResultsError> {
-        let path = folder.join(RESULTS);
+    pub fn read(directory: &Path) -> Result<Self, ResultsError> {
+        let path = directory.join(RESULTS);
         let text = match fs::read_to_string(&path) {
             Ok(text) => text,
             Err(error) => return Err(ResultsError::Io(path, error)),

@@ -30,7 +30,7 @@ pub trait Subject: Sync {
     fn run(&self, runner: &mut Self::Runner, seed: Seed) -> Outcome;
 }
 
-/// Scenarios that a guest draws from seeds.
+/// Scenarios that a system draws from seeds.
 #[derive(Clone, Debug)]
 pub struct Drawn {
     /// The system that the servers run.

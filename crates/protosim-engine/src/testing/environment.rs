@@ -19,7 +19,7 @@ pub(super) struct Environment {
     prefix: String,
     /// The command that runs this test.
     command: String,
-    /// The folder for failures.
+    /// The directory for failures.
     pub(super) out: PathBuf,
 }
 
@@ -56,12 +56,12 @@ impl Environment {
 
     /// Reads `variable`, in a thread and an executable with these names.
     fn read(
-        guest: &str,
+        name: &str,
         variable: &dyn Fn(&str) -> Option<String>,
         thread: Option<&str>,
         executable: Option<&Path>,
     ) -> Result<Self, String> {
-        let prefix = guest.to_uppercase().replace('-', "_");
+        let prefix = name.to_uppercase().replace('-', "_");
         let [seed, scenario, trace] =
             ["SEED", "SCENARIO", "TRACE"].map(|name| format!("{prefix}_{name}"));
         let selection = match (variable(&seed), variable(&scenario)) {
@@ -87,7 +87,7 @@ impl Environment {
             command.push_str(&word);
         }
         let target = executable.and_then(target_of).unwrap_or_else(|| PathBuf::from("target"));
-        Ok(Self { selection, is_traced, prefix, command, out: target.join(guest) })
+        Ok(Self { selection, is_traced, prefix, command, out: target.join(name) })
     }
 
     /// The command that runs this test with some variables, named without their prefix.
@@ -129,10 +129,10 @@ fn say(text: &str) {
     println!("{text}");
 }
 
-/// The target folder of an executable such as `target/debug/deps/bank-1f2e`.
+/// The target directory of an executable such as `target/debug/deps/bank-1f2e`.
 fn target_of(executable: &Path) -> Option<PathBuf> {
     let mut above = executable.ancestors();
-    above.find(|folder| folder.file_name().is_some_and(|name| name == "deps"))?;
+    above.find(|directory| directory.file_name().is_some_and(|name| name == "deps"))?;
     above.nth(1).map(Path::to_path_buf)
 }
 

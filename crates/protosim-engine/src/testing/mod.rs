@@ -1,7 +1,7 @@
 //! Sweeps inside `cargo test`.
 //!
 //! A failing seed is shrunk, and the test panics with its report. These environment variables
-//! control a sweep. The prefix is the name of the guest in capital letters, such as `VSR_SIM`.
+//! control a sweep. The prefix is the name of the system in capital letters, such as `VSR_SIM`.
 //!
 //! | variable | effect |
 //! |---|---|
@@ -123,10 +123,10 @@ impl Sweep {
         self
     }
 
-    /// A folder of scenarios (`*.json`) that failed once. They run first, and each must pass. The
-    /// path is relative to the package.
-    pub fn regressions(mut self, folder: impl Into<PathBuf>) -> Self {
-        self.regressions = Some(folder.into());
+    /// A directory of scenarios (`*.json`) that failed once. They run first, and each must pass.
+    /// The path is relative to the package.
+    pub fn regressions(mut self, directory: impl Into<PathBuf>) -> Self {
+        self.regressions = Some(directory.into());
         self
     }
 
@@ -306,10 +306,10 @@ impl Sweep {
     }
 
     fn regression_files(&self) -> Result<Vec<PathBuf>, Failed> {
-        let Some(folder) = &self.regressions else { return Ok(Vec::new()) };
-        let failed = |error| Failed::because(format!("{}: {error}", folder.display()));
+        let Some(directory) = &self.regressions else { return Ok(Vec::new()) };
+        let failed = |error| Failed::because(format!("{}: {error}", directory.display()));
         let mut paths = Vec::new();
-        for entry in fs::read_dir(folder).map_err(failed)? {
+        for entry in fs::read_dir(directory).map_err(failed)? {
             paths.push(entry.map_err(failed)?.path());
         }
         paths.retain(|path| path.extension().is_some_and(|extension| extension == "json"));

@@ -105,7 +105,7 @@ impl Reporter<'_> {
         outcome: &Outcome,
         finding: &Finding,
     ) {
-        let folder = artefacts::failure_directory(&self.environment.out, scenario, finding, "");
+        let directory = artefacts::failure_directory(&self.environment.out, scenario, finding, "");
         let budget = Budget { runs_max: self.sweep.shrink_runs, ..Budget::default() };
         match shrink(scenario, &self.sweep.system, self.sweep.jobs, budget) {
             Ok(shrunk) => {
@@ -113,8 +113,8 @@ impl Reporter<'_> {
                 let run = (&shrunk.scenario, &shrunk.outcome);
                 failed.text.push_str(&self.explained_verdict(run, explanation.clone()));
                 self.by_seed(&mut failed.text, scenario);
-                write(&mut failed.text, &folder.join("scenario.json"), scenario, "drawn");
-                let path = folder.join("shrunk.json");
+                write(&mut failed.text, &directory.join("scenario.json"), scenario, "drawn");
+                let path = directory.join("shrunk.json");
                 if write(&mut failed.text, &path, &shrunk.scenario, "shrunk") {
                     self.write_page(&mut failed.text, &path, &shrunk, explanation);
                     self.reproduce(&mut failed.text, &path);
@@ -125,7 +125,7 @@ impl Reporter<'_> {
             Err(NotShrunk::Differs | NotShrunk::Passes(_)) => {
                 failed.text.push_str(&self.verdict(scenario, outcome));
                 self.by_seed(&mut failed.text, scenario);
-                write(&mut failed.text, &folder.join("scenario.json"), scenario, "drawn");
+                write(&mut failed.text, &directory.join("scenario.json"), scenario, "drawn");
                 failed.text.push_str(
                     "\n  Not shrunk, because the code under test is not deterministic.\n",
                 );

@@ -40,12 +40,12 @@ const SCENARIO: &str = r#"{
 
 #[test]
 fn step_waits_for_an_event_in_the_words_of_the_protocol() {
-    let folder = format!("{}/reported", env!("CARGO_TARGET_TMPDIR"));
+    let directory = format!("{}/reported", env!("CARGO_TARGET_TMPDIR"));
     let run = |scenario: &str| {
-        std::fs::create_dir_all(&folder).expect("a folder for the scenario");
-        std::fs::write(format!("{folder}/crash.json"), scenario).expect("the scenario is written");
+        std::fs::create_dir_all(&directory).expect("a directory for the scenario");
+        std::fs::write(format!("{directory}/crash.json"), scenario).expect("the scenario is written");
         let test = protosim_engine::test::<Ticks>().no_clients().seeds(0..1);
-        test.regressions(&folder).outcome().map_err(|failed| failed.to_string())
+        test.regressions(&directory).outcome().map_err(|failed| failed.to_string())
     };
     run(SCENARIO).expect("the steps happen as they say");
     let error = run(&SCENARIO.replace("tick 3", "tick 300")).expect_err("it never ticks so often");

@@ -259,7 +259,7 @@ impl Volume {
     /// Makes changes durable.
     pub(crate) fn sync(&mut self, sync: Sync) {
         if let (Some(Mutation::FileSyncIgnored), Sync::File { .. })
-        | (Some(Mutation::FolderSyncIgnored), Sync::Names { .. }) = (self.mutation, sync)
+        | (Some(Mutation::DirectorySyncIgnored), Sync::Names { .. }) = (self.mutation, sync)
         {
             return;
         }

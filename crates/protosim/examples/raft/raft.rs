@@ -213,7 +213,7 @@ impl Raft {
     /// Waits for a leader, and then for a random while, so that elections rarely collide.
     fn wait(&mut self, now: LocalTime) {
         let percent = self.stream.within(100, 150);
-        self.deadline = now.plus(Self::PATIENCE.percent(percent));
+        self.deadline = now.plus(Self::TIMEOUT.percent(percent));
     }
 
     fn send(&mut self, to: u8, body: Body) {

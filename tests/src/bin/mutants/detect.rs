@@ -33,7 +33,7 @@ pub(super) struct DetectArgs {
     /// the result with and without the bug.
     #[arg(long, value_name = "TIME")]
     shrink: Option<String>,
-    /// The folder of the patches; tests/planted if left out.
+    /// The directory of the patches; tests/planted if left out.
     #[arg(long, value_name = "DIR")]
     patches: Option<std::path::PathBuf>,
 }
@@ -53,8 +53,8 @@ struct Row {
 
 /// Prints a row for each bug; returns whether each was found in every range.
 pub(super) fn run(args: &DetectArgs, only: &[String]) -> Result<bool, String> {
-    let folder = args.patches.clone().unwrap_or_else(|| workspace().join("tests/planted"));
-    let patches = Patch::only(&folder, only)?;
+    let directory = args.patches.clone().unwrap_or_else(|| workspace().join("tests/planted"));
+    let patches = Patch::only(&directory, only)?;
     let builder = MutantBuilder::new(&workspace(), &workspace().join("target/mutants"))?;
     say("building the clean simulator");
     let clean = builder.clean()?;

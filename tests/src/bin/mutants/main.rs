@@ -28,7 +28,7 @@ struct Cli {
     /// Only these bugs, such as N-15,V-01; all if left out.
     #[arg(long, global = true, value_name = "ID,..", value_delimiter = ',')]
     only: Vec<String>,
-    /// The folder for builds. `record` uses it.
+    /// The directory for builds. `record` uses it.
     #[arg(long, global = true, value_name = "DIR", default_value = "target/mutants")]
     builds: PathBuf,
 }

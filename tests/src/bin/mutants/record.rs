@@ -95,8 +95,8 @@ const NOT_FOUND: &str = "none";
 
 /// A link to the first scenario that fails, and the violated property.
 fn first_scenario(mutant: &Simulator) -> Result<(String, String), String> {
-    let folder = workspace().join("scenarios");
-    let Some(path) = mutant.failing_scenarios(&folder)?.into_iter().next() else {
+    let directory = workspace().join("scenarios");
+    let Some(path) = mutant.failing_scenarios(&directory)?.into_iter().next() else {
         return Ok((NOT_FOUND.to_owned(), String::new()));
     };
     let record = mutant.record(&["run", "--scenario", &path])?;
@@ -119,9 +119,9 @@ fn lines<'a>(rows: impl Iterator<Item = &'a String>) -> String {
 
 /// The section about bugs of VSR itself: its regressions.
 fn found_in_vsr() -> Result<String, String> {
-    let folder = Path::new("scenarios/regressions");
+    let directory = Path::new("scenarios/regressions");
     let mut rows = Vec::new();
-    for entry in fs::read_dir(workspace().join(folder)).map_err(|error| error.to_string())? {
+    for entry in fs::read_dir(workspace().join(directory)).map_err(|error| error.to_string())? {
         let path = entry.map_err(|error| error.to_string())?.path();
         if path.extension().is_none_or(|extension| extension != "json") {
             continue;
@@ -131,7 +131,7 @@ fn found_in_vsr() -> Result<String, String> {
         let (name, title) =
             (path.file_name().unwrap_or_default().to_string_lossy(), &scenario["title"]);
         let title = title.as_str().unwrap_or_default();
-        rows.push(format!("| {title} | [{name}](../{}/{name}) |", folder.display()));
+        rows.push(format!("| {title} | [{name}](../{}/{name}) |", directory.display()));
     }
     rows.sort();
     Ok(format!(

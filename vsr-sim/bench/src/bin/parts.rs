@@ -30,7 +30,7 @@ const PARTS: [(&str, &str); 22] = [
     ("vsr-sim/src/scenario/", "faults and scenario"),
     ("linearizability/", "linearizability check"),
     ("vsr-core/src/", "replicas"),
-    ("xxhash", "hashing (checksums, trace, fates)"),
+    ("xxhash", "hashing (checksums, trace, packet_faults)"),
     ("malloc", "allocator"),
     ("mem", "copying and clearing"),
     ("library/", "standard library"),

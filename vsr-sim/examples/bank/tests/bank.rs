@@ -184,14 +184,14 @@ fn a_transfer_that_is_done_again_after_a_restart_is_found_and_comes_back() {
 
 /// A kept failure runs before all seeds.
 fn keep(path: &Path) {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("regressions");
-    fs::create_dir_all(&folder).expect("a folder for tests");
-    fs::copy(path, folder.join("done-again.json")).expect("the file that was told");
+    let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join("regressions");
+    fs::create_dir_all(&directory).expect("a directory for tests");
+    fs::copy(path, directory.join("done-again.json")).expect("the file that was told");
     let careful = vsr_sim::sweep::<Careful>().operations(BankOperations).model(specification);
-    let failed = careful.regressions(&folder).seeds(0..1).outcome().expect_err("it was kept");
+    let failed = careful.regressions(&directory).seeds(0..1).outcome().expect_err("it was kept");
     assert!(failed.text.contains("done-again.json") && failed.shrunk.is_none(), "{failed}");
     let right = vsr_sim::sweep::<Bank>().operations(BankOperations).model(specification);
-    let summary = right.regressions(&folder).seeds(0..1).outcome();
+    let summary = right.regressions(&directory).seeds(0..1).outcome();
     assert_eq!(summary.map(|summary| summary.passed).ok(), Some(1));
 }
 

@@ -27,7 +27,7 @@ use vsr_core::quorum::{Quorums, ReplicaSet};
 
 use super::Finding;
 use super::property::Property;
-use crate::cluster::founding;
+use crate::cluster::bootstrap;
 use protosim_engine::engine::time::Time;
 
 /// Everything that is certain about a cluster.
@@ -120,8 +120,8 @@ impl GroundTruth {
     pub(super) fn new(configuration: &Configuration) -> Self {
         let mut facts = Self {
             configuration: *configuration,
-            root: (founding::root(), ViewNumber::ZERO),
-            members: founding::root(),
+            root: (bootstrap::root(), ViewNumber::ZERO),
+            members: bootstrap::root(),
             now: Time::ZERO,
             all_down_at: None,
             log: Log::default(),
@@ -140,7 +140,7 @@ impl GroundTruth {
     /// Starts over for another run. Keeps the allocated memory.
     pub(super) fn reset(&mut self, configuration: &Configuration) {
         self.configuration = *configuration;
-        self.members = founding::root();
+        self.members = bootstrap::root();
         self.root = (self.members, ViewNumber::ZERO);
         self.now = Time::ZERO;
         self.all_down_at = None;

@@ -13,7 +13,7 @@ use super::super::coverage::CoverageMark;
 use super::super::ground_truth::{Claim, Committed, EntryId, Evidence, Execution, ExpectedReply};
 use super::super::{agreement, bounds, execution_order, quorum_durable, reply_match};
 use super::Checkers;
-use crate::cluster::founding;
+use crate::cluster::bootstrap;
 use protosim_engine::engine::time::Time;
 
 impl<S: StateMachine> Checkers<S> {
@@ -208,7 +208,7 @@ impl<S: StateMachine> Checkers<S> {
         {
             return;
         }
-        let root = founding::root();
+        let root = bootstrap::root();
         let checkpoint = Checkpoint::take(&root, &ClientTable::default(), &mut self.reference);
         self.facts.log.get_mut(op).checkpoint.state = Some(Checksum::of(checkpoint.parts().1));
     }

@@ -99,10 +99,10 @@ mod tests {
         let mut last: BTreeMap<Box<[u8]>, Box<[u8]>> = BTreeMap::new();
         let mut refused = 0;
         for number in 0..20_000 {
-            let fate = keyed.fate(0, number);
-            let key: &[u8] = &[b'a' + u8::try_from(fate.up_to(0, 2)).unwrap()];
-            let (one, other) = (fate.up_to(1, 2).to_le_bytes(), fate.up_to(2, 2).to_le_bytes());
-            let operation = match fate.up_to(3, 4) {
+            let dice = keyed.dice(0, number);
+            let key: &[u8] = &[b'a' + u8::try_from(dice.up_to(0, 2)).unwrap()];
+            let (one, other) = (dice.up_to(1, 2).to_le_bytes(), dice.up_to(2, 2).to_le_bytes());
+            let operation = match dice.up_to(3, 4) {
                 0 => Operation::Get { key },
                 1 => Operation::Put { key, value: &one },
                 2 => Operation::Append { key, suffix: &one },

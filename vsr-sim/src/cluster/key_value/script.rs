@@ -10,7 +10,7 @@ use std::io::Write as _;
 use super::{Answer, Operation};
 use crate::cluster::service::{Assignment, Script};
 use crate::cluster::workload::Workload;
-use protosim_engine::engine::random::{Fate, Keyed, MILLION};
+use protosim_engine::engine::random::{Dice, Keyed, MILLION};
 
 /// More than the size of an operation without its value.
 const OPERATION_SIZE: usize = 32;
@@ -63,13 +63,13 @@ impl KeyValueScript {
         }
     }
 
-    fn fate(&self, number: u32) -> Fate {
-        self.keyed.fate(u64::from(self.client), u64::from(number))
+    fn dice(&self, number: u32) -> Dice {
+        self.keyed.dice(u64::from(self.client), u64::from(number))
     }
 
-    fn kind(&self, fate: Fate) -> Kind {
+    fn kind(&self, dice: Dice) -> Kind {
         let mix = &self.workload.mix;
-        let mut rest = fate.up_to(lane::KIND, mix.sum() - 1);
+        let mut rest = dice.up_to(lane::KIND, mix.sum() - 1);
         for (kind, weight) in [
             (Kind::Get, mix.get),
             (Kind::Put, mix.put),
@@ -84,11 +84,11 @@ impl KeyValueScript {
         Kind::Swap
     }
 
-    fn key(&self, fate: Fate) -> u8 {
-        if fate.chance(lane::HOT, self.workload.hot_ppm.min(MILLION)) {
+    fn key(&self, dice: Dice) -> u8 {
+        if dice.chance(lane::HOT, self.workload.hot_ppm.min(MILLION)) {
             return 0;
         }
-        let key = fate.up_to(lane::KEY, u64::from(self.workload.keys) - 1);
+        let key = dice.up_to(lane::KEY, u64::from(self.workload.keys) - 1);
         u8::try_from(key).expect("a key's number is below the number of keys")
     }
 
@@ -109,16 +109,16 @@ impl KeyValueScript {
 
     /// Fills the buffer with a unique value. A large value always spans two sectors, and every
     /// eighth one leaves room for a few small requests at most in its entry.
-    fn fill_value(&mut self, fate: Fate, number: u32) {
+    fn fill_value(&mut self, dice: Dice, number: u32) {
         self.value.clear();
         write!(self.value, "c{}.{number};", self.client).expect("writing to a buffer never fails");
-        if fate.chance(lane::LARGE, self.workload.large_ppm.min(MILLION)) {
+        if dice.chance(lane::LARGE, self.workload.large_ppm.min(MILLION)) {
             let most = self.body_size_max.saturating_sub(OPERATION_SIZE);
-            let size = if fate.lane(lane::SIZE).is_multiple_of(8) {
-                let room = fate.up_to(lane::ROOM, 400).saturating_sub(100);
+            let size = if dice.lane(lane::SIZE).is_multiple_of(8) {
+                let room = dice.up_to(lane::ROOM, 400).saturating_sub(100);
                 most.saturating_sub(usize::try_from(room).expect("some hundreds fit an index"))
             } else {
-                let size = 4_200 + fate.up_to(lane::SIZE, 2_800);
+                let size = 4_200 + dice.up_to(lane::SIZE, 2_800);
                 usize::try_from(size).expect("some thousands fit an index")
             };
             let filler = b'a' + u8::try_from(number % 26).expect("below 26");
@@ -129,13 +129,13 @@ impl KeyValueScript {
 
 impl Script for KeyValueScript {
     fn operation(&mut self, number: u32, bytes: &mut Vec<u8>) {
-        let fate = self.fate(number);
-        let index = self.key(fate);
+        let dice = self.dice(number);
+        let index = self.key(dice);
         let name = key_name(index);
         let key = name.trim_ascii_end();
-        let kind = self.kind(fate);
+        let kind = self.kind(dice);
         if !matches!(kind, Kind::Get | Kind::Delete) {
-            self.fill_value(fate, number);
+            self.fill_value(dice, number);
         }
         let value = self.value.as_slice();
         let operation = match kind {
@@ -145,7 +145,7 @@ impl Script for KeyValueScript {
             Kind::Delete => Operation::Delete { key },
             Kind::Swap => match self.seen.get(&index) {
                 // Every eighth swap expects a wrong value.
-                Some(seen) if !fate.lane(lane::GUESS).is_multiple_of(8) => {
+                Some(seen) if !dice.lane(lane::GUESS).is_multiple_of(8) => {
                     Operation::Swap { key, expected: seen, new: value }
                 }
                 Some(_) | None => Operation::Swap { key, expected: b"?", new: value },

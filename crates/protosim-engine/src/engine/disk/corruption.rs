@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::pages::{Pages, Pool, SECTOR_SIZE, in_sector, sector_number, sector_offset, sectors};
-use crate::engine::random::Fate;
+use crate::engine::random::Dice;
 
 /// The actual content of a sector.
 #[derive(Debug)]
@@ -138,12 +138,12 @@ impl CorruptSectors {
         &mut self,
         target: &Target<'_>,
         sector: usize,
-        fate: Fate,
+        dice: Dice,
         is_unreadable: bool,
     ) {
         let overlay = self.overlay(target, sector);
         for (lane, word) in (0..).zip(overlay.bytes.chunks_exact_mut(8)) {
-            word.copy_from_slice(&fate.lane(lane).to_le_bytes());
+            word.copy_from_slice(&dice.lane(lane).to_le_bytes());
         }
         overlay.is_unreadable = is_unreadable;
     }

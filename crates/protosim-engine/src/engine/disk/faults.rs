@@ -11,7 +11,7 @@ use super::{
 };
 use crate::engine::node::NodeIndex;
 use crate::engine::process::{DiskError, Zone};
-use crate::engine::random::Fate;
+use crate::engine::random::Dice;
 
 /// The sector to corrupt, among those that may become corrupt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -164,7 +164,7 @@ impl Disk {
         (node, zone): (NodeIndex, Zone),
         target: CorruptionTarget,
         corruption: Corruption,
-        fate: Fate,
+        dice: Dice,
     ) -> bool {
         let place = self.place(node, zone);
         match target {
@@ -174,7 +174,7 @@ impl Disk {
                     self.pick_sector(
                         place,
                         sector_number(offset)..sector_number(offset + size.max(1) as u64 - 1) + 1,
-                        fate,
+                        dice,
                     )
                     .map(|sector| (sector, offset, size))
                 });
@@ -183,14 +183,14 @@ impl Disk {
                 let end =
                     (offset + size as u64).min(sector_offset(sector + 1)) - sector_offset(sector);
                 let (first, end) = (in_sector(first), end_in_sector(end));
-                self.corrupt_sector((node, zone), sector, corruption, fate, first..end);
+                self.corrupt_sector((node, zone), sector, corruption, dice, first..end);
             }
             CorruptionTarget::Anywhere => {
-                let Some(sector) = self.pick_sector(place, 0..self.zones[place].end(), fate) else {
+                let Some(sector) = self.pick_sector(place, 0..self.zones[place].end(), dice) else {
                     return false;
                 };
-                let bytes = self.written_bytes(place, sector, fate);
-                self.corrupt_sector((node, zone), sector, corruption, fate, bytes);
+                let bytes = self.written_bytes(place, sector, dice);
+                self.corrupt_sector((node, zone), sector, corruption, dice, bytes);
             }
             CorruptionTarget::At { offset, size } => {
                 let size = usize::try_from(size).unwrap_or(usize::MAX).min(ZONE_BYTES_MAX);
@@ -200,7 +200,7 @@ impl Disk {
                 for part in sectors(offset, size) {
                     let at = offset + part.start as u64;
                     let bytes = in_sector(at)..in_sector(at) + part.len();
-                    self.corrupt_sector((node, zone), sector_number(at), corruption, fate, bytes);
+                    self.corrupt_sector((node, zone), sector_number(at), corruption, dice, bytes);
                 }
             }
         }
@@ -212,7 +212,7 @@ impl Disk {
         &self,
         place: usize,
         among: std::ops::Range<usize>,
-        fate: Fate,
+        dice: Dice,
     ) -> Option<usize> {
         let may = |sector: &usize| {
             self.zones[place].is_written(*sector)
@@ -220,15 +220,15 @@ impl Disk {
         };
         let most = among.clone().filter(may).count().checked_sub(1)?;
         let nth =
-            usize::try_from(fate.up_to(lane::ROT_SECTOR, most as u64)).expect("below a count");
+            usize::try_from(dice.up_to(lane::ROT_SECTOR, most as u64)).expect("below a count");
         among.filter(may).nth(nth)
     }
 
     /// A byte of the sector that isn't zero, so that a change to it matters.
-    fn written_bytes(&self, place: usize, sector: usize, fate: Fate) -> std::ops::Range<usize> {
+    fn written_bytes(&self, place: usize, sector: usize, dice: Dice) -> std::ops::Range<usize> {
         let mut bytes = [0; SECTOR_SIZE];
         self.read_place(place, sector_offset(sector), &mut bytes);
-        let from = in_sector(fate.lane(lane::ROT_BYTE));
+        let from = in_sector(dice.lane(lane::ROT_BYTE));
         let byte = (from..SECTOR_SIZE).chain(0..from).find(|byte| bytes[*byte] != 0);
         let byte = byte.unwrap_or(from);
         byte..byte + 1
@@ -240,7 +240,7 @@ impl Disk {
         (node, zone): (NodeIndex, Zone),
         sector: usize,
         corruption: Corruption,
-        fate: Fate,
+        dice: Dice,
         bytes: std::ops::Range<usize>,
     ) {
         let place = self.place(node, zone);
@@ -249,16 +249,16 @@ impl Disk {
             Corruption::Bit => {
                 let most = (bytes.len() * 8 - 1) as u64;
                 let bit =
-                    usize::try_from(fate.up_to(lane::ROT_BIT, most)).expect("a bit of a sector");
+                    usize::try_from(dice.up_to(lane::ROT_BIT, most)).expect("a bit of a sector");
                 self.corrupt_sectors.flip(&target, sector, bytes.start * 8 + bit);
                 DiskIncidentKind::BitFlipped
             }
             Corruption::Sector => {
-                self.corrupt_sectors.randomize(&target, sector, fate, false);
+                self.corrupt_sectors.randomize(&target, sector, dice, false);
                 DiskIncidentKind::Randomized
             }
             Corruption::Unreadable => {
-                self.corrupt_sectors.randomize(&target, sector, fate, true);
+                self.corrupt_sectors.randomize(&target, sector, dice, true);
                 DiskIncidentKind::Unreadable
             }
         };
@@ -332,17 +332,17 @@ impl Disk {
         if self.healthy.contains(write.node) {
             return None;
         }
-        let (rates, fate) = (&self.rates, write.fate);
-        if rates.error_ppm > 0 && fate.chance(lane::ERROR, rates.error_ppm) {
+        let (rates, dice) = (&self.rates, write.dice);
+        if rates.error_ppm > 0 && dice.chance(lane::ERROR, rates.error_ppm) {
             return Some(WriteFault::Failed);
         }
         if rates.is_healthy() {
             return None;
         }
         let place = self.place(write.node, write.zone);
-        let fault = if fate.chance(lane::LOST, rates.lost_ppm) {
+        let fault = if dice.chance(lane::LOST, rates.lost_ppm) {
             WriteFault::Lost
-        } else if fate.chance(lane::MISDIRECTED, rates.misdirected_ppm) {
+        } else if dice.chance(lane::MISDIRECTED, rates.misdirected_ppm) {
             WriteFault::Misdirected
         } else {
             return None;
@@ -354,7 +354,7 @@ impl Disk {
     #[cold]
     pub(super) fn complete_silently(&mut self, slot: u32, fault: WriteFault) {
         let write = self.writes.get_mut(slot);
-        let (node, zone, offset, fate) = (write.node, write.zone, write.offset, write.fate);
+        let (node, zone, offset, dice) = (write.node, write.zone, write.offset, write.dice);
         let bytes = std::mem::take(&mut write.bytes);
         let place = self.place(node, zone);
         self.supersede(place, offset, bytes.len());
@@ -364,7 +364,7 @@ impl Disk {
         let target = Target { place, pages: &self.zones[place], pool: &self.pool };
         self.corrupt_sectors.forget_equal(&target, offset, bytes.len());
         let elsewhere = match fault {
-            WriteFault::Misdirected => self.elsewhere(place, offset, bytes.len(), fate),
+            WriteFault::Misdirected => self.elsewhere(place, offset, bytes.len(), dice),
             WriteFault::Lost | WriteFault::Failed | WriteFault::Full => None,
         };
         let mut tell = |offset, kind| {
@@ -385,7 +385,7 @@ impl Disk {
 
     /// The address for a misdirected write: in sectors that may become corrupt, at the same offset
     /// within the sector.
-    fn elsewhere(&self, place: usize, offset: u64, size: usize, fate: Fate) -> Option<u64> {
+    fn elsewhere(&self, place: usize, offset: u64, size: usize, dice: Dice) -> Option<u64> {
         let count = sectors(offset, size).count();
         let own = sector_number(offset);
         let may = |first: &usize| {
@@ -395,7 +395,7 @@ impl Disk {
         };
         let among = 0..self.zones[place].end().saturating_sub(count - 1);
         let most = among.clone().filter(may).count().checked_sub(1)?;
-        let nth = usize::try_from(fate.up_to(lane::ELSEWHERE, most as u64)).expect("below a count");
+        let nth = usize::try_from(dice.up_to(lane::ELSEWHERE, most as u64)).expect("below a count");
         let first = among.filter(may).nth(nth)?;
         Some(sector_offset(first) + in_sector(offset) as u64)
     }
@@ -406,10 +406,10 @@ impl Disk {
         let write = self.writes.get_mut(slot);
         let error = if fault == WriteFault::Full { DiskError::Full } else { DiskError::Failed };
         write.state = WriteState::Done(Err(error));
-        let (node, zone, offset, fate) = (write.node, write.zone, write.offset, write.fate);
+        let (node, zone, offset, dice) = (write.node, write.zone, write.offset, write.dice);
         let size = write.bytes.len() as u64;
         let is_new =
-            |number| fault != WriteFault::Full && fate.lane(lane::FAILED_SECTOR + number) & 1 == 1;
+            |number| fault != WriteFault::Full && dice.lane(lane::FAILED_SECTOR + number) & 1 == 1;
         let resolution = self.put_sectors(slot, is_new);
         self.incidents.push_back(DiskIncident {
             node,
@@ -426,16 +426,16 @@ impl Disk {
         let write = self.writes.get(slot);
         if self.rates.rot_ppm == 0
             || self.healthy.contains(write.node)
-            || !write.fate.chance(lane::ROT, self.rates.rot_ppm)
+            || !write.dice.chance(lane::ROT, self.rates.rot_ppm)
         {
             return;
         }
-        let corruption = match write.fate.up_to(lane::ROT_HOW, 3) {
+        let corruption = match write.dice.up_to(lane::ROT_HOW, 3) {
             0 | 1 => Corruption::Bit,
             2 => Corruption::Sector,
             _ => Corruption::Unreadable,
         };
-        let (node, zone, fate) = (write.node, write.zone, write.fate);
+        let (node, zone, dice) = (write.node, write.zone, write.dice);
         let size = write.bytes.len() as u64;
         let place = self.place(node, zone);
         if self.allows(DiskFaultClass::Detectable, place, write.offset, write.bytes.len()) {
@@ -444,7 +444,7 @@ impl Disk {
             } else {
                 CorruptionTarget::At { offset: write.offset, size }
             };
-            self.corrupt((node, zone), target, corruption, fate);
+            self.corrupt((node, zone), target, corruption, dice);
         }
     }
 
@@ -505,7 +505,7 @@ impl Disk {
         let may_be_silent = self.allows(DiskFaultClass::Silent, place, read.offset, size);
         let failing = self.failing[read.node.index()];
         let fails =
-            failing.reads || !is_healthy && read.fate.chance(lane::ERROR, self.rates.error_ppm);
+            failing.reads || !is_healthy && read.dice.chance(lane::ERROR, self.rates.error_ppm);
         let mut tell = |kind| {
             let Read { node, zone, offset, .. } = *read;
             let size = u64::from(read.size);
@@ -524,7 +524,7 @@ impl Disk {
             && (failing.misreads
                 || !is_healthy
                     && self.rates.misread_ppm > 0
-                    && read.fate.chance(lane::MISREAD, self.rates.misread_ppm));
+                    && read.dice.chance(lane::MISREAD, self.rates.misread_ppm));
         if is_astray {
             tell(DiskIncidentKind::ReadMisdirected);
             self.misread(place, read, buffer.bytes_mut());
@@ -537,11 +537,11 @@ impl Disk {
         let mut parts = sectors(read.offset, bytes.len());
         let most = (parts.clone().count().max(1) - 1) as u64;
         let nth =
-            usize::try_from(read.fate.up_to(lane::MISREAD_SECTOR, most)).expect("below a count");
+            usize::try_from(read.dice.up_to(lane::MISREAD_SECTOR, most)).expect("below a count");
         let Some(part) = parts.nth(nth) else { return };
         let at = read.offset + part.start as u64;
         let end = self.zones[place].end().max(2) as u64 - 1;
-        let other = usize::try_from(read.fate.up_to(lane::ELSEWHERE, end)).expect("below a count");
+        let other = usize::try_from(read.dice.up_to(lane::ELSEWHERE, end)).expect("below a count");
         let from = sector_offset(other) + in_sector(at) as u64;
         self.read_place(place, from, &mut bytes[part]);
     }

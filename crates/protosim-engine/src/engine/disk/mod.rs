@@ -4,8 +4,8 @@
 //! as a whole when it completes. A read returns the bytes at its completion. Several writes may be
 //! under way and may complete in any order. If two overlap, the last one to complete wins.
 //!
-//! A crash resolves each write under way by its fate, oldest first: it is kept, lost or torn. In a
-//! torn write each sector of 4 KiB is either old or new. A lost write may still reach the disk
+//! A crash resolves each write under way by its outcome, oldest first: it is kept, lost or torn. In
+//! a torn write each sector of 4 KiB is either old or new. A lost write may still reach the disk
 //! later, under the next process.
 //!
 //! Disks also have faults. Corrupt sectors are overlays on the healthy bytes and disappear when
@@ -38,7 +38,7 @@ use pages::{Pages, Pool, sector_count, sector_offset, sectors};
 use super::node::{NodeIndex, NodeSet};
 use super::occurrence_counter::OccurrenceCounter;
 use super::process::Zone;
-use super::random::{Fate, Keyed, MILLION, Seed};
+use super::random::{Dice, Keyed, MILLION, Seed};
 use super::slab::Slab;
 use super::time::{Span, Time};
 
@@ -100,7 +100,7 @@ pub const ORDINARY: u64 = 100;
 /// The slowness of a disk that completes nothing.
 pub const HUNG: u64 = u64::MAX;
 
-/// The lanes of a request's fate. From `SECTOR` and `FAILED_SECTOR` on there is one for each
+/// The lanes of a request's dice. From `SECTOR` and `FAILED_SECTOR` on there is one for each
 /// sector.
 mod lane {
     pub(super) const DELAY: u64 = 0;
@@ -194,7 +194,7 @@ impl Disk {
         self.incidents.clear();
     }
 
-    /// Draws the fates of later requests from another seed.
+    /// Draws the outcomes of later requests from another seed.
     pub(crate) fn reseed(&mut self, seed: Seed) {
         self.keyed = Keyed::new(seed, "disk");
     }
@@ -368,27 +368,27 @@ impl Disk {
         size < SECTOR_SIZE && self.corrupt_sectors.is_unreadable(place, offset, size)
     }
 
-    /// The fate of the next request at an address, and the number of earlier ones there.
-    fn fate(&mut self, way: Way, node: NodeIndex, zone: Zone, offset: u64) -> (Fate, u32) {
+    /// The dice of the next request at an address, and the number of earlier ones there.
+    fn dice(&mut self, way: Way, node: NodeIndex, zone: Zone, offset: u64) -> (Dice, u32) {
         let what = u64::from_le_bytes([way as u8, node.number(), zone.0, 0, 0, 0, 0, 0]);
         let name = self.keyed.name(what, offset);
         let stream = self.place(node, zone) * 2 + way as usize;
         let nth = self.recent.count(stream, offset);
-        (Fate::of(name, nth), nth)
+        (Dice::of(name, nth), nth)
     }
 
-    fn delay(&self, place: usize, latency: Span, sectors: u64, fate: Fate) -> Span {
+    fn delay(&self, place: usize, latency: Span, sectors: u64, dice: Dice) -> Span {
         let rates = &self.rates;
-        let jitter = Span::from_ns(fate.up_to(lane::DELAY, rates.jitter.as_ns()));
+        let jitter = Span::from_ns(dice.up_to(lane::DELAY, rates.jitter.as_ns()));
         let ordinary = latency.plus(rates.sector_latency.times(sectors)).plus(jitter);
         let delay = match self.slowness[place] {
             ORDINARY | HUNG => ordinary,
             percent => ordinary.percent(percent),
         };
-        if rates.tail_ppm == 0 || !fate.chance(lane::TAIL, rates.tail_ppm) {
+        if rates.tail_ppm == 0 || !dice.chance(lane::TAIL, rates.tail_ppm) {
             return delay;
         }
-        delay.plus(Span::from_ns(fate.up_to(lane::TAIL_LENGTH, rates.tail.as_ns())))
+        delay.plus(Span::from_ns(dice.up_to(lane::TAIL_LENGTH, rates.tail.as_ns())))
     }
 
     /// When to look again at a request whose disk has not carried it out at `now`.
@@ -412,11 +412,11 @@ impl Disk {
 
     /// Starts a write. Returns its key, and when to look at it first.
     pub(crate) fn start_write(&mut self, mut write: Write) -> (u32, Span) {
-        let (fate, nth) = self.fate(Way::Write, write.node, write.zone, write.offset);
-        (write.fate, write.nth) = (fate, nth);
+        let (dice, nth) = self.dice(Way::Write, write.node, write.zone, write.offset);
+        (write.dice, write.nth) = (dice, nth);
         let sectors = sector_count(write.offset, write.bytes.len());
         let place = self.place(write.node, write.zone);
-        let delay = self.delay(place, self.rates.write_latency, sectors, fate);
+        let delay = self.delay(place, self.rates.write_latency, sectors, dice);
         write.due = write.started.plus(delay);
         let node = write.node.index();
         let slot = self.writes.insert(write);
@@ -476,11 +476,11 @@ impl Disk {
 
     /// Starts a read. Returns its key, and when to look at it first.
     pub(crate) fn start_read(&mut self, now: Time, mut read: Read) -> (u32, Span) {
-        let (fate, _) = self.fate(Way::Read, read.node, read.zone, read.offset);
-        read.fate = fate;
+        let (dice, _) = self.dice(Way::Read, read.node, read.zone, read.offset);
+        read.dice = dice;
         let sectors = sector_count(read.offset, read.size as usize);
         let place = self.place(read.node, read.zone);
-        let delay = self.delay(place, self.rates.read_latency, sectors, fate);
+        let delay = self.delay(place, self.rates.read_latency, sectors, dice);
         read.due = now.plus(delay);
         (self.reads.insert(read), delay.min(self.first_look(place)))
     }
@@ -494,16 +494,16 @@ impl Disk {
         let slot = self.under_way[node.index()].remove(0);
         let write = self.writes.get_mut(slot);
         write.state = WriteState::Over;
-        let fate = write.fate;
-        let draw = fate.up_to(lane::CRASH, u64::from(MILLION) - 1);
+        let dice = write.dice;
+        let draw = dice.up_to(lane::CRASH, u64::from(MILLION) - 1);
         let kept = u64::from(self.rates.crash_kept_ppm);
         let lost = u64::from(self.rates.crash_lost_ppm);
         let is_lost = (kept..kept + lost).contains(&draw);
-        if is_lost && fate.chance(lane::LATE, self.rates.crash_late_ppm) {
+        if is_lost && dice.chance(lane::LATE, self.rates.crash_late_ppm) {
             self.put_off(now, slot);
             return Some((slot, Resolution::Late));
         }
-        let is_torn_new = |number| fate.lane(lane::SECTOR + number) & 1 == 1;
+        let is_torn_new = |number| dice.lane(lane::SECTOR + number) & 1 == 1;
         let is_new = |number| draw < kept || !is_lost && is_torn_new(number);
         Some((slot, self.put_sectors(slot, is_new)))
     }
@@ -513,7 +513,7 @@ impl Disk {
     fn put_off(&mut self, now: Time, slot: u32) {
         let (most, place_count) = (self.rates.crash_late.as_ns(), self.zone_count);
         let write = self.writes.get_mut(slot);
-        let later = Span::from_ns(write.fate.up_to(lane::LATE_LENGTH, most));
+        let later = Span::from_ns(write.dice.up_to(lane::LATE_LENGTH, most));
         write.state = WriteState::Late(now.plus(later));
         let place = write.node.index() * place_count + write.zone.index();
         let (node, offset, size) = (write.node, write.offset, write.bytes.len());

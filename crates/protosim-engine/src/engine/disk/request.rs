@@ -2,7 +2,7 @@
 
 use crate::engine::node::{Incarnation, NodeIndex};
 use crate::engine::process::{DiskError, Token, Zone};
-use crate::engine::random::Fate;
+use crate::engine::random::Dice;
 use crate::engine::time::Time;
 
 /// A write under way.
@@ -26,7 +26,7 @@ pub struct Write {
     pub nth: u32,
     /// When the disk completes it, unless the disk hangs.
     pub(crate) due: Time,
-    pub(super) fate: Fate,
+    pub(super) dice: Dice,
     pub(super) state: WriteState,
     /// The fault that was set for this write alone.
     pub(super) fault: Option<WriteFault>,
@@ -75,7 +75,7 @@ pub(crate) struct Read {
     pub(crate) size: u32,
     /// When the disk completes it, unless the disk hangs.
     pub(crate) due: Time,
-    pub(super) fate: Fate,
+    pub(super) dice: Dice,
 }
 
 /// The effect of a crash or a failure on a write under way.
@@ -121,8 +121,8 @@ impl Write {
         (zone, offset): (Zone, u64),
         bytes: Vec<u8>,
     ) -> Self {
-        // The disk sets the fate.
-        let fate = Fate::of(0, 0);
+        // The disk sets the dice.
+        let dice = Dice::of(0, 0);
         Self {
             node,
             incarnation,
@@ -133,7 +133,7 @@ impl Write {
             started,
             nth: 0,
             due: started,
-            fate,
+            dice,
             state: WriteState::UnderWay,
             fault: None,
         }
@@ -151,8 +151,8 @@ impl Read {
         token: Token,
         (zone, offset, size): (Zone, u64, u32),
     ) -> Self {
-        let (due, fate) = (Time::ZERO, Fate::of(0, 0));
-        Self { node, incarnation, token, zone, offset, size, due, fate }
+        let (due, dice) = (Time::ZERO, Dice::of(0, 0));
+        Self { node, incarnation, token, zone, offset, size, due, dice }
     }
 }
 

@@ -72,9 +72,9 @@ fn crash_never_tears_a_sector() {
     assert_eq!(kept + lost + torn, 300);
 }
 
-/// Other writes, before or at the same time, don't change the fate of a write.
+/// Other writes, before or at the same time, don't change the outcome of a write.
 #[test]
-fn fate_of_a_write_depends_on_its_address_alone() {
+fn outcome_of_a_write_depends_on_its_address_alone() {
     let mut alone = disk(3, DiskRates::default());
     let mut crowded = disk(3, DiskRates::default());
     for offset in 0..50 {
@@ -223,14 +223,14 @@ fn failed_write_leaves_each_sector_old_or_new() {
 #[test]
 fn corruption_lasts_until_the_sector_is_overwritten() {
     let mut disk = eight_sectors(DiskRates::default());
-    let fate = Fate::of(1, 0);
+    let dice = Dice::of(1, 0);
     let whole = CorruptionTarget::At { offset: 3 * SECTOR, size: SECTOR };
-    assert!(disk.corrupt((NODE, ZONE), whole, Corruption::Sector, fate));
+    assert!(disk.corrupt((NODE, ZONE), whole, Corruption::Sector, dice));
     assert!(disk.corrupt(
         (NODE, ZONE),
         CorruptionTarget::At { offset: 5 * SECTOR + 8, size: 1 },
         Corruption::Bit,
-        fate
+        dice
     ));
     let seen = contents(&disk, 0, 8 * SECTOR_SIZE);
     let bad: Vec<usize> = (0..8)
@@ -260,7 +260,7 @@ fn corruption_lasts_until_the_sector_is_overwritten() {
 fn unreadable_sector_fails_reads_until_it_is_overwritten() {
     let mut disk = eight_sectors(DiskRates::default());
     let target = CorruptionTarget::At { offset: 2 * SECTOR, size: 1 };
-    assert!(disk.corrupt((NODE, ZONE), target, Corruption::Unreadable, Fate::of(1, 0)));
+    assert!(disk.corrupt((NODE, ZONE), target, Corruption::Unreadable, Dice::of(1, 0)));
     assert_eq!(read(&mut disk, 0, 8192), Ok([vec![1; 4096], vec![2; 4096]].concat()));
     assert_eq!(read(&mut disk, SECTOR, 4097), Err(DiskError::Unreadable));
     assert_eq!(
@@ -276,7 +276,7 @@ fn unreadable_sector_fails_reads_until_it_is_overwritten() {
 fn partial_write_of_an_unreadable_sector_fails() {
     let mut disk = eight_sectors(DiskRates::default());
     let target = CorruptionTarget::At { offset: 2 * SECTOR, size: 1 };
-    assert!(disk.corrupt((NODE, ZONE), target, Corruption::Unreadable, Fate::of(1, 0)));
+    assert!(disk.corrupt((NODE, ZONE), target, Corruption::Unreadable, Dice::of(1, 0)));
     for offset in [2 * SECTOR + 8, SECTOR + 10] {
         let finish = write_out(&mut disk, offset, vec![9; 4_090]);
         assert!(matches!(finish, Finish::Failed(_)), "{finish:?}");
@@ -401,20 +401,20 @@ fn late_write_never_replaces_a_newer_lost_one() {
 #[test]
 fn corruption_needs_a_permit() {
     let mut disk = eight_sectors(DiskRates::default());
-    let fate = Fate::of(1, 0);
+    let dice = Dice::of(1, 0);
     disk.limit();
     for target in [
         CorruptionTarget::Anywhere,
         CorruptionTarget::LastWritten,
         CorruptionTarget::At { offset: 0, size: 1 },
     ] {
-        assert!(!disk.corrupt((NODE, ZONE), target, Corruption::Sector, fate), "{target:?}");
+        assert!(!disk.corrupt((NODE, ZONE), target, Corruption::Sector, dice), "{target:?}");
     }
     disk.permit(NODE, ZONE, DiskFaultClass::Detectable, 2 * SECTOR..4 * SECTOR);
     for sector in [1, 2, 3, 6] {
         write_out(&mut disk, sector * SECTOR, vec![9; 16]);
     }
-    assert!(disk.corrupt((NODE, ZONE), CorruptionTarget::LastWritten, Corruption::Bit, fate));
+    assert!(disk.corrupt((NODE, ZONE), CorruptionTarget::LastWritten, Corruption::Bit, dice));
     assert_eq!(incidents(&mut disk), [(DiskIncidentKind::BitFlipped, 3 * SECTOR)]);
     assert_ne!(contents(&disk, 3 * SECTOR, 16), [9; 16], "a bit of what was written");
     for name in 0..20 {
@@ -422,7 +422,7 @@ fn corruption_needs_a_permit() {
             (NODE, ZONE),
             CorruptionTarget::Anywhere,
             Corruption::Sector,
-            Fate::of(name, 0)
+            Dice::of(name, 0)
         ));
         assert!([2 * SECTOR, 3 * SECTOR].contains(&incidents(&mut disk)[0].1));
     }

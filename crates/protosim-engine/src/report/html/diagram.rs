@@ -21,9 +21,9 @@ const EVENTS_MAX: u64 = 1 << 17;
 pub(super) struct Rows {
     /// When the recording begins. Zero unless the run was too long.
     begins: u64,
-    /// Time of sending, time under way, sender, receiver, kind, text, [`Fate`].
+    /// Time of sending, time under way, sender, receiver, kind, text, [`Outcome`].
     messages: Vec<u64>,
-    /// Start, duration, node, zone, size in bytes, [`Fate`].
+    /// Start, duration, node, zone, size in bytes, [`Outcome`].
     writes: Vec<u64>,
     /// Time, node, text, [`Sort`].
     events: Vec<u64>,
@@ -37,7 +37,7 @@ pub(super) struct Rows {
 
 /// What became of a message or a write.
 #[derive(Clone, Copy, Debug)]
-enum Fate {
+enum Outcome {
     UnderWay,
     Done,
     Lost,
@@ -48,7 +48,7 @@ enum Fate {
     Kept,
 }
 
-/// A duplicate has this added to its fate.
+/// A duplicate has this added to its outcome.
 const COPY: u64 = 16;
 
 /// How much an event matters.
@@ -136,20 +136,20 @@ impl Diagram {
         self.messages.insert((name, packet.copy), (self.rows.messages.len(), now));
         let copy = if packet.copy > 0 { COPY } else { 0 };
         let [from, to, kind] = [name.from.number(), name.to.number(), name.kind].map(u64::from);
-        let fate = Fate::UnderWay as u64 + copy;
-        self.rows.messages.extend([now.as_ns(), 0, from, to, kind, text, fate]);
+        let outcome = Outcome::UnderWay as u64 + copy;
+        self.rows.messages.extend([now.as_ns(), 0, from, to, kind, text, outcome]);
     }
 
-    fn end_message(&mut self, now: Time, packet: PacketView<'_>, fate: Fate) {
+    fn end_message(&mut self, now: Time, packet: PacketView<'_>, outcome: Outcome) {
         if let Some(open) = self.messages.remove(&(packet.name, packet.copy)) {
-            end_row(&mut self.rows.messages, MESSAGE_WIDTH, open, now, fate);
+            end_row(&mut self.rows.messages, MESSAGE_WIDTH, open, now, outcome);
         }
     }
 
-    fn end_write(&mut self, now: Time, write: &Write, fate: Fate) {
+    fn end_write(&mut self, now: Time, write: &Write, outcome: Outcome) {
         let key = (write.node, write.zone, write.offset, write.nth);
         if let Some(open) = self.writes.remove(&key) {
-            end_row(&mut self.rows.writes, WRITE_WIDTH, open, now, fate);
+            end_row(&mut self.rows.writes, WRITE_WIDTH, open, now, outcome);
         }
     }
 
@@ -160,10 +160,10 @@ impl Diagram {
     }
 }
 
-/// Sets the duration, which is the second number of a row, and the fate, which is the last one.
-fn end_row(rows: &mut [u64], width: usize, (place, began): Open, now: Time, fate: Fate) {
+/// Sets the duration, which is the second number of a row, and the outcome, which is the last one.
+fn end_row(rows: &mut [u64], width: usize, (place, began): Open, now: Time, outcome: Outcome) {
     rows[place + 1] = now.since(began).as_ns();
-    rows[place + width - 1] += fate as u64;
+    rows[place + width - 1] += outcome as u64;
 }
 
 impl Listener for Diagram {
@@ -183,16 +183,16 @@ impl Listener for Diagram {
     }
 
     fn packet_dropped(&mut self, now: Time, packet: PacketView<'_>, reason: Dropped) {
-        let fate = match reason {
-            Dropped::Lost | Dropped::Listed => Fate::Lost,
-            Dropped::Cut => Fate::CutOff,
-            Dropped::NodeDown => Fate::NodeDown,
+        let outcome = match reason {
+            Dropped::Lost | Dropped::Listed => Outcome::Lost,
+            Dropped::Cut => Outcome::CutOff,
+            Dropped::NodeDown => Outcome::NodeDown,
         };
-        self.end_message(now, packet, fate);
+        self.end_message(now, packet, outcome);
     }
 
     fn packet_delivered(&mut self, now: Time, packet: PacketView<'_>) {
-        self.end_message(now, packet, Fate::Done);
+        self.end_message(now, packet, Outcome::Done);
     }
 
     fn write_started(&mut self, now: Time, write: &Write, _: &'static str) {
@@ -200,23 +200,23 @@ impl Listener for Diagram {
             let key = (write.node, write.zone, write.offset, write.nth);
             self.writes.insert(key, (self.rows.writes.len(), now));
             let (node, size) = (write.node.number().into(), write.bytes.len() as u64);
-            let fate = Fate::UnderWay as u64;
-            self.rows.writes.extend([now.as_ns(), 0, node, write.zone.0.into(), size, fate]);
+            let outcome = Outcome::UnderWay as u64;
+            self.rows.writes.extend([now.as_ns(), 0, node, write.zone.0.into(), size, outcome]);
         }
     }
 
     fn write_completed(&mut self, now: Time, write: &Write, _: &'static str) {
-        self.end_write(now, write, Fate::Done);
+        self.end_write(now, write, Outcome::Done);
     }
 
     fn write_resolved(&mut self, now: Time, write: &Write, _: &'static str, how: Resolution) {
-        let fate = match how {
-            Resolution::Kept => Fate::Kept,
-            Resolution::Lost => Fate::Lost,
-            Resolution::Torn { .. } => Fate::Torn,
-            Resolution::Late => Fate::Late,
+        let outcome = match how {
+            Resolution::Kept => Outcome::Kept,
+            Resolution::Lost => Outcome::Lost,
+            Resolution::Torn { .. } => Outcome::Torn,
+            Resolution::Late => Outcome::Late,
         };
-        self.end_write(now, write, fate);
+        self.end_write(now, write, outcome);
     }
 
     fn disk_incident(&mut self, now: Time, incident: &DiskIncident, zone: &'static str) {

@@ -55,7 +55,7 @@ struct Group {
     seeds: Vec<(String, u64, String)>,
 }
 
-/// The page of a sweep. Its file belongs into the folder of the sweep. `flags` returns the flags
+/// The page of a sweep. Its file belongs into the directory of the sweep. `flags` returns the flags
 /// with which `run --seed` repeats a seed, each after a space.
 #[must_use]
 pub fn sweep(
@@ -119,9 +119,9 @@ fn page_of<'a>(
 fn group_of(system: &System, count: u64, kept: &[Failure]) -> Group {
     let Failure { finding, replicas, .. } = &kept[0];
     let seed = |failure: &Failure| {
-        let folder = artefacts::failure_name(failure.seed, &failure.finding, &failure.flags);
+        let directory = artefacts::failure_name(failure.seed, &failure.finding, &failure.flags);
         let number = failure.seed.number().to_string();
-        (number, failure.events, format!("failures/{folder}/{REPORT}"))
+        (number, failure.events, format!("failures/{directory}/{REPORT}"))
     };
     Group {
         property: finding.property,

@@ -201,7 +201,7 @@ fn confirm(system: &System, scenario: &Scenario, finding: &Finding) -> Result<Ou
 /// Gives the scenario a title and a description of its run.
 fn describe(system: &System, scenario: &mut Scenario, outcome: &Outcome) {
     let explanation = Explanation::of(system, scenario, outcome);
-    scenario.story = explanation.sentences();
+    scenario.description = explanation.sentences();
     scenario.title = explanation.title;
 }
 
@@ -224,8 +224,8 @@ fn steps() -> Pass<Scenario> {
     thin("steps", |scenario| scenario.steps.len(), remove::steps)
 }
 
-fn fates() -> Pass<Scenario> {
-    thin("packet faults", |scenario| scenario.fates.len(), remove::fates)
+fn packet_faults() -> Pass<Scenario> {
+    thin("packet faults", |scenario| scenario.packet_faults.len(), remove::packet_faults)
 }
 
 fn clients() -> Pass<Scenario> {
@@ -281,7 +281,7 @@ fn while_by_lists(system: &System) -> Vec<Pass<Scenario>> {
         thin("requests, renumbered", renumber::request_count, move |scenario, part| {
             renumber::without_requests(&one, scenario, part)
         }),
-        fates(),
+        packet_faults(),
         steps(),
         clients(),
         thin("clients, renumbered", client_count, move |scenario, part| {
@@ -322,7 +322,7 @@ fn reduce_service(system: &System, search: &mut Search<'_, SameFailure>) {
         thin("requests, renumbered", renumber::request_count, move |scenario, part| {
             renumber::without_requests(&two, scenario, part)
         }),
-        fates(),
+        packet_faults(),
         simplify("even latencies", simplify::even),
         simplify("no random faults", simplify::calm),
         simplify("faults, other servers", shortcuts::other_servers),
@@ -349,7 +349,7 @@ fn reduce_service(system: &System, search: &mut Search<'_, SameFailure>) {
 fn last_passes() -> Vec<Pass<Scenario>> {
     vec![
         steps(),
-        fates(),
+        packet_faults(),
         simplify("shorter faults", simplify::shorter_faults),
         simplify("earlier events", simplify::earlier),
     ]

@@ -2,7 +2,7 @@
 
 use crate::faults::{Fault, Selector, Trigger};
 use crate::names::{BUSY, split_server, with_server};
-use crate::scenario::{Action, NamedFate, Request, Scenario, UntypedStep};
+use crate::scenario::{Action, NamedPacketFault, Request, Scenario, UntypedStep};
 
 /// Returns the new name of a node. `None` if the node is gone.
 type Rename<'a> = dyn Fn(&Selector) -> Option<Selector> + 'a;
@@ -11,7 +11,7 @@ type Rename<'a> = dyn Fn(&Selector) -> Option<Selector> + 'a;
 /// new name.
 pub(super) fn rename_nodes(scenario: &mut Scenario, name: &Rename<'_>) {
     scenario.steps.retain_mut(|step| rename_step(step, name));
-    scenario.fates.retain_mut(|fate| rename_fate(fate, name));
+    scenario.packet_faults.retain_mut(|fault| rename_packet_fault(fault, name));
 }
 
 fn rename_step(step: &mut UntypedStep, name: &Rename<'_>) -> bool {
@@ -48,8 +48,8 @@ fn rename_fault(fault: &mut Fault, name: &Rename<'_>) -> bool {
     fault.selectors_mut().into_iter().all(|word| rename(word, name))
 }
 
-fn rename_fate(fate: &mut NamedFate, name: &Rename<'_>) -> bool {
-    rename(&mut fate.from, name) && rename(&mut fate.to, name)
+fn rename_packet_fault(fault: &mut NamedPacketFault, name: &Rename<'_>) -> bool {
+    rename(&mut fault.from, name) && rename(&mut fault.to, name)
 }
 
 fn rename(word: &mut Selector, name: &Rename<'_>) -> bool {

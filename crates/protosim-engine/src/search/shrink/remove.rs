@@ -32,9 +32,9 @@ pub(super) fn faults(scenario: &Scenario, part: Range<usize>) -> Option<Scenario
 }
 
 /// The scenario without some of its packet faults.
-pub(super) fn fates(scenario: &Scenario, part: Range<usize>) -> Option<Scenario> {
+pub(super) fn packet_faults(scenario: &Scenario, part: Range<usize>) -> Option<Scenario> {
     let mut scenario = scenario.clone();
-    scenario.fates.drain(part);
+    scenario.packet_faults.drain(part);
     Some(scenario)
 }
 
@@ -79,10 +79,10 @@ pub(super) fn steps_reseeded(scenario: &Scenario) -> Candidates<'_, Scenario> {
 
 /// The scenario without its packet faults, or without one of them, under other seeds.
 pub(super) fn fates_reseeded(scenario: &Scenario) -> Candidates<'_, Scenario> {
-    let all = 0..scenario.fates.len();
+    let all = 0..scenario.packet_faults.len();
     let parts = std::iter::once(all.clone()).chain(all.map(|place| place..place + 1));
     let fewer = parts.filter(|part| !part.is_empty());
-    let fewer = fewer.filter_map(|part| fates(scenario, part));
+    let fewer = fewer.filter_map(|part| packet_faults(scenario, part));
     Box::new(fewer.flat_map(|fewer| reseeded(fewer, SEEDS)))
 }
 

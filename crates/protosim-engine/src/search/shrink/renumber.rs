@@ -6,7 +6,7 @@ use super::names::numbered;
 use super::remove;
 use crate::faults::plan::number_of;
 use crate::faults::{Fault, Selector, WorldEventName};
-use crate::guest::Subject;
+use crate::sut::Subject;
 use crate::scenario::{Action, Scenario};
 use crate::system::System;
 
@@ -73,9 +73,9 @@ fn renumber(system: &System, scenario: &mut Scenario, operations: usize, clients
         |kind: &str| number_of(kinds.messages, kind).map(|kind| system.message_subject(kind));
     let of_event =
         |kind: &str| number_of(kinds.events, kind).and_then(|kind| system.event_subject(kind));
-    for fate in &mut scenario.fates {
-        let less = less(of_message(&fate.kind), [Some(&fate.from), Some(&fate.to)]);
-        fate.identity = fate.identity.saturating_sub(less);
+    for fault in &mut scenario.packet_faults {
+        let less = less(of_message(&fault.kind), [Some(&fault.from), Some(&fault.to)]);
+        fault.identity = fault.identity.saturating_sub(less);
     }
     for step in &mut scenario.steps {
         if let Action::Fault(Fault::Lose { from, to, kind, identity, .. }) = &mut step.action {

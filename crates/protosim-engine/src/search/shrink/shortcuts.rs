@@ -56,14 +56,14 @@ pub(super) fn other_servers(scenario: &Scenario) -> Candidates<'_, Scenario> {
 /// keep a server in the state that it has for a moment after a restart.
 pub(super) fn request_after_fault(scenario: &Scenario) -> Candidates<'_, Scenario> {
     let all = faults(scenario);
-    let kept = if all.len() + scenario.fates.len() > 1 { all.clone() } else { Vec::new() };
+    let kept = if all.len() + scenario.packet_faults.len() > 1 { all.clone() } else { Vec::new() };
     Box::new(kept.into_iter().rev().filter_map(move |kept| {
         let step = &scenario.steps[kept];
         let (Gate::At(begin), StepDuration::For(span)) = (step.gate, &step.lasts) else {
             return None;
         };
         let others: Vec<usize> = all.iter().copied().filter(|place| *place != kept).collect();
-        let mut fewer = Scenario { fates: Vec::new(), ..without(scenario, &others) };
+        let mut fewer = Scenario { packet_faults: Vec::new(), ..without(scenario, &others) };
         let is_request = |step: &&mut UntypedStep| matches!(step.action, Action::Request(_));
         fewer.steps.iter_mut().rfind(is_request)?.gate = Gate::At(begin.plus(*span));
         Some(fewer)
@@ -79,9 +79,9 @@ pub(super) fn without_pairs(scenario: &Scenario) -> Candidates<'_, Scenario> {
 
 /// The scenario with only its last faults, or without one step or packet fault, under other seeds.
 pub(super) fn other_seeds(scenario: &Scenario) -> Candidates<'_, Scenario> {
-    let fates = (0..scenario.fates.len()).map(|place| remove::fates(scenario, place..place + 1));
+    let packet_faults = (0..scenario.packet_faults.len()).map(|place| remove::packet_faults(scenario, place..place + 1));
     let steps = (0..scenario.steps.len()).map(|place| remove::steps(scenario, place..place + 1));
-    let fewer = last_faults(scenario).chain(fates.chain(steps).flatten());
+    let fewer = last_faults(scenario).chain(packet_faults.chain(steps).flatten());
     Box::new(fewer.flat_map(|fewer| reseeded(fewer, SEEDS)))
 }
 
@@ -95,7 +95,7 @@ fn faults(scenario: &Scenario) -> Vec<usize> {
 fn last_faults(scenario: &Scenario) -> impl Iterator<Item = Scenario> {
     let all = faults(scenario);
     (0..all.len().min(LAST_FAULTS + 1)).map(move |kept| Scenario {
-        fates: Vec::new(),
+        packet_faults: Vec::new(),
         ..without(scenario, &all[..all.len() - kept])
     })
 }

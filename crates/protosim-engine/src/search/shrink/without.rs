@@ -24,9 +24,9 @@ pub fn parts(scenario: &Scenario) -> Vec<Part> {
         let rest = remove::steps(scenario, place..place + 1);
         parts.push(((place + 1).to_string(), serde_json::to_value(step).ok(), rest));
     }
-    for (place, fate) in scenario.fates.iter().enumerate() {
-        let rest = remove::fates(scenario, place..place + 1);
-        parts.push((format!("p{}", place + 1), serde_json::to_value(fate).ok(), rest));
+    for (place, fault) in scenario.packet_faults.iter().enumerate() {
+        let rest = remove::packet_faults(scenario, place..place + 1);
+        parts.push((format!("p{}", place + 1), serde_json::to_value(fault).ok(), rest));
     }
     for client in 0..usize::from(scenario.cluster.clients()) {
         let rest = remove::clients(scenario, client..client + 1);

@@ -80,7 +80,7 @@ impl Protocol for Member {
         &["Probe", "IndirectProbe", "Join", "Gossip", "TurnUndead"];
 
     /// A probe each second, and four seconds of suspicion.
-    const PATIENCE: Span = Span::from_secs(5);
+    const TIMEOUT: Span = Span::from_secs(5);
 
     fn boot(me: u8, servers: u8, boot: &Boot) -> Self {
         let size = NonZeroU32::new(servers.into()).expect("a cluster has servers");

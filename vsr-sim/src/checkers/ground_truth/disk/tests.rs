@@ -5,7 +5,7 @@ use vsr_core::configuration::SECTOR_SIZE;
 
 use super::*;
 use crate::checkers::test_support::{Echo, record_at};
-use crate::cluster::founding;
+use crate::cluster::bootstrap;
 
 /// A version of the superblock whose parent is version 1 of view 4.
 #[expect(clippy::unnecessary_wraps, reason = "a copy holds an optional version")]
@@ -25,7 +25,7 @@ fn new_disk() -> Disk {
     configuration.slots = 8;
     let mut disk = Disk::default();
     disk.reset(&configuration);
-    disk.root = Some(Header { checksum: ROOT, ..founding::root() });
+    disk.root = Some(Header { checksum: ROOT, ..bootstrap::root() });
     disk
 }
 
@@ -242,7 +242,7 @@ fn prefix_continues_after_the_checkpoint() {
 fn checkpoint_counts_while_its_superblock_is_unread() {
     let mut disk = new_disk();
     let old = entry(1, 101, 100);
-    let header = Header { op: OpNumber::new(2), ..founding::root() };
+    let header = Header { op: OpNumber::new(2), ..bootstrap::root() };
     let (named, _) = with_checkpoint(&header);
     for copy in 0..4 {
         disk.write_copy(copy, Some(&named));

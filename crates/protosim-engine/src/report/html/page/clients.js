@@ -53,13 +53,13 @@ function recordLine(run, diagram, { kind, row, at }, time) {
   const isMessage = kind === "message";
   const rows = isMessage ? messages : events;
   const text = texts[rows.text[row]];
-  const fate = isMessage ? messages.fate[row] % COPY : FATE.done;
+  const outcome = isMessage ? messages.outcome[row] % COPY : OUTCOME.done;
   const who = isMessage ? `${nodes[messages.from[row]]} → ${nodes[messages.to[row]]}` : nodes[events.node[row]];
   const marks = [at === time && "now", run.marked[rows.text[row]] && "marked"].filter(Boolean).join(" ");
   return make(
     "li", { class: marks, click: () => diagram.travel(at), title: text },
     make("time", {}, run.clock(at)), make("span", { class: "node" }, who), ` ${text} `,
-    fate > FATE.done && make("span", { class: "culprit" }, FATES[fate]),
+    outcome > OUTCOME.done && make("span", { class: "culprit" }, OUTCOMES[outcome]),
   );
 }
 

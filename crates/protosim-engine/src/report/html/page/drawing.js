@@ -225,8 +225,8 @@ class Painter {
       if (ends[row] < this.left) continue;
       const left = this.x(starts[row]);
       const right = Math.max(this.x(ends[row]), left + 2);
-      const fate = writes.fate[row];
-      if (fate !== FATE.done && fate !== FATE.underWay) {
+      const outcome = writes.outcome[row];
+      if (outcome !== OUTCOME.done && outcome !== OUTCOME.underWay) {
         this.box(left, y, right - left, 4, this.colors.alarm);
         this.cross(right, y + 2, this.colors.alarm, 3);
       } else if (left < line.right + 1 && right - left < 2 * NARROW) {
@@ -243,8 +243,8 @@ class Painter {
   describeWrite(row) {
     const { writes, nodes, zones } = this.run;
     const what = `writes ${count(writes.size[row])} bytes to ${zones[writes.zone[row]]}`;
-    const fate = writes.fate[row];
-    const state = fate === FATE.done ? `durable after ${span(writes.took[row])}` : FATES[fate];
+    const outcome = writes.outcome[row];
+    const state = outcome === OUTCOME.done ? `durable after ${span(writes.took[row])}` : OUTCOMES[outcome];
     return [`${nodes[writes.node[row]]} ${what}`, state, this.run.clock(writes.at[row])];
   }
 
@@ -372,18 +372,18 @@ class Painter {
     const { messages, texts } = this.run;
     const [from, to] = [this.laneOf[messages.from[row]], this.laneOf[messages.to[row]]];
     const down = to.middle > from.middle ? 1 : -1;
-    const fate = messages.fate[row] % COPY;
-    const isCopy = messages.fate[row] >= COPY;
-    const isLost = fate !== FATE.done && fate !== FATE.underWay;
+    const outcome = messages.outcome[row] % COPY;
+    const isCopy = messages.outcome[row] >= COPY;
+    const isLost = outcome !== OUTCOME.done && outcome !== OUTCOME.underWay;
     const x1 = this.x(this.places.messages.from[row]);
     const y1 = from.middle + down * (from.isServer ? SIZE.strip : SIZE.bar) / 2;
     let x2 = this.x(this.places.messages.to[row]);
     let y2 = to.middle - down * (to.isServer ? SIZE.strip : SIZE.bar) / 2;
-    if (messages.took[row] === 0 && fate !== FATE.done) {
+    if (messages.took[row] === 0 && outcome !== OUTCOME.done) {
       x2 = x1 + 14;
       y2 = y1 + (y2 - y1) * SIZE.stub;
     }
-    const isQuiet = fate === FATE.nodeDown;
+    const isQuiet = outcome === OUTCOME.nodeDown;
     const alarm = isQuiet ? this.colors.message : this.colors.alarm;
     const color = isMarked ? this.colors.focus : isLost ? alarm : this.colors.message;
     const dash = isLost ? [4, 3] : isCopy ? [1, 3] : [];
@@ -547,14 +547,14 @@ class Painter {
 
   describe(row) {
     const { messages, nodes, texts, kinds } = this.run;
-    const fate = FATES[messages.fate[row] % COPY];
-    const copy = messages.fate[row] >= COPY ? " (a duplicate)" : "";
+    const outcome = OUTCOMES[messages.outcome[row] % COPY];
+    const copy = messages.outcome[row] >= COPY ? " (a duplicate)" : "";
     const took = messages.took[row] > 0 ? ` after ${span(messages.took[row])}` : "";
     const text = texts[messages.text[row]];
     return [
       `${nodes[messages.from[row]]} → ${nodes[messages.to[row]]}  ${kinds[messages.kind[row]]}${copy}`,
       text,
-      `sent at ${this.run.clock(messages.at[row])}, ${fate}${took}`,
+      `sent at ${this.run.clock(messages.at[row])}, ${outcome}${took}`,
     ];
   }
 }

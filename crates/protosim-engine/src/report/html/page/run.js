@@ -1,15 +1,15 @@
 /** The columns of the rows that the simulator writes: see `diagram.rs`. */
 const COLUMNS = {
-  messages: ["at", "took", "from", "to", "kind", "text", "fate"],
-  writes: ["at", "took", "node", "zone", "size", "fate"],
+  messages: ["at", "took", "from", "to", "kind", "text", "outcome"],
+  writes: ["at", "took", "node", "zone", "size", "outcome"],
   events: ["at", "node", "text", "sort"],
   logs: ["at", "node", "text"],
   operations: ["lane", "at", "returned", "text", "answer"],
 };
 
 /** What became of a message or a write. */
-const FATE = { underWay: 0, done: 1, lost: 2, cutOff: 3, nodeDown: 4, torn: 5, late: 6, kept: 7 };
-const FATES = [
+const OUTCOME = { underWay: 0, done: 1, lost: 2, cutOff: 3, nodeDown: 4, torn: 5, late: 6, kept: 7 };
+const OUTCOMES = [
   "under way", "arrived", "lost", "cut off by a fault", "not received: the node is down",
   "torn by a crash", "continues after the crash", "kept by the crash",
 ];

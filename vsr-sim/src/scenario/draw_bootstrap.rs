@@ -7,9 +7,9 @@ use protosim_engine::faults::{Fault, Selector, Step, StepDuration, Trigger, Worl
 use super::{Action, Scenario};
 
 /// The share of these runs among those whose disks lose nothing, in parts per million.
-const FOUNDING_PPM: u32 = 200_000;
+const BOOTSTRAP_PPM: u32 = 200_000;
 
-/// The moments of a founding.
+/// The moments of a bootstrap.
 const MOMENTS: [(WorldEventName, &str); 5] = [
     (WorldEventName::Sent, "DoViewChange"),
     (WorldEventName::Event, "LogChosen"),
@@ -21,10 +21,10 @@ const MOMENTS: [(WorldEventName, &str); 5] = [
 /// Changes a drawn run, if the seed has such a run.
 pub(super) fn apply(mut scenario: Scenario) -> Scenario {
     let stream = &mut scenario.seed.stream("founding");
-    if !scenario.budget.is_by_hand() || scenario.steps.is_empty() || !stream.chance(FOUNDING_PPM) {
+    if !scenario.budget.is_by_hand() || scenario.steps.is_empty() || !stream.chance(BOOTSTRAP_PPM) {
         return scenario;
     }
-    scenario.cluster.founding = true;
+    scenario.cluster.bootstrap = true;
     let timeout = scenario.cluster.timeouts.abandon_view_change;
     for _ in 0..stream.within(1, 4) {
         scenario.steps.push(draw_step(stream, timeout).map(Action::Fault));
@@ -45,6 +45,6 @@ fn draw_step(stream: &mut Stream, timeout: Span) -> Step {
         Step::on(Trigger { nth, ..Trigger::first(moment, kind) }, fault)
     };
     step.lasts = StepDuration::For(timeout.percent(stream.magnitude(10, 600)));
-    "a replica misses a part of the founding".clone_into(&mut step.why);
+    "a replica misses a part of the bootstrap".clone_into(&mut step.why);
     step
 }

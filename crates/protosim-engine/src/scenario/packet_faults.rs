@@ -11,7 +11,7 @@ use crate::names::NodeNames;
 /// The fault of one packet. It overrides the rates, and has no effect if the packet is never sent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct NamedFate {
+pub struct NamedPacketFault {
     /// The sender: `r0`, `c1`.
     pub from: Selector,
     /// The receiver.
@@ -24,20 +24,21 @@ pub struct NamedFate {
     #[serde(default)]
     pub nth: u32,
     /// The fault.
-    pub fate: PacketFault,
+    #[serde(alias = "fate")]
+    pub fault: PacketFault,
 }
 
-impl NamedFate {
+impl NamedPacketFault {
     /// The fault of the packet `name`.
     #[must_use]
-    pub fn of(names: NodeNames, kinds: Kinds, name: &PacketName, fate: PacketFault) -> Self {
+    pub fn of(names: NodeNames, kinds: Kinds, name: &PacketName, fault: PacketFault) -> Self {
         Self {
             from: names.name(name.from),
             to: names.name(name.to),
             kind: kinds.messages[usize::from(name.kind)].to_owned(),
             identity: name.identity,
             nth: name.nth,
-            fate,
+            fault,
         }
     }
 

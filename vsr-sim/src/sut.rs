@@ -7,7 +7,7 @@ use protosim_engine::Fields;
 use protosim_engine::engine::{Mutation, NodeIndex, Process as _, Seed, Span};
 use protosim_engine::faults::TriggerContext;
 use protosim_engine::format::numbers_in;
-use protosim_engine::guest::{ClientEvent, Guest, Relevance, Runner as _, Seen, Subject};
+use protosim_engine::sut::{ClientEvent, SystemUnderTest, Relevance, Runner as _, Seen, Subject};
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::names::{NodeNames, Party};
 use protosim_engine::run::{self as driven, Driven, Finding, Watched};
@@ -43,7 +43,7 @@ pub fn system(service: AnyService) -> System {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Vsr;
 
-impl Guest for Vsr {
+impl SystemUnderTest for Vsr {
     const NAME: &'static str = "vsr-sim";
     const COMMAND: &'static str = "cargo run --release -p vsr-sim --";
     const SCENARIOS: &'static str = "scenarios";

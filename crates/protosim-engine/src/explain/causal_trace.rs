@@ -1,4 +1,4 @@
-//! Records the course of a run: each input of a node with all that it did, and the earlier step
+//! Records the trace of a run: each input of a node with all that it did, and the earlier step
 //! that caused the input.
 
 use std::collections::BTreeMap;
@@ -109,9 +109,9 @@ struct OpenWrite {
     entry: Option<usize>,
 }
 
-/// The course of a run.
+/// The trace of a run.
 #[derive(Debug)]
-pub(super) struct Course {
+pub(super) struct CausalTrace {
     pub(super) servers: u8,
     pub(super) entries: Vec<Entry>,
     /// The entry at which the faults stop.
@@ -149,7 +149,7 @@ impl Entry {
     }
 }
 
-impl Course {
+impl CausalTrace {
     /// Records a run of `scenario` with this many events, up to a time.
     pub(super) fn new(system: &System, scenario: &Scenario, events: u64, until: Time) -> Self {
         let (servers, clients) = (scenario.cluster.servers(), scenario.cluster.clients());
@@ -293,7 +293,7 @@ fn changes(before: &Fields, after: &Fields) -> Vec<String> {
     after.iter().filter_map(change).collect()
 }
 
-impl Listener for Course {
+impl Listener for CausalTrace {
     fn event_begins(&mut self, _: Time, number: u64, _: &Trace) {
         self.is_on = number > self.skipped;
     }

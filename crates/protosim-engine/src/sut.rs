@@ -1,7 +1,7 @@
 //! The interface between the framework and a kind of cluster.
 //!
-//! A small protocol implements [`Protocol`](crate::Protocol) and becomes a guest through
-//! `Simple`. A large one, such as Viewstamped Replication, implements [`Guest`]
+//! A small protocol implements [`Protocol`](crate::Protocol) and becomes a system under test
+//! through `Simple`. A large one, such as Viewstamped Replication, implements [`SystemUnderTest`]
 //! and brings its own clients, checkers and sections of the scenario file.
 
 use std::collections::BTreeSet;
@@ -44,8 +44,8 @@ pub enum Subject {
     Other,
 }
 
-/// Runs the scenarios of a guest, one after the other in the same memory.
-pub trait Runner<G: Guest>: Sized {
+/// Runs the scenarios of a system, one after the other in the same memory.
+pub trait Runner<G: SystemUnderTest>: Sized {
     /// A runner of clusters that run `service`.
     fn new(service: &G::Service) -> Self;
 
@@ -87,7 +87,7 @@ pub trait Runner<G: Guest>: Sized {
         (outcome, self.controls().recorded.take().unwrap_or_default())
     }
 
-    /// Says why two runs of `scenario` differ, if the guest can find out.
+    /// Says why two runs of `scenario` differ, if the system can find out.
     fn explain_difference(&mut self, scenario: &Scenario<G>) -> Option<String> {
         let _ = scenario;
         None
@@ -95,8 +95,8 @@ pub trait Runner<G: Guest>: Sized {
 }
 
 /// A kind of cluster: its nodes, its sections of the scenario file, and its vocabulary.
-pub trait Guest: Copy + Debug + Default + Eq + Send + Sync + 'static {
-    /// The name of the command, and of its folder below `target/`.
+pub trait SystemUnderTest: Copy + Debug + Default + Eq + Send + Sync + 'static {
+    /// The name of the command, and of its directory below `target/`.
     const NAME: &'static str;
 
     /// The command as a user types it in the root of the repository. Reports add the profile.
@@ -106,10 +106,10 @@ pub trait Guest: Copy + Debug + Default + Eq + Send + Sync + 'static {
     /// the command.
     const VARIABLES: &'static [&'static str] = &[];
 
-    /// The folder of regressions, from the root of the repository.
+    /// The directory of regressions, from the root of the repository.
     const REGRESSIONS: &'static str = "scenarios/regressions";
 
-    /// The folder of all scenarios with expected results. Every sweep replays them first.
+    /// The directory of all scenarios with expected results. Every sweep replays them first.
     const SCENARIOS: &'static str = Self::REGRESSIONS;
 
     /// The mistakes that the nodes make themselves, in addition to those of the engine.

@@ -1,4 +1,4 @@
-//! Makes a guest of every protocol.
+//! Makes every protocol a system under test.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -14,13 +14,13 @@ use super::{Cluster, Draw, Expectation, Fields, Node, Protocol, Spec, Workload, 
 use crate::engine::{Mutation, NodeIndex, NodeSet, Seed, Span};
 use crate::faults::selector::any_of;
 use crate::faults::{Resolver, Selector, TriggerContext};
-use crate::guest::{ClientEvent, Guest, Relevance, Seen};
+use crate::sut::{ClientEvent, SystemUnderTest, Relevance, Seen};
 use crate::model::HistoryVerdict;
 use crate::names::{BUSY, NodeNames, Party, split_server, with_server};
 use crate::run::{Driven, Finding, FindingKind, Watch, Watched, Work};
 use crate::scenario::{Overrides, Profile, Scenario};
 
-/// A protocol as a guest.
+/// A protocol as a system under test.
 pub struct Simple<P>(PhantomData<fn() -> P>);
 
 impl<P> Clone for Simple<P> {
@@ -51,10 +51,10 @@ impl<P> fmt::Debug for Simple<P> {
     }
 }
 
-/// How many drawn operations [`Guest::parse_operation`] compares with a text.
+/// How many drawn operations [`SystemUnderTest::parse_operation`] compares with a text.
 const SEARCH: u32 = 20_000;
 
-impl<P: Protocol> Guest for Simple<P> {
+impl<P: Protocol> SystemUnderTest for Simple<P> {
     const NAME: &'static str = P::NAME;
     const COMMAND: &'static str = P::COMMAND;
     const VARIABLES: &'static [&'static str] = P::VARIABLES;
@@ -246,7 +246,7 @@ impl<P: Protocol> Guest for Simple<P> {
         }
     }
 
-    fn event_subject(_: u8) -> Option<crate::guest::Subject> {
+    fn event_subject(_: u8) -> Option<crate::sut::Subject> {
         None
     }
 
@@ -259,7 +259,7 @@ impl<P: Protocol> Guest for Simple<P> {
     }
 
     fn suspicion(_: &Cluster) -> Span {
-        P::PATIENCE
+        P::TIMEOUT
     }
 }
 
@@ -327,6 +327,6 @@ impl<P: Protocol> Resolver<Node<P>, (Monitor<P>, Watch<Simple<P>>)> for Roles {
             "client" => self.0.party(Party::Client),
             _ => return self.0.fixed(word),
         };
-        Some(any_of(set, context.fate, 0))
+        Some(any_of(set, context.dice, 0))
     }
 }

@@ -10,7 +10,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use protosim_engine::engine::{NodeIndex, Time};
-use protosim_engine::guest::Runner as _;
+use protosim_engine::sut::Runner as _;
 use protosim_engine::report::transcript::Transcript;
 use protosim_engine::run::{EventView, Listener};
 use vsr_core::io::{Event as ReplicaEvent, Ignored};
@@ -24,21 +24,21 @@ use vsr_tests::mutants::{Patch, SCENARIO_MUTANTS, workspace};
 /// The longest trace, in lines. A longer one should be two scenarios.
 const LINES_MAX: usize = 130;
 
-/// Each scenario is a test in a module named after its folder.
-macro_rules! stories {
-    ($($folder:ident: $($story:ident)*;)*) => {
-        $(mod $folder {
+/// Each scenario is a test in a module named after its directory.
+macro_rules! scenarios {
+    ($($directory:ident: $($name:ident)*;)*) => {
+        $(mod $directory {
             $(#[test]
-            fn $story() {
-                super::tell(stringify!($folder), stringify!($story));
+            fn $name() {
+                super::tell(stringify!($directory), stringify!($name));
             })*
         })*
 
-        const STORIES: &[(&str, &str)] = &[$($((stringify!($folder), stringify!($story)),)*)*];
+        const SCENARIOS: &[(&str, &str)] = &[$($((stringify!($directory), stringify!($name)),)*)*];
     };
 }
 
-stories! {
+scenarios! {
     checkpoint:
         reports_only_durable_checkpoints
         interrupted_checkpoint_keeps_the_previous_one
@@ -184,46 +184,46 @@ fn hyphened(word: &str) -> String {
     word.replace('_', "-")
 }
 
-fn path_of(folder: &str, story: &str) -> PathBuf {
-    let name = format!("{}.json", hyphened(story));
-    workspace().join("scenarios").join(hyphened(folder)).join(name)
+fn path_of(directory: &str, name: &str) -> PathBuf {
+    let name = format!("{}.json", hyphened(name));
+    workspace().join("scenarios").join(hyphened(directory)).join(name)
 }
 
-fn read(folder: &str, story: &str) -> Scenario {
-    scenario::read(&path_of(folder, story)).unwrap_or_else(|error| panic!("{error}"))
+fn read(directory: &str, name: &str) -> Scenario {
+    scenario::read(&path_of(directory, name)).unwrap_or_else(|error| panic!("{error}"))
 }
 
 /// Runs a scenario, checks its verdict, and compares its trace with the snapshot.
-fn tell(folder: &str, story: &str) {
-    let scenario = read(folder, story);
+fn tell(directory: &str, name: &str) {
+    let scenario = read(directory, name);
     let transcript = Transcript::of(&scenario.clone().untyped());
     let (outcome, transcript) = Runner::default().run_watched(&scenario, transcript);
     let trace = transcript.lines().join("\n");
     assert!(scenario.expect.is_met(&outcome.verdict), "{:?}\n{trace}", outcome.verdict);
     assert_eq!(outcome.unfired, [], "a step that does nothing tells nothing\n{trace}");
     let lines = transcript.lines().len();
-    assert!(lines <= LINES_MAX, "{lines} lines are two stories\n{trace}");
+    assert!(lines <= LINES_MAX, "{lines} lines are two scenarios\n{trace}");
     insta::with_settings!({
         description => scenario.title,
         omit_expression => true,
         prepend_module_to_snapshot => false,
         snapshot_path => "../snapshots",
     }, {
-        insta::assert_snapshot!(format!("{}--{}", hyphened(folder), hyphened(story)), trace);
+        insta::assert_snapshot!(format!("{}--{}", hyphened(directory), hyphened(name)), trace);
     });
 }
 
 #[test]
-fn every_story_is_listed_and_every_listed_story_is_there() {
+fn every_scenario_has_a_test() {
     let listed: BTreeSet<PathBuf> =
-        STORIES.iter().map(|(folder, story)| path_of(folder, story)).collect();
-    assert_eq!(listed.len(), STORIES.len());
+        SCENARIOS.iter().map(|(directory, name)| path_of(directory, name)).collect();
+    assert_eq!(listed.len(), SCENARIOS.len());
     let mut found = BTreeSet::new();
-    for folder in fs::read_dir(workspace().join("scenarios")).unwrap() {
-        let folder = folder.unwrap().path();
+    for directory in fs::read_dir(workspace().join("scenarios")).unwrap() {
+        let directory = directory.unwrap().path();
         // Regressions are kept for their verdict, whatever their length.
-        if folder.is_dir() && !folder.ends_with("regressions") {
-            found.extend(fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()));
+        if directory.is_dir() && !directory.ends_with("regressions") {
+            found.extend(fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()));
         }
     }
     assert_eq!(listed, found);
@@ -231,17 +231,17 @@ fn every_story_is_listed_and_every_listed_story_is_there() {
 }
 
 #[test]
-fn a_story_says_what_it_is_for() {
-    for (folder, story) in STORIES {
-        let scenario = read(folder, story);
-        assert!(!scenario.title.is_empty(), "{story} has no title");
-        assert!(!scenario.story.is_empty(), "{story} has no description");
+fn scenario_has_a_title_a_description_and_expectations() {
+    for (directory, name) in SCENARIOS {
+        let scenario = read(directory, name);
+        assert!(!scenario.title.is_empty(), "{name} has no title");
+        assert!(!scenario.description.is_empty(), "{name} has no description");
         for step in &scenario.steps {
             let is_fault = matches!(step.action, Action::Fault(_));
-            assert!(!is_fault || !step.why.is_empty(), "{story}: a fault without a why: {step:?}");
+            assert!(!is_fault || !step.why.is_empty(), "{name}: a fault without a why: {step:?}");
         }
         let pinned = scenario.steps.iter().filter(|step| matches!(step.action, Action::Expect(_)));
-        assert!(pinned.count() > 0, "{story} pins nothing");
+        assert!(pinned.count() > 0, "{name} pins nothing");
     }
     // The description is the first thing to read after a failure.
 }
@@ -251,19 +251,19 @@ fn a_story_says_what_it_is_for() {
 fn most_scenarios_have_a_bug_that_breaks_them() {
     let planted = workspace().join("tests/planted");
     let mut ids: BTreeSet<String> = BTreeSet::new();
-    for folder in [planted.clone(), planted.join("undetected")] {
-        ids.extend(Patch::all(&folder).unwrap().into_iter().map(|patch| patch.id));
+    for directory in [planted.clone(), planted.join("undetected")] {
+        ids.extend(Patch::all(&directory).unwrap().into_iter().map(|patch| patch.id));
     }
     let mut broken = BTreeSet::new();
-    for (story, bugs) in SCENARIO_MUTANTS {
-        let (folder, name) = story.split_once('/').expect("a folder and a name");
-        assert!(path_of(folder, name).exists(), "there is no story {story}");
-        assert!(broken.insert(*story), "{story} is there twice");
+    for (path, bugs) in SCENARIO_MUTANTS {
+        let (directory, name) = path.split_once('/').expect("a directory and a name");
+        assert!(path_of(directory, name).exists(), "there is no scenario {path}");
+        assert!(broken.insert(*path), "{path} is there twice");
         for bug in *bugs {
-            assert!(ids.contains(*bug), "{story}: there is no planted bug {bug}");
+            assert!(ids.contains(*bug), "{path}: there is no planted bug {bug}");
         }
     }
-    assert!(broken.len() >= 25, "{} of {} stories", broken.len(), STORIES.len());
+    assert!(broken.len() >= 25, "{} of {} scenarios", broken.len(), SCENARIOS.len());
     for witness in ["V-02", "T-01", "S-02"] {
         assert!(SCENARIO_MUTANTS.iter().any(|(_, bugs)| bugs.contains(&witness)), "{witness}");
     }
@@ -276,7 +276,7 @@ struct Droppings(BTreeMap<Ignored, u64>);
 
 impl Listener for Droppings {
     fn event(&mut self, _: Time, _: NodeIndex, event: &dyn EventView) {
-        let event = event.event().downcast_ref().expect("a guest has one type of events");
+        let event = event.event().downcast_ref().expect("a system has one type of events");
         if let Event::Replica(ReplicaEvent::Ignored { reason, .. }) = event {
             *self.0.entry(*reason).or_default() += 1;
         }
@@ -366,11 +366,11 @@ fn reasons() -> Vec<Ignored> {
 }
 
 #[test]
-fn every_reason_to_drop_something_is_met_in_a_story() {
+fn every_reason_to_drop_something_is_met_in_a_scenario() {
     let mut met: BTreeMap<Ignored, u64> = BTreeMap::new();
     let mut runner = Runner::default();
-    for (folder, story) in STORIES {
-        let (_, droppings) = runner.run_watched(&read(folder, story), Droppings::default());
+    for (directory, name) in SCENARIOS {
+        let (_, droppings) = runner.run_watched(&read(directory, name), Droppings::default());
         for (reason, count) in droppings.0 {
             *met.entry(reason).or_default() += count;
         }
