@@ -3,6 +3,8 @@
 //! Checkers judge by ground truth: packets, replies, disk bytes and calls of the replicated
 //! service. Events that a replica emits about itself are no evidence.
 //!
+//! The checkers in [`cost`] are heuristics, and their findings have a kind of their own.
+//!
 //! A new checker is a file that implements [`checker::Checker`], a `mod` line and an entry in
 //! [`All`].
 
@@ -13,24 +15,21 @@ mod bounds;
 mod checker;
 mod checkpoint_equal;
 mod checkpoint_kept;
+mod cost;
 mod coverage;
 mod determinism;
-mod eviction_idle;
 mod eviction_truthful;
 mod exactly_once;
 mod execution_order;
-mod fair_order;
 mod forward_once;
 mod ground_truth;
 mod liveness;
 mod log_choice;
 mod log_reuse;
-mod missing_pages;
 mod nack_truthful;
 mod no_fabrication;
 mod observer;
 mod one_log_per_view;
-mod other_source;
 mod progress_truthful;
 mod promise_kept;
 mod property;
@@ -40,10 +39,8 @@ mod quorum_durable;
 mod read_current;
 mod recoverable;
 mod removal_confirmed;
-mod repeated_fetch;
 mod reply_match;
 mod result_match;
-mod second_transfer;
 mod table_equal;
 #[cfg(test)]
 mod test_support;
@@ -89,12 +86,12 @@ type All = nested![
     table_equal::TableEqual,
     checkpoint_equal::CheckpointEqual,
     checkpoint_kept::CheckpointKept,
-    repeated_fetch::RepeatedFetch,
-    second_transfer::SecondTransfer,
-    other_source::OtherSource,
-    fair_order::FairOrder,
+    cost::RepeatedFetch,
+    cost::SecondTransfer,
+    cost::OtherSource,
+    cost::FairOrder,
     progress_truthful::ProgressTruthful,
-    missing_pages::MissingPages,
-    eviction_idle::EvictionIdle,
+    cost::MissingPages,
+    cost::EvictionIdle,
     removal_confirmed::RemovalConfirmed,
 ];

@@ -18,8 +18,13 @@ impl Property {
         Self { name, kind: FindingKind::Safety, violation }
     }
 
-    /// Something that must happen in time, or at a reasonable cost.
+    /// Something that must happen in time.
     pub(super) const fn liveness(name: &'static str, violation: &'static str) -> Self {
         Self { name, kind: FindingKind::NoProgress, violation }
+    }
+
+    /// A heuristic limit on waiting or on transfers.
+    pub(super) const fn cost(name: &'static str, violation: &'static str) -> Self {
+        Self { name, kind: FindingKind::Cost, violation }
     }
 }

@@ -161,7 +161,7 @@ impl Monitor {
     #[must_use]
     pub fn finding(&self) -> Option<Finding> {
         let mut finding = self.checkers.finding().or(self.finding.as_deref())?.clone();
-        if finding.kind == FindingKind::NoProgress {
+        if finding.kind.is_slowness() {
             let core = self.checkers.core();
             finding.message.push_str(&self.diagnosis.text(&self.configuration, core));
         }

@@ -6,7 +6,7 @@
 use protosim_engine::engine::{Seed, Span, Stream, Time};
 use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration, Trigger, WorldEventName};
 
-use super::efficiency::RETURN_TIMEOUTS;
+use super::cost::efficiency::RETURN_TIMEOUTS;
 use super::{Action, Overrides, Profile, Scenario, draw};
 use crate::cluster::removal::Removal;
 use crate::cluster::wrong_state::WrongState;

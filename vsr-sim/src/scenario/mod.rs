@@ -1,7 +1,6 @@
 //! Scenarios of `vsr-core` clusters: drawing, running and checking them.
 
 mod cluster;
-mod comparison;
 mod cost;
 pub mod draw;
 mod draw_around;
@@ -13,7 +12,6 @@ mod draw_newcomers;
 mod draw_replacement;
 mod draw_size;
 mod draw_slow_return;
-mod efficiency;
 pub mod expectation;
 mod halted_replicas;
 mod load;

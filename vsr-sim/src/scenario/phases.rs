@@ -6,7 +6,7 @@ use vsr_core::io::Status;
 use vsr_core::number::ViewNumber;
 use vsr_core::quorum::ReplicaSet;
 
-use super::comparison::{Comparison, Cost};
+use super::cost::comparison::{Comparison, Cost};
 use super::{Scenario, Watched};
 use crate::checkers::Environment;
 use crate::cluster::monitor::Monitor;

@@ -3,9 +3,10 @@
 use crate::Vsr;
 use vsr_core::io::{Effect, Effects};
 
-use super::comparison::{self, Comparison, Cost};
+use super::cost::comparison::{self, Comparison, Cost};
 use super::phases::Run;
-use super::{Scenario, Watched, efficiency};
+use super::cost::efficiency;
+use super::{Scenario, Watched};
 use crate::cluster::budget;
 use crate::cluster::bootstrap::FIRST_DISKS;
 use crate::cluster::monitor::Monitor;

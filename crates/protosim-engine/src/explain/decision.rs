@@ -49,7 +49,7 @@ pub(super) const fn events_max(events: u64) -> u64 {
 /// The start and the times of the causes, as many as runs with this many events allow.
 fn moments(causes: &[Cause], finding: &Finding, events: u64) -> Vec<Time> {
     // The last causes of a failure without progress are what it repeats until the end.
-    let is_waiting = finding.kind == FindingKind::NoProgress;
+    let is_waiting = finding.kind.is_slowness();
     let end = Time::from_ns(finding.at.as_ns() / if is_waiting { 2 } else { 1 });
     let causes = causes.iter().map(|cause| cause.at);
     let mut all: Vec<_> =

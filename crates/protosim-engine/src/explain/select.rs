@@ -41,7 +41,7 @@ impl<'a> Subject<'a> {
             finding,
             operations: system.operations_in(finding, message),
             servers: named.filter(|number| *number < servers).map(NodeIndex::new).collect(),
-            is_waiting: finding.kind == FindingKind::NoProgress,
+            is_waiting: finding.kind.is_slowness(),
         }
     }
 
@@ -87,7 +87,7 @@ pub(super) fn causes(
     let is_last = |entry: &Entry| {
         let is_meant = match subject.finding.kind {
             FindingKind::NotLinearizable => entry.sort == Sort::Answer,
-            FindingKind::NoProgress | FindingKind::Nondeterminism => false,
+            FindingKind::NoProgress | FindingKind::Cost | FindingKind::Nondeterminism => false,
             FindingKind::Safety | FindingKind::Panic => {
                 !matches!(entry.sort, Sort::Fault | Sort::Incident)
             }

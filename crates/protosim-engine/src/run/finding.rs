@@ -20,6 +20,9 @@ pub enum FindingKind {
     Panic,
     /// The cluster made no progress after the faults had stopped.
     NoProgress,
+    /// The cluster needed more time or traffic than a heuristic allows. The
+    /// heuristic may be at fault.
+    Cost,
 }
 
 impl FindingKind {
@@ -32,7 +35,14 @@ impl FindingKind {
             Self::NoProgress => 12,
             Self::Panic => 13,
             Self::Nondeterminism => 14,
+            Self::Cost => 16,
         }
+    }
+
+    /// Whether something took too long, so that no single step is the violation.
+    #[must_use]
+    pub const fn is_slowness(self) -> bool {
+        matches!(self, Self::NoProgress | Self::Cost)
     }
 }
 

@@ -61,7 +61,7 @@ impl Size {
         let (outcome, meter) = runner.run_watched(scenario, Counting::default());
         let by_chance = recorded::fails_by_chance(&scenario.disk);
         // Clients ask a cluster that is stuck again and again. That is the failure, not its cause.
-        let is_stuck = outcome.finding().is_some_and(|it| it.kind == FindingKind::NoProgress);
+        let is_stuck = outcome.finding().is_some_and(|it| it.kind.is_slowness());
         Self {
             faults: meter.faults + packet_faults.len() as u64 + u64::from(by_chance),
             requests: meter.requests + if is_stuck { 0 } else { meter.retries },

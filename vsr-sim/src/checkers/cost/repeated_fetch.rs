@@ -10,12 +10,12 @@ use vsr_core::checksum::Checksum;
 use vsr_core::message::{Command, Message};
 use vsr_core::number::REPLICA_COUNT_MAX;
 
-use super::checker::{Checker, Delivered, Judgement};
-use super::ground_truth::GroundTruth;
-use super::property::Property;
+use crate::checkers::checker::{Checker, Delivered, Judgement};
+use crate::checkers::ground_truth::GroundTruth;
+use crate::checkers::property::Property;
 use protosim_engine::engine::time::Time;
 
-pub(super) const REPEATED_FETCH: Property = Property::liveness(
+pub(super) const REPEATED_FETCH: Property = Property::cost(
     "repeated-fetch",
     "A replica fetches data again and again without making progress.",
 );
@@ -31,7 +31,7 @@ const HEADERS_REPEATED_MAX: u32 = 8;
 const REMEMBERED: usize = 128;
 
 #[derive(Debug, Default)]
-pub(super) struct RepeatedFetch {
+pub(in crate::checkers) struct RepeatedFetch {
     /// The data that each replica has requested, newest last.
     replicas: [VecDeque<Requested>; REPLICA_COUNT_MAX as usize],
 }

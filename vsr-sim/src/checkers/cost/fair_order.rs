@@ -8,12 +8,12 @@ use std::collections::BTreeMap;
 use vsr_core::message::Refusal;
 use vsr_core::number::{ClientId, ReplicaIndex, RequestNumber, ViewNumber};
 
-use super::checker::{Checker, Judgement, RequestDelivered};
-use super::ground_truth::{Effect, GroundTruth, RequestFacts};
-use super::property::Property;
+use crate::checkers::checker::{Checker, Judgement, RequestDelivered};
+use crate::checkers::ground_truth::{Effect, GroundTruth, RequestFacts};
+use crate::checkers::property::Property;
 use protosim_engine::engine::time::Time;
 
-const FAIR_ORDER: Property = Property::liveness(
+const FAIR_ORDER: Property = Property::cost(
     "fair-order",
     "The primary passes over a request while it serves later ones.",
 );
@@ -39,7 +39,7 @@ struct Arrival {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct FairOrder {
+pub(in crate::checkers) struct FairOrder {
     arrivals: BTreeMap<ClientId, Arrival>,
     count: u64,
     /// The view of the newest committed request.

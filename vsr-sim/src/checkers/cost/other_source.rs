@@ -7,19 +7,19 @@
 use vsr_core::message::Command;
 use vsr_core::number::{REPLICA_COUNT_MAX, ReplicaIndex};
 
-use super::checker::{Checker, Delivered, Judgement};
-use super::ground_truth::GroundTruth;
-use super::property::Property;
+use crate::checkers::checker::{Checker, Delivered, Judgement};
+use crate::checkers::ground_truth::GroundTruth;
+use crate::checkers::property::Property;
 use protosim_engine::engine::Time;
 
 const OTHER_SOURCE: Property =
-    Property::liveness("other-source", "A replica asks only a silent peer for a checkpoint.");
+    Property::cost("other-source", "A replica asks only a silent peer for a checkpoint.");
 
 /// A replica that picks one of two peers at random exceeds this once in billions of outages.
 const TRIES_MAX: u32 = 36;
 
 #[derive(Debug, Default)]
-pub(super) struct OtherSource {
+pub(in crate::checkers) struct OtherSource {
     asked: [Option<Asked>; REPLICA_COUNT_MAX as usize],
 }
 

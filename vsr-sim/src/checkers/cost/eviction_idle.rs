@@ -5,16 +5,16 @@
 
 use vsr_core::client::Client;
 
-use super::checker::{Checker, Judgement, NewlyCommitted};
-use super::ground_truth::GroundTruth;
-use super::property::Property;
+use crate::checkers::checker::{Checker, Judgement, NewlyCommitted};
+use crate::checkers::ground_truth::GroundTruth;
+use crate::checkers::property::Property;
 use protosim_engine::engine::Span;
 
 const EVICTION_IDLE: Property =
-    Property::liveness("eviction-idle", "A new client evicted a session that was in use.");
+    Property::cost("eviction-idle", "A new client evicted a session that was in use.");
 
 #[derive(Debug, Default)]
-pub(super) struct EvictionIdle;
+pub(in crate::checkers) struct EvictionIdle;
 
 impl Checker for EvictionIdle {
     fn committed(&mut self, facts: &GroundTruth, committed: &NewlyCommitted<'_>) -> Judgement {

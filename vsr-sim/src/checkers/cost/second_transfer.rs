@@ -9,13 +9,13 @@ use vsr_core::message::{Command, GetCheckpoint};
 use vsr_core::number::{OpNumber, REPLICA_COUNT_MAX, ReplicaIndex};
 use vsr_core::quorum::ReplicaSet;
 
-use super::checker::{Checker, Delivered, Judgement, Restored, SuperblockWritten};
-use super::ground_truth::GroundTruth;
-use super::property::Property;
+use crate::checkers::checker::{Checker, Delivered, Judgement, Restored, SuperblockWritten};
+use crate::checkers::ground_truth::GroundTruth;
+use crate::checkers::property::Property;
 use super::repeated_fetch::REPEATED_FETCH;
 use protosim_engine::engine::time::Time;
 
-const SECOND_TRANSFER: Property = Property::liveness(
+const SECOND_TRANSFER: Property = Property::cost(
     "second-transfer",
     "A replica fetches a second checkpoint without asking for the log after the first one.",
 );
@@ -27,7 +27,7 @@ const GIVEN_UP_MAX: u32 = 7;
 const SILENT_AFTER: u32 = 6;
 
 #[derive(Debug, Default)]
-pub(super) struct SecondTransfer {
+pub(in crate::checkers) struct SecondTransfer {
     /// The newest transfer of each replica.
     transfers: [Transfer; REPLICA_COUNT_MAX as usize],
 }

@@ -5,7 +5,7 @@
 //! depends on the configuration and on the links. So some runs are preceded by a short run of the
 //! same cluster without faults. Both measure the cost of the same number of requests at their end.
 
-use super::{Scenario, draw_disks};
+use crate::scenario::{Scenario, draw_disks};
 use crate::cluster::budget::Budget;
 use protosim_engine::engine::Span;
 use protosim_engine::engine::random::Keyed;
@@ -15,15 +15,15 @@ const COMPARED_PPM: u32 = 60_000;
 
 /// The cost of a few requests of every client.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Cost {
+pub(in crate::scenario) struct Cost {
     /// The packets that the replicas of the core sent.
-    pub(super) packets: u64,
-    pub(super) time: Span,
+    pub(in crate::scenario) packets: u64,
+    pub(in crate::scenario) time: Span,
 }
 
 /// The use of a run for the comparison.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) enum Comparison {
+pub(in crate::scenario) enum Comparison {
     #[default]
     None,
     /// This is the run without faults.
@@ -34,7 +34,7 @@ pub(super) enum Comparison {
 
 /// Whether the cost of a run with this scenario is compared. A refused client waits for a random
 /// time, so clusters that may refuse one cannot be compared.
-pub(super) fn is_compared(scenario: &Scenario) -> bool {
+pub(in crate::scenario) fn is_compared(scenario: &Scenario) -> bool {
     scenario.workload.is_some()
         && scenario.budget.is_within()
         && !scenario.steps.is_empty()
@@ -46,7 +46,7 @@ pub(super) fn is_compared(scenario: &Scenario) -> bool {
 }
 
 /// A short run of the same cluster without faults.
-pub(super) fn without_faults(scenario: &Scenario) -> Scenario {
+pub(in crate::scenario) fn without_faults(scenario: &Scenario) -> Scenario {
     let mut calm = scenario.clone();
     draw_disks::calm(&mut calm);
     calm.packet_faults.clear();

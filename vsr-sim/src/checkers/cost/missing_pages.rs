@@ -7,16 +7,16 @@ use vsr_core::checksum::Checksum;
 use vsr_core::message::{Command, GetCheckpoint};
 use vsr_core::number::REPLICA_COUNT_MAX;
 
-use super::checker::{Checker, Delivered, Judgement};
-use super::ground_truth::GroundTruth;
-use super::property::Property;
+use crate::checkers::checker::{Checker, Delivered, Judgement};
+use crate::checkers::ground_truth::GroundTruth;
+use crate::checkers::property::Property;
 use protosim_engine::engine::Time;
 
 const MISSING_PAGES: Property =
-    Property::liveness("missing-pages", "A replica fetches a page that it has.");
+    Property::cost("missing-pages", "A replica fetches a page that it has.");
 
 #[derive(Debug, Default)]
-pub(super) struct MissingPages {
+pub(in crate::checkers) struct MissingPages {
     transfers: [Transfer; REPLICA_COUNT_MAX as usize],
 }
 

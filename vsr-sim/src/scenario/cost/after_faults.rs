@@ -1,8 +1,8 @@
 //! The phase that measures the cost of requests, and compares it with a run without faults.
 
-use super::Scenario;
+use crate::scenario::Scenario;
 use super::comparison::{Comparison, Cost};
-use super::phases::{LATE_REQUESTS, Run};
+use crate::scenario::phases::{LATE_REQUESTS, Run};
 use protosim_engine::engine::Span;
 use protosim_engine::run::{Ended, FindingKind};
 
@@ -12,7 +12,7 @@ const FACTOR: u64 = 2;
 
 impl Run<'_> {
     /// Clients send a few more requests to the idle cluster, which then becomes idle again.
-    pub(super) fn compare_cost(&mut self) -> Result<(), Ended> {
+    pub(in crate::scenario) fn compare_cost(&mut self) -> Result<(), Ended> {
         if matches!(self.comparison, Comparison::None) {
             return Ok(());
         }
@@ -66,6 +66,6 @@ impl Run<'_> {
              {time_max} are expected",
             cost.packets, cost.time, reference.packets, reference.time,
         );
-        self.broken(FindingKind::NoProgress, "cost-after-faults", message)
+        self.broken(FindingKind::Cost, "cost-after-faults", message)
     }
 }

@@ -1,8 +1,8 @@
 //! Checks the cost of a healthy cluster: it keeps its view, and sends few messages while it is
 //! idle.
 
-use super::phases::Run;
-use super::{Action, Scenario};
+use crate::scenario::phases::Run;
+use crate::scenario::{Action, Scenario};
 use crate::checkers::CoverageMark;
 use crate::cluster::monitor::Departure;
 use protosim_engine::engine::{Span, Time};
@@ -16,13 +16,13 @@ const IDLE_PACKETS_MAX: u64 = 6;
 
 /// A replica that leaves for at most half of this time is back and has caught up at its end. In
 /// suspicion timeouts.
-pub(super) const RETURN_TIMEOUTS: u64 = 16;
+pub(in crate::scenario) const RETURN_TIMEOUTS: u64 = 16;
 
 impl Run<'_> {
     /// A cluster without faults has no reason to leave its first view, and no client has to wait
     /// for a timeout. This holds too if the primary restarts after a long notice, and if one backup
     /// does not take part. After a crash of the primary, another replica leads soon.
-    pub(super) fn refuse_needless_view_changes(&mut self) -> Result<(), Ended> {
+    pub(in crate::scenario) fn refuse_needless_view_changes(&mut self) -> Result<(), Ended> {
         let Some(crashes) = crashes_if_healthy(self.driver.scenario) else { return Ok(()) };
         let coverage = self.monitor().checkers().coverage();
         let handovers = coverage.of(CoverageMark::ViewHandedOver);
@@ -33,7 +33,7 @@ impl Run<'_> {
                  again after a timeout\nno fault was injected, except planned restarts of a primary \
                  that knew of them in advance: {handovers}"
             );
-            return self.broken(FindingKind::NoProgress, "timely-replies", message);
+            return self.broken(FindingKind::Cost, "timely-replies", message);
         }
         for departure in [Departure::Handover, Departure::Crash] {
             let most = leaderless_max(self.driver.scenario, departure);
@@ -43,7 +43,7 @@ impl Run<'_> {
                     "After a primary had left, no replica led for too long.\n\n\
                      {departure:?}: it took {took}, at most {most} are needed"
                 );
-                return self.broken(FindingKind::NoProgress, "fast-failover", message);
+                return self.broken(FindingKind::Cost, "fast-failover", message);
             }
         }
         let changes = self.monitor().view_changes().saturating_sub(handovers + crashes);
@@ -54,12 +54,12 @@ impl Run<'_> {
             "The cluster left its view without a reason.\n\nview changes: {changes}\nno fault was \
              injected, and all packets and writes arrived in time"
         );
-        self.broken(FindingKind::NoProgress, "stable-view", message)
+        self.broken(FindingKind::Cost, "stable-view", message)
     }
 
     /// An idle core sends heartbeats and little else. `sent` packets came from the core since
     /// `since`.
-    pub(super) fn refuse_idle_chatter(&mut self, since: Time, sent: u64) -> Result<(), Ended> {
+    pub(in crate::scenario) fn refuse_idle_chatter(&mut self, since: Time, sent: u64) -> Result<(), Ended> {
         let cluster = &self.driver.scenario.cluster;
         let elapsed = self.driver.world.now().since(since).as_ns();
         let heartbeats = elapsed / cluster.timeouts.send_commit.as_ns() + 2;
@@ -72,7 +72,7 @@ impl Run<'_> {
             "An idle cluster sends too many messages.\n\n{sent} packets since {since}, for \
              {heartbeats} heartbeats; at most {most} are needed"
         );
-        self.broken(FindingKind::NoProgress, "idle-traffic", message)
+        self.broken(FindingKind::Cost, "idle-traffic", message)
     }
 }
 
@@ -95,7 +95,7 @@ fn is_handover_fast(scenario: &Scenario) -> bool {
 
 /// Whether no replica has a reason to fetch anything twice: nothing fails, and replies arrive
 /// before a request is repeated.
-pub(super) fn is_undisturbed(scenario: &Scenario) -> bool {
+pub(in crate::scenario) fn is_undisturbed(scenario: &Scenario) -> bool {
     let Scenario { network, disk, cluster, .. } = scenario;
     let round_trip = network.latency.plus(network.jitter).times(2);
     let reply = round_trip.plus(disk.read_latency).plus(disk.jitter);
