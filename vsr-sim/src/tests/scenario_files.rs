@@ -2,6 +2,8 @@
 
 use protosim_engine::engine::Seed;
 
+use protosim_engine::scenario::readable;
+
 use crate::cluster::service::AnyService;
 use crate::scenario::{Overrides, draw, file, parse};
 
@@ -269,4 +271,34 @@ fn all_errors_are_reported_in_order() {
     let errors = file::parse(text, &crate::system(AnyService::default())).unwrap_err();
     let places: Vec<_> = errors.iter().map(|error| (error.line, error.column)).collect();
     assert_eq!(places, [(1, 59), (1, 91), (2, 52)]);
+}
+
+#[test]
+fn readable_text_has_one_step_on_a_line_and_no_defaults() {
+    let text = r#"{"format": 1, "cluster": {"replicas": 5, "slots": 1024}, "duration": "10s",
+        "steps": [{"at": "1s", "do": {"crash": {"node": "r0"}}, "why": "one"},
+                  {"at": "2s", "do": {"crash": {"node": "r1"}}, "why": ""}]}"#;
+    let system = crate::system(AnyService::default());
+    let expected = r#"{
+  "format": 1,
+  "seed": 0,
+  "cluster": { "replicas": 5 },
+  "steps": [
+    { "at": "1s", "do": { "crash": { "node": "r0" } }, "why": "one" },
+    { "at": "2s", "do": { "crash": { "node": "r1" } } }
+  ],
+  "expect": { "verdict": "pass" }
+}
+"#;
+    assert_eq!(readable::text_of(&parse(text).unwrap().untyped(), &system), expected);
+}
+
+#[test]
+fn names_of_earlier_releases_are_still_read() {
+    let old = r#"{"format": 1, "story": ["Once."], "cluster": {"founding": true},
+        "fates": [{"from": "r0", "to": "r1", "kind": "Commit", "identity": 1, "fate": "lost"}]}"#;
+    let new = r#"{"format": 1, "description": ["Once."], "cluster": {"bootstrap": true},
+        "packet_faults": [
+            {"from": "r0", "to": "r1", "kind": "Commit", "identity": 1, "fault": "lost"}]}"#;
+    assert_eq!(parse(old).unwrap(), parse(new).unwrap());
 }

@@ -1,4 +1,4 @@
-//! `scenario`: lists, shows and validates scenario files, and prints their JSON Schema.
+//! `scenario`: lists, shows, validates and formats scenario files, and prints their JSON Schema.
 
 use std::path::{Path, PathBuf};
 
@@ -8,7 +8,7 @@ use super::list_record::record;
 use super::{CliError, Format, USAGE, print, print_record, records, say};
 use crate::report::{sentences, text};
 use crate::scenario::file::{self, FileError};
-use crate::scenario::schema;
+use crate::scenario::{readable, schema};
 use crate::search::artefacts::{SCENARIO, SHRUNK};
 use crate::search::regressions::files_in;
 use crate::system::System;
@@ -43,6 +43,12 @@ enum ScenarioCommand {
         #[arg(value_name = "FILE", required = true)]
         files: Vec<PathBuf>,
     },
+    /// Rewrite scenario files with one step on a line, and without default values.
+    Format {
+        /// The files.
+        #[arg(value_name = "FILE", required = true)]
+        files: Vec<PathBuf>,
+    },
     /// Print the JSON Schema of scenarios.
     Schema {
         /// Print that of the records instead which `--format json` prints.
@@ -68,6 +74,14 @@ pub(super) fn run(args: &ScenarioArgs, system: &System) -> Result<u8, CliError> 
             Ok(0)
         }
         ScenarioCommand::Validate { files } => Ok(validate(files, system)),
+        ScenarioCommand::Format { files } => {
+            for path in files {
+                let text = readable::text_of(&file::read(path, system)?, system);
+                file::write_atomically(path, text.as_bytes())
+                    .map_err(|error| FileError::Io { path: path.clone(), error })?;
+            }
+            Ok(0)
+        }
         ScenarioCommand::Schema { records } => {
             let schema = if *records { records::schema() } else { schema::schema(system) };
             let schema = serde_json::to_string_pretty(&schema)

@@ -4,8 +4,9 @@
 pub mod action;
 pub mod around;
 mod check;
-pub mod packet_faults;
 pub mod file;
+pub mod packet_faults;
+pub mod readable;
 pub mod schema;
 pub(crate) mod sections;
 pub mod source_location;
@@ -195,8 +196,9 @@ impl<S: Sections<Cluster: HasNodes>> Scenario<S> {
     /// Replaces all random loss, duplication and delay by the recorded faults of single packets.
     pub fn decide(&mut self, kinds: Kinds, recorded: Vec<(PacketName, PacketFault)>) {
         let names = self.names();
-        let named =
-            |(name, fault): &(PacketName, PacketFault)| NamedPacketFault::of(names, kinds, name, *fault);
+        let named = |(name, fault): &(PacketName, PacketFault)| {
+            NamedPacketFault::of(names, kinds, name, *fault)
+        };
         self.packet_faults = recorded.iter().map(named).collect();
         let rates = &mut self.network;
         (rates.loss_ppm, rates.duplicate_ppm) = (0, 0);
