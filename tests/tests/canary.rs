@@ -109,7 +109,9 @@ fn killed_once_it_has_found_something(directory: &Path, command: &Path, seed: u6
     let failures = directory.join("target/vsr-sim/latest/failures");
     let is_written = || {
         let directories = fs::read_dir(&failures).into_iter().flatten().flatten();
-        directories.map(|failure| failure.path()).any(|failure| failure.join("scenario.json").exists())
+        directories
+            .map(|failure| failure.path())
+            .any(|failure| failure.join("scenario.json").exists())
     };
     while !is_written() {
         assert_eq!(child.try_wait().unwrap(), None, "the sweep ended by itself");

@@ -212,8 +212,10 @@ fn a_grid_shows_a_calm_run() {
         "workload": { "requests": 3, "keys": 1 }
     }"#;
     fs::write(directory.path().join("calm.json"), scenario).unwrap();
-    let (code, stdout, _) =
-        run_in(directory.path(), &["--scenario", "calm.json", "--trace", "grid", "--format", "json"]);
+    let (code, stdout, _) = run_in(
+        directory.path(),
+        &["--scenario", "calm.json", "--trace", "grid", "--format", "json"],
+    );
     assert_eq!(code, 0);
     let grid: Vec<&str> = stdout.lines().filter(|line| !line.starts_with('{')).collect();
     insta::with_settings!({

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use protosim_engine::engine::{Dropped, Kinds, PacketFault, PacketName, Seed, Time};
 use protosim_engine::faults::Fault;
+use protosim_engine::run::{Listener, PacketView};
 use protosim_engine::sut::Runner as _;
 use protosim_engine::sut::Workload as _;
-use protosim_engine::run::{Listener, PacketView};
 use vsr_sim::cluster::Node;
 use vsr_sim::scenario;
 use vsr_sim::scenario::run::Runner;
@@ -42,7 +42,8 @@ fn the_bad_luck_of_a_hundred_clients_can_be_written_down() {
         let (outcome, recorded) = runner.run_recorded(&scenario);
         scenario.decide(Kinds::of::<Node>(), recorded);
         let of_late_ones = |word: &str| word.starts_with('c') && word.len() == 3 && word > "c63";
-        named += scenario.packet_faults.iter().filter(|fault| of_late_ones(fault.from.word())).count();
+        named +=
+            scenario.packet_faults.iter().filter(|fault| of_late_ones(fault.from.word())).count();
         let read = scenario::parse(&file::text_of(&scenario))
             .unwrap_or_else(|error| panic!("seed {number}: {error}"));
         assert_eq!(runner.run(&read).trace_hash, outcome.trace_hash, "seed {number}");

@@ -10,8 +10,8 @@ mod explore;
 mod guide;
 mod regressions;
 mod replay;
-mod schema;
 mod scenarios;
+mod schema;
 mod sweep;
 
 /// Cargo finds the files of tests itself, but not the modules of this one.

@@ -68,7 +68,8 @@ fn replay_answers_questions_about_a_run() {
     let state = run_in(directory.path(), &done.command("state"));
     assert_eq!(state.code, 0, "{state:?}");
     assert!(state.printed.contains("At 0.060000s") && state.printed.contains("  r0   "));
-    let moment = replay(directory.path(), &["latest", "--at", "0.0005s", "--format", "json"]).record();
+    let moment =
+        replay(directory.path(), &["latest", "--at", "0.0005s", "--format", "json"]).record();
     assert_eq!((&moment["kind"], &moment["at_ns"]), (&"moment".into(), &500_000.into()));
     assert_eq!(moment["nodes"].as_array().unwrap().len(), 5);
 

@@ -10,9 +10,9 @@ use std::fs;
 use std::path::PathBuf;
 
 use protosim_engine::engine::{NodeIndex, Time};
-use protosim_engine::sut::Runner as _;
 use protosim_engine::report::transcript::Transcript;
 use protosim_engine::run::{EventView, Listener};
+use protosim_engine::sut::Runner as _;
 use vsr_core::io::{Event as ReplicaEvent, Ignored};
 use vsr_sim::cluster::event::Event;
 use vsr_sim::scenario;
@@ -360,6 +360,7 @@ fn reasons() -> Vec<Ignored> {
             | I::OtherDisk
             | I::OldDisk
             | I::Needed => {}
+            _ => unreachable!("Clippy demands an arm for each variant"),
         }
     }
     all

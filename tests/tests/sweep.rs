@@ -108,7 +108,8 @@ fn counting_failures_runs_the_same_seeds_and_writes_no_files() {
     let counted = sweep(directory.path(), &["--count-failures", "--format", "json"]);
     assert_eq!(counted.code, 0, "{}", counted.said);
     assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 0);
-    let (counted, kept) = (counted.record(), sweep(directory.path(), &["--format", "json"]).record());
+    let (counted, kept) =
+        (counted.record(), sweep(directory.path(), &["--format", "json"]).record());
     for field in ["seeds", "passed", "events", "messages", "failures", "faults"] {
         assert_eq!(counted[field], kept[field], "{field}");
     }

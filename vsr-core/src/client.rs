@@ -98,6 +98,7 @@ pub enum ClientEffect {
 
 /// The reason why a client ignored an input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
 pub enum ClientIgnored {
     /// The message belongs to another cluster.
     WrongCluster,

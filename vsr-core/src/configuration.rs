@@ -31,6 +31,7 @@ pub const SNAPSHOT_SIZE_LIMIT: u32 = 1 << 31;
 
 /// The parameters of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Configuration {
     /// The number of replicas: 1 to [`REPLICA_COUNT_MAX`].
     pub replica_count: u8,
@@ -70,6 +71,7 @@ pub struct Configuration {
 /// The base value of every timeout. Each wait has jitter: it lasts from half to one and a half
 /// times the base value. It doubles, up to a limit, when the timeout fires again without progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Timeouts {
     /// The time between two heartbeats of a primary.
     pub send_commit: Duration,
@@ -117,6 +119,7 @@ impl Default for Timeouts {
 
 /// The reason why a [`Configuration`] is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum ConfigurationError {
     /// The number of replicas is 0 or above the maximum.
     ReplicaCount(u8),

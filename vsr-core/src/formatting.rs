@@ -16,6 +16,7 @@ use crate::token::{Subject, Tokens};
 
 /// The reason why a disk was not formatted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum FormatError {
     /// The disk belongs to a replica that was started before. After formatting, the replica would
     /// vote without its promises and acknowledgements, and the cluster could lose acknowledged

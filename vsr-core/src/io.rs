@@ -142,6 +142,7 @@ pub enum Status {
 /// An event that a replica reports about itself. Triggers, counters and traces use it, but no
 /// checker relies on it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Event {
     /// The replica has read its disk and participates.
     Started {
@@ -295,6 +296,7 @@ pub enum Event {
 
 /// The reason why a replica has halted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Halt {
     /// A checkpoint exceeds
     /// [`snapshot_size_max`](crate::configuration::Configuration::snapshot_size_max). The disk is
@@ -357,6 +359,7 @@ pub enum Halt {
 
 /// The reason why a replica ignored a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
 pub enum Ignored {
     /// The message is invalid: it names a wrong replica, or has inconsistent fields.
     Misdirected,

@@ -14,7 +14,6 @@ extern crate alloc;
 #[cfg(test)]
 extern crate std;
 
-pub mod batch;
 pub mod checkpoint;
 pub mod checksum;
 pub mod client;
@@ -24,20 +23,29 @@ mod formatting;
 pub mod header;
 pub mod io;
 pub mod jitter;
-pub mod journal;
 pub mod message;
 pub mod number;
 pub mod paged_map;
 pub mod quorum;
 pub mod replica;
-pub mod slot_recovery;
 pub mod state_machine;
 pub mod superblock;
 pub mod time;
-pub mod timeout;
-pub mod token;
-pub mod view_state;
 pub mod wire;
+
+// Only the simulator and the fuzzers look at these modules. They may change in any release.
+#[doc(hidden)]
+pub mod batch;
+#[doc(hidden)]
+pub mod journal;
+#[doc(hidden)]
+pub mod slot_recovery;
+#[doc(hidden)]
+pub mod timeout;
+#[doc(hidden)]
+pub mod token;
+#[doc(hidden)]
+pub mod view_state;
 
 pub use formatting::{
     FormatError, Inherited, check_blank, format, format_replacement, format_restored,

@@ -474,6 +474,7 @@ pub struct Refusal {
 
 /// The reason for a refusal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum RefusalReason {
     /// The cluster has more requests than it can serve, or no free session. The client waits, and
     /// tries again.

@@ -390,6 +390,7 @@ impl<S: StateMachine> Replica<S> {
 
     /// The log view (v'): the view whose complete log is durable here.
     #[must_use]
+    #[doc(hidden)]
     pub const fn log_view(&self) -> ViewNumber {
         self.views.log_view()
     }
@@ -408,6 +409,7 @@ impl<S: StateMachine> Replica<S> {
 
     /// The last operation up to which the whole log is durable here.
     #[must_use]
+    #[doc(hidden)]
     pub fn durable(&self) -> OpNumber {
         self.journal.durable()
     }
@@ -419,6 +421,7 @@ impl<S: StateMachine> Replica<S> {
     }
 
     /// The running timeouts.
+    #[doc(hidden)]
     pub fn timers(&self) -> impl Iterator<Item = Timeout> + '_ {
         self.timers.running()
     }

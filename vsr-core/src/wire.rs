@@ -72,6 +72,7 @@ pub enum Frame {
 
 /// The reason why bytes are not a valid frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum DecodeError {
     /// The bytes end before the fixed part of a frame.
     Short,

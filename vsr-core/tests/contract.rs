@@ -14,7 +14,10 @@ fn started(configuration: Configuration) -> Group {
 
 /// A log of 32 operations, with a checkpoint after every eighth.
 fn short_logs(replica_count: u8) -> Configuration {
-    Configuration { slots: 32, checkpoint_interval: 8, ..Configuration::of(replica_count) }
+    let mut changed = Configuration::of(replica_count);
+    changed.slots = 32;
+    changed.checkpoint_interval = 8;
+    changed
 }
 
 fn submit(group: &mut Group, size: usize) {

@@ -9,8 +9,8 @@ use std::fs;
 
 use protosim_engine::engine::{NodeIndex, Span, Time};
 use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration};
-use protosim_engine::sut::{ClientEvent, Runner as _};
 use protosim_engine::run::{EventView, Listener};
+use protosim_engine::sut::{ClientEvent, Runner as _};
 use vsr_sim::checkers::CoverageMark;
 use vsr_sim::cluster::workload::Workload;
 use vsr_sim::scenario::Action;

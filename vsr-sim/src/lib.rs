@@ -12,8 +12,8 @@
 pub mod checkers;
 pub mod cluster;
 pub mod embed;
-mod sut;
 pub mod scenario;
+mod sut;
 #[cfg(test)]
 mod tests;
 

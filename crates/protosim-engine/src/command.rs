@@ -32,7 +32,8 @@ pub fn argument(path: &Path) -> String {
 /// A command without the name of a program runs the main one of a package. This program may be one
 /// of its examples.
 fn with_example(command: &str, program: Option<&Path>) -> String {
-    let directory = program.and_then(Path::parent).filter(|directory| directory.ends_with("examples"));
+    let directory =
+        program.and_then(Path::parent).filter(|directory| directory.ends_with("examples"));
     let name = directory.and(program).and_then(Path::file_name);
     match name {
         Some(name) if command == "cargo run --" => {

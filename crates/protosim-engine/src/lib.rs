@@ -15,7 +15,6 @@ pub mod explain;
 pub mod faults;
 mod fields;
 pub mod format;
-pub mod sut;
 pub mod model;
 pub mod names;
 pub mod protocol;
@@ -23,6 +22,7 @@ pub mod report;
 pub mod run;
 pub mod scenario;
 pub mod search;
+pub mod sut;
 pub mod system;
 pub mod testing;
 

@@ -11,13 +11,13 @@ use std::sync::Arc;
 use crate::command;
 use crate::engine::process::{Kinds, Process as _};
 use crate::engine::{Mutation, PacketFault, PacketName, Seed, Span, Time};
-use crate::sut::{self, SystemUnderTest, Runner as _, Subject};
 use crate::names::Party;
 use crate::run::history::ClientHistory;
 use crate::run::{Controls, Finding, Listener, Outcome, Watch, downcast};
 use crate::scenario::untyped::SectionTypes;
 use crate::scenario::validate::Validation;
 use crate::scenario::{Overrides, Scenario};
+use crate::sut::{self, Runner as _, Subject, SystemUnderTest};
 
 /// The names that a system uses.
 #[derive(Clone, Copy, Debug)]

@@ -38,16 +38,14 @@ impl Identity {
                 format!("--index {} must be below {count}, the number of --nodes", self.index);
             return Err(Failed::Input(text));
         }
-        let configuration = Configuration {
-            pipeline_max: 16,
-            slots: 2048,
-            checkpoint_interval: 1000,
-            body_size_max: u32::try_from(VALUE_SIZE_MAX).expect("small") - 256,
-            // The store has a limit of its own, which refuses data before a replica would halt.
-            snapshot_size_max: SNAPSHOT_SIZE_LIMIT,
-            timeouts: timeouts(),
-            ..Configuration::of(count)
-        };
+        let mut configuration = Configuration::of(count);
+        configuration.pipeline_max = 16;
+        configuration.slots = 2048;
+        configuration.checkpoint_interval = 1000;
+        configuration.body_size_max = u32::try_from(VALUE_SIZE_MAX).expect("small") - 256;
+        // The store has a limit of its own, which refuses data before a replica would halt.
+        configuration.snapshot_size_max = SNAPSHOT_SIZE_LIMIT;
+        configuration.timeouts = timeouts();
         Ok((configuration, ReplicaIndex::new(self.index)))
     }
 }
@@ -55,13 +53,12 @@ impl Identity {
 /// Timeouts for machines that do other work too: a busy processor or disk must not look like a
 /// crash. After a crash, clients wait for about half a second.
 fn timeouts() -> Timeouts {
-    Timeouts {
-        send_commit: Duration::from_ms(30),
-        resend_prepare: Duration::from_ms(100),
-        check_quorum: Duration::from_ms(350),
-        suspect_primary: Duration::from_ms(250),
-        abandon_view_change: Duration::from_ms(500),
-        retry_request: Duration::from_ms(30),
-        ..Timeouts::default()
-    }
+    let mut timeouts = Timeouts::default();
+    timeouts.send_commit = Duration::from_ms(30);
+    timeouts.resend_prepare = Duration::from_ms(100);
+    timeouts.check_quorum = Duration::from_ms(350);
+    timeouts.suspect_primary = Duration::from_ms(250);
+    timeouts.abandon_view_change = Duration::from_ms(500);
+    timeouts.retry_request = Duration::from_ms(30);
+    timeouts
 }

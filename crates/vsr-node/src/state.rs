@@ -80,5 +80,6 @@ const fn explain(halt: Halt) -> &'static str {
         | Halt::BodySizeDiffers
         | Halt::PipelineDiffers
         | Halt::CheckpointIntervalDiffers => "the disk was formatted with another configuration",
+        _ => "this release does not know the cause",
     }
 }

@@ -193,6 +193,7 @@ impl Telemetry {
                 self.count("vsr_events_total", "event", name(&event));
             }
             Event::Halted(_) => tracing::error!(replica, ?event),
+            _ => tracing::debug!(replica, ?event),
         }
     }
 

@@ -186,7 +186,9 @@ fn formatted_disk_has_room_for_its_log() -> Tested {
     assert!(log.blocks() * 512 > size, "{} blocks", log.blocks());
 
     let folder = tempfile::tempdir()?;
-    let large = Configuration { slots: 1 << 18, body_size_max: 1 << 24, ..configuration };
+    let mut large = configuration;
+    large.slots = 1 << 18;
+    large.body_size_max = 1 << 24;
     let error = Files::create(folder.path(), &large).unwrap_err().to_string();
     assert!(error.contains(" MiB are free"), "{error}");
     storage::format(&configuration, me, &Files::create(folder.path(), &configuration)?)?;

@@ -63,7 +63,9 @@ impl MutantBuilder {
     /// When the sources do not compile.
     pub fn clean(&self) -> Result<Simulator, String> {
         self.stage()?;
-        if let Some(target) = self.tested.as_ref().filter(|_| !self.directory.join("clean").exists()) {
+        if let Some(target) =
+            self.tested.as_ref().filter(|_| !self.directory.join("clean").exists())
+        {
             self.start_from(target)?;
         }
         let keep = || mirror(&self.directory.join("current"), &self.directory.join("clean"));

@@ -10,7 +10,9 @@ const SECOND: Duration = Duration::from_ms(1_000);
 
 /// A cluster of three with some answered operations.
 fn working() -> World {
-    let mut world = World::of(Configuration { checkpoint_interval: 16, ..Configuration::of(3) });
+    let mut configuration = Configuration::of(3);
+    configuration.checkpoint_interval = 16;
+    let mut world = World::of(configuration);
     world.call();
     grow(&mut world);
     world

@@ -36,7 +36,8 @@ fn cluster_that_ran_out_of_space_continues_with_a_larger_limit() {
     let mut world = outgrown();
     let before = world.answer_count();
     for (round, size) in [SMALL * 3 / 2, SMALL * 5 / 2, SMALL * 8].into_iter().enumerate() {
-        let more = Configuration { snapshot_size_max: size, ..configuration() };
+        let mut more = configuration();
+        more.snapshot_size_max = size;
         (0..3).for_each(|replica| world.restart_with(replica, more));
         let answers = world.answer_count();
         let grows = |world: &World| world.answer_count() > answers + 8;
@@ -61,7 +62,8 @@ fn crash_while_a_larger_checkpoint_is_written_keeps_the_last_one() {
     world.call().size = 4_000;
     let is_full = |world: &World| world.halts() == [Some(Halt::OutOfSpace)];
     assert!(world.run_until(Duration::from_ms(5_000), is_full));
-    let more = Configuration { snapshot_size_max: SMALL * 2, ..configuration_of(1) };
+    let mut more = configuration_of(1);
+    more.snapshot_size_max = SMALL * 2;
     let (disks, answers) = (world.disks.clone(), world.answer_count());
     for moment in 0..100 {
         world.crash(0);
@@ -80,7 +82,8 @@ fn crash_while_a_larger_checkpoint_is_written_keeps_the_last_one() {
 
 #[test]
 fn limit_may_shrink_while_the_checkpoint_fits() {
-    let large = Configuration { snapshot_size_max: SMALL * 8, ..configuration() };
+    let mut large = configuration();
+    large.snapshot_size_max = SMALL * 8;
     let mut world = World::of(large);
     world.call().size = 500;
     for round in 0..4 {
@@ -107,7 +110,8 @@ fn limit_may_shrink_while_the_checkpoint_fits() {
 
 #[test]
 fn replica_with_a_limit_below_its_checkpoint_halts() {
-    let large = Configuration { snapshot_size_max: SMALL * 8, ..configuration() };
+    let mut large = configuration();
+    large.snapshot_size_max = SMALL * 8;
     let mut world = World::of(large);
     world.call().size = 4_000;
     assert!(world.run_until(Duration::from_ms(5_000), |world| world.answer_count() > 60));

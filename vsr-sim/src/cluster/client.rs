@@ -9,8 +9,8 @@ use vsr_core::number::{ClusterId, OpNumber};
 use vsr_core::time::{Duration, Instant};
 use vsr_core::wire::Frame;
 
-use super::event::{ClientEvent, Event};
 use super::bootstrap;
+use super::event::{ClientEvent, Event};
 use super::node::{Blueprint, Node, client_id, instant, node_of};
 use super::service::{AnyService, Assignment, Script};
 use super::workload::Pace;

@@ -158,6 +158,7 @@ pub const fn relevance(event: &Event) -> Relevance {
         | ReplicaEvent::GapFound { .. }
         | ReplicaEvent::Voted { .. }
         | ReplicaEvent::Ignored { .. } => Relevance::Routine,
+        _ => panic!("Clippy demands an arm for each variant"),
     }
 }
 
@@ -190,6 +191,7 @@ const fn replica_identity(event: &ReplicaEvent) -> Option<u64> {
         ReplicaEvent::Halted(_) | ReplicaEvent::Ignored { .. } | ReplicaEvent::Outdated { .. } => {
             None
         }
+        _ => panic!("Clippy demands an arm for each variant"),
     }
 }
 
@@ -237,6 +239,7 @@ fn replica_event(event: &ReplicaEvent) -> (u8, Fold) {
         ReplicaEvent::HandedOver { view } => (30, about(view.get())),
         ReplicaEvent::Joined { op } => (32, about(op.get())),
         ReplicaEvent::Outdated { from } => (33, about(from.get().into())),
+        _ => unreachable!("Clippy demands an arm for each variant"),
     }
 }
 

@@ -205,11 +205,9 @@ fn replica_event(event: &ReplicaEvent) -> String {
         ReplicaEvent::GapFound { op } => format!("misses {op}"),
         ReplicaEvent::GapFilled { op } => format!("has received the missing {op}"),
         ReplicaEvent::Voted { view } => format!("votes to leave {view}"),
-        ReplicaEvent::SteppedDown { view, has_quorum: true } => {
-            format!("waits for its own disk and steps down as primary of {view}")
-        }
-        ReplicaEvent::SteppedDown { view, has_quorum: false } => {
-            format!("hears no quorum and steps down as primary of {view}")
+        ReplicaEvent::SteppedDown { view, has_quorum } => {
+            let cause = if *has_quorum { "waits for its own disk" } else { "hears no quorum" };
+            format!("{cause} and steps down as primary of {view}")
         }
         ReplicaEvent::Joined { op } => format!("knows from {op} that its new disk is accepted"),
         ReplicaEvent::Outdated { from } => {
@@ -234,13 +232,12 @@ fn replica_event(event: &ReplicaEvent) -> String {
         }
         ReplicaEvent::SessionEvicted { session } => format!("evicts session {session}"),
         ReplicaEvent::Halted(halt) => format!("halts: {halt:?}"),
-        ReplicaEvent::Ignored { from: Some(from), reason } => {
-            format!("ignores a message of {from}: {reason:?}")
-        }
-        ReplicaEvent::Ignored { from: None, reason: Ignored::LogFull } => {
-            "refuses a request: its log is full".to_owned()
-        }
-        ReplicaEvent::Ignored { from: None, reason } => format!("ignores a request: {reason:?}"),
+        ReplicaEvent::Ignored { from, reason } => match (from, reason) {
+            (Some(from), _) => format!("ignores a message of {from}: {reason:?}"),
+            (None, Ignored::LogFull) => "refuses a request: its log is full".to_owned(),
+            (None, _) => format!("ignores a request: {reason:?}"),
+        },
+        _ => unreachable!("Clippy demands an arm for each variant"),
     }
 }
 

@@ -1,5 +1,6 @@
 //! The processes of a simulated cluster: replicas and clients, their messages, and the workload.
 
+pub mod bootstrap;
 pub mod budget;
 pub mod client;
 mod client_log;
@@ -8,7 +9,6 @@ mod disguised_copy;
 pub mod disk_health;
 pub mod event;
 pub mod format;
-pub mod bootstrap;
 pub mod history;
 pub mod key_value;
 pub mod load;

@@ -7,9 +7,9 @@ use vsr_core::number::{ClientId, ReplicaIndex};
 use vsr_core::time::Instant;
 use vsr_core::wire::Frame;
 
+use super::bootstrap::new_disk;
 use super::client::{ClientNode, Work};
 use super::event::{EVENT_KINDS, Event};
-use super::bootstrap::new_disk;
 use super::old_copy;
 use super::packet::{self, PACKET_KINDS};
 use super::removal::Removal;

@@ -7,8 +7,8 @@ use vsr_core::number::ReplicaIndex;
 use vsr_core::time::{Duration, Instant};
 use vsr_core::wire::Frame;
 
-use super::event::Event;
 use super::bootstrap::FIRST_DISKS;
+use super::event::Event;
 use super::node::{Blueprint, Node, instant, node_of, node_of_client};
 use super::recorded::Recorded;
 use super::removal::Removal;

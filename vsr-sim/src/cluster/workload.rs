@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 use super::load::{LastingFailure, Load, Role};
 use protosim_engine::engine::random::{Keyed, Seed};
 use protosim_engine::engine::time::Span;
-use protosim_engine::sut;
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
+use protosim_engine::sut;
 
 /// The maximum number of keys.
 pub const KEY_COUNT_MAX: u8 = 100;

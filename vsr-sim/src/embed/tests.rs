@@ -4,9 +4,9 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use protosim_engine::engine::{Mutation, Seed, Span};
-use protosim_engine::sut::Runner as _;
 use protosim_engine::run::Verdict;
 use protosim_engine::scenario::file::write_atomically;
+use protosim_engine::sut::Runner as _;
 use vsr_core::state_machine::StateMachine;
 
 use super::service::Embedded;

@@ -1,10 +1,10 @@
 //! The section `cluster` of a scenario.
 
 use protosim_engine::engine::Span;
-use protosim_engine::sut;
 use protosim_engine::names::CLIENT_COUNT_MAX;
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
+use protosim_engine::sut;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use vsr_core::configuration::{Configuration, ConfigurationError, Timeouts};
@@ -156,8 +156,10 @@ macro_rules! timeout_spans {
 
             /// The configuration of replicas and clients.
             #[must_use]
-            pub const fn timeouts(&self) -> Timeouts {
-                Timeouts { $($name: Duration::from_ns(self.$name.as_ns()),)* }
+            pub fn timeouts(&self) -> Timeouts {
+                let mut timeouts = Timeouts::default();
+                $(timeouts.$name = Duration::from_ns(self.$name.as_ns());)*
+                timeouts
             }
 
             /// Each field by its name.
@@ -245,6 +247,7 @@ impl sut::Cluster for Cluster {
                 | ConfigurationError::SlowHeartbeat
                 | ConfigurationError::ShortVotes => "timeouts",
                 ConfigurationError::BodySize(_) => unreachable!("scenarios don't set it"),
+                _ => unreachable!("Clippy demands an arm for each variant"),
             };
             let path = path.field(field);
             match timeouts.iter().find(|(_, span)| *span == Span::ZERO) {

@@ -5,7 +5,7 @@
 use super::draw_disks::{self, Size};
 use super::draw_size::Large;
 use super::{Action, Clocks, Cluster, Expect, FORMAT, Overrides, Profile, Scenario, TimeoutSpans};
-use super::{draw_around, draw_degraded, draw_bootstrap, draw_load, draw_newcomers};
+use super::{draw_around, draw_bootstrap, draw_degraded, draw_load, draw_newcomers};
 use super::{draw_slow_return, upgrade};
 use crate::cluster::budget::Budget;
 use crate::cluster::workload::{Mix, Workload};
@@ -16,9 +16,9 @@ use protosim_engine::faults::{
     Fault, Gate, Selector, Step, StepDuration, Swarm, SwarmConfig, Trigger, TriggerTemplate,
     WorldEventName, draw,
 };
-use protosim_engine::sut::Cluster as _;
 use protosim_engine::names::{BUSY, NodeNames};
 use protosim_engine::scenario::validate::DURATION_MAX;
+use protosim_engine::sut::Cluster as _;
 
 /// Draws the scenario of `seed`.
 #[must_use]

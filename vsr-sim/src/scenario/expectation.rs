@@ -13,10 +13,10 @@ use crate::cluster::selector::Roles;
 use protosim_engine::engine::{NodeIndex, NodeSet, NodeState};
 use protosim_engine::faults::{Selector, TriggerContext};
 use protosim_engine::format::counted;
-use protosim_engine::sut;
 use protosim_engine::names::Party;
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
+use protosim_engine::sut;
 
 /// Facts that must all hold for each of the named nodes. An expectation without nodes is an error.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

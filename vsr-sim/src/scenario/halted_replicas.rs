@@ -64,6 +64,7 @@ impl Run<'_> {
                 | Halt::BodySizeDiffers
                 | Halt::PipelineDiffers
                 | Halt::CheckpointIntervalDiffers => false,
+                _ => unreachable!("Clippy demands an arm for each variant"),
             };
             if !is_excused {
                 let words = format!("r{name} halted ({halt:?}), but no fault justifies that");
@@ -105,7 +106,12 @@ impl Run<'_> {
     /// A replica that is joining or leaving the cluster does not count. If it is healed with the
     /// others, it must finish joining. It is needed if there are not enough others, and otherwise
     /// `heals_learners` decides.
-    pub(super) fn core_of(&self, order: &[NodeIndex], size: usize, heals_learners: bool) -> NodeSet {
+    pub(super) fn core_of(
+        &self,
+        order: &[NodeIndex],
+        size: usize,
+        heals_learners: bool,
+    ) -> NodeSet {
         let whole = order.iter().copied().filter(|node| !self.is_out(*node));
         let (learners, members): (Vec<_>, Vec<_>) =
             whole.partition(|node| self.is_joining(*node) || self.is_leaving(*node));

@@ -331,8 +331,8 @@ impl Run<'_> {
 mod tests {
     use crate::scenario::parse;
     use crate::scenario::run::Runner;
-    use protosim_engine::sut::Runner as _;
     use protosim_engine::run::{Outcome, Verdict};
+    use protosim_engine::sut::Runner as _;
 
     /// A run of three replicas and two clients with this lasting failure.
     fn run_with(failure: &str) -> Outcome {

@@ -4,20 +4,20 @@ use crate::Vsr;
 use vsr_core::io::{Effect, Effects};
 
 use super::cost::comparison::{self, Comparison, Cost};
-use super::phases::Run;
 use super::cost::efficiency;
+use super::phases::Run;
 use super::{Scenario, Watched};
-use crate::cluster::budget;
 use crate::cluster::bootstrap::FIRST_DISKS;
+use crate::cluster::budget;
 use crate::cluster::monitor::Monitor;
 use crate::cluster::node::{Blueprint, node_of};
 use crate::cluster::replica::zone_of;
 use crate::cluster::service::AnyService;
 use protosim_engine::engine::World;
-use protosim_engine::sut;
 use protosim_engine::run::panics::{self, RunGuard};
 use protosim_engine::run::watchdog::Watchdog;
 use protosim_engine::run::{Controls, Outcome, Verdict, Watch, prepare, setup};
+use protosim_engine::sut;
 
 /// The event budget of a run. A run with many requests has a budget per request instead.
 const EVENTS_MAX: u64 = 20_000_000;

@@ -38,12 +38,11 @@ impl Upgrade {
         let sessions =
             u64::from(configuration.clients_max) * u64::from(self.sessions_percent) / 100;
         let timeouts = TimeoutSpans::of(&configuration.timeouts);
-        Configuration {
-            clients_max: u32::try_from(sessions).unwrap_or(u32::MAX),
-            timeouts: timeouts.scaled(self.timeouts_percent.into()).timeouts(),
-            snapshot_size_max: self.snapshot_size.unwrap_or(configuration.snapshot_size_max),
-            ..configuration
-        }
+        let mut changed = configuration;
+        changed.clients_max = u32::try_from(sessions).unwrap_or(u32::MAX);
+        changed.timeouts = timeouts.scaled(self.timeouts_percent.into()).timeouts();
+        changed.snapshot_size_max = self.snapshot_size.unwrap_or(configuration.snapshot_size_max);
+        changed
     }
 }
 

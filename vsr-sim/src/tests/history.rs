@@ -3,8 +3,8 @@
 use linearizability::read::{Initial, ReadOptions, read};
 use linearizability::{Budget, Verdict};
 use protosim_engine::engine::Seed;
-use protosim_engine::sut::Runner as _;
 use protosim_engine::run::history::ClientHistory as _;
+use protosim_engine::sut::Runner as _;
 
 use crate::scenario::run::Runner;
 use crate::scenario::{Overrides, draw};

@@ -1,9 +1,9 @@
 //! Packet faults in scenario files.
 
 use protosim_engine::engine::{Kinds, PacketFault, Seed, Span};
-use protosim_engine::sut::Runner as _;
 use protosim_engine::names::NodeNames;
 use protosim_engine::scenario::NamedPacketFault;
+use protosim_engine::sut::Runner as _;
 
 use crate::cluster::Node;
 use crate::scenario::run::Runner;
@@ -11,7 +11,9 @@ use crate::scenario::{Overrides, draw, file, parse};
 
 fn read(text: &str) -> Result<NamedPacketFault, String> {
     let whole = format!("{{\"format\":1,\"packet_faults\":[{text}]}}");
-    parse(&whole).map(|mut scenario| scenario.packet_faults.remove(0)).map_err(|error| error.to_string())
+    parse(&whole)
+        .map(|mut scenario| scenario.packet_faults.remove(0))
+        .map_err(|error| error.to_string())
 }
 
 #[test]

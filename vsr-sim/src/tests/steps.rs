@@ -2,8 +2,8 @@
 
 use crate::scenario::parse;
 use crate::scenario::run::Runner;
-use protosim_engine::sut::Runner as _;
 use protosim_engine::run::{Outcome, Verdict};
+use protosim_engine::sut::Runner as _;
 
 /// A scenario with three replicas and two clients without a workload.
 fn run(rest: &str) -> Outcome {

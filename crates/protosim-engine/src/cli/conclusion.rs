@@ -203,7 +203,8 @@ impl Conclusion<'_> {
             failure.flags
         );
         let signature = failure.finding.signature();
-        let shrunk = directory.and_then(|directory| artefacts::shrunk_failure(directory.path(), signature));
+        let shrunk =
+            directory.and_then(|directory| artefacts::shrunk_failure(directory.path(), signature));
         if let Some(path) = shrunk.map(|path| path.join(SHRUNK))
             && let Ok(scenario) = file::read(&path, self.system)
         {

@@ -25,7 +25,7 @@ use crate::report::text::{self, FailureContext};
 use crate::run::{Outcome, Verdict};
 use crate::scenario::file::{self, write_atomically};
 use crate::scenario::{Overrides, Scenario};
-use crate::search::artefacts::{self, Evidence, Directory, SUMMARY};
+use crate::search::artefacts::{self, Directory, Evidence, SUMMARY};
 use crate::search::explore::{ExplorePlan, Explored, base, drawn_bases, explore, stages};
 use crate::search::moments::Places;
 use crate::search::shards::build_of;

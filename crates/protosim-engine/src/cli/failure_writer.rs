@@ -11,7 +11,7 @@ use crate::report::json::EventRecord;
 use crate::report::summary::{SEEDS_PER_SIGNATURE, Summary};
 use crate::report::text::FailureContext;
 use crate::run::Outcome;
-use crate::search::artefacts::{self, Evidence, FAILURES, Directory, SHRUNK};
+use crate::search::artefacts::{self, Directory, Evidence, FAILURES, SHRUNK};
 use crate::search::settings::Settings;
 use crate::search::shards::{RESULTS, Results};
 use crate::system::System;
@@ -56,7 +56,9 @@ impl FailureWriter {
         };
         let mut failures = BTreeMap::<u64, BTreeMap<_, _>>::new();
         for failure in earlier.failures.values().flatten() {
-            let path = directory.as_ref().map(|directory| artefacts::directory_in_sweep(directory, failure));
+            let path = directory
+                .as_ref()
+                .map(|directory| artefacts::directory_in_sweep(directory, failure));
             let rank = (failure.events, failure.seed.number());
             failures.entry(failure.finding.signature()).or_default().insert(rank, path);
         }

@@ -47,7 +47,8 @@ pub(super) fn run(args: &MergeArgs, system: &System) -> Result<u8, CliError> {
     }
     let mut shards = Vec::new();
     for directory in &args.directories {
-        let results = Results::read(directory).map_err(|error| CliError::Usage(error.to_string()))?;
+        let results =
+            Results::read(directory).map_err(|error| CliError::Usage(error.to_string()))?;
         shards.extend(results.shards);
     }
     let results = match Results::join(shards) {

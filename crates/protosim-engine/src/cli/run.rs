@@ -19,7 +19,7 @@ use crate::report::transcript::Transcript;
 use crate::run::{Finding, Outcome};
 use crate::scenario::Scenario;
 use crate::scenario::file::{self, FileError};
-use crate::search::artefacts::{self, Evidence, Directory, SCENARIO, SUMMARY};
+use crate::search::artefacts::{self, Directory, Evidence, SCENARIO, SUMMARY};
 use crate::search::settings::Settings;
 use crate::system::{Runner, System};
 
@@ -206,8 +206,8 @@ impl Failure<'_> {
         let explanation = Explanation::of(system, self.scenario, self.outcome);
         let mut context = FailureContext { explanation, by_seed: self.by_seed, kept: None };
         let mut path = None;
-        let written =
-            Directory::create(system, args.out.as_deref(), &date(), "run").and_then(|mut directory| {
+        let written = Directory::create(system, args.out.as_deref(), &date(), "run").and_then(
+            |mut directory| {
                 directory.note(&EventRecord::begun(command_line(system)))?;
                 if let Some(record) = EventRecord::of(self.outcome) {
                     directory.note(&record)?;
@@ -226,7 +226,8 @@ impl Failure<'_> {
                 directory.write_record(SUMMARY, &record)?;
                 (context, path) = (kept, Some(scenario));
                 Ok(())
-            });
+            },
+        );
         (context, path, written)
     }
 }

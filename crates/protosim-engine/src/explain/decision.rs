@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::cause::Cause;
 use crate::engine::{Seed, Time};
 use crate::format;
-use crate::run::{Finding, FindingKind, Outcome};
+use crate::run::{Finding, Outcome};
 use crate::scenario::{Redraw, Scenario};
 use crate::system::System;
 

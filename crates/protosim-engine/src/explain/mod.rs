@@ -3,8 +3,8 @@
 //!
 //! Texts, records and pages show the same [`Explanation`].
 
-mod cause;
 mod causal_trace;
+mod cause;
 pub mod decision;
 mod nearest;
 mod select;
@@ -12,8 +12,8 @@ mod wording;
 
 use std::collections::BTreeSet;
 
-pub use self::cause::{Cause, Passing};
 use self::causal_trace::CausalTrace;
+pub use self::cause::{Cause, Passing};
 use self::decision::Decision;
 use self::nearest::Nearest;
 use self::select::Subject;

@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::cause::Passing;
 use super::causal_trace::{CausalTrace, Entry, Part, Sort};
+use super::cause::Passing;
 use super::wording::{self, reaction, shape};
 use crate::engine::Time;
 use crate::run::Verdict;
@@ -117,7 +117,8 @@ fn without(system: &System, scenario: &Scenario, part: Part) -> Option<(String, 
         }
         Part::Packet(packet) => {
             let (names, kinds) = (scenario.names(), system.names().kinds);
-            let place = rest.packet_faults.iter().position(|it| it.packet(names, kinds) == Some(packet))?;
+            let place =
+                rest.packet_faults.iter().position(|it| it.packet(names, kinds) == Some(packet))?;
             rest.packet_faults.remove(place);
             format!("p{}", place + 1)
         }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::cause::Cause;
 use super::causal_trace::{CausalTrace, Entry, Sent, Sort};
+use super::cause::Cause;
 use crate::engine::{Dropped, Time};
 use crate::format;
 use crate::run::Relevance;

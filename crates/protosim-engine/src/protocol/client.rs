@@ -210,8 +210,7 @@ impl<P: Protocol> Client<P> {
         }
         let round = self.config.think_max;
         let backoff = BACKOFF_PERCENTS[self.failures.min(BACKOFF_PERCENTS.len() - 1)];
-        let pause =
-            draw.pause(Span::from_ns(round.as_ns() / 200).max(P::TIMEOUT.percent(backoff)));
+        let pause = draw.pause(Span::from_ns(round.as_ns() / 200).max(P::TIMEOUT.percent(backoff)));
         if round.is_zero() || self.work.is_late || !draw.begins_round() {
             return pause;
         }

@@ -11,11 +11,11 @@ use super::sut::{Roles, Simple};
 use super::{Fields, Protocol, Value, leads};
 use crate::engine::{NodeIndex, NodeState};
 use crate::faults::{Selector, TriggerContext};
-use crate::sut;
 use crate::names::Party;
 use crate::run::Watched;
 use crate::scenario::source_location::Path;
 use crate::scenario::validate::Validation;
+use crate::sut;
 
 /// Conditions that each of the selected nodes must meet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -14,12 +14,12 @@ use super::node::{Config, Node};
 use super::{Fields, Protocol, Simple, Spec};
 use crate::engine::{NodeIndex, NodeSet, Span, Time, World};
 use crate::format;
-use crate::sut;
 use crate::model::HistoryVerdict;
 use crate::run::panics::{self, RunGuard};
 use crate::run::watchdog::Watchdog;
 use crate::run::{self, Controls, Driver, Ended, FindingKind, Outcome, Verdict, Watch, Watched};
 use crate::scenario::Scenario as AnyScenario;
+use crate::sut;
 
 type Scenario<P> = AnyScenario<Simple<P>>;
 

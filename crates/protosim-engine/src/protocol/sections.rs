@@ -4,9 +4,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::engine::Span;
-use crate::sut;
 use crate::scenario::source_location::Path;
 use crate::scenario::validate::Validation;
+use crate::sut;
 
 /// The section `cluster`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -8,10 +8,10 @@ use std::sync::{Arc, OnceLock};
 use super::node::{Drawn, Node};
 use super::{Draw, Protocol, Servers, Simple};
 use crate::engine::{Boot, Span};
-use crate::sut::SystemUnderTest as _;
 use crate::model::HistoryVerdict;
 use crate::scenario::{Overrides, Profile, Scenario};
 use crate::search::regressions;
+use crate::sut::SystemUnderTest as _;
 use crate::system::System;
 
 /// The history of a protocol's clients.

@@ -14,11 +14,11 @@ use super::{Cluster, Draw, Expectation, Fields, Node, Protocol, Spec, Workload, 
 use crate::engine::{Mutation, NodeIndex, NodeSet, Seed, Span};
 use crate::faults::selector::any_of;
 use crate::faults::{Resolver, Selector, TriggerContext};
-use crate::sut::{ClientEvent, SystemUnderTest, Relevance, Seen};
 use crate::model::HistoryVerdict;
 use crate::names::{BUSY, NodeNames, Party, split_server, with_server};
 use crate::run::{Driven, Finding, FindingKind, Watch, Watched, Work};
 use crate::scenario::{Overrides, Profile, Scenario};
+use crate::sut::{ClientEvent, Relevance, Seen, SystemUnderTest};
 
 /// A protocol as a system under test.
 pub struct Simple<P>(PhantomData<fn() -> P>);

@@ -222,7 +222,8 @@ pub fn commands(
         } else {
             commands.push(("shrink", format!("{program} shrink {replay}")));
         }
-        commands.push(("keep", format!("mkdir -p {directory} && cp {scenario} {directory}/NAME.json")));
+        commands
+            .push(("keep", format!("mkdir -p {directory} && cp {scenario} {directory}/NAME.json")));
     }
     commands
 }

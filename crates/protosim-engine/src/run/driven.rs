@@ -3,8 +3,8 @@
 use super::{Coverage, Finding, Watch};
 use crate::engine::{NodeIndex, Observer, Time, World};
 use crate::faults::{Fault, Resolver, TriggerContext};
-use crate::sut::SystemUnderTest;
 use crate::names::NodeNames;
+use crate::sut::SystemUnderTest;
 
 /// The world of a run, with its monitor and the place of a listener.
 pub type Watched<G> = World<<G as SystemUnderTest>::Node, (<G as Driven>::Monitor, Watch<G>)>;

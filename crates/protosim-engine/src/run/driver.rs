@@ -13,8 +13,8 @@ use crate::faults::{
     Fault, FaultId, Gate, Injector, Limits, Plan, Scheduler, SchedulerEvent, Settled, Skipped,
     TriggerContext,
 };
-use crate::sut::{Cluster as _, Expectation as _, Workload as _};
 use crate::scenario::{Action, Redraw, Request, Scenario};
+use crate::sut::{Cluster as _, Expectation as _, Workload as _};
 
 /// How often clients get new work and the driver checks whether a phase is over, in hundredths of
 /// the system's suspicion timeout.

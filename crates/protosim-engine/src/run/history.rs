@@ -6,8 +6,8 @@ use std::fmt::Debug;
 use serde_json::{Map, Value};
 
 use crate::engine::{NodeIndex, Process, Time};
-use crate::sut::{ClientEvent, SystemUnderTest, Seen};
 use crate::model::HistoryVerdict;
+use crate::sut::{ClientEvent, Seen, SystemUnderTest};
 
 /// Records each operation with its answer.
 ///

@@ -4,12 +4,16 @@ use super::Controls;
 use crate::engine::random::Keyed;
 use crate::engine::world::Setup;
 use crate::engine::{Kinds, NodeSet, Observer, Process, Seed, World};
-use crate::sut::{Cluster as _, SystemUnderTest};
 use crate::scenario::{Clocks, Scenario};
+use crate::sut::{Cluster as _, SystemUnderTest};
 
 /// The machines of `scenario`, for a run with at most `events_max` events.
 #[must_use]
-pub fn setup<G: SystemUnderTest>(scenario: &Scenario<G>, controls: &Controls, events_max: u64) -> Setup {
+pub fn setup<G: SystemUnderTest>(
+    scenario: &Scenario<G>,
+    controls: &Controls,
+    events_max: u64,
+) -> Setup {
     let servers = scenario.cluster.servers();
     Setup {
         nodes: servers + scenario.cluster.clients(),

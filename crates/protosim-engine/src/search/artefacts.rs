@@ -191,8 +191,9 @@ pub fn resolve(system: &System, path: &Path, names: &[&str]) -> Result<PathBuf, 
     let failures = fs::read_dir(directory.join(FAILURES)).into_iter().flatten();
     let mut directories: Vec<_> = failures.filter_map(|entry| Some(entry.ok()?.path())).collect();
     directories.push(directory.clone());
-    let find =
-        |name| directories.iter().map(|directory| directory.join(name)).filter(|it| it.is_file()).min();
+    let find = |name| {
+        directories.iter().map(|directory| directory.join(name)).filter(|it| it.is_file()).min()
+    };
     names.iter().find_map(find).ok_or(directory)
 }
 
@@ -299,7 +300,8 @@ impl Evidence {
         scenario: &Scenario,
         context: &FailureContext,
     ) -> io::Result<()> {
-        let write = |name: &str, text: &str| write_atomically(&directory.join(name), text.as_bytes());
+        let write =
+            |name: &str, text: &str| write_atomically(&directory.join(name), text.as_bytes());
         write(README, &readme(&self.system, &self.outcome, context))?;
         write(REPORT, &self.page(context))?;
         write(PROGRAM, &format!("{}\n", self.system.names().command))?;

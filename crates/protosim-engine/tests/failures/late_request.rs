@@ -51,7 +51,8 @@ fn late_packets_are_named() {
     let (mut delayed, mut held) = (false, false);
     for failed in (0..100).filter_map(failure_of) {
         let shrunk = &failed.shrunk.as_ref().expect("a failure is shrunk").scenario;
-        if shrunk.packet_faults.iter().any(|fault| matches!(fault.fault, PacketFault::Late { .. })) {
+        if shrunk.packet_faults.iter().any(|fault| matches!(fault.fault, PacketFault::Late { .. }))
+        {
             assert!(failed.text.contains(" delayed to "), "{failed}");
             delayed = true;
         }

@@ -43,7 +43,8 @@ fn step_waits_for_an_event_in_the_words_of_the_protocol() {
     let directory = format!("{}/reported", env!("CARGO_TARGET_TMPDIR"));
     let run = |scenario: &str| {
         std::fs::create_dir_all(&directory).expect("a directory for the scenario");
-        std::fs::write(format!("{directory}/crash.json"), scenario).expect("the scenario is written");
+        std::fs::write(format!("{directory}/crash.json"), scenario)
+            .expect("the scenario is written");
         let test = protosim_engine::test::<Ticks>().no_clients().seeds(0..1);
         test.regressions(&directory).outcome().map_err(|failed| failed.to_string())
     };

@@ -50,13 +50,12 @@ macro_rules! version {
             pub(crate) fn configuration(servers: u8) -> Configuration {
                 let (slots, checkpoint_interval, pipeline_max) = (32, 8, 4);
                 let plain = Configuration::of(servers);
-                Configuration {
-                    slots,
-                    checkpoint_interval,
-                    pipeline_max,
-                    body_size_max: 3840,
-                    ..plain
-                }
+                let mut changed = plain;
+                changed.slots = slots;
+                changed.checkpoint_interval = checkpoint_interval;
+                changed.pipeline_max = pipeline_max;
+                changed.body_size_max = 3840;
+                changed
             }
 
             /// The writes that format a disk of a founded cluster, with their offsets.

@@ -13,10 +13,8 @@ use crate::checkers::ground_truth::{Effect, GroundTruth, RequestFacts};
 use crate::checkers::property::Property;
 use protosim_engine::engine::time::Time;
 
-const FAIR_ORDER: Property = Property::cost(
-    "fair-order",
-    "The primary passes over a request while it serves later ones.",
-);
+const FAIR_ORDER: Property =
+    Property::cost("fair-order", "The primary passes over a request while it serves later ones.");
 
 /// How many later requests may be committed first, per client with a request in flight.
 const OVERTAKEN_MAX: usize = 4;

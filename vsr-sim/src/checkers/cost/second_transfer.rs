@@ -9,10 +9,10 @@ use vsr_core::message::{Command, GetCheckpoint};
 use vsr_core::number::{OpNumber, REPLICA_COUNT_MAX, ReplicaIndex};
 use vsr_core::quorum::ReplicaSet;
 
+use super::repeated_fetch::REPEATED_FETCH;
 use crate::checkers::checker::{Checker, Delivered, Judgement, Restored, SuperblockWritten};
 use crate::checkers::ground_truth::GroundTruth;
 use crate::checkers::property::Property;
-use super::repeated_fetch::REPEATED_FETCH;
 use protosim_engine::engine::time::Time;
 
 const SECOND_TRANSFER: Property = Property::cost(

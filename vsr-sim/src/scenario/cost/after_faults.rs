@@ -1,7 +1,7 @@
 //! The phase that measures the cost of requests, and compares it with a run without faults.
 
-use crate::scenario::Scenario;
 use super::comparison::{Comparison, Cost};
+use crate::scenario::Scenario;
 use crate::scenario::phases::{LATE_REQUESTS, Run};
 use protosim_engine::engine::Span;
 use protosim_engine::run::{Ended, FindingKind};

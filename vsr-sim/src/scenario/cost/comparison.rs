@@ -5,8 +5,8 @@
 //! depends on the configuration and on the links. So some runs are preceded by a short run of the
 //! same cluster without faults. Both measure the cost of the same number of requests at their end.
 
-use crate::scenario::{Scenario, draw_disks};
 use crate::cluster::budget::Budget;
+use crate::scenario::{Scenario, draw_disks};
 use protosim_engine::engine::Span;
 use protosim_engine::engine::random::Keyed;
 

@@ -1,10 +1,10 @@
 //! Checks the cost of a healthy cluster: it keeps its view, and sends few messages while it is
 //! idle.
 
-use crate::scenario::phases::Run;
-use crate::scenario::{Action, Scenario};
 use crate::checkers::CoverageMark;
 use crate::cluster::monitor::Departure;
+use crate::scenario::phases::Run;
+use crate::scenario::{Action, Scenario};
 use protosim_engine::engine::{Span, Time};
 use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration};
 use protosim_engine::names::NodeNames;
@@ -59,7 +59,11 @@ impl Run<'_> {
 
     /// An idle core sends heartbeats and little else. `sent` packets came from the core since
     /// `since`.
-    pub(in crate::scenario) fn refuse_idle_chatter(&mut self, since: Time, sent: u64) -> Result<(), Ended> {
+    pub(in crate::scenario) fn refuse_idle_chatter(
+        &mut self,
+        since: Time,
+        sent: u64,
+    ) -> Result<(), Ended> {
         let cluster = &self.driver.scenario.cluster;
         let elapsed = self.driver.world.now().since(since).as_ns();
         let heartbeats = elapsed / cluster.timeouts.send_commit.as_ns() + 2;

@@ -6,8 +6,8 @@ use super::names::numbered;
 use super::remove;
 use crate::faults::plan::number_of;
 use crate::faults::{Fault, Selector, WorldEventName};
-use crate::sut::Subject;
 use crate::scenario::{Action, Scenario};
+use crate::sut::Subject;
 use crate::system::System;
 
 /// The scenario without some of the requests in its steps.

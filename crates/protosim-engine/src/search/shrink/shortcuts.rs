@@ -79,7 +79,8 @@ pub(super) fn without_pairs(scenario: &Scenario) -> Candidates<'_, Scenario> {
 
 /// The scenario with only its last faults, or without one step or packet fault, under other seeds.
 pub(super) fn other_seeds(scenario: &Scenario) -> Candidates<'_, Scenario> {
-    let packet_faults = (0..scenario.packet_faults.len()).map(|place| remove::packet_faults(scenario, place..place + 1));
+    let packet_faults = (0..scenario.packet_faults.len())
+        .map(|place| remove::packet_faults(scenario, place..place + 1));
     let steps = (0..scenario.steps.len()).map(|place| remove::steps(scenario, place..place + 1));
     let fewer = last_faults(scenario).chain(packet_faults.chain(steps).flatten());
     Box::new(fewer.flat_map(|fewer| reseeded(fewer, SEEDS)))

@@ -6,7 +6,7 @@ use super::recorded;
 use crate::engine::{NodeIndex, NodeSet, Time};
 use crate::faults::Fault;
 use crate::format::counted;
-use crate::run::{ClientEvent, EventView, FindingKind, Listener};
+use crate::run::{ClientEvent, EventView, Listener};
 use crate::scenario::Scenario;
 use crate::system::System;
 

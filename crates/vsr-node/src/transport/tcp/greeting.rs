@@ -219,7 +219,8 @@ mod tests {
         assert_eq!(refusal(&configuration, other, zero), Some(Refusal::OtherCluster));
         let old = Some((one, ancestor));
         assert_eq!(refusal(&configuration, old, zero), Some(Refusal::Superseded));
-        let larger = Configuration { slots: 2 * configuration.slots, ..configuration };
+        let mut larger = configuration;
+        larger.slots = 2 * configuration.slots;
         let refused = Some(Refusal::OtherConfiguration);
         assert_eq!(refusal(&larger, Some((one, ours)), zero), refused);
         assert_eq!(refusal(&larger, None, zero), None, "a client needs no disk");
