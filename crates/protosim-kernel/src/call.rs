@@ -213,6 +213,16 @@ impl Buffers {
         limited.collect::<Result<_, _>>().map(Self)
     }
 
+    /// What is left after the first `count` bytes.
+    pub(crate) fn after(&self, mut count: u64) -> Self {
+        let rest = self.0.iter().map(|(address, length)| {
+            let skipped = count.min(*length);
+            count -= skipped;
+            (address.wrapping_add(skipped), length - skipped)
+        });
+        Self(rest.collect())
+    }
+
     pub(crate) fn size(&self) -> usize {
         self.0.iter().map(|(_, length)| *length as usize).sum()
     }

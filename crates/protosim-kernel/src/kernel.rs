@@ -26,6 +26,7 @@ pub(crate) struct Kernel {
     pub(crate) files: OpenFiles,
     pub(crate) fs: FileSystem,
     pub(crate) net: Network,
+    pub(crate) alarms: crate::poll::timerfd::Alarms,
     pub(crate) consoles: Consoles,
     pub(crate) events: Vec<Event>,
     /// Counts what may end the wait of a blocked call. See [`Stop::Blocked`](crate::call::Stop).
@@ -44,6 +45,7 @@ impl Kernel {
             clocks: Clocks::default(),
             tasks: Tasks::default(),
             files: OpenFiles::default(),
+            alarms: BTreeSet::new(),
             consoles: Consoles::default(),
             events: Vec::new(),
             changes: 0,

@@ -1,109 +1,150 @@
-//! CONTRACT, to be replaced: sockets and pipes. The rest of the kernel uses exactly these items.
+//! Sockets and pipes.
+//!
+//! [`calls`] and [`transfer`] decode the calls and do all blocking. Below them, each protocol has a
+//! module whose functions return `EAGAIN` where a call would wait.
 
-use std::net::Ipv4Addr;
+mod address;
+pub(crate) mod calls;
+mod connection;
+mod interfaces;
+mod ip;
+mod netlink;
+pub(crate) mod options;
+mod packet;
+pub(crate) mod pipe;
+mod socket;
+mod table;
+mod tcp;
+pub(crate) mod transfer;
+mod udp;
+mod unix;
+mod wire;
 
 use syscalls::Errno;
 
 use crate::call::{Call, Outcome};
-use crate::clock::Nanos;
 use crate::config::Config;
-use crate::descriptors::FileId;
+use crate::descriptors::{FileId, Object};
 use crate::kernel::Kernel;
 use crate::platform::Platform;
 use crate::poll::Readiness;
+use socket::Common;
+use table::{Key, Table};
 
-/// A packet between two machines. `Display` is one readable line with ports and the start of the data.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Packet {
-    /// The sender.
-    pub from: Ipv4Addr,
-    /// The receiver. A multicast or broadcast address stands for all other machines.
-    pub to: Ipv4Addr,
+pub(crate) use ip::receive;
+pub use packet::Packet;
+pub(crate) use pipe::{
+    PipeEnd, close as close_pipe, open_fifo, readiness as pipe_readiness, size as pipe_size,
+};
+pub(crate) use tcp::{deadline, expire, is_listening};
+
+/// The sockets and pipes of a machine. A power loss replaces it by a new one.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Network {
+    ip: ip::Layer,
+    tcp: tcp::Layer,
+    udp: Table<udp::Socket>,
+    unix: unix::Layer,
+    netlink: Table<netlink::Socket>,
+    pipes: Table<pipe::Pipe>,
 }
 
-impl Packet {
-    /// The names of the kinds.
-    pub const KINDS: &'static [&'static str] =
-        &["Syn", "SynAck", "Data", "Ack", "Fin", "Reset", "Datagram", "Unreachable"];
-    /// An index into [`Self::KINDS`].
-    #[must_use]
-    pub fn kind(&self) -> u8 {
-        0
-    }
-    /// The payload.
-    #[must_use]
-    pub fn data(&self) -> &[u8] {
-        &[]
-    }
-    /// A hash of the whole packet.
-    #[must_use]
-    pub fn digest(&self) -> u64 {
-        0
-    }
-    /// The packet as IPv4 has it on the wire, for a capture.
-    #[must_use]
-    pub fn to_ipv4(&self) -> Vec<u8> {
-        Vec::new()
-    }
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum SocketId {
+    Tcp(Key),
+    Udp(Key),
+    Unix(Key),
+    Netlink(Key),
 }
-
-impl std::fmt::Display for Packet {
-    fn fmt(&self, _: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        Ok(())
-    }
-}
-
-/// A power loss replaces it by a new one.
-#[derive(Clone, Debug)]
-pub(crate) struct Network;
 
 impl Network {
     pub(crate) fn new(_config: &Config) -> Self {
-        Self
+        Self::default()
+    }
+
+    /// Grows whenever the readiness of a socket or a pipe may have changed.
+    pub(crate) const fn version(&self) -> u64 {
+        self.tcp.sockets.version()
+            + self.udp.version()
+            + self.unix.sockets.version()
+            + self.netlink.version()
+            + self.pipes.version()
+    }
+
+    fn common(&self, socket: SocketId) -> &Common {
+        match socket {
+            SocketId::Tcp(key) => &self.tcp.sockets[key].common,
+            SocketId::Udp(key) => &self.udp[key].common,
+            SocketId::Unix(key) => &self.unix.sockets[key].common,
+            SocketId::Netlink(key) => &self.netlink[key].common,
+        }
+    }
+
+    fn common_mut(&mut self, socket: SocketId) -> &mut Common {
+        match socket {
+            SocketId::Tcp(key) => &mut self.tcp.sockets[key].common,
+            SocketId::Udp(key) => &mut self.udp[key].common,
+            SocketId::Unix(key) => &mut self.unix.sockets[key].common,
+            SocketId::Netlink(key) => &mut self.netlink[key].common,
+        }
     }
 }
 
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct SocketId;
-
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct PipeEnd;
-
-/// Packets leave as `Event::Packet` in `kernel.events`.
-pub(crate) fn receive(_: &mut Kernel, _: Packet) {}
-/// When `expire` has work. The scheduler asks often, so this must be cheap.
-pub(crate) fn deadline(_: &Kernel) -> Option<Nanos> {
-    None
-}
-pub(crate) fn expire(_: &mut Kernel) {}
-/// Whether a TCP socket listens on this port.
-pub(crate) fn is_listening(_: &Kernel, _port: u16) -> bool {
-    false
+/// Reads from a socket or a pipe.
+pub(crate) fn read(call: &mut Call<'_>, file: FileId, size: usize) -> Outcome<Vec<u8>> {
+    if size == 0 {
+        return Ok(Vec::new());
+    }
+    if let Object::Pipe(end) = call.kernel.files[file].object {
+        return pipe::read(call, file, end, size);
+    }
+    transfer::read(call, file, size)
 }
 
-/// These serve sockets and pipes.
-pub(crate) fn read(_: &mut Call<'_>, _: FileId, _size: usize) -> Outcome<Vec<u8>> {
-    Err(Errno::ENOSYS.into())
+/// Writes to a socket or a pipe. While it blocks, `attempt.progress` counts the accepted bytes.
+pub(crate) fn write(call: &mut Call<'_>, file: FileId, bytes: &[u8]) -> Outcome {
+    if let Object::Pipe(end) = call.kernel.files[file].object {
+        return pipe::write(call, file, end, bytes);
+    }
+    transfer::write(call, file, bytes)
 }
-pub(crate) fn write(_: &mut Call<'_>, _: FileId, _: &[u8]) -> Outcome {
-    Err(Errno::ENOSYS.into())
+
+pub(crate) fn ioctl(call: &mut Call<'_>, file: FileId, request: u32, argument: u64) -> Outcome {
+    const FIONREAD: u32 = 0x541b;
+    const TIOCOUTQ: u32 = 0x5411;
+    const SIOCATMARK: u32 = 0x8905;
+    let net = &call.kernel.net;
+    let count = match (&call.kernel.files[file].object, request) {
+        (Object::Pipe(end), FIONREAD) => pipe::unread(net, *end),
+        (Object::Socket(SocketId::Tcp(key)), FIONREAD) => net.tcp.sockets[*key].queued()?.0,
+        (Object::Socket(SocketId::Tcp(key)), TIOCOUTQ) => net.tcp.sockets[*key].queued()?.1,
+        (Object::Socket(SocketId::Udp(key)), FIONREAD) => net.udp[*key].next_size(),
+        (Object::Socket(SocketId::Unix(key)), FIONREAD) => net.unix.sockets[*key].unread()?,
+        (Object::Socket(SocketId::Unix(key)), TIOCOUTQ) => net.unix.in_flight(*key),
+        (Object::Socket(_), TIOCOUTQ | SIOCATMARK) => 0,
+        (Object::Socket(_), 0x8910..=0x89ff) => return interfaces::ioctl(call, request, argument),
+        (_, 0x5452 /* FIOASYNC */) => return Err(call.unsupported("FIOASYNC", Errno::ENOTTY)),
+        _ => return Err(Errno::ENOTTY.into()),
+    };
+    call.write(argument, &(count as u32).to_le_bytes())?;
+    Ok(0)
 }
-pub(crate) fn ioctl(_: &mut Call<'_>, _: FileId, _request: u32, _argument: u64) -> Outcome {
-    Err(Errno::ENOSYS.into())
+
+pub(crate) fn close(kernel: &mut Kernel, platform: &mut dyn Platform, socket: SocketId) {
+    match socket {
+        SocketId::Tcp(key) => tcp::close(kernel, key),
+        SocketId::Udp(key) => drop(kernel.net.udp.remove(key)),
+        SocketId::Unix(key) => unix::close(kernel, platform, key),
+        SocketId::Netlink(key) => drop(kernel.net.netlink.remove(key)),
+    }
 }
-/// `F_SETPIPE_SZ` and `F_GETPIPE_SZ`.
-pub(crate) fn pipe_size(_: &mut Call<'_>, _: FileId, _command: u32, _argument: u64) -> Outcome {
-    Err(Errno::ENOSYS.into())
-}
-/// Opens the named pipe whose node has this number, with the flags of `open`. Returns the descriptor.
-pub(crate) fn open_fifo(_: &mut Call<'_>, _node: u64, _flags: u32) -> Outcome {
-    Err(Errno::ENOSYS.into())
-}
-pub(crate) fn close(_: &mut Kernel, _: &mut dyn Platform, _: SocketId) {}
-pub(crate) fn close_pipe(_: &mut Kernel, _: PipeEnd) {}
-pub(crate) fn readiness(_: &Kernel, _: SocketId) -> Readiness {
-    Readiness::default()
-}
-pub(crate) fn pipe_readiness(_: &Kernel, _: PipeEnd) -> Readiness {
-    Readiness::default()
+
+pub(crate) fn readiness(kernel: &Kernel, socket: SocketId) -> Readiness {
+    let net = &kernel.net;
+    match socket {
+        SocketId::Tcp(key) => net.tcp.sockets[key].readiness(),
+        SocketId::Udp(key) => net.udp[key].readiness(),
+        SocketId::Unix(key) => net.unix.readiness(key),
+        SocketId::Netlink(key) => net.netlink[key].readiness(),
+    }
 }

@@ -1,16 +1,34 @@
-//! CONTRACT, to be replaced: poll, select, epoll, eventfd and timerfd.
+//! `poll`, `select` and epoll, and the files that exist to be waited for.
+
+pub(crate) mod epoll;
+pub(crate) mod eventfd;
+pub(crate) mod select;
+pub(crate) mod timerfd;
 
 use syscalls::Errno;
 
-use crate::call::{Call, Outcome};
-use crate::clock::Nanos;
-use crate::descriptors::FileId;
+use crate::abi::Fields as _;
+use crate::call::{BLOCKED, Call, OnSignal, Outcome, Stop};
+use crate::clock::{MILLISECOND, Nanos};
+use crate::descriptors::{FileId, Object};
 use crate::kernel::Kernel;
 use crate::process::Pid;
 
-pub(crate) const IN: u32 = 1;
-pub(crate) const OUT: u32 = 4;
+pub(crate) use timerfd::{deadline, expire};
+
+/// `POLLIN` with its synonym `POLLRDNORM`.
+pub(crate) const IN: u32 = 0x41;
+pub(crate) const PRI: u32 = 2;
+/// `POLLOUT` with its synonym `POLLWRNORM`.
+pub(crate) const OUT: u32 = 0x104;
+pub(crate) const ERR: u32 = 8;
 pub(crate) const HUP: u32 = 0x10;
+pub(crate) const RDHUP: u32 = 0x2000;
+
+/// `events` if the condition holds, and none otherwise.
+pub(crate) const fn when(condition: bool, events: u32) -> u32 {
+    if condition { events } else { 0 }
+}
 
 /// What a file can do without blocking.
 #[derive(Clone, Copy, Debug, Default)]
@@ -24,19 +42,63 @@ pub(crate) struct Readiness {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Notifier;
+pub(crate) enum Notifier {
+    Epoll(epoll::Epoll),
+    Counter(eventfd::Counter),
+    Timer(timerfd::Timer),
+}
 
-pub(crate) fn read(_: &mut Call<'_>, _: FileId, _size: usize) -> Outcome<Vec<u8>> {
-    Err(Errno::ENOSYS.into())
+fn notifier(kernel: &mut Kernel, id: FileId) -> Result<&mut Notifier, Errno> {
+    let Object::Notifier(notifier) = &mut kernel.files[id].object else {
+        return Err(Errno::EINVAL);
+    };
+    Ok(notifier)
 }
-pub(crate) fn write(_: &mut Call<'_>, _: FileId, _: &[u8]) -> Outcome {
-    Err(Errno::ENOSYS.into())
+
+/// Blocks, unless the file is nonblocking.
+pub(crate) fn would_block(kernel: &Kernel, id: FileId) -> Stop {
+    if kernel.files[id].is_nonblocking() { Errno::EAGAIN.into() } else { BLOCKED }
 }
-pub(crate) fn readiness(_: &Kernel, _tid: Pid, _: &Notifier) -> Readiness {
-    Readiness::default()
+
+pub(crate) fn read(call: &mut Call<'_>, id: FileId, size: usize) -> Outcome<Vec<u8>> {
+    let value = match notifier(call.kernel, id)? {
+        Notifier::Counter(counter) if size >= 8 => counter.take(),
+        Notifier::Timer(_) if size >= 8 => timerfd::take(call.kernel, id)?,
+        Notifier::Epoll(_) | Notifier::Counter(_) | Notifier::Timer(_) => {
+            return Err(Errno::EINVAL.into());
+        }
+    };
+    Ok(value.ok_or_else(|| would_block(call.kernel, id))?.to_le_bytes().to_vec())
 }
-/// When a timerfd expires next, strictly after now or not yet seen by `expire`. It must be cheap.
-pub(crate) fn deadline(_: &Kernel) -> Option<Nanos> {
-    None
+
+pub(crate) fn write(call: &mut Call<'_>, id: FileId, bytes: &[u8]) -> Outcome {
+    let Notifier::Counter(counter) = notifier(call.kernel, id)? else {
+        return Err(Errno::EINVAL.into());
+    };
+    if bytes.len() != 8 || bytes.u64_at(0) == u64::MAX {
+        return Err(Errno::EINVAL.into());
+    }
+    if counter.add(bytes.u64_at(0)) { Ok(8) } else { Err(would_block(call.kernel, id)) }
 }
-pub(crate) fn expire(_: &mut Kernel) {}
+
+pub(crate) fn readiness(kernel: &Kernel, tid: Pid, notifier: &Notifier) -> Readiness {
+    match notifier {
+        Notifier::Epoll(epoll) => epoll.readiness(kernel, tid),
+        Notifier::Counter(counter) => counter.readiness(),
+        Notifier::Timer(timer) => timer.readiness(kernel.now()),
+    }
+}
+
+/// A timeout in milliseconds. A negative one never ends.
+pub(crate) fn milliseconds(argument: u64) -> Option<Nanos> {
+    u64::try_from(argument as i32).ok().map(|count| count * MILLISECOND)
+}
+
+/// Blocks a call that has found nothing, until its timeout has passed.
+fn wait(call: &Call<'_>, timeout: Option<Nanos>) -> Outcome<()> {
+    let until = timeout.map(|timeout| call.attempt.started + timeout);
+    if until.is_some_and(|until| until <= call.kernel.now()) {
+        return Ok(());
+    }
+    Err(Stop::Blocked { until, on_signal: OnSignal::Fail })
+}

@@ -1,0 +1,121 @@
+//! The two network interfaces of a machine, and the `ioctl` requests that describe them.
+
+use std::net::{IpAddr, Ipv4Addr};
+
+use syscalls::Errno;
+
+use super::socket::Family;
+use super::{address, ip};
+use crate::abi::{Fields as _, Record};
+use crate::call::{Call, Outcome};
+use crate::config::Config;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Interface {
+    pub(super) index: u32,
+    pub(super) name: &'static str,
+    /// The `IFF_` bits.
+    pub(super) flags: u32,
+    /// The `ARPHRD_` number.
+    pub(super) hardware: u16,
+    pub(super) mac: [u8; 6],
+    pub(super) mtu: u32,
+    pub(super) address: Ipv4Addr,
+    pub(super) netmask: Ipv4Addr,
+}
+
+const LOOPBACK: Interface = Interface {
+    index: 1,
+    name: "lo",
+    flags: 0x1_0049,
+    hardware: 772,
+    mac: [0; 6],
+    mtu: 65_536,
+    address: Ipv4Addr::LOCALHOST,
+    netmask: Ipv4Addr::new(255, 0, 0, 0),
+};
+
+const ETHERNET_INDEX: u32 = 2;
+
+impl Interface {
+    pub(super) fn broadcast(self) -> Option<Ipv4Addr> {
+        (!self.address.is_loopback()).then_some(self.address | !self.netmask)
+    }
+}
+
+pub(super) fn all(config: &Config) -> [Interface; 2] {
+    let [a, b, c, d] = config.address.octets();
+    let ethernet = Interface {
+        index: ETHERNET_INDEX,
+        name: "eth0",
+        flags: 0x1_1043,
+        hardware: 1,
+        mac: [2, 0, a, b, c, d],
+        mtu: 1500,
+        address: config.address,
+        netmask: ip::NETMASK,
+    };
+    [LOOPBACK, ethernet]
+}
+
+/// The index of the interface on which packets for this address arrive.
+pub(super) const fn index_of(ip: IpAddr) -> u32 {
+    if ip.is_loopback() { LOOPBACK.index } else { ETHERNET_INDEX }
+}
+
+const NAME_SIZE: usize = 16;
+const REQUEST_SIZE: usize = 40;
+
+fn name(interface: Interface) -> Record {
+    Record::default().bytes(interface.name.as_bytes()).padded(NAME_SIZE)
+}
+
+fn sockaddr(ip: Ipv4Addr) -> Vec<u8> {
+    address::encode(Family::Inet, (ip, 0).into())
+}
+
+pub(super) fn ioctl(call: &mut Call<'_>, request: u32, argument: u64) -> Outcome {
+    const SIOCGIFNAME: u32 = 0x8910;
+    if request == 0x8912 {
+        return list(call, argument);
+    }
+    let asked = call.read(argument, REQUEST_SIZE)?;
+    let is_meant = |interface: &Interface| match request {
+        SIOCGIFNAME => interface.index == asked.u32_at(NAME_SIZE),
+        _ => asked.starts_with(&name(*interface).0[..=interface.name.len()]),
+    };
+    let interface = all(&call.kernel.config).into_iter().find(is_meant).ok_or(Errno::ENODEV)?;
+    let answer = name(interface);
+    let answer = match request {
+        SIOCGIFNAME => answer,
+        0x8913 /* SIOCGIFFLAGS */ => answer.u16(interface.flags as u16),
+        0x8915 /* SIOCGIFADDR */ | 0x8917 /* SIOCGIFDSTADDR */ => {
+            answer.bytes(&sockaddr(interface.address))
+        }
+        0x8919 /* SIOCGIFBRDADDR */ => {
+            answer.bytes(&sockaddr(interface.broadcast().unwrap_or(Ipv4Addr::UNSPECIFIED)))
+        }
+        0x891b /* SIOCGIFNETMASK */ => answer.bytes(&sockaddr(interface.netmask)),
+        0x891d /* SIOCGIFMETRIC */ => answer.u32(0),
+        0x8921 /* SIOCGIFMTU */ => answer.u32(interface.mtu),
+        0x8927 /* SIOCGIFHWADDR */ => answer.u16(interface.hardware).bytes(&interface.mac),
+        0x8933 /* SIOCGIFINDEX */ => answer.u32(interface.index),
+        0x8942 /* SIOCGIFTXQLEN */ => answer.u32(1000),
+        _ => return Err(call.unsupported(format_args!("{request:#x}"), Errno::EOPNOTSUPP)),
+    };
+    call.write(argument, &answer.0)?;
+    Ok(0)
+}
+
+/// `SIOCGIFCONF`.
+fn list(call: &mut Call<'_>, argument: u64) -> Outcome {
+    let (room, buffer) = (call.read_u32(argument)? as usize, call.read_u64(argument + 8)?);
+    let entry = |each: Interface| name(each).bytes(&sockaddr(each.address)).padded(REQUEST_SIZE).0;
+    let mut entries = all(&call.kernel.config).map(entry).concat();
+    if buffer != 0 {
+        entries.truncate(room - room % REQUEST_SIZE);
+        call.write(buffer, &entries)?;
+    }
+    call.write(argument, &(entries.len() as u32).to_le_bytes())?;
+    Ok(0)
+}

@@ -1,0 +1,169 @@
+//! Routes, ephemeral ports, and the way of packets into and out of a machine.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::ops::Range;
+
+use syscalls::Errno;
+
+use super::address::{self, Scope};
+use super::options::IPV6_V6ONLY;
+use super::packet::{Body, Packet};
+use super::socket::Common;
+use super::{tcp, udp};
+use crate::clock::SECOND;
+use crate::config::Config;
+use crate::event::Event;
+use crate::kernel::Kernel;
+
+pub(super) const NETMASK: Ipv4Addr = Ipv4Addr::new(255, 255, 255, 0);
+
+const EPHEMERAL_PORTS: Range<u16> = 32_768..61_000;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Layer {
+    /// Packets that the machine has sent to itself. It is empty between calls.
+    looped: VecDeque<(SocketAddr, SocketAddr, Body)>,
+    is_delivering: bool,
+    /// The number of ports that were drawn for each destination.
+    ports_drawn: BTreeMap<Option<SocketAddr>, u64>,
+    /// The second of the first draw. It gives each boot other ports.
+    epoch: Option<u64>,
+}
+
+pub(super) fn is_own(config: &Config, ip: IpAddr) -> bool {
+    ip.is_loopback() || ip == config.address
+}
+
+pub(super) fn is_broadcast(config: &Config, ip: IpAddr) -> bool {
+    ip == Ipv4Addr::BROADCAST || ip == config.address | !NETMASK
+}
+
+/// Whether the address stands for any number of machines.
+pub(super) fn is_group(config: &Config, ip: IpAddr) -> bool {
+    ip.is_multicast() || is_broadcast(config, ip)
+}
+
+/// Decodes the argument of `bind`.
+pub(super) fn bindable(config: &Config, common: &Common, name: &[u8]) -> Result<SocketAddr, Errno> {
+    let address = address::decode(common.family, name)?;
+    let ip = address.ip();
+    if ip.is_ipv4() && common.options.is_on(IPV6_V6ONLY) {
+        return Err(Errno::EINVAL);
+    }
+    let is_available = ip.is_unspecified() || is_own(config, ip) || is_group(config, ip);
+    if is_available { Ok(address) } else { Err(Errno::EADDRNOTAVAIL) }
+}
+
+/// The source and the destination of packets that a socket at `local` sends to `to`. There is no
+/// gateway, and the only address of IPv6 is `::1`.
+pub(super) fn route(
+    config: &Config,
+    common: &Common,
+    local: IpAddr,
+    mut to: SocketAddr,
+) -> Result<(IpAddr, SocketAddr), Errno> {
+    let loopback =
+        if to.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() };
+    let is_bound = is_own(config, local);
+    if to.ip().is_unspecified() {
+        to.set_ip(if is_bound { local } else { loopback });
+    }
+    let source = match to.ip() {
+        ip if ip.is_loopback() => loopback,
+        IpAddr::V4(ip)
+            if ip & NETMASK == config.address & NETMASK
+                || is_group(config, ip.into())
+                || config.hosts.iter().any(|(_, host)| *host == ip) =>
+        {
+            config.address.into()
+        }
+        IpAddr::V4(_) | IpAddr::V6(_) => return Err(Errno::ENETUNREACH),
+    };
+    if is_bound && local.is_ipv4() == source.is_ipv4() {
+        let leaves_loopback = local.is_loopback() && !is_own(config, to.ip());
+        return if leaves_loopback { Err(Errno::EINVAL) } else { Ok((local, to)) };
+    }
+    let is_reachable = is_group(config, local) || Scope::new(common, local).contains(source);
+    if is_reachable { Ok((source, to)) } else { Err(Errno::ENETUNREACH) }
+}
+
+/// All ephemeral ports, in the order in which to try them. It depends only on the earlier draws for
+/// the same destination. Like Linux, it prefers even ports for `connect` and odd ones for `bind`.
+pub(super) fn ephemeral_ports(
+    kernel: &mut Kernel,
+    to: Option<SocketAddr>,
+) -> impl Iterator<Item = u16> + use<> {
+    let pairs = EPHEMERAL_PORTS.len() as u64 / 2;
+    let layer = &mut kernel.net.ip;
+    let epoch = *layer.epoch.get_or_insert(kernel.clocks.realtime / SECOND);
+    let drawn = layer.ports_drawn.entry(to).or_default();
+    *drawn += 1;
+    let first = kernel.seed.below(pairs, "port", &[epoch, to.map_or(0, address::subject)]) + *drawn;
+    (0..2 * pairs).map(move |step| {
+        let parity = u64::from(to.is_none()) ^ (step / pairs);
+        EPHEMERAL_PORTS.start + ((first + step) % pairs * 2 + parity) as u16
+    })
+}
+
+/// Picks one of the sockets that share a port with `SO_REUSEPORT`, by the address of the sender.
+pub(super) fn pick<R: Ord, T: Copy>(
+    kernel: &Kernel,
+    ranked: &[(R, T)],
+    from: SocketAddr,
+) -> Option<T> {
+    let highest = ranked.iter().map(|(rank, _)| rank).max()?;
+    let mut best = ranked.iter().filter(|(rank, _)| rank == highest);
+    let index =
+        kernel.seed.below(best.clone().count() as u64, "listener", &[address::subject(from)]);
+    best.nth(index as usize).map(|(_, socket)| *socket)
+}
+
+/// Sends a packet. One for the machine itself waits for [`deliver_looped`].
+pub(super) fn send(kernel: &mut Kernel, from: SocketAddr, to: SocketAddr, body: Body) {
+    match (from, to) {
+        (SocketAddr::V4(from), SocketAddr::V4(to))
+            if !is_own(&kernel.config, (*to.ip()).into()) =>
+        {
+            let ports = (from.port(), to.port());
+            let packet = Packet { from: *from.ip(), to: *to.ip(), ports, body };
+            // An acknowledgement that has not left yet rides on the next segment.
+            kernel
+                .events
+                .retain(|event| !matches!(event, Event::Packet(old) if packet.repeats(old)));
+            kernel.events.push(Event::Packet(packet));
+        }
+        _ => loop_back(kernel, from, to, body),
+    }
+}
+
+pub(super) fn loop_back(kernel: &mut Kernel, from: SocketAddr, to: SocketAddr, body: Body) {
+    kernel.net.ip.looped.push_back((from, to, body));
+}
+
+/// Delivers the packets that the machine has sent to itself, and all that they provoke.
+pub(super) fn deliver_looped(kernel: &mut Kernel) {
+    if std::mem::replace(&mut kernel.net.ip.is_delivering, true) {
+        return;
+    }
+    while let Some((from, to, body)) = kernel.net.ip.looped.pop_front() {
+        kernel.changes += 1;
+        deliver(kernel, from, to, body);
+    }
+    kernel.net.ip.is_delivering = false;
+}
+
+/// Delivers a packet from another machine.
+pub(crate) fn receive(kernel: &mut Kernel, packet: Packet) {
+    let (from, to) = ((packet.from, packet.ports.0), (packet.to, packet.ports.1));
+    deliver(kernel, from.into(), to.into(), packet.body);
+}
+
+fn deliver(kernel: &mut Kernel, from: SocketAddr, to: SocketAddr, body: Body) {
+    match body {
+        Body::Segment(segment) => tcp::arrive(kernel, from, to, segment),
+        Body::Datagram(bytes) => udp::arrive(kernel, from, to, &bytes),
+        Body::PortUnreachable => udp::refuse(kernel, from, to),
+        Body::HostUnreachable { tag } => tcp::report_unreachable(kernel, from, to, tag),
+    }
+}

@@ -1,0 +1,318 @@
+//! `setsockopt` and `getsockopt`.
+
+use std::collections::BTreeMap;
+
+use syscalls::Errno;
+
+use super::calls::socket_of;
+use super::connection::State;
+use super::socket::Family;
+use super::{Network, SocketId, tcp, udp, unix};
+use crate::abi::{Fields as _, Record};
+use crate::call::{Call, Outcome};
+use crate::clock::{MICROSECOND, Nanos, SECOND};
+
+pub(super) const SOL_IP: u32 = 0;
+pub(super) const SOL_SOCKET: u32 = 1;
+const SOL_TCP: u32 = 6;
+pub(super) const SOL_IPV6: u32 = 41;
+const SOL_NETLINK: u32 = 270;
+
+const SO_LINGER: u32 = 13;
+const SO_RCVTIMEO: u32 = 20;
+const SO_SNDTIMEO: u32 = 21;
+const TCP_CONGESTION: u32 = 13;
+
+/// `rmem_max` and `wmem_max`.
+const BUFFER_MAX: u32 = 4 << 20;
+
+/// An option whose value is an `int`.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Setting {
+    level: u32,
+    pub(super) name: u32,
+    default: u32,
+    values: Values,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Values {
+    Flag,
+    Between(i32, i32),
+    AtLeast(u32),
+    /// Linux doubles the size of a buffer, and has this least result.
+    Buffer(u32),
+}
+
+const fn flag(level: u32, name: u32, default: u32) -> Setting {
+    Setting { level, name, default, values: Values::Flag }
+}
+
+const fn number(level: u32, name: u32, default: u32, least: i32, most: i32) -> Setting {
+    Setting { level, name, default, values: Values::Between(least, most) }
+}
+
+const fn buffer(name: u32, least: u32) -> Setting {
+    Setting { level: SOL_SOCKET, name, default: 212_992, values: Values::Buffer(least) }
+}
+
+pub(super) const SO_REUSEADDR: Setting = flag(SOL_SOCKET, 2, 0);
+pub(super) const SO_BROADCAST: Setting = flag(SOL_SOCKET, 6, 0);
+pub(super) const SO_SNDBUF: Setting = buffer(7, 4608);
+pub(super) const SO_RCVBUF: Setting = buffer(8, 2304);
+pub(super) const SO_KEEPALIVE: Setting = flag(SOL_SOCKET, 9, 0);
+pub(super) const SO_REUSEPORT: Setting = flag(SOL_SOCKET, 15, 0);
+pub(super) const SO_PASSCRED: Setting = flag(SOL_SOCKET, 16, 0);
+pub(super) const SO_RCVLOWAT: Setting =
+    Setting { level: SOL_SOCKET, name: 18, default: 1, values: Values::AtLeast(1) };
+pub(super) const TCP_NODELAY: Setting = flag(SOL_TCP, 1, 0);
+pub(super) const TCP_KEEPIDLE: Setting = number(SOL_TCP, 4, 7200, 1, 32_767);
+pub(super) const TCP_KEEPINTVL: Setting = number(SOL_TCP, 5, 75, 1, 32_767);
+pub(super) const TCP_KEEPCNT: Setting = number(SOL_TCP, 6, 9, 1, 127);
+pub(super) const TCP_SYNCNT: Setting = number(SOL_TCP, 7, 6, 1, 127);
+pub(super) const TCP_QUICKACK: Setting = flag(SOL_TCP, 12, 1);
+pub(super) const TCP_USER_TIMEOUT: Setting = number(SOL_TCP, 18, 0, 0, i32::MAX);
+pub(super) const IP_PKTINFO: Setting = flag(SOL_IP, 8, 0);
+pub(super) const IP_RECVERR: Setting = flag(SOL_IP, 11, 0);
+pub(super) const IP_MULTICAST_LOOP: Setting = flag(SOL_IP, 34, 1);
+pub(super) const IP_MULTICAST_ALL: Setting = flag(SOL_IP, 49, 1);
+pub(super) const IPV6_V6ONLY: Setting = flag(SOL_IPV6, 26, 0);
+pub(super) const IPV6_RECVPKTINFO: Setting = flag(SOL_IPV6, 49, 0);
+
+const SETTINGS: &[Setting] = &[
+    SO_REUSEADDR,
+    SO_BROADCAST,
+    SO_SNDBUF,
+    SO_RCVBUF,
+    SO_KEEPALIVE,
+    SO_REUSEPORT,
+    SO_PASSCRED,
+    SO_RCVLOWAT,
+    TCP_NODELAY,
+    TCP_KEEPIDLE,
+    TCP_KEEPINTVL,
+    TCP_KEEPCNT,
+    TCP_SYNCNT,
+    TCP_QUICKACK,
+    TCP_USER_TIMEOUT,
+    IP_PKTINFO,
+    IP_RECVERR,
+    IP_MULTICAST_LOOP,
+    IP_MULTICAST_ALL,
+    IPV6_V6ONLY,
+    IPV6_RECVPKTINFO,
+    // The others are kept and have no effect. They are hints, or concern routers.
+    flag(SOL_SOCKET, 5, 0),                     // SO_DONTROUTE
+    flag(SOL_SOCKET, 10, 0),                    // SO_OOBINLINE
+    number(SOL_SOCKET, 12, 0, 0, 6),            // SO_PRIORITY
+    number(SOL_TCP, 2, 536, 0, 32_767),         // TCP_MAXSEG
+    flag(SOL_TCP, 3, 0),                        // TCP_CORK
+    number(SOL_TCP, 9, 0, 0, i32::MAX),         // TCP_DEFER_ACCEPT
+    number(SOL_TCP, 23, 0, 0, i32::MAX),        // TCP_FASTOPEN
+    number(SOL_TCP, 25, 0, i32::MIN, i32::MAX), // TCP_NOTSENT_LOWAT
+    flag(SOL_TCP, 30, 0),                       // TCP_FASTOPEN_CONNECT
+    number(SOL_IP, 1, 0, i32::MIN, i32::MAX),   // IP_TOS
+    number(SOL_IP, 2, 64, -1, 255),             // IP_TTL
+    number(SOL_IP, 10, 1, 0, 5),                // IP_MTU_DISCOVER
+    flag(SOL_IP, 24, 0),                        // IP_BIND_ADDRESS_NO_PORT
+    number(SOL_IP, 32, 0, i32::MIN, i32::MAX),  // IP_MULTICAST_IF
+    number(SOL_IP, 33, 1, -1, 255),             // IP_MULTICAST_TTL
+    number(SOL_IPV6, 16, 64, -1, 255),          // IPV6_UNICAST_HOPS
+    number(SOL_IPV6, 17, 0, 0, 2),              // IPV6_MULTICAST_IF
+    number(SOL_IPV6, 18, 1, -1, 255),           // IPV6_MULTICAST_HOPS
+    flag(SOL_IPV6, 19, 1),                      // IPV6_MULTICAST_LOOP
+    number(SOL_IPV6, 23, 1, 0, 5),              // IPV6_MTU_DISCOVER
+    flag(SOL_IPV6, 25, 0),                      // IPV6_RECVERR
+    flag(SOL_IPV6, 29, 1),                      // IPV6_MULTICAST_ALL
+    number(SOL_IPV6, 67, 0, -1, 255),           // IPV6_TCLASS
+    flag(SOL_NETLINK, 11, 0),                   // NETLINK_EXT_ACK
+    flag(SOL_NETLINK, 12, 0),                   // NETLINK_GET_STRICT_CHK
+];
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Options {
+    chosen: BTreeMap<(u32, u32), u32>,
+    pub(super) receive_timeout: Option<Nanos>,
+    pub(super) send_timeout: Option<Nanos>,
+    pub(super) linger: Option<Nanos>,
+}
+
+impl Options {
+    /// The value, if the program has set one.
+    pub(super) fn chosen(&self, setting: Setting) -> Option<u32> {
+        self.chosen.get(&(setting.level, setting.name)).copied()
+    }
+
+    pub(super) fn get(&self, setting: Setting) -> u32 {
+        self.chosen(setting).unwrap_or(setting.default)
+    }
+
+    pub(super) fn is_on(&self, setting: Setting) -> bool {
+        self.get(setting) != 0
+    }
+
+    fn set(&mut self, setting: Setting, bytes: &[u8]) -> Result<(), Errno> {
+        let value = match bytes {
+            [_, _, _, _, ..] => bytes.u32_at(0),
+            [byte, ..] if setting.level == SOL_IP => (*byte).into(),
+            _ => return Err(Errno::EINVAL),
+        };
+        let value = match setting.values {
+            Values::Flag => (value != 0).into(),
+            Values::Between(least, most) if (least..=most).contains(&(value as i32)) => value,
+            Values::Between(..) => return Err(Errno::EINVAL),
+            Values::AtLeast(least) => value.max(least),
+            Values::Buffer(least) => (2 * value.min(BUFFER_MAX)).max(least),
+        };
+        self.chosen.insert((setting.level, setting.name), value);
+        Ok(())
+    }
+}
+
+fn setting(level: u32, name: u32) -> Option<Setting> {
+    SETTINGS.iter().find(|setting| (setting.level, setting.name) == (level, name)).copied()
+}
+
+/// Fails if the protocol of a socket has no options of this level.
+fn check_level(net: &Network, socket: SocketId, level: u32) -> Result<(), Errno> {
+    match (socket, level) {
+        (_, SOL_SOCKET)
+        | (SocketId::Tcp(_), SOL_TCP)
+        | (SocketId::Tcp(_) | SocketId::Udp(_), SOL_IP)
+        | (SocketId::Udp(_), 17 /* SOL_UDP */)
+        | (SocketId::Netlink(_), SOL_NETLINK) => Ok(()),
+        (_, SOL_IPV6) if net.common(socket).family == Family::Inet6 => Ok(()),
+        (SocketId::Unix(_), _) => Err(Errno::EOPNOTSUPP),
+        _ => Err(Errno::ENOPROTOOPT),
+    }
+}
+
+fn timeout(value: &[u8]) -> Result<Option<Nanos>, Errno> {
+    if value.len() < 16 {
+        return Err(Errno::EINVAL);
+    }
+    if value.u64_at(8) >= SECOND / MICROSECOND {
+        return Err(Errno::EDOM);
+    }
+    // With a negative timeout, calls never wait.
+    Ok(value.timeval_at(0).map_or(Some(0), |span| (span > 0).then_some(span)))
+}
+
+pub(crate) fn set(call: &mut Call<'_>) -> Outcome {
+    let [descriptor, level, name, address, size, _] = call.args;
+    let (socket, level, name) = (socket_of(call, descriptor)?.1, level as u32, name as u32);
+    let size = usize::try_from(size as i32).map_err(|_| Errno::EINVAL)?;
+    let value = call.read(address, size.min(256))?;
+    let net = &mut call.kernel.net;
+    check_level(net, socket, level)?;
+    if let (SocketId::Udp(key), Some(change)) = (socket, udp::membership(level, name, &value)) {
+        let (group, joins) = change?;
+        net.udp[key].set_membership(group, joins)?;
+        return Ok(0);
+    }
+    let options = &mut net.common_mut(socket).options;
+    match (level, name, setting(level, name)) {
+        (.., Some(setting)) => options.set(setting, &value)?,
+        (SOL_SOCKET, SO_RCVTIMEO, _) => options.receive_timeout = timeout(&value)?,
+        (SOL_SOCKET, SO_SNDTIMEO, _) => options.send_timeout = timeout(&value)?,
+        (SOL_SOCKET, SO_LINGER, _) if size < 8 => return Err(Errno::EINVAL.into()),
+        (SOL_SOCKET, SO_LINGER, _) => {
+            options.linger = (value.u32_at(0) != 0).then(|| u64::from(value.u32_at(4)) * SECOND);
+        }
+        (SOL_SOCKET, 32 | 33 /* SO_SNDBUFFORCE, SO_RCVBUFFORCE */, _) => {
+            return Err(Errno::EPERM.into());
+        }
+        (SOL_TCP, TCP_CONGESTION, _) => {}
+        _ => return Err(call.unsupported(format_args!("{level}, {name}"), Errno::ENOPROTOOPT)),
+    }
+    if let SocketId::Tcp(key) = socket {
+        tcp::refresh(call.kernel, key);
+    }
+    Ok(0)
+}
+
+pub(crate) fn get(call: &mut Call<'_>) -> Outcome {
+    let [descriptor, level, name, address, size_address, _] = call.args;
+    let (socket, level, name) = (socket_of(call, descriptor)?.1, level as u32, name as u32);
+    let size = usize::try_from(call.read_u32(size_address)? as i32).map_err(|_| Errno::EINVAL)?;
+    check_level(&call.kernel.net, socket, level).map_err(|_| Errno::EOPNOTSUPP)?;
+    let Some(mut value) = value(&mut call.kernel.net, socket, level, name) else {
+        return Err(call.unsupported(format_args!("{level}, {name}"), Errno::ENOPROTOOPT));
+    };
+    value.0.truncate(size);
+    call.write(address, &value.0)?;
+    call.write(size_address, &(value.0.len() as u32).to_le_bytes())?;
+    Ok(0)
+}
+
+fn value(net: &mut Network, socket: SocketId, level: u32, name: u32) -> Option<Record> {
+    let (common, record) = (net.common(socket), Record::default());
+    let options = &common.options;
+    Some(match (level, name, socket) {
+        (SOL_SOCKET, 3 /* SO_TYPE */, _) => record.u32(common.kind as u32),
+        (SOL_SOCKET, 4 /* SO_ERROR */, _) => {
+            record.u32(net.common_mut(socket).error.take().map_or(0, Errno::into_raw) as u32)
+        }
+        (SOL_SOCKET, 7 /* SO_SNDBUF */, SocketId::Tcp(key)) => {
+            let connection = net.tcp.sockets[key].connection.as_ref();
+            let tuned = connection.map_or(16_384, |connection| connection.send_buffer(options));
+            record.u32(options.chosen(SO_SNDBUF).unwrap_or(tuned as u32))
+        }
+        (SOL_SOCKET, 8 /* SO_RCVBUF */, SocketId::Tcp(_)) => {
+            record.u32(options.chosen(SO_RCVBUF).unwrap_or(131_072))
+        }
+        (SOL_SOCKET, SO_LINGER, _) => {
+            let seconds = options.linger.unwrap_or(0) / SECOND;
+            record.u32(options.linger.is_some().into()).u32(seconds as u32)
+        }
+        (SOL_SOCKET, 17 /* SO_PEERCRED */, _) => {
+            let peer = if let SocketId::Unix(key) = socket {
+                net.unix.sockets[key].peer.as_ref()
+            } else {
+                None
+            };
+            match peer.filter(|peer| peer.pid != 0) {
+                Some(peer) => Record(unix::credentials(peer.pid)),
+                None => record.u32(0).u64(u64::MAX),
+            }
+        }
+        (SOL_SOCKET, 19 /* SO_SNDLOWAT */, _) => record.u32(1),
+        (SOL_SOCKET, SO_RCVTIMEO, _) => record.timeval(options.receive_timeout.unwrap_or(0)),
+        (SOL_SOCKET, SO_SNDTIMEO, _) => record.timeval(options.send_timeout.unwrap_or(0)),
+        (SOL_SOCKET, 30 /* SO_ACCEPTCONN */, _) => record.u32(match socket {
+            SocketId::Tcp(key) => net.tcp.sockets[key].is_listening().into(),
+            SocketId::Unix(key) => net.unix.sockets[key].is_listening().into(),
+            SocketId::Udp(_) | SocketId::Netlink(_) => 0,
+        }),
+        (SOL_SOCKET, 38 /* SO_PROTOCOL */, _) => record.u32(match socket {
+            SocketId::Tcp(_) => 6,
+            SocketId::Udp(_) => 17,
+            SocketId::Unix(_) | SocketId::Netlink(_) => 0,
+        }),
+        (SOL_SOCKET, 39 /* SO_DOMAIN */, _) => record.u32(common.family as u32),
+        (SOL_IP, 4 /* IP_OPTIONS */, _) => record,
+        (SOL_TCP, 11 /* TCP_INFO */, SocketId::Tcp(key)) => information(&net.tcp.sockets[key]),
+        (SOL_TCP, TCP_CONGESTION, _) => record.bytes(b"cubic").padded(16),
+        _ => record.u32(options.get(setting(level, name)?)),
+    })
+}
+
+/// A `tcp_info` with the state, the sizes of segments and the round trip. The rest is zero.
+fn information(socket: &tcp::Socket) -> Record {
+    const SIZE: usize = 232;
+    let Some(connection) = &socket.connection else {
+        return Record(vec![if socket.is_listening() { 10 } else { 7 }]).padded(SIZE);
+    };
+    let state = match (connection.state, socket.common.shutdown.write, connection.has_peer_ended())
+    {
+        (State::Established, false, false) => 1,
+        (State::SynSent | State::SynReceived, ..) => 2,
+        (State::Established, true, false) => 4 + u8::from(connection.has_ended()),
+        (State::TimeWait | State::Closed, ..) => 7,
+        (State::Established, false, true) => 8,
+        (State::Established, true, true) => 9,
+    };
+    let size = connection.segment_size() as u32;
+    let round_trip = (connection.round_trip() / MICROSECOND) as u32;
+    Record(vec![state]).padded(16).u32(size).u32(size).padded(68).u32(round_trip).padded(SIZE)
+}

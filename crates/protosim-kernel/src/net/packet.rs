@@ -1,0 +1,208 @@
+//! What travels between machines.
+
+use std::fmt::{self, Display, Formatter};
+use std::net::Ipv4Addr;
+
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+/// A packet between two machines.
+///
+/// `Display` gives one line with the kind, the ports and the start of the data.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Packet {
+    /// The sender.
+    pub from: Ipv4Addr,
+    /// The receiver. A multicast or broadcast address stands for all other machines.
+    pub to: Ipv4Addr,
+    pub(super) ports: (u16, u16),
+    pub(super) body: Body,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Body {
+    Segment(Segment),
+    Datagram(Vec<u8>),
+    /// The answer to a datagram that no socket has taken.
+    PortUnreachable,
+    /// What a machine tells itself if nobody has the address to which it sent a SYN with this tag.
+    HostUnreachable {
+        tag: u32,
+    },
+}
+
+/// A segment of TCP. Offsets count the bytes of one direction from zero, and its end as one more.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Segment {
+    pub(super) control: Control,
+    /// The initial sequence numbers of the sender and the receiver. They identify the connection.
+    pub(super) tags: (u32, u32),
+    pub(super) offset: u64,
+    pub(super) acknowledged: u64,
+    /// How many bytes after `acknowledged` the sender has room for.
+    pub(super) window: u32,
+    pub(super) urgency: Urgency,
+    pub(super) data: Vec<u8>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) enum Control {
+    Syn,
+    SynAck,
+    #[default]
+    Ack,
+    /// An acknowledgement which says that later bytes have arrived, as a selective one does.
+    Gap,
+    /// Asks for an acknowledgement: a keepalive, or a probe of a closed window.
+    Probe,
+    Fin,
+    Reset,
+}
+
+/// What the sender loses by a late acknowledgement. Linux sends many at once that no program can
+/// notice. Each would cost an event, so the receiver is told which ones matter.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) enum Urgency {
+    #[default]
+    None,
+    /// It holds back small segments until then.
+    Nagle,
+    /// It runs out of room, or has repeated the segment.
+    Stalled,
+}
+
+impl Segment {
+    /// The answer of a machine that does not know the connection.
+    pub(super) fn reset(&self) -> Self {
+        let acknowledged = self.offset + self.data.len() as u64;
+        let (tags, offset) = ((self.tags.1, self.tags.0), self.acknowledged);
+        Self { control: Control::Reset, tags, offset, acknowledged, ..Self::default() }
+    }
+}
+
+impl Packet {
+    /// The names of the kinds.
+    pub const KINDS: &'static [&'static str] =
+        &["Syn", "SynAck", "Data", "Ack", "Fin", "Reset", "Datagram", "Unreachable"];
+
+    /// The nanoseconds after which Linux gives up asking its network who has an address.
+    pub const UNANSWERED_AFTER: u64 = 3_000_000_000;
+
+    /// An index into [`Self::KINDS`].
+    #[must_use]
+    pub fn kind(&self) -> u8 {
+        match &self.body {
+            Body::Segment(segment) => match segment.control {
+                Control::Syn => 0,
+                Control::SynAck => 1,
+                _ if !segment.data.is_empty() => 2,
+                Control::Ack | Control::Gap | Control::Probe => 3,
+                Control::Fin => 4,
+                Control::Reset => 5,
+            },
+            Body::Datagram(_) => 6,
+            Body::PortUnreachable | Body::HostUnreachable { .. } => 7,
+        }
+    }
+
+    /// The ports of the sender and of the receiver.
+    #[must_use]
+    pub const fn ports(&self) -> (u16, u16) {
+        self.ports
+    }
+
+    /// The payload.
+    #[must_use]
+    pub fn data(&self) -> &[u8] {
+        match &self.body {
+            Body::Segment(Segment { data, .. }) | Body::Datagram(data) => data,
+            Body::PortUnreachable | Body::HostUnreachable { .. } => &[],
+        }
+    }
+
+    /// A hash of the whole packet.
+    #[must_use]
+    pub fn digest(&self) -> u64 {
+        let mut words = [0; 9];
+        words[0] = u64::from(self.from.to_bits()) << 32 | u64::from(self.to.to_bits());
+        words[1] = u64::from(self.ports.0) << 16 | u64::from(self.ports.1);
+        words[2] = self.kind().into();
+        if let Body::Segment(segment) = &self.body {
+            words[3..].copy_from_slice(&[
+                u64::from(segment.tags.0) << 32 | u64::from(segment.tags.1),
+                segment.offset,
+                segment.acknowledged,
+                segment.window.into(),
+                segment.control as u64,
+                segment.urgency as u64,
+            ]);
+        }
+        xxh3_64_with_seed(self.data(), xxh3_64(words.map(u64::to_le_bytes).as_flattened()))
+    }
+
+    /// What the sender should receive after [`Self::UNANSWERED_AFTER`], if no running machine has
+    /// the address of the receiver. It makes `connect` fail with `EHOSTUNREACH`.
+    #[must_use]
+    pub fn unanswered(&self) -> Option<Self> {
+        let Body::Segment(Segment { control: Control::Syn, tags, .. }) = self.body else {
+            return None;
+        };
+        let (ports, body) = ((self.ports.1, self.ports.0), Body::HostUnreachable { tag: tags.0 });
+        Some(Self { from: self.to, to: self.from, ports, body })
+    }
+
+    /// Whether `earlier` is a bare acknowledgement that this packet makes needless.
+    pub(super) fn repeats(&self, earlier: &Self) -> bool {
+        let (Body::Segment(new), Body::Segment(old)) = (&self.body, &earlier.body) else {
+            return false;
+        };
+        (old.control, old.tags, earlier.ports) == (Control::Ack, new.tags, self.ports)
+            && old.data.is_empty()
+            && new.control != Control::Reset
+    }
+}
+
+impl Display for Packet {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let (from, to) = self.ports;
+        write!(f, "{} {from} > {to}", Self::KINDS[usize::from(self.kind())])?;
+        write_data(f, self.data())?;
+        match self.body {
+            Body::Segment(Segment { control: Control::Fin, ref data, .. }) if !data.is_empty() => {
+                f.write_str(", then the end")
+            }
+            Body::Segment(Segment { control: Control::Probe, .. }) => f.write_str(", a probe"),
+            Body::HostUnreachable { .. } => f.write_str(", no such host"),
+            Body::Segment(_) | Body::Datagram(_) | Body::PortUnreachable => Ok(()),
+        }
+    }
+}
+
+/// Quotes the start of a text. Of other data it gives the size and the words, as `strings` would,
+/// or else the first bytes.
+fn write_data(f: &mut Formatter<'_>, data: &[u8]) -> fmt::Result {
+    const SHOWN: usize = 96;
+    const SEARCHED: usize = 1024;
+    let is_printable = |byte: &u8| matches!(byte, b' '..=b'~');
+    let start = &data[..data.len().min(SHOWN)];
+    let size = if data.len() == 1 { "1 byte".to_owned() } else { format!("{} bytes", data.len()) };
+    if data.is_empty() {
+        return Ok(());
+    }
+    if start.iter().all(|byte| is_printable(byte) || byte.is_ascii_whitespace()) {
+        write!(f, " {:?}", String::from_utf8_lossy(start))?;
+        return if data.len() > SHOWN { write!(f, "... ({size})") } else { Ok(()) };
+    }
+    let is_word = |run: &&[u8]| {
+        let letters = run.iter().filter(|byte| byte.is_ascii_alphanumeric()).count();
+        run.len() >= 4 && 2 * letters > run.len()
+    };
+    let runs = data[..data.len().min(SEARCHED)].split(|byte| !is_printable(byte));
+    let words = runs.filter(is_word).collect::<Vec<_>>().join(&b' ');
+    if words.is_empty() {
+        write!(f, " {size}:")?;
+        data.iter().take(12).try_for_each(|byte| write!(f, " {byte:02x}"))?;
+        return f.write_str(if data.len() > 12 { " ..." } else { "" });
+    }
+    write!(f, " {size} with {:?}", String::from_utf8_lossy(&words[..words.len().min(SHOWN)]))?;
+    f.write_str(if words.len() > SHOWN { "..." } else { "" })
+}

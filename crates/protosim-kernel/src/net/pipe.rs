@@ -1,0 +1,214 @@
+//! Pipes, with and without a name.
+
+use std::collections::VecDeque;
+
+use syscalls::Errno;
+
+use super::Network;
+use super::socket::copy_out;
+use super::table::Key;
+use crate::abi::{O_ACCMODE, O_CLOEXEC, O_NONBLOCK, O_RDONLY, O_WRONLY, PAGE};
+use crate::call::{Call, OnSignal, Outcome, Stop};
+use crate::descriptors::{FileId, Object};
+use crate::kernel::Kernel;
+use crate::poll::{ERR, HUP, IN, OUT, Readiness, when, would_block};
+use crate::process::Signal;
+
+/// `PIPE_BUF`: a write of at most this size is never split.
+const ATOMIC_MAX: usize = 4096;
+const CAPACITY: usize = 1 << 16;
+/// `pipe-max-size`.
+const CAPACITY_MAX: u64 = 1 << 20;
+
+/// The readers or the writers of a pipe.
+#[derive(Clone, Copy, Debug, Default)]
+struct Side {
+    open: u32,
+    ever_opened: u32,
+    edges: u64,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Pipe {
+    /// The node of a named pipe.
+    node: Option<u64>,
+    bytes: VecDeque<u8>,
+    capacity: usize,
+    readers: Side,
+    writers: Side,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PipeEnd {
+    pipe: Key,
+    reads: bool,
+    writes: bool,
+    /// How often the other side had been opened and closed before this end was opened.
+    earlier_partners: u32,
+}
+
+impl Pipe {
+    fn new(node: Option<u64>) -> Self {
+        let (bytes, readers, writers) = Default::default();
+        Self { node, bytes, capacity: CAPACITY, readers, writers }
+    }
+
+    fn room(&self) -> usize {
+        self.capacity - self.bytes.len()
+    }
+
+    fn sides(&mut self, end: PipeEnd) -> impl Iterator<Item = &mut Side> {
+        let sides = [(&mut self.readers, end.reads), (&mut self.writers, end.writes)];
+        sides.into_iter().filter_map(|(side, is_used)| is_used.then_some(side))
+    }
+
+    /// Whether the other side has been open at some time since `end` was opened.
+    const fn has_met_partner(&self, end: PipeEnd) -> bool {
+        let partners = if end.reads { self.writers } else { self.readers };
+        partners.ever_opened > end.earlier_partners
+    }
+}
+
+fn open_end(call: &mut Call<'_>, key: Key, flags: u32) -> Outcome {
+    let (reads, writes) = (flags & O_ACCMODE != O_WRONLY, flags & O_ACCMODE != O_RDONLY);
+    let pipe = &mut call.kernel.net.pipes[key];
+    let partners = if reads { pipe.writers } else { pipe.readers };
+    let earlier_partners = partners.ever_opened - partners.open;
+    let end = PipeEnd { pipe: key, reads, writes, earlier_partners };
+    for side in pipe.sides(end) {
+        side.open += 1;
+        side.ever_opened += 1;
+    }
+    call.open(Object::Pipe(end), flags)
+}
+
+fn end_of(kernel: &Kernel, file: FileId) -> Result<PipeEnd, Errno> {
+    if let Object::Pipe(end) = kernel.files[file].object { Ok(end) } else { Err(Errno::EBADF) }
+}
+
+pub(crate) fn create(call: &mut Call<'_>, address: u64, flags: u32) -> Outcome {
+    if flags & !(O_CLOEXEC | O_NONBLOCK) != 0 {
+        return Err(call.unsupported(format_args!("with flags {flags:#o}"), Errno::EINVAL));
+    }
+    let descriptors = free_pair(call, address)?;
+    let key = call.kernel.net.pipes.insert(Pipe::new(None));
+    assert_eq!(open_end(call, key, flags | O_RDONLY)?, descriptors[0].into());
+    assert_eq!(open_end(call, key, flags | O_WRONLY)?, descriptors[1].into());
+    Ok(0)
+}
+
+/// Writes the numbers of the next two descriptors to `address`, so that opening them cannot fail.
+pub(super) fn free_pair(call: &mut Call<'_>, address: u64) -> Result<[u32; 2], Errno> {
+    let first = call.free_descriptor(0)?;
+    let pair = [first, call.free_descriptor(first + 1)?];
+    call.write(address, pair.map(u32::to_le_bytes).as_flattened())?;
+    Ok(pair)
+}
+
+/// Opens the named pipe whose node has this number, with the flags of `open`.
+///
+/// An end counts while it waits for the other side, so it gets its descriptor at once, and
+/// `attempt.progress` keeps the number. Therefore the handler of a signal cannot end the wait.
+pub(crate) fn open_fifo(call: &mut Call<'_>, node: u64, flags: u32) -> Outcome {
+    if call.attempt.progress == 0 {
+        let pipes = &mut call.kernel.net.pipes;
+        let known = pipes.iter().find(|(_, pipe)| pipe.node == Some(node));
+        let has_readers = known.is_some_and(|(_, pipe)| pipe.readers.open > 0);
+        if flags & (O_ACCMODE | O_NONBLOCK) == O_WRONLY | O_NONBLOCK && !has_readers {
+            return Err(Errno::ENXIO.into());
+        }
+        let known = known.map(|(key, _)| key);
+        let key = known.unwrap_or_else(|| pipes.insert(Pipe::new(Some(node))));
+        call.attempt.progress =
+            1 + open_end(call, key, flags & (O_ACCMODE | O_NONBLOCK | O_CLOEXEC))?;
+    }
+    let descriptor = call.attempt.progress - 1;
+    let file = call.file_id(descriptor)?;
+    let end = end_of(call.kernel, file)?;
+    if flags & O_NONBLOCK != 0 || call.kernel.net.pipes[end.pipe].has_met_partner(end) {
+        return Ok(descriptor);
+    }
+    Err(Stop::Blocked { until: None, on_signal: OnSignal::Wait })
+}
+
+pub(super) fn read(
+    call: &mut Call<'_>,
+    file: FileId,
+    end: PipeEnd,
+    size: usize,
+) -> Outcome<Vec<u8>> {
+    let pipe = &call.kernel.net.pipes[end.pipe];
+    if pipe.bytes.is_empty() && pipe.writers.open > 0 {
+        return Err(would_block(call.kernel, file));
+    }
+    let pipe = &mut call.kernel.net.pipes[end.pipe];
+    pipe.writers.edges += u64::from(pipe.room() < ATOMIC_MAX);
+    let bytes = copy_out(&pipe.bytes, 0, size);
+    pipe.bytes.drain(..bytes.len());
+    Ok(bytes)
+}
+
+pub(super) fn write(call: &mut Call<'_>, file: FileId, end: PipeEnd, bytes: &[u8]) -> Outcome {
+    let pipe = &call.kernel.net.pipes[end.pipe];
+    let rest = &bytes[call.attempt.progress as usize..];
+    if pipe.readers.open == 0 && !bytes.is_empty() {
+        call.raise(Signal::PIPE);
+        return Some(call.attempt.progress).filter(|done| *done > 0).ok_or(Errno::EPIPE.into());
+    }
+    let is_atomic = bytes.len() <= ATOMIC_MAX;
+    let count = if is_atomic && pipe.room() < rest.len() { 0 } else { rest.len().min(pipe.room()) };
+    if count > 0 {
+        let pipe = &mut call.kernel.net.pipes[end.pipe];
+        pipe.bytes.extend(&rest[..count]);
+        pipe.readers.edges += 1;
+        call.attempt.progress += count as u64;
+    }
+    match call.attempt.progress {
+        done if done == bytes.len() as u64 => Ok(done),
+        0 => Err(would_block(call.kernel, file)),
+        done if call.kernel.files[file].is_nonblocking() => Ok(done),
+        done => Err(Stop::Blocked { until: None, on_signal: OnSignal::Return(done) }),
+    }
+}
+
+pub(super) fn unread(net: &Network, end: PipeEnd) -> usize {
+    net.pipes[end.pipe].bytes.len()
+}
+
+/// `F_SETPIPE_SZ` and `F_GETPIPE_SZ`.
+pub(crate) fn size(call: &mut Call<'_>, file: FileId, command: u32, argument: u64) -> Outcome {
+    const F_SETPIPE_SZ: u32 = 1031;
+    let end = end_of(call.kernel, file)?;
+    let pipe = &mut call.kernel.net.pipes[end.pipe];
+    if command == F_SETPIPE_SZ {
+        pipe.capacity = match u64::from(argument as u32).max(PAGE).next_power_of_two() {
+            size if size > CAPACITY_MAX => return Err(Errno::EPERM.into()),
+            size if size < pipe.bytes.len() as u64 => return Err(Errno::EBUSY.into()),
+            size => size as usize,
+        };
+        pipe.writers.edges += 1;
+    }
+    Ok(pipe.capacity as u64)
+}
+
+pub(crate) fn close(kernel: &mut Kernel, end: PipeEnd) {
+    let pipe = &mut kernel.net.pipes[end.pipe];
+    pipe.sides(end).for_each(|side| side.open -= 1);
+    match (pipe.readers.open, pipe.writers.open) {
+        (0, 0) => drop(kernel.net.pipes.remove(end.pipe)),
+        (0, _) | (_, 0) => {
+            pipe.readers.edges += 1;
+            pipe.writers.edges += 1;
+        }
+        _ => {}
+    }
+}
+
+pub(crate) fn readiness(kernel: &Kernel, end: PipeEnd) -> Readiness {
+    let pipe = &kernel.net.pipes[end.pipe];
+    let has_ended = pipe.writers.open == 0 && pipe.has_met_partner(end);
+    let reading = when(!pipe.bytes.is_empty(), IN) | when(has_ended, HUP);
+    let writing = when(pipe.room() >= ATOMIC_MAX, OUT) | when(pipe.readers.open == 0, ERR);
+    let events = when(end.reads, reading) | when(end.writes, writing);
+    Readiness { events, read_edges: pipe.readers.edges, write_edges: pipe.writers.edges }
+}

@@ -1,0 +1,313 @@
+//! The calls that send and receive.
+
+use syscalls::Errno;
+
+use super::calls::{read_name, socket_in, wait, write_name};
+use super::options::SOL_SOCKET;
+use super::socket::{Incoming, Outgoing, Type};
+use super::{SocketId, netlink, tcp, udp, unix};
+use crate::abi::{Fields as _, Record};
+use crate::call::{Buffers, Call, OnSignal, Outcome, Stop};
+use crate::descriptors::{self, FileId};
+use crate::process::Signal;
+
+const MSG_OOB: u32 = 1;
+const MSG_PEEK: u32 = 2;
+const MSG_CTRUNC: u32 = 8;
+const MSG_TRUNC: u32 = 0x20;
+const MSG_DONTWAIT: u32 = 0x40;
+const MSG_WAITALL: u32 = 0x100;
+const MSG_ERRQUEUE: u32 = 0x2000;
+const MSG_NOSIGNAL: u32 = 0x4000;
+const MSG_WAITFORONE: u32 = 0x1_0000;
+const MSG_FASTOPEN: u32 = 0x2000_0000;
+const MSG_CMSG_CLOEXEC: u32 = 0x4000_0000;
+
+const SCM_RIGHTS: u32 = 1;
+const FILES_MAX: usize = 253;
+
+/// The sizes of `msghdr`, `mmsghdr` and `cmsghdr`.
+const HEADER_SIZE: usize = 56;
+const BATCH_ENTRY_SIZE: u64 = 64;
+const CONTROL_HEADER_SIZE: usize = 16;
+
+/// The result of a call that has transferred `done` bytes or messages, and cannot go on.
+const fn partial(done: u64, stop: Stop) -> Outcome {
+    match stop {
+        _ if done == 0 => Err(stop),
+        Stop::Failed(_) => Ok(done),
+        Stop::Blocked { until, .. } => {
+            Err(Stop::Blocked { until, on_signal: OnSignal::Return(done) })
+        }
+    }
+}
+
+fn send(call: &mut Call<'_>, file: FileId, message: Outgoing<'_>, flags: u32) -> Outcome {
+    let socket = socket_in(call, file)?;
+    if flags & (MSG_OOB | MSG_FASTOPEN) != 0 {
+        return Err(call.unsupported(format_args!("with flags {flags:#x}"), Errno::EOPNOTSUPP));
+    }
+    let error = loop {
+        let done = call.attempt.progress as usize;
+        let files = if done == 0 { message.files } else { &[] };
+        let rest = Outgoing { bytes: &message.bytes[done..], files, ..message };
+        if done > 0 && call.kernel.net.common(socket).error.is_some() {
+            return Ok(done as u64);
+        }
+        let sent = match socket {
+            SocketId::Tcp(key) => tcp::send(call.kernel, key, rest.bytes),
+            SocketId::Udp(key) => udp::send(call.kernel, key, rest),
+            SocketId::Unix(key) => unix::send(call, key, rest),
+            SocketId::Netlink(key) => Ok(netlink::send(call, key, rest.bytes)),
+        };
+        match sent {
+            Ok(count) if count == rest.bytes.len() => return Ok(message.bytes.len() as u64),
+            Ok(count) => call.attempt.progress += count as u64,
+            Err(error) => break error,
+        }
+        // Acknowledgements from the same machine are instant here. Linux would not wait for them.
+        if matches!(socket, SocketId::Tcp(_)) && !may_wait(call, file, flags) {
+            return Ok(call.attempt.progress);
+        }
+    };
+    let common = call.kernel.net.common(socket);
+    let (timeout, done) = (common.options.send_timeout, call.attempt.progress);
+    if error == Errno::EPIPE
+        && done == 0
+        && flags & MSG_NOSIGNAL == 0
+        && common.kind == Type::Stream
+    {
+        call.raise(Signal::PIPE);
+    }
+    let waits = error == Errno::EAGAIN && may_wait(call, file, flags);
+    partial(done, if waits { wait(call, file, timeout, error) } else { error.into() })
+}
+
+fn may_wait(call: &Call<'_>, file: FileId, flags: u32) -> bool {
+    flags & MSG_DONTWAIT == 0 && !call.kernel.files[file].is_nonblocking()
+}
+
+pub(super) fn write(call: &mut Call<'_>, file: FileId, bytes: &[u8]) -> Outcome {
+    send(call, file, Outgoing { bytes, ..Outgoing::default() }, 0)
+}
+
+pub(crate) fn sendto(call: &mut Call<'_>) -> Outcome {
+    let [descriptor, address, size, flags, name, name_size] = call.args;
+    let file = call.file_id(descriptor)?;
+    let to = if name == 0 { Vec::new() } else { read_name(call, name, name_size)? };
+    let bytes = call.gather(&Buffers::new([(address, size)])?)?;
+    send(call, file, Outgoing { bytes: &bytes, to: &to, files: &[] }, flags as u32)
+}
+
+pub(crate) fn sendmsg(call: &mut Call<'_>, descriptor: u64, address: u64, flags: u32) -> Outcome {
+    let (file, header) = (call.file_id(descriptor)?, call.read(address, HEADER_SIZE)?);
+    let to = match header.u64_at(0) {
+        0 => Vec::new(),
+        name => read_name(call, name, header.u32_at(8).min(128).into())?,
+    };
+    let buffers = call.read_buffers(header.u64_at(16), header.u64_at(24))?;
+    let bytes = call.gather(&buffers)?;
+    let files = read_files(call, header.u64_at(32), header.u64_at(40))?;
+    send(call, file, Outgoing { bytes: &bytes, to: &to, files: &files }, flags)
+}
+
+/// The files in control messages. The other messages choose what a machine has only one of.
+fn read_files(call: &mut Call<'_>, address: u64, size: u64) -> Result<Vec<FileId>, Errno> {
+    if size > 1 << 17 {
+        return Err(Errno::ENOBUFS);
+    }
+    let (control, mut files) = (call.read(address, size as usize)?, Vec::new());
+    let mut rest = &control[..];
+    while rest.len() >= CONTROL_HEADER_SIZE {
+        let length = rest.u64_at(0) as usize;
+        let contents = rest.get(CONTROL_HEADER_SIZE..length).ok_or(Errno::EINVAL)?;
+        if (rest.u32_at(8), rest.u32_at(12)) == (SOL_SOCKET, SCM_RIGHTS) {
+            for number in contents.chunks_exact(4) {
+                files.push(call.file_id(number.u32_at(0).into())?);
+            }
+        }
+        rest = rest.get(length.next_multiple_of(8)..).unwrap_or_default();
+    }
+    if files.len() > FILES_MAX { Err(Errno::EINVAL) } else { Ok(files) }
+}
+
+/// Waits only for the first message.
+pub(crate) fn sendmmsg(call: &mut Call<'_>) -> Outcome {
+    let [descriptor, entries, count, flags, ..] = call.args;
+    let count = u64::from(count as u32).min(1024);
+    for index in 0..count {
+        let entry = entries.wrapping_add(index * BATCH_ENTRY_SIZE);
+        let flags = flags as u32 | if index == 0 { 0 } else { MSG_DONTWAIT };
+        let sent = match sendmsg(call, descriptor, entry, flags) {
+            Ok(sent) => sent,
+            Err(stop) => return partial(index, stop),
+        };
+        call.write(entry + HEADER_SIZE as u64, &(sent as u32).to_le_bytes())?;
+        call.attempt.progress = 0;
+        let header = call.read(entry, HEADER_SIZE)?;
+        if sent < call.read_buffers(header.u64_at(16), header.u64_at(24))?.size() as u64 {
+            return Ok(index + 1);
+        }
+    }
+    Ok(count)
+}
+
+fn receive(call: &mut Call<'_>, file: FileId, size: usize, flags: u32) -> Outcome<Incoming> {
+    let (socket, peeks) = (socket_in(call, file)?, flags & MSG_PEEK != 0);
+    let received = match socket {
+        _ if flags & MSG_OOB != 0 => Err(Errno::EINVAL),
+        _ if flags & MSG_ERRQUEUE != 0 => return Err(Errno::EAGAIN.into()),
+        SocketId::Tcp(key) => tcp::receive(call.kernel, key, size, peeks),
+        SocketId::Udp(key) => udp::receive(call.kernel, key, peeks),
+        SocketId::Unix(key) => unix::receive(call.kernel, key, size, peeks),
+        SocketId::Netlink(key) => netlink::receive(call.kernel, key, peeks),
+    };
+    match received {
+        Err(Errno::EAGAIN) if flags & MSG_DONTWAIT == 0 => Err(wait_for_input(call, file, socket)),
+        received => Ok(received?),
+    }
+}
+
+fn wait_for_input(call: &Call<'_>, file: FileId, socket: SocketId) -> Stop {
+    wait(call, file, call.kernel.net.common(socket).options.receive_timeout, Errno::EAGAIN)
+}
+
+pub(super) fn read(call: &mut Call<'_>, file: FileId, size: usize) -> Outcome<Vec<u8>> {
+    let mut incoming = receive(call, file, size, 0)?;
+    discard(call, &incoming.files);
+    incoming.bytes.truncate(size);
+    Ok(incoming.bytes)
+}
+
+fn discard(call: &mut Call<'_>, files: &[FileId]) {
+    for file in files {
+        descriptors::release(call.kernel, call.platform, *file);
+    }
+}
+
+/// Receives into the caller's memory. Returns the result of the call, and the last part.
+fn receive_into(
+    call: &mut Call<'_>,
+    file: FileId,
+    buffers: &Buffers,
+    flags: u32,
+) -> Outcome<(u64, Incoming)> {
+    let (socket, size) = (socket_in(call, file)?, buffers.size());
+    let is_stream = call.kernel.net.common(socket).kind == Type::Stream;
+    let wants_all = is_stream && flags & MSG_WAITALL != 0 && may_wait(call, file, flags);
+    loop {
+        let done = if wants_all { call.attempt.progress } else { 0 };
+        // An error waits for the next call if this one has bytes to return.
+        let error = (done > 0).then(|| call.kernel.net.common(socket).error).flatten();
+        let incoming = match receive(call, file, size - done as usize, flags) {
+            Ok(incoming) => incoming,
+            Err(stop) => {
+                if error.is_some() {
+                    call.kernel.net.common_mut(socket).error = error;
+                }
+                return Ok((partial(done, stop)?, Incoming::default()));
+            }
+        };
+        let (length, wants_length) = (incoming.bytes.len() as u64, flags & MSG_TRUNC != 0);
+        let copied = match socket {
+            SocketId::Tcp(_) if wants_length => length,
+            SocketId::Tcp(_) | SocketId::Udp(_) | SocketId::Unix(_) | SocketId::Netlink(_) => call
+                .scatter(&buffers.after(done), &incoming.bytes)
+                .inspect_err(|_| discard(call, &incoming.files))?,
+        };
+        let total = done + if wants_length { length } else { copied };
+        if !wants_all || length == 0 || total == size as u64 || !incoming.files.is_empty() {
+            return Ok((total, incoming));
+        }
+        if flags & MSG_PEEK != 0 {
+            let has_ended = call.kernel.net.common(socket).shutdown.read;
+            let stop = wait_for_input(call, file, socket);
+            return Ok((if has_ended { total } else { partial(total, stop)? }, incoming));
+        }
+        call.attempt.progress = total;
+    }
+}
+
+pub(crate) fn recvfrom(call: &mut Call<'_>) -> Outcome {
+    let [descriptor, address, size, flags, name, name_size] = call.args;
+    let (file, buffers) = (call.file_id(descriptor)?, Buffers::new([(address, size)])?);
+    let (count, incoming) = receive_into(call, file, &buffers, flags as u32)?;
+    discard(call, &incoming.files);
+    if name != 0 {
+        write_name(call, name, name_size, &incoming.from)?;
+    }
+    Ok(count)
+}
+
+pub(crate) fn recvmsg(call: &mut Call<'_>, descriptor: u64, address: u64, flags: u32) -> Outcome {
+    let (file, header) = (call.file_id(descriptor)?, call.read(address, HEADER_SIZE)?);
+    let buffers = call.read_buffers(header.u64_at(16), header.u64_at(24))?;
+    let (count, incoming) = receive_into(call, file, &buffers, flags)?;
+    let room = if header.u64_at(32) == 0 { 0 } else { header.u64_at(40) as usize };
+    let (control, is_cut) = control_messages(call, &incoming, room, flags & MSG_CMSG_CLOEXEC != 0);
+    call.write(header.u64_at(32), &control)?;
+    if header.u64_at(0) != 0 {
+        write_name(call, header.u64_at(0), address + 8, &incoming.from)?;
+    }
+    let result = flags & MSG_CMSG_CLOEXEC
+        | if is_cut { MSG_CTRUNC } else { 0 }
+        | if incoming.bytes.len() > buffers.size() { MSG_TRUNC } else { 0 };
+    call.write(address + 40, &Record::default().u64(control.len() as u64).u32(result).0)?;
+    Ok(count)
+}
+
+/// Encodes the control messages that fit, and opens the files among them. Also returns whether
+/// anything was left out.
+fn control_messages(
+    call: &mut Call<'_>,
+    incoming: &Incoming,
+    room: usize,
+    closes_on_exec: bool,
+) -> (Vec<u8>, bool) {
+    let append = |control: Record, level: u32, kind: u32, contents: &[u8]| {
+        let length = CONTROL_HEADER_SIZE + contents.len();
+        let end = control.0.len() + length.next_multiple_of(8);
+        control.u64(length as u64).u32(level).u32(kind).bytes(contents).padded(end.min(room))
+    };
+    let fits = |control: &Record, size| control.0.len() + CONTROL_HEADER_SIZE + size <= room;
+    let (mut control, mut numbers, mut is_cut) = (Record::default(), Record::default(), false);
+    for (level, kind, contents) in &incoming.control {
+        if fits(&control, contents.len()) {
+            control = append(control, *level, *kind, contents);
+        } else {
+            is_cut = true;
+        }
+    }
+    for file in &incoming.files {
+        if !fits(&control, numbers.0.len() + 4) {
+            discard(call, &[*file]);
+        } else if let Ok(number) = call.adopt(*file, 0, closes_on_exec) {
+            numbers = numbers.u32(number as u32);
+        }
+    }
+    if !numbers.0.is_empty() {
+        control = append(control, SOL_SOCKET, SCM_RIGHTS, &numbers.0);
+    }
+    (control.0, is_cut || numbers.0.len() < 4 * incoming.files.len())
+}
+
+/// While it blocks, `attempt.progress` counts the received messages.
+pub(crate) fn recvmmsg(call: &mut Call<'_>) -> Outcome {
+    let [descriptor, entries, count, flags, timeout, _] = call.args;
+    let (count, flags) = (u64::from(count as u32).min(1024), flags as u32 & !MSG_WAITALL);
+    let until = call.read_timespec(timeout)?.map(|timeout| call.attempt.started + timeout);
+    for index in call.attempt.progress..count {
+        let entry = entries.wrapping_add(index * BATCH_ENTRY_SIZE);
+        let has_enough = index > 0 && flags & MSG_WAITFORONE != 0;
+        match recvmsg(call, descriptor, entry, flags | if has_enough { MSG_DONTWAIT } else { 0 }) {
+            Ok(size) => call.write(entry + HEADER_SIZE as u64, &(size as u32).to_le_bytes())?,
+            Err(stop) => return partial(index, stop),
+        }
+        call.attempt.progress = index + 1;
+        // Like Linux, this looks at the timeout only after a message.
+        if until.is_some_and(|until| until <= call.kernel.now()) {
+            break;
+        }
+    }
+    Ok(call.attempt.progress)
+}

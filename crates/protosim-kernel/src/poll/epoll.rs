@@ -1,0 +1,193 @@
+//! epoll. Files don't notify it: it asks them, and finds edges by comparing their counters.
+
+use std::collections::BTreeMap;
+
+use syscalls::Errno;
+
+use super::{ERR, HUP, IN, Notifier, OUT, Readiness, notifier, wait, when};
+use crate::abi::{Fields as _, O_CLOEXEC, O_RDWR, Record};
+use crate::call::{Call, Outcome};
+use crate::clock::Nanos;
+use crate::descriptors::{FileId, Object};
+use crate::io;
+use crate::kernel::Kernel;
+use crate::process::Pid;
+
+const EXCLUSIVE: u32 = 1 << 28;
+const ONE_SHOT: u32 = 1 << 30;
+const EDGE_TRIGGERED: u32 = 1 << 31;
+
+/// The longest chain of instances that watch each other.
+const NESTING_MAX: u32 = 4;
+
+#[derive(Clone, Copy, Debug)]
+struct Interest {
+    /// Zero after a one-shot event.
+    events: u32,
+    data: u64,
+    /// The edges of readers and writers at the last report.
+    reported: Option<(u64, u64)>,
+    /// Lower turns are reported first, so that a short array of events starves no file.
+    turn: u64,
+    /// Whether the file is a socket or a pipe, whose changes the network counts.
+    is_network: bool,
+}
+
+impl Interest {
+    fn pending(&self, file: Readiness) -> u32 {
+        let events = file.events & self.events;
+        match self.reported {
+            Some((reads, writes)) if self.events & EDGE_TRIGGERED != 0 => {
+                let wakes_readers = self.events & IN != 0 || events & !OUT != 0;
+                let has_edge = wakes_readers && reads != file.read_edges
+                    || self.events & OUT != 0 && writes != file.write_edges;
+                when(has_edge, events)
+            }
+            _ => events,
+        }
+    }
+}
+
+/// An interest belongs to a descriptor and its open file, and lasts as long as that file.
+type Key = (u32, FileId);
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Epoll {
+    interests: BTreeMap<Key, Interest>,
+    turns: u64,
+    controls: u64,
+    /// The version of the network at which no socket and no pipe had an event.
+    quiet_at: Option<u64>,
+}
+
+impl Epoll {
+    fn ready(&self, kernel: &Kernel, tid: Pid) -> Vec<(Key, Interest, Readiness)> {
+        let is_quiet = self.quiet_at == Some(kernel.net.version());
+        let candidates = self.interests.iter().filter(|((_, file), interest)| {
+            !(is_quiet && interest.is_network) && kernel.files.get(*file).is_some()
+        });
+        candidates
+            .map(|(key, interest)| (*key, *interest, io::readiness(kernel, tid, key.1)))
+            .filter(|(_, interest, file)| interest.pending(*file) != 0)
+            .collect()
+    }
+
+    pub(super) fn readiness(&self, kernel: &Kernel, tid: Pid) -> Readiness {
+        let ready = self.ready(kernel, tid);
+        // Only a change of this number matters, so a hash serves as the counter.
+        let read_edges = ready.iter().fold(self.controls, |hash, (key, _, file)| {
+            let words = [key.1.0, file.read_edges, file.write_edges];
+            words.iter().fold(hash, |hash, word| hash.wrapping_mul(0x100_0000_01b3) ^ word)
+        });
+        Readiness { events: when(!ready.is_empty(), IN), read_edges, write_edges: 0 }
+    }
+}
+
+fn instance(kernel: &Kernel, id: FileId) -> Option<&Epoll> {
+    let Object::Notifier(Notifier::Epoll(epoll)) = &kernel.files.get(id)?.object else {
+        return None;
+    };
+    Some(epoll)
+}
+
+fn instance_mut(kernel: &mut Kernel, id: FileId) -> Result<&mut Epoll, Errno> {
+    let Notifier::Epoll(epoll) = notifier(kernel, id)? else { return Err(Errno::EINVAL) };
+    Ok(epoll)
+}
+
+/// Whether `outer` would watch itself, or too long a chain, if it watched `file`.
+fn nests_badly(kernel: &Kernel, outer: FileId, file: FileId, depth: u32) -> bool {
+    instance(kernel, file).is_some_and(|epoll| {
+        file == outer
+            || depth == NESTING_MAX
+            || epoll.interests.keys().any(|key| nests_badly(kernel, outer, key.1, depth + 1))
+    })
+}
+
+pub(crate) fn create(call: &mut Call<'_>, flags: u32) -> Outcome {
+    if flags & !O_CLOEXEC != 0 {
+        return Err(Errno::EINVAL.into());
+    }
+    call.open(Object::Notifier(Notifier::Epoll(Epoll::default())), flags | O_RDWR)
+}
+
+pub(crate) fn control(call: &mut Call<'_>) -> Outcome {
+    const ADD: u32 = 1;
+    const DELETE: u32 = 2;
+    const MODIFY: u32 = 3;
+    let [epoll, operation, descriptor, event, ..] = call.args;
+    let operation = operation as u32;
+    let event = if operation == DELETE { vec![0; 12] } else { call.read(event, 12)? };
+    let (id, file) = (call.file_id(epoll)?, call.file_id(descriptor)?);
+    let object = &call.kernel.files[file].object;
+    if matches!(object, Object::Node(_)) {
+        return Err(Errno::EPERM.into());
+    }
+    let is_network = matches!(object, Object::Socket(_) | Object::Pipe(_));
+    if id == file || operation == MODIFY && event.u32_at(0) & EXCLUSIVE != 0 {
+        return Err(Errno::EINVAL.into());
+    }
+    if operation == ADD && nests_badly(call.kernel, id, file, 0) {
+        return Err(Errno::ELOOP.into());
+    }
+    let (epoll, key) = (instance_mut(call.kernel, id)?, (descriptor as u32, file));
+    match (operation, epoll.interests.contains_key(&key)) {
+        (ADD, true) => return Err(Errno::EEXIST.into()),
+        (DELETE | MODIFY, false) => return Err(Errno::ENOENT.into()),
+        (DELETE, true) => drop(epoll.interests.remove(&key)),
+        (ADD | MODIFY, _) => {
+            epoll.turns += 1;
+            epoll.controls += 1;
+            epoll.quiet_at = None;
+            let (events, data, turn) = (event.u32_at(0) | ERR | HUP, event.u64_at(4), epoll.turns);
+            let interest = Interest { events, data, reported: None, turn, is_network };
+            epoll.interests.insert(key, interest);
+        }
+        _ => return Err(Errno::EINVAL.into()),
+    }
+    if operation == ADD {
+        forget_closed_files(call.kernel, id, key)?;
+    }
+    Ok(0)
+}
+
+/// Removes what earlier files have left under the descriptor of `key`. As programs reuse the
+/// numbers of descriptors, this bounds the interests in closed files.
+fn forget_closed_files(kernel: &mut Kernel, id: FileId, key: Key) -> Result<(), Errno> {
+    let earlier = instance_mut(kernel, id)?.interests.range((key.0, FileId(0))..key);
+    for key in earlier.map(|(key, _)| *key).collect::<Vec<_>>() {
+        if kernel.files.get(key.1).is_none() {
+            instance_mut(kernel, id)?.interests.remove(&key);
+        }
+    }
+    Ok(())
+}
+
+/// `epoll_wait` and its relatives, whose first three arguments are the same.
+pub(crate) fn collect(call: &mut Call<'_>, timeout: Option<Nanos>, mask: u64) -> Outcome {
+    let [descriptor, address, count, ..] = call.args;
+    if count as i32 <= 0 {
+        return Err(Errno::EINVAL.into());
+    }
+    let id = call.file_id(descriptor)?;
+    call.mask_during_call(mask)?;
+    let mut ready = instance(call.kernel, id).ok_or(Errno::EINVAL)?.ready(call.kernel, call.tid);
+    if ready.is_empty() {
+        instance_mut(call.kernel, id)?.quiet_at = Some(call.kernel.net.version());
+        return wait(call, timeout).map(|()| 0);
+    }
+    ready.sort_by_key(|(_, interest, _)| interest.turn);
+    ready.truncate(count as u32 as usize);
+    let events = ready.iter().fold(Record::default(), |record, (_, interest, file)| {
+        record.u32(interest.pending(*file)).u64(interest.data)
+    });
+    call.write(address, &events.0)?;
+    let epoll = instance_mut(call.kernel, id)?;
+    for (key, interest, file) in &ready {
+        epoll.turns += 1;
+        let events = when(interest.events & ONE_SHOT == 0, interest.events);
+        let reported = Some((file.read_edges, file.write_edges));
+        epoll.interests.insert(*key, Interest { events, reported, turn: epoll.turns, ..*interest });
+    }
+    Ok(ready.len() as u64)
+}

@@ -1,0 +1,51 @@
+//! eventfd.
+
+use syscalls::Errno;
+
+use super::{IN, Notifier, OUT, Readiness, when};
+use crate::abi::{O_CLOEXEC, O_NONBLOCK, O_RDWR};
+use crate::call::{Call, Outcome};
+use crate::descriptors::Object;
+
+const SEMAPHORE: u32 = 1;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Counter {
+    value: u64,
+    is_semaphore: bool,
+    reads: u64,
+    writes: u64,
+}
+
+impl Counter {
+    pub(super) fn take(&mut self) -> Option<u64> {
+        let taken = if self.is_semaphore { self.value.min(1) } else { self.value };
+        self.value -= taken;
+        self.reads += u64::from(taken > 0);
+        (taken > 0).then_some(taken)
+    }
+
+    /// Returns whether the amount fits.
+    pub(super) const fn add(&mut self, amount: u64) -> bool {
+        let fits = amount < u64::MAX - self.value;
+        if fits {
+            self.value += amount;
+            self.writes += 1;
+        }
+        fits
+    }
+
+    pub(super) const fn readiness(&self) -> Readiness {
+        let events = when(self.value > 0, IN) | when(self.value < u64::MAX - 1, OUT);
+        Readiness { events, read_edges: self.writes, write_edges: self.reads }
+    }
+}
+
+pub(crate) fn create(call: &mut Call<'_>, value: u32, flags: u32) -> Outcome {
+    if flags & !(SEMAPHORE | O_CLOEXEC | O_NONBLOCK) != 0 {
+        return Err(Errno::EINVAL.into());
+    }
+    let is_semaphore = flags & SEMAPHORE != 0;
+    let counter = Counter { value: value.into(), is_semaphore, reads: 0, writes: 0 };
+    call.open(Object::Notifier(Notifier::Counter(counter)), flags & !SEMAPHORE | O_RDWR)
+}

@@ -1,0 +1,123 @@
+//! timerfd.
+
+use std::collections::BTreeSet;
+
+use syscalls::Errno;
+
+use super::{IN, Notifier, Readiness, notifier, when};
+use crate::abi::{Fields as _, O_CLOEXEC, O_NONBLOCK, O_RDWR, Record};
+use crate::call::{Call, Outcome};
+use crate::clock::{ClockId, Nanos};
+use crate::descriptors::{FileId, Object};
+use crate::kernel::Kernel;
+
+const ABSOLUTE: u32 = 1;
+const CANCEL_ON_SET: u32 = 2;
+
+/// When the timers of a machine become readable. An entry may outlive its file.
+pub(crate) type Alarms = BTreeSet<(Nanos, FileId)>;
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Timer {
+    clock: ClockId,
+    /// The first expiry that has not been read. As on Linux, later ones wake nobody.
+    next: Option<Nanos>,
+    interval: Nanos,
+    /// How often `next` has changed.
+    rounds: u64,
+}
+
+impl Timer {
+    fn expiries(self, now: Nanos) -> u64 {
+        let late = self.next.and_then(|next| now.checked_sub(next));
+        late.map_or(0, |late| 1 + late.checked_div(self.interval).unwrap_or(0))
+    }
+
+    /// The first expiry after `now`.
+    fn upcoming(self, now: Nanos) -> Option<Nanos> {
+        Some(self.next? + self.expiries(now) * self.interval).filter(|next| *next > now)
+    }
+
+    fn itimerspec(self, now: Nanos) -> Vec<u8> {
+        let rest = self.upcoming(now).map_or(0, |next| next - now);
+        Record::default().timespec(self.interval).timespec(rest).0
+    }
+
+    pub(super) fn readiness(self, now: Nanos) -> Readiness {
+        let has_expired = self.expiries(now) > 0;
+        let read_edges = 2 * self.rounds + u64::from(has_expired);
+        Readiness { events: when(has_expired, IN), read_edges, write_edges: 0 }
+    }
+}
+
+fn timer(kernel: &mut Kernel, id: FileId) -> Result<&mut Timer, Errno> {
+    let Notifier::Timer(timer) = notifier(kernel, id)? else { return Err(Errno::EINVAL) };
+    Ok(timer)
+}
+
+fn arm(kernel: &mut Kernel, id: FileId, next: Option<Nanos>) -> Result<(), Errno> {
+    let timer = timer(kernel, id)?;
+    timer.rounds += 1;
+    if let Some(old) = std::mem::replace(&mut timer.next, next) {
+        kernel.alarms.remove(&(old, id));
+    }
+    let now = kernel.now();
+    kernel.alarms.extend(next.filter(|next| *next > now).map(|next| (next, id)));
+    Ok(())
+}
+
+/// Takes the number of expiries, unless it is zero.
+pub(super) fn take(kernel: &mut Kernel, id: FileId) -> Result<Option<u64>, Errno> {
+    let (now, timer) = (kernel.now(), *timer(kernel, id)?);
+    if timer.expiries(now) == 0 {
+        return Ok(None);
+    }
+    arm(kernel, id, timer.upcoming(now))?;
+    Ok(Some(timer.expiries(now)))
+}
+
+/// When [`expire`] has work.
+pub(crate) fn deadline(kernel: &Kernel) -> Option<Nanos> {
+    kernel.alarms.first().map(|(at, _)| *at)
+}
+
+pub(crate) fn expire(kernel: &mut Kernel) {
+    while deadline(kernel).is_some_and(|at| at <= kernel.now()) {
+        kernel.alarms.pop_first();
+    }
+}
+
+pub(crate) fn create(call: &mut Call<'_>, clock: u64, flags: u32) -> Outcome {
+    let clock = ClockId::new(clock)?;
+    if clock == ClockId::Processor || flags & !(O_CLOEXEC | O_NONBLOCK) != 0 {
+        return Err(Errno::EINVAL.into());
+    }
+    let timer = Timer { clock, next: None, interval: 0, rounds: 0 };
+    call.open(Object::Notifier(Notifier::Timer(timer)), flags | O_RDWR)
+}
+
+pub(crate) fn set(call: &mut Call<'_>, descriptor: u64, flags: u32, new: u64, old: u64) -> Outcome {
+    let setting = call.read(new, 32)?;
+    let (interval, value) = (setting.timespec_at(0)?, setting.timespec_at(16)?);
+    if flags & !(ABSOLUTE | CANCEL_ON_SET) != 0 {
+        return Err(Errno::EINVAL.into());
+    }
+    let (id, clocks) = (call.file_id(descriptor)?, call.kernel.clocks);
+    let timer = timer(call.kernel, id)?;
+    let before = timer.itimerspec(clocks.monotonic);
+    timer.interval = interval;
+    let next = match flags & ABSOLUTE {
+        0 => clocks.monotonic + value,
+        _ => clocks.deadline(timer.clock, value),
+    };
+    arm(call.kernel, id, (value > 0).then_some(next))?;
+    call.write_optional(old, &before)?;
+    Ok(0)
+}
+
+pub(crate) fn get(call: &mut Call<'_>, descriptor: u64, address: u64) -> Outcome {
+    let (id, now) = (call.file_id(descriptor)?, call.kernel.now());
+    let setting = timer(call.kernel, id)?.itimerspec(now);
+    call.write(address, &setting)?;
+    Ok(0)
+}
