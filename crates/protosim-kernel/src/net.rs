@@ -15,6 +15,8 @@ pub(crate) mod pipe;
 mod socket;
 mod table;
 mod tcp;
+#[cfg(test)]
+mod tests;
 pub(crate) mod transfer;
 mod udp;
 mod unix;

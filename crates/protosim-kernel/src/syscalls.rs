@@ -27,10 +27,7 @@ pub(crate) fn dispatch(call: &mut Call<'_>) -> Outcome {
             let buffers = call.read_buffers(b, c)?;
             io::write(call, a, &buffers, (call.number == Sysno::pwritev).then_some(d))
         }
-        Sysno::close => {
-            descriptors::close(call.kernel, call.platform, call.pid, a as u32)?;
-            Ok(0)
-        }
+        Sysno::close => crate::net::calls::close(call, a),
         Sysno::close_range => descriptors::close_range(call, a as u32, b as u32, c),
         Sysno::dup => descriptors::dup(call, a, 0, false),
         Sysno::dup2 if a as u32 == b as u32 => Ok(call.file_id(a).map(|_| a)?),
@@ -75,6 +72,8 @@ fn sockets(call: &mut Call<'_>) -> Outcome {
     match call.number {
         Sysno::pipe => pipe::create(call, a, 0),
         Sysno::pipe2 => pipe::create(call, a, b as u32),
+        // Programs copy by themselves after `EINVAL`, but Go gives up after `ENOSYS`.
+        Sysno::splice => Err(call.unsupported("of any file", Errno::EINVAL)),
         Sysno::socket => calls::socket(call),
         Sysno::socketpair => calls::socketpair(call, d),
         Sysno::bind => calls::bind(call, a, b, c),

@@ -31,9 +31,9 @@ pub(super) fn decode(family: Family, bytes: &[u8]) -> Result<SocketAddr, Errno> 
 
 pub(super) fn encode(family: Family, address: SocketAddr) -> Vec<u8> {
     let start = Record::default().u16(family as u16).bytes(&address.port().to_be_bytes());
-    match address.ip() {
-        IpAddr::V4(ip) if family == Family::Inet => start.bytes(&ip.octets()).padded(16).0,
-        ip => start.u32(0).bytes(&to_ipv6(ip).octets()).padded(28).0,
+    match (family, address.ip()) {
+        (Family::Inet, IpAddr::V4(ip)) => start.bytes(&ip.octets()).padded(16).0,
+        (_, ip) => start.u32(0).bytes(&to_ipv6(ip).octets()).padded(28).0,
     }
 }
 
@@ -73,7 +73,7 @@ impl Scope {
         match self.ip {
             IpAddr::V4(Ipv4Addr::UNSPECIFIED) => ip.is_ipv4(),
             IpAddr::V6(Ipv6Addr::UNSPECIFIED) => ip.is_ipv6() || !self.is_v6_only,
-            own => own == ip,
+            IpAddr::V4(_) | IpAddr::V6(_) => self.ip == ip,
         }
     }
 

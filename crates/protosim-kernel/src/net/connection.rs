@@ -2,18 +2,19 @@
 //!
 //! It has the timers and the errors of Linux with its default settings, but no congestion control.
 
+mod timers;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 
 use syscalls::Errno;
 
-use super::options::{
-    Options, SO_KEEPALIVE, SO_RCVBUF, SO_SNDBUF, TCP_KEEPCNT, TCP_KEEPIDLE, TCP_KEEPINTVL,
-    TCP_NODELAY, TCP_SYNCNT, TCP_USER_TIMEOUT,
-};
+use super::options::{Options, SO_RCVBUF, SO_SNDBUF, TCP_NODELAY};
 use super::packet::{Control, Segment, Urgency};
 use super::socket::{Common, Shutdown, copy_out};
 use crate::clock::{MILLISECOND, Nanos, SECOND};
+
+pub(super) use timers::LINGERING;
 
 /// The most data in one packet of IPv4. With segmentation offload, Linux sends as much.
 const SEGMENT_MAX: usize = 65_483;
@@ -22,19 +23,8 @@ const FRAME_MAX: usize = 1448;
 const BUFFER_MAX: u64 = 4 << 20;
 
 const ACK_DELAY: Nanos = 40 * MILLISECOND;
-const TIMEOUT_MIN: Nanos = 200 * MILLISECOND;
-const TIMEOUT_MAX: Nanos = 120 * SECOND;
-/// `tcp_syn_linear_timeouts`: so many SYNs are repeated without backoff.
-const LINEAR_TIMEOUTS: u32 = 4;
-/// `tcp_synack_retries`.
-const SYN_ACK_RETRIES: u32 = 5;
-/// `tcp_retries2`, and the time that Linux derives from it.
-const RETRIES: u32 = 15;
-const PATIENCE: Nanos = 924_600 * MILLISECOND;
-/// The same for a closed socket, which has eight retries.
-const ORPHAN_PATIENCE: Nanos = 102_200 * MILLISECOND;
-/// How long `TIME_WAIT` lasts, and how long a closed socket waits for the end of its peer.
-pub(super) const LINGERING: Nanos = 60 * SECOND;
+/// How long a gap may last before the receiver reports a loss.
+const REORDERING: Nanos = 10 * MILLISECOND;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum State {
@@ -84,6 +74,8 @@ struct Receiver {
     /// Where the window ends that the peer was told.
     limit: u64,
     ack_at: Option<Nanos>,
+    /// The highest of the segments that have not been acknowledged.
+    urgency: Urgency,
     data_at: Option<Nanos>,
     /// Whether the program answers so fast that Linux holds acknowledgements back for the answer.
     is_interactive: bool,
@@ -202,6 +194,14 @@ impl Connection {
         count
     }
 
+    /// `TCP_QUICKACK`.
+    pub(super) fn acknowledge_quickly(&mut self, now: Nanos) {
+        self.receiver.is_interactive = false;
+        if self.receiver.urgency != Urgency::None {
+            self.receiver.ack_at = Some(now);
+        }
+    }
+
     pub(super) fn peek(&self, size: usize) -> Vec<u8> {
         copy_out(&self.receiver.bytes, 0, size)
     }
@@ -246,6 +246,9 @@ impl Connection {
     fn header(&mut self, control: Control, options: &Options) -> Segment {
         let (window, acknowledged) = (self.window(options), self.receiver.received);
         self.receiver.limit = acknowledged + window;
+        if self.receiver.early.is_empty() {
+            self.receiver.urgency = Urgency::None;
+        }
         self.receiver.ack_at = None;
         let (tags, offset, window) = (self.tags, self.sender.sent, window as u32);
         Segment { control, tags, offset, acknowledged, window, ..Segment::default() }
@@ -397,7 +400,7 @@ impl Connection {
             return self.abort(common, Errno::ECONNRESET);
         }
         let receiver = &mut self.receiver;
-        let is_in_order = offset == before && receiver.early.is_empty();
+        receiver.urgency = receiver.urgency.max(urgency);
         if control == Control::Fin {
             receiver.end = Some(end);
         }
@@ -416,12 +419,12 @@ impl Connection {
             receiver.data_at = Some(now);
             common.read_edges += 1;
         }
-        let can_wait = match urgency {
-            Urgency::None => !self.is_local,
-            Urgency::Nagle => receiver.is_interactive,
-            Urgency::Stalled => false,
+        let at = match receiver.urgency {
+            _ if !receiver.early.is_empty() => now + REORDERING,
+            Urgency::None if !self.is_local => now + ACK_DELAY,
+            Urgency::Nagle if receiver.is_interactive => now + ACK_DELAY,
+            Urgency::None | Urgency::Nagle | Urgency::Stalled => now,
         };
-        let at = if can_wait && is_in_order { now + ACK_DELAY } else { now };
         receiver.ack_at = Some(receiver.ack_at.map_or(at, |earlier| earlier.min(at)));
         if receiver.end == Some(receiver.received) {
             receiver.received += 1;
@@ -434,87 +437,4 @@ impl Connection {
             }
         }
     }
-
-    /// The time until the next retransmission, after `count` of them.
-    fn timeout(&self, count: u32) -> Nanos {
-        let (first, doublings) = match (self.state, self.sender.round_trip) {
-            (State::SynSent, _) => (SECOND, count.saturating_sub(LINEAR_TIMEOUTS)),
-            (_, None) => (SECOND, count),
-            (_, Some(round_trip)) => (round_trip + TIMEOUT_MIN.max(round_trip), count),
-        };
-        first.saturating_mul(1 << doublings.min(16)).min(TIMEOUT_MAX)
-    }
-
-    fn retry_at(&self, options: &Options) -> Option<Nanos> {
-        let retry = self.sender.retry?;
-        Some(user_timeout(options).map_or(retry.at, |span| retry.at.min(retry.since + span)))
-    }
-
-    fn keepalive_at(&self, options: &Options) -> Option<Nanos> {
-        let is_idle = self.sender.retry.is_none() && options.is_on(SO_KEEPALIVE);
-        is_idle.then(|| match self.probes {
-            (0, _) => self.heard_at + u64::from(options.get(TCP_KEEPIDLE)) * SECOND,
-            (_, last) => last + u64::from(options.get(TCP_KEEPINTVL)) * SECOND,
-        })
-    }
-
-    fn abandoned_at(&self) -> Option<Nanos> {
-        self.orphaned_at.filter(|_| self.has_ended()).map(|at| at.max(self.heard_at) + LINGERING)
-    }
-
-    /// When [`Self::expire`] has work.
-    pub(super) fn deadline(&self, options: &Options) -> Option<Nanos> {
-        let (retry, keepalive) = (self.retry_at(options), self.keepalive_at(options));
-        let timers = [self.receiver.ack_at, retry, keepalive, self.abandoned_at()];
-        timers.into_iter().flatten().min().filter(|_| !self.is_over())
-    }
-
-    pub(super) fn expire(&mut self, common: &mut Common, now: Nanos) {
-        let is_due = |at: Option<Nanos>| at.is_some_and(|at| at <= now);
-        let options = &common.options;
-        self.receiver.is_interactive &= !is_due(self.receiver.ack_at);
-        if is_due(self.abandoned_at()) {
-            self.state = State::Closed;
-        } else if let Some(retry) = self.sender.retry.filter(|_| is_due(self.retry_at(options))) {
-            self.retry(retry, common, now);
-        } else if is_due(self.keepalive_at(options)) {
-            let is_dead = match user_timeout(options) {
-                Some(span) => self.probes.0 > 0 && now >= self.heard_at + span,
-                None => self.probes.0 >= options.get(TCP_KEEPCNT),
-            };
-            if is_dead { self.abort(common, Errno::ETIMEDOUT) } else { self.probe(options, now) }
-        }
-    }
-
-    fn probe(&mut self, options: &Options, now: Nanos) {
-        self.probes = (self.probes.0 + 1, now);
-        self.signal(Control::Probe, options);
-    }
-
-    fn retry(&mut self, Retry { since, count, .. }: Retry, common: &mut Common, now: Nanos) {
-        let (options, is_orphan) = (&common.options, self.orphaned_at.is_some());
-        let is_probing = !self.is_opening() && self.sender.sent == self.sender.acknowledged;
-        let gives_up = match (self.state, user_timeout(options)) {
-            (State::SynReceived, _) if count >= SYN_ACK_RETRIES => true,
-            (State::SynSent, _) if count >= options.get(TCP_SYNCNT) + LINEAR_TIMEOUTS => true,
-            (_, Some(span)) => now >= since + span,
-            _ if is_probing => {
-                self.probes.0 >= RETRIES || is_orphan && self.timeout(count) == TIMEOUT_MAX
-            }
-            _ => now >= since + if is_orphan { ORPHAN_PATIENCE } else { PATIENCE },
-        };
-        self.sender.retry =
-            Some(Retry { since, at: now + self.timeout(count + 1), count: count + 1 });
-        self.sender.sample = None;
-        match (gives_up, is_probing) {
-            (true, true) if is_orphan => self.abort(common, Errno::ETIMEDOUT),
-            (true, _) => self.fail(common, Errno::ETIMEDOUT),
-            (false, true) => self.probe(options, now),
-            (false, false) => self.repeat(options),
-        }
-    }
-}
-
-fn user_timeout(options: &Options) -> Option<Nanos> {
-    Some(u64::from(options.get(TCP_USER_TIMEOUT)) * MILLISECOND).filter(|span| *span > 0)
 }

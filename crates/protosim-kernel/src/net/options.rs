@@ -70,7 +70,7 @@ pub(super) const TCP_KEEPIDLE: Setting = number(SOL_TCP, 4, 7200, 1, 32_767);
 pub(super) const TCP_KEEPINTVL: Setting = number(SOL_TCP, 5, 75, 1, 32_767);
 pub(super) const TCP_KEEPCNT: Setting = number(SOL_TCP, 6, 9, 1, 127);
 pub(super) const TCP_SYNCNT: Setting = number(SOL_TCP, 7, 6, 1, 127);
-pub(super) const TCP_QUICKACK: Setting = flag(SOL_TCP, 12, 1);
+const TCP_QUICKACK: Setting = flag(SOL_TCP, 12, 1);
 pub(super) const TCP_USER_TIMEOUT: Setting = number(SOL_TCP, 18, 0, 0, i32::MAX);
 pub(super) const IP_PKTINFO: Setting = flag(SOL_IP, 8, 0);
 pub(super) const IP_RECVERR: Setting = flag(SOL_IP, 11, 0);
@@ -226,6 +226,9 @@ pub(crate) fn set(call: &mut Call<'_>) -> Outcome {
         _ => return Err(call.unsupported(format_args!("{level}, {name}"), Errno::ENOPROTOOPT)),
     }
     if let SocketId::Tcp(key) = socket {
+        if (level, name) == (SOL_TCP, TCP_QUICKACK.name) && value.u32_at(0) != 0 {
+            tcp::acknowledge_quickly(call.kernel, key);
+        }
         tcp::refresh(call.kernel, key);
     }
     Ok(0)

@@ -60,7 +60,7 @@ pub(super) enum Control {
 
 /// What the sender loses by a late acknowledgement. Linux sends many at once that no program can
 /// notice. Each would cost an event, so the receiver is told which ones matter.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Urgency {
     #[default]
     None,

@@ -153,7 +153,7 @@ pub(super) fn write(call: &mut Call<'_>, file: FileId, end: PipeEnd, bytes: &[u8
     let rest = &bytes[call.attempt.progress as usize..];
     if pipe.readers.open == 0 && !bytes.is_empty() {
         call.raise(Signal::PIPE);
-        return Some(call.attempt.progress).filter(|done| *done > 0).ok_or(Errno::EPIPE.into());
+        return Ok(Some(call.attempt.progress).filter(|done| *done > 0).ok_or(Errno::EPIPE)?);
     }
     let is_atomic = bytes.len() <= ATOMIC_MAX;
     let count = if is_atomic && pipe.room() < rest.len() { 0 } else { rest.len().min(pipe.room()) };

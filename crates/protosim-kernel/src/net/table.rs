@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::{Index, IndexMut};
 
-/// Identifies an object of a [`Table`]. Keys are not used again.
+/// Identifies an object of a [`Table`]. Keys start at one, and are not used again.
 pub(crate) type Key = u64;
 
 #[derive(Clone, Debug)]

@@ -98,6 +98,12 @@ impl Socket {
         })
     }
 
+    /// How long `close` may wait under `SO_LINGER`, unless the peer has everything.
+    pub(super) fn linger(&self) -> Option<Nanos> {
+        let connection = self.connection.as_ref().filter(|_| self.owner == Owner::Nobody)?;
+        self.common.options.linger.filter(|_| !connection.has_ended())
+    }
+
     fn scope(&self) -> Scope {
         Scope::new(&self.common, self.local.ip())
     }
@@ -192,7 +198,7 @@ fn drive(kernel: &mut Kernel, key: Key, change: impl FnOnce(&mut Connection, &mu
     }
     match (before, state, owner) {
         (State::Established, State::TimeWait, _) => {
-            layer.lingering.push_back((now + LINGERING, key))
+            layer.lingering.push_back((now + LINGERING, key));
         }
         (State::SynReceived, State::Established, Owner::Listener(parent)) => {
             let parent = &mut layer.sockets[parent];
@@ -213,6 +219,11 @@ fn drive(kernel: &mut Kernel, key: Key, change: impl FnOnce(&mut Connection, &mu
 /// Lets the connection of a socket act on changed options.
 pub(super) fn refresh(kernel: &mut Kernel, key: Key) {
     drive(kernel, key, |_, _| {});
+}
+
+pub(super) fn acknowledge_quickly(kernel: &mut Kernel, key: Key) {
+    let now = kernel.now();
+    drive(kernel, key, |connection, _| connection.acknowledge_quickly(now));
 }
 
 fn open(kernel: &mut Kernel, key: Key, peer: SocketAddr, syn: Option<&Segment>) {
@@ -442,7 +453,7 @@ pub(super) fn receive(
     } else if !peeks {
         let now = kernel.now();
         drive(kernel, key, |connection, common| {
-            connection.consume(bytes.len(), &common.options, now)
+            connection.consume(bytes.len(), &common.options, now);
         });
     }
     Ok(Incoming { bytes, ..Incoming::default() })

@@ -154,11 +154,11 @@ pub(crate) fn control(call: &mut Call<'_>) -> Outcome {
 /// Removes what earlier files have left under the descriptor of `key`. As programs reuse the
 /// numbers of descriptors, this bounds the interests in closed files.
 fn forget_closed_files(kernel: &mut Kernel, id: FileId, key: Key) -> Result<(), Errno> {
-    let earlier = instance_mut(kernel, id)?.interests.range((key.0, FileId(0))..key);
-    for key in earlier.map(|(key, _)| *key).collect::<Vec<_>>() {
-        if kernel.files.get(key.1).is_none() {
-            instance_mut(kernel, id)?.interests.remove(&key);
-        }
+    let interests = &instance(kernel, id).ok_or(Errno::EINVAL)?.interests;
+    let keys = interests.range((key.0, FileId(0))..=(key.0, FileId(u64::MAX))).map(|(key, _)| *key);
+    let closed: Vec<Key> = keys.filter(|key| kernel.files.get(key.1).is_none()).collect();
+    for key in closed {
+        instance_mut(kernel, id)?.interests.remove(&key);
     }
     Ok(())
 }

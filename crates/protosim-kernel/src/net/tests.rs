@@ -1,0 +1,269 @@
+//! TCP between two kernels on a network that misbehaves. The conformance tests of `protosim-linux`
+//! compare sockets with Linux.
+
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+
+use syscalls::Errno;
+
+use super::packet::{Body, Control, Segment};
+use super::socket::{Common, Family, Shutdown, Type};
+use super::table::Key;
+use super::{Network, Packet, address, tcp};
+use crate::clock::{MILLISECOND, Nanos, SECOND};
+use crate::config::Config;
+use crate::event::Event;
+use crate::kernel::Kernel;
+use crate::random::Seed;
+
+const ADDRESSES: [Ipv4Addr; 2] = [Ipv4Addr::new(10, 0, 0, 1), Ipv4Addr::new(10, 0, 0, 2)];
+const CLIENT: usize = 0;
+const SERVER: usize = 1;
+
+/// The rates of losses and copies in percent, and the most that a packet takes.
+#[derive(Clone, Copy)]
+struct Weather {
+    loss: u64,
+    copies: u64,
+    delay: Nanos,
+}
+
+const CALM: Weather = Weather { loss: 0, copies: 0, delay: 0 };
+
+struct World {
+    kernels: [Kernel; 2],
+    weather: Weather,
+    seed: Seed,
+    flying: BTreeMap<(Nanos, usize, u64), Packet>,
+    sent: Vec<Packet>,
+}
+
+impl World {
+    fn new(seed: u64, weather: Weather) -> Self {
+        let kernels =
+            ADDRESSES.map(|address| Kernel::new(Config::new("host", address), Seed(seed)));
+        Self { kernels, weather, seed: Seed(seed), flying: BTreeMap::new(), sent: Vec::new() }
+    }
+
+    fn now(&self) -> Nanos {
+        self.kernels[CLIENT].now()
+    }
+
+    fn socket(&mut self, side: usize) -> Key {
+        let socket = tcp::Socket::new(Common::new(Family::Inet, Type::Stream));
+        self.kernels[side].net.tcp.sockets.insert(socket)
+    }
+
+    fn listen(&mut self) -> Key {
+        let key = self.socket(SERVER);
+        tcp::bind(&mut self.kernels[SERVER], key, &server_name()).unwrap();
+        tcp::listen(&mut self.kernels[SERVER], key, 8).unwrap();
+        key
+    }
+
+    /// The sockets of the client and of the server.
+    fn connect(&mut self, listener: Key) -> [Key; 2] {
+        let client = self.socket(CLIENT);
+        let started = tcp::connect(&mut self.kernels[CLIENT], client, &server_name());
+        assert_eq!(started, Err(Errno::EINPROGRESS));
+        loop {
+            if let Ok((server, _)) = tcp::accept(&mut self.kernels[SERVER], listener) {
+                return [client, server];
+            }
+            assert!(self.step(Nanos::MAX), "the handshake is stuck");
+        }
+    }
+
+    /// Handles the next packet or timer before `end`. Returns whether there was one.
+    fn step(&mut self, end: Nanos) -> bool {
+        for event in self.kernels.each_mut().map(|kernel| kernel.events.split_off(0)).concat() {
+            let Event::Packet(packet) = event else { panic!("unexpected {event:?}") };
+            let (number, Weather { loss, copies, delay }) = (self.sent.len(), self.weather);
+            let happens = |rate, what| self.seed.below(100, what, &[number as u64]) < rate;
+            for copy in u64::from(happens(loss, "loss"))..=u64::from(happens(copies, "copy")) {
+                let delay = MILLISECOND + self.seed.below(delay, "delay", &[number as u64, copy]);
+                self.flying.insert((self.now() + delay, number, copy), packet.clone());
+            }
+            self.sent.push(packet);
+        }
+        let arrival = self.flying.first_key_value().map(|(key, _)| key.0);
+        let next = self.kernels.iter().filter_map(tcp::deadline).chain(arrival).min();
+        let Some(next) = next.filter(|next| *next < end) else { return false };
+        let span = next - self.now();
+        for kernel in &mut self.kernels {
+            kernel.clocks.advance(span);
+            tcp::expire(kernel);
+        }
+        if arrival == Some(next) {
+            let (_, packet) = self.flying.pop_first().unwrap();
+            super::receive(&mut self.kernels[usize::from(packet.to == ADDRESSES[SERVER])], packet);
+        }
+        true
+    }
+
+    fn settle(&mut self) {
+        while self.step(Nanos::MAX) {}
+    }
+
+    fn write(&mut self, side: usize, key: Key, bytes: &[u8]) -> Result<usize, Errno> {
+        tcp::send(&mut self.kernels[side], key, bytes)
+    }
+
+    fn read(&mut self, side: usize, key: Key, size: usize) -> Result<Vec<u8>, Errno> {
+        tcp::receive(&mut self.kernels[side], key, size, false).map(|incoming| incoming.bytes)
+    }
+
+    fn kinds(&self) -> Vec<&str> {
+        self.sent.iter().map(|packet| Packet::KINDS[usize::from(packet.kind())]).collect()
+    }
+}
+
+fn server_name() -> Vec<u8> {
+    address::encode(Family::Inet, (ADDRESSES[SERVER], 7000).into())
+}
+
+/// Both sides write their text in pieces, end it, and read that of the other.
+fn exchange(world: &mut World, keys: [Key; 2], texts: &[Vec<u8>; 2]) -> [Vec<u8>; 2] {
+    let (mut written, mut read, mut has_ended) = ([0; 2], [Vec::new(), Vec::new()], [false; 2]);
+    let largest = 1 << (6 + world.seed.below(12, "largest piece", &[]));
+    let mut idle_rounds = 0;
+    for round in 0.. {
+        idle_rounds += 1;
+        for (side, key) in keys.into_iter().enumerate() {
+            let size = |what| 1 + world.seed.below(largest, what, &[round, side as u64]) as usize;
+            let (rest, sizes) = (&texts[side][written[side]..], [size("write"), size("read")]);
+            if !rest.is_empty() {
+                match world.write(side, key, &rest[..rest.len().min(sizes[0])]) {
+                    Ok(count) => written[side] += count,
+                    Err(error) => assert_eq!(error, Errno::EAGAIN),
+                }
+                if written[side] == texts[side].len() {
+                    tcp::shutdown(&mut world.kernels[side], key, Shutdown::WRITE).unwrap();
+                }
+            }
+            match world.read(side, key, sizes[1]) {
+                Ok(bytes) if bytes.is_empty() => has_ended[side] = true,
+                Ok(mut bytes) => {
+                    read[side].append(&mut bytes);
+                    idle_rounds = 0;
+                }
+                Err(error) => assert_eq!(error, Errno::EAGAIN),
+            }
+        }
+        if has_ended == [true; 2] {
+            break;
+        }
+        assert!(world.step(Nanos::MAX) || idle_rounds < 2, "the transfer is stuck");
+    }
+    read
+}
+
+#[test]
+fn streams_survive_loss_copies_and_reordering_and_leave_nothing_behind() {
+    let text = Seed(0).bytes(1 << 20, "text", &[]);
+    for seed in 0..200 {
+        let draw = |bound, what| Seed(seed).below(bound, what, &[]);
+        let delay = draw(100, "delay").pow(2) * MILLISECOND / 30;
+        let weather = Weather { loss: draw(20, "loss"), copies: draw(30, "copies"), delay };
+        let mut world = World::new(seed, weather);
+        let listener = world.listen();
+        let keys = world.connect(listener);
+        let most = 200 << (6 + draw(12, "largest piece")).min(12);
+        let texts = ["first", "second"]
+            .map(|what| text[draw(99, what) as usize..][..=draw(most, what) as usize].to_vec());
+        let read = exchange(&mut world, keys, &texts);
+        assert!(read[CLIENT] == texts[SERVER] && read[SERVER] == texts[CLIENT], "seed {seed}");
+
+        tcp::close(&mut world.kernels[CLIENT], keys[CLIENT]);
+        tcp::close(&mut world.kernels[SERVER], keys[SERVER]);
+        tcp::close(&mut world.kernels[SERVER], listener);
+        world.settle();
+        world.kernels.iter_mut().for_each(|kernel| kernel.clocks.advance(60 * SECOND));
+        for side in [CLIENT, SERVER] {
+            // Taking a port ends the expired `TIME_WAIT`s.
+            let key = world.socket(side);
+            tcp::listen(&mut world.kernels[side], key, 1).unwrap();
+            assert_eq!(world.kernels[side].net.tcp.sockets.select(|_| true), [key], "seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn a_request_and_its_answer_take_two_packets() {
+    let mut world = World::new(1, CALM);
+    let listener = world.listen();
+    let keys = world.connect(listener);
+    for turn in 0..40 {
+        let (from, to) = (turn % 2, 1 - turn % 2);
+        world.write(from, keys[from], b"hello").unwrap();
+        while world.read(to, keys[to], 9).is_err() {
+            assert!(world.step(Nanos::MAX));
+        }
+    }
+    world.settle();
+    assert_eq!(world.kinds(), [&["Syn", "SynAck", "Ack"][..], &["Data"; 40], &["Ack"]].concat());
+}
+
+#[test]
+fn packets_from_before_a_power_loss_never_make_a_connection() {
+    let mut world = World::new(1, CALM);
+    let listener = world.listen();
+    let [client, _] = world.connect(listener);
+    world.write(CLIENT, client, b"pay").unwrap();
+    world.settle();
+
+    world.kernels[SERVER].net = Network::default();
+    let listener = world.listen();
+    for packet in world.sent.clone().into_iter().filter(|packet| packet.to == ADDRESSES[SERVER]) {
+        super::receive(&mut world.kernels[SERVER], packet);
+    }
+    world.settle();
+    assert_eq!(tcp::accept(&mut world.kernels[SERVER], listener), Err(Errno::EAGAIN));
+    assert_eq!(world.read(CLIENT, client, 9), Err(Errno::ECONNRESET));
+}
+
+#[test]
+fn a_new_connection_replaces_one_with_the_same_ports_that_its_client_has_forgotten() {
+    let mut world = World::new(1, CALM);
+    let listener = world.listen();
+    let [_, old] = world.connect(listener);
+    world.kernels[CLIENT].net = Network::default();
+    let [client, server] = world.connect(listener);
+    assert_eq!(world.sent[0].ports, world.sent.last().unwrap().ports);
+    assert_eq!(world.read(SERVER, old, 9), Err(Errno::ECONNRESET));
+    world.write(CLIENT, client, b"new").unwrap();
+    world.settle();
+    assert_eq!(world.read(SERVER, server, 9).unwrap(), b"new");
+}
+
+fn datagram(bytes: &[u8]) -> Packet {
+    let [from, to] = ADDRESSES;
+    Packet { from, to, ports: (40_000, 53), body: Body::Datagram(bytes.to_vec()) }
+}
+
+#[test]
+fn packets_quote_text_and_summarize_other_data() {
+    let shown = |bytes: &[u8]| datagram(bytes).to_string().replace("Datagram 40000 > 53 ", "");
+    assert_eq!(shown(b"*1\r\n$4\r\nPING\r\n"), r#""*1\r\n$4\r\nPING\r\n""#);
+    assert_eq!(shown(&[b'a'; 200]), format!("\"{}\"... (200 bytes)", "a".repeat(96)));
+    assert_eq!(shown(b"Q\0\0\0\x0dSELECT 1\0"), r#"14 bytes with "SELECT 1""#);
+    assert_eq!(shown(b"\x01\xff$%&("), "6 bytes: 01 ff 24 25 26 28");
+}
+
+/// tcpdump 4.99 decodes these bytes as they are meant, and finds their checksums correct.
+#[test]
+fn packets_have_the_format_of_the_wire() {
+    let hex = |packet: Packet| {
+        packet.to_ipv4().iter().map(|byte| format!("{byte:02x}")).collect::<String>()
+    };
+    let (control, tags) = (Control::Syn, (0xf2ba_75f5, 0));
+    let body = Body::Segment(Segment { control, tags, window: 1 << 17, ..Segment::default() });
+    assert_eq!(
+        hex(Packet { ports: (50_418, 7000), body, ..datagram(b"") }),
+        "4500002c00004000400626ca0a0000010a000002c4f21b58f2ba75f5000000006002ffff3ed7000001030307"
+    );
+    assert_eq!(
+        hex(Packet { ports: (4000, 7000), ..datagram(b"odd") }),
+        "4500001f00004000401126cc0a0000010a0000020fa01b58000bed786f6464"
+    );
+}
