@@ -1,139 +1,162 @@
-//! CONTRACT, to be replaced: the file system. The rest of the kernel uses exactly these items.
+//! The file system: a simulated disk at the root, with read-only views of the host and of `/proc`.
+//!
+//! Contents ([`file`]) and names ([`journal`]) each exist twice, in the cache and on the disk, with
+//! a log of the changes between the two. Programs see the cache. [`sync`] moves changes to the disk,
+//! and [`power`] decides about those that are left. `docs/linux.md` has the rules and their sources.
+
+mod data;
+mod disk;
+mod file;
+mod host;
+mod image;
+mod journal;
+mod layout;
+mod locks;
+mod mapping;
+mod names;
+mod open;
+mod path;
+mod power;
+mod proc;
+mod status;
+mod sync;
+mod tree;
+
+use std::sync::Arc;
 
 use syscalls::Errno;
 
-use crate::call::{Call, Outcome};
-use crate::clock::Nanos;
+use crate::call::Call;
 use crate::config::Config;
-use crate::descriptors::FileId;
+use crate::descriptors::{FileId, Object};
 use crate::kernel::Kernel;
-use crate::platform::{Backing, Platform};
+use crate::platform::Platform;
 use crate::process::Pid;
 
-/// Must be cheap to clone: a snapshot clones it for each run.
+pub(crate) use data::{
+    advise, copy_file_range, fallocate, ftruncate, ioctl, lseek, read, sendfile, truncate, write,
+};
+pub(crate) use layout::{export, install};
+pub(crate) use locks::{descriptor_closed, flock, lock_range};
+pub(crate) use mapping::map;
+pub(crate) use names::{
+    bind_socket, find_socket, getdents, link, mkdir, mknod, readlink, rename, symlink, unlink,
+};
+pub(crate) use open::{close, creat, memfd_create, open, open_executable};
+pub(crate) use path::{At, Directory, chdir, directory, getcwd, path_of};
+pub(crate) use power::lose_power;
+pub(crate) use status::{access, chmod, chown, stat, statfs, statx, umask, utimes, xattr};
+pub(crate) use sync::{
+    deadline, expire, fdatasync, fsync, sync, sync_all, sync_file_range, sync_mapping, syncfs,
+};
+
+use tree::Ino;
+
+const S_IFMT: u32 = 0o170_000;
+const S_IFIFO: u32 = 0o010_000;
+const S_IFCHR: u32 = 0o020_000;
+const S_IFDIR: u32 = 0o040_000;
+const S_IFREG: u32 = 0o100_000;
+const S_IFLNK: u32 = 0o120_000;
+const S_IFSOCK: u32 = 0o140_000;
+
+const O_DSYNC: u32 = 0o10_000;
+const O_DIRECT: u32 = 0o40_000;
+const O_SYNC: u32 = 0o4_000_000;
+const O_PATH: u32 = 0o10_000_000;
+
+/// A clone shares all nodes and pages with its original, until one of the two changes them.
 #[derive(Clone, Debug)]
-pub(crate) struct FileSystem;
+pub(crate) struct FileSystem {
+    tree: tree::Tree,
+    disk: disk::Disk,
+    syncs: sync::Syncs,
+    locks: locks::Locks,
+    /// The last of the nodes that every machine has from the start.
+    last_built_in: Ino,
+}
 
 impl FileSystem {
-    pub(crate) fn new(_config: &Config) -> Self {
-        Self
+    pub(crate) fn new(config: &Config) -> Self {
+        let tree = layout::tree(config);
+        Self {
+            last_built_in: tree.last(),
+            tree,
+            disk: disk::Disk::default(),
+            syncs: sync::Syncs::default(),
+            locks: locks::Locks::default(),
+        }
     }
 }
 
-/// The state of an open regular file, directory or device: node, position, ...
+/// Anything that a path or a descriptor can lead to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Node {
+    Own(Ino),
+    /// A file of the host, which has the same path here.
+    Host(Arc<str>),
+    /// A path in `/proc` or `/sys`.
+    Proc(Arc<str>),
+    /// An open file without a name, such as a pipe.
+    Unnamed(FileId),
+}
+
+/// The state of an open regular file, directory or device.
 #[derive(Clone, Debug)]
-pub(crate) struct Handle;
-
-/// A working directory. `Process::directory` holds one; `fork` clones it. It holds no reference.
-#[derive(Clone, Debug)]
-pub(crate) struct Directory;
-
-/// The directory at an absolute path, for a new job.
-pub(crate) fn directory(
-    _: &mut Kernel,
-    _: &mut dyn Platform,
-    _path: &[u8],
-) -> Result<Directory, Errno> {
-    Err(Errno::ENOSYS)
+pub(crate) struct Handle {
+    node: Node,
+    /// In bytes, or in entries of a directory.
+    position: u64,
+    /// What a file in `/proc` had when it was last read from its start.
+    text: Arc<[u8]>,
+    /// What a directory had when it was last read from its start.
+    listing: Arc<[names::Entry]>,
+    /// How many failed write-backs of the file this handle need not report any more.
+    seen_errors: u64,
+    /// Whether `linkat` may give the file its first name.
+    is_linkable: bool,
 }
 
-/// Opens an executable regular file for `execve`, relative to the caller's directory. Returns a
-/// reference to a read-only open file, which the caller releases.
-pub(crate) fn open_executable(_: &mut Call<'_>, _path: &[u8]) -> Result<FileId, Errno> {
-    Err(Errno::ENOSYS)
+/// What an operation on files needs. Unlike a [`Call`], it also exists outside of programs.
+#[derive(Debug)]
+struct Vfs<'a> {
+    kernel: &'a mut Kernel,
+    platform: &'a mut dyn Platform,
+    /// The process and the thread that `/proc/self` and `/proc/thread-self` name.
+    caller: Option<(Pid, Pid)>,
 }
 
-/// The absolute path of an open node, without symbolic links.
-pub(crate) fn path_of(_: &Kernel, _: FileId) -> String {
-    String::new()
+impl<'a> Vfs<'a> {
+    fn new(kernel: &'a mut Kernel, platform: &'a mut dyn Platform) -> Self {
+        Self { kernel, platform, caller: None }
+    }
+
+    fn of(call: &'a mut Call<'_>) -> Self {
+        Self { kernel: call.kernel, platform: call.platform, caller: Some((call.pid, call.tid)) }
+    }
+
+    const fn tree(&mut self) -> &mut tree::Tree {
+        &mut self.kernel.fs.tree
+    }
 }
 
-pub(crate) fn read(
-    _: &mut Call<'_>,
-    _: FileId,
-    _size: usize,
-    _offset: Option<u64>,
-) -> Outcome<Vec<u8>> {
-    Err(Errno::ENOSYS.into())
-}
-pub(crate) fn write(_: &mut Call<'_>, _: FileId, _: &[u8], _offset: Option<u64>) -> Outcome {
-    Err(Errno::ENOSYS.into())
-}
-pub(crate) fn ioctl(_: &mut Call<'_>, _: FileId, _request: u32, _argument: u64) -> Outcome {
-    Err(Errno::ENOSYS.into())
+fn handle(kernel: &mut Kernel, id: FileId) -> Option<&mut Handle> {
+    if let Object::Node(handle) = &mut kernel.files[id].object { Some(handle) } else { None }
 }
 
-/// `F_GETLK`, `F_SETLK`, `F_SETLKW` and their `F_OFD_` forms.
-pub(crate) fn lock_range(_: &mut Call<'_>, _: FileId, _command: u32, _argument: u64) -> Outcome {
-    Err(Errno::ENOSYS.into())
+fn node_of(kernel: &Kernel, id: FileId) -> Node {
+    let Object::Node(handle) = &kernel.files[id].object else { return Node::Unnamed(id) };
+    handle.node.clone()
 }
 
-/// A process closes one descriptor of any kind of file, which drops its POSIX locks on the node.
-pub(crate) fn descriptor_closed(_: &mut Kernel, _: Pid, _: FileId) {}
-
-/// The last reference is gone. Each mapping holds a reference too.
-pub(crate) fn close(_: &mut Kernel, _: &mut dyn Platform, _: FileId, _: &Handle) {}
-
-/// The bytes of an open node from `offset` on, for `mmap`. The caller has checked the access mode,
-/// and keeps a reference while the mapping exists. `may_write` is true for a shared mapping of a
-/// file that is open for writing and has `PROT_WRITE`; `mprotect` calls this again if it adds that.
-/// `/dev/zero` gives `Backing::Anonymous`.
-pub(crate) fn map(
-    _: &mut Call<'_>,
-    _: FileId,
-    _offset: u64,
-    _may_write: bool,
-) -> Result<Backing, Errno> {
-    Err(Errno::ENOSYS)
+/// The open file behind a descriptor, unless it has `O_PATH`.
+fn usable(call: &mut Call<'_>, descriptor: u64) -> Result<FileId, Errno> {
+    let id = call.file_id(descriptor)?;
+    if call.kernel.files[id].flags & O_PATH == 0 { Ok(id) } else { Err(Errno::EBADF) }
 }
 
-/// `msync(MS_SYNC)` of a shared mapping of this range of the file. It may block, like `fdatasync`.
-pub(crate) fn sync_mapping(_: &mut Call<'_>, _: FileId, _range: std::ops::Range<u64>) -> Outcome {
-    Err(Errno::ENOSYS.into())
-}
-
-/// Makes the node of a Unix socket for `bind`, and returns a number that identifies it.
-pub(crate) fn bind_socket(_: &mut Call<'_>, _path: &[u8]) -> Result<u64, Errno> {
-    Err(Errno::ENOSYS)
-}
-
-/// The number of the socket's node at a path, for `connect`.
-pub(crate) fn find_socket(_: &mut Call<'_>, _path: &[u8]) -> Result<u64, Errno> {
-    Err(Errno::ENOSYS)
-}
-
-/// When `expire` has work, such as a write-back.
-pub(crate) fn deadline(_: &Kernel) -> Option<Nanos> {
-    None
-}
-pub(crate) fn expire(_: &mut Kernel, _: &mut dyn Platform) {}
-
-/// All address spaces have just been destroyed, and no file was closed. Afterwards the caller
-/// forgets all open files and processes, and clears all shared memory. Returns what was lost, in
-/// phrases for a report.
-pub(crate) fn lose_power(
-    _: &mut Kernel,
-    _: &mut dyn Platform,
-    _seed: crate::random::Seed,
-) -> Vec<String> {
-    Vec::new()
-}
-
-/// Makes everything durable, as `sync` does.
-pub(crate) fn sync_all(_: &mut Kernel, _: &mut dyn Platform) {}
-
-/// Creates a durable file and its parents. Without contents, it is a directory.
-pub(crate) fn install(
-    _: &mut Kernel,
-    _: &mut dyn Platform,
-    _path: &str,
-    _contents: Option<&[u8]>,
-    _mode: u32,
-) -> Result<(), Errno> {
-    Err(Errno::ENOSYS)
-}
-
-/// The paths and the contents of all regular files that programs or `install` have made.
-pub(crate) fn export(_: &mut Kernel, _: &mut dyn Platform) -> Vec<(String, Vec<u8>)> {
-    Vec::new()
+/// Whether this is `/dev/assertions`, which the SDKs of Antithesis treat as a regular file.
+fn is_assertions(kernel: &Kernel, id: FileId) -> bool {
+    use crate::{console::Console, event::Stream};
+    matches!(kernel.files[id].object, Object::Console(Console::Output(_, Stream::Assertions)))
 }

@@ -9,6 +9,7 @@ use syscalls::Errno;
 use syscalls::x86_64::Sysno;
 
 use crate::call::{Buffers, Call, Outcome};
+use crate::fs::{self, At};
 use crate::{descriptors, io};
 
 /// Serves one attempt of a call.
@@ -96,8 +97,103 @@ fn sockets(call: &mut Call<'_>) -> Outcome {
     }
 }
 
+/// The calls that work on the contents of files.
 fn files(call: &mut Call<'_>) -> Outcome {
+    let [a, b, c, d, ..] = call.args;
     match call.number {
+        Sysno::open => fs::open(call, At::path(a), b as u32, c as u32),
+        Sysno::openat => fs::open(call, At::new(a, b), c as u32, d as u32),
+        Sysno::creat => fs::creat(call, At::path(a), b as u32),
+        Sysno::memfd_create => fs::memfd_create(call, a, b as u32),
+        Sysno::preadv2 | Sysno::pwritev2 if call.args[5] as u32 > 0x1f => {
+            Err(Errno::EOPNOTSUPP.into())
+        }
+        Sysno::preadv2 | Sysno::pwritev2 => {
+            let transfer = if call.number == Sysno::preadv2 { io::read } else { io::write };
+            let buffers = call.read_buffers(b, c)?;
+            transfer(call, a, &buffers, (d != u64::MAX).then_some(d))
+        }
+        Sysno::lseek => fs::lseek(call, a, b as i64, c as u32),
+        Sysno::truncate => fs::truncate(call, At::path(a), b),
+        Sysno::ftruncate => fs::ftruncate(call, a, b),
+        Sysno::fallocate => fs::fallocate(call, a, b as u32, c, d),
+        Sysno::fadvise64 => fs::advise(call, a, d as u32),
+        Sysno::readahead => fs::advise(call, a, 3 /* POSIX_FADV_WILLNEED */),
+        Sysno::sendfile => fs::sendfile(call, a, b, c, d),
+        Sysno::copy_file_range => fs::copy_file_range(call),
+        Sysno::flock => fs::flock(call, a, b as u32),
+        Sysno::fsync => fs::fsync(call, a),
+        Sysno::fdatasync => fs::fdatasync(call, a),
+        Sysno::sync => fs::sync(call),
+        Sysno::syncfs => fs::syncfs(call, a),
+        Sysno::sync_file_range => fs::sync_file_range(call, a),
+        _ => names(call),
+    }
+}
+
+fn names(call: &mut Call<'_>) -> Outcome {
+    let [a, b, c, d, e, _] = call.args;
+    match call.number {
+        Sysno::mkdir => fs::mkdir(call, At::path(a), b as u32),
+        Sysno::mkdirat => fs::mkdir(call, At::new(a, b), c as u32),
+        Sysno::mknod => fs::mknod(call, At::path(a), b as u32),
+        Sysno::mknodat => fs::mknod(call, At::new(a, b), c as u32),
+        Sysno::symlink => fs::symlink(call, a, At::path(b)),
+        Sysno::symlinkat => fs::symlink(call, a, At::new(b, c)),
+        Sysno::link => fs::link(call, At::path(a), At::path(b), 0),
+        Sysno::linkat => fs::link(call, At::new(a, b), At::new(c, d), e),
+        Sysno::unlink => fs::unlink(call, At::path(a), 0),
+        Sysno::rmdir => fs::unlink(call, At::path(a), 0x200 /* AT_REMOVEDIR */),
+        Sysno::unlinkat => fs::unlink(call, At::new(a, b), c as u32),
+        Sysno::rename => fs::rename(call, At::path(a), At::path(b), 0),
+        Sysno::renameat => fs::rename(call, At::new(a, b), At::new(c, d), 0),
+        Sysno::renameat2 => fs::rename(call, At::new(a, b), At::new(c, d), e as u32),
+        Sysno::readlink => fs::readlink(call, At::path(a), b, c),
+        Sysno::readlinkat => fs::readlink(call, At::new(a, b), c, d),
+        Sysno::getdents64 => fs::getdents(call, a, b, c as u32),
+        Sysno::chdir => fs::chdir(call, At::path(a)),
+        Sysno::fchdir => fs::chdir(call, At::descriptor(a)),
+        Sysno::getcwd => fs::getcwd(call, a, b),
+        _ => attributes(call),
+    }
+}
+
+fn attributes(call: &mut Call<'_>) -> Outcome {
+    let [a, b, c, d, e, _] = call.args;
+    let (path, link, descriptor) = (At::path(a), At::path(a).no_follow(), At::descriptor(a));
+    match call.number {
+        Sysno::stat => fs::stat(call, path, b),
+        Sysno::lstat => fs::stat(call, link, b),
+        Sysno::fstat => fs::stat(call, descriptor, b),
+        Sysno::newfstatat => fs::stat(call, At::new(a, b).with(d), c),
+        Sysno::statx => fs::statx(call, At::new(a, b).with(c), e),
+        Sysno::statfs => fs::statfs(call, path, b),
+        Sysno::fstatfs => fs::statfs(call, descriptor, b),
+        Sysno::access => fs::access(call, path, b as u32),
+        Sysno::faccessat => fs::access(call, At::new(a, b), c as u32),
+        Sysno::faccessat2 => fs::access(call, At::new(a, b).with(d), c as u32),
+        Sysno::umask => Ok(fs::umask(call, a as u32)),
+        Sysno::chmod => fs::chmod(call, path, b as u32),
+        Sysno::fchmod => fs::chmod(call, descriptor, b as u32),
+        Sysno::fchmodat => fs::chmod(call, At::new(a, b), c as u32),
+        Sysno::fchmodat2 => fs::chmod(call, At::new(a, b).with(d), c as u32),
+        Sysno::chown => fs::chown(call, path, b as u32, c as u32),
+        Sysno::lchown => fs::chown(call, link, b as u32, c as u32),
+        Sysno::fchown => fs::chown(call, descriptor, b as u32, c as u32),
+        Sysno::fchownat => fs::chown(call, At::new(a, b).with(e), c as u32, d as u32),
+        Sysno::utime | Sysno::utimes => fs::utimes(call, path, b),
+        Sysno::utimensat | Sysno::futimesat if b == 0 => fs::utimes(call, descriptor, c),
+        Sysno::futimesat => fs::utimes(call, At::new(a, b), c),
+        Sysno::utimensat => fs::utimes(call, At::new(a, b).with(d), c),
+        Sysno::getxattr | Sysno::removexattr => fs::xattr(call, path, Err(Errno::ENODATA)),
+        Sysno::lgetxattr | Sysno::lremovexattr => fs::xattr(call, link, Err(Errno::ENODATA)),
+        Sysno::fgetxattr | Sysno::fremovexattr => fs::xattr(call, descriptor, Err(Errno::ENODATA)),
+        Sysno::setxattr => fs::xattr(call, path, Err(Errno::EOPNOTSUPP)),
+        Sysno::lsetxattr => fs::xattr(call, link, Err(Errno::EOPNOTSUPP)),
+        Sysno::fsetxattr => fs::xattr(call, descriptor, Err(Errno::EOPNOTSUPP)),
+        Sysno::listxattr => fs::xattr(call, path, Ok(0)),
+        Sysno::llistxattr => fs::xattr(call, link, Ok(0)),
+        Sysno::flistxattr => fs::xattr(call, descriptor, Ok(0)),
         _ => processes(call),
     }
 }

@@ -1,0 +1,319 @@
+//! The calls that read and change the bytes of files.
+
+use syscalls::Errno;
+use syscalls::x86_64::Sysno;
+
+use super::file::{Change, Edit, SIZE_MAX};
+use super::image::SECTOR;
+use super::path::{At, WRITE};
+use super::sync::{self, Scope};
+use super::tree::{Device, Ino, Kind, Volume};
+use super::{Node, O_DIRECT, O_DSYNC, O_PATH, O_SYNC, S_IFDIR, S_IFMT, S_IFREG, Vfs};
+use super::{handle, host, is_assertions, mapping, node_of, usable};
+use crate::abi::{O_APPEND, PAGE};
+use crate::call::{Call, OnSignal, Outcome, Stop};
+use crate::descriptors::FileId;
+use crate::io;
+use crate::kernel::Kernel;
+
+/// Changes the cache of a file, and notes that the disk lacks the change.
+pub(super) fn record(kernel: &mut Kernel, ino: Ino, call: Sysno, edit: Edit) {
+    let tree = &mut kernel.fs.tree;
+    tree[ino].touch(kernel.clocks.realtime);
+    tree.update(ino, |file| file.apply(&edit));
+    if tree[ino].volume == Volume::Disk {
+        tree.sequence += 1;
+        let sequence = tree.sequence;
+        tree.update(ino, |file| file.log(Change { sequence, call, edit }));
+        sync::dirtied(kernel, ino);
+    }
+}
+
+fn change(call: &mut Call<'_>, ino: Ino, edit: Edit) {
+    Vfs::of(call).mirror(ino, &edit);
+    record(call.kernel, ino, call.number, edit);
+}
+
+fn position(kernel: &mut Kernel, id: FileId) -> &mut u64 {
+    &mut handle(kernel, id).expect("the file is a node").position
+}
+
+/// ext4 and xfs refuse direct I/O unless its offset, its length and its buffer are aligned.
+fn check_direct(call: &Call<'_>, id: FileId, ino: Ino, at: u64, size: usize) -> Result<(), Errno> {
+    let plain = [Sysno::read, Sysno::write, Sysno::pread64, Sysno::pwrite64];
+    let address = if plain.contains(&call.number) { call.args[1] } else { 0 };
+    let is_direct = call.kernel.files[id].flags & O_DIRECT != 0
+        && call.kernel.fs.tree[ino].volume == Volume::Disk;
+    let is_aligned = (at | size as u64 | address).is_multiple_of(SECTOR);
+    if is_direct && !is_aligned { Err(Errno::EINVAL) } else { Ok(()) }
+}
+
+pub(crate) fn read(
+    call: &mut Call<'_>,
+    id: FileId,
+    size: usize,
+    offset: Option<u64>,
+) -> Outcome<Vec<u8>> {
+    let (node, start) = (node_of(call.kernel, id), *position(call.kernel, id));
+    let start = offset.unwrap_or(start);
+    if call.kernel.files[id].flags & O_PATH != 0 {
+        return Err(Errno::EBADF.into());
+    } else if Vfs::of(call).is_directory(&node) {
+        return Err(Errno::EISDIR.into());
+    }
+    let bytes = match node {
+        Node::Own(ino) => match &call.kernel.fs.tree[ino].kind {
+            Kind::File(file) => {
+                let range = file.cache.clip(start, size as u64);
+                if !range.is_empty() {
+                    check_direct(call, id, ino, start, size)?;
+                    super::disk::check_read(call.kernel, ino, &range)?;
+                }
+                mapping::read(call.platform, call.kernel.fs.tree.file(ino), range)
+            }
+            Kind::Device(Device::Zero | Device::Full) => return Ok(vec![0; size]),
+            Kind::Device(Device::Random | Device::Urandom) => return Ok(call.entropy(size)),
+            Kind::Device(Device::Null | Device::Assertions) => Vec::new(),
+            Kind::Directory(_) | Kind::Link(_) | Kind::Fifo | Kind::Socket | Kind::Mount(_) => {
+                return Err(Errno::EBADF.into());
+            }
+        },
+        Node::Host(path) => host::read(call.platform, &path, start, size)?,
+        Node::Proc(path) => {
+            let mut text = handle(call.kernel, id).expect("the file is a node").text.clone();
+            if start == 0 || text.is_empty() {
+                text = Vfs::of(call).proc_text(&path).ok_or(Errno::ESRCH)?.into();
+            }
+            let bytes = text.iter().skip(start as usize).take(size).copied().collect();
+            handle(call.kernel, id).expect("the file is a node").text = text;
+            bytes
+        }
+        Node::Unnamed(_) => unreachable!("the file is a node"),
+    };
+    if offset.is_none() {
+        *position(call.kernel, id) += bytes.len() as u64;
+    }
+    Ok(bytes)
+}
+
+/// The flags of an open file, with those that `pwritev2` adds for one call.
+fn write_flags(call: &Call<'_>, id: FileId) -> u32 {
+    let extra = if call.number == Sysno::pwritev2 { call.args[5] } else { 0 };
+    let added = [(2, O_DSYNC), (4, O_SYNC | O_DSYNC), (0x10, O_APPEND)];
+    let added = added.into_iter().filter(|(bit, _)| extra & bit != 0);
+    added.fold(call.kernel.files[id].flags, |flags, (_, flag)| flags | flag)
+}
+
+pub(crate) fn write(call: &mut Call<'_>, id: FileId, bytes: &[u8], offset: Option<u64>) -> Outcome {
+    let Node::Own(ino) = node_of(call.kernel, id) else { return Err(Errno::EBADF.into()) };
+    let flags = write_flags(call, id);
+    let scope = if flags & O_SYNC == 0 { Scope::Data(id) } else { Scope::Node(id) };
+    if let Some(count) = sync::written(call) {
+        return sync::wait(call, scope, count);
+    }
+    let current = *position(call.kernel, id);
+    let inode = &call.kernel.fs.tree[ino];
+    let Some(file) = inode.file().filter(|_| !bytes.is_empty()) else {
+        let is_full = matches!(inode.kind, Kind::Device(Device::Full));
+        return if is_full { Err(Errno::ENOSPC.into()) } else { Ok(bytes.len() as u64) };
+    };
+    let start = if flags & O_APPEND == 0 { offset.unwrap_or(current) } else { file.cache.size };
+    check_direct(call, id, ino, start, bytes.len())?;
+    if start >= SIZE_MAX {
+        return Err(Errno::EFBIG.into());
+    }
+    let end = SIZE_MAX.min(start + bytes.len() as u64);
+    let first_without_room = file.holes(&(start..end)).nth(call.kernel.fs.room(ino) as usize);
+    let count = first_without_room.map_or(end, |page| page * PAGE).saturating_sub(start);
+    if count == 0 {
+        return Err(Errno::ENOSPC.into());
+    }
+    change(call, ino, Edit::Write(start, bytes[..count as usize].into()));
+    if offset.is_none() {
+        *position(call.kernel, id) = start + count;
+    }
+    if flags & O_DSYNC == 0 { Ok(count) } else { sync::wait(call, scope, count) }
+}
+
+pub(crate) fn lseek(call: &mut Call<'_>, descriptor: u64, offset: i64, whence: u32) -> Outcome {
+    let id = usable(call, descriptor)?;
+    let (node, tree) = (node_of(call.kernel, id), &call.kernel.fs.tree);
+    let file = tree.regular(&node).map(|ino| tree.file(ino));
+    let size = match &node {
+        Node::Own(ino) if matches!(tree[*ino].kind, Kind::Device(_)) => return Ok(0),
+        Node::Own(_) | Node::Proc(_) => file.map_or(0, |file| file.cache.size),
+        Node::Host(path) => host::size(call.platform, path),
+        Node::Unnamed(_) if is_assertions(call.kernel, id) => return Ok(0),
+        Node::Unnamed(_) => return Err(Errno::ESPIPE.into()),
+    };
+    // Only the cache knows holes, and a writable mapping may have filled them.
+    let file = file.filter(|file| file.mirror.is_none_or(|mirror| !mirror.is_writable));
+    let (start, pages) = (offset as u64, file.map(|file| &file.cache.pages));
+    let target = match whence {
+        0 /* SEEK_SET */ => Some(start),
+        1 /* SEEK_CUR */ => position(call.kernel, id).checked_add_signed(offset),
+        2 /* SEEK_END */ => size.checked_add_signed(offset),
+        3 | 4 if start >= size => return Err(Errno::ENXIO.into()),
+        3 /* SEEK_DATA */ => {
+            let next = pages.map_or(Some(&0), |it| it.range(start / PAGE..).map(|it| it.0).next());
+            Some(start.max(next.ok_or(Errno::ENXIO)? * PAGE))
+        }
+        4 /* SEEK_HOLE */ => {
+            let hole = pages.and_then(|it| (start / PAGE..).find(|page| !it.contains_key(page)));
+            Some(hole.map_or(size, |page| (page * PAGE).clamp(start, size)))
+        }
+        _ => None,
+    };
+    let target = target.filter(|target| *target as i64 >= 0).ok_or(Errno::EINVAL)?;
+    *position(call.kernel, id) = target;
+    Ok(target)
+}
+
+pub(super) fn resize(call: &mut Call<'_>, ino: Ino, size: u64) -> Outcome {
+    match size.cmp(&call.kernel.fs.tree.file(ino).cache.size) {
+        _ if (size as i64) < 0 => return Err(Errno::EINVAL.into()),
+        _ if size > SIZE_MAX => return Err(Errno::EFBIG.into()),
+        std::cmp::Ordering::Less => change(call, ino, Edit::Shrink(size)),
+        std::cmp::Ordering::Equal => call.kernel.fs.tree[ino].touch(call.kernel.clocks.realtime),
+        std::cmp::Ordering::Greater => change(call, ino, Edit::Grow(size)),
+    }
+    Ok(0)
+}
+
+pub(crate) fn truncate(call: &mut Call<'_>, at: At, size: u64) -> Outcome {
+    let node = at.node(call)?;
+    let mut vfs = Vfs::of(call);
+    match vfs.mode(&node)? & S_IFMT {
+        S_IFREG => vfs.check_access(&node, WRITE)?,
+        S_IFDIR => return Err(Errno::EISDIR.into()),
+        _ => return Err(Errno::EINVAL.into()),
+    }
+    let ino = vfs.changeable(&node)?;
+    resize(call, ino, size)
+}
+
+pub(crate) fn ftruncate(call: &mut Call<'_>, descriptor: u64, size: u64) -> Outcome {
+    let id = usable(call, descriptor)?;
+    match call.kernel.fs.tree.regular(&node_of(call.kernel, id)) {
+        Some(ino) if call.kernel.files[id].is_writable() => resize(call, ino, size),
+        None if is_assertions(call.kernel, id) => Ok(0),
+        _ => Err(Errno::EINVAL.into()),
+    }
+}
+
+pub(crate) fn fallocate(call: &mut Call<'_>, fd: u64, mode: u32, start: u64, size: u64) -> Outcome {
+    const KEEP_SIZE: u32 = 1;
+    const PUNCH_HOLE: u32 = 2;
+    const ZERO_RANGE: u32 = 0x10;
+    let id = usable(call, fd)?;
+    let (node, action) = (node_of(call.kernel, id), mode & !KEEP_SIZE);
+    let ino = match call.kernel.fs.tree.regular(&node) {
+        _ if (start as i64) < 0 || size as i64 <= 0 => Err(Errno::EINVAL),
+        _ if mode == PUNCH_HOLE => Err(Errno::EOPNOTSUPP),
+        _ if ![0, PUNCH_HOLE, ZERO_RANGE].contains(&action) => {
+            return Err(call.unsupported(format_args!("{mode:#x}"), Errno::EOPNOTSUPP));
+        }
+        _ if !call.kernel.files[id].is_writable() => Err(Errno::EBADF),
+        None if matches!(node, Node::Unnamed(_)) => Err(Errno::ESPIPE),
+        None => Err(Errno::ENODEV),
+        Some(_) if start + size > SIZE_MAX => Err(Errno::EFBIG),
+        Some(ino) => Ok(ino),
+    }?;
+    let (end, fs) = (start + size, &mut call.kernel.fs);
+    let (file, pages) = (fs.tree.file(ino), end.div_ceil(PAGE));
+    let (old, zeroed) = (file.cache.size, file.cache.clip(start, size));
+    if action != PUNCH_HOLE && pages > file.reserved {
+        let present = file.cache.pages.range(file.reserved..pages).count() as u64;
+        if pages - file.reserved - present > fs.room(ino) {
+            return Err(Errno::ENOSPC.into());
+        }
+        fs.tree.update(ino, |file| {
+            file.reserved = pages;
+            file.count_blocks();
+        });
+    }
+    if action != 0 && !zeroed.is_empty() {
+        change(call, ino, Edit::Zero(zeroed));
+    }
+    if mode & KEEP_SIZE == 0 && end > old {
+        change(call, ino, Edit::Grow(end));
+    }
+    Ok(0)
+}
+
+/// Of all advice, only that to drop the cache has an effect that a program can see.
+pub(crate) fn advise(call: &mut Call<'_>, descriptor: u64, advice: u32) -> Outcome {
+    const DONTNEED: u32 = 4;
+    let id = usable(call, descriptor)?;
+    let node = node_of(call.kernel, id);
+    match call.kernel.fs.tree.regular(&node) {
+        None if matches!(node, Node::Unnamed(_)) => return Err(Errno::ESPIPE.into()),
+        _ if advice > 5 => return Err(Errno::EINVAL.into()),
+        Some(ino) if advice == DONTNEED => {
+            call.kernel.fs.tree.update(ino, super::file::File::evict);
+        }
+        _ => {}
+    }
+    Ok(0)
+}
+
+pub(crate) fn ioctl(call: &mut Call<'_>, id: FileId, request: u32, argument: u64) -> Outcome {
+    let node = node_of(call.kernel, id);
+    let size = match (request, &node, call.kernel.fs.tree.regular(&node)) {
+        (0x541b /* FIONREAD */, _, Some(ino)) => call.kernel.fs.tree.file(ino).cache.size,
+        (0x541b, Node::Host(path), _) => host::size(call.platform, path),
+        (0x4004_9409 /* FICLONE */, ..) => return Err(Errno::EOPNOTSUPP.into()),
+        _ => return Err(Errno::ENOTTY.into()),
+    };
+    let left = size.wrapping_sub(*position(call.kernel, id)) as u32;
+    call.write(argument, &left.to_le_bytes())?;
+    Ok(0)
+}
+
+/// One end of a copy: an open file, and the address of an offset or null for its position.
+type End = (FileId, u64);
+
+fn copy(call: &mut Call<'_>, from: End, to: End, size: u64) -> Outcome {
+    let mut offset = |address| (address != 0).then(|| call.read_u64(address)).transpose();
+    let (source, target) = (offset(from.1)?, offset(to.1)?);
+    if [source, target].into_iter().flatten().any(|offset| (offset as i64) < 0) {
+        return Err(Errno::EINVAL.into());
+    }
+    let start = source.unwrap_or_else(|| *position(call.kernel, from.0));
+    let bytes = io::take(call, from.0, size as usize, Some(start))?;
+    let count = match io::give(call, to.0, &bytes, target) {
+        Err(Stop::Blocked { on_signal: OnSignal::Return(count @ 1..), .. }) => count,
+        outcome => outcome?,
+    };
+    call.write_optional(to.1, &(target.unwrap_or(0) + count).to_le_bytes())?;
+    call.write_optional(from.1, &(start + count).to_le_bytes())?;
+    if source.is_none() {
+        *position(call.kernel, from.0) = start + count;
+    }
+    Ok(count)
+}
+
+fn is_regular(call: &mut Call<'_>, id: FileId) -> bool {
+    let node = node_of(call.kernel, id);
+    Vfs::of(call).mode(&node).is_ok_and(|mode| mode & S_IFMT == S_IFREG)
+}
+
+pub(crate) fn sendfile(call: &mut Call<'_>, to: u64, from: u64, offset: u64, size: u64) -> Outcome {
+    let (from, to) = (usable(call, from)?, usable(call, to)?);
+    if !is_regular(call, from) || call.kernel.files[to].flags & O_APPEND != 0 {
+        return Err(Errno::EINVAL.into());
+    }
+    let limit = if is_regular(call, to) { 1 << 26 } else { 1 << 20 };
+    copy(call, (from, offset), (to, 0), size.min(limit))
+}
+
+pub(crate) fn copy_file_range(call: &mut Call<'_>) -> Outcome {
+    let [from, source, to, target, size, flags] = call.args;
+    let (from, to) = (usable(call, from)?, usable(call, to)?);
+    if flags as u32 != 0 || !is_regular(call, from) || !is_regular(call, to) {
+        return Err(Errno::EINVAL.into());
+    } else if call.kernel.files[to].flags & O_APPEND != 0 {
+        return Err(Errno::EBADF.into());
+    }
+    copy(call, (from, source), (to, target), size.min(1 << 26))
+}

@@ -1,0 +1,198 @@
+//! A regular file: its bytes in the cache, its bytes on the disk, and the changes between the two.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::sync::Arc;
+
+use syscalls::x86_64::Sysno;
+
+use super::image::{Image, pages};
+use crate::abi::PAGE;
+use crate::kernel::REGION_SIZE;
+
+/// The largest size of a file.
+pub(super) const SIZE_MAX: u64 = REGION_SIZE;
+
+#[derive(Clone, Debug)]
+pub(super) enum Edit {
+    /// Bytes at an offset.
+    Write(u64, Arc<[u8]>),
+    /// A hole.
+    Zero(Range<u64>),
+    /// A smaller size.
+    Shrink(u64),
+    /// A larger size.
+    Grow(u64),
+}
+
+impl Edit {
+    /// The bytes that it sets.
+    pub(super) fn range(&self) -> Range<u64> {
+        match self {
+            Self::Write(offset, bytes) => *offset..offset + bytes.len() as u64,
+            Self::Zero(range) => range.clone(),
+            Self::Shrink(size) => *size..SIZE_MAX,
+            Self::Grow(size) => *size..*size,
+        }
+    }
+
+    pub(super) fn apply(&self, image: &mut Image) {
+        match self {
+            Self::Write(offset, bytes) => image.write(*offset, bytes),
+            Self::Zero(_) | Self::Shrink(_) | Self::Grow(_) => image.zero(&self.range()),
+        }
+        image.size = self.size_after(image.size);
+    }
+
+    pub(super) fn size_after(&self, before: u64) -> u64 {
+        match self {
+            Self::Write(..) => before.max(self.range().end),
+            Self::Zero(_) => before,
+            Self::Shrink(size) | Self::Grow(size) => *size,
+        }
+    }
+
+    /// About the bytes of the simulator's memory that it occupies.
+    fn weight(&self) -> u64 {
+        64 + if let Self::Write(_, bytes) = self { bytes.len() as u64 } else { 0 }
+    }
+}
+
+/// An edit that is not yet known to be on the disk.
+#[derive(Clone, Debug)]
+pub(super) struct Change {
+    /// Its place among all changes of the machine's contents and names.
+    pub(super) sequence: u64,
+    pub(super) call: Sysno,
+    pub(super) edit: Edit,
+}
+
+/// The copy of a mapped file in shared memory.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Mirror {
+    pub(super) region: u64,
+    /// Whether programs can write to it. Then it may be newer than the cache.
+    pub(super) is_writable: bool,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct File {
+    pub(super) cache: Image,
+    pub(super) disk: Image,
+    pub(super) changes: Vec<Change>,
+    /// The sum of the weights of `changes`.
+    pub(super) weight: u64,
+    /// Pages that the cache takes for clean, although the disk has other bytes.
+    pub(super) stale: BTreeSet<u64>,
+    pub(super) mirror: Option<Mirror>,
+    /// The number of pages at the start of the file that `fallocate` has reserved.
+    pub(super) reserved: u64,
+    /// The number of pages that the file occupies.
+    pub(super) blocks: u64,
+    /// Counts failed write-backs, like Linux's `errseq_t`.
+    pub(super) errors: u64,
+    /// How many of them a call has reported.
+    pub(super) reported_errors: u64,
+}
+
+impl File {
+    /// A file whose contents are on the disk.
+    pub(super) fn with(contents: &[u8]) -> Self {
+        let mut image = Image { size: contents.len() as u64, ..Image::default() };
+        image.write(0, contents);
+        Self::recovered(image)
+    }
+
+    pub(super) fn recovered(disk: Image) -> Self {
+        Self { blocks: disk.pages.len() as u64, cache: disk.clone(), disk, ..Self::default() }
+    }
+
+    /// The pages of a range that occupy no space yet.
+    pub(super) fn holes(&self, range: &Range<u64>) -> impl Iterator<Item = u64> {
+        pages(range).filter(|page| *page >= self.reserved && !self.cache.pages.contains_key(page))
+    }
+
+    pub(super) fn count_blocks(&mut self) {
+        self.blocks = self.reserved + self.cache.pages.range(self.reserved..).count() as u64;
+    }
+
+    /// Changes the cache.
+    pub(super) fn apply(&mut self, edit: &Edit) {
+        match edit {
+            Edit::Write(..) => self.blocks += self.holes(&edit.range()).count() as u64,
+            Edit::Shrink(size) => self.reserved = self.reserved.min(size.div_ceil(PAGE)),
+            Edit::Zero(_) | Edit::Grow(_) => {}
+        }
+        edit.apply(&mut self.cache);
+        if matches!(edit, Edit::Shrink(_) | Edit::Zero(_)) {
+            self.count_blocks();
+        }
+    }
+
+    pub(super) fn log(&mut self, change: Change) {
+        self.weight += change.edit.weight();
+        self.changes.push(change);
+    }
+
+    /// Removes the changes up to a sequence number from the log.
+    fn take(&mut self, sequence: u64) -> Vec<Change> {
+        let count = self.changes.partition_point(|change| change.sequence <= sequence);
+        let taken: Vec<_> = self.changes.drain(..count).collect();
+        self.weight -= taken.iter().map(|change| change.edit.weight()).sum::<u64>();
+        taken
+    }
+
+    /// Writes the changes up to a sequence number to the disk.
+    pub(super) fn write_back(&mut self, sequence: u64) {
+        for Change { edit, .. } in self.take(sequence) {
+            if self.changes.is_empty() && matches!(edit, Edit::Write(..)) {
+                for page in pages(&edit.range()) {
+                    self.disk.share(&self.cache, page);
+                    self.stale.remove(&page);
+                }
+                self.disk.size = edit.size_after(self.disk.size);
+            } else {
+                edit.apply(&mut self.disk);
+            }
+        }
+    }
+
+    /// As [`Self::write_back`], but only the sectors that `lands` accepts are written. Like Linux,
+    /// this marks all pages as clean, and never tries again.
+    pub(super) fn fail_write_back(&mut self, sequence: u64, lands: impl Fn(u64) -> bool) {
+        use super::image::{SECTOR, pieces, within};
+        self.errors += 1;
+        for Change { edit, .. } in self.take(sequence) {
+            let Edit::Write(offset, bytes) = &edit else {
+                edit.apply(&mut self.disk);
+                continue;
+            };
+            for piece in pieces(edit.range(), SECTOR).filter(|piece| lands(piece.start / SECTOR)) {
+                self.disk.write(piece.start, &bytes[within(&piece, *offset)]);
+            }
+            self.stale.extend(pages(&edit.range()));
+            self.disk.size = edit.size_after(self.disk.size);
+        }
+    }
+
+    pub(super) fn is_dirty(&self, range: &Range<u64>) -> bool {
+        let wanted = pages(range);
+        let overlaps = |pages: Range<u64>| pages.start < wanted.end && wanted.start < pages.end;
+        self.changes.iter().any(|change| overlaps(pages(&change.edit.range())))
+    }
+
+    /// Drops the clean pages from the cache, so that programs see what the disk has. The pages of a
+    /// mapped file stay.
+    pub(super) fn evict(&mut self) {
+        if self.mirror.is_some() {
+            return;
+        }
+        for page in std::mem::take(&mut self.stale) {
+            if self.is_dirty(&(page * PAGE..(page + 1) * PAGE)) {
+                self.stale.insert(page);
+            } else {
+                self.cache.share(&self.disk, page);
+            }
+        }
+    }
+}

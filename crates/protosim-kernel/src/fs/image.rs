@@ -1,0 +1,83 @@
+//! The bytes of a file, as sparse pages that clones share.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use crate::abi::PAGE;
+
+/// The unit that a disk writes atomically.
+pub(super) const SECTOR: u64 = 512;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Image {
+    pub(super) size: u64,
+    /// By their numbers. A missing page has zeros, and so has the rest of the last one.
+    pub(super) pages: BTreeMap<u64, Arc<[u8; PAGE as usize]>>,
+}
+
+/// The numbers of the pages that a range of bytes touches.
+pub(super) fn pages(range: &Range<u64>) -> Range<u64> {
+    if range.is_empty() { 0..0 } else { range.start / PAGE..range.end.div_ceil(PAGE) }
+}
+
+/// Splits a range at the multiples of `unit`.
+pub(super) fn pieces(range: Range<u64>, unit: u64) -> impl Iterator<Item = Range<u64>> {
+    let units = if range.is_empty() { 0..0 } else { range.start / unit..range.end.div_ceil(unit) };
+    units.map(move |index| range.start.max(index * unit)..range.end.min((index + 1) * unit))
+}
+
+/// The indices of `range` in a slice that begins at the offset `start`.
+pub(super) const fn within(range: &Range<u64>, start: u64) -> Range<usize> {
+    (range.start - start) as usize..(range.end - start) as usize
+}
+
+impl Image {
+    /// The part of `length` bytes from `offset` on that lies in the file.
+    pub(super) fn clip(&self, offset: u64, length: u64) -> Range<u64> {
+        offset.min(self.size)..offset.saturating_add(length).min(self.size)
+    }
+
+    pub(super) fn read(&self, range: Range<u64>) -> Vec<u8> {
+        let mut bytes = vec![0; (range.end - range.start) as usize];
+        for (number, page) in self.pages.range(pages(&range)) {
+            let piece = range.start.max(number * PAGE)..range.end.min((number + 1) * PAGE);
+            bytes[within(&piece, range.start)]
+                .copy_from_slice(&page[within(&piece, number * PAGE)]);
+        }
+        bytes
+    }
+
+    /// Leaves the size as it is.
+    pub(super) fn write(&mut self, offset: u64, bytes: &[u8]) {
+        for piece in pieces(offset..offset + bytes.len() as u64, PAGE) {
+            let number = piece.start / PAGE;
+            let page = self.pages.entry(number).or_insert_with(|| Arc::new([0; _]));
+            Arc::make_mut(page)[within(&piece, number * PAGE)]
+                .copy_from_slice(&bytes[within(&piece, offset)]);
+        }
+    }
+
+    /// The parts of a range that are not holes, page by page.
+    pub(super) fn present(&self, range: &Range<u64>) -> Vec<Range<u64>> {
+        let part = |number: u64| range.start.max(number * PAGE)..range.end.min((number + 1) * PAGE);
+        self.pages.range(pages(range)).map(|(number, _)| part(*number)).collect()
+    }
+
+    pub(super) fn zero(&mut self, range: &Range<u64>) {
+        for piece in self.present(range) {
+            match piece.end - piece.start {
+                PAGE => drop(self.pages.remove(&(piece.start / PAGE))),
+                length => self.write(piece.start, &vec![0; length as usize]),
+            }
+        }
+    }
+
+    /// Makes a page equal to that of another image.
+    pub(super) fn share(&mut self, other: &Self, number: u64) {
+        match other.pages.get(&number) {
+            Some(page) => self.pages.insert(number, Arc::clone(page)),
+            None => self.pages.remove(&number),
+        };
+    }
+}

@@ -1,0 +1,167 @@
+//! Changes of names, on their way from the cache to the disk.
+
+use std::collections::BTreeSet;
+
+use syscalls::x86_64::Sysno;
+
+use super::tree::{Ino, Name, Tree, Volume};
+use crate::clock::{Clocks, Nanos};
+
+/// Sets or removes one name.
+#[derive(Clone, Debug)]
+pub(super) struct Link {
+    pub(super) directory: Ino,
+    pub(super) name: Name,
+    pub(super) node: Option<Ino>,
+}
+
+impl Link {
+    pub(super) fn new(directory: Ino, name: &[u8], node: Option<Ino>) -> Self {
+        Self { directory, name: name.into(), node }
+    }
+}
+
+/// What one call has done to names. It reaches the disk as a whole, or not at all.
+#[derive(Clone, Debug)]
+pub(super) struct Operation {
+    pub(super) sequence: u64,
+    /// On the monotonic clock.
+    pub(super) time: Nanos,
+    pub(super) call: Sysno,
+    /// The node that gets or loses a name.
+    pub(super) subject: Ino,
+    pub(super) links: Vec<Link>,
+    pub(super) is_creation: bool,
+    /// A directory that it removes.
+    removed: Option<Ino>,
+    /// Whether ext4, xfs and btrfs all have it on the disk by now, although POSIX does not say so.
+    pub(super) is_implied: bool,
+}
+
+impl Operation {
+    pub(super) fn touches(&self, directory: Ino) -> bool {
+        self.links.iter().any(|link| link.directory == directory)
+    }
+}
+
+impl Tree {
+    /// Changes names in the cache.
+    pub(super) fn relink(&mut self, call: Sysno, subject: Ino, links: Vec<Link>, clocks: Clocks) {
+        let is_creation = self[subject].holds == 0;
+        let mut replaced = Vec::new();
+        for Link { directory, name, node } in links.iter().cloned() {
+            self[directory].touch(clocks.realtime);
+            let Some(ino) = node else {
+                replaced.extend(self.entries(directory).cache.remove(&name));
+                continue;
+            };
+            replaced.extend(self.entries(directory).cache.insert(name.clone(), ino));
+            let inode = &mut self[ino];
+            (inode.parent, inode.name, inode.changed) = (directory, name, clocks.realtime);
+            inode.links += 1;
+            inode.holds += 1;
+        }
+        let mut removed = None;
+        for ino in replaced {
+            self[ino].links -= 1;
+            self[ino].changed = clocks.realtime;
+            if self[ino].links == 0 && self[ino].entries().is_some() {
+                removed = Some(ino);
+            }
+            self.collect(ino);
+        }
+        if self[links[0].directory].volume != Volume::Disk {
+            return links.into_iter().for_each(|link| self.store(link));
+        }
+        self.sequence += 1;
+        let (sequence, time, is_implied) = (self.sequence, clocks.monotonic, false);
+        self.journal.push(Operation {
+            sequence,
+            time,
+            call,
+            subject,
+            links,
+            is_creation,
+            removed,
+            is_implied,
+        });
+    }
+
+    /// Changes a name on the disk.
+    fn store(&mut self, Link { directory, name, node }: Link) {
+        let released = match node {
+            _ if self.get(directory).is_none() => node,
+            Some(ino) => self.entries(directory).disk.insert(name, ino),
+            None => self.entries(directory).disk.remove(&name),
+        };
+        if let Some(ino) = released {
+            self[ino].holds -= 1;
+            self.collect(ino);
+        }
+    }
+
+    /// Tells for each operation whether it is wanted, or whether a wanted one builds on it: by using
+    /// one of its names, or by removing its directory.
+    pub(super) fn closure(&self, is_wanted: impl Fn(usize, &Operation) -> bool) -> Vec<bool> {
+        let (mut names, mut directories) = (BTreeSet::new(), BTreeSet::new());
+        let mut chosen = vec![false; self.journal.len()];
+        for (index, operation) in self.journal.iter().enumerate().rev() {
+            let mut own = operation.links.iter().map(|link| (link.directory, &link.name));
+            chosen[index] = is_wanted(index, operation)
+                || own.any(|name| names.contains(&name) || directories.contains(&name.0));
+            if chosen[index] {
+                names.extend(operation.links.iter().map(|link| (link.directory, &link.name)));
+                directories.extend(operation.removed);
+            }
+        }
+        chosen
+    }
+
+    /// Writes the wanted operations to the disk, with those that they build on.
+    pub(super) fn commit(&mut self, is_wanted: impl Fn(usize, &Operation) -> bool) {
+        let chosen = self.closure(is_wanted);
+        for (operation, is_chosen) in std::mem::take(&mut self.journal).into_iter().zip(chosen) {
+            if is_chosen {
+                operation.links.into_iter().for_each(|link| self.store(link));
+            } else {
+                self.journal.push(operation);
+            }
+        }
+    }
+
+    /// What `fsync` of a directory promises: its names, as they were at `sequence`.
+    pub(super) fn sync_directory(&mut self, directory: Ino, sequence: u64) {
+        // On btrfs, a file that was moved here can keep its old name as well.
+        let mut index = 0;
+        while let Some(operation) = self.journal.get(index).filter(|it| it.sequence <= sequence) {
+            if let [Link { directory: from, node: None, .. }, to] = &operation.links[..]
+                && *from != directory
+                && to.directory == directory
+                && !operation.is_implied
+                && self[operation.subject].entries().is_none()
+            {
+                let mut arrival = operation.clone();
+                arrival.links.remove(0);
+                self.journal[index].links.truncate(1);
+                self.journal.insert(index, arrival);
+            }
+            index += 1;
+        }
+        self.commit(|_, operation| operation.sequence <= sequence && operation.touches(directory));
+    }
+
+    /// What `fsync` of a node does to names on ext4, xfs and btrfs: the node can be found under its
+    /// path. Without `with_renames`, that may be an earlier path.
+    pub(super) fn imply(&mut self, ino: Ino, sequence: u64, with_renames: bool) {
+        let ancestry: Vec<_> = self.ancestry(ino).collect();
+        let chosen = self.closure(|_, operation| {
+            !operation.is_implied
+                && operation.sequence <= sequence
+                && (with_renames || operation.is_creation)
+                && ancestry.contains(&operation.subject)
+        });
+        for (operation, is_chosen) in self.journal.iter_mut().zip(chosen) {
+            operation.is_implied |= is_chosen;
+        }
+    }
+}

@@ -1,0 +1,214 @@
+//! The files that a machine has before any program runs, and those that it has afterwards.
+
+use std::fmt::Write as _;
+
+use syscalls::Errno;
+use syscalls::x86_64::Sysno;
+
+use super::file::File;
+use super::host::EPOCH;
+use super::journal::Link;
+use super::path::Last;
+use super::tree::{Device, Entries, Ino, Kind, ROOT, Tree, Volume};
+use super::{Node, Vfs};
+use crate::abi::{Record, USER};
+use crate::clock::Clocks;
+use crate::config::Config;
+use crate::kernel::Kernel;
+use crate::platform::Platform;
+
+/// The directories of the host that every machine sees, besides `/etc`.
+const SYSTEM: [&str; 6] = ["/bin", "/lib", "/lib64", "/opt", "/sbin", "/usr"];
+
+const DEVICES: [(&str, Device); 6] = [
+    ("null", Device::Null),
+    ("zero", Device::Zero),
+    ("full", Device::Full),
+    ("random", Device::Random),
+    ("urandom", Device::Urandom),
+    ("assertions", Device::Assertions),
+];
+
+const LINKS: [(&str, &str); 5] = [
+    ("/dev/fd", "/proc/self/fd"),
+    ("/dev/stdin", "/proc/self/fd/0"),
+    ("/dev/stdout", "/proc/self/fd/1"),
+    ("/dev/stderr", "/proc/self/fd/2"),
+    ("/var/run", "/run"),
+];
+
+fn directory(lower: Option<&str>) -> Kind {
+    Kind::Directory(Entries { lower: lower.map(Into::into), ..Entries::default() })
+}
+
+impl Tree {
+    /// Makes a node whose name is on the disk, and so are the names above it.
+    fn put(&mut self, parent: Ino, name: &[u8], kind: Kind, mode: u32, clocks: Clocks) -> Ino {
+        let ino = self.create(parent, name, kind, mode, clocks.realtime);
+        self.relink(Sysno::mknod, ino, vec![Link::new(parent, name, Some(ino))], clocks);
+        let ancestry: Vec<_> = self.ancestry(ino).collect();
+        self.commit(|_, operation| ancestry.contains(&operation.subject));
+        ino
+    }
+
+    /// The node at a path. If it is missing, it is made with its parents. There is none if the path
+    /// leads through anything but the machine's own directories.
+    fn provide(&mut self, path: &str, kind: &Kind, mode: u32) -> Option<Ino> {
+        let clocks = Clocks { monotonic: 0, realtime: EPOCH };
+        let mut names = path.split('/').filter(|name| !name.is_empty()).peekable();
+        let mut ino = ROOT;
+        while let Some(name) = names.next().map(str::as_bytes) {
+            let entries = self[ino].entries()?;
+            ino = match (entries.cache.get(name), names.peek()) {
+                (Some(child), _) => *child,
+                (None, None) => self.put(ino, name, kind.clone(), mode, clocks),
+                (None, Some(_)) if entries.lower.is_some() => return None,
+                (None, Some(_)) => self.put(ino, name, directory(None), 0o755, clocks),
+            };
+        }
+        Some(ino)
+    }
+}
+
+/// The files of `/etc` that describe the machine, and so hide those of the host.
+fn settings(config: &Config) -> [(&'static str, Vec<u8>); 10] {
+    let mut hosts = "127.0.0.1\tlocalhost\n".to_owned();
+    for (name, address) in &config.hosts {
+        _ = writeln!(hosts, "{address}\t{name}");
+    }
+    let passwd = format!(
+        "root:x:0:0:root:/root:/bin/sh\nuser:x:{USER}:{USER}:user:/home/user:/bin/sh\n\
+         nobody:x:65534:65534:nobody:/nonexistent:/bin/false\n"
+    );
+    // RFC 8536: no transitions, and one type of local time with a name of four bytes.
+    let zone = Record::default().bytes(b"TZif2").padded(39).bytes(b"\x01\0\0\0\x04").padded(50);
+    let zone = zone.bytes(b"UTC\0").0;
+    [
+        ("group", format!("root:x:0:\nuser:x:{USER}:\nnogroup:x:65534:\n").into()),
+        ("host.conf", "multi on\n".into()),
+        ("hostname", format!("{}\n", config.name).into()),
+        ("hosts", hosts.into()),
+        ("localtime", [&zone[..], &zone, b"\nUTC0\n"].concat()),
+        ("machine-id", format!("{:032x}\n", config.address.to_bits()).into()),
+        ("nsswitch.conf", "passwd: files\ngroup: files\nhosts: files\nservices: files\n".into()),
+        ("passwd", passwd.into()),
+        ("resolv.conf", "nameserver 127.0.0.1\n".into()),
+        ("timezone", "Etc/UTC\n".into()),
+    ]
+}
+
+pub(super) fn tree(config: &Config) -> Tree {
+    let mut tree = Tree::new(EPOCH);
+    for (path, lower, mode, volume) in [
+        ("/data", None, 0o755, Volume::Disk),
+        ("/home/user", None, 0o755, Volume::Disk),
+        ("/run", None, 0o755, Volume::Disk),
+        ("/tmp", None, 0o1777, Volume::Disk),
+        ("/var/tmp", None, 0o1777, Volume::Disk),
+        ("/etc", Some("/etc"), 0o755, Volume::ReadOnly),
+        ("/dev", None, 0o755, Volume::ReadOnly),
+        ("/dev/shm", None, 0o1777, Volume::Memory),
+    ] {
+        let ino = tree.provide(path, &directory(lower), mode).expect("nothing is mounted yet");
+        tree[ino].volume = volume;
+    }
+    for (name, contents) in settings(config) {
+        tree.provide(&format!("/etc/{name}"), &Kind::File(File::with(&contents)), 0o644);
+    }
+    for (name, device) in DEVICES {
+        tree.provide(&format!("/dev/{name}"), &Kind::Device(device), 0o666);
+    }
+    for (path, target) in LINKS {
+        tree.provide(path, &Kind::Link(target.as_bytes().into()), 0o777);
+    }
+    for path in ["/proc", "/sys"] {
+        tree.provide(path, &Kind::Mount(Node::Proc(path.into())), 0o555);
+    }
+    let visible = config.visible.iter().map(|path| path.trim_end_matches('/'));
+    let mut visible: Vec<_> = visible.chain(SYSTEM).collect();
+    visible.sort_unstable();
+    for path in visible.into_iter().filter(|path| !path.split('/').take(2).eq(["", "dev"])) {
+        // A directory that the machine has itself, such as `/tmp`, gets the host's names as well.
+        if let Some(ino) = tree.provide(path, &Kind::Mount(Node::Host(path.into())), 0o755)
+            && tree[ino].entries().is_some()
+        {
+            tree.entries(ino).lower = Some(path.into());
+        }
+    }
+    tree
+}
+
+impl Vfs<'_> {
+    /// The machine's own directory at an absolute path. A missing one is made, and one of the host
+    /// is covered by one that shows the same names.
+    fn own_directory(&mut self, path: &[u8]) -> Result<Ino, Errno> {
+        let (clocks, mut ino) = (self.kernel.clocks, ROOT);
+        for name in path.split(|byte| *byte == b'/').filter(|name| !name.is_empty()) {
+            ino = match self.resolve(Node::Own(ino), name, Last::Follow)?.node {
+                Some(node) if !self.is_directory(&node) => return Err(Errno::ENOTDIR),
+                Some(Node::Own(child)) => child,
+                Some(Node::Host(host)) => {
+                    let (above, name) = host.rsplit_once('/').expect("the path is absolute");
+                    let (parent, kind) =
+                        (self.own_directory(above.as_bytes())?, directory(Some(&host)));
+                    let cover = self.tree().put(parent, name.as_bytes(), kind, 0o755, clocks);
+                    self.tree()[cover].volume = Volume::ReadOnly;
+                    cover
+                }
+                Some(Node::Proc(_) | Node::Unnamed(_)) => return Err(Errno::EROFS),
+                None => self.tree().put(ino, name, directory(None), 0o755, clocks),
+            };
+        }
+        Ok(ino)
+    }
+}
+
+/// Creates a durable file and its parents. Without contents, it is a directory. A file hides one of
+/// the host. A directory is writable, also below one that is not.
+pub(crate) fn install(
+    kernel: &mut Kernel,
+    platform: &mut dyn Platform,
+    path: &str,
+    contents: Option<&[u8]>,
+    mode: u32,
+) -> Result<(), Errno> {
+    let clocks = kernel.clocks;
+    let mut vfs = Vfs::new(kernel, platform);
+    let (above, name) =
+        path.rsplit_once('/').filter(|_| path.starts_with('/')).ok_or(Errno::EINVAL)?;
+    let Some(contents) = contents else {
+        let ino = vfs.own_directory(path.as_bytes())?;
+        let inode = &mut vfs.tree()[ino];
+        inode.permissions = mode & 0o7777;
+        if inode.volume == Volume::ReadOnly {
+            inode.volume = Volume::Disk;
+        }
+        return Ok(());
+    };
+    let parent = vfs.own_directory(above.as_bytes())?;
+    let old = vfs.child(&Node::Own(parent), name.as_bytes());
+    if name.is_empty() || old.is_some_and(|old| vfs.is_directory(&old)) {
+        return Err(Errno::EISDIR);
+    }
+    vfs.tree().put(parent, name.as_bytes(), Kind::File(File::with(contents)), mode, clocks);
+    Ok(())
+}
+
+/// The paths and the contents of all regular files that programs or `install` have made.
+pub(crate) fn export(kernel: &Kernel, platform: &mut dyn Platform) -> Vec<(String, Vec<u8>)> {
+    let (mut files, mut directories) = (Vec::new(), vec![(String::new(), ROOT)]);
+    while let Some((above, ino)) = directories.pop() {
+        let tree = &kernel.fs.tree;
+        for (name, child) in tree[ino].entries().into_iter().flat_map(|entries| &entries.cache) {
+            let path = format!("{above}/{}", String::from_utf8_lossy(name));
+            match tree[*child].file() {
+                Some(file) if *child > kernel.fs.last_built_in => {
+                    files.push((path, super::mapping::read(platform, file, 0..file.cache.size)));
+                }
+                Some(_) | None => directories.push((path, *child)),
+            }
+        }
+    }
+    files.sort();
+    files
+}

@@ -1,0 +1,175 @@
+//! Advisory locks: of whole files with `flock`, and of ranges with `fcntl`.
+
+use std::ops::Range;
+
+use syscalls::Errno;
+
+use super::{Node, O_PATH, handle, host, node_of, usable};
+use crate::abi::{Fields as _, Record};
+use crate::call::{BLOCKED, Call, Outcome};
+use crate::descriptors::FileId;
+use crate::kernel::Kernel;
+use crate::process::Pid;
+
+/// The end of a lock that covers a file however it grows.
+const END: u64 = 1 << 63;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Owner {
+    Process(Pid),
+    /// The owner of an `F_OFD_` lock.
+    File(FileId),
+    /// These locks conflict only with each other.
+    Flock(FileId),
+}
+
+#[derive(Clone, Debug)]
+struct Lock {
+    node: Node,
+    owner: Owner,
+    range: Range<u64>,
+    is_exclusive: bool,
+}
+
+impl Lock {
+    fn conflicts(&self, other: &Self) -> bool {
+        self.owner != other.owner
+            && matches!(self.owner, Owner::Flock(_)) == matches!(other.owner, Owner::Flock(_))
+            && (self.is_exclusive || other.is_exclusive)
+            && self.range.start < other.range.end
+            && other.range.start < self.range.end
+            && self.node == other.node
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Locks(Vec<Lock>);
+
+impl Locks {
+    pub(super) fn file_closed(&mut self, id: FileId) {
+        self.0.retain(|lock| lock.owner != Owner::File(id) && lock.owner != Owner::Flock(id));
+    }
+
+    fn obstacle(&self, wanted: &Lock) -> Option<&Lock> {
+        self.0.iter().filter(|lock| lock.conflicts(wanted)).min_by_key(|lock| lock.range.start)
+    }
+
+    /// Takes the range of `freed` out of the locks of its owner.
+    fn release(&mut self, freed: &Lock) {
+        let is_own = |lock: &mut Lock| lock.owner == freed.owner && lock.node == freed.node;
+        for lock in self.0.extract_if(.., is_own).collect::<Vec<_>>() {
+            let before = lock.range.start..lock.range.end.min(freed.range.start);
+            let after = lock.range.start.max(freed.range.end)..lock.range.end;
+            let rests = [before, after].into_iter().filter(|range| !range.is_empty());
+            self.0.extend(rests.map(|range| Lock { range, ..lock.clone() }));
+        }
+    }
+
+    /// Replaces what the owner holds in the range, and joins the lock with equal neighbors.
+    fn take(&mut self, mut new: Lock) {
+        self.release(&new);
+        self.0.retain(|old| {
+            let joins = (old.owner, old.is_exclusive) == (new.owner, new.is_exclusive)
+                && (old.range.end == new.range.start || old.range.start == new.range.end)
+                && old.node == new.node;
+            if joins {
+                new.range = new.range.start.min(old.range.start)..new.range.end.max(old.range.end);
+            }
+            !joins
+        });
+        self.0.push(new);
+    }
+}
+
+/// A process closes one descriptor of any kind of file, which drops its POSIX locks on the node.
+pub(crate) fn descriptor_closed(kernel: &mut Kernel, pid: Pid, id: FileId) {
+    if kernel.files[id].flags & O_PATH == 0 {
+        let node = node_of(kernel, id);
+        kernel.fs.locks.0.retain(|lock| lock.owner != Owner::Process(pid) || lock.node != node);
+    }
+}
+
+pub(crate) fn flock(call: &mut Call<'_>, descriptor: u64, operation: u32) -> Outcome {
+    const SHARED: u32 = 1;
+    const EXCLUSIVE: u32 = 2;
+    const NONBLOCKING: u32 = 4;
+    const UNLOCK: u32 = 8;
+    let (id, kind) = (usable(call, descriptor)?, operation & !NONBLOCKING);
+    if ![SHARED, EXCLUSIVE, UNLOCK].contains(&kind) {
+        return Err(Errno::EINVAL.into());
+    }
+    let Some(node) = handle(call.kernel, id).map(|handle| handle.node.clone()) else {
+        return Ok(0);
+    };
+    let lock =
+        Lock { node, owner: Owner::Flock(id), range: 0..END, is_exclusive: kind == EXCLUSIVE };
+    // Linux gives up the old lock before it waits for the new one.
+    let locks = &mut call.kernel.fs.locks;
+    let count = locks.0.len();
+    locks.release(&lock);
+    call.kernel.changes += u64::from(locks.0.len() < count);
+    match locks.obstacle(&lock) {
+        _ if kind == UNLOCK => {}
+        Some(_) if operation & NONBLOCKING != 0 => return Err(Errno::EAGAIN.into()),
+        Some(_) => return Err(BLOCKED),
+        None => locks.take(lock),
+    }
+    Ok(0)
+}
+
+/// The range of a `struct flock`.
+fn range(call: &mut Call<'_>, id: FileId, request: &[u8]) -> Result<Range<u64>, Errno> {
+    let (node, tree) = (node_of(call.kernel, id), &call.kernel.fs.tree);
+    let base = match (request.u16_at(2), &node) {
+        (0, _) => 0,
+        (1, _) => handle(call.kernel, id).map_or(0, |handle| handle.position),
+        (2, Node::Host(path)) => host::size(call.platform, path),
+        (2, _) => tree.regular(&node).map_or(0, |ino| tree.file(ino).cache.size),
+        _ => return Err(Errno::EINVAL),
+    };
+    let start = i128::from(base) + i128::from(request.u64_at(8) as i64);
+    let (start, end) = match i128::from(request.u64_at(16) as i64) {
+        0 => (start, END.into()),
+        length => (start.min(start + length), start.max(start + length)),
+    };
+    if start < 0 {
+        return Err(Errno::EINVAL);
+    }
+    if start >= end || end > END.into() {
+        Err(Errno::EOVERFLOW)
+    } else {
+        Ok(start as u64..end as u64)
+    }
+}
+
+/// `F_GETLK`, `F_SETLK`, `F_SETLKW` and their `F_OFD_` forms.
+pub(crate) fn lock_range(call: &mut Call<'_>, id: FileId, command: u32, address: u64) -> Outcome {
+    const READ: u16 = 0;
+    const WRITE: u16 = 1;
+    const UNLOCK: u16 = 2;
+    let request = call.read(address, 32)?;
+    let (kind, range) = (request.u16_at(0), range(call, id, &request)?);
+    let owner = if command < 36 { Owner::Process(call.pid) } else { Owner::File(id) };
+    let (is_test, waits) = (matches!(command, 5 | 36), matches!(command, 7 | 38));
+    if kind > UNLOCK || (is_test && kind == UNLOCK) || (command >= 36 && request.u32_at(24) != 0) {
+        return Err(Errno::EINVAL.into());
+    }
+    let lock = Lock { node: node_of(call.kernel, id), owner, range, is_exclusive: kind == WRITE };
+    let (file, locks) = (&call.kernel.files[id], &mut call.kernel.fs.locks);
+    let is_allowed = (kind != READ || file.is_readable()) && (kind != WRITE || file.is_writable());
+    match locks.obstacle(&lock) {
+        _ if file.flags & O_PATH != 0 => return Err(Errno::EBADF.into()),
+        None if is_test => call.write(address, &UNLOCK.to_le_bytes())?,
+        Some(Lock { owner, range, is_exclusive, .. }) if is_test => {
+            let pid = if let Owner::Process(pid) = owner { *pid } else { u32::MAX };
+            let length = if range.end == END { 0 } else { range.end - range.start };
+            let record = Record::default().u16((*is_exclusive).into()).padded(8).u64(range.start);
+            call.write(address, &record.u64(length).u32(pid).0)?;
+        }
+        _ if !is_allowed => return Err(Errno::EBADF.into()),
+        _ if kind == UNLOCK => locks.release(&lock),
+        Some(_) => return Err(if waits { BLOCKED } else { Errno::EAGAIN.into() }),
+        None => locks.take(lock),
+    }
+    Ok(0)
+}

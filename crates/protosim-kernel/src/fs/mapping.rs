@@ -1,0 +1,142 @@
+//! Mapped files. While a file is mapped, a region of shared memory mirrors its cache.
+//!
+//! The kernel does not see a write to a mapping. It compares the mirror with the cache before
+//! anything depends on the difference, and treats that as a write of this moment.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use syscalls::Errno;
+use syscalls::x86_64::Sysno;
+
+use super::file::{Edit, File, Mirror, SIZE_MAX};
+use super::image::{pages, pieces};
+use super::tree::{Device, Ino, Kind, Volume};
+use super::{Node, O_PATH, Vfs, data, node_of, sync};
+use crate::abi::PAGE;
+use crate::call::Call;
+use crate::descriptors::FileId;
+use crate::platform::{Backing, Platform};
+
+/// The bytes of an open node from `offset` on, for `mmap`.
+///
+/// The caller has checked the access mode, and keeps a reference while the mapping exists.
+/// `may_write` is true for a shared mapping with `PROT_WRITE`. `mprotect` calls this again if it adds
+/// that.
+pub(crate) fn map(
+    call: &mut Call<'_>,
+    id: FileId,
+    offset: u64,
+    may_write: bool,
+) -> Result<Backing, Errno> {
+    let node = node_of(call.kernel, id);
+    let ino = match &node {
+        _ if call.kernel.files[id].flags & O_PATH != 0 => return Err(Errno::EBADF),
+        _ if Vfs::of(call).is_directory(&node) => return Err(Errno::ENODEV),
+        Node::Own(ino) => *ino,
+        Node::Host(path) => return Ok(Backing::Host(path.to_string(), offset)),
+        Node::Proc(_) | Node::Unnamed(_) => return Err(Errno::ENODEV),
+    };
+    if let Kind::Device(Device::Zero) = call.kernel.fs.tree[ino].kind {
+        return Ok(Backing::Anonymous);
+    }
+    let old = call.kernel.fs.tree[ino].file().ok_or(Errno::ENODEV)?.mirror;
+    if offset >= SIZE_MAX {
+        return Err(Errno::EOVERFLOW);
+    }
+    let mut mirror = old.unwrap_or_else(|| {
+        let region = call.kernel.new_region();
+        for (number, page) in &call.kernel.fs.tree.file(ino).cache.pages {
+            call.platform.write_shared(region + number * PAGE, &page[..]);
+        }
+        Mirror { region, is_writable: false }
+    });
+    mirror.is_writable |= may_write;
+    call.kernel.fs.tree.update(ino, |file| file.mirror = Some(mirror));
+    if may_write && call.kernel.fs.tree[ino].volume == Volume::Disk {
+        sync::dirtied(call.kernel, ino);
+    }
+    Ok(Backing::Shared(mirror.region + offset))
+}
+
+/// The newest bytes of a range within a file.
+pub(super) fn read(platform: &mut dyn Platform, file: &File, range: Range<u64>) -> Vec<u8> {
+    match file.mirror {
+        Some(Mirror { region, is_writable: true }) if !range.is_empty() => {
+            let mut bytes = vec![0; (range.end - range.start) as usize];
+            platform.read_shared(region + range.start, &mut bytes);
+            bytes
+        }
+        _ => file.cache.read(range),
+    }
+}
+
+impl Vfs<'_> {
+    /// Takes what programs have written through mappings into the cache, for the pages of a range.
+    pub(super) fn absorb(&mut self, ino: Ino, range: &Range<u64>) {
+        let file = self.kernel.fs.tree.file(ino);
+        let Some(Mirror { region, is_writable: true }) = file.mirror else { return };
+        let (size, wanted) =
+            (file.cache.size, pages(&(range.start..range.end.min(file.cache.size))));
+        if wanted.is_empty() {
+            return;
+        }
+        let mut candidates: BTreeSet<_> =
+            file.cache.pages.range(wanted.clone()).map(|it| *it.0).collect();
+        for used in
+            self.platform.used_shared(region + wanted.start * PAGE..region + wanted.end * PAGE)
+        {
+            let used = pages(&(used.start.saturating_sub(region)..used.end - region));
+            candidates.extend(used.filter(|page| wanted.contains(page)));
+        }
+        for page in candidates {
+            let (file, start) = (self.kernel.fs.tree.file(ino), page * PAGE);
+            let range = start..size.min(start + PAGE);
+            let (old, new) = (file.cache.read(range.clone()), read(self.platform, file, range));
+            if old != new {
+                let differs = |index: &usize| old[*index] != new[*index];
+                let first = (0..new.len()).find(differs).expect("the pages differ");
+                let last = (0..new.len()).rfind(differs).expect("the pages differ");
+                let edit = Edit::Write(start + first as u64, new[first..=last].into());
+                data::record(self.kernel, ino, Sysno::mmap, edit);
+            }
+        }
+    }
+
+    /// Applies an edit to the mirror, just before the cache gets it.
+    pub(super) fn mirror(&mut self, ino: Ino, edit: &Edit) {
+        let file = self.kernel.fs.tree.file(ino);
+        let (Some(mirror), size) = (file.mirror, file.cache.size) else { return };
+        self.absorb(ino, &edit.range());
+        if mirror.is_writable {
+            self.clear(mirror.region + size..mirror.region + edit.size_after(size));
+        }
+        match edit {
+            Edit::Write(offset, bytes) => self.platform.write_shared(mirror.region + offset, bytes),
+            Edit::Zero(_) | Edit::Shrink(_) | Edit::Grow(_) => {
+                self.clear(mirror.region + edit.range().start..mirror.region + edit.range().end);
+            }
+        }
+    }
+
+    fn clear(&mut self, range: Range<u64>) {
+        let first = range.start.next_multiple_of(PAGE).min(range.end);
+        let last = (range.end / PAGE * PAGE).max(first);
+        for piece in pieces(range.start..first, PAGE).chain(pieces(last..range.end, PAGE)) {
+            self.platform.write_shared(piece.start, &vec![0; (piece.end - piece.start) as usize]);
+        }
+        if first < last {
+            self.platform.clear_shared(first..last);
+        }
+    }
+
+    /// Frees the mirror of a file that is no longer open, and so no longer mapped.
+    pub(super) fn drop_mirror(&mut self, ino: Ino) {
+        let Some(Mirror { region, .. }) = self.tree().file(ino).mirror else { return };
+        if self.tree()[ino].holds > 0 {
+            self.absorb(ino, &(0..SIZE_MAX));
+        }
+        self.platform.clear_shared(region..region + SIZE_MAX);
+        self.tree().update(ino, |file| file.mirror = None);
+    }
+}

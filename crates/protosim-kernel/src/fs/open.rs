@@ -1,0 +1,164 @@
+//! Opening and closing.
+
+use std::sync::Arc;
+
+use syscalls::Errno;
+
+use super::file::File;
+use super::path::{self, At, EXECUTE, Last, READ, WRITE};
+use super::tree::{Device, Kind, ROOT, Volume};
+use super::{Handle, Node, O_DSYNC, O_PATH, O_SYNC, S_IFDIR, S_IFIFO, S_IFLNK, S_IFMT, S_IFREG};
+use super::{S_IFSOCK, Vfs, data, names};
+use crate::abi::{O_ACCMODE, O_CLOEXEC, O_RDONLY, O_RDWR, O_WRONLY};
+use crate::call::{Call, Outcome};
+use crate::console::Console;
+use crate::descriptors::{FileId, Object};
+use crate::event::Stream;
+use crate::kernel::Kernel;
+use crate::net;
+use crate::platform::Platform;
+
+const O_CREAT: u32 = 0o100;
+const O_EXCL: u32 = 0o200;
+const O_NOCTTY: u32 = 0o400;
+const O_TRUNC: u32 = 0o1000;
+const O_LARGEFILE: u32 = 0o100_000;
+const O_DIRECTORY: u32 = 0o200_000;
+const O_NOFOLLOW: u32 = 0o400_000;
+const O_TMPFILE: u32 = 0o20_000_000;
+
+/// Makes the state of an open file, which [`close`] must get back.
+fn attach(kernel: &mut Kernel, node: Node, is_linkable: bool) -> Object {
+    let mut seen_errors = 0;
+    if let Node::Own(ino) = node {
+        let inode = &mut kernel.fs.tree[ino];
+        inode.opens += 1;
+        seen_errors = inode.file().map_or(0, |file| file.reported_errors);
+    }
+    let (text, listing) = (Arc::default(), Arc::default());
+    Object::Node(Handle { node, position: 0, text, listing, seen_errors, is_linkable })
+}
+
+/// The last reference is gone. Each mapping holds a reference too.
+pub(crate) fn close(kernel: &mut Kernel, platform: &mut dyn Platform, id: FileId, handle: &Handle) {
+    kernel.fs.locks.file_closed(id);
+    let Node::Own(ino) = handle.node else { return };
+    kernel.fs.tree[ino].opens -= 1;
+    if kernel.fs.tree[ino].opens == 0 && kernel.fs.tree[ino].file().is_some() {
+        Vfs::new(kernel, platform).drop_mirror(ino);
+    }
+    kernel.fs.tree.collect(ino);
+}
+
+pub(crate) fn creat(call: &mut Call<'_>, at: At, mode: u32) -> Outcome {
+    open(call, at, O_CREAT | O_WRONLY | O_TRUNC, mode)
+}
+
+pub(crate) fn open(call: &mut Call<'_>, at: At, mut flags: u32, mode: u32) -> Outcome {
+    if flags & O_PATH == 0 {
+        flags |= O_LARGEFILE | if flags & O_SYNC == 0 { 0 } else { O_DSYNC };
+    } else {
+        flags &= O_PATH | O_CLOEXEC | O_DIRECTORY | O_NOFOLLOW;
+    }
+    let has = |wanted: u32| flags & wanted == wanted;
+    if has(O_CREAT | O_DIRECTORY) || (has(O_TMPFILE) && flags & O_ACCMODE == O_RDONLY) {
+        return Err(Errno::EINVAL.into());
+    }
+    call.free_descriptor(0)?;
+    let is_exclusive = has(O_CREAT | O_EXCL);
+    let place =
+        at.place(call, if has(O_NOFOLLOW) || is_exclusive { Last::Keep } else { Last::Follow })?;
+    let permissions = mode & !call.process().umask;
+    let node = match place.node.clone() {
+        _ if has(O_CREAT) && place.has_slash => return Err(Errno::EISDIR.into()),
+        None if has(O_CREAT) => {
+            Node::Own(names::create(call, &place, Kind::File(File::default()), permissions)?)
+        }
+        None => return Err(Errno::ENOENT.into()),
+        Some(_) if is_exclusive => return Err(Errno::EEXIST.into()),
+        Some(node) if has(O_DIRECTORY) && !Vfs::of(call).is_directory(&node) => {
+            return Err(Errno::ENOTDIR.into());
+        }
+        Some(node) if has(O_TMPFILE) => {
+            let parent = Vfs::of(call).writable_directory(&node)?;
+            let (kind, now) = (Kind::File(File::default()), call.kernel.clocks.realtime);
+            Node::Own(call.kernel.fs.tree.create(parent, b"#", kind, permissions, now))
+        }
+        Some(Node::Unnamed(id)) => return reopen(call, id, flags),
+        Some(node) if has(O_PATH) => node,
+        Some(node) => match prepare(call, &node, flags)? {
+            Some(descriptor) => return Ok(descriptor),
+            None => node,
+        },
+    };
+    let object = attach(call.kernel, node, has(O_TMPFILE) && !has(O_EXCL));
+    call.open(object, flags & !(O_CREAT | O_EXCL | O_NOCTTY | O_TRUNC))
+}
+
+/// Checks and truncates a node that exists. If it stands for another kind of object, this opens that.
+fn prepare(call: &mut Call<'_>, node: &Node, flags: u32) -> Outcome<Option<u64>> {
+    let mut wanted = match flags & O_ACCMODE {
+        O_RDONLY => READ,
+        O_WRONLY => WRITE,
+        _ => READ | WRITE,
+    };
+    wanted |= if flags & O_TRUNC == 0 { 0 } else { WRITE };
+    let format = Vfs::of(call).mode(node)? & S_IFMT;
+    match format {
+        S_IFLNK => return Err(Errno::ELOOP.into()),
+        S_IFDIR if wanted & WRITE != 0 || flags & O_CREAT != 0 => return Err(Errno::EISDIR.into()),
+        _ => Vfs::of(call).check_access(node, wanted)?,
+    }
+    let Node::Own(ino) = *node else { return Ok(None) };
+    let kept = flags & !(O_CREAT | O_EXCL | O_NOCTTY | O_TRUNC);
+    match format {
+        S_IFSOCK => Err(Errno::ENXIO.into()),
+        S_IFIFO => net::open_fifo(call, ino, kept).map(Some),
+        S_IFREG if flags & O_TRUNC != 0 => data::resize(call, ino, 0).map(|_| None),
+        _ if matches!(call.kernel.fs.tree[ino].kind, Kind::Device(Device::Assertions)) => {
+            let console = Console::Output(call.process().job, Stream::Assertions);
+            call.open(Object::Console(console), kept).map(Some)
+        }
+        _ => Ok(None),
+    }
+}
+
+/// Opens a pipe or a standard stream through `/proc/PID/fd`, as `/dev/stderr` does.
+fn reopen(call: &mut Call<'_>, id: FileId, flags: u32) -> Outcome {
+    match call.kernel.files[id].object {
+        Object::Console(console) => call.open(Object::Console(console), flags),
+        Object::Pipe(_) => {
+            call.kernel.files.retain(id);
+            call.adopt(id, 0, flags & O_CLOEXEC != 0)
+        }
+        Object::Node(_) | Object::Socket(_) | Object::Notifier(_) | Object::Signals(_) => {
+            Err(Errno::ENXIO.into())
+        }
+    }
+}
+
+/// Opens an executable regular file for `execve`, relative to the caller's directory. Returns a
+/// reference to a read-only open file, which the caller releases.
+pub(crate) fn open_executable(call: &mut Call<'_>, path: &[u8]) -> Result<FileId, Errno> {
+    let node = path::place(call, path, Last::Follow)?.node.ok_or(Errno::ENOENT)?;
+    if Vfs::of(call).mode(&node)? & S_IFMT != S_IFREG {
+        return Err(Errno::EACCES);
+    }
+    Vfs::of(call).check_access(&node, EXECUTE)?;
+    let object = attach(call.kernel, node, false);
+    Ok(call.kernel.files.insert(object, O_RDONLY))
+}
+
+pub(crate) fn memfd_create(call: &mut Call<'_>, name: u64, flags: u32) -> Outcome {
+    const MFD_CLOEXEC: u32 = 1;
+    const MFD_HUGETLB: u32 = 4;
+    if flags & MFD_HUGETLB != 0 || flags >= 0x20 {
+        return Err(Errno::EINVAL.into());
+    }
+    let name = [b"memfd:", &call.read_string(name, 250)?[..]].concat();
+    let (tree, now) = (&mut call.kernel.fs.tree, call.kernel.clocks.realtime);
+    let ino = tree.create(ROOT, &name, Kind::File(File::default()), 0o777, now);
+    tree[ino].volume = Volume::Memory;
+    let object = attach(call.kernel, Node::Own(ino), false);
+    call.open(object, O_RDWR | O_LARGEFILE | if flags & MFD_CLOEXEC == 0 { 0 } else { O_CLOEXEC })
+}

@@ -1,0 +1,344 @@
+//! The resolution of paths, as `path_resolution(7)` describes it, and working directories.
+
+use syscalls::Errno;
+
+use super::proc::Entry;
+use super::tree::{Ino, Kind, ROOT, Volume};
+use super::{Node, S_IFDIR, S_IFIFO, S_IFLNK, S_IFMT, S_IFREG, S_IFSOCK, Vfs, host, node_of};
+use crate::call::{Call, Outcome};
+use crate::descriptors::{FileId, Object};
+use crate::kernel::Kernel;
+use crate::platform::{HostFile, Platform};
+
+const AT_FDCWD: i32 = -100;
+const AT_SYMLINK_NOFOLLOW: u64 = 0x100;
+const AT_EMPTY_PATH: u64 = 0x1000;
+
+const NAME_MAX: usize = 255;
+const LINKS_MAX: u32 = 40;
+
+pub(super) const READ: u32 = 4;
+pub(super) const WRITE: u32 = 2;
+pub(super) const EXECUTE: u32 = 1;
+
+/// A working directory. It does not keep a removed directory alive.
+#[derive(Clone, Debug)]
+pub(crate) struct Directory(Node);
+
+/// The arguments with which a call names a file.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct At {
+    descriptor: u64,
+    /// The address of the path. Without one, the descriptor itself is meant.
+    path: Option<u64>,
+    flags: u64,
+}
+
+impl At {
+    pub(crate) const fn new(descriptor: u64, path: u64) -> Self {
+        Self { descriptor, path: Some(path), flags: 0 }
+    }
+
+    pub(crate) const fn path(path: u64) -> Self {
+        Self::new(AT_FDCWD as u64, path)
+    }
+
+    pub(crate) const fn descriptor(descriptor: u64) -> Self {
+        Self { descriptor, path: None, flags: 0 }
+    }
+
+    /// Adds `AT_` flags.
+    pub(crate) const fn with(self, flags: u64) -> Self {
+        Self { flags: self.flags | flags, ..self }
+    }
+
+    /// Means a symbolic link itself.
+    pub(crate) const fn no_follow(self) -> Self {
+        self.with(AT_SYMLINK_NOFOLLOW)
+    }
+
+    /// Lets an empty path mean the descriptor.
+    pub(super) const fn or_empty(self) -> Self {
+        self.with(AT_EMPTY_PATH)
+    }
+
+    fn start(self, call: &mut Call<'_>) -> Result<Node, Errno> {
+        if self.descriptor as i32 == AT_FDCWD && self.path.is_some() {
+            return Ok(call.process().directory.0.clone());
+        }
+        let id = call.file_id(self.descriptor)?;
+        Ok(node_of(call.kernel, id))
+    }
+
+    fn read(self, call: &mut Call<'_>) -> Result<Option<Vec<u8>>, Errno> {
+        let may_be_empty = self.flags & AT_EMPTY_PATH != 0;
+        let address = self.path.filter(|address| *address != 0 || !may_be_empty);
+        let path = address.map(|address| call.read_path(address)).transpose()?;
+        Ok(path.filter(|path| !path.is_empty() || !may_be_empty))
+    }
+
+    fn resolve(self, call: &mut Call<'_>, path: &[u8], last: Last) -> Result<Place, Errno> {
+        let is_relative = path.first().is_some_and(|first| *first != b'/');
+        let start = if is_relative { self.start(call)? } else { Node::Own(ROOT) };
+        Vfs::of(call).resolve(start, path, last)
+    }
+
+    pub(super) fn place(self, call: &mut Call<'_>, last: Last) -> Result<Place, Errno> {
+        let path = self.read(call)?.unwrap_or_default();
+        self.resolve(call, &path, last)
+    }
+
+    /// The node, which must exist.
+    pub(super) fn node(self, call: &mut Call<'_>) -> Result<Node, Errno> {
+        let Some(path) = self.read(call)? else { return self.start(call) };
+        let last = if self.flags & AT_SYMLINK_NOFOLLOW == 0 { Last::Follow } else { Last::Keep };
+        self.resolve(call, &path, last)?.node.ok_or(Errno::ENOENT)
+    }
+}
+
+/// Resolves a path from the caller's working directory.
+pub(super) fn place(call: &mut Call<'_>, path: &[u8], last: Last) -> Result<Place, Errno> {
+    At::path(0).resolve(call, path, last)
+}
+
+/// What happens to a symbolic link at the end of a path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Last {
+    Follow,
+    /// It is followed only if a slash comes after it.
+    Keep,
+    /// The call is about the name, and checks a slash after it by itself.
+    Name,
+}
+
+/// Where a path ends.
+#[derive(Debug)]
+pub(super) struct Place {
+    pub(super) directory: Node,
+    /// It may be `.` or `..`, and is empty for the root.
+    pub(super) name: Vec<u8>,
+    pub(super) node: Option<Node>,
+    pub(super) has_slash: bool,
+}
+
+/// Where a symbolic link leads.
+#[derive(Debug)]
+pub(super) enum Target {
+    Path(Vec<u8>),
+    /// An entry of `/proc/PID/fd` leads to its file, whatever names that has.
+    Open(FileId),
+}
+
+impl Vfs<'_> {
+    pub(super) fn resolve(&mut self, start: Node, path: &[u8], last: Last) -> Result<Place, Errno> {
+        self.walk(start, path, last, &mut 0)
+    }
+
+    fn walk(
+        &mut self,
+        start: Node,
+        path: &[u8],
+        last: Last,
+        links: &mut u32,
+    ) -> Result<Place, Errno> {
+        let start =
+            if *path.first().ok_or(Errno::ENOENT)? == b'/' { Node::Own(ROOT) } else { start };
+        let has_slash = path.ends_with(b"/");
+        let follows_last = last == Last::Follow || (last == Last::Keep && has_slash);
+        let mut place =
+            Place { directory: start.clone(), name: Vec::new(), node: Some(start), has_slash };
+        let mut names = path.split(|byte| *byte == b'/').filter(|name| !name.is_empty()).peekable();
+        while let Some(name) = names.next() {
+            let directory = place.node.ok_or(Errno::ENOENT)?;
+            self.check_directory(&directory)?;
+            if name.len() > NAME_MAX {
+                return Err(Errno::ENAMETOOLONG);
+            }
+            let node = self.child(&directory, name);
+            let follows = follows_last || names.peek().is_some();
+            let target = node.as_ref().filter(|_| follows).and_then(|node| self.target(node));
+            place = Place { directory, name: name.to_vec(), node, has_slash: false };
+            *links += u32::from(target.is_some());
+            match target {
+                _ if *links > LINKS_MAX => return Err(Errno::ELOOP),
+                Some(Target::Path(path)) => {
+                    place = self.walk(place.directory, &path, Last::Follow, links)?;
+                }
+                Some(Target::Open(id)) => place.node = Some(node_of(self.kernel, id)),
+                None => {}
+            }
+        }
+        place.has_slash |= has_slash;
+        match &place.node {
+            Some(node) if has_slash && last != Last::Name && !self.is_directory(node) => {
+                Err(Errno::ENOTDIR)
+            }
+            Some(_) | None => Ok(place),
+        }
+    }
+
+    pub(super) fn child(&mut self, directory: &Node, name: &[u8]) -> Option<Node> {
+        let node = match (directory, name) {
+            (_, b".") => directory.clone(),
+            (Node::Own(ino), b"..") => Node::Own(self.tree().get(*ino)?.parent),
+            (Node::Host(path) | Node::Proc(path), b"..") => {
+                let mut names = path.rsplit_once('/')?.0.split('/').skip(1);
+                names.try_fold(Node::Own(ROOT), |up, name| self.child(&up, name.as_bytes()))?
+            }
+            (Node::Own(ino), _) => {
+                let tree = &self.kernel.fs.tree;
+                let entries = tree.get(*ino)?.entries()?;
+                match entries.cache.get(name).map(|child| (*child, &tree[*child].kind)) {
+                    Some((_, Kind::Mount(node))) => node.clone(),
+                    Some((child, _)) => return Some(Node::Own(child)),
+                    None => Node::Host(host::join(entries.lower.as_ref()?, name)?),
+                }
+            }
+            (Node::Host(path), _) => Node::Host(host::join(path, name)?),
+            (Node::Proc(path), _) => Node::Proc(host::join(path, name)?),
+            (Node::Unnamed(_), _) => return None,
+        };
+        self.mode(&node).is_ok().then_some(node)
+    }
+
+    pub(super) fn target(&mut self, node: &Node) -> Option<Target> {
+        match node {
+            Node::Own(ino) => {
+                let Kind::Link(path) = &self.tree().get(*ino)?.kind else { return None };
+                Some(Target::Path(path.to_vec()))
+            }
+            Node::Host(path) => {
+                let HostFile::Link(path) = self.platform.host_file(path)? else { return None };
+                Some(Target::Path(path.into()))
+            }
+            Node::Proc(path) => {
+                let Entry::Link(target) = self.proc_entry(path)? else { return None };
+                Some(target)
+            }
+            Node::Unnamed(_) => None,
+        }
+    }
+
+    /// The type and the permissions, as in `st_mode`.
+    pub(super) fn mode(&mut self, node: &Node) -> Result<u32, Errno> {
+        Ok(match node {
+            Node::Own(ino) => self.tree().get(*ino).ok_or(Errno::ENOENT)?.mode(),
+            Node::Host(path) => match self.platform.host_file(path).ok_or(Errno::ENOENT)? {
+                HostFile::Regular { is_executable: true, .. } => S_IFREG | 0o755,
+                HostFile::Regular { is_executable: false, .. } => S_IFREG | 0o644,
+                HostFile::Directory => S_IFDIR | 0o755,
+                HostFile::Link(_) => S_IFLNK | 0o777,
+            },
+            Node::Proc(path) => match self.proc_entry(path).ok_or(Errno::ENOENT)? {
+                Entry::File => S_IFREG | 0o444,
+                Entry::Directory(_) => S_IFDIR | 0o555,
+                Entry::Link(_) => S_IFLNK | 0o777,
+            },
+            Node::Unnamed(id) => match self.kernel.files[*id].object {
+                Object::Socket(_) => S_IFSOCK | 0o777,
+                Object::Pipe(_) | Object::Console(_) => S_IFIFO | 0o600,
+                Object::Node(_) | Object::Notifier(_) | Object::Signals(_) => 0o600,
+            },
+        })
+    }
+
+    pub(super) fn is_directory(&mut self, node: &Node) -> bool {
+        self.mode(node).is_ok_and(|mode| mode & S_IFMT == S_IFDIR)
+    }
+
+    /// Checks that the user may look up names in a node.
+    fn check_directory(&mut self, node: &Node) -> Result<(), Errno> {
+        match self.mode(node)? {
+            mode if mode & S_IFMT != S_IFDIR => Err(Errno::ENOTDIR),
+            mode if mode >> 6 & EXECUTE == 0 => Err(Errno::EACCES),
+            _ => Ok(()),
+        }
+    }
+
+    /// The number of a node that programs may change.
+    pub(super) fn changeable(&mut self, node: &Node) -> Result<Ino, Errno> {
+        let Node::Own(ino) = node else { return Err(Errno::EROFS) };
+        let volume = self.tree().get(*ino).ok_or(Errno::ENOENT)?.volume;
+        if volume == Volume::ReadOnly { Err(Errno::EROFS) } else { Ok(*ino) }
+    }
+
+    /// Checks a sum of [`READ`], [`WRITE`] and [`EXECUTE`]. The user owns all that can change.
+    pub(super) fn check_access(&mut self, node: &Node, wanted: u32) -> Result<(), Errno> {
+        let mode = self.mode(node)?;
+        if wanted & WRITE != 0 && matches!(mode & S_IFMT, S_IFREG | S_IFDIR | S_IFLNK) {
+            self.changeable(node)?;
+        }
+        if mode >> 6 & wanted == wanted { Ok(()) } else { Err(Errno::EACCES) }
+    }
+
+    /// The number of a directory in which the user may add and remove names.
+    pub(super) fn writable_directory(&mut self, node: &Node) -> Result<Ino, Errno> {
+        self.check_access(node, WRITE)?;
+        let ino = self.changeable(node)?;
+        if self.tree()[ino].links == 0 { Err(Errno::ENOENT) } else { Ok(ino) }
+    }
+}
+
+/// The absolute path of a node, without symbolic links, as `/proc` shows it.
+pub(super) fn path(kernel: &Kernel, node: &Node) -> Vec<u8> {
+    match node {
+        Node::Own(ino) => {
+            let is_named = kernel.fs.tree.get(*ino).is_some_and(|inode| inode.links > 0);
+            [&kernel.fs.tree.path(*ino)[..], if is_named { b"" } else { b" (deleted)" }].concat()
+        }
+        Node::Host(path) | Node::Proc(path) => path.as_bytes().to_vec(),
+        Node::Unnamed(id) => match kernel.files[*id].object {
+            Object::Socket(_) => format!("socket:[{}]", id.0).into(),
+            Object::Pipe(_) | Object::Console(_) => format!("pipe:[{}]", id.0).into(),
+            Object::Node(_) | Object::Notifier(_) | Object::Signals(_) => {
+                format!("anon_inode:[{}]", id.0).into()
+            }
+        },
+    }
+}
+
+/// The absolute path of an open file, without symbolic links.
+pub(crate) fn path_of(kernel: &Kernel, id: FileId) -> String {
+    String::from_utf8_lossy(&path(kernel, &node_of(kernel, id))).into_owned()
+}
+
+impl Directory {
+    pub(super) fn path(&self, kernel: &Kernel) -> Vec<u8> {
+        path(kernel, &self.0)
+    }
+}
+
+/// The directory at an absolute path, for a new job.
+pub(crate) fn directory(
+    kernel: &mut Kernel,
+    platform: &mut dyn Platform,
+    path: &[u8],
+) -> Result<Directory, Errno> {
+    let mut vfs = Vfs::new(kernel, platform);
+    let node = vfs.resolve(Node::Own(ROOT), path, Last::Follow)?.node.ok_or(Errno::ENOENT)?;
+    vfs.check_directory(&node)?;
+    Ok(Directory(node))
+}
+
+pub(crate) fn chdir(call: &mut Call<'_>, at: At) -> Outcome {
+    let node = at.node(call)?;
+    Vfs::of(call).check_directory(&node)?;
+    call.process().directory = Directory(node);
+    Ok(0)
+}
+
+pub(crate) fn getcwd(call: &mut Call<'_>, address: u64, size: u64) -> Outcome {
+    let directory = call.process().directory.clone();
+    if let Node::Own(ino) = directory.0
+        && call.kernel.fs.tree.get(ino).is_none_or(|inode| inode.links == 0)
+    {
+        return Err(Errno::ENOENT.into());
+    }
+    let mut path = directory.path(call.kernel);
+    path.push(0);
+    if path.len() as u64 > size {
+        return Err(Errno::ERANGE.into());
+    }
+    call.write(address, &path)?;
+    Ok(path.len() as u64)
+}

@@ -1,0 +1,284 @@
+//! What is on the disk after a power loss.
+//!
+//! Unsynced changes of a file are a sequence. Each sector, and the size, were last written at some
+//! point of it: their *cut*. Unsynced changes of names are one sequence with one cut, like a journal.
+//! The strict setting adds a torn sector, and names in any order.
+
+use std::ops::Range;
+
+use super::file::{Edit, File, SIZE_MAX};
+use super::image::{Image, SECTOR, pieces, within};
+use super::journal::Operation;
+use super::tree::{Ino, Kind, ROOT, Tree, Volume};
+use super::{Vfs, locks, sync};
+use crate::abi::PAGE;
+use crate::clock::Nanos;
+use crate::kernel::Kernel;
+use crate::platform::Platform;
+use crate::random::Seed;
+
+/// Ends each phrase about a loss that only the strict setting allows.
+pub(super) const STRICT: &str = " (only with the strict setting)";
+
+const PHRASES_MAX: usize = 12;
+
+/// A number from 0 to `count`. Each of the two ends has a third of the chances.
+fn cut(seed: Seed, count: usize, purpose: &str, subject: &[u64]) -> usize {
+    let (draw, choices) = (seed.draw(purpose, subject), count as u64 + 1);
+    [0, count, (draw / 3 % choices) as usize][(draw % 3) as usize]
+}
+
+/// A sector that the power loss has interrupted.
+#[derive(Clone, Copy, Debug)]
+struct Tear {
+    /// The index of the change of which one side has arrived.
+    change: usize,
+    offset: u64,
+    has_start: bool,
+}
+
+/// The draws for one file.
+#[derive(Debug)]
+struct Fate {
+    seed: Seed,
+    count: usize,
+    /// The cut of all sectors, if they share one.
+    common: Option<usize>,
+    /// Otherwise, the number of bytes that share one.
+    unit: u64,
+    size: usize,
+    tear: Option<Tear>,
+}
+
+impl Fate {
+    fn new(seed: Seed, file: &File, is_strict: bool) -> Self {
+        let count = file.changes.len();
+        let (point, size) =
+            (cut(seed, count, "cut of file", &[]), cut(seed, count, "cut of size", &[]));
+        let (common, unit, size) = match seed.below(8, "fate of file", &[]) {
+            0 => (Some(0), PAGE, 0),
+            1 | 2 => (Some(point), PAGE, point),
+            3 => (Some(point), PAGE, count),
+            4 | 5 => (None, PAGE, size),
+            _ => (None, SECTOR, size),
+        };
+        let change = cut(seed, count - 1, "torn change", &[]);
+        let (edit, has_start) = (&file.changes[change].edit, seed.below(4, "torn side", &[]) > 0);
+        let Range { start, end } = edit.range();
+        let offset = start + 1 + seed.below((end - start).saturating_sub(1), "torn byte", &[]);
+        let is_torn =
+            is_strict && matches!(edit, Edit::Write(..)) && seed.below(2, "tear", &[]) == 0;
+        let tear = (is_torn && offset < end && !offset.is_multiple_of(SECTOR)).then_some(Tear {
+            change,
+            offset,
+            has_start,
+        });
+        let size = tear.map_or(size, |_| size.max(change + 1));
+        Self { seed, count, common: common.map(|it| tear.map_or(it, |_| change)), unit, size, tear }
+    }
+
+    /// Splits a range into parts that each have one cut.
+    fn parts(&self, range: Range<u64>) -> impl Iterator<Item = (Range<u64>, usize)> {
+        let split = self.tear.map_or(0, |tear| tear.offset).clamp(range.start, range.end);
+        pieces(range.start..split, SECTOR).chain(pieces(split..range.end, SECTOR)).map(|piece| {
+            let cut = match self.tear {
+                Some(tear) if tear.offset / SECTOR == piece.start / SECTOR => {
+                    tear.change + usize::from((piece.start < tear.offset) == tear.has_start)
+                }
+                _ => self.common.unwrap_or_else(|| {
+                    cut(self.seed, self.count, "cut of sector", &[piece.start / self.unit])
+                }),
+            };
+            (piece, cut)
+        })
+    }
+
+    /// An append can end early: where a page ends, or where a sector is torn.
+    fn final_size(&self, file: &File) -> u64 {
+        let Some((last, earlier)) = file.changes[..self.size].split_last() else {
+            return file.disk.size;
+        };
+        let before = earlier.iter().fold(file.disk.size, |size, it| it.edit.size_after(size));
+        let after = last.edit.size_after(before);
+        if !matches!(last.edit, Edit::Write(..)) || self.seed.below(3, "short append", &[]) > 0 {
+            return after;
+        }
+        let ends = (before.max(last.edit.range().start) / PAGE + 1)..after.div_ceil(PAGE);
+        match self.tear {
+            Some(tear) if tear.change == earlier.len() && tear.offset > before => tear.offset,
+            _ if ends.is_empty() => after,
+            _ => (ends.start + self.seed.below(ends.end - ends.start, "end of append", &[])) * PAGE,
+        }
+    }
+}
+
+/// What the disk has of a file with unsynced changes, and a phrase about the rest without a subject.
+fn recover(seed: Seed, file: &File, is_strict: bool) -> (Image, Option<String>) {
+    let fate = Fate::new(seed, file, is_strict);
+    let (mut image, size) = (file.disk.clone(), fate.final_size(file));
+    // Beyond this, a truncation that is lost has freed the blocks, and later bytes went to others.
+    let mut freed = SIZE_MAX;
+    let (mut first_lost, mut lost_bytes) = (None, 0);
+    for (index, change) in file.changes.iter().enumerate() {
+        let mut is_lost =
+            index >= fate.size && matches!(change.edit, Edit::Shrink(_) | Edit::Grow(_));
+        let ranges = match &change.edit {
+            Edit::Write(..) => vec![change.edit.range()],
+            Edit::Shrink(end) if is_lost => {
+                let tail = *end..end.next_multiple_of(PAGE).min(freed).max(*end);
+                freed = freed.min(tail.end);
+                image.present(&tail)
+            }
+            Edit::Shrink(_) | Edit::Grow(_) => {
+                image.zero(&change.edit.range());
+                Vec::new()
+            }
+            Edit::Zero(range) => image.present(range),
+        };
+        for (piece, cut) in ranges.into_iter().flat_map(|range| fate.parts(range)) {
+            let lands = index < cut && piece.start < freed;
+            if let Edit::Write(offset, bytes) = &change.edit {
+                let kept = if lands { size.clamp(piece.start, piece.end) } else { piece.start };
+                let missing = piece.end.min(file.cache.size).saturating_sub(kept);
+                (lost_bytes, is_lost) = (lost_bytes + missing, is_lost || missing > 0);
+                if lands {
+                    image.write(piece.start, &bytes[within(&piece, *offset)]);
+                }
+            } else if lands {
+                image.zero(&piece);
+            } else {
+                is_lost = true;
+            }
+        }
+        first_lost = first_lost.or_else(|| is_lost.then_some(change));
+    }
+    Edit::Shrink(size).apply(&mut image);
+    let phrase = first_lost.map(|change| {
+        let (call, offset) = (change.call.name(), change.edit.range().start);
+        let mut phrase = match change.edit {
+            Edit::Write(..) => format!("lost {lost_bytes} bytes: `{call}` at offset {offset}"),
+            Edit::Zero(_) | Edit::Shrink(_) | Edit::Grow(_) => format!("lost a change: `{call}`"),
+        } + " was never synced";
+        if size != file.cache.size {
+            phrase += &format!(", and the size is {size} instead of {}", file.cache.size);
+        }
+        if let Some(tear) = fate.tear.filter(|tear| tear.offset <= size) {
+            phrase += &format!(", and a sector is torn at offset {}{STRICT}", tear.offset);
+        }
+        phrase
+    });
+    (image, phrase)
+}
+
+fn describe(tree: &Tree, operation: &Operation) -> String {
+    let paths = operation.links.iter().map(|link| {
+        let directory =
+            if link.directory == ROOT { String::new() } else { tree.display(link.directory) };
+        format!("{directory}/{}", String::from_utf8_lossy(&link.name))
+    });
+    let (call, paths) = (operation.call.name(), paths.collect::<Vec<_>>().join(" to "));
+    let directory = tree.display(operation.links[operation.links.len() - 1].directory);
+    format!("`{call}` of {paths} is undone: the directory {directory} was never synced")
+}
+
+/// Decides about the journal, and describes what it loses.
+fn recover_names(tree: &mut Tree, seed: Seed, is_strict: bool) -> Vec<String> {
+    let point = cut(seed, tree.journal.len(), "cut of journal", &[]);
+    let kept = tree.closure(|index, operation| {
+        let link = &operation.links[0];
+        let subject = [
+            tree.get(link.directory).map_or(0, |it| it.key),
+            xxhash_rust::xxh3::xxh3_64(&link.name),
+        ];
+        if is_strict {
+            seed.below(2, "name lands", &subject) == 0
+        } else {
+            index < point || operation.is_implied
+        }
+    });
+    let needed = tree.closure(|_, operation| operation.is_implied);
+    let last_in_order = (0..kept.len()).rfind(|index| kept[*index] && !needed[*index]);
+    let lost = tree.journal.iter().enumerate().filter(|(index, _)| !kept[*index]);
+    let phrases = lost.map(|(index, operation)| {
+        let is_beyond = needed[index] || last_in_order.is_some_and(|last| index < last);
+        describe(tree, operation) + if is_beyond { STRICT } else { "" }
+    });
+    let phrases = phrases.collect();
+    tree.commit(|index, _| kept[index]);
+    tree.journal.clear();
+    phrases
+}
+
+/// Fills the cache from the disk, and drops all nodes that have no name there.
+fn mount(tree: &mut Tree) {
+    let mut old = std::mem::take(&mut tree.nodes);
+    let mut names = vec![(ROOT, b"".as_slice().into(), ROOT)];
+    tree.used = 0;
+    while let Some((parent, name, ino)) = names.pop() {
+        if let Some(inode) = old.remove(&ino) {
+            tree.nodes.insert(ino, inode);
+            let inode = &mut tree[ino];
+            (inode.parent, inode.name, inode.links, inode.holds, inode.opens) =
+                (parent, name, 0, 0, 0);
+            match &mut inode.kind {
+                Kind::File(file) => *file = File::recovered(std::mem::take(&mut file.disk)),
+                Kind::Directory(entries) => {
+                    if inode.volume == Volume::Memory {
+                        entries.disk.clear();
+                    }
+                    entries.cache = entries.disk.clone();
+                    names.extend(
+                        entries.disk.iter().map(|(name, child)| (ino, name.clone(), *child)),
+                    );
+                }
+                Kind::Link(_) | Kind::Fifo | Kind::Socket | Kind::Device(_) | Kind::Mount(_) => {}
+            }
+            tree.used += tree[ino].file().map_or(0, |file| file.blocks);
+        }
+        tree[ino].links += 1;
+        tree[ino].holds += 1;
+    }
+}
+
+/// Decides which unsynced changes have reached the disk. Returns the others, in phrases for a report.
+///
+/// All address spaces have just been destroyed, and no file was closed. Afterwards the caller forgets
+/// all open files and processes, and clears all shared memory.
+pub(crate) fn lose_power(
+    kernel: &mut Kernel,
+    platform: &mut dyn Platform,
+    seed: Seed,
+) -> Vec<String> {
+    let dirty = Vfs::new(kernel, platform).dirty_files(Nanos::MAX);
+    let (tree, disk) = (&mut kernel.fs.tree, &mut kernel.fs.disk);
+    // Half of the losses stay within the default, so that many failures need no more than that.
+    let is_strict = disk.is_strict && seed.below(2, "strict", &[]) == 0;
+    let mut losses: Vec<(Ino, String)> = Vec::new();
+    for ino in dirty {
+        let (file, seed) = (tree.file(ino), Seed(seed.draw("file", &[tree[ino].key])));
+        if !file.stale.is_empty() && file.errors > 0 {
+            losses.push((
+                ino,
+                "lost the bytes of a failed write-back, which no later `fsync` repeats".into(),
+            ));
+        }
+        if !file.changes.is_empty() {
+            let (image, phrase) = recover(seed, file, is_strict);
+            tree.update(ino, |file| file.disk = image);
+            losses.extend(phrase.map(|phrase| (ino, phrase)));
+        }
+    }
+    let mut phrases = recover_names(tree, seed, is_strict);
+    mount(tree);
+    losses.retain(|(ino, _)| tree.get(*ino).is_some());
+    phrases
+        .splice(..0, losses.iter().map(|(ino, phrase)| format!("{} {phrase}", tree.display(*ino))));
+    phrases.sort_by_key(|phrase| !phrase.ends_with(STRICT));
+    if phrases.len() > PHRASES_MAX {
+        let more = phrases.drain(PHRASES_MAX - 1..).count();
+        phrases.push(format!("{more} more unsynced changes are lost"));
+    }
+    disk.boots += 1;
+    (kernel.fs.syncs, kernel.fs.locks) = (sync::Syncs::default(), locks::Locks::default());
+    phrases
+}

@@ -1,0 +1,183 @@
+//! `/proc` and `/sys`, as far as common runtimes and servers read them.
+
+use std::fmt::Write as _;
+
+use super::Vfs;
+use super::path::Target;
+use crate::clock::{MILLISECOND, SECOND};
+use crate::kernel::Kernel;
+use crate::process::{self, PROC_FILES, Pid};
+
+#[derive(Debug)]
+pub(super) enum Entry {
+    File,
+    Directory(Vec<String>),
+    Link(Target),
+}
+
+const MOUNTS: &str = "/dev/sda1 / ext4 rw,noatime 0 0\n/dev/sda2 /usr ext4 ro,noatime 0 0\n\
+    proc /proc proc ro 0 0\nsysfs /sys sysfs ro 0 0\ntmpfs /dev/shm tmpfs rw 0 0\n";
+const MOUNTINFO: &str = "1 1 8:1 / / rw,noatime - ext4 /dev/sda1 rw\n\
+    2 1 8:2 / /usr ro,noatime - ext4 /dev/sda2 ro\n3 1 0:21 / /proc ro - proc proc ro\n\
+    4 1 0:21 / /sys ro - sysfs sysfs ro\n5 1 0:23 / /dev/shm rw - tmpfs tmpfs rw\n";
+
+type Generator = fn(&Kernel) -> String;
+
+/// The files that belong to no process, with their contents.
+const FILES: &[(&str, Generator)] = &[
+    ("/proc/cpuinfo", cpuinfo),
+    ("/proc/filesystems", |_| "nodev\tsysfs\nnodev\ttmpfs\nnodev\tproc\n\text4\n".into()),
+    ("/proc/loadavg", |_| "0.00 0.00 0.00 1/1 1\n".into()),
+    ("/proc/meminfo", meminfo),
+    ("/proc/mounts", |_| MOUNTS.into()),
+    ("/proc/stat", stat),
+    ("/proc/sys/fs/file-max", |_| "1048576\n".into()),
+    ("/proc/sys/fs/nr_open", |_| "1048576\n".into()),
+    ("/proc/sys/kernel/hostname", |kernel| format!("{}\n", kernel.config.name)),
+    ("/proc/sys/kernel/ostype", |_| "Linux\n".into()),
+    ("/proc/sys/kernel/pid_max", |_| "4194304\n".into()),
+    ("/proc/sys/kernel/random/boot_id", |kernel| uuid(kernel.fs.disk.boot_id(kernel), 0)),
+    ("/proc/sys/kernel/random/uuid", |kernel| uuid(kernel.seed.0, kernel.clocks.realtime)),
+    ("/proc/sys/net/core/somaxconn", |_| "4096\n".into()),
+    ("/proc/sys/net/ipv4/ip_local_port_range", |_| "32768\t60999\n".into()),
+    ("/proc/sys/vm/max_map_count", |_| "1048576\n".into()),
+    ("/proc/sys/vm/overcommit_memory", |_| "1\n".into()),
+    ("/proc/uptime", uptime),
+    ("/sys/devices/system/cpu/online", processors),
+    ("/sys/devices/system/cpu/possible", processors),
+    ("/sys/devices/system/cpu/present", processors),
+];
+
+fn cpuinfo(kernel: &Kernel) -> String {
+    let count = kernel.config.processors;
+    let describe = |index| {
+        format!(
+            "processor\t: {index}\nmodel name\t: protosim\ncpu MHz\t\t: 1000.000\n\
+             physical id\t: 0\nsiblings\t: {count}\ncore id\t\t: {index}\ncpu cores\t: {count}\n\
+             flags\t\t: fpu tsc cx8 cmov mmx fxsr sse sse2 syscall nx lm\n\n"
+        )
+    };
+    (0..count).map(describe).collect()
+}
+
+fn meminfo(kernel: &Kernel) -> String {
+    let total = kernel.config.memory >> 10;
+    let sizes =
+        [("MemTotal:", total), ("MemFree:", total / 4 * 3), ("MemAvailable:", total / 4 * 3)];
+    let unused =
+        ["Buffers:", "Cached:", "Active:", "Inactive:", "SwapTotal:", "SwapFree:", "Shmem:"];
+    let lines = sizes.into_iter().chain(unused.map(|name| (name, 0)));
+    lines.map(|(name, size)| format!("{name:<16}{size:>8} kB\n")).collect()
+}
+
+fn stat(kernel: &Kernel) -> String {
+    let (count, idle) = (u64::from(kernel.config.processors), kernel.now() / (10 * MILLISECOND));
+    let mut text = format!("cpu  0 0 0 {} 0 0 0 0 0 0\n", idle * count);
+    for index in 0..count {
+        _ = writeln!(text, "cpu{index} 0 0 0 {idle} 0 0 0 0 0 0");
+    }
+    let boot = kernel.clocks.realtime.saturating_sub(kernel.now()) / SECOND;
+    text + &format!("intr 0\nctxt 0\nbtime {boot}\nprocesses 1\nprocs_running 1\nprocs_blocked 0\n")
+}
+
+fn uptime(kernel: &Kernel) -> String {
+    let (seconds, hundredths) = (kernel.now() / SECOND, kernel.now() % SECOND / (10 * MILLISECOND));
+    format!("{seconds}.{hundredths:02} {seconds}.{hundredths:02}\n")
+}
+
+fn processors(kernel: &Kernel) -> String {
+    match kernel.config.processors {
+        1 => "0\n".into(),
+        count => format!("0-{}\n", count - 1),
+    }
+}
+
+fn uuid(seed: u64, subject: u64) -> String {
+    let word =
+        |index, bits: u32| crate::random::Seed(seed).below(1 << bits, "uuid", &[subject, index]);
+    let (a, b, c, d, e) =
+        (word(0, 32), word(1, 16), word(2, 12), word(3, 14) | 0x8000, word(4, 48));
+    format!("{a:08x}-{b:04x}-4{c:03x}-{d:04x}-{e:012x}\n")
+}
+
+fn numbers(numbers: impl IntoIterator<Item = u32>) -> Vec<String> {
+    numbers.into_iter().map(|number| number.to_string()).collect()
+}
+
+fn link(path: impl Into<Vec<u8>>) -> Entry {
+    Entry::Link(Target::Path(path.into()))
+}
+
+impl Vfs<'_> {
+    /// Splits a path below `/proc/PID` or `/proc/PID/task/TID` into process, thread and the rest.
+    fn task<'p>(&self, path: &'p str) -> Option<(Pid, Pid, Vec<&'p str>)> {
+        let names: Vec<_> = path.strip_prefix("/proc/")?.split('/').collect();
+        let pid = names[0].parse().ok()?;
+        let tids = self.kernel.tasks.tids(pid);
+        match names[1..] {
+            ["task", tid, ..] => {
+                let tid = tid.parse().ok().filter(|tid| tids.contains(tid))?;
+                Some((pid, tid, names[3..].to_vec()))
+            }
+            _ => (!tids.is_empty()).then(|| (pid, pid, names[1..].to_vec())),
+        }
+    }
+
+    fn task_entry(&mut self, pid: Pid, names: &[&str]) -> Option<Entry> {
+        const OTHERS: [&str; 7] = ["cwd", "exe", "fd", "mountinfo", "mounts", "root", "task"];
+        let process = self.kernel.tasks.process(pid);
+        Some(match names {
+            [] => Entry::Directory(PROC_FILES.iter().chain(&OTHERS).map(|&it| it.into()).collect()),
+            ["cwd"] => link(process.directory.clone().path(self.kernel)),
+            ["exe"] => link(process.program.as_bytes()),
+            ["root"] => link("/"),
+            ["fd"] => Entry::Directory(numbers(process.descriptors.0.keys().copied())),
+            ["fd", number] => {
+                Entry::Link(Target::Open(process.descriptors.0.get(&number.parse().ok()?)?.file))
+            }
+            ["task"] => Entry::Directory(numbers(self.kernel.tasks.tids(pid))),
+            ["mounts" | "mountinfo"] => Entry::File,
+            [name] if PROC_FILES.contains(name) => Entry::File,
+            _ => return None,
+        })
+    }
+
+    pub(super) fn proc_entry(&mut self, path: &str) -> Option<Entry> {
+        if let Some((pid, _, names)) = self.task(path) {
+            return self.task_entry(pid, &names);
+        }
+        match (path, self.caller) {
+            ("/proc/self", Some((pid, _))) => return Some(link(pid.to_string())),
+            ("/proc/thread-self", Some((pid, tid))) => {
+                return Some(link(format!("{pid}/task/{tid}")));
+            }
+            _ if FILES.iter().any(|(file, _)| *file == path) => return Some(Entry::File),
+            _ => {}
+        }
+        let below = FILES.iter().filter_map(|(file, _)| file.strip_prefix(path)?.strip_prefix('/'));
+        let mut names: Vec<_> =
+            below.filter_map(|it| it.split('/').next()).map(String::from).collect();
+        names.dedup();
+        if path == "/proc" {
+            names.extend(["self".into(), "thread-self".into()]);
+            names.extend(numbers(self.kernel.tasks.pids()));
+        } else if path == "/sys/devices/system/cpu" {
+            names.extend((0..self.kernel.config.processors).map(|index| format!("cpu{index}")));
+        }
+        let processor =
+            path.strip_prefix("/sys/devices/system/cpu/cpu").and_then(|it| it.parse().ok());
+        let is_processor = processor.is_some_and(|it: u32| it < self.kernel.config.processors);
+        (is_processor || !names.is_empty()).then_some(Entry::Directory(names))
+    }
+
+    pub(super) fn proc_text(&self, path: &str) -> Option<Vec<u8>> {
+        let Some((_, tid, names)) = self.task(path) else {
+            return FILES.iter().find(|file| file.0 == path).map(|file| file.1(self.kernel).into());
+        };
+        match *names.first()? {
+            "mounts" => Some(MOUNTS.into()),
+            "mountinfo" => Some(MOUNTINFO.into()),
+            name => process::proc_file(self.kernel, tid, name),
+        }
+    }
+}

@@ -1,0 +1,236 @@
+//! The calls that read and set the attributes of files.
+
+use syscalls::Errno;
+use syscalls::x86_64::Sysno;
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::disk::CAPACITY;
+use super::host::{self, EPOCH};
+use super::path::At;
+use super::tree::{Device, Ino, Kind, ROOT, Volume};
+use super::{Node, S_IFLNK, S_IFMT, Vfs};
+use crate::abi::{Fields as _, PAGE, Record, USER};
+use crate::call::{Call, Outcome};
+use crate::clock::{Nanos, SECOND};
+
+/// The numbers of devices, as major times 256 plus minor.
+const DISK: u32 = 0x801;
+const HOST: u32 = 0x802;
+const UNNAMED: u32 = 0x0e;
+const PROC: u32 = 0x15;
+const MEMORY: u32 = 0x17;
+
+#[derive(Debug, Default)]
+struct Status {
+    device: u32,
+    number: u64,
+    mode: u32,
+    links: u32,
+    owner: u32,
+    /// The device that the node stands for.
+    special: u32,
+    size: u64,
+    /// In units of 512 bytes.
+    blocks: u64,
+    accessed: Nanos,
+    modified: Nanos,
+    changed: Nanos,
+    born: Nanos,
+}
+
+/// The inode number.
+pub(super) fn number(node: &Node) -> u64 {
+    match node {
+        Node::Own(ino) => *ino,
+        // JavaScript has 53 bits.
+        Node::Host(path) | Node::Proc(path) => xxh3_64(path.as_bytes()) >> 12 | 1 << 52,
+        Node::Unnamed(id) => id.0,
+    }
+}
+
+impl Vfs<'_> {
+    fn status(&mut self, node: &Node) -> Result<Status, Errno> {
+        let (mode, number) = (self.mode(node)?, number(node));
+        let at = |time, device, owner| {
+            let (accessed, modified, changed, born) = (time, time, time, time);
+            let times = Status { accessed, modified, changed, born, ..Status::default() };
+            Status { device, number, mode, links: 1, owner, ..times }
+        };
+        Ok(match node {
+            Node::Own(ino) => self.own_status(*ino),
+            Node::Host(path) => {
+                let size = host::size(self.platform, path);
+                let blocks = size.div_ceil(PAGE) * 8;
+                Status { size, blocks, ..at(host::modified(self.platform, path), HOST, 0) }
+            }
+            Node::Proc(_) => at(EPOCH, PROC, USER),
+            Node::Unnamed(_) => at(EPOCH, UNNAMED, USER),
+        })
+    }
+
+    fn own_status(&self, ino: Ino) -> Status {
+        let tree = &self.kernel.fs.tree;
+        let inode = &tree[ino];
+        let (device, owner) = match inode.volume {
+            Volume::Disk => (DISK, USER),
+            Volume::Memory => (MEMORY, USER),
+            Volume::ReadOnly => (HOST, if ino > self.kernel.fs.last_built_in { USER } else { 0 }),
+        };
+        let status = Status {
+            device,
+            number: ino,
+            mode: inode.mode(),
+            links: inode.links,
+            owner,
+            accessed: inode.accessed,
+            modified: inode.modified,
+            changed: inode.changed,
+            born: inode.born,
+            ..Status::default()
+        };
+        match &inode.kind {
+            Kind::File(file) => Status { size: file.cache.size, blocks: file.blocks * 8, ..status },
+            Kind::Directory(entries) => {
+                let below = entries.cache.values().map(|child| &tree[*child].kind);
+                let below = below.filter(|it| matches!(it, Kind::Directory(_) | Kind::Mount(_)));
+                let links = inode.links * (2 + below.count() as u32);
+                Status { size: PAGE, blocks: 8, links, ..status }
+            }
+            Kind::Link(target) => Status { size: target.len() as u64, ..status },
+            Kind::Device(device) => {
+                let special = match device {
+                    Device::Null => 0x103,
+                    Device::Zero => 0x105,
+                    Device::Full => 0x107,
+                    Device::Random => 0x108,
+                    Device::Urandom => 0x109,
+                    Device::Assertions => 0xaf0,
+                };
+                Status { special, ..status }
+            }
+            Kind::Fifo | Kind::Socket | Kind::Mount(_) => status,
+        }
+    }
+}
+
+fn status(call: &mut Call<'_>, at: At) -> Result<Status, Errno> {
+    let node = at.node(call)?;
+    Vfs::of(call).status(&node)
+}
+
+pub(crate) fn stat(call: &mut Call<'_>, at: At, address: u64) -> Outcome {
+    let it = status(call, at)?;
+    let record = Record::default().u64(it.device.into()).u64(it.number).u64(it.links.into());
+    let record = record.u32(it.mode).u32(it.owner).u32(it.owner).u32(0).u64(it.special.into());
+    let record = record.u64(it.size).u64(PAGE).u64(it.blocks);
+    let record = record.timespec(it.accessed).timespec(it.modified).timespec(it.changed);
+    call.write(address, &record.padded(144).0)?;
+    Ok(0)
+}
+
+pub(crate) fn statx(call: &mut Call<'_>, at: At, address: u64) -> Outcome {
+    const BASIC_STATS_AND_BTIME: u32 = 0xfff;
+    let it = status(call, at)?;
+    let record = Record::default().u32(BASIC_STATS_AND_BTIME).u32(PAGE as u32).u64(0);
+    let record = record.u32(it.links).u32(it.owner).u32(it.owner).u32(it.mode);
+    let record = record.u64(it.number).u64(it.size).u64(it.blocks).u64(0);
+    let times = [it.accessed, it.born, it.changed, it.modified];
+    let record = times.into_iter().fold(record, Record::timespec);
+    let record = record.u32(it.special >> 8).u32(it.special & 0xff);
+    call.write(address, &record.u32(it.device >> 8).u32(it.device & 0xff).padded(256).0)?;
+    Ok(0)
+}
+
+pub(crate) fn statfs(call: &mut Call<'_>, at: At, address: u64) -> Outcome {
+    const NODES: u64 = 1 << 24;
+    const VALID_AND_NOATIME: u64 = 0x420;
+    let (device, fs) = (status(call, at)?.device, &call.kernel.fs);
+    let (magic, blocks, free, is_read_only) = match device {
+        DISK => (0xef53, CAPACITY, fs.room(ROOT), false),
+        HOST => (0xef53, CAPACITY, 0, true),
+        MEMORY => (0x0102_1994, CAPACITY, CAPACITY.saturating_sub(fs.tree.used), false),
+        PROC => (0x9fa0, 0, 0, true),
+        _ => (0x5049_5045, 0, 0, false),
+    };
+    let record = Record::default().u64(magic).u64(PAGE).u64(blocks).u64(free).u64(free);
+    let record = record.u64(NODES).u64(NODES.saturating_sub(fs.tree.nodes.len() as u64));
+    let record = record.u64(device.into()).u64(255).u64(PAGE);
+    call.write(address, &record.u64(VALID_AND_NOATIME | u64::from(is_read_only)).padded(120).0)?;
+    Ok(0)
+}
+
+pub(crate) fn access(call: &mut Call<'_>, at: At, wanted: u32) -> Outcome {
+    if wanted > 7 {
+        return Err(Errno::EINVAL.into());
+    }
+    let node = at.node(call)?;
+    Vfs::of(call).check_access(&node, wanted)?;
+    Ok(0)
+}
+
+pub(crate) fn umask(call: &mut Call<'_>, mask: u32) -> u64 {
+    std::mem::replace(&mut call.process().umask, mask & 0o777).into()
+}
+
+/// The node whose attributes a call changes. Those of pipes and sockets are not kept.
+fn change(call: &mut Call<'_>, at: At) -> Result<Option<Ino>, Errno> {
+    let node = at.node(call)?;
+    if let Node::Unnamed(_) = node {
+        return Ok(None);
+    }
+    let ino = Vfs::of(call).changeable(&node)?;
+    call.kernel.fs.tree[ino].changed = call.kernel.clocks.realtime;
+    Ok(Some(ino))
+}
+
+pub(crate) fn chmod(call: &mut Call<'_>, at: At, mode: u32) -> Outcome {
+    if let Some(ino) = change(call, at)? {
+        let inode = &mut call.kernel.fs.tree[ino];
+        if inode.mode() & S_IFMT == S_IFLNK {
+            return Err(Errno::EOPNOTSUPP.into());
+        }
+        inode.permissions = mode & 0o7777;
+    }
+    Ok(0)
+}
+
+pub(crate) fn chown(call: &mut Call<'_>, at: At, user: u32, group: u32) -> Outcome {
+    change(call, at)?;
+    let is_kept = |id| id == USER || id == u32::MAX;
+    if is_kept(user) && is_kept(group) { Ok(0) } else { Err(Errno::EPERM.into()) }
+}
+
+/// Serves `utime`, `utimes`, `futimesat` and `utimensat`, which differ in the format of their times.
+pub(crate) fn utimes(call: &mut Call<'_>, at: At, address: u64) -> Outcome {
+    const UTIME_NOW: u64 = (1 << 30) - 1;
+    const UTIME_OMIT: u64 = (1 << 30) - 2;
+    let now = call.kernel.clocks.realtime;
+    let mut read = |index: u64| -> Result<Option<Nanos>, Errno> {
+        if address == 0 {
+            return Ok(Some(now));
+        } else if call.number == Sysno::utime {
+            let seconds = (call.read_u64(address + 8 * index)? as i64).max(0);
+            return Ok(Some(seconds.saturating_mul(SECOND as i64) as u64));
+        }
+        let time = call.read(address + 16 * index, 16)?;
+        match time.u64_at(8) {
+            _ if call.number != Sysno::utimensat => time.timeval_at(0).map(Some),
+            UTIME_NOW => Ok(Some(now)),
+            UTIME_OMIT => Ok(None),
+            _ => time.timespec_at(0).map(Some),
+        }
+    };
+    let (accessed, modified) = (read(0)?, read(1)?);
+    if let Some(ino) = change(call, at)? {
+        let inode = &mut call.kernel.fs.tree[ino];
+        inode.accessed = accessed.unwrap_or(inode.accessed);
+        inode.modified = modified.unwrap_or(inode.modified);
+    }
+    Ok(0)
+}
+
+/// No file has extended attributes, or can get any. So a call has this result if its file exists.
+pub(crate) fn xattr(call: &mut Call<'_>, at: At, result: Result<u64, Errno>) -> Outcome {
+    at.node(call)?;
+    Ok(result?)
+}

@@ -1,0 +1,245 @@
+//! How changes reach the disk while the power is on: by a sync, or by their age.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use syscalls::Errno;
+
+use super::file::{File, SIZE_MAX};
+use super::tree::{Ino, ROOT, Volume};
+use super::{Node, S_IFDIR, S_IFMT, S_IFREG, Vfs, disk, handle, is_assertions, node_of, usable};
+use crate::call::{Call, OnSignal, Outcome, Stop};
+use crate::clock::{Nanos, SECOND};
+use crate::descriptors::FileId;
+use crate::kernel::Kernel;
+use crate::platform::Platform;
+use crate::process::Pid;
+
+/// The defaults of `vm.dirty_expire_centisecs` and `vm.dirty_writeback_centisecs`.
+const DIRTY_EXPIRE: Nanos = 30 * SECOND;
+const WRITE_BACK_PERIOD: Nanos = 5 * SECOND;
+
+/// Beyond these, changes are written back early, as Linux does when its memory or its journal fills.
+const WEIGHT_MAX: u64 = 1 << 26;
+const JOURNAL_MAX: usize = 4096;
+
+/// What a sync makes durable.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Scope {
+    Data(FileId),
+    Node(FileId),
+    /// With an open file, a failure is reported.
+    Everything(Option<FileId>),
+}
+
+/// A sync in progress.
+#[derive(Clone, Copy, Debug)]
+struct Wait {
+    /// When the call was made.
+    started: Nanos,
+    until: Nanos,
+    /// The last change that it covers. What others write in the meantime stays at risk.
+    sequence: u64,
+    result: u64,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Syncs {
+    waits: BTreeMap<Pid, Wait>,
+    /// The files whose disk may differ from their cache, each with the time since when.
+    pub(super) dirty: BTreeMap<Ino, Nanos>,
+    next_write_back: Option<Nanos>,
+}
+
+/// Makes sure that a write-back follows a change.
+pub(super) fn schedule(kernel: &mut Kernel) {
+    let (now, fs) = (kernel.now(), &mut kernel.fs);
+    fs.syncs.next_write_back.get_or_insert(now + DIRTY_EXPIRE);
+    if fs.tree.journal.len() > JOURNAL_MAX {
+        fs.tree.commit(|index, _| index < JOURNAL_MAX / 2);
+    }
+}
+
+pub(super) fn dirtied(kernel: &mut Kernel, ino: Ino) {
+    let now = kernel.now();
+    kernel.fs.syncs.dirty.entry(ino).or_insert(now);
+    schedule(kernel);
+    if kernel.fs.tree.file(ino).weight > WEIGHT_MAX {
+        disk::write_back(kernel, ino, u64::MAX);
+    }
+}
+
+impl Vfs<'_> {
+    /// The dirty files that still exist, with what was written to their mappings.
+    pub(super) fn dirty_files(&mut self, since: Nanos) -> Vec<Ino> {
+        let fs = &mut self.kernel.fs;
+        fs.syncs.dirty.retain(|ino, _| fs.tree.get(*ino).is_some());
+        let old = fs.syncs.dirty.iter().filter(|(_, time)| **time <= since);
+        let files: Vec<_> = old.map(|(ino, _)| *ino).collect();
+        for ino in &files {
+            self.absorb(*ino, &(0..SIZE_MAX));
+        }
+        files
+    }
+
+    /// Returns whether the disk has taken the changes.
+    fn flush(&mut self, ino: Ino, sequence: u64) -> bool {
+        let errors = self.tree().file(ino).errors;
+        disk::write_back(self.kernel, ino, sequence);
+        let (now, fs) = (self.kernel.now(), &mut self.kernel.fs);
+        let file = fs.tree.file(ino);
+        let is_mapped = file.mirror.is_some_and(|mirror| mirror.is_writable);
+        if file.changes.is_empty() && file.stale.is_empty() && !is_mapped {
+            fs.syncs.dirty.remove(&ino);
+        } else if let Some(time) = fs.syncs.dirty.get_mut(&ino) {
+            *time = now;
+        }
+        file.errors == errors
+    }
+
+    fn flush_all(&mut self, sequence: u64) -> bool {
+        let files = self.dirty_files(Nanos::MAX);
+        let failures = files.into_iter().filter(|ino| !self.flush(*ino, sequence)).count();
+        self.tree().commit(|_, operation| operation.sequence <= sequence);
+        failures == 0
+    }
+
+    fn flush_node(
+        &mut self,
+        id: FileId,
+        ino: Ino,
+        sequence: u64,
+        is_full: bool,
+    ) -> Result<(), Errno> {
+        let Some(size) = self.tree()[ino].file().map(|file| file.disk.size) else {
+            self.tree().sync_directory(ino, sequence);
+            self.tree().imply(ino, sequence, true);
+            return Ok(());
+        };
+        self.flush(ino, sequence);
+        // A new size needs a commit of the journal, even for `fdatasync`.
+        let with_renames = is_full || self.tree().file(ino).disk.size != size;
+        self.tree().imply(ino, sequence, with_renames);
+        let errors = self.tree().update(ino, |file| {
+            file.reported_errors = file.errors;
+            file.errors
+        });
+        let seen = &mut handle(self.kernel, id).expect("the file is a node").seen_errors;
+        if std::mem::replace(seen, errors) < errors { Err(Errno::EIO) } else { Ok(()) }
+    }
+}
+
+/// The result of a write that has been made, and now waits for its sync.
+pub(super) fn written(call: &Call<'_>) -> Option<u64> {
+    let wait = call.kernel.fs.syncs.waits.get(&call.tid)?;
+    (call.attempt.is_retry && wait.started == call.attempt.started).then_some(wait.result)
+}
+
+/// Blocks for the latency of the disk, then makes `scope` durable and returns `result`.
+pub(super) fn wait(call: &mut Call<'_>, scope: Scope, result: u64) -> Outcome {
+    let ino = match scope {
+        Scope::Everything(_) => ROOT,
+        Scope::Data(id) | Scope::Node(id) => match node_of(call.kernel, id) {
+            Node::Own(ino) if call.kernel.fs.tree[ino].volume == Volume::Disk => ino,
+            Node::Own(_) | Node::Host(_) | Node::Proc(_) | Node::Unnamed(_) => return Ok(result),
+        },
+    };
+    if written(call).is_none() {
+        if let Scope::Everything(_) = scope {
+            Vfs::of(call).dirty_files(Nanos::MAX);
+        } else if call.kernel.fs.tree[ino].file().is_some() {
+            Vfs::of(call).absorb(ino, &(0..SIZE_MAX));
+        }
+        let (started, sequence) = (call.attempt.started, call.kernel.fs.tree.sequence);
+        let until = started + disk::latency(call.kernel, ino);
+        call.kernel.fs.syncs.waits.insert(call.tid, Wait { started, until, sequence, result });
+    }
+    let Wait { until, sequence, .. } = call.kernel.fs.syncs.waits[&call.tid];
+    if call.kernel.fs.disk.is_hanging || call.kernel.now() < until {
+        let until = (!call.kernel.fs.disk.is_hanging).then_some(until);
+        return Err(Stop::Blocked { until, on_signal: OnSignal::Wait });
+    }
+    call.kernel.fs.syncs.waits.remove(&call.tid);
+    let mut vfs = Vfs::of(call);
+    match scope {
+        Scope::Data(id) => vfs.flush_node(id, ino, sequence, false)?,
+        Scope::Node(id) => vfs.flush_node(id, ino, sequence, true)?,
+        Scope::Everything(id) => {
+            if !vfs.flush_all(sequence) && id.is_some() {
+                return Err(Errno::EIO.into());
+            }
+        }
+    }
+    Ok(result)
+}
+
+fn syncable(call: &mut Call<'_>, descriptor: u64) -> Result<FileId, Errno> {
+    let id = usable(call, descriptor)?;
+    let node = node_of(call.kernel, id);
+    let is_stored = matches!(Vfs::of(call).mode(&node)? & S_IFMT, S_IFREG | S_IFDIR);
+    if is_stored || is_assertions(call.kernel, id) { Ok(id) } else { Err(Errno::EINVAL) }
+}
+
+pub(crate) fn fsync(call: &mut Call<'_>, descriptor: u64) -> Outcome {
+    let id = syncable(call, descriptor)?;
+    wait(call, Scope::Node(id), 0)
+}
+
+pub(crate) fn fdatasync(call: &mut Call<'_>, descriptor: u64) -> Outcome {
+    let id = syncable(call, descriptor)?;
+    wait(call, Scope::Data(id), 0)
+}
+
+pub(crate) fn sync(call: &mut Call<'_>) -> Outcome {
+    wait(call, Scope::Everything(None), 0)
+}
+
+pub(crate) fn syncfs(call: &mut Call<'_>, descriptor: u64) -> Outcome {
+    let id = usable(call, descriptor)?;
+    wait(call, Scope::Everything(Some(id)), 0)
+}
+
+/// It writes no metadata and does not flush the cache of the disk, so it promises nothing.
+pub(crate) fn sync_file_range(call: &mut Call<'_>, descriptor: u64) -> Outcome {
+    usable(call, descriptor)?;
+    let [_, offset, length, flags, ..] = call.args;
+    if (offset as i64) < 0 || (length as i64) < 0 || flags as u32 > 7 {
+        return Err(Errno::EINVAL.into());
+    }
+    Ok(syncable(call, descriptor).map(|_| 0).map_err(|_| Errno::ESPIPE)?)
+}
+
+/// `msync(MS_SYNC)` of a shared mapping. It syncs all data of the file, and not only the range.
+pub(crate) fn sync_mapping(call: &mut Call<'_>, id: FileId, _range: Range<u64>) -> Outcome {
+    wait(call, Scope::Data(id), 0)
+}
+
+/// Makes everything durable at once, whatever is wrong with the disk.
+pub(crate) fn sync_all(kernel: &mut Kernel, platform: &mut dyn Platform) {
+    let percent = std::mem::take(&mut kernel.fs.disk.write_errors);
+    Vfs::new(kernel, platform).flush_all(u64::MAX);
+    kernel.fs.disk.write_errors = percent;
+}
+
+/// When [`expire`] has work.
+pub(crate) fn deadline(kernel: &Kernel) -> Option<Nanos> {
+    kernel.fs.syncs.next_write_back.filter(|_| !kernel.fs.disk.is_hanging)
+}
+
+/// Writes back what has been dirty for long. Pages that a failure has left behind leave the cache.
+pub(crate) fn expire(kernel: &mut Kernel, platform: &mut dyn Platform) {
+    let now = kernel.now();
+    if deadline(kernel).is_none_or(|deadline| now < deadline) {
+        return;
+    }
+    let (since, mut vfs) = (now.saturating_sub(DIRTY_EXPIRE), Vfs::new(kernel, platform));
+    for ino in vfs.dirty_files(since) {
+        vfs.tree().update(ino, File::evict);
+        vfs.flush(ino, u64::MAX);
+    }
+    let fs = &mut kernel.fs;
+    fs.tree.commit(|_, operation| operation.time <= since);
+    let times = fs.syncs.dirty.values().chain(fs.tree.journal.first().map(|first| &first.time));
+    let next = times.min().map(|oldest| (oldest + DIRTY_EXPIRE).max(now + WRITE_BACK_PERIOD));
+    fs.syncs.next_write_back = next;
+}

@@ -1,0 +1,247 @@
+//! The nodes that belong to the machine, and their lifetimes.
+
+use std::collections::BTreeMap;
+use std::ops::{Index, IndexMut};
+use std::sync::Arc;
+
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::file::File;
+use super::journal::Operation;
+use super::{Node, S_IFCHR, S_IFDIR, S_IFIFO, S_IFLNK, S_IFREG, S_IFSOCK};
+use crate::clock::Nanos;
+
+/// The number of a node. None is used twice.
+pub(super) type Ino = u64;
+pub(super) type Name = Arc<[u8]>;
+
+pub(super) const ROOT: Ino = 2;
+
+/// What Linux calls a mount. Links and renames stay within one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Volume {
+    Disk,
+    /// A `tmpfs`, which a power loss empties.
+    Memory,
+    /// Programs cannot change it.
+    ReadOnly,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Device {
+    Null,
+    Zero,
+    Full,
+    Random,
+    Urandom,
+    Assertions,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Entries {
+    pub(super) cache: BTreeMap<Name, Ino>,
+    pub(super) disk: BTreeMap<Name, Ino>,
+    /// A directory of the host that supplies all other names.
+    pub(super) lower: Option<Arc<str>>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum Kind {
+    File(File),
+    Directory(Entries),
+    Link(Name),
+    Fifo,
+    Socket,
+    Device(Device),
+    /// Stands for the top of another tree.
+    Mount(Node),
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Inode {
+    pub(super) kind: Kind,
+    pub(super) volume: Volume,
+    pub(super) permissions: u32,
+    pub(super) accessed: Nanos,
+    pub(super) modified: Nanos,
+    pub(super) changed: Nanos,
+    pub(super) born: Nanos,
+    /// The directory of the latest name.
+    pub(super) parent: Ino,
+    pub(super) name: Name,
+    /// The subject of draws: a hash of the first path, which other files have no influence on.
+    pub(super) key: u64,
+    /// Counts syncs and failures, so that each has its own draw.
+    pub(super) draws: u64,
+    /// The number of names in the cache.
+    pub(super) links: u32,
+    /// The number of names on the disk and in the journal. A power loss can bring these back.
+    pub(super) holds: u32,
+    pub(super) opens: u32,
+}
+
+impl Inode {
+    pub(super) const fn mode(&self) -> u32 {
+        self.permissions
+            | match self.kind {
+                Kind::File(_) => S_IFREG,
+                Kind::Directory(_) | Kind::Mount(_) => S_IFDIR,
+                Kind::Link(_) => S_IFLNK,
+                Kind::Fifo => S_IFIFO,
+                Kind::Socket => S_IFSOCK,
+                Kind::Device(_) => S_IFCHR,
+            }
+    }
+
+    pub(super) const fn file(&self) -> Option<&File> {
+        if let Kind::File(file) = &self.kind { Some(file) } else { None }
+    }
+
+    pub(super) const fn entries(&self) -> Option<&Entries> {
+        if let Kind::Directory(entries) = &self.kind { Some(entries) } else { None }
+    }
+
+    pub(super) const fn touch(&mut self, now: Nanos) {
+        (self.modified, self.changed) = (now, now);
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Tree {
+    pub(super) nodes: BTreeMap<Ino, Arc<Inode>>,
+    /// The changes of names that are not yet known to be on the disk, oldest first.
+    pub(super) journal: Vec<Operation>,
+    /// Counts all changes of contents and names.
+    pub(super) sequence: u64,
+    /// The number of pages that all files occupy.
+    pub(super) used: u64,
+    last: Ino,
+}
+
+impl Index<Ino> for Tree {
+    type Output = Inode;
+
+    fn index(&self, ino: Ino) -> &Inode {
+        &self.nodes[&ino]
+    }
+}
+
+impl IndexMut<Ino> for Tree {
+    fn index_mut(&mut self, ino: Ino) -> &mut Inode {
+        Arc::make_mut(self.nodes.get_mut(&ino).expect("a name or an open file keeps a node"))
+    }
+}
+
+impl Tree {
+    pub(super) fn new(now: Nanos) -> Self {
+        let (nodes, journal) = Default::default();
+        let mut tree = Self { nodes, journal, sequence: 0, used: 0, last: ROOT - 1 };
+        tree.create(ROOT, b"", Kind::Directory(Entries::default()), 0o755, now);
+        (tree[ROOT].links, tree[ROOT].holds) = (1, 1);
+        tree
+    }
+
+    pub(super) const fn last(&self) -> Ino {
+        self.last
+    }
+
+    /// Only the working directory of a process and the parent of a removed node can be missing.
+    pub(super) fn get(&self, ino: Ino) -> Option<&Inode> {
+        self.nodes.get(&ino).map(Arc::as_ref)
+    }
+
+    /// Makes a node in the volume of `parent`, without entering its name there.
+    pub(super) fn create(
+        &mut self,
+        parent: Ino,
+        name: &[u8],
+        kind: Kind,
+        permissions: u32,
+        now: Nanos,
+    ) -> Ino {
+        let (volume, key) = self.get(parent).map_or((Volume::Disk, 0), |up| (up.volume, up.key));
+        let inode = Inode {
+            kind,
+            volume,
+            permissions: permissions & 0o7777,
+            accessed: now,
+            modified: now,
+            changed: now,
+            born: now,
+            parent,
+            name: name.into(),
+            key: xxh3_64_with_seed(name, key),
+            draws: 0,
+            links: 0,
+            holds: 0,
+            opens: 0,
+        };
+        self.used += inode.file().map_or(0, |file| file.blocks);
+        self.last += 1;
+        self.nodes.insert(self.last, Arc::new(inode));
+        self.last
+    }
+
+    /// The number of a node, if it is one of the machine's own regular files.
+    pub(super) fn regular(&self, node: &Node) -> Option<Ino> {
+        let Node::Own(ino) = node else { return None };
+        self.get(*ino)?.file().map(|_| *ino)
+    }
+
+    pub(super) fn file(&self, ino: Ino) -> &File {
+        self[ino].file().expect("the caller has checked the kind")
+    }
+
+    /// Changes a regular file, and accounts for its space.
+    pub(super) fn update<T>(&mut self, ino: Ino, change: impl FnOnce(&mut File) -> T) -> T {
+        let Kind::File(file) = &mut self[ino].kind else { unreachable!("the caller has checked") };
+        let before = file.blocks;
+        let (result, after) = (change(file), file.blocks);
+        self.used = self.used + after - before;
+        result
+    }
+
+    pub(super) fn entries(&mut self, ino: Ino) -> &mut Entries {
+        let Kind::Directory(entries) = &mut self[ino].kind else {
+            unreachable!("the caller has checked")
+        };
+        entries
+    }
+
+    /// Frees what nobody can reach any more: first the space of a node, and then the node.
+    pub(super) fn collect(&mut self, ino: Ino) {
+        let mut candidates = vec![ino];
+        while let Some(ino) = candidates.pop() {
+            if self.get(ino).is_none_or(|inode| inode.links > 0 || inode.opens > 0) {
+                continue;
+            }
+            if self[ino].file().is_some() {
+                self.update(ino, |file| file.blocks = 0);
+            }
+            if self[ino].holds == 0 {
+                let inode = self.nodes.remove(&ino).expect("the node was just used");
+                for child in inode.entries().into_iter().flat_map(|entries| entries.disk.values()) {
+                    self[*child].holds -= 1;
+                    candidates.push(*child);
+                }
+            }
+        }
+    }
+
+    /// A node and the directories above it, without the root.
+    pub(super) fn ancestry(&self, ino: Ino) -> impl Iterator<Item = Ino> {
+        std::iter::successors(Some(ino), |ino| Some(self.get(*ino)?.parent))
+            .take_while(|ino| *ino != ROOT && self.nodes.contains_key(ino))
+    }
+
+    /// The absolute path of the latest name of a node.
+    pub(super) fn path(&self, ino: Ino) -> Vec<u8> {
+        let names: Vec<_> = self.ancestry(ino).map(|ino| &*self[ino].name).collect();
+        let parts = names.iter().rev().flat_map(|name| [b"/", *name]);
+        if ino == ROOT { b"/".to_vec() } else { parts.flatten().copied().collect() }
+    }
+
+    pub(super) fn display(&self, ino: Ino) -> String {
+        String::from_utf8_lossy(&self.path(ino)).into_owned()
+    }
+}
