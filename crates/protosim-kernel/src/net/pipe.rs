@@ -5,7 +5,6 @@ use std::collections::VecDeque;
 use syscalls::Errno;
 
 use super::Network;
-use super::socket::copy_out;
 use super::table::Key;
 use crate::abi::{O_ACCMODE, O_CLOEXEC, O_NONBLOCK, O_RDONLY, O_WRONLY, PAGE};
 use crate::call::{Call, OnSignal, Outcome, Stop};
@@ -14,9 +13,7 @@ use crate::kernel::Kernel;
 use crate::poll::{ERR, HUP, IN, OUT, Readiness, when, would_block};
 use crate::process::Signal;
 
-/// `PIPE_BUF`: a write of at most this size is never split.
-const ATOMIC_MAX: usize = 4096;
-const CAPACITY: usize = 1 << 16;
+const PAGE_SIZE: usize = PAGE as usize;
 /// `pipe-max-size`.
 const CAPACITY_MAX: u64 = 1 << 20;
 
@@ -32,7 +29,10 @@ struct Side {
 pub(super) struct Pipe {
     /// The node of a named pipe.
     node: Option<u64>,
-    bytes: VecDeque<u8>,
+    pages: VecDeque<Vec<u8>>,
+    /// How many bytes of the first page have been read.
+    read: usize,
+    /// The most pages.
     capacity: usize,
     readers: Side,
     writers: Side,
@@ -49,12 +49,48 @@ pub(crate) struct PipeEnd {
 
 impl Pipe {
     fn new(node: Option<u64>) -> Self {
-        let (bytes, readers, writers) = Default::default();
-        Self { node, bytes, capacity: CAPACITY, readers, writers }
+        let (pages, readers, writers) = Default::default();
+        Self { node, pages, read: 0, capacity: 16, readers, writers }
     }
 
-    fn room(&self) -> usize {
-        self.capacity - self.bytes.len()
+    fn is_full(&self) -> bool {
+        self.pages.len() >= self.capacity
+    }
+
+    fn take(&mut self, size: usize) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        while let Some(page) = self.pages.front().filter(|_| bytes.len() < size) {
+            let end = page.len().min(self.read + size - bytes.len());
+            bytes.extend_from_slice(&page[self.read..end]);
+            self.read = end;
+            if end == page.len() {
+                self.writers.edges += u64::from(self.is_full());
+                self.pages.pop_front();
+                self.read = 0;
+            }
+        }
+        bytes
+    }
+
+    /// How many bytes of a write join the last page: all that fill no whole page, or none. So a write
+    /// of up to `PIPE_BUF` bytes is never split.
+    fn joining(&self, size: usize) -> usize {
+        let odd = size % PAGE_SIZE;
+        if self.pages.back().is_some_and(|page| page.len() + odd <= PAGE_SIZE) { odd } else { 0 }
+    }
+
+    /// Appends as many bytes as fit, and returns their number.
+    fn give(&mut self, bytes: &[u8]) -> usize {
+        let mut count = self.joining(bytes.len());
+        if let Some(last) = self.pages.back_mut() {
+            last.extend_from_slice(&bytes[..count]);
+        }
+        for page in bytes[count..].chunks(PAGE_SIZE).take(self.capacity - self.pages.len()) {
+            self.pages.push_back(page.to_vec());
+            count += page.len();
+        }
+        self.readers.edges += 1;
+        count
     }
 
     fn sides(&mut self, end: PipeEnd) -> impl Iterator<Item = &mut Side> {
@@ -138,14 +174,10 @@ pub(super) fn read(
     size: usize,
 ) -> Outcome<Vec<u8>> {
     let pipe = &call.kernel.net.pipes[end.pipe];
-    if pipe.bytes.is_empty() && pipe.writers.open > 0 {
+    if pipe.pages.is_empty() && pipe.writers.open > 0 {
         return Err(would_block(call.kernel, file));
     }
-    let pipe = &mut call.kernel.net.pipes[end.pipe];
-    pipe.writers.edges += u64::from(pipe.room() < ATOMIC_MAX);
-    let bytes = copy_out(&pipe.bytes, 0, size);
-    pipe.bytes.drain(..bytes.len());
-    Ok(bytes)
+    Ok(call.kernel.net.pipes[end.pipe].take(size))
 }
 
 pub(super) fn write(call: &mut Call<'_>, file: FileId, end: PipeEnd, bytes: &[u8]) -> Outcome {
@@ -155,13 +187,8 @@ pub(super) fn write(call: &mut Call<'_>, file: FileId, end: PipeEnd, bytes: &[u8
         call.raise(Signal::PIPE);
         return Ok(Some(call.attempt.progress).filter(|done| *done > 0).ok_or(Errno::EPIPE)?);
     }
-    let is_atomic = bytes.len() <= ATOMIC_MAX;
-    let count = if is_atomic && pipe.room() < rest.len() { 0 } else { rest.len().min(pipe.room()) };
-    if count > 0 {
-        let pipe = &mut call.kernel.net.pipes[end.pipe];
-        pipe.bytes.extend(&rest[..count]);
-        pipe.readers.edges += 1;
-        call.attempt.progress += count as u64;
+    if !rest.is_empty() && (!pipe.is_full() || pipe.joining(rest.len()) > 0) {
+        call.attempt.progress += call.kernel.net.pipes[end.pipe].give(rest) as u64;
     }
     match call.attempt.progress {
         done if done == bytes.len() as u64 => Ok(done),
@@ -172,7 +199,8 @@ pub(super) fn write(call: &mut Call<'_>, file: FileId, end: PipeEnd, bytes: &[u8
 }
 
 pub(super) fn unread(net: &Network, end: PipeEnd) -> usize {
-    net.pipes[end.pipe].bytes.len()
+    let pipe = &net.pipes[end.pipe];
+    pipe.pages.iter().map(Vec::len).sum::<usize>() - pipe.read
 }
 
 /// `F_SETPIPE_SZ` and `F_GETPIPE_SZ`.
@@ -183,12 +211,12 @@ pub(crate) fn size(call: &mut Call<'_>, file: FileId, command: u32, argument: u6
     if command == F_SETPIPE_SZ {
         pipe.capacity = match u64::from(argument as u32).max(PAGE).next_power_of_two() {
             size if size > CAPACITY_MAX => return Err(Errno::EPERM.into()),
-            size if size < pipe.bytes.len() as u64 => return Err(Errno::EBUSY.into()),
-            size => size as usize,
+            size if size < pipe.pages.len() as u64 * PAGE => return Err(Errno::EBUSY.into()),
+            size => (size / PAGE) as usize,
         };
         pipe.writers.edges += 1;
     }
-    Ok(pipe.capacity as u64)
+    Ok(pipe.capacity as u64 * PAGE)
 }
 
 pub(crate) fn close(kernel: &mut Kernel, end: PipeEnd) {
@@ -207,8 +235,8 @@ pub(crate) fn close(kernel: &mut Kernel, end: PipeEnd) {
 pub(crate) fn readiness(kernel: &Kernel, end: PipeEnd) -> Readiness {
     let pipe = &kernel.net.pipes[end.pipe];
     let has_ended = pipe.writers.open == 0 && pipe.has_met_partner(end);
-    let reading = when(!pipe.bytes.is_empty(), IN) | when(has_ended, HUP);
-    let writing = when(pipe.room() >= ATOMIC_MAX, OUT) | when(pipe.readers.open == 0, ERR);
+    let reading = when(!pipe.pages.is_empty(), IN) | when(has_ended, HUP);
+    let writing = when(!pipe.is_full(), OUT) | when(pipe.readers.open == 0, ERR);
     let events = when(end.reads, reading) | when(end.writes, writing);
     Readiness { events, read_edges: pipe.readers.edges, write_edges: pipe.writers.edges }
 }

@@ -16,7 +16,7 @@ pub(super) enum Family {
     Netlink = 16,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Type {
     Stream = 1,
     Datagram = 2,

@@ -163,7 +163,15 @@ fn receive(call: &mut Call<'_>, file: FileId, size: usize, flags: u32) -> Outcom
         SocketId::Netlink(key) => netlink::receive(call.kernel, key, peeks),
     };
     match received {
-        Err(Errno::EAGAIN) if flags & MSG_DONTWAIT == 0 => Err(wait_for_input(call, file, socket)),
+        Err(Errno::EAGAIN) if may_wait(call, file, flags) => {
+            // Only a reader that would wait learns that datagrams have ended.
+            let has_ended = call.kernel.net.common(socket).shutdown.read;
+            if has_ended {
+                Ok(Incoming::default())
+            } else {
+                Err(wait_for_input(call, file, socket))
+            }
+        }
         received => Ok(received?),
     }
 }

@@ -163,11 +163,7 @@ pub(super) fn send(kernel: &mut Kernel, key: Key, message: Outgoing<'_>) -> Resu
 pub(super) fn receive(kernel: &mut Kernel, key: Key, peeks: bool) -> Result<Incoming, Errno> {
     let socket = &kernel.net.udp[key];
     if socket.queue.is_empty() && socket.common.error.is_none() {
-        return if socket.common.shutdown.read {
-            Ok(Incoming::default())
-        } else {
-            Err(Errno::EAGAIN)
-        };
+        return Err(Errno::EAGAIN);
     }
     let socket = &mut kernel.net.udp[key];
     socket.common.take_error()?;

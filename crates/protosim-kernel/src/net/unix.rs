@@ -25,7 +25,7 @@ const CHUNK_MAX: usize = 36_544;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Place {
     Node(u64),
-    Abstract(Vec<u8>),
+    Abstract(Type, Vec<u8>),
 }
 
 #[derive(Clone, Debug, Default)]
@@ -175,7 +175,7 @@ pub(super) fn bind(call: &mut Call<'_>, key: Key, name: &[u8]) -> Result<(), Err
         name = format!("\0{:05x}", key & 0xf_ffff).into_bytes();
     }
     let place = if name[0] == 0 {
-        Place::Abstract(name.clone())
+        Place::Abstract(call.kernel.net.unix.sockets[key].common.kind, name.clone())
     } else {
         let in_use = |error| if error == Errno::EEXIST { Errno::EADDRINUSE } else { error };
         let node = fs::bind_socket(call, &name).map_err(in_use)?;
@@ -193,18 +193,15 @@ pub(super) fn bind(call: &mut Call<'_>, key: Key, name: &[u8]) -> Result<(), Err
 
 /// The socket with a name, which must have the same type as `key`.
 fn find(call: &mut Call<'_>, key: Key, name: &[u8]) -> Result<Key, Errno> {
+    let kind = call.kernel.net.unix.sockets[key].common.kind;
     let place = match decode(name)? {
         [] => return Err(Errno::EINVAL),
-        name @ [0, ..] => Place::Abstract(name.to_vec()),
+        name @ [0, ..] => Place::Abstract(kind, name.to_vec()),
         path => Place::Node(fs::find_socket(call, path)?),
     };
     let Layer { sockets, places } = &call.kernel.net.unix;
     let found = *places.get(&place).ok_or(Errno::ECONNREFUSED)?;
-    match place {
-        _ if sockets[found].common.kind == sockets[key].common.kind => Ok(found),
-        Place::Node(_) => Err(Errno::EPROTOTYPE),
-        Place::Abstract(_) => Err(Errno::ECONNREFUSED),
-    }
+    if sockets[found].common.kind == kind { Ok(found) } else { Err(Errno::EPROTOTYPE) }
 }
 
 pub(super) fn listen(call: &mut Call<'_>, key: Key, backlog: usize) -> Result<(), Errno> {
@@ -328,8 +325,9 @@ pub(super) fn receive(
     if socket.peer.is_none() && !socket.is_connectionless() {
         return Err(if is_stream { Errno::EINVAL } else { Errno::ENOTCONN });
     }
-    let Some(first) = socket.queue.front() else {
-        if !socket.common.shutdown.read {
+    let Some(first) = socket.queue.front().filter(|_| is_stream || socket.common.error.is_none())
+    else {
+        if !socket.common.shutdown.read || socket.is_connectionless() {
             return Err(Errno::EAGAIN);
         }
         return layer.sockets[key].common.take_error().map(|()| Incoming::default());
