@@ -1,8 +1,9 @@
 //! The file system: a simulated disk at the root, with read-only views of the host and of `/proc`.
 //!
 //! Contents ([`file`]) and names ([`journal`]) each exist twice, in the cache and on the disk, with
-//! a log of the changes between the two. Programs see the cache. [`sync`] moves changes to the disk,
-//! and [`power`] decides about those that are left. `docs/linux.md` has the rules and their sources.
+//! a log of the changes between the two. Programs see the cache. [`sync`] moves changes to the
+//! disk, and [`power`] decides about those that are left. `docs/linux.md` has the rules and their
+//! sources.
 
 mod data;
 mod disk;
@@ -36,6 +37,8 @@ use crate::process::Pid;
 pub(crate) use data::{
     advise, copy_file_range, fallocate, ftruncate, ioctl, lseek, read, sendfile, truncate, write,
 };
+pub use disk::DiskFault;
+pub(crate) use disk::{decay, set_fault};
 pub(crate) use layout::{export, install};
 pub(crate) use locks::{descriptor_closed, flock, lock_range};
 pub(crate) use mapping::map;
@@ -44,6 +47,7 @@ pub(crate) use names::{
 };
 pub(crate) use open::{close, creat, memfd_create, open, open_executable};
 pub(crate) use path::{At, Directory, chdir, directory, getcwd, path_of};
+pub use power::STRICT_ONLY;
 pub(crate) use power::lose_power;
 pub(crate) use status::{access, chmod, chown, stat, statfs, statx, umask, utimes, xattr};
 pub(crate) use sync::{
@@ -69,7 +73,7 @@ const O_PATH: u32 = 0o10_000_000;
 #[derive(Clone, Debug)]
 pub(crate) struct FileSystem {
     tree: tree::Tree,
-    disk: disk::Disk,
+    pub(crate) disk: disk::Disk,
     syncs: sync::Syncs,
     locks: locks::Locks,
     /// The last of the nodes that every machine has from the start.

@@ -1,5 +1,7 @@
 //! A simulated computer, as the rest of the simulator sees it.
 
+mod disk;
+
 use crate::clock::Clocks;
 use crate::config::{Command, Config};
 use crate::event::{Event, Job};

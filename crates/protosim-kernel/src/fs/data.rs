@@ -9,7 +9,7 @@ use super::path::{At, WRITE};
 use super::sync::{self, Scope};
 use super::tree::{Device, Ino, Kind, Volume};
 use super::{Node, O_DIRECT, O_DSYNC, O_PATH, O_SYNC, S_IFDIR, S_IFMT, S_IFREG, Vfs};
-use super::{handle, host, is_assertions, mapping, node_of, usable};
+use super::{disk, handle, host, is_assertions, mapping, node_of, usable};
 use crate::abi::{O_APPEND, PAGE};
 use crate::call::{Call, OnSignal, Outcome, Stop};
 use crate::descriptors::FileId;
@@ -20,6 +20,7 @@ use crate::kernel::Kernel;
 pub(super) fn record(kernel: &mut Kernel, ino: Ino, call: Sysno, edit: Edit) {
     let tree = &mut kernel.fs.tree;
     tree[ino].touch(kernel.clocks.realtime);
+    tree[ino].is_written = true;
     tree.update(ino, |file| file.apply(&edit));
     if tree[ino].volume == Volume::Disk {
         tree.sequence += 1;
@@ -32,6 +33,9 @@ pub(super) fn record(kernel: &mut Kernel, ino: Ino, call: Sysno, edit: Edit) {
 fn change(call: &mut Call<'_>, ino: Ino, edit: Edit) {
     Vfs::of(call).mirror(ino, &edit);
     record(call.kernel, ino, call.number, edit);
+    if call.kernel.fs.tree[ino].volume == Volume::Disk {
+        disk::crash_point(call, "after", ino);
+    }
 }
 
 fn position(kernel: &mut Kernel, id: FileId) -> &mut u64 {
@@ -67,7 +71,7 @@ pub(crate) fn read(
                 let range = file.cache.clip(start, size as u64);
                 if !range.is_empty() {
                     check_direct(call, id, ino, start, size)?;
-                    super::disk::check_read(call.kernel, ino, &range)?;
+                    disk::check_read(&call.kernel.fs, ino, &range)?;
                 }
                 mapping::read(call.platform, call.kernel.fs.tree.file(ino), range)
             }

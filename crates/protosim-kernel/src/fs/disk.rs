@@ -1,47 +1,113 @@
 //! The disk: its size, its speed and its failures.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use syscalls::Errno;
 
 use super::FileSystem;
-use super::image::SECTOR;
+use super::file::File;
+use super::image::{SECTOR, pieces};
 use super::tree::{Ino, Volume};
 use crate::abi::PAGE;
+use crate::call::{Call, OnSignal, Stop};
 use crate::clock::{MICROSECOND, MILLISECOND, Nanos};
 use crate::kernel::Kernel;
+use crate::random::Seed;
 
 /// The size of the disk, in pages.
 pub(super) const CAPACITY: u64 = (16 << 30) / PAGE;
 
-#[derive(Clone, Debug, Default)]
-pub(super) struct Disk {
+/// Waits for something that no time and no signal brings.
+pub(super) const HANGING: Stop = Stop::Blocked { until: None, on_signal: OnSignal::Wait };
+
+/// A condition of a machine's disk. It survives a power loss.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum DiskFault {
+    /// Reads fail with `EIO`, unless their pages are dirty or mapped, and so must be in the cache.
+    ReadError,
+    /// Write-backs fail, wholly or for some pages. As on Linux, `write` still succeeds, the next
+    /// sync of each open file reports `EIO` once, and the pages count as clean. Their bytes stay
+    /// readable until they leave the cache.
+    WriteError,
+    /// The next write-back fails as under [`WriteError`](Self::WriteError). That ends this fault.
+    OneWriteError,
+    /// Up to three pages are free, and what programs free later. A write that does not fit is
+    /// partial, and then `ENOSPC` follows. Overwrites and renames still work.
+    Full,
+    /// No sync and no write-back finishes.
+    Hang,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Disk {
     /// Whether a power loss may do all that POSIX allows.
-    pub(super) is_strict: bool,
-    /// The percentage of reads that fail.
-    pub(super) read_errors: u8,
-    /// The percentage of write-backs that fail.
-    pub(super) write_errors: u8,
-    /// The number of used pages at which the disk is full, if that is below its capacity.
-    pub(super) limit: Option<u64>,
-    /// What each sync takes in addition.
-    pub(super) delay: Nanos,
-    pub(super) is_hanging: bool,
+    pub(crate) is_strict: bool,
+    /// The time that a sync takes, in percent of the usual one.
+    pub(crate) latency: u32,
+    faults: BTreeSet<DiskFault>,
+    /// The number of used pages at which the disk is full under [`DiskFault::Full`].
+    limit: u64,
     /// Counts the power losses.
     pub(super) boots: u64,
+    /// Counts the crash points that the machine has reached.
+    pub(crate) crash_points: u64,
+    /// The count at which the machine stops.
+    pub(crate) stop_at: Option<u64>,
+    /// The crash point at which it has stopped.
+    pub(crate) stopped: Option<String>,
+}
+
+impl Default for Disk {
+    fn default() -> Self {
+        Self {
+            is_strict: false,
+            latency: 100,
+            faults: BTreeSet::new(),
+            limit: CAPACITY,
+            boots: 0,
+            crash_points: 0,
+            stop_at: None,
+            stopped: None,
+        }
+    }
 }
 
 impl Disk {
-    pub(super) fn boot_id(&self, kernel: &Kernel) -> u64 {
-        self.boots << 32 | u64::from(kernel.config.address.to_bits())
+    pub(super) fn has(&self, fault: DiskFault) -> bool {
+        self.faults.contains(&fault)
     }
 }
 
 impl FileSystem {
     /// The number of free pages in the volume of a node.
     pub(super) fn room(&self, ino: Ino) -> u64 {
-        let limit = self.disk.limit.filter(|_| self.tree[ino].volume == Volume::Disk);
-        limit.unwrap_or(CAPACITY).saturating_sub(self.tree.used)
+        let is_full = self.disk.has(DiskFault::Full) && self.tree[ino].volume == Volume::Disk;
+        (if is_full { self.disk.limit } else { CAPACITY }).saturating_sub(self.tree.used)
+    }
+
+    /// Holds all calls of a machine that has stopped at a crash point.
+    pub(crate) const fn check_running(&self) -> Result<(), Stop> {
+        if self.disk.stopped.is_some() { Err(HANGING) } else { Ok(()) }
+    }
+}
+
+pub(crate) fn set_fault(kernel: &mut Kernel, fault: DiskFault, is_on: bool) {
+    let fs = &mut kernel.fs;
+    kernel.changes += 1;
+    if !is_on {
+        fs.disk.faults.remove(&fault);
+    } else if fs.disk.faults.insert(fault) && fault == DiskFault::Full {
+        fs.disk.limit = fs.tree.used + kernel.seed.below(4, "room on disk", &[fs.tree.used]);
+    }
+}
+
+/// Marks a moment at which a power loss can leave other states than at the one before.
+pub(super) fn crash_point(call: &mut Call<'_>, when: &str, ino: Ino) {
+    let FileSystem { disk, tree, .. } = &mut call.kernel.fs;
+    disk.crash_points += 1;
+    if disk.stop_at == Some(disk.crash_points) {
+        disk.stopped = Some(format!("{when} `{}` of {}", call.number.name(), tree.display(ino)));
     }
 }
 
@@ -57,42 +123,76 @@ pub(super) fn latency(kernel: &mut Kernel, ino: Ino) -> Nanos {
     let subject = next_draw(kernel, ino);
     let is_slow = kernel.seed.below(32, "sync is slow", &subject) == 0;
     let spread = if is_slow { 20 * MILLISECOND } else { MILLISECOND };
-    100 * MICROSECOND + kernel.seed.below(spread, "sync latency", &subject) + kernel.fs.disk.delay
+    let usual = 100 * MICROSECOND + kernel.seed.below(spread, "sync latency", &subject);
+    usual * u64::from(kernel.fs.disk.latency) / 100
 }
 
-/// Only dirty and mapped pages are sure to be in the cache, so a read of any other can fail.
-pub(super) fn check_read(kernel: &mut Kernel, ino: Ino, range: &Range<u64>) -> Result<(), Errno> {
-    let (percent, tree) = (kernel.fs.disk.read_errors, &kernel.fs.tree);
-    let file = tree.file(ino);
-    if percent == 0
-        || tree[ino].volume != Volume::Disk
-        || file.mirror.is_some()
-        || file.is_dirty(range)
-    {
-        return Ok(());
-    }
-    let subject = next_draw(kernel, ino);
-    if kernel.seed.below(100, "read fails", &subject) < percent.into() {
-        Err(Errno::EIO)
-    } else {
-        Ok(())
-    }
+pub(super) fn check_read(fs: &FileSystem, ino: Ino, range: &Range<u64>) -> Result<(), Errno> {
+    let (inode, file) = (&fs.tree[ino], fs.tree.file(ino));
+    let fails = fs.disk.has(DiskFault::ReadError)
+        && inode.volume == Volume::Disk
+        && file.mirror.is_none()
+        && !pieces(range.clone(), PAGE).all(|page| file.is_dirty(&page));
+    if fails { Err(Errno::EIO) } else { Ok(()) }
 }
 
 /// Writes the changes of a file up to a sequence number, or fails to.
 pub(super) fn write_back(kernel: &mut Kernel, ino: Ino, sequence: u64) {
-    let (percent, seed) = (kernel.fs.disk.write_errors, kernel.seed);
-    if kernel.fs.tree.file(ino).changes.first().is_none_or(|change| change.sequence > sequence) {
+    let fs = &mut kernel.fs;
+    if fs.tree.file(ino).changes.first().is_none_or(|change| change.sequence > sequence) {
         return;
     }
-    let subject = [kernel.fs.tree[ino].key, kernel.fs.tree[ino].draws];
-    if seed.below(100, "write fails", &subject) >= percent.into() {
-        return kernel.fs.tree.update(ino, |file| file.write_back(sequence));
+    if !fs.disk.faults.remove(&DiskFault::OneWriteError) && !fs.disk.has(DiskFault::WriteError) {
+        return fs.tree.update(ino, |file| file.write_back(sequence));
     }
-    let [key, draws] = next_draw(kernel, ino);
-    let is_partial = seed.below(2, "failed write is partial", &subject) == 0;
-    let lands = |sector: u64| {
-        is_partial && seed.below(2, "page lands", &[key, draws, sector * SECTOR / PAGE]) == 0
-    };
+    let subject = next_draw(kernel, ino);
+    let seed = Seed(kernel.seed.draw("failed write-back", &subject));
+    let is_partial = seed.below(2, "is partial", &[]) == 0;
+    let lands = |page: u64| is_partial && seed.below(2, "page lands", &[page]) == 0;
     kernel.fs.tree.update(ino, |file| file.fail_write_back(sequence, lands));
+}
+
+/// Corrupts a sector on the disk that holds data, in a file below `directory` that a program wrote.
+pub(crate) fn decay(kernel: &mut Kernel, directory: &str, seed: Seed) -> Option<String> {
+    let (tree, prefix) = (&mut kernel.fs.tree, format!("{}/", directory.trim_end_matches('/')));
+    let has_data = |bytes: &[u8]| bytes.iter().any(|byte| *byte != 0);
+    let candidates = tree.nodes.iter().filter(|(ino, inode)| {
+        let on_disk = |file: &File| file.disk.pages.values().any(|page| has_data(&page[..]));
+        inode.is_written
+            && inode.links > 0
+            && inode.file().is_some_and(on_disk)
+            && tree.display(**ino).starts_with(&prefix)
+    });
+    // The least draw wins, so the choice stays when other files and sectors come or go.
+    let (&ino, inode) = candidates.min_by_key(|(_, it)| seed.draw("decayed file", &[it.key]))?;
+    let disk = &inode.file()?.disk;
+    let sectors = disk.pages.iter().flat_map(|(number, page)| {
+        (number * PAGE..).step_by(SECTOR as usize).zip(page.chunks(SECTOR as usize))
+    });
+    let sectors = sectors.filter(|(_, bytes)| has_data(bytes)).map(|(start, _)| start);
+    let start = sectors.min_by_key(|start| seed.draw("decayed sector", &[*start]))?;
+    let mut bytes = disk.read(disk.clip(start, SECTOR));
+    let how = match seed.below(3, "kind of decay", &[]) {
+        0 => {
+            bytes.fill(0);
+            "zeros"
+        }
+        1 => {
+            bytes = seed.bytes(bytes.len(), "garbage", &[]);
+            "garbage"
+        }
+        _ => {
+            let bit = seed.below(bytes.len() as u64 * 8, "flipped bit", &[]);
+            bytes[bit as usize / 8] ^= 1 << (bit % 8);
+            "a flipped bit"
+        }
+    };
+    tree.update(ino, |file| {
+        file.disk.write(start, &bytes);
+        file.stale.insert(start / PAGE);
+        file.evict();
+    });
+    let phrase = format!("{} has {how} in the sector at offset {start}", tree.display(ino));
+    super::sync::dirtied(kernel, ino);
+    Some(phrase)
 }

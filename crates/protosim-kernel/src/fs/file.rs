@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use syscalls::x86_64::Sysno;
 
-use super::image::{Image, pages};
+use super::image::{Image, pages, pieces, within};
 use crate::abi::PAGE;
 use crate::kernel::REGION_SIZE;
 
@@ -157,17 +157,16 @@ impl File {
         }
     }
 
-    /// As [`Self::write_back`], but only the sectors that `lands` accepts are written. Like Linux,
+    /// As [`Self::write_back`], but only the pages that `lands` accepts are written. Like Linux,
     /// this marks all pages as clean, and never tries again.
     pub(super) fn fail_write_back(&mut self, sequence: u64, lands: impl Fn(u64) -> bool) {
-        use super::image::{SECTOR, pieces, within};
         self.errors += 1;
         for Change { edit, .. } in self.take(sequence) {
             let Edit::Write(offset, bytes) = &edit else {
                 edit.apply(&mut self.disk);
                 continue;
             };
-            for piece in pieces(edit.range(), SECTOR).filter(|piece| lands(piece.start / SECTOR)) {
+            for piece in pieces(edit.range(), PAGE).filter(|piece| lands(piece.start / PAGE)) {
                 self.disk.write(piece.start, &bytes[within(&piece, *offset)]);
             }
             self.stale.extend(pages(&edit.range()));
@@ -184,7 +183,7 @@ impl File {
     /// Drops the clean pages from the cache, so that programs see what the disk has. The pages of a
     /// mapped file stay.
     pub(super) fn evict(&mut self) {
-        if self.mirror.is_some() {
+        if self.mirror.is_some() || self.stale.is_empty() {
             return;
         }
         for page in std::mem::take(&mut self.stale) {
@@ -194,5 +193,6 @@ impl File {
                 self.cache.share(&self.disk, page);
             }
         }
+        self.count_blocks();
     }
 }

@@ -100,8 +100,8 @@ impl Tree {
         }
     }
 
-    /// Tells for each operation whether it is wanted, or whether a wanted one builds on it: by using
-    /// one of its names, or by removing its directory.
+    /// Tells for each operation whether it is wanted, or whether a wanted one builds on it: by
+    /// using one of its names, or by removing its directory.
     pub(super) fn closure(&self, is_wanted: impl Fn(usize, &Operation) -> bool) -> Vec<bool> {
         let (mut names, mut directories) = (BTreeSet::new(), BTreeSet::new());
         let mut chosen = vec![false; self.journal.len()];

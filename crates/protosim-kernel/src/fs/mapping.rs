@@ -21,8 +21,8 @@ use crate::platform::{Backing, Platform};
 /// The bytes of an open node from `offset` on, for `mmap`.
 ///
 /// The caller has checked the access mode, and keeps a reference while the mapping exists.
-/// `may_write` is true for a shared mapping with `PROT_WRITE`. `mprotect` calls this again if it adds
-/// that.
+/// `may_write` is true for a shared mapping with `PROT_WRITE`. `mprotect` calls this again if it
+/// adds that.
 pub(crate) fn map(
     call: &mut Call<'_>,
     id: FileId,

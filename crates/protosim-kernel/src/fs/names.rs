@@ -5,13 +5,16 @@ use syscalls::Errno;
 use super::file::File;
 use super::journal::Link;
 use super::path::{self, At, Last, Place, Target, WRITE};
-use super::tree::{Entries, Ino, Kind};
+use super::tree::{Entries, Ino, Kind, Volume};
 use super::{Node, S_IFDIR, S_IFIFO, S_IFMT, S_IFREG, S_IFSOCK, Vfs, handle, proc, status, usable};
 use crate::abi::Record;
 use crate::call::{Call, Outcome};
 use crate::descriptors::Object;
 
 fn relink(call: &mut Call<'_>, subject: Ino, links: Vec<Link>) {
+    if call.kernel.fs.tree[links[0].directory].volume == Volume::Disk {
+        super::disk::crash_point(call, "after", subject);
+    }
     call.kernel.fs.tree.relink(call.number, subject, links, call.kernel.clocks);
     super::sync::schedule(call.kernel);
 }

@@ -95,7 +95,8 @@ pub(crate) fn open(call: &mut Call<'_>, at: At, mut flags: u32, mode: u32) -> Ou
     call.open(object, flags & !(O_CREAT | O_EXCL | O_NOCTTY | O_TRUNC))
 }
 
-/// Checks and truncates a node that exists. If it stands for another kind of object, this opens that.
+/// Checks and truncates a node that exists. If it stands for another kind of object, this opens
+/// that.
 fn prepare(call: &mut Call<'_>, node: &Node, flags: u32) -> Outcome<Option<u64>> {
     let mut wanted = match flags & O_ACCMODE {
         O_RDONLY => READ,

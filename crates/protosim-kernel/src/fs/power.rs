@@ -1,8 +1,8 @@
 //! What is on the disk after a power loss.
 //!
 //! Unsynced changes of a file are a sequence. Each sector, and the size, were last written at some
-//! point of it: their *cut*. Unsynced changes of names are one sequence with one cut, like a journal.
-//! The strict setting adds a torn sector, and names in any order.
+//! point of it: their *cut*. Unsynced changes of names are one sequence with one cut, like a
+//! journal. The strict setting adds a torn sector, and names in any order.
 
 use std::ops::Range;
 
@@ -18,7 +18,7 @@ use crate::platform::Platform;
 use crate::random::Seed;
 
 /// Ends each phrase about a loss that only the strict setting allows.
-pub(super) const STRICT: &str = " (only with the strict setting)";
+pub const STRICT_ONLY: &str = " (only with the strict setting)";
 
 const PHRASES_MAX: usize = 12;
 
@@ -39,7 +39,7 @@ struct Tear {
 
 /// The draws for one file.
 #[derive(Debug)]
-struct Fate {
+struct Draws {
     seed: Seed,
     count: usize,
     /// The cut of all sectors, if they share one.
@@ -50,12 +50,12 @@ struct Fate {
     tear: Option<Tear>,
 }
 
-impl Fate {
+impl Draws {
     fn new(seed: Seed, file: &File, is_strict: bool) -> Self {
         let count = file.changes.len();
         let (point, size) =
             (cut(seed, count, "cut of file", &[]), cut(seed, count, "cut of size", &[]));
-        let (common, unit, size) = match seed.below(8, "fate of file", &[]) {
+        let (common, unit, size) = match seed.below(8, "order of sectors", &[]) {
             0 => (Some(0), PAGE, 0),
             1 | 2 => (Some(point), PAGE, point),
             3 => (Some(point), PAGE, count),
@@ -112,16 +112,17 @@ impl Fate {
     }
 }
 
-/// What the disk has of a file with unsynced changes, and a phrase about the rest without a subject.
+/// What the disk has of a file with unsynced changes, and a phrase about the rest without a
+/// subject.
 fn recover(seed: Seed, file: &File, is_strict: bool) -> (Image, Option<String>) {
-    let fate = Fate::new(seed, file, is_strict);
-    let (mut image, size) = (file.disk.clone(), fate.final_size(file));
+    let draws = Draws::new(seed, file, is_strict);
+    let (mut image, size) = (file.disk.clone(), draws.final_size(file));
     // Beyond this, a truncation that is lost has freed the blocks, and later bytes went to others.
     let mut freed = SIZE_MAX;
     let (mut first_lost, mut lost_bytes) = (None, 0);
     for (index, change) in file.changes.iter().enumerate() {
         let mut is_lost =
-            index >= fate.size && matches!(change.edit, Edit::Shrink(_) | Edit::Grow(_));
+            index >= draws.size && matches!(change.edit, Edit::Shrink(_) | Edit::Grow(_));
         let ranges = match &change.edit {
             Edit::Write(..) => vec![change.edit.range()],
             Edit::Shrink(end) if is_lost => {
@@ -135,7 +136,7 @@ fn recover(seed: Seed, file: &File, is_strict: bool) -> (Image, Option<String>) 
             }
             Edit::Zero(range) => image.present(range),
         };
-        for (piece, cut) in ranges.into_iter().flat_map(|range| fate.parts(range)) {
+        for (piece, cut) in ranges.into_iter().flat_map(|range| draws.parts(range)) {
             let lands = index < cut && piece.start < freed;
             if let Edit::Write(offset, bytes) = &change.edit {
                 let kept = if lands { size.clamp(piece.start, piece.end) } else { piece.start };
@@ -162,8 +163,8 @@ fn recover(seed: Seed, file: &File, is_strict: bool) -> (Image, Option<String>) 
         if size != file.cache.size {
             phrase += &format!(", and the size is {size} instead of {}", file.cache.size);
         }
-        if let Some(tear) = fate.tear.filter(|tear| tear.offset <= size) {
-            phrase += &format!(", and a sector is torn at offset {}{STRICT}", tear.offset);
+        if let Some(tear) = draws.tear.filter(|tear| tear.offset <= size) {
+            phrase += &format!(", and a sector is torn at offset {}{STRICT_ONLY}", tear.offset);
         }
         phrase
     });
@@ -201,7 +202,7 @@ fn recover_names(tree: &mut Tree, seed: Seed, is_strict: bool) -> Vec<String> {
     let lost = tree.journal.iter().enumerate().filter(|(index, _)| !kept[*index]);
     let phrases = lost.map(|(index, operation)| {
         let is_beyond = needed[index] || last_in_order.is_some_and(|last| index < last);
-        describe(tree, operation) + if is_beyond { STRICT } else { "" }
+        describe(tree, operation) + if is_beyond { STRICT_ONLY } else { "" }
     });
     let phrases = phrases.collect();
     tree.commit(|index, _| kept[index]);
@@ -240,10 +241,11 @@ fn mount(tree: &mut Tree) {
     }
 }
 
-/// Decides which unsynced changes have reached the disk. Returns the others, in phrases for a report.
+/// Decides which unsynced changes have reached the disk. Returns the others, in phrases for a
+/// report.
 ///
-/// All address spaces have just been destroyed, and no file was closed. Afterwards the caller forgets
-/// all open files and processes, and clears all shared memory.
+/// All address spaces have just been destroyed, and no file was closed. Afterwards the caller
+/// forgets all open files and processes, and clears all shared memory.
 pub(crate) fn lose_power(
     kernel: &mut Kernel,
     platform: &mut dyn Platform,
@@ -273,12 +275,12 @@ pub(crate) fn lose_power(
     losses.retain(|(ino, _)| tree.get(*ino).is_some());
     phrases
         .splice(..0, losses.iter().map(|(ino, phrase)| format!("{} {phrase}", tree.display(*ino))));
-    phrases.sort_by_key(|phrase| !phrase.ends_with(STRICT));
+    phrases.sort_by_key(|phrase| !phrase.ends_with(STRICT_ONLY));
     if phrases.len() > PHRASES_MAX {
         let more = phrases.drain(PHRASES_MAX - 1..).count();
         phrases.push(format!("{more} more unsynced changes are lost"));
     }
-    disk.boots += 1;
+    (disk.boots, disk.stopped) = (disk.boots + 1, None);
     (kernel.fs.syncs, kernel.fs.locks) = (sync::Syncs::default(), locks::Locks::default());
     phrases
 }

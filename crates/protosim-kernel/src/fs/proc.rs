@@ -36,7 +36,9 @@ const FILES: &[(&str, Generator)] = &[
     ("/proc/sys/kernel/hostname", |kernel| format!("{}\n", kernel.config.name)),
     ("/proc/sys/kernel/ostype", |_| "Linux\n".into()),
     ("/proc/sys/kernel/pid_max", |_| "4194304\n".into()),
-    ("/proc/sys/kernel/random/boot_id", |kernel| uuid(kernel.fs.disk.boot_id(kernel), 0)),
+    ("/proc/sys/kernel/random/boot_id", |kernel| {
+        uuid(kernel.config.address.to_bits().into(), kernel.fs.disk.boots)
+    }),
     ("/proc/sys/kernel/random/uuid", |kernel| uuid(kernel.seed.0, kernel.clocks.realtime)),
     ("/proc/sys/net/core/somaxconn", |_| "4096\n".into()),
     ("/proc/sys/net/ipv4/ip_local_port_range", |_| "32768\t60999\n".into()),

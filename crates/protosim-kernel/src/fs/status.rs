@@ -200,7 +200,8 @@ pub(crate) fn chown(call: &mut Call<'_>, at: At, user: u32, group: u32) -> Outco
     if is_kept(user) && is_kept(group) { Ok(0) } else { Err(Errno::EPERM.into()) }
 }
 
-/// Serves `utime`, `utimes`, `futimesat` and `utimensat`, which differ in the format of their times.
+/// Serves `utime`, `utimes`, `futimesat` and `utimensat`, which differ in the format of their
+/// times.
 pub(crate) fn utimes(call: &mut Call<'_>, at: At, address: u64) -> Outcome {
     const UTIME_NOW: u64 = (1 << 30) - 1;
     const UTIME_OMIT: u64 = (1 << 30) - 2;

@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use syscalls::Errno;
 
+use super::disk::DiskFault;
 use super::file::{File, SIZE_MAX};
 use super::tree::{Ino, ROOT, Volume};
 use super::{Node, S_IFDIR, S_IFMT, S_IFREG, Vfs, disk, handle, is_assertions, node_of, usable};
@@ -19,7 +20,8 @@ use crate::process::Pid;
 const DIRTY_EXPIRE: Nanos = 30 * SECOND;
 const WRITE_BACK_PERIOD: Nanos = 5 * SECOND;
 
-/// Beyond these, changes are written back early, as Linux does when its memory or its journal fills.
+/// Beyond these, changes are written back early, as Linux does when its memory or its journal
+/// fills.
 const WEIGHT_MAX: u64 = 1 << 26;
 const JOURNAL_MAX: usize = 4096;
 
@@ -155,10 +157,13 @@ pub(super) fn wait(call: &mut Call<'_>, scope: Scope, result: u64) -> Outcome {
         call.kernel.fs.syncs.waits.insert(call.tid, Wait { started, until, sequence, result });
     }
     let Wait { until, sequence, .. } = call.kernel.fs.syncs.waits[&call.tid];
-    if call.kernel.fs.disk.is_hanging || call.kernel.now() < until {
-        let until = (!call.kernel.fs.disk.is_hanging).then_some(until);
-        return Err(Stop::Blocked { until, on_signal: OnSignal::Wait });
+    if call.kernel.fs.disk.has(DiskFault::Hang) {
+        return Err(disk::HANGING);
+    } else if call.kernel.now() < until {
+        return Err(Stop::Blocked { until: Some(until), on_signal: OnSignal::Wait });
     }
+    disk::crash_point(call, "during", ino);
+    call.kernel.fs.check_running()?;
     call.kernel.fs.syncs.waits.remove(&call.tid);
     let mut vfs = Vfs::of(call);
     match scope {
@@ -216,14 +221,15 @@ pub(crate) fn sync_mapping(call: &mut Call<'_>, id: FileId, _range: Range<u64>) 
 
 /// Makes everything durable at once, whatever is wrong with the disk.
 pub(crate) fn sync_all(kernel: &mut Kernel, platform: &mut dyn Platform) {
-    let percent = std::mem::take(&mut kernel.fs.disk.write_errors);
+    let disk = std::mem::take(&mut kernel.fs.disk);
     Vfs::new(kernel, platform).flush_all(u64::MAX);
-    kernel.fs.disk.write_errors = percent;
+    kernel.fs.disk = disk;
 }
 
 /// When [`expire`] has work.
 pub(crate) fn deadline(kernel: &Kernel) -> Option<Nanos> {
-    kernel.fs.syncs.next_write_back.filter(|_| !kernel.fs.disk.is_hanging)
+    let disk = &kernel.fs.disk;
+    kernel.fs.syncs.next_write_back.filter(|_| !disk.has(DiskFault::Hang) && disk.stopped.is_none())
 }
 
 /// Writes back what has been dirty for long. Pages that a failure has left behind leave the cache.

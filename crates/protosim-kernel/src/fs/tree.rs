@@ -73,6 +73,8 @@ pub(super) struct Inode {
     pub(super) key: u64,
     /// Counts syncs and failures, so that each has its own draw.
     pub(super) draws: u64,
+    /// Whether a program has changed its contents.
+    pub(super) is_written: bool,
     /// The number of names in the cache.
     pub(super) links: u32,
     /// The number of names on the disk and in the journal. A power loss can bring these back.
@@ -172,6 +174,7 @@ impl Tree {
             name: name.into(),
             key: xxh3_64_with_seed(name, key),
             draws: 0,
+            is_written: false,
             links: 0,
             holds: 0,
             opens: 0,

@@ -1,0 +1,54 @@
+//! The faults of a machine's disk.
+
+use super::Machine;
+use crate::fs::{self, DiskFault};
+use crate::random::Seed;
+
+impl Machine {
+    /// Lets a power loss do all that POSIX allows, and tear a sector. By default it does only what
+    /// ext4, xfs or btrfs can do. Each phrase of [`lose_power`](Self::lose_power) about a loss that
+    /// needs this setting ends with [`STRICT_ONLY`](crate::STRICT_ONLY).
+    pub const fn set_strict(&mut self, is_strict: bool) {
+        self.kernel.fs.disk.is_strict = is_strict;
+    }
+
+    /// Starts or ends a fault of the disk.
+    pub fn set_disk_fault(&mut self, fault: DiskFault, is_on: bool) {
+        fs::set_fault(&mut self.kernel, fault, is_on);
+    }
+
+    /// Sets the time that later syncs take, in percent of the usual one. That is 0.1 to 1.1 ms, and
+    /// up to 20 ms for one sync in 32.
+    pub const fn set_disk_latency(&mut self, percent: u32) {
+        self.kernel.fs.disk.latency = percent;
+    }
+
+    /// Corrupts one sector of a file that a program has written below `directory`. Returns a phrase
+    /// for a report, or nothing if no such file has data on the disk.
+    ///
+    /// Programs see it at once, unless the page is dirty or mapped. A write of the page repairs it.
+    pub fn decay(&mut self, directory: &str, seed: u64) -> Option<String> {
+        fs::decay(&mut self.kernel, directory, Seed(seed))
+    }
+
+    /// The number of crash points that the machine has reached, also before earlier power losses.
+    ///
+    /// There is one right after each call that changes a file or a name on the disk, and one at the
+    /// last moment of each sync, when the program may have replied too early.
+    #[must_use]
+    pub const fn crash_points(&self) -> u64 {
+        self.kernel.fs.disk.crash_points
+    }
+
+    /// Stops the machine when [`crash_points`](Self::crash_points) reaches `count`. From then on,
+    /// no call returns until [`lose_power`](Self::lose_power).
+    pub const fn stop_at(&mut self, count: Option<u64>) {
+        self.kernel.fs.disk.stop_at = count;
+    }
+
+    /// Where the machine has stopped, such as ``after `rename` of /data/log``.
+    #[must_use]
+    pub fn stopped(&self) -> Option<&str> {
+        self.kernel.fs.disk.stopped.as_deref()
+    }
+}
