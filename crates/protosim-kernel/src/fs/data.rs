@@ -71,7 +71,7 @@ pub(crate) fn read(
                 let range = file.cache.clip(start, size as u64);
                 if !range.is_empty() {
                     check_direct(call, id, ino, start, size)?;
-                    disk::check_read(&call.kernel.fs, ino, &range)?;
+                    disk::check_read(call, ino, &range)?;
                 }
                 mapping::read(call.platform, call.kernel.fs.tree.file(ino), range)
             }
@@ -130,7 +130,10 @@ pub(crate) fn write(call: &mut Call<'_>, id: FileId, bytes: &[u8], offset: Optio
     let first_without_room = file.holes(&(start..end)).nth(call.kernel.fs.room(ino) as usize);
     let count = first_without_room.map_or(end, |page| page * PAGE).saturating_sub(start);
     if count == 0 {
-        return Err(Errno::ENOSPC.into());
+        return Err(disk::fail(call, ino, Errno::ENOSPC).into());
+    }
+    if count < bytes.len() as u64 && end < SIZE_MAX {
+        disk::fail(call, ino, Errno::ENOSPC);
     }
     change(call, ino, Edit::Write(start, bytes[..count as usize].into()));
     if offset.is_none() {
@@ -229,7 +232,7 @@ pub(crate) fn fallocate(call: &mut Call<'_>, fd: u64, mode: u32, start: u64, siz
     if action != PUNCH_HOLE && pages > file.reserved {
         let present = file.cache.pages.range(file.reserved..pages).count() as u64;
         if pages - file.reserved - present > fs.room(ino) {
-            return Err(Errno::ENOSPC.into());
+            return Err(disk::fail(call, ino, Errno::ENOSPC).into());
         }
         fs.tree.update(ino, |file| {
             file.reserved = pages;

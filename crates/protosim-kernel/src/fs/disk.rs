@@ -48,6 +48,8 @@ pub(crate) struct Disk {
     faults: BTreeSet<DiskFault>,
     /// The number of used pages at which the disk is full under [`DiskFault::Full`].
     limit: u64,
+    /// The calls that the disk has failed, in phrases for a report.
+    pub(crate) errors: BTreeSet<String>,
     /// Counts the power losses.
     pub(super) boots: u64,
     /// Counts the crash points that the machine has reached.
@@ -65,6 +67,7 @@ impl Default for Disk {
             latency: 100,
             faults: BTreeSet::new(),
             limit: CAPACITY,
+            errors: BTreeSet::new(),
             boots: 0,
             crash_points: 0,
             stop_at: None,
@@ -102,6 +105,14 @@ pub(crate) fn set_fault(kernel: &mut Kernel, fault: DiskFault, is_on: bool) {
     }
 }
 
+/// Notes that a call about a node fails because of the disk, and returns the error.
+pub(super) fn fail(call: &mut Call<'_>, ino: Ino, error: Errno) -> Errno {
+    let FileSystem { disk, tree, .. } = &mut call.kernel.fs;
+    let (name, path) = (call.number.name(), tree.display(ino));
+    disk.errors.insert(format!("`{name}` of {path} fails with {}", error.name().unwrap_or("")));
+    error
+}
+
 /// Marks a moment at which a power loss can leave other states than at the one before.
 pub(super) fn crash_point(call: &mut Call<'_>, when: &str, ino: Ino) {
     let FileSystem { disk, tree, .. } = &mut call.kernel.fs;
@@ -127,13 +138,14 @@ pub(super) fn latency(kernel: &mut Kernel, ino: Ino) -> Nanos {
     usual * u64::from(kernel.fs.disk.latency) / 100
 }
 
-pub(super) fn check_read(fs: &FileSystem, ino: Ino, range: &Range<u64>) -> Result<(), Errno> {
+pub(super) fn check_read(call: &mut Call<'_>, ino: Ino, range: &Range<u64>) -> Result<(), Errno> {
+    let fs = &call.kernel.fs;
     let (inode, file) = (&fs.tree[ino], fs.tree.file(ino));
     let fails = fs.disk.has(DiskFault::ReadError)
         && inode.volume == Volume::Disk
         && file.mirror.is_none()
         && !pieces(range.clone(), PAGE).all(|page| file.is_dirty(&page));
-    if fails { Err(Errno::EIO) } else { Ok(()) }
+    if fails { Err(fail(call, ino, Errno::EIO)) } else { Ok(()) }
 }
 
 /// Writes the changes of a file up to a sequence number, or fails to.

@@ -6,14 +6,16 @@ use super::file::File;
 use super::journal::Link;
 use super::path::{self, At, Last, Place, Target, WRITE};
 use super::tree::{Entries, Ino, Kind, Volume};
-use super::{Node, S_IFDIR, S_IFIFO, S_IFMT, S_IFREG, S_IFSOCK, Vfs, handle, proc, status, usable};
+use super::{
+    Node, S_IFDIR, S_IFIFO, S_IFMT, S_IFREG, S_IFSOCK, Vfs, disk, handle, proc, status, usable,
+};
 use crate::abi::Record;
 use crate::call::{Call, Outcome};
 use crate::descriptors::Object;
 
 fn relink(call: &mut Call<'_>, subject: Ino, links: Vec<Link>) {
     if call.kernel.fs.tree[links[0].directory].volume == Volume::Disk {
-        super::disk::crash_point(call, "after", subject);
+        disk::crash_point(call, "after", subject);
     }
     call.kernel.fs.tree.relink(call.number, subject, links, call.kernel.clocks);
     super::sync::schedule(call.kernel);
@@ -31,7 +33,7 @@ fn vacancy(call: &mut Call<'_>, place: &Place, is_directory: bool) -> Result<Ino
 pub(super) fn create(call: &mut Call<'_>, at: &Place, kind: Kind, mode: u32) -> Result<Ino, Errno> {
     let parent = vacancy(call, at, matches!(kind, Kind::Directory(_)))?;
     if call.kernel.fs.room(parent) == 0 {
-        return Err(Errno::ENOSPC);
+        return Err(disk::fail(call, parent, Errno::ENOSPC));
     }
     let ino = call.kernel.fs.tree.create(parent, &at.name, kind, mode, call.kernel.clocks.realtime);
     relink(call, ino, vec![Link::new(parent, &at.name, Some(ino))]);

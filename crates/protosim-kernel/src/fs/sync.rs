@@ -106,17 +106,12 @@ impl Vfs<'_> {
         failures == 0
     }
 
-    fn flush_node(
-        &mut self,
-        id: FileId,
-        ino: Ino,
-        sequence: u64,
-        is_full: bool,
-    ) -> Result<(), Errno> {
+    /// Returns whether the open file has no failure to report.
+    fn flush_node(&mut self, id: FileId, ino: Ino, sequence: u64, is_full: bool) -> bool {
         let Some(size) = self.tree()[ino].file().map(|file| file.disk.size) else {
             self.tree().sync_directory(ino, sequence);
             self.tree().imply(ino, sequence, true);
-            return Ok(());
+            return true;
         };
         self.flush(ino, sequence);
         // A new size needs a commit of the journal, even for `fdatasync`.
@@ -127,7 +122,7 @@ impl Vfs<'_> {
             file.errors
         });
         let seen = &mut handle(self.kernel, id).expect("the file is a node").seen_errors;
-        if std::mem::replace(seen, errors) < errors { Err(Errno::EIO) } else { Ok(()) }
+        std::mem::replace(seen, errors) == errors
     }
 }
 
@@ -166,16 +161,12 @@ pub(super) fn wait(call: &mut Call<'_>, scope: Scope, result: u64) -> Outcome {
     call.kernel.fs.check_running()?;
     call.kernel.fs.syncs.waits.remove(&call.tid);
     let mut vfs = Vfs::of(call);
-    match scope {
-        Scope::Data(id) => vfs.flush_node(id, ino, sequence, false)?,
-        Scope::Node(id) => vfs.flush_node(id, ino, sequence, true)?,
-        Scope::Everything(id) => {
-            if !vfs.flush_all(sequence) && id.is_some() {
-                return Err(Errno::EIO.into());
-            }
-        }
-    }
-    Ok(result)
+    let is_good = match scope {
+        Scope::Data(id) => vfs.flush_node(id, ino, sequence, false),
+        Scope::Node(id) => vfs.flush_node(id, ino, sequence, true),
+        Scope::Everything(id) => vfs.flush_all(sequence) || id.is_none(),
+    };
+    if is_good { Ok(result) } else { Err(disk::fail(call, ino, Errno::EIO).into()) }
 }
 
 fn syncable(call: &mut Call<'_>, descriptor: u64) -> Result<FileId, Errno> {

@@ -17,6 +17,12 @@ impl Machine {
         fs::set_fault(&mut self.kernel, fault, is_on);
     }
 
+    /// Takes the phrases about the calls that the disk has failed, such as
+    /// `` `fsync` of /data/log fails with EIO ``. A program may end itself after one of them.
+    pub fn disk_errors(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.kernel.fs.disk.errors).into_iter().collect()
+    }
+
     /// Sets the time that later syncs take, in percent of the usual one. That is 0.1 to 1.1 ms, and
     /// up to 20 ms for one sync in 32.
     pub const fn set_disk_latency(&mut self, percent: u32) {
@@ -41,9 +47,11 @@ impl Machine {
     }
 
     /// Stops the machine when [`crash_points`](Self::crash_points) reaches `count`. From then on,
-    /// no call returns until [`lose_power`](Self::lose_power).
-    pub const fn stop_at(&mut self, count: Option<u64>) {
-        self.kernel.fs.disk.stop_at = count;
+    /// no call returns until [`lose_power`](Self::lose_power), or until this is called again.
+    pub fn stop_at(&mut self, count: Option<u64>) {
+        let disk = &mut self.kernel.fs.disk;
+        self.kernel.changes += u64::from(disk.stopped.take().is_some());
+        disk.stop_at = count;
     }
 
     /// Where the machine has stopped, such as ``after `rename` of /data/log``.
