@@ -9,7 +9,12 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use clap::Args;
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _};
+use http_body_util::{BodyExt as _, Empty};
+use hyper::Request;
+use hyper::body::Bytes;
+use hyper::client::conn::http1;
+use hyper::header::{AUTHORIZATION, HOST};
+use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use vsr_core::number::OpNumber;
@@ -25,7 +30,7 @@ use crate::passwords::{self, Passwords};
 use crate::store::Store;
 
 /// The time that a node waits for its majority, and a command for the next bytes.
-const PATIENCE: Duration = Duration::from_secs(10);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
 
 const MAGIC: &[u8] = b"vsrkvlv";
 
@@ -48,11 +53,11 @@ pub(crate) struct Access {
 }
 
 impl Access {
-    pub(crate) fn check(&self, password: &str, is_local: bool) -> Result<(), &'static str> {
+    pub(crate) fn check(&self, password: &[u8], is_local: bool) -> Result<(), &'static str> {
         if self.is_local && !is_local {
             return Err("a node with TLS gives backups only to its own machine\n");
         }
-        if self.passwords.as_ref().is_some_and(|it| !it.is_admin(password.as_bytes())) {
+        if self.passwords.as_ref().is_some_and(|it| !it.is_admin(password)) {
             return Err("a backup needs a password from --admin-password-file of the node\n");
         }
         Ok(())
@@ -72,7 +77,7 @@ impl Source {
             let op = self.client.confirm([0; 8]).await.ok()?;
             self.backups.take(op).await
         };
-        let backup = timeout(PATIENCE, taken).await.ok().flatten()?;
+        let backup = timeout(TIMEOUT, taken).await.ok().flatten()?;
         // The level never falls, so it is at least that of the state.
         let level = self.level.get();
         Some((if level > 1 { [MAGIC, &[level]].concat() } else { Vec::new() }, backup))
@@ -134,31 +139,25 @@ impl Save {
     }
 
     async fn fetch(&self, password: Option<&String>, draft: &Path) -> io::Result<()> {
-        let mut stream = tokio::io::BufReader::new(TcpStream::connect(&self.from).await?);
-        let header = password.map(|it| format!("Authorization: Bearer {it}\r\n"));
-        let request = format!("GET /backup HTTP/1.0\r\n{}\r\n", header.unwrap_or_default());
-        stream.write_all(request.as_bytes()).await?;
-        let mut line = String::new();
-        timeout(2 * PATIENCE, stream.read_line(&mut line)).await??;
-        let is_ok = line.split(' ').nth(1) == Some("200");
-        while !line.trim().is_empty() {
-            line.clear();
-            stream.read_line(&mut line).await?;
+        let stream = TokioIo::new(TcpStream::connect(&self.from).await?);
+        let (mut sender, connection) = http1::handshake(stream).await.map_err(io::Error::other)?;
+        tokio::spawn(connection);
+        let mut request = Request::get("/backup").header(HOST, &self.from);
+        if let Some(password) = password {
+            request = request.header(AUTHORIZATION, format!("Bearer {password}"));
         }
-        if !is_ok {
-            stream.read_to_string(&mut line).await?;
-            return Err(io::Error::other(line.trim().to_owned()));
+        let request = request.body(Empty::<Bytes>::new()).map_err(io::Error::other)?;
+        let response = timeout(2 * TIMEOUT, sender.send_request(request)).await?;
+        let (head, mut body) = response.map_err(io::Error::other)?.into_parts();
+        if !head.status.is_success() {
+            let text = timeout(TIMEOUT, body.collect()).await?.map_err(io::Error::other)?;
+            return Err(io::Error::other(String::from_utf8_lossy(&text.to_bytes()).trim()));
         }
         let mut file = File::create(draft)?;
-        loop {
-            let bytes = timeout(PATIENCE, stream.fill_buf()).await??;
-            if bytes.is_empty() {
-                return Ok(());
-            }
-            file.write_all(bytes)?;
-            let size = bytes.len();
-            stream.consume(size);
+        while let Some(frame) = timeout(TIMEOUT, body.frame()).await? {
+            file.write_all(&frame.map_err(io::Error::other)?.into_data().unwrap_or_default())?;
         }
+        Ok(())
     }
 }
 

@@ -1,4 +1,4 @@
-//! Passwords, TLS and upgrades, with real processes. The certificates need `openssl`.
+//! Passwords, TLS and upgrades, with real processes.
 
 use std::error::Error;
 use std::fs;
@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
@@ -88,9 +89,18 @@ impl Cluster {
 
     /// Creates an authority in `folder`, and certificates for two hosts.
     fn certify(&self, folder: &str) -> Tested {
-        let mut script = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/certificates"));
-        let script = script.args([folder, "127.0.0.1", "other"]).current_dir(&self.folder);
-        assert!(script.status()?.success());
+        let path = self.folder.path().join(folder);
+        fs::create_dir(&path)?;
+        let mut params = CertificateParams::default();
+        params.distinguished_name.push(DnType::CommonName, folder);
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        let authority = CertifiedIssuer::self_signed(params, KeyPair::generate()?)?;
+        fs::write(path.join("ca.pem"), authority.pem())?;
+        for host in ["127.0.0.1", "other"] {
+            let (params, key) = (CertificateParams::new([host.to_owned()])?, KeyPair::generate()?);
+            fs::write(path.join(format!("{host}.pem")), params.signed_by(&key, &authority)?.pem())?;
+            fs::write(path.join(format!("{host}.key")), key.serialize_pem())?;
+        }
         Ok(())
     }
 
