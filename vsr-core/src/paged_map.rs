@@ -26,6 +26,8 @@ pub struct PagedMap {
     page_size: usize,
     /// The size of all pages.
     size: usize,
+    /// The number of entries.
+    len: usize,
 }
 
 /// A part of the map, which checkpoints and the map share.
@@ -83,7 +85,7 @@ impl PagedMap {
     /// An empty map with smaller or larger pages, for tests. All replicas must use the same size.
     #[must_use]
     pub const fn with_page_size(page_size: usize) -> Self {
-        Self { pages: Vec::new(), page_size, size: 0 }
+        Self { pages: Vec::new(), page_size, size: 0, len: 0 }
     }
 
     /// The value of `key`.
@@ -128,6 +130,12 @@ impl PagedMap {
         self.size
     }
 
+    /// The number of entries.
+    #[must_use]
+    pub const fn len(&self) -> usize {
+        self.len
+    }
+
     /// Whether the map has no entries.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
@@ -144,7 +152,8 @@ impl PagedMap {
         let number = self.page_of(key);
         let page = &mut self.pages[number];
         self.size -= page.size();
-        page.replace(key, value);
+        let had_value = page.replace(key, value);
+        self.len = self.len + usize::from(value.is_some()) - usize::from(had_value);
         self.size += page.size();
         self.rebalance(number);
     }
@@ -196,6 +205,7 @@ impl PagedMap {
     pub(crate) fn restore(&mut self, pages: &[Page]) {
         self.pages = pages.iter().map(|page| Page { is_saved: true, ..page.clone() }).collect();
         self.size = self.pages.iter().map(Page::size).sum();
+        self.len = self.pages.iter().flat_map(Page::entries).count();
     }
 }
 
@@ -278,8 +288,8 @@ impl Page {
         result
     }
 
-    /// Replaces or removes the entry of `key`.
-    fn replace(&mut self, key: &[u8], value: Option<&[u8]>) {
+    /// Replaces or removes the entry of `key`. Returns whether there was one.
+    fn replace(&mut self, key: &[u8], value: Option<&[u8]>) -> bool {
         let size = self.size();
         let next = self.entries().find(|entry| entry.key >= key);
         let start = next.map_or(size, |entry| entry.start);
@@ -295,6 +305,7 @@ impl Page {
             entry.extend_from_slice(value);
         }
         self.change(|bytes| drop(bytes.splice(start..end, entry)));
+        end > start
     }
 }
 
@@ -335,7 +346,7 @@ mod tests {
         assert!(map.iter_from(&[0, 99]).eq(entries().filter(|(key, _)| *key >= &[0, 99][..])));
         let sizes = entries().map(|(key, value)| ENTRY_SIZE + key.len() + value.len());
         assert_eq!(map.size(), sizes.sum::<usize>());
-        assert_eq!(map.is_empty(), model.is_empty());
+        assert_eq!((map.len(), map.is_empty()), (model.len(), model.is_empty()));
         for pair in map.pages.windows(2) {
             assert!(pair[0].size() + pair[1].size() > map.page_size / 2);
         }
@@ -370,6 +381,7 @@ mod tests {
             change(&mut restored, &mut model, seed, 20);
             let sums = |pages: &[Page]| pages.iter().map(Page::checksum).collect::<Vec<_>>();
             assert_eq!(sums(&map.share()), sums(&restored.share()));
+            assert_eq!(restored.len(), model.len());
         }
         // Otherwise a replica that has restarted would take other checkpoints than the rest.
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use metrics::counter;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use vsr_core::client::{self, ClientEffect, ClientEffects, ClientIgnored, ClientInput};
 use vsr_core::configuration::Configuration;
 use vsr_core::message::{ClientMessage, Request};
@@ -15,6 +15,7 @@ use vsr_core::time;
 
 use crate::clock::{self, Clock};
 use crate::node::Node;
+use crate::state::State;
 
 /// Receives the messages for a client.
 pub type Replies = mpsc::UnboundedSender<ClientMessage>;
@@ -76,7 +77,7 @@ impl Client {
         sessions: usize,
         transport: impl ClientTransport,
     ) -> Self {
-        Self::start(configuration, future::ready(ClusterId::NONE), sessions, transport)
+        Self::start(configuration, None, sessions, transport)
     }
 
     /// As [`Client::new`], for the cluster of this node. Calls wait until the node has found it.
@@ -91,17 +92,12 @@ impl Client {
         sessions: usize,
         transport: impl ClientTransport,
     ) -> Self {
-        let mut state = node.watch();
-        let cluster = async move {
-            let found = state.wait_for(|state| !state.cluster.is_none()).await;
-            found.map_or(ClusterId::NONE, |state| state.cluster)
-        };
-        Self::start(configuration, cluster, sessions, transport)
+        Self::start(configuration, Some(node.watch()), sessions, transport)
     }
 
     fn start(
         configuration: Configuration,
-        cluster: impl Future<Output = ClusterId> + Send + 'static,
+        mut node: Option<watch::Receiver<State>>,
         sessions: usize,
         mut transport: impl ClientTransport,
     ) -> Self {
@@ -110,7 +106,7 @@ impl Client {
         let (calls, queue) = mpsc::unbounded_channel();
         transport.start(replies);
         tokio::spawn(async move {
-            let cluster = cluster.await;
+            let cluster = next_cluster(&mut node, ClusterId::NONE).await.unwrap_or(ClusterId::NONE);
             let run = Run {
                 configuration,
                 cluster,
@@ -121,7 +117,7 @@ impl Client {
                 effects: ClientEffects::new(),
                 transport,
             };
-            run.run(queue, messages).await;
+            run.run(queue, messages, node).await;
         });
         Self { calls }
     }
@@ -207,6 +203,7 @@ impl<T: ClientTransport> Run<T> {
         mut self,
         mut queue: mpsc::UnboundedReceiver<Call>,
         mut messages: mpsc::UnboundedReceiver<ClientMessage>,
+        mut node: Option<watch::Receiver<State>>,
     ) {
         loop {
             let wait = self.deadline().map(|deadline| self.clock.until(deadline));
@@ -216,9 +213,19 @@ impl<T: ClientTransport> Run<T> {
                     None => return,
                 },
                 Some(message) = messages.recv() => self.on_message(message),
+                Some(cluster) = next_cluster(&mut node, self.cluster) => self.move_to(cluster),
                 () = sleep(wait) => self.on_deadline(),
             }
             self.submit();
+        }
+    }
+
+    /// Ends all sessions, and opens the next ones in `cluster`.
+    fn move_to(&mut self, cluster: ClusterId) {
+        self.cluster = cluster;
+        for session in &mut self.sessions {
+            session.answer(Err(CallError::Evicted));
+            *session = Session::new(self.configuration, cluster);
         }
     }
 
@@ -281,6 +288,18 @@ impl<T: ClientTransport> Run<T> {
             }
         }
     }
+}
+
+/// Waits until `node` has another cluster than `known`. Returns `None` if it never will: a replica
+/// changes its cluster only while its log is empty.
+async fn next_cluster(
+    node: &mut Option<watch::Receiver<State>>,
+    known: ClusterId,
+) -> Option<ClusterId> {
+    let is_final = |state: &State| state.op > OpNumber::ZERO && !state.cluster.is_none();
+    let state = *node.as_mut()?.wait_for(|it| it.cluster != known || is_final(it)).await.ok()?;
+    node.take_if(|_| is_final(&state));
+    (state.cluster != known).then_some(state.cluster)
 }
 
 async fn sleep(wait: Option<Duration>) {

@@ -1,18 +1,16 @@
 //! The queue in front of a replica.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::thread;
 use std::time::Duration;
 
 use metrics::counter;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use vsr_core::checkpoint::Checkpoint;
 use vsr_core::io::{DiskError, ReadError, Token};
 use vsr_core::message::{ClientMessage, Message, Request};
-use vsr_core::number::{ClusterId, ReplicaIndex};
-use vsr_core::quorum::ReplicaSet;
+use vsr_core::number::{ClusterId, REPLICA_COUNT_MAX, ReplicaIndex};
 
 /// The number of inputs that may wait. Messages beyond it are lost, and sent again later.
 const INPUTS_MAX: usize = 4096;
@@ -28,6 +26,8 @@ pub(crate) enum Arrival {
     Copy(oneshot::Sender<Option<Checkpoint>>),
     /// Another cluster has replaced the one of this replica.
     Superseded(ClusterId),
+    /// An address has answered a greeting differently than before.
+    Greeted,
     Stop,
 }
 
@@ -57,72 +57,96 @@ pub trait ReplyPath: Send + Sync {
     fn is_closed(&self) -> bool;
 }
 
+/// How the address of another replica has answered a greeting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Greeted {
+    /// It accepts the messages of this replica.
+    Accepted,
+    /// It has not answered.
+    Unreachable,
+    /// It refuses them, for example because its configuration differs.
+    Refused,
+    /// It refuses them, because it belongs to this other cluster.
+    OtherCluster(ClusterId),
+}
+
+/// What a replica says about itself in greetings, and the answers to that.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Greetings {
+    has_started: bool,
+    pub(crate) cluster: ClusterId,
+    pub(crate) ancestor: ClusterId,
+    /// The last answer of each address since `cluster` was set.
+    pub(crate) answers: [Option<Greeted>; REPLICA_COUNT_MAX as usize],
+}
+
 /// Receives messages for a replica. A [`Transport`](crate::transport::Transport) calls it.
 #[derive(Clone, Debug)]
 pub struct Inbox {
     arrivals: SyncSender<Arrival>,
-    /// The replicas that refuse this one, with one bit each.
-    refused_by: Arc<AtomicU8>,
-    cluster: Arc<AtomicU64>,
-    ancestor: Arc<AtomicU64>,
-    has_started: Arc<AtomicBool>,
+    greetings: watch::Sender<Greetings>,
 }
 
 impl Inbox {
     pub(crate) fn new() -> (Self, Receiver<Arrival>) {
         let (arrivals, inputs) = sync_channel(INPUTS_MAX);
-        let inbox = Self {
-            arrivals,
-            refused_by: Arc::default(),
-            cluster: Arc::default(),
-            ancestor: Arc::default(),
-            has_started: Arc::default(),
-        };
-        (inbox, inputs)
+        (Self { arrivals, greetings: watch::Sender::default() }, inputs)
     }
 
     pub(crate) const fn arrivals(&self) -> &SyncSender<Arrival> {
         &self.arrivals
     }
 
-    pub(crate) fn refused_by(&self) -> ReplicaSet {
-        let bits = self.refused_by.load(Ordering::Relaxed);
-        ReplicaSet::from_bits(bits).expect("the bits of a set")
+    pub(crate) fn greetings(&self) -> Greetings {
+        *self.greetings.borrow()
     }
 
-    /// Notes whether `replica` accepts the messages of this one. A replica that is refused warns in
-    /// its log, and shows it in its [`State`](crate::State).
-    pub fn greeted(&self, replica: ReplicaIndex, accepts: bool) {
-        let bit = 1 << replica.get();
-        if accepts {
-            self.refused_by.fetch_and(!bit, Ordering::Relaxed);
-        } else {
-            self.refused_by.fetch_or(bit, Ordering::Relaxed);
+    /// Notes the answer of `replica` to a greeting that named `cluster`. The
+    /// [`State`](crate::State) shows the answers for the current [`Inbox::cluster`].
+    pub fn greeted(&self, replica: ReplicaIndex, cluster: ClusterId, answer: Greeted) {
+        let has_changed = self.greetings.send_if_modified(|greetings| {
+            greetings.cluster == cluster
+                && greetings.answers[replica.index()].replace(answer) != Some(answer)
+        });
+        if has_changed {
+            self.offer(Arrival::Greeted);
         }
     }
 
-    /// The cluster of the replica. `NONE` until it has found one.
+    /// The cluster that the replica belongs to for good. `NONE` while its log is empty: it may
+    /// still give up its root for that of the others, so no transport may separate them.
     #[must_use]
     pub fn cluster(&self) -> ClusterId {
-        ClusterId::new(self.cluster.load(Ordering::Relaxed))
+        self.greetings.borrow().cluster
     }
 
     /// The cluster that the one of the replica has replaced, or `NONE`. Its replicas must end.
     #[must_use]
     pub fn ancestor(&self) -> ClusterId {
-        ClusterId::new(self.ancestor.load(Ordering::Relaxed))
+        self.greetings.borrow().ancestor
     }
 
     /// Whether the replica has read its disk, and so knows its cluster if it has one.
     #[must_use]
     pub fn has_started(&self) -> bool {
-        self.has_started.load(Ordering::Acquire)
+        self.greetings.borrow().has_started
     }
 
+    /// Waits until [`Inbox::cluster`] is no longer `cluster`.
+    pub async fn cluster_changed(&self, cluster: ClusterId) {
+        let mut greetings = self.greetings.subscribe();
+        let _never_closed = greetings.wait_for(|it| it.cluster != cluster).await.is_ok();
+    }
+
+    /// Notes that the replica has started. `cluster` is `NONE` until it is final.
     pub(crate) fn set_cluster(&self, cluster: ClusterId, ancestor: ClusterId) {
-        self.cluster.store(cluster.get(), Ordering::Relaxed);
-        self.ancestor.store(ancestor.get(), Ordering::Relaxed);
-        self.has_started.store(true, Ordering::Release);
+        self.greetings.send_if_modified(|old| {
+            let is_news = !old.has_started || old.cluster.is_none() && !cluster.is_none();
+            if is_news {
+                *old = Greetings { has_started: true, cluster, ancestor, ..Greetings::default() };
+            }
+            is_news
+        });
     }
 
     /// Ends the replica, because cluster `by` has replaced its cluster.

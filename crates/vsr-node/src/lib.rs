@@ -51,6 +51,7 @@
 //! |---|---|
 //! | `vsr_view`, `vsr_primary`, `vsr_op`, `vsr_commit`, `vsr_checkpoint`, `vsr_sessions` | the state of the replica |
 //! | `vsr_votes` | whether the replica counts for the majority: 1 or 0 |
+//! | `vsr_foreign_addresses` | the number of addresses that answer for another cluster |
 //! | `vsr_commits_total` | executed operations |
 //! | `vsr_commit_seconds` | the time from prepare to commit, at the primary |
 //! | `vsr_round_seconds`, `vsr_round_inputs` | the time for one round of inputs, and their number |

@@ -11,14 +11,14 @@ use tokio::sync::watch;
 use vsr_core::Replica;
 use vsr_core::configuration::{Configuration, ConfigurationError};
 use vsr_core::io::{Effect, Effects, Input, Status};
-use vsr_core::number::{ClientId, ReplicaIndex};
+use vsr_core::number::{ClientId, ClusterId, OpNumber, ReplicaIndex};
 use vsr_core::quorum::ReplicaSet;
 use vsr_core::state_machine::StateMachine;
 
 use crate::backup::Backups;
 use crate::clock::{self, Clock};
 use crate::disk::{Disk, Job};
-use crate::inbox::{Arrival, Done, Inbox, ReplyPath, send};
+use crate::inbox::{Arrival, Done, Greeted, Inbox, ReplyPath, send};
 use crate::state::{Ended, State};
 use crate::storage::Storage;
 use crate::telemetry::Telemetry;
@@ -98,7 +98,24 @@ impl Node {
         me: ReplicaIndex,
         service: S,
         storage: impl Storage,
+        transport: impl Transport,
+    ) -> Result<Self, StartError> {
+        Self::start_observed(configuration, me, service, storage, transport, |_| {})
+    }
+
+    /// As [`Node::start`]. The replica's thread calls `observe` with the service after each round
+    /// of inputs, for example to update metrics. It must not block.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Node::start`].
+    pub fn start_observed<S: StateMachine + Send + 'static>(
+        configuration: Configuration,
+        me: ReplicaIndex,
+        service: S,
+        storage: impl Storage,
         mut transport: impl Transport,
+        observe: impl FnMut(&S) + Send + 'static,
     ) -> Result<Self, StartError> {
         configuration.validate()?;
         if me.get() >= configuration.replica_count {
@@ -107,7 +124,7 @@ impl Node {
         let (inbox, inputs) = Inbox::new();
         let arrivals = inbox.arrivals().clone();
         let replica = Replica::new(configuration, me, clock::seed(), service);
-        let (publisher, state) = watch::channel(State::of(&replica, inbox.refused_by()));
+        let (publisher, state) = watch::channel(State::of(&replica, &inbox, &configuration));
         let telemetry = Telemetry::new(me);
         let storage: Arc<dyn Storage> = Arc::new(storage);
         let disk = Disk::start(&storage, &arrivals, &telemetry.flushes())?;
@@ -118,7 +135,7 @@ impl Node {
             disk,
             transport,
             clients: BTreeMap::new(),
-            clients_max: configuration.clients_max as usize,
+            configuration,
             effects: Effects::new(),
             clock: Clock::start(),
             state: publisher,
@@ -126,7 +143,7 @@ impl Node {
         };
         let (ending, ended) = watch::channel(None);
         thread::Builder::new().name(format!("vsr-{me}")).spawn(move || {
-            let reason = run.until_stopped(&inputs);
+            let reason = run.until_stopped(&inputs, observe);
             // The disk finishes its writes before the end is visible.
             drop(inputs);
             drop(run);
@@ -193,9 +210,24 @@ impl Drop for Node {
 }
 
 impl State {
-    fn of<S: StateMachine>(replica: &Replica<S>, refused_by: ReplicaSet) -> Self {
-        let members = replica.members();
-        let refused_by = refused_by.both(members);
+    fn of<S: StateMachine>(
+        replica: &Replica<S>,
+        inbox: &Inbox,
+        configuration: &Configuration,
+    ) -> Self {
+        let (members, greetings) = (replica.members(), inbox.greetings());
+        let answer = |replica: ReplicaIndex| greetings.answers[replica.index()];
+        let refused_by = members.both(ReplicaSet::of(|it| {
+            matches!(answer(it), Some(Greeted::Refused | Greeted::OtherCluster(_)))
+        }));
+        // A node of the ancestor ends by itself when it reaches this one.
+        let foreign = ReplicaSet::of(
+            |it| matches!(answer(it), Some(Greeted::OtherCluster(id)) if id != greetings.ancestor),
+        );
+        // No address refuses a greeting without a cluster, so its answer shows nothing. That only
+        // matters for a replica that votes: it may be about to bootstrap a second cluster.
+        let is_known = (!greetings.cluster.is_none() || !replica.votes())
+            && configuration.replicas().all(|it| it == replica.me() || answer(it).is_some());
         Self {
             cluster: replica.cluster(),
             status: replica.status(),
@@ -208,6 +240,7 @@ impl State {
             members,
             votes: replica.votes(),
             refused_by,
+            foreign: (is_known || foreign != ReplicaSet::EMPTY).then_some(foreign),
         }
     }
 }
@@ -220,7 +253,7 @@ struct Run<S, T> {
     transport: T,
     /// For each client, the way back from its last request.
     clients: BTreeMap<ClientId, Arc<dyn ReplyPath>>,
-    clients_max: usize,
+    configuration: Configuration,
     effects: Effects,
     clock: Clock,
     state: watch::Sender<State>,
@@ -229,10 +262,15 @@ struct Run<S, T> {
 
 impl<S: StateMachine, T: Transport> Run<S, T> {
     /// Runs the replica. Returns the reason if it ends by itself.
-    fn until_stopped(&mut self, inputs: &Receiver<Arrival>) -> Option<Ended> {
+    fn until_stopped(
+        &mut self,
+        inputs: &Receiver<Arrival>,
+        mut observe: impl FnMut(&S),
+    ) -> Option<Ended> {
         self.step(Input::ClockSample(clock::wall_clock()));
         self.step(Input::Start);
         loop {
+            observe(self.replica.state_machine());
             self.perform();
             if let Some(halt) = self.replica.halted() {
                 return Some(Ended::Halted(halt));
@@ -260,6 +298,7 @@ impl<S: StateMachine, T: Transport> Run<S, T> {
                         let _not_awaited = copy.send(self.replica.copy_state());
                     }
                     Arrival::Superseded(by) => return Some(Ended::Superseded(by)),
+                    Arrival::Greeted => {}
                     Arrival::Stop => return None,
                 }
             }
@@ -318,13 +357,15 @@ impl<S: StateMachine, T: Transport> Run<S, T> {
         }
         self.disk.submit();
         self.transport.flush();
-        if self.clients.len() > 2 * self.clients_max {
+        if self.clients.len() > 2 * self.configuration.clients_max as usize {
             self.clients.retain(|_, client| !client.is_closed());
         }
-        let state = State::of(&self.replica, self.inbox.refused_by());
-        if state.status != Status::Recovering {
-            self.inbox.set_cluster(state.cluster, self.replica.ancestor());
+        if self.replica.status() != Status::Recovering {
+            let is_final = self.replica.op() > OpNumber::ZERO;
+            let cluster = if is_final { self.replica.cluster() } else { ClusterId::NONE };
+            self.inbox.set_cluster(cluster, self.replica.ancestor());
         }
+        let state = State::of(&self.replica, &self.inbox, &self.configuration);
         self.telemetry.state(now, &state);
         self.state.send_if_modified(|old| std::mem::replace(old, state) != state);
     }

@@ -31,6 +31,13 @@ pub struct State {
     /// The members that refuse the messages of this replica, because their addresses belong to
     /// another cluster, or because it was formatted differently. The log has their reasons.
     pub refused_by: ReplicaSet,
+    /// The replicas, members or not, whose addresses answer for another cluster. Clients that have
+    /// the same addresses would then see two states, so a server should refuse them.
+    ///
+    /// `None` while this is unknown, because the transport has not [greeted] each address yet.
+    ///
+    /// [greeted]: crate::transport::Inbox::greeted
+    pub foreign: Option<ReplicaSet>,
 }
 
 /// The reason why a node has ended by itself.

@@ -23,6 +23,7 @@ pub(crate) struct Telemetry {
     checkpoint: Gauge,
     sessions: Gauge,
     votes: Gauge,
+    foreign: Gauge,
     commits: Counter,
     rounds: Histogram,
     inputs: Histogram,
@@ -74,6 +75,7 @@ impl Telemetry {
             checkpoint: gauge("vsr_checkpoint"),
             sessions: gauge("vsr_sessions"),
             votes: gauge("vsr_votes"),
+            foreign: gauge("vsr_foreign_addresses"),
             commits: counter!("vsr_commits_total", "replica" => me.clone()),
             rounds: histogram("vsr_round_seconds"),
             inputs: histogram("vsr_round_inputs"),
@@ -112,6 +114,7 @@ impl Telemetry {
         self.checkpoint.set(float(state.checkpoint.get()));
         self.sessions.set(float(state.sessions.into()));
         self.votes.set(float(state.votes.into()));
+        self.foreign.set(state.foreign.map_or(0, |it| it.count()));
         self.report_votes(now, state);
     }
 

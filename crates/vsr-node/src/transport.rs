@@ -8,7 +8,7 @@ use std::io;
 use vsr_core::message::Message;
 use vsr_core::number::ReplicaIndex;
 
-pub use crate::inbox::{Inbox, ReplyPath};
+pub use crate::inbox::{Greeted, Inbox, ReplyPath};
 pub use local::{Local, LocalClient, LocalNode};
 pub use tcp::{Handshake, Secured, Stream, Tcp, TcpClient, TcpOptions};
 

@@ -8,9 +8,10 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 use vsr_node::storage::{self, Files, Memory};
-use vsr_node::transport::{Local, Tcp, TcpClient};
+use vsr_node::transport::{Inbox, Local, LocalNode, Tcp, TcpClient, Transport};
 use vsr_node::vsr_core::configuration::Configuration;
 use vsr_node::vsr_core::io::Halt;
+use vsr_node::vsr_core::message::{Command, Message};
 use vsr_node::vsr_core::number::ReplicaIndex;
 use vsr_node::vsr_core::state_machine::StateMachine;
 use vsr_node::{Client, Ended, Node};
@@ -46,6 +47,14 @@ struct Cluster {
 
 impl Cluster {
     async fn start() -> Result<Self, Box<dyn Error>> {
+        let mut cluster = Self::format()?;
+        for me in cluster.configuration.replicas() {
+            cluster.nodes[me.index()] = Some(cluster.node(me).await?);
+        }
+        Ok(cluster)
+    }
+
+    fn format() -> Result<Self, Box<dyn Error>> {
         let configuration = Configuration::of(3);
         let listeners: Vec<_> =
             (0..3).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<_, _>>()?;
@@ -53,13 +62,10 @@ impl Cluster {
         let addresses = addresses.collect::<Result<_, std::io::Error>>()?;
         drop(listeners);
         let folder = tempfile::tempdir()?;
-        let mut cluster = Self { configuration, folder, addresses, nodes: Vec::new() };
+        let cluster = Self { configuration, folder, addresses, nodes: vec![None, None, None] };
         for me in configuration.replicas() {
             let files = Files::create(cluster.path(me), &configuration)?;
             storage::format(&configuration, me, &files)?;
-            drop(files);
-            let node = cluster.node(me).await?;
-            cluster.nodes.push(Some(node));
         }
         Ok(cluster)
     }
@@ -250,4 +256,52 @@ async fn clusters_with_mixed_addresses_stay_apart() -> Tested {
     assert!(alone.is_err(), "another cluster has answered");
     assert_eq!(*second.call([100]).await?, 200_u64.to_le_bytes());
     Ok(())
+}
+
+/// Loses each message with the log of a view, so that a root stays with the replica that made it.
+struct LosesStartView(LocalNode);
+
+impl Transport for LosesStartView {
+    fn start(&mut self, inbox: Inbox) -> std::io::Result<()> {
+        self.0.start(inbox)
+    }
+
+    fn send(&mut self, to: ReplicaIndex, message: Message) {
+        if !matches!(message.command, Command::StartView(_)) {
+            self.0.send(to, message);
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replica_with_an_abandoned_root_joins_the_cluster_of_the_others() -> Tested {
+    let (mut cluster, local) = (Cluster::format()?, Local::new());
+    let configuration = cluster.configuration;
+    let [first, second, third] = [0, 1, 2].map(ReplicaIndex::new);
+    for me in [first, second] {
+        let files = Files::open(cluster.path(me), &configuration)?;
+        let network = LosesStartView(local.node(me));
+        let node = Node::start(configuration, me, Sum::default(), files, network)?;
+        cluster.nodes[me.index()] = Some(node);
+    }
+    let mut state = cluster.nodes[0].as_ref().ok_or("r0 runs")?.watch();
+    let abandoned = state.wait_for(|state| state.is_primary).await?.cluster;
+    cluster.stop(second).await;
+    cluster.stop(first).await;
+
+    for me in [second, third] {
+        cluster.nodes[me.index()] = Some(cluster.node(me).await?);
+    }
+    let network = || TcpClient::new(configuration, &cluster.addresses);
+    assert_eq!(*Client::new(configuration, 1, network()?).call([1]).await?, 1_u64.to_le_bytes());
+
+    let node = cluster.node(first).await?;
+    let (client, mut state) = (Client::of_node(&node, configuration, 1, network()?), node.watch());
+    let joined = async {
+        drop(state.wait_for(|state| state.votes && state.commit.get() > 1).await?);
+        assert_eq!(*client.call([2]).await?, 3_u64.to_le_bytes());
+        Ok(())
+    };
+    let joined = tokio::time::timeout(Duration::from_secs(60), joined).await;
+    joined.map_err(|_| format!("r0 had {abandoned}, and has {:?}", node.state()))?
 }

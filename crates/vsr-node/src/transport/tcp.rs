@@ -21,12 +21,12 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use vsr_core::configuration::Configuration;
 use vsr_core::message::{ClientMessage, Message, Request};
-use vsr_core::number::ReplicaIndex;
+use vsr_core::number::{ClusterId, ReplicaIndex};
 use vsr_core::wire::{self, Frame};
 
 use super::{Inbox, ReplyPath, Transport};
 use crate::client::{ClientTransport, Replies};
-use greeting::{GREETING_SIZE, Greeting, Refusal, answer};
+use greeting::{GREETING_SIZE, Greeting, Refusal, TLS_HANDSHAKE, answer};
 pub use options::{Handshake, Secured, Stream, TcpOptions};
 use stream::{Outbox, frame_size_max, outbox};
 
@@ -252,13 +252,17 @@ impl Host {
         }
         let mut stream = match &self.options.handshake {
             Some(handshake) => timeout(GREETING_TIME, handshake.accept(stream)).await??,
+            None if bytes[0] == TLS_HANDSHAKE => {
+                let text = "the caller uses TLS, and this process runs without TLS";
+                return Err(io::Error::new(io::ErrorKind::InvalidData, text));
+            }
             None => Box::new(stream),
         };
         timeout(GREETING_TIME, stream.read_exact(&mut bytes)).await??;
         let greeting = Greeting::decode(&bytes)
             .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "an unknown protocol"))?;
-        let refusal = self.admit(&greeting)?;
         let ours = self.inbox.cluster();
+        let refusal = self.admit(&greeting, ours)?;
         stream.write_all(&answer(refusal, ours)).await?;
         stream.flush().await?;
         if refusal == Some(Refusal::NotUpgraded) && greeting.from.is_none() {
@@ -272,7 +276,7 @@ impl Host {
         }
         let size_max = frame_size_max(&self.configuration);
         let (reader, writer) = tokio::io::split(stream);
-        let inbox = self.inbox;
+        let inbox = &self.inbox;
         if greeting.from.is_some() {
             let reading = stream::read(reader, size_max, |frame| match frame {
                 Frame::Message(message) => {
@@ -286,6 +290,7 @@ impl Host {
             return tokio::select! {
                 read = reading => read,
                 () = self.options.level.exceeds(greeting.level) => Ok(()),
+                () = self.becomes_foreign(&greeting, ours) => Ok(()),
             };
         }
         let (outbox, mut outgoing) = outbox();
@@ -303,12 +308,22 @@ impl Host {
         }
     }
 
+    /// Waits until this replica, whose cluster was `ours`, finds that it has another one than the
+    /// caller. The caller learns that from the answer to its next greeting.
+    async fn becomes_foreign(&self, greeting: &Greeting, ours: ClusterId) {
+        self.inbox.cluster_changed(ours).await;
+        if greeting.cluster.is_none() || greeting.cluster == self.inbox.cluster() {
+            std::future::pending::<()>().await;
+        }
+    }
+
     /// Why the replica refuses a caller, if it does. It adopts a higher level from a replica of its
     /// cluster.
-    fn admit(&self, greeting: &Greeting) -> io::Result<Option<Refusal>> {
+    fn admit(&self, greeting: &Greeting, ours: ClusterId) -> io::Result<Option<Refusal>> {
         // Before the start, the own cluster is unknown, and every caller seems to belong to it.
-        let is_member = self.inbox.has_started() && !greeting.cluster.is_none();
-        let clusters = (self.inbox.cluster(), self.inbox.ancestor());
+        let has_started = self.inbox.has_started() && self.inbox.cluster() == ours;
+        let is_member = has_started && !greeting.cluster.is_none();
+        let clusters = (ours, self.inbox.ancestor());
         if let Some(refusal) = greeting.refusal(&self.configuration, clusters, self.me) {
             return Ok(Some(refusal));
         }

@@ -11,6 +11,10 @@ pub(super) const GREETING_SIZE: usize = 24;
 /// The size of an answer: a byte, and the cluster of the called replica.
 pub(super) const ANSWER_SIZE: usize = 9;
 
+/// The first bytes of TLS records (RFC 8446, 5.1). No greeting or answer begins with them.
+pub(super) const TLS_ALERT: u8 = 21;
+pub(super) const TLS_HANDSHAKE: u8 = 22;
+
 const MAGIC: [u8; 8] = *b"vsrnode2";
 const FROM_CLIENT: u8 = 255;
 
@@ -18,7 +22,7 @@ const FROM_CLIENT: u8 = 255;
 /// latter: the replica compares the clusters for each request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Greeting {
-    /// `NONE` for a client, and for a replica without a cluster.
+    /// `NONE` for a client, and for a replica whose cluster is not final.
     pub(super) cluster: ClusterId,
     /// The values that all disks of a cluster are formatted with. Zero for a client.
     agreement: u32,

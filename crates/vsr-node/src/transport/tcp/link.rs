@@ -10,10 +10,10 @@ use vsr_core::configuration::Configuration;
 use vsr_core::number::{ClusterId, ReplicaIndex};
 use vsr_core::wire::Frame;
 
-use super::greeting::{ANSWER_SIZE, Greeting, Refusal, decode_answer};
+use super::greeting::{ANSWER_SIZE, Greeting, Refusal, TLS_ALERT, decode_answer};
 use super::options::{Stream, TcpOptions};
 use super::stream::{self, Outgoing};
-use crate::inbox::Inbox;
+use crate::inbox::{Greeted, Inbox};
 
 /// The time for connecting and greeting.
 const CONNECT_TIME: Duration = Duration::from_secs(1);
@@ -50,11 +50,21 @@ impl Link {
         }
         let (to, address) = (self.to, self.address.clone());
         let shared = self.options.level.clone();
+        let inbox = self.from.as_ref().map(|(_, inbox)| inbox.clone());
+        let own = || (shared.get(), inbox.as_ref().map_or(ClusterId::NONE, Inbox::cluster));
+        // A greeting is valid until the level or the cluster that it names has changed.
+        let outdated = async |level, cluster| {
+            let Some(inbox) = &inbox else { return shared.exceeds(level).await };
+            tokio::select! {
+                () = shared.exceeds(level) => {}
+                () = inbox.cluster_changed(cluster) => {}
+            }
+        };
         let mut pause = PAUSE_MIN;
         let mut reported = Vec::new();
         loop {
-            let level = shared.get();
-            let error = match self.connect(level).await {
+            let (level, cluster) = own();
+            let error = match self.connect(level, cluster).await {
                 Ok(stream) => {
                     tracing::info!(%to, address, "connected");
                     (pause, reported) = (PAUSE_MIN, Vec::new());
@@ -65,13 +75,13 @@ impl Link {
                         read = stream::read(reader, size_max, &mut deliver) => read,
                         // Nothing of a higher level may leave on this connection.
                         written = self.outgoing.write(writer, || shared.get() == level) => written,
-                        () = shared.exceeds(level) => Ok(()),
+                        () = outdated(level, cluster) => Ok(()),
                     };
                     ended.err().unwrap_or_else(|| io::ErrorKind::ConnectionReset.into())
                 }
                 Err(error) => error,
             };
-            if shared.get() != level {
+            if own() != (level, cluster) {
                 continue;
             }
             if !reported.contains(&error.kind()) {
@@ -80,30 +90,36 @@ impl Link {
             }
             let is_refused = error.kind() == io::ErrorKind::PermissionDenied;
             let wait = if is_refused { REFUSED_PAUSE } else { pause };
-            let _elapsed = timeout(wait, shared.exceeds(level)).await;
+            let _elapsed = timeout(wait, outdated(level, cluster)).await;
             pause = PAUSE_MAX.min(pause * 2);
         }
     }
 
-    async fn connect(&self, level: u8) -> io::Result<Box<dyn Stream>> {
-        let from = self.from.as_ref().map(|(replica, inbox)| (*replica, inbox.cluster()));
+    async fn connect(&self, level: u8, ours: ClusterId) -> io::Result<Box<dyn Stream>> {
+        let from = self.from.as_ref().map(|(replica, _)| (*replica, ours));
         let greeting = Greeting::new(&self.configuration, from, self.to, level);
+        let note = |answer| self.from.iter().for_each(|(_, it)| it.greeted(self.to, ours, answer));
         let (stream, refusal, theirs) = match greet(&self.options, &self.address, greeting).await {
+            Ok(greeted) => greeted,
             // The handshake has failed.
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-                self.from.iter().for_each(|(_, inbox)| inbox.greeted(self.to, false));
+                note(Greeted::Refused);
                 return Err(io::Error::new(io::ErrorKind::PermissionDenied, error));
             }
-            greeted => greeted?,
-        };
-        if let Some((_, inbox)) = &self.from {
-            inbox.greeted(self.to, refusal.is_none());
-            if refusal == Some(Refusal::Superseded) {
-                inbox.superseded(theirs);
+            Err(error) => {
+                note(Greeted::Unreachable);
+                return Err(error);
             }
+        };
+        let Some(refusal) = refusal else {
+            note(Greeted::Accepted);
+            return Ok(stream);
+        };
+        let is_foreign = matches!(refusal, Refusal::OtherCluster | Refusal::Superseded);
+        note(if is_foreign { Greeted::OtherCluster(theirs) } else { Greeted::Refused });
+        if let (Some((_, inbox)), Refusal::Superseded) = (&self.from, refusal) {
+            inbox.superseded(theirs);
         }
-        let Some(refusal) = refusal else { return Ok(stream) };
-        let ours = from.map_or(ClusterId::NONE, |(_, cluster)| cluster);
         let message = format!(
             "{} of cluster {theirs} refuses this process of cluster {ours}: {refusal}",
             self.to
@@ -134,7 +150,12 @@ pub(super) async fn greet(
         stream.write_all(&greeting.encode()).await?;
         stream.flush().await?;
         let mut answer = [0; ANSWER_SIZE];
-        stream.read_exact(&mut answer).await?;
+        answer[0] = stream.read_u8().await?;
+        if answer[0] == TLS_ALERT {
+            let text = "it requires TLS, and this process runs without TLS";
+            return Err(io::Error::new(io::ErrorKind::InvalidData, text));
+        }
+        stream.read_exact(&mut answer[1..]).await?;
         let (refusal, theirs) = decode_answer(answer);
         Ok((stream, refusal, theirs))
     };
