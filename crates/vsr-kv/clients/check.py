@@ -4,6 +4,7 @@ A client is a process with the arguments NAME MODE PORTS. It answers each line `
 `features KEY` with a number or an error. Without words in MODE, it has its default options.
 """
 
+import asyncio
 import os
 import subprocess
 import sys
@@ -11,6 +12,11 @@ import tempfile
 import threading
 import time
 from pathlib import Path
+
+import glide
+import redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
 
 from cluster import Cluster, Proxy, wait_until
 
@@ -171,7 +177,46 @@ def programs():
             assert (ended.returncode == 0) == (lacks == ""), f"{name}: the page differs"
 
 
-for part in [failover, resending, security, programs]:
+def caveats():
+    """The page warns of these."""
+    with Cluster(SERVER, 3) as cluster:
+        nodes = [glide.NodeAddress("127.0.0.1", port) for port in cluster.ports]
+        try:
+            asyncio.run(glide.GlideClient.create(glide.GlideClientConfiguration(nodes)))
+            raise AssertionError("valkey-glide connects with three addresses")
+        except glide.ClosingError as error:
+            print(f"valkey-glide with three addresses: {error}".strip()[:120])
+
+        proxy = Proxy()
+        proxy.target = cluster.ports[0]
+        client = redis.Redis("127.0.0.1", proxy.port, retry=Retry(NoBackoff(), 0))
+
+        def add_one(pipeline):
+            value = int(pipeline.get("n") or 0)
+            pipeline.multi()
+            pipeline.set("n", value + 1)
+
+        proxy.lose_reply = True
+        client.transaction(add_one, "n")
+        assert client.get("n") == b"2"
+        print("redis-py's transaction() applies twice")
+
+        errors = []
+        for is_lost in False, True:
+            with client.pipeline() as pipeline:
+                pipeline.watch("n")
+                add_one(pipeline)
+                cluster.client(0).incr("other" if is_lost else "n")
+                proxy.lose_reply = is_lost
+                try:
+                    pipeline.execute()
+                except redis.WatchError as error:
+                    errors.append("Watched variable changed" in str(error))
+        assert (errors, client.get("n")) == ([True, False], b"4"), errors
+        print("redis-py's WatchError tells a change from a lost reply")
+
+
+for part in [failover, resending, security, programs, caveats]:
     if part.__name__ in sys.argv[2:] or len(sys.argv) == 2:
         part()
 print("all as expected")

@@ -96,7 +96,7 @@ class Cluster:
 
 
 class Proxy:
-    """After `lose_reply` is set, the next reply that is a number ends its connection instead."""
+    """After `lose_reply` is set, the next reply to `INCR` or `EXEC` ends its connection instead."""
 
     def __init__(self):
         self.listener = socket.create_server(("127.0.0.1", 0))
@@ -113,7 +113,7 @@ class Proxy:
     def copy(self, source, sink):
         try:
             while data := source.recv(1 << 16):
-                if self.lose_reply and data.startswith(b":"):
+                if self.lose_reply and (data.startswith(b":") or b"\n*1\r\n" in data):
                     self.lose_reply = False
                     break
                 sink.sendall(data)

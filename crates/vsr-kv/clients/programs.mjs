@@ -21,6 +21,11 @@ const uses = {
     await store.destroy('id');
     assert.ok(!(await store.get('id')));
   },
+  async 'iovalkey with a needless password'() {
+    const Valkey = (await import('iovalkey')).default;
+    const client = new Valkey({ port, password: 'needless', maxRetriesPerRequest: 0 });
+    assert.equal(await client.set(name, 42), 'OK');
+  },
   async Keyv() {
     const cache = (await import('@keyv/redis')).createKeyv(url);
     await cache.set('page', 42, 60_000);

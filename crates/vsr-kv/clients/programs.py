@@ -49,6 +49,21 @@ def django(timeout):
     cache = load("django.core.cache").cache
     cache.set("page", 42, timeout)
     assert cache.get("page") == 42 and cache.touch("page", 60) and not cache.add("page", 1)
+    return cache
+
+
+def django_many():
+    cache = django(300)
+    cache.set_many({"a": 1, "b": 2}, 60)
+    assert cache.get_many(["a", "b"]) == {"a": 1, "b": 2}
+
+
+def dogpile():
+    region = load("dogpile.cache").make_region()
+    region.configure("dogpile.cache.redis", arguments={"url": URL})
+    region.set("page", 42)
+    region.set_multi({"a": 1, "b": 2})
+    assert region.get_multi(["page", "b"]) == [42, 2]
 
 
 def dramatiq():
@@ -72,6 +87,13 @@ async def coredis():
         assert await client.set(name, 42, ex=60) and await client.get(name) == b"42"
 
 
+async def glide():
+    library = load("glide")
+    configuration = library.GlideClientConfiguration([library.NodeAddress("127.0.0.1", port)])
+    client = await library.GlideClient.create(configuration)
+    assert await client.set(name, "42") == "OK" and await client.get(name) == b"42"
+
+
 USES = {
     "aiocache": lambda: asyncio.run(aiocache()),
     "Celery, broker": lambda: load("celery").Celery(broker=URL).send_task("task", retry=False),
@@ -80,6 +102,8 @@ USES = {
     "coredis": lambda: asyncio.run(coredis()),
     "Django cache": lambda: django(300),
     "Django cache without expiry": lambda: django(None),
+    "Django cache, `set_many`": django_many,
+    "dogpile.cache": dogpile,
     "Dramatiq": dramatiq,
     "Flask-Limiter": flask_limiter,
     "huey": lambda: load("huey").RedisHuey(url=URL).task()(limits)(),
@@ -91,6 +115,7 @@ USES = {
     "redis-py Lock without expiry": lambda: hold(connection.lock(name)),
     "RQ, enqueue": lambda: rq(works=False),
     "RQ, worker": lambda: rq(works=True),
+    "valkey-glide": lambda: asyncio.run(glide()),
     "walrus cache": walrus,
 }
 

@@ -5,6 +5,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, BufRead as _, BufReader, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -110,7 +111,7 @@ pub(crate) struct Save {
 }
 
 impl Save {
-    /// Writes the file. It appears only when it is complete.
+    /// Writes the file. It appears only when it is complete, and only its owner can read it.
     pub(crate) async fn run(self) -> Result<(), Failed> {
         let draft = self.to.with_added_extension("part");
         let passwords = self.admin_password_file.as_deref().map(passwords::read).transpose()?;
@@ -153,7 +154,9 @@ impl Save {
             let text = timeout(TIMEOUT, body.collect()).await?.map_err(io::Error::other)?;
             return Err(io::Error::other(String::from_utf8_lossy(&text.to_bytes()).trim()));
         }
-        let mut file = File::create(draft)?;
+        // A file that exists would keep its mode.
+        let _missing = fs::remove_file(draft);
+        let mut file = File::options().write(true).create_new(true).mode(0o600).open(draft)?;
         while let Some(frame) = timeout(TIMEOUT, body.frame()).await? {
             file.write_all(&frame.map_err(io::Error::other)?.into_data().unwrap_or_default())?;
         }

@@ -7,6 +7,7 @@ mod transaction;
 
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use metrics::{Counter, Histogram, counter, histogram};
 use tokio::net::TcpStream;
@@ -16,22 +17,19 @@ use vsr_core::number::ReplicaIndex;
 use vsr_node::transport::TcpClient;
 use vsr_node::{Level, Membership, State};
 
-use crate::batch::{BATCH_SIZE, Batcher};
-use crate::command::{Command, put};
+use crate::batch::{Batcher, Commands, Failure};
+use crate::command::Command;
 use crate::health::Health;
 use crate::memory_limit::MemoryLimit;
 use crate::passwords::{Passwords, Role};
 use crate::resp::{self, Reply};
 use crate::syntax::{self, lower, wrong_number};
+use crate::usage::Usage;
 pub(crate) use sentinel::Sentinel;
 use transaction::Transaction;
 
 /// The version of Redis whose commands the server resembles.
 const VERSION: &str = "7.0.0";
-
-/// The reply to `PING` while commands fail. Redis has this code for a server that cannot reach the
-/// others, and its health checks know it.
-const NOT_READY: &str = "MASTERDOWN no majority of nodes responds, and commands fail";
 
 /// The error of `SELECT` with another number than 0, and of the commands after it.
 const NO_DATABASE: &str = "ERR DB index is out of range: there is only database 0";
@@ -40,19 +38,17 @@ const NOT_UPGRADED: &str = "ERR this command needs level 2. When all nodes run t
     CLUSTER UPGRADE";
 
 /// The size of waiting replies from which on no more requests are handled.
-const REPLIES_MAX: usize = 1 << 20;
+const REPLIES_MAX: usize = 128 << 10;
 
 /// The largest request of a client without a password, and the size of its waiting replies.
 const STRANGER_SIZE_MAX: usize = 4 << 10;
-
-/// The number of commands after which no read is added to a group. Its replies may be large.
-const READS_MAX: usize = 256;
 
 /// The shared state of all connections.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) batcher: Batcher,
     pub(crate) memory_limit: MemoryLimit,
+    pub(crate) usage: Arc<Usage>,
     pub(crate) health: Health,
     pub(crate) state: watch::Receiver<State>,
     pub(crate) membership: Membership,
@@ -65,6 +61,24 @@ pub(crate) struct Shared {
     /// The largest encoded command.
     pub(crate) command_size_max: usize,
     pub(crate) meters: Meters,
+}
+
+impl Shared {
+    /// The reply to `PING` while commands fail. Redis has this code for a server that cannot reach
+    /// the others, and its health checks know it.
+    fn not_ready(&self) -> String {
+        format!("MASTERDOWN {}", self.health.problem())
+    }
+
+    /// As [`Batcher::execute`], with metrics.
+    async fn execute(&self, commands: Commands) -> Result<(Vec<u8>, Commands), Failure> {
+        let (began, count) = (Instant::now(), commands.count());
+        let executed = self.batcher.execute(commands).await;
+        let left = executed.as_ref().map_or(0, |(_, rest)| rest.count());
+        self.meters.times.record(began.elapsed());
+        self.meters.commands.increment((count - left) as u64);
+        executed
+    }
 }
 
 #[derive(Debug)]
@@ -98,6 +112,16 @@ impl Ends {
     }
 }
 
+/// What became of a request.
+#[derive(Clone, Copy, Debug)]
+enum Handled {
+    Done,
+    /// It had no effect, because the pending commands must be executed first.
+    Later,
+    /// The connection ends.
+    Last,
+}
+
 /// The state of one connection.
 pub(crate) struct Connection<'a> {
     shared: &'a Shared,
@@ -109,11 +133,8 @@ pub(crate) struct Connection<'a> {
     role: Option<Role>,
     /// The version of the protocol: 2 or 3.
     protocol: u8,
-    /// The replicated commands that were not executed yet, and their number.
-    commands: Vec<u8>,
-    count: usize,
-    /// Whether one of them needs the log.
-    has_write: bool,
+    /// The replicated commands that were not executed yet.
+    pending: Commands,
     /// The replies that were not sent yet.
     pub(crate) replies: Vec<u8>,
     transaction: Transaction,
@@ -130,9 +151,7 @@ impl<'a> Connection<'a> {
             is_at_sentinel,
             role: shared.passwords.first_role(ends.is_local()),
             protocol: 2,
-            commands: Vec::new(),
-            count: 0,
-            has_write: false,
+            pending: Commands::default(),
             replies: Vec::new(),
             transaction: Transaction::default(),
             is_elsewhere: false,
@@ -152,45 +171,51 @@ impl<'a> Connection<'a> {
                 None => (STRANGER_SIZE_MAX, STRANGER_SIZE_MAX),
             };
             if self.replies.len() > replies_max {
-                break;
+                return true;
             }
-            match resp::request(bytes, request_max) {
-                Ok(Some(arguments)) => {
-                    if !self.request(&arguments).await {
-                        return false;
-                    }
-                }
-                Ok(None) => break,
+            let mut rest = *bytes;
+            let handled = match resp::request(&mut rest, request_max) {
+                Ok(Some(arguments)) => self.request(&arguments).await,
+                Ok(None) | Err(_) if self.pending.count() > 0 => Handled::Later,
+                Ok(None) => return true,
                 Err(invalid) => {
-                    self.refuse(&invalid.to_string()).await;
-                    return false;
+                    self.refuse(&invalid.to_string());
+                    Handled::Last
                 }
+            };
+            match handled {
+                Handled::Done => *bytes = rest,
+                Handled::Later => self.execute().await,
+                Handled::Last => return false,
             }
         }
-        self.execute().await;
-        true
     }
 
-    /// Returns whether the connection stays open.
-    async fn request(&mut self, arguments: &[&[u8]]) -> bool {
-        let Some((name, arguments)) = arguments.split_first() else { return true };
+    async fn request(&mut self, arguments: &[&[u8]]) -> Handled {
+        let Some((name, arguments)) = arguments.split_first() else { return Handled::Done };
         let name = lower(name);
         if self.is_stranger() && !matches!(name.as_str(), "auth" | "hello" | "quit") {
-            self.refuse("NOAUTH Authentication required.").await;
-            return true;
+            self.refuse("NOAUTH Authentication required.");
+            return Handled::Done;
         }
+        let is_waiting = self.pending.count() > 0;
         match syntax::parse(&name, arguments) {
-            Some(Ok(Command::Watch(keys))) => self.watch(&keys).await,
-            Some(Ok(command)) if self.transaction.is_open() => self.queue(&command).await,
-            Some(Ok(command)) => self.submit(&command).await,
-            Some(Err(text)) => self.refuse(&text).await,
-            None => {
-                self.execute().await;
-                // The box keeps the state of rare commands out of all tasks.
-                return Box::pin(self.local(&name, arguments)).await;
-            }
+            None | Some(Err(_) | Ok(Command::Watch(_))) if is_waiting => return Handled::Later,
+            // The boxes keep the state of rare commands out of all tasks.
+            None if !Box::pin(self.local(&name, arguments)).await => return Handled::Last,
+            None => {}
+            Some(Ok(Command::Watch(keys))) => Box::pin(self.watch(&keys)).await,
+            Some(Ok(command)) if self.transaction.is_open() => self.queue(&[command]),
+            Some(Ok(command)) => match self.encode(&command) {
+                Ok(bytes) if self.pending.has_room(bytes.len()) => {
+                    self.pending.push(&bytes, command.is_read());
+                }
+                Err(text) if !is_waiting => self.refuse(text),
+                Ok(_) | Err(_) => return Handled::Later,
+            },
+            Some(Err(text)) => self.refuse(&text),
         }
-        true
+        Handled::Done
     }
 
     /// The bytes of a command, or the reason why the cluster must not get it.
@@ -206,45 +231,31 @@ impl<'a> Connection<'a> {
         fits.then_some(bytes).ok_or("ERR the command or the transaction is too large")
     }
 
-    /// Adds a command to those that wait.
-    async fn submit(&mut self, command: &Command<'_>) {
-        let bytes = match self.encode(command) {
-            Ok(bytes) => bytes,
-            Err(text) => return self.refuse(text).await,
-        };
-        let is_full = self.commands.len() + bytes.len() > BATCH_SIZE;
-        if is_full || command.returns_values() && self.count >= READS_MAX {
-            self.execute().await;
-        }
-        put(&mut self.commands, &bytes);
-        self.has_write |= !command.is_read();
-        self.count += 1;
-    }
-
-    /// Executes the commands that wait, and appends their replies.
+    /// Executes the first pending commands, and appends their replies.
     async fn execute(&mut self) {
-        if self.count == 0 {
-            return;
-        }
-        let (commands, count) = (std::mem::take(&mut self.commands), self.count);
-        self.count = 0;
-        let is_read = !std::mem::take(&mut self.has_write);
-        let began = Instant::now();
-        match self.shared.batcher.execute(commands, count, is_read).await {
-            Ok(replies) if self.protocol == 3 => resp::translate(&replies, &mut self.replies),
-            Ok(replies) => self.replies.extend_from_slice(&replies),
+        let count = self.pending.count();
+        match self.shared.execute(std::mem::take(&mut self.pending)).await {
+            Ok((replies, rest)) => {
+                self.pending = rest;
+                self.append(&replies);
+            }
             Err(failure) => {
                 let text = failure.to_string();
                 (0..count).for_each(|_| self.error(&text));
             }
         }
-        self.shared.meters.times.record(began.elapsed());
-        self.shared.meters.commands.increment(count as u64);
     }
 
-    /// Answers a command with an error, after those that wait. An open transaction fails with it.
-    async fn refuse(&mut self, text: &str) {
-        self.execute().await;
+    /// Executes one command while none is pending. Returns its reply, or the text of an error.
+    async fn call(&self, command: &Command<'_>) -> Result<Vec<u8>, String> {
+        let mut commands = Commands::default();
+        commands.push(&self.encode(command)?, command.is_read());
+        let executed = self.shared.execute(commands).await;
+        executed.map(|(reply, _)| reply).map_err(|failure| failure.to_string())
+    }
+
+    /// Answers a command with an error. An open transaction fails with it.
+    fn refuse(&mut self, text: &str) {
         self.transaction.fail_if_open();
         self.error(text);
     }
@@ -259,15 +270,18 @@ impl<'a> Connection<'a> {
             ("multi", []) => self.begin(),
             ("exec", []) => self.commit().await,
             ("discard", []) => self.discard(),
+            ("mset", _) => self.set_many(arguments).await,
             _ if self.transaction.is_open() => {
-                self.refuse(&format!("ERR unknown command '{name}' in a transaction")).await;
+                self.refuse(&format!("ERR unknown command '{name}' in a transaction"));
             }
             ("unwatch", []) => {
                 self.transaction = Transaction::default();
                 self.ok();
             }
             // Load balancers and connection pools ask this. The node runs if it replies at all.
-            ("ping", [] | [_]) if !self.shared.health.is_ready().await => self.error(NOT_READY),
+            ("ping", [] | [_]) if !self.shared.health.is_ready().await => {
+                self.error(&self.shared.not_ready());
+            }
             ("ping", []) => self.reply(Reply::Status("PONG")),
             ("ping" | "echo", [text]) => self.reply(Reply::Bytes(text)),
             ("select", [index]) => {
@@ -275,8 +289,8 @@ impl<'a> Connection<'a> {
                 if self.is_elsewhere { self.error(NO_DATABASE) } else { self.ok() }
             }
             ("hello", _) => return self.hello(arguments).await,
-            ("auth", [password]) => return self.auth(b"default", password).await,
-            ("auth", [user, password]) => return self.auth(user, password).await,
+            ("auth", [password]) => return self.auth(None, password).await,
+            ("auth", [user, password]) => return self.auth(Some(user), password).await,
             ("client", [name, ..]) => return self.client(&lower(name)),
             ("command", _) => self.reply(Reply::Array(0)),
             ("info", _) => self.info(),
@@ -297,6 +311,14 @@ impl<'a> Connection<'a> {
             _ => self.error(&format!("ERR unknown command '{name}'")),
         }
         true
+    }
+
+    /// Appends replies of the store in the protocol of the client.
+    fn append(&mut self, replies: &[u8]) {
+        match self.protocol {
+            3 => resp::translate(replies, &mut self.replies),
+            _ => self.replies.extend_from_slice(replies),
+        }
     }
 
     /// Appends a reply in the protocol of the client.

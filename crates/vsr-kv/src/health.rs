@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use metrics::gauge;
 use tokio::sync::{Notify, watch};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use crate::batch::Batcher;
+use crate::batch::{Batcher, Failure};
 
 /// The longest pause between two reads.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -17,10 +17,19 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// checks wait longer.
 const PATIENCE: Duration = Duration::from_millis(1500);
 
-/// Shows whether a majority of nodes responds this one.
+/// A node closes a connection when it has not been ready for this long. An election is shorter.
+const OUTAGE_MAX: Duration = Duration::from_secs(5);
+
+const NO_MAJORITY: &str = "no majority of nodes responds, and commands fail";
+const OTHER_CLUSTER: &str = "an address in --nodes answers for another cluster, and commands fail. \
+    Stop the nodes of the wrong cluster, and add them with `replace`";
+
+/// Shows whether commands work at this node.
 #[derive(Clone, Debug)]
 pub(crate) struct Health {
     last: watch::Receiver<Option<Read>>,
+    /// The start of the first read that has failed since the last one that has worked.
+    outage: watch::Receiver<Option<Instant>>,
     wanted: Arc<Notify>,
 }
 
@@ -28,25 +37,48 @@ pub(crate) struct Health {
 #[derive(Debug)]
 pub(crate) struct Monitor {
     last: watch::Sender<Option<Read>>,
+    outage: watch::Sender<Option<Instant>>,
     wanted: Arc<Notify>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Read {
     began: Instant,
-    has_worked: bool,
+    /// Why it has failed.
+    problem: Option<&'static str>,
 }
 
 impl Health {
     pub(crate) fn new() -> (Monitor, Self) {
-        let (sender, last) = watch::channel(None);
+        let (last, outage) = (watch::Sender::new(None), watch::Sender::new(None));
         let wanted = Arc::new(Notify::new());
-        (Monitor { last: sender, wanted: Arc::clone(&wanted) }, Self { last, wanted })
+        let health = Self {
+            last: last.subscribe(),
+            outage: outage.subscribe(),
+            wanted: Arc::clone(&wanted),
+        };
+        (Monitor { last, outage, wanted }, health)
     }
 
     /// Whether the last read has worked.
     pub(crate) fn was_ready(&self) -> bool {
-        self.last.borrow().is_some_and(|read| read.has_worked)
+        self.last.borrow().is_some_and(|read| read.problem.is_none())
+    }
+
+    /// Why the node is not ready.
+    pub(crate) fn problem(&self) -> &'static str {
+        self.last.borrow().and_then(|read| read.problem).unwrap_or(NO_MAJORITY)
+    }
+
+    /// Waits until the node has not been ready for [`OUTAGE_MAX`], counted from `from` at the
+    /// earliest.
+    pub(crate) async fn lost(&self, from: Instant) {
+        let mut outage = self.outage.clone();
+        while let Some(since) = outage.wait_for(Option::is_some).await.ok().and_then(|it| *it) {
+            if timeout_at(since.max(from) + OUTAGE_MAX, outage.changed()).await.is_err() {
+                return;
+            }
+        }
     }
 
     /// Whether commands work now. Waits for a read that begins after this call, unless the last one
@@ -56,8 +88,8 @@ impl Health {
         self.wanted.notify_one();
         let mut last = self.last.clone();
         let shows =
-            |read: &Option<Read>| read.is_some_and(|it| !it.has_worked || it.began >= asked);
-        last.wait_for(shows).await.is_ok_and(|read| read.is_some_and(|it| it.has_worked))
+            |read: &Option<Read>| read.is_some_and(|it| it.problem.is_some() || it.began >= asked);
+        last.wait_for(shows).await.is_ok_and(|read| read.is_some_and(|it| it.problem.is_none()))
     }
 }
 
@@ -67,16 +99,21 @@ impl Monitor {
         let metric = gauge!("vsr_kv_ready");
         loop {
             let began = Instant::now();
-            // A batch without commands changes nothing. The primary confirms it with a majority.
-            let read = timeout(PATIENCE, batcher.execute(Vec::new(), 0, true)).await;
-            let has_worked = matches!(read, Ok(Ok(_)));
-            metric.set(if has_worked { 1.0 } else { 0.0 });
-            let before = self.last.send_replace(Some(Read { began, has_worked }));
-            if before.is_none_or(|before| before.has_worked != has_worked) {
-                if has_worked {
-                    tracing::info!("ready: a majority of nodes responds");
-                } else {
-                    tracing::warn!("not ready: no majority of nodes responds, and commands fail");
+            let problem = match timeout(PATIENCE, batcher.probe()).await {
+                Ok(Ok(())) => None,
+                Ok(Err(Failure::OtherCluster)) => Some(OTHER_CLUSTER),
+                Ok(Err(_)) | Err(_) => Some(NO_MAJORITY),
+            };
+            metric.set(u8::from(problem.is_none()));
+            self.outage.send_if_modified(|since| {
+                let new = problem.map(|_| since.unwrap_or(began));
+                std::mem::replace(since, new) != new
+            });
+            let before = self.last.send_replace(Some(Read { began, problem }));
+            if before.is_none_or(|before| before.problem != problem) {
+                match problem {
+                    None => tracing::info!("ready: a majority of nodes responds"),
+                    Some(problem) => tracing::warn!("not ready: {problem}"),
                 }
             }
             tokio::select! {

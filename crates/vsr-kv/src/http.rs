@@ -29,8 +29,6 @@ const STALL_MAX: Duration = backup::TIMEOUT.saturating_add(Duration::from_secs(5
 /// The size of the pieces of a backup, and of the buffers of a connection.
 const CHUNK_SIZE: usize = 64 << 10;
 
-const NO_MAJORITY: &str = "no majority of nodes responds, and commands fail\n";
-
 type Response = hyper::Response<Either<Full<Bytes>, Channel<Bytes>>>;
 
 /// The address for HTTP, and the metrics since it was bound.
@@ -99,7 +97,9 @@ impl Routes {
             "/" | "/metrics" => text(StatusCode::OK, self.metrics.render()),
             "/livez" => text(StatusCode::OK, "the node runs\n"),
             "/readyz" if self.health.is_ready().await => text(StatusCode::OK, "commands work\n"),
-            "/readyz" => text(StatusCode::SERVICE_UNAVAILABLE, NO_MAJORITY),
+            "/readyz" => {
+                text(StatusCode::SERVICE_UNAVAILABLE, format!("{}\n", self.health.problem()))
+            }
             "/backup" => match self.source.access.check(password(&request), is_local) {
                 Ok(()) => self.backup(progress).await,
                 Err(reason) => text(StatusCode::FORBIDDEN, reason),
@@ -111,7 +111,7 @@ impl Routes {
     /// Streams a backup, and reports each piece that the connection takes to `progress`.
     async fn backup(&self, progress: Arc<Notify>) -> Response {
         let Some((first, backup)) = self.source.take().await else {
-            return text(StatusCode::SERVICE_UNAVAILABLE, NO_MAJORITY);
+            return text(StatusCode::SERVICE_UNAVAILABLE, "no majority of nodes responds\n");
         };
         let (mut sender, body) = Channel::new(1);
         let mut response = Response::new(Either::Right(body));

@@ -9,6 +9,7 @@
 mod backup;
 mod batch;
 mod cli;
+mod client_memory;
 mod command;
 mod connection;
 mod failed;
@@ -25,6 +26,7 @@ mod server;
 mod store;
 mod syntax;
 mod tls;
+mod usage;
 
 pub use cli::{execute, run};
 pub use failed::Failed;

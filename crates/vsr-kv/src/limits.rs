@@ -1,4 +1,4 @@
-//! The limits of a node: memory and sessions.
+//! The limits of a node: memory, sessions and clients.
 
 use clap::Args;
 
@@ -17,6 +17,13 @@ pub(crate) struct Limits {
     /// The number of sessions. Each node uses eight
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=1024))]
     pub(crate) sessions_max: u32,
+    /// The number of connections of clients
+    #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) clients_max: u32,
+    /// The MiB of requests and replies that may wait in all connections together. Beyond it, the
+    /// connection with the most is closed
+    #[arg(long, default_value_t = 128, value_parser = clap::value_parser!(u32).range(1..=2048))]
+    pub(crate) client_memory_max: u32,
 }
 
 impl Limits {

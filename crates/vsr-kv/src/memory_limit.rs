@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use metrics::gauge;
 use vsr_node::storage::Room;
 
 use crate::limits::Limits;
@@ -75,6 +76,7 @@ impl MemoryLimit {
             }
         };
         let before = self.0.swap(state, Ordering::Relaxed);
+        gauge!("vsr_kv_state_max_bytes").set(u32::try_from(state).unwrap_or(u32::MAX));
         let (was_enough, is_enough) = (before == sizes.state, state == sizes.state);
         if was_enough && !is_enough {
             let (wanted, state) = (sizes.state >> 20, state >> 20);

@@ -85,9 +85,10 @@ impl Passwords {
         (!self.is_required()).then(|| self.default_role(is_local))
     }
 
-    /// `None` if the password is wrong.
+    /// `None` if the password is wrong. As in Redis, `default` accepts any if it has none.
     pub(crate) fn role(&self, user: &[u8], password: &[u8], is_local: bool) -> Option<Role> {
         match user {
+            b"default" if !self.is_required() => Some(self.default_role(is_local)),
             b"default" => self.users.contains(&hash(password)).then(|| self.default_role(is_local)),
             b"admin" => self.is_admin(password).then_some(Role::Admin),
             _ => None,

@@ -7,6 +7,9 @@ use std::io::Write as _;
 /// The size of an argument besides its bytes, as in the log.
 const ARGUMENT_SIZE: usize = 4;
 
+/// The first byte that a client with TLS sends (RFC 8446, 5.1).
+pub(crate) const TLS_HANDSHAKE: u8 = 22;
+
 /// Both nulls of version 2, in version 3.
 pub(crate) const NULL: &[u8] = b"_\r\n";
 
@@ -77,6 +80,30 @@ pub(crate) fn translate(mut replies: &[u8], to: &mut Vec<u8>) {
     }
 }
 
+/// The elements of a reply of the store. `None` if it is not an array.
+pub(crate) fn elements(reply: &[u8]) -> Option<Vec<&[u8]>> {
+    let (line, mut rest) = split_line(reply.strip_prefix(b"*")?)?;
+    let element = |_| rest.split_off(..reply_size(rest)?);
+    (0..size(line)?).map(element).collect()
+}
+
+/// The size of the first reply in `bytes`.
+fn reply_size(bytes: &[u8]) -> Option<usize> {
+    let (line, rest) = split_line(bytes)?;
+    let content = match line {
+        [b'$', digits @ ..] => size(digits).map_or(0, |size| size + 2),
+        [b'*', ..] => elements(bytes).into_iter().flatten().map(<[u8]>::len).sum(),
+        _ => 0,
+    };
+    Some(bytes.len() - rest.len() + content)
+}
+
+/// The first line without its end, and the bytes after it.
+fn split_line(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    let end = bytes.iter().position(|byte| *byte == b'\n')?;
+    Some((bytes[..end].strip_suffix(b"\r")?, &bytes[end + 1..]))
+}
+
 /// A number as Redis writes it: without a plus sign or leading zeros.
 pub(crate) fn integer(text: &[u8]) -> Option<i64> {
     let number: i64 = std::str::from_utf8(text).ok()?.parse().ok()?;
@@ -96,6 +123,8 @@ pub(crate) enum Invalid {
     Escape,
     #[error("ERR Protocol error: this port is for Redis clients, not for HTTP")]
     Http,
+    #[error("ERR Protocol error: the client uses TLS, and this node runs without --tls-cert")]
+    Tls,
     #[error("ERR Protocol error: an argument starts with '$'")]
     Argument,
     #[error("ERR Protocol error: invalid length")]
@@ -109,6 +138,9 @@ pub(crate) fn request<'a>(
     bytes: &mut &'a [u8],
     size_max: usize,
 ) -> Result<Option<Vec<&'a [u8]>>, Invalid> {
+    if bytes.first() == Some(&TLS_HANDSHAKE) {
+        return Err(Invalid::Tls);
+    }
     if bytes.first().is_some_and(|first| *first != b'*') {
         return inline(bytes, size_max);
     }
@@ -215,6 +247,7 @@ mod tests {
         let invalid = |bytes: &[u8]| request(&mut &*bytes, 100).unwrap_err();
         assert_eq!(invalid(b"POST / HTTP/1.1\r\n"), Invalid::Http);
         assert_eq!(invalid(b"GET /a?b HTTP/1.0\r\n"), Invalid::Http);
+        assert_eq!(invalid(&[TLS_HANDSHAKE, 3, 1]), Invalid::Tls);
         assert_eq!(invalid(b"SET a \"b\r\n"), Invalid::Quotes);
         assert_eq!(invalid(b"SET a \"b\"c\r\n"), Invalid::Quotes);
         assert_eq!(invalid(b"SET a \"b\\n\"\r\n"), Invalid::Escape);

@@ -1,6 +1,7 @@
 //! A node: a replica, its connections, and the server for Redis clients.
 
 use std::io::{self, Read as _};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +27,8 @@ use crate::memory_limit::MemoryLimit;
 use crate::passwords::PasswordFiles;
 use crate::server::{Listeners, Server};
 use crate::store::Store;
-use crate::tls::TlsFiles;
+use crate::tls::{Tls, TlsFiles};
+use crate::usage::Usage;
 
 /// What to do if the files of a node are a copy.
 const IS_COPY: &str = ". If the original has not run since the copy was made, use `accept-copy`. \
@@ -107,6 +109,14 @@ fn open(folder: &Path, configuration: &Configuration) -> Result<Files, Failed> {
     })
 }
 
+/// Warns if other users can read the data. Older versions have created such files.
+fn warn_if_readable(folder: &Path) {
+    let allows = |path: &Path, bits| path.metadata().is_ok_and(|it| it.mode() & bits == bits);
+    if allows(folder, 0o001) && allows(&folder.join("checkpoints"), 0o004) {
+        tracing::warn!("all users can read the data. Run `chmod -R go= {}`", folder.display());
+    }
+}
+
 impl Serve {
     /// Runs the node until a signal stops it, or `stopped` is complete.
     pub(crate) async fn run<S: Storage>(
@@ -123,20 +133,23 @@ impl Serve {
         }
         let files = open(&self.identity.folder, &configuration)?;
         let level = files.level(LEVEL).map_err(Failed::other)?;
-        let memory_limit = MemoryLimit::start(&self.limits, files.room().map_err(Failed::other)?);
-        let (monitor, health) = Health::new();
+        warn_if_readable(&self.identity.folder);
+        // Metrics are recorded from here on.
         let pages = match &self.metrics {
             Some(address) => Some(Pages::bind(address).await?),
             None => None,
         };
+        let memory_limit = MemoryLimit::start(&self.limits, files.room().map_err(Failed::other)?);
+        let ((monitor, health), usage) = (Health::new(), Arc::<Usage>::default());
         let listeners =
             Listeners::bind(&self.listen, self.sentinel.sentinel_listen.as_deref()).await?;
         let nodes = &self.identity.nodes;
-        let (tls, handshake) = tls.map(|tls| (tls.clients, tls.nodes)).unzip();
+        let (tls, handshake) = tls.map(Tls::start).unzip();
         let options = TcpOptions { level: level.clone(), handshake };
         let tcp = Tcp::bind(configuration, me, nodes).await.map_err(Failed::other)?;
         let tcp = tcp.with_options(options.clone());
-        let node = Node::start(configuration, me, Store::default(), storage(files), tcp)
+        let (store, observer) = (Store::default(), Arc::clone(&usage).observer());
+        let node = Node::start_observed(configuration, me, store, storage(files), tcp, observer)
             .map_err(Failed::other)?;
 
         let network = || {
@@ -144,7 +157,8 @@ impl Serve {
             Ok(network.with_options(options.clone()))
         };
         let client = Client::of_node(&node, configuration, SESSIONS.into(), network()?);
-        let batcher = Batcher::start(&client, usize::from(SESSIONS / 2), &memory_limit);
+        let batcher =
+            Batcher::start(&client, usize::from(SESSIONS / 2), &memory_limit, node.watch());
         tokio::spawn(monitor.run(batcher.clone()));
         if let Some(pages) = pages {
             let is_open = passwords.is_empty() && self.tls.tls_client_ca.is_none();
@@ -155,6 +169,7 @@ impl Serve {
         let shared = Shared {
             batcher,
             memory_limit,
+            usage,
             health,
             state: node.watch(),
             membership: node.membership(),
@@ -167,7 +182,7 @@ impl Serve {
             meters: Meters::new(),
         };
         tracing::info!(%me, clients = self.listen, level = shared.level.get(), "started");
-        self.serve(node, Server::new(shared, tls), listeners, stopped).await?;
+        self.serve(node, Server::new(shared, tls, &self.limits), listeners, stopped).await?;
         tracing::info!(%me, "stopped");
         Ok(())
     }

@@ -5,6 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use metrics::gauge;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
@@ -13,9 +14,13 @@ use tokio::sync::watch;
 use tokio::task::{JoinSet, yield_now};
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
 
+use crate::client_memory::{ClientMemory, Share};
 use crate::connection::{Connection, Ends, Shared};
 use crate::failed::Failed;
+use crate::limits::Limits;
+use crate::resp::TLS_HANDSHAKE;
 
 /// The size of a read. The commands of one read share an entry of the log.
 const READ_SIZE: usize = 64 << 10;
@@ -47,6 +52,8 @@ const FILES_OF_NODE: u64 = 64;
 pub(crate) struct Server {
     shared: Shared,
     tls: Option<TlsAcceptor>,
+    clients_max: usize,
+    memory: ClientMemory,
     is_stopping: watch::Sender<bool>,
 }
 
@@ -84,8 +91,14 @@ fn clients_max() -> usize {
 }
 
 impl Server {
-    pub(crate) fn new(shared: Shared, tls: Option<TlsAcceptor>) -> Self {
-        Self { shared, tls, is_stopping: watch::Sender::new(false) }
+    pub(crate) fn new(shared: Shared, tls: Option<TlsAcceptor>, limits: &Limits) -> Self {
+        Self {
+            shared,
+            tls,
+            clients_max: clients_max().min(limits.clients_max as usize),
+            memory: ClientMemory::new((limits.client_memory_max as usize) << 20),
+            is_stopping: watch::Sender::new(false),
+        }
     }
 
     /// Lets [`Server::accept`] end.
@@ -101,7 +114,7 @@ impl Server {
     /// Accepts connections until the server stops. Then it answers all commands that it has read,
     /// and closes the connections.
     pub(crate) async fn accept(self: Arc<Self>, listeners: Listeners) {
-        let clients_max = clients_max();
+        let clients = gauge!("vsr_kv_clients");
         let (mut connections, mut count) = (JoinSet::new(), 0);
         let mut stopped = pin!(self.stopped());
         loop {
@@ -113,17 +126,19 @@ impl Server {
             };
             while connections.try_join_next().is_some() {}
             match accepted {
-                Ok((mut stream, _)) if connections.len() >= clients_max => {
+                Ok((mut stream, _)) if connections.len() >= self.clients_max => {
                     let refusal = stream.write_all(b"-ERR max number of clients reached\r\n");
                     let _gone = timeout(Duration::from_millis(10), refusal).await;
                 }
                 Ok((stream, address)) => {
-                    let server = Arc::clone(&self);
+                    let (server, clients) = (Arc::clone(&self), clients.clone());
                     count += 1;
                     connections.spawn(async move {
+                        clients.increment(1);
                         if let Err(error) = server.open(stream, count, is_at_sentinel).await {
                             tracing::debug!(%address, %error, "a client has gone");
                         }
+                        clients.decrement(1);
                     });
                 }
                 Err(error) => {
@@ -145,13 +160,23 @@ impl Server {
         stream.set_nodelay(true)?;
         SockRef::from(&stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(SILENCE_MAX))?;
         let connection = Connection::new(&self.shared, id, Ends::of(&stream)?, is_at_sentinel);
-        let Some(tls) = &self.tls else { return self.serve(connection, stream.split()).await };
-        // The box keeps the buffers of TLS out of the tasks of other connections.
-        Box::pin(async {
-            let stream = timeout(STRANGER_TIME, tls.accept(stream)).await??;
-            self.serve(connection, tokio::io::split(stream)).await
-        })
-        .await
+        let (share, evicted) = self.memory.share(id);
+        let served = async {
+            let Some(tls) = &self.tls else {
+                return self.serve(connection, share, stream.split()).await;
+            };
+            // The box keeps the buffers of TLS out of the tasks of other connections.
+            Box::pin(async {
+                let stream = timeout(STRANGER_TIME, secure(tls, stream)).await??;
+                self.serve(connection, share, tokio::io::split(stream)).await
+            })
+            .await
+        };
+        tokio::select! {
+            biased;
+            () = evicted => Err(io::ErrorKind::OutOfMemory.into()),
+            served = served => served,
+        }
     }
 
     /// Handles requests until the client has gone.
@@ -161,40 +186,41 @@ impl Server {
     ///
     /// Many clients repeat a request after the end of its connection. So a server that stops ends a
     /// connection when no reply is missing. If the client always sends, the end comes between two
-    /// requests, and the later ones are never executed.
+    /// requests, and the later ones are never executed. A node that is not ready for long ends a
+    /// connection between two requests too, so that the client looks for another node.
     async fn serve(
         &self,
         mut connection: Connection<'_>,
+        mut share: Share<'_>,
         (mut input, mut output): (impl AsyncRead + Unpin, impl AsyncWrite + Unpin),
     ) -> io::Result<()> {
-        let (mut requests, mut is_open, mut is_ending) = (Vec::new(), true, false);
-        let (mut stopped, mut stopping_since) = (pin!(self.stopped()), None::<Instant>);
-        let mut too_late = pin!(sleep_until(Instant::now() + STRANGER_TIME));
-        let mut is_sending = false;
+        let (mut requests, mut is_open, mut is_ending) = (Requests::default(), true, false);
+        let opened = Instant::now();
+        let (mut stopped, mut lost) = (pin!(self.stopped()), pin!(self.shared.health.lost(opened)));
+        let mut too_late = pin!(sleep_until(opened + STRANGER_TIME));
+        let (mut is_sending, mut stopping_since) = (false, None::<Instant>);
         loop {
+            let mut rest = requests.waiting();
             if !is_ending {
-                let mut rest = requests.as_slice();
                 is_ending = !connection.handle(&mut rest).await;
-                let handled = requests.len() - rest.len();
-                requests.drain(..handled);
                 is_ending |= stopping_since.is_some_and(|since| since.elapsed() > STOP_READING);
             }
-            if is_ending {
-                requests.clear();
-            }
+            let waiting = if is_ending { 0 } else { rest.len() };
+            requests.keep_last(waiting);
+            share.set(waiting + connection.replies.len());
             is_sending |= !connection.replies.is_empty();
             if !is_sending && (is_ending || !is_open) {
                 break;
             }
             let is_stranger = connection.is_stranger();
-            if requests.len() > if is_stranger { STRANGER_REQUESTS_MAX } else { REQUESTS_MAX } {
+            if waiting > if is_stranger { STRANGER_REQUESTS_MAX } else { REQUESTS_MAX } {
                 return Err(io::Error::other("the client reads no replies"));
             }
-            let is_idle = !is_sending && requests.is_empty();
-            requests.reserve(READ_SIZE);
+            let is_idle = !is_sending && waiting == 0;
             tokio::select! {
                 biased;
                 () = &mut too_late, if is_stranger => return Err(io::ErrorKind::TimedOut.into()),
+                () = &mut lost, if !is_ending => is_ending = true,
                 () = &mut stopped, if stopping_since.is_none() => {
                     stopping_since = Some(Instant::now());
                 }
@@ -202,17 +228,60 @@ impl Server {
                     sent?;
                     is_sending = false;
                 }
-                read = input.read_buf(&mut requests), if is_open => is_open = read? > 0,
+                read = input.read_buf(&mut requests.bytes), if is_open => is_open = read? > 0,
                 // The runtime asks the system once more for bytes that have arrived.
                 () = yield_now(), if is_idle && stopping_since.is_some() => break,
             }
         }
-        // If unread bytes were left, the client would lose the last reply.
-        output.shutdown().await?;
-        let _elapsed =
-            timeout(CLOSE_MAX, tokio::io::copy(&mut input, &mut tokio::io::sink())).await;
-        Ok(())
+        close(input, output).await
     }
+}
+
+/// The bytes that a client has sent.
+#[derive(Debug, Default)]
+struct Requests {
+    bytes: Vec<u8>,
+    /// The number of handled bytes at the start.
+    handled: usize,
+}
+
+impl Requests {
+    fn waiting(&self) -> &[u8] {
+        &self.bytes[self.handled..]
+    }
+
+    /// Notes that all but `waiting` bytes are handled, and makes room for a read.
+    fn keep_last(&mut self, waiting: usize) {
+        self.handled = self.bytes.len() - waiting;
+        // A long pipeline is not moved for each reply.
+        if self.handled >= waiting {
+            self.bytes.drain(..std::mem::take(&mut self.handled));
+            self.bytes.shrink_to(2 * (waiting + READ_SIZE));
+        }
+        self.bytes.reserve(READ_SIZE);
+    }
+}
+
+/// Performs the TLS handshake. A client without TLS gets an error that it can read.
+async fn secure(tls: &TlsAcceptor, mut stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+    let mut first = [0];
+    if stream.peek(&mut first).await? > 0 && first != [TLS_HANDSHAKE] {
+        stream.write_all(b"-ERR this node accepts only TLS\r\n").await?;
+        let (input, output) = stream.split();
+        close(input, output).await?;
+        return Err(io::Error::other("the client does not use TLS"));
+    }
+    tls.accept(stream).await
+}
+
+/// Ends a connection. If unread bytes were left, the client would lose the last reply.
+async fn close(
+    mut input: impl AsyncRead + Unpin,
+    mut output: impl AsyncWrite + Unpin,
+) -> io::Result<()> {
+    output.shutdown().await?;
+    let _elapsed = timeout(CLOSE_MAX, tokio::io::copy(&mut input, &mut tokio::io::sink())).await;
+    Ok(())
 }
 
 /// Sends all bytes. If it is cancelled, the rest is left.
@@ -221,5 +290,6 @@ async fn send(output: &mut (impl AsyncWrite + Unpin), bytes: &mut Vec<u8>) -> io
         let size = output.write(bytes).await?;
         bytes.drain(..size);
     }
+    bytes.shrink_to(READ_SIZE);
     output.flush().await
 }

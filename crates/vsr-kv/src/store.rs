@@ -121,6 +121,15 @@ fn each_command(
 }
 
 impl Store {
+    pub(crate) fn key_count(&self) -> usize {
+        self.keys.len()
+    }
+
+    /// The bytes that count for the memory limit.
+    pub(crate) const fn size(&self) -> usize {
+        self.keys.map.size()
+    }
+
     /// Executes a command or a transaction as a whole, unless the state is too large for it.
     fn admit(&mut self, command: &Command<'_>, limit: usize, now: i64, reply: &mut Vec<u8>) {
         if command.level() > 1 {

@@ -3,6 +3,8 @@
 //! A node has one certificate for both. To other nodes, it proves that it belongs to the cluster:
 //! the certificate comes from the authority for nodes, and is valid for a host in `--nodes`.
 
+mod expiry;
+
 use std::fmt::Display;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -15,13 +17,14 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
-use rustls::{ClientConfig, RootCertStore, ServerConfig};
+use rustls::{ClientConfig, InvalidMessage, RootCertStore, ServerConfig};
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 use vsr_node::transport::{Handshake, Secured, Stream};
 
 use crate::failed::Failed;
 use crate::identity::Identity;
+use expiry::Expiry;
 
 /// The files for TLS, in the PEM format.
 #[derive(Clone, Debug, Args)]
@@ -41,8 +44,19 @@ pub(crate) struct TlsFiles {
 }
 
 pub(crate) struct Tls {
-    pub(crate) clients: TlsAcceptor,
-    pub(crate) nodes: Arc<dyn Handshake>,
+    clients: TlsAcceptor,
+    nodes: Arc<dyn Handshake>,
+    expiries: Vec<Expiry>,
+}
+
+impl Tls {
+    /// Begins to watch the certificates. Returns the handshakes for clients and for nodes.
+    pub(crate) fn start(self) -> (TlsAcceptor, Arc<dyn Handshake>) {
+        for expiry in self.expiries {
+            tokio::spawn(expiry.watch());
+        }
+        (self.clients, self.nodes)
+    }
 }
 
 /// Mutual TLS between nodes.
@@ -76,6 +90,10 @@ impl TlsFiles {
             Some(path) => authorities(path)?.1,
             None => WebPkiClientVerifier::no_client_auth(),
         };
+        let mut expiries = Vec::new();
+        for file in [cert, node_ca].into_iter().chain(&self.tls_client_ca) {
+            expiries.extend(Expiry::of(file, &certificates(file)?, &*of_nodes));
+        }
 
         let server = |verifier| {
             let builder = ServerConfig::builder_with_provider(provider());
@@ -91,7 +109,7 @@ impl TlsFiles {
         let clients = Arc::new(server(of_clients).map_err(invalid(key_file))?).into();
         let server = Arc::new(server(of_nodes).map_err(invalid(key_file))?);
         let client = Arc::new(client.map_err(invalid(key_file))?);
-        Ok(Some(Tls { clients, nodes: Arc::new(Nodes { server, client, hosts }) }))
+        Ok(Some(Tls { clients, nodes: Arc::new(Nodes { server, client, hosts }), expiries }))
     }
 }
 
@@ -99,15 +117,16 @@ impl Handshake for Nodes {
     fn connect<'a>(&'a self, address: &'a str, stream: TcpStream) -> Secured<'a> {
         Box::pin(async move {
             let connector = TlsConnector::from(Arc::clone(&self.client));
-            let stream: Box<dyn Stream> =
-                Box::new(connector.connect(host(address)?, stream).await?);
+            let stream = connector.connect(host(address)?, stream).await.map_err(explain)?;
+            let stream: Box<dyn Stream> = Box::new(stream);
             Ok(stream)
         })
     }
 
     fn accept(&self, stream: TcpStream) -> Secured<'_> {
         Box::pin(async move {
-            let stream = TlsAcceptor::from(Arc::clone(&self.server)).accept(stream).await?;
+            let acceptor = TlsAcceptor::from(Arc::clone(&self.server));
+            let stream = acceptor.accept(stream).await.map_err(explain)?;
             // The authority may sign other certificates too, such as those of clients.
             let theirs = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
             let is_node = |theirs| self.hosts.iter().any(|host| check_host(theirs, host).is_ok());
@@ -119,6 +138,21 @@ impl Handshake for Nodes {
             Ok(stream)
         })
     }
+}
+
+/// Names the likely cause of a failed handshake.
+fn explain(error: io::Error) -> io::Error {
+    let inner = error.get_ref().and_then(|inner| inner.downcast_ref());
+    let is_plain =
+        inner == Some(&rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType));
+    let is_closed =
+        matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset);
+    let text = match (is_plain, is_closed) {
+        (true, _) => "the other side does not use TLS",
+        (_, true) => "the other side has left the TLS handshake. It may run without --tls-cert",
+        _ => return error,
+    };
+    io::Error::new(error.kind(), text)
 }
 
 /// The host in a `host:port`.

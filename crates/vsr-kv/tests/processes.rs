@@ -1,15 +1,18 @@
-//! Passwords, TLS and upgrades, with real processes.
+//! Passwords, TLS, limits and upgrades, with real processes.
 
 use std::error::Error;
 use std::fs;
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
+use std::os::unix::fs::MetadataExt as _;
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::Arc;
 use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use rcgen::{
+    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd,
+};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
@@ -19,6 +22,8 @@ type Tested<T = ()> = Result<T, Box<dyn Error>>;
 
 const TLS: &str = "--tls-cert nodes/127.0.0.1.pem --tls-key nodes/127.0.0.1.key \
     --tls-node-ca nodes/ca.pem";
+
+const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The nodes end with this value, because their input does.
 struct Cluster {
@@ -87,21 +92,39 @@ impl Cluster {
         talk(TcpStream::connect(("127.0.0.1", self.ports[node][0])).expect("it listens"), commands)
     }
 
-    /// Creates an authority in `folder`, and certificates for two hosts.
-    fn certify(&self, folder: &str) -> Tested {
+    fn log(&self, node: usize) -> String {
+        fs::read_to_string(self.folder.path().join(format!("r{node}.log"))).unwrap_or_default()
+    }
+
+    /// The value of a metric of r0. `name` includes the labels.
+    fn metric(&self, name: &str) -> Option<u64> {
+        let mut stream = TcpStream::connect(("127.0.0.1", self.ports[0][2])).ok()?;
+        stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").ok()?;
+        let page = io::read_to_string(stream).ok()?;
+        page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok())
+    }
+
+    /// Creates an authority in `folder`, and certificates for two hosts. Returns their end in
+    /// seconds since 1970. The authority lasts one day longer.
+    fn certify(&self, folder: &str, lifetime: Duration) -> Tested<u64> {
+        let end = Duration::from_secs(
+            (SystemTime::now() + lifetime).duration_since(UNIX_EPOCH)?.as_secs(),
+        );
         let path = self.folder.path().join(folder);
         fs::create_dir(&path)?;
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, folder);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.not_after = date_time_ymd(1970, 1, 2) + end;
         let authority = CertifiedIssuer::self_signed(params, KeyPair::generate()?)?;
         fs::write(path.join("ca.pem"), authority.pem())?;
         for host in ["127.0.0.1", "other"] {
-            let (params, key) = (CertificateParams::new([host.to_owned()])?, KeyPair::generate()?);
+            let (mut params, key) = (CertificateParams::new([host.into()])?, KeyPair::generate()?);
+            params.not_after = date_time_ymd(1970, 1, 1) + end;
             fs::write(path.join(format!("{host}.pem")), params.signed_by(&key, &authority)?.pem())?;
             fs::write(path.join(format!("{host}.key")), key.serialize_pem())?;
         }
-        Ok(())
+        Ok(end.as_secs())
     }
 
     /// Connects with TLS, and with the certificate `name` if there is one.
@@ -169,7 +192,7 @@ fn passwords_guard_the_data_the_members_and_backups() -> Tested {
         assert!(String::from_utf8(output.stderr)?.contains("needs a password"));
     }
     cluster.succeed(&format!("{backup} --admin-password-file admin"))?;
-    let log = fs::read_to_string(cluster.folder.path().join("r0.log"))?;
+    let log = cluster.log(0);
     assert!(log.contains("started") && !log.contains('\x1b'), "{log}");
     cluster.stop()
 }
@@ -177,8 +200,8 @@ fn passwords_guard_the_data_the_members_and_backups() -> Tested {
 #[test]
 fn each_port_accepts_only_its_own_certificates() -> Tested {
     let mut cluster = Cluster::format(2)?;
-    cluster.certify("nodes")?;
-    cluster.certify("clients")?;
+    cluster.certify("nodes", 365 * DAY)?;
+    cluster.certify("clients", 365 * DAY)?;
     for wrong in ["clients/127.0.0.1", "nodes/other"] {
         let options = TLS.replace("nodes/127.0.0.1", wrong);
         let output = cluster.run(&format!("serve {} {options}", cluster.place(0)))?;
@@ -199,6 +222,142 @@ fn each_port_accepts_only_its_own_certificates() -> Tested {
         assert!(!is_welcome(cluster.secure(nodes, name)?), "{name:?}");
     }
     assert!(!is_welcome(TcpStream::connect(("127.0.0.1", nodes))?));
+    cluster.stop()
+}
+
+#[test]
+fn certificates_that_expire_soon_have_a_warning_and_a_metric() -> Tested {
+    let mut cluster = Cluster::format(1)?;
+    let ends = [cluster.certify("nodes", 3 * DAY)?, cluster.certify("clients", 365 * DAY)?];
+    cluster.start(0, &format!("{TLS} --tls-client-ca clients/ca.pem"))?;
+    let day = DAY.as_secs();
+    for (file, end) in
+        [("nodes/127.0.0.1", ends[0]), ("nodes/ca", ends[0] + day), ("clients/ca", ends[1] + day)]
+    {
+        let name = format!("vsr_kv_certificate_expiry_timestamp_seconds{{file=\"{file}.pem\"}}");
+        wait_until(|| cluster.metric(&name) == Some(end));
+    }
+    wait_until(|| cluster.log(0).contains("nodes/127.0.0.1.pem: a certificate expires within"));
+    assert!(!cluster.log(0).contains("clients/ca.pem"));
+    cluster.stop()
+}
+
+#[test]
+fn both_sides_name_tls_if_only_one_has_it() -> Tested {
+    let mut cluster = Cluster::format(2)?;
+    cluster.certify("nodes", 365 * DAY)?;
+    cluster.start(0, TLS)?;
+    cluster.start(1, "")?;
+    for (node, text) in [
+        (0, "does not use TLS"),
+        (0, "may run without --tls-cert"),
+        (1, "it requires TLS"),
+        (1, "the caller uses TLS"),
+    ] {
+        wait_until(|| cluster.log(node).contains(text));
+    }
+    assert_eq!(cluster.ask(0, "PING"), "-ERR");
+    cluster.stop()
+}
+
+#[test]
+fn only_the_owner_can_read_data_and_backups() -> Tested {
+    let mut cluster = Cluster::format(1)?;
+    cluster.start(0, "")?;
+    wait_until(|| cluster.ask(0, "SET a 1") == "+OK");
+    // An earlier attempt has left this.
+    fs::write(cluster.folder.path().join("backup.part"), "")?;
+    cluster.succeed(&format!("backup --from 127.0.0.1:{} --to backup", cluster.ports[0][2]))?;
+    let modes = ["r0", "r0/log.2", "r0/checkpoints", "backup"]
+        .map(|name| cluster.folder.path().join(name).metadata().map_or(0, |it| it.mode() & 0o777));
+    assert_eq!(modes, [0o700, 0o600, 0o600, 0o600]);
+    cluster.stop()
+}
+
+#[test]
+fn needless_password_gets_the_replies_of_redis() -> Tested {
+    let mut cluster = Cluster::format(1)?;
+    cluster.start(0, "")?;
+    assert_eq!(cluster.ask(0, "AUTH word,AUTH default word,ECHO a"), "-ERR +OK $1 a");
+    assert!(cluster.ask(0, "HELLO 3 AUTH default word").starts_with("%7 "));
+    cluster.stop()
+}
+
+#[test]
+fn mset_has_one_reply_and_its_keys_are_counted() -> Tested {
+    let mut cluster = Cluster::format(1)?;
+    cluster.start(0, "")?;
+    wait_until(|| cluster.ask(0, "PING") == "+PONG");
+    assert_eq!(cluster.ask(0, "MSET a 1 b 2 a 3,MSET a,MGET a b"), "+OK -ERR *2 $1 3 $1 2");
+    let replies = cluster.ask(0, "MULTI,MGET a c,MSET a 4 c 5,EXPIRE a 999,EXEC");
+    assert_eq!(replies, "+OK +QUEUED +QUEUED +QUEUED *3 *2 $1 3 $-1 +OK :1");
+    // A key counts with its name, its value and 8 bytes. An expiry adds the name twice, and 36.
+    let figures = |cluster: &Cluster| {
+        ["keys", "state_bytes", "state_max_bytes"].map(|it| cluster.metric(&format!("vsr_kv_{it}")))
+    };
+    assert_eq!(figures(&cluster), [3, 3 * 10 + 38, 1 << 20].map(Some));
+
+    // The figures of a checkpoint are right before any write.
+    cluster.succeed(&format!("backup --from 127.0.0.1:{} --to backup", cluster.ports[0][2]))?;
+    cluster.stop()?;
+    fs::remove_dir_all(cluster.folder.path().join("r0"))?;
+    cluster.succeed(&format!("restore --from backup {}", cluster.place(0)))?;
+    cluster.start(0, "")?;
+    wait_until(|| figures(&cluster) == [3, 3 * 10 + 38, 1 << 20].map(Some));
+    cluster.stop()
+}
+
+/// Connects to r0, and asks `count` times for a large value without reading.
+fn slow_reader(cluster: &Cluster, count: usize) -> io::Result<TcpStream> {
+    let mut stream = TcpStream::connect(("127.0.0.1", cluster.ports[0][0]))?;
+    stream.write_all("GET big\n".repeat(count).as_bytes())?;
+    Ok(stream)
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn slow_readers_cost_little_memory_and_lose_no_reply() -> Tested {
+    let mut cluster = Cluster::format(1)?;
+    cluster.start(0, "")?;
+    let value = "v".repeat(60_000);
+    wait_until(|| cluster.ask(0, &format!("SET big {value}")) == "+OK");
+    let peak = || -> Tested<u64> {
+        let status = fs::read_to_string(format!("/proc/{}/status", cluster.nodes[0].id()))?;
+        let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
+        Ok(line.ok_or("no VmHWM")?.trim_end_matches("kB").trim().parse::<u64>()? >> 10)
+    };
+    let before = peak()?;
+    let mut readers =
+        (0..10).map(|_| slow_reader(&cluster, 300)).collect::<io::Result<Vec<_>>>()?;
+    for reader in &readers {
+        reader.peek(&mut [0])?;
+    }
+    readers[0].write_all(b"INCR n\nQUIT\n")?;
+    let expected = format!("$60000\r\n{value}\r\n").repeat(300) + ":1\r\n+OK\r\n";
+    assert!(io::read_to_string(&readers[0])? == expected);
+    let grown = peak()? - before;
+    assert!(grown < 30, "{grown} MiB for ten clients");
+    cluster.stop()
+}
+
+#[test]
+fn limits_for_all_clients_close_the_largest_and_refuse_the_next() -> Tested {
+    let mut cluster = Cluster::format(1)?;
+    cluster.start(0, "--client-memory-max 1 --clients-max 3")?;
+    let set = format!("SET big {}", "v".repeat(60_000));
+    wait_until(|| cluster.ask(0, &set) == "+OK");
+    wait_until(|| cluster.metric("vsr_kv_clients") == Some(0));
+    let (mut small, mut large) = (slow_reader(&cluster, 300)?, slow_reader(&cluster, 0)?);
+    let _closed = large.write_all("GET big\n".repeat(1 << 18).as_bytes());
+    wait_until(|| cluster.metric("vsr_kv_evicted_clients_total") == Some(1));
+    wait_until(|| cluster.metric("vsr_kv_clients") == Some(1));
+
+    let _idle = [slow_reader(&cluster, 0)?, slow_reader(&cluster, 0)?];
+    let refusal = io::read_to_string(slow_reader(&cluster, 0)?)?;
+    assert_eq!(refusal, "-ERR max number of clients reached\r\n");
+    small.write_all(b"QUIT\n")?;
+    assert_eq!(io::copy(&mut small, &mut io::sink())?, 300 * 60_010 + 5);
+    wait_until(|| cluster.metric("vsr_kv_client_memory_bytes") == Some(0));
     cluster.stop()
 }
 

@@ -54,8 +54,8 @@ fn refused_command_takes_the_commands_that_depend_on_it_with_it() -> Tested {
         (&["MULTI now", "INCR n"], &["-ERR"]),
         (&["SELECT 1", "INCR n", "SELECT 0", "GET n"], &["-ERR", "-ERR", "+OK", "$-1"]),
         (&["SELECT 1", "MULTI", "INCR n", "EXEC"], &["-ERR", "+OK", "-ERR", aborted]),
-        (&["AUTH password", "INCR n"], &["-ERR"]),
-        (&["HELLO 2 AUTH default password", "INCR n"], &["-ERR"]),
+        (&["AUTH admin password", "INCR n"], &["-WRONGPASS"]),
+        (&["MULTI", "MSET n", "INCR n", "EXEC"], &["+OK", "-ERR", "+QUEUED", aborted]),
         (&["CLIENT REPLY OFF", "INCR n"], &["-ERR"]),
     ];
     for (commands, replies) in cases {
@@ -115,5 +115,23 @@ fn planned_restart_executes_repeated_commands_once() -> Tested {
     cluster.await_progress()?;
     let reply = Connection::open(cluster.port(0))?.call(&["GET", "n"])?;
     assert_eq!(reply, Reply::Value(Some(count.to_string())), "{count} replies");
+    Ok(())
+}
+
+/// A Sentinel client asks for another master only when it has lost its connection.
+#[test]
+fn node_without_a_majority_closes_its_connections() -> Tested {
+    let mut cluster = start()?;
+    let open = || Connection::open_for(cluster.port(0), Duration::from_secs(60));
+    let (mut busy, mut idle) = (open()?, TcpStream::connect(("127.0.0.1", cluster.port(0)))?);
+    idle.set_read_timeout(Some(Duration::from_secs(60)))?;
+    busy.call(&["PING"])?;
+    (1..3).try_for_each(|node| cluster.kill(node))?;
+    // A command that the node has read gets its reply first.
+    let mut replies = std::iter::from_fn(|| busy.call(&["SET", "a", "1"]).ok());
+    let first = replies.next();
+    assert!(matches!(&first, Some(Reply::Error(it)) if it.starts_with("UNCERTAIN")), "{first:?}");
+    assert!(replies.next().is_none(), "the connection stays open");
+    assert_eq!(idle.read(&mut [0])?, 0);
     Ok(())
 }

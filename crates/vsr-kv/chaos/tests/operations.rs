@@ -247,3 +247,39 @@ fn backup_of_a_running_cluster_has_all_acknowledged_writes() -> Tested {
     assert!(!has_all(&cluster, 0, "later", 1)?);
     add_others(&mut cluster)
 }
+
+/// Whether a node refuses commands and probes because of another cluster.
+fn is_split(cluster: &Cluster, node: usize) -> bool {
+    let says = |command: &[&str], code: &str| {
+        let reply = Connection::open(cluster.port(node)).and_then(|mut it| it.call(command));
+        matches!(reply, Ok(Reply::Error(it)) if it.starts_with(code) && it.contains("another cluster"))
+    };
+    says(&["SET", "lock", "taken", "NX"], "TRYAGAIN") && says(&["PING"], "MASTERDOWN")
+}
+
+#[test]
+fn node_is_not_ready_while_an_address_answers_for_another_cluster() -> Tested {
+    let mut cluster = start()?;
+    write(&cluster, 0, "old", 1)?;
+    let file = cluster.folder(0).with_file_name("backup").display().to_string();
+    let from = format!("127.0.0.1:{}", cluster.metrics_port(0));
+    assert!(vsr_kv(&["backup", "--from", &from, "--to", &file])?.status.success());
+    // First the old cluster runs on beside a restored node. In the end, each node is a cluster.
+    for restored in [&[0][..], &[1, 2]] {
+        for &node in restored {
+            cluster.kill(node)?;
+            fs::remove_dir_all(cluster.folder(node))?;
+            assert!(cluster.run(node, "restore", &["--from", &file])?.status.success());
+            cluster.start_node(node)?;
+        }
+        for node in 0..3 {
+            wait(&cluster, node, "serves one of several clusters", || {
+                is_split(&cluster, node)
+                    && status(&cluster, node, "/readyz").is_ok_and(|it| it == "503")
+            })?;
+        }
+    }
+    (1..3).try_for_each(|node| cluster.kill(node))?;
+    wait(&cluster, 0, "stays unready", || has_all(&cluster, 0, "old", 1).is_ok_and(|it| it))?;
+    add_others(&mut cluster)
+}

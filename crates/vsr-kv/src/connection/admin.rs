@@ -5,7 +5,7 @@ use std::time::Duration;
 use vsr_core::quorum::ReplicaSet;
 use vsr_node::State;
 
-use super::{Connection, NOT_READY, Shared, VERSION};
+use super::{Connection, Shared, VERSION};
 use crate::command::LEVEL;
 use crate::passwords::Role;
 use crate::resp::Reply;
@@ -31,7 +31,7 @@ impl Connection<'_> {
     }
 
     pub(super) fn info(&mut self) {
-        let Shared { me, memory_limit, health, level, .. } = self.shared;
+        let Shared { me, memory_limit, usage, health, level, .. } = self.shared;
         let state = *self.shared.state.borrow();
         let State { cluster, status, view, is_primary, op, commit, checkpoint, sessions, .. } =
             state;
@@ -48,8 +48,8 @@ impl Connection<'_> {
              # Replication\r\nrole:master\r\nreplica:{me}\r\ncluster:{cluster}\r\n\
              status:{status:?}\r\nview:{}\r\n\
              primary:{}\r\nop:{}\r\ncommit:{}\r\ncheckpoint:{}\r\nsessions:{sessions}\r\n\
-             members:{}\r\n\r\n# Memory\r\nmaxmemory:{}\r\n\r\n\
-             # Health\r\nready:{}\r\nvotes:{}\r\nrefused_by:{}\r\n",
+             members:{}\r\n\r\n# Memory\r\nused_memory:{}\r\nmaxmemory:{}\r\nkeys:{}\r\n\r\n\
+             # Health\r\nready:{}\r\nvotes:{}\r\nrefused_by:{}\r\nforeign:{}\r\n",
             level.get(),
             view.get(),
             u8::from(is_primary),
@@ -57,10 +57,13 @@ impl Connection<'_> {
             commit.get(),
             checkpoint.get(),
             list(state.members),
+            usage.bytes(),
             memory_limit.get(),
+            usage.keys(),
             u8::from(health.was_ready()),
             u8::from(state.votes),
             list(state.refused_by),
+            list(state.foreign.unwrap_or(ReplicaSet::EMPTY)),
         );
         self.reply(Reply::text(&text));
     }
@@ -81,7 +84,7 @@ impl Shared {
     /// The checks are not needed for safety. Without them, the cluster could lose its majority.
     async fn upgrade(&self) -> Result<(), String> {
         if !self.health.is_ready().await {
-            return Err(NOT_READY.to_owned());
+            return Err(self.not_ready());
         }
         if self.level.get() == LEVEL {
             return Ok(());

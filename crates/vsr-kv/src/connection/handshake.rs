@@ -14,6 +14,10 @@ const WRONG_PASSWORD_PAUSE: Duration = Duration::from_millis(100);
 const NO_PASSWORD: &str = "NOAUTH HELLO must be called with the client already authenticated, \
     otherwise the HELLO <proto> AUTH <user> <pass> option can be used";
 
+/// Client libraries recognize this text of Redis, and continue without their password.
+const NEEDLESS_PASSWORD: &str = "ERR AUTH <password> called without any password configured for \
+    the default user. Are you sure your configuration is correct?";
+
 /// The result of a login.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Login {
@@ -66,8 +70,12 @@ impl Connection<'_> {
         true
     }
 
-    pub(super) async fn auth(&mut self, user: &[u8], password: &[u8]) -> bool {
-        let login = self.log_in(user, password).await;
+    pub(super) async fn auth(&mut self, user: Option<&[u8]>, password: &[u8]) -> bool {
+        if user.is_none() && !self.shared.passwords.is_required() {
+            self.error(NEEDLESS_PASSWORD);
+            return true;
+        }
+        let login = self.log_in(user.unwrap_or(b"default"), password).await;
         if login == Login::Accepted {
             self.ok();
         }
@@ -80,10 +88,6 @@ impl Connection<'_> {
         if let Some(role) = passwords.role(user, password, self.ends.is_local()) {
             self.role = Some(role);
             return Login::Accepted;
-        }
-        if passwords.is_empty() {
-            self.error("ERR there are no passwords here. Connect without one");
-            return Login::Ended;
         }
         counter!("vsr_kv_wrong_passwords_total").increment(1);
         tokio::time::sleep(WRONG_PASSWORD_PAUSE).await;

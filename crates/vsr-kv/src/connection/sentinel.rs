@@ -1,11 +1,12 @@
 //! The commands of Redis Sentinel, with which client libraries find a server that works.
 //!
 //! Every node accepts writes. So each one is a sentinel that names itself as the master, as long as
-//! its commands work. A client that loses its node asks the next one.
+//! its commands work. A client asks again when it has lost its connection, so a node that is not
+//! ready for long closes its connections.
 
 use clap::Args;
 
-use super::{Connection, NOT_READY};
+use super::Connection;
 use crate::failed::Failed;
 use crate::resp::Reply;
 
@@ -65,7 +66,7 @@ impl Connection<'_> {
                 self.error("ERR No such master with that name");
             }
             ("master", [_]) if is_ready => self.describe(&own, "master"),
-            ("master", [_]) => self.error(NOT_READY),
+            ("master", [_]) => self.error(&self.shared.not_ready()),
             ("sentinels", [_]) => {
                 self.reply(Reply::Array(announce.len().saturating_sub(1)));
                 let others = announce.iter().enumerate().filter(|(index, _)| *index != me);

@@ -1,11 +1,12 @@
 //! `WATCH`, `MULTI` and `EXEC`. The connection collects a transaction, and requests it as one
-//! command.
+//! command. `MSET` is a transaction with a `SET` for each key, so the log needs no code for it.
 
 use std::collections::BTreeMap;
 
 use super::Connection;
-use crate::command::{Command, put};
-use crate::resp::{Reply, integer};
+use crate::command::{Command, Condition, Set, put};
+use crate::resp::{self, Reply, integer};
+use crate::syntax::wrong_number;
 
 /// The largest number of commands in a transaction, and of watched keys.
 const COUNT_MAX: usize = 1024;
@@ -20,8 +21,8 @@ const TOO_LARGE: &str = "ERR a transaction has at most 1024 commands, 1024 watch
 pub(super) struct Transaction {
     /// The keys with their first tickets.
     watched: BTreeMap<Vec<u8>, i64>,
-    /// The encoded commands, and their number. `None` before `MULTI`.
-    commands: Option<(Vec<u8>, usize)>,
+    /// The encoded commands, and how many of them each request has become. `None` before `MULTI`.
+    commands: Option<(Vec<u8>, Vec<usize>)>,
     /// The size of the commands and the watched keys in the log.
     size: usize,
     /// Whether a command or a `WATCH` was refused. The client may not know it when it sends `EXEC`.
@@ -40,9 +41,8 @@ impl Transaction {
 
 impl Connection<'_> {
     pub(super) async fn watch(&mut self, keys: &[&[u8]]) {
-        self.execute().await;
         if self.transaction.is_open() {
-            return self.refuse("ERR WATCH inside MULTI is not allowed").await;
+            return self.refuse("ERR WATCH inside MULTI is not allowed");
         }
         match self.add_watches(keys).await {
             Ok(()) => self.ok(),
@@ -60,10 +60,7 @@ impl Connection<'_> {
         if self.transaction.watched.len() + keys.len() > COUNT_MAX || !self.has_room(size) {
             return Err(TOO_LARGE.to_owned());
         }
-        let mut commands = Vec::new();
-        put(&mut commands, &self.encode(&Command::Watch(keys.clone()))?);
-        let reply = self.shared.batcher.execute(commands, 1, false).await;
-        let reply = reply.map_err(|failure| failure.to_string())?;
+        let reply = self.call(&Command::Watch(keys.clone())).await?;
         let ticket = reply.strip_prefix(b":").and_then(|digits| integer(digits.trim_ascii_end()));
         let ticket = ticket.ok_or("ERR the cluster has not accepted the watch")?;
         self.transaction.watched.extend(keys.iter().map(|key| (key.to_vec(), ticket)));
@@ -80,30 +77,38 @@ impl Connection<'_> {
         if self.transaction.is_open() {
             return self.error("ERR MULTI calls can not be nested");
         }
-        self.transaction.commands = Some((Vec::new(), 0));
+        self.transaction.commands = Some(Default::default());
         self.ok();
     }
 
-    pub(super) async fn queue(&mut self, command: &Command<'_>) {
-        let bytes = match self.encode(command) {
+    /// Adds the commands of one request.
+    pub(super) fn queue(&mut self, commands: &[Command<'_>]) {
+        let bytes = match self.encode_all(commands) {
             Ok(bytes) => bytes,
-            Err(text) => return self.refuse(text).await,
+            Err(text) => return self.refuse(text),
         };
-        let size = 4 + bytes.len();
-        let has_room = self.has_room(size);
+        let has_room = self.has_room(bytes.len());
         match &mut self.transaction.commands {
-            Some((commands, count)) if has_room && *count < COUNT_MAX => {
-                put(commands, &bytes);
-                *count += 1;
-                self.transaction.size += size;
+            Some((queued, counts)) if has_room && counts.len() < COUNT_MAX => {
+                queued.extend_from_slice(&bytes);
+                counts.push(commands.len());
+                self.transaction.size += bytes.len();
                 self.reply(Reply::Status("QUEUED"));
             }
-            Some(_) | None => self.refuse(TOO_LARGE).await,
+            Some(_) | None => self.refuse(TOO_LARGE),
         }
     }
 
+    fn encode_all(&self, commands: &[Command<'_>]) -> Result<Vec<u8>, &'static str> {
+        let mut bytes = Vec::new();
+        for command in commands {
+            put(&mut bytes, &self.encode(command)?);
+        }
+        Ok(bytes)
+    }
+
     pub(super) async fn commit(&mut self) {
-        let Some((commands, _)) = self.transaction.commands.take() else {
+        let Some((commands, counts)) = self.transaction.commands.take() else {
             return self.error("ERR EXEC without MULTI");
         };
         let Transaction { watched, has_failed, .. } = std::mem::take(&mut self.transaction);
@@ -111,7 +116,38 @@ impl Connection<'_> {
             return self.error("EXECABORT Transaction discarded because of previous errors.");
         }
         let watched = watched.iter().map(|(key, ticket)| (key.as_slice(), *ticket)).collect();
-        self.submit(&Command::Transaction { watched, commands: &commands }).await;
+        let reply = match self.call(&Command::Transaction { watched, commands: &commands }).await {
+            Ok(reply) => reply,
+            Err(text) => return self.error(&text),
+        };
+        let Some(replies) = resp::elements(&reply) else { return self.append(&reply) };
+        self.reply(Reply::Array(counts.len()));
+        // The commands of an `MSET` all reply `OK`, and the client gets the first.
+        let mut next = 0;
+        for count in counts {
+            self.append(replies[next]);
+            next += count;
+        }
+    }
+
+    pub(super) async fn set_many(&mut self, arguments: &[&[u8]]) {
+        let (pairs @ [_, ..], []) = arguments.as_chunks() else {
+            return self.refuse(&wrong_number("mset"));
+        };
+        let sets = pairs.iter().map(|[key, value]| Set::new(key, value, Condition::Always));
+        let sets: Vec<_> = sets.map(Command::Set).collect();
+        if self.transaction.is_open() {
+            return self.queue(&sets);
+        }
+        let called = async {
+            let commands = &self.encode_all(&sets)?;
+            self.call(&Command::Transaction { watched: Vec::new(), commands }).await
+        };
+        match called.await {
+            Ok(reply) if reply.starts_with(b"*") => self.ok(),
+            Ok(error) => self.append(&error),
+            Err(text) => self.error(&text),
+        }
     }
 
     pub(super) fn discard(&mut self) {

@@ -48,6 +48,13 @@ impl Keyspace {
         }
     }
 
+    /// The number of keys, even if they are due.
+    pub(super) fn len(&self) -> usize {
+        self.map
+            .len()
+            .saturating_sub(usize::try_from(2 * self.deadline_count).unwrap_or(usize::MAX))
+    }
+
     /// The key in the map that has the value.
     fn place<'a>(&self, key: &'a [u8]) -> Cow<'a, [u8]> {
         if self.is_upgraded && key.first() == Some(&RESERVED) {
