@@ -11,6 +11,7 @@ use crate::event::Event;
 use crate::fs::FileSystem;
 use crate::net::Network;
 use crate::process::Tasks;
+use crate::process::scheduler::Scheduler;
 use crate::random::Seed;
 
 /// The size of a region of shared memory, and so the largest offset in a mapped file.
@@ -23,6 +24,7 @@ pub(crate) struct Kernel {
     pub(crate) seed: Seed,
     pub(crate) clocks: Clocks,
     pub(crate) tasks: Tasks,
+    pub(crate) scheduler: Scheduler,
     pub(crate) files: OpenFiles,
     pub(crate) fs: FileSystem,
     pub(crate) net: Network,
@@ -44,6 +46,7 @@ impl Kernel {
             seed,
             clocks: Clocks::default(),
             tasks: Tasks::default(),
+            scheduler: Scheduler::default(),
             files: OpenFiles::default(),
             alarms: BTreeSet::new(),
             consoles: Consoles::default(),
@@ -52,6 +55,19 @@ impl Kernel {
             regions: 0,
             reported: BTreeSet::new(),
         }
+    }
+
+    /// Forgets all that a power loss takes, except for the file system, which does so itself.
+    pub(crate) fn reset(&mut self) {
+        self.net = Network::new(&self.config);
+        self.clocks.monotonic = 0;
+        (self.tasks, self.files, self.consoles, self.alarms) = Default::default();
+        self.scheduler.hold = None;
+    }
+
+    /// All shared memory that has ever been in use.
+    pub(crate) const fn used_regions(&self) -> std::ops::Range<u64> {
+        0..(self.regions + 1) * REGION_SIZE
     }
 
     pub(crate) const fn now(&self) -> Nanos {

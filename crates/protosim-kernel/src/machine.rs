@@ -4,12 +4,12 @@ mod disk;
 
 use crate::clock::Clocks;
 use crate::config::{Command, Config};
-use crate::event::{Event, Job};
+use crate::event::{Event, Exit, Job};
 use crate::fs;
 use crate::kernel::Kernel;
 use crate::net::{self, Packet};
 use crate::platform::Platform;
-use crate::process::Signal;
+use crate::process::{self, Signal, exec, exit, scheduler};
 use crate::random::Seed;
 
 /// A fault that stops one thread just before a call, while all others go on.
@@ -29,6 +29,7 @@ pub struct Hold {
 pub struct Machine {
     kernel: Kernel,
     platform: Box<dyn Platform>,
+    jobs: u32,
 }
 
 /// A stopped machine from which any number of runs can start, one at a time.
@@ -38,7 +39,11 @@ pub struct Snapshot(Machine);
 impl Snapshot {
     /// A copy of the machine. Its previous copy must have been dropped.
     pub fn resume(&mut self) -> Machine {
-        Machine { kernel: self.0.kernel.clone(), platform: self.0.platform.duplicate() }
+        Machine {
+            kernel: self.0.kernel.clone(),
+            platform: self.0.platform.duplicate(),
+            jobs: self.0.jobs,
+        }
     }
 }
 
@@ -46,7 +51,7 @@ impl Machine {
     /// A machine without programs. It has the empty directories `/data` and `/tmp`.
     #[must_use]
     pub fn new(config: Config, seed: u64, platform: Box<dyn Platform>) -> Self {
-        Self { kernel: Kernel::new(config, Seed(seed)), platform }
+        Self { kernel: Kernel::new(config, Seed(seed)), platform, jobs: 0 }
     }
 
     /// Stops the machine for good, so that runs can start from its state.
@@ -76,6 +81,7 @@ impl Machine {
 
     /// Runs threads until none can go on, or for 250 µs. Returns all events since the last call.
     pub fn run(&mut self) -> Vec<Event> {
+        scheduler::run(&mut self.kernel, &mut *self.platform);
         std::mem::take(&mut self.kernel.events)
     }
 
@@ -83,7 +89,7 @@ impl Machine {
     /// It is later than the time of the last step.
     #[must_use]
     pub fn deadline(&self) -> Option<u64> {
-        None
+        scheduler::deadline(&self.kernel).map(|deadline| deadline.max(self.kernel.now() + 1))
     }
 
     /// Delivers a packet from another machine.
@@ -98,8 +104,10 @@ impl Machine {
     /// # Errors
     ///
     /// If the program cannot be loaded. The string names the file and the reason.
-    pub fn start(&mut self, _command: &Command) -> Result<Job, String> {
-        Err(String::new())
+    pub fn start(&mut self, command: &Command) -> Result<Job, String> {
+        self.jobs += 1;
+        let job = Job(self.jobs);
+        exec::start(&mut self.kernel, &mut *self.platform, job, command).map(|()| job)
     }
 
     /// Appends bytes to the standard input of a job.
@@ -115,20 +123,43 @@ impl Machine {
     }
 
     /// Sends a signal to the first process of a job.
-    pub fn signal(&mut self, _job: Job, _signal: Signal) {}
+    pub fn signal(&mut self, job: Job, signal: Signal) {
+        if let Some((pid, _)) =
+            self.kernel.tasks.of_job(job).into_iter().find(|(_, is_first)| *is_first)
+        {
+            process::send_from_outside(&mut self.kernel, pid, signal);
+        }
+    }
 
     /// Ends all processes of a job with `SIGKILL`. The kernel closes their sockets, and keeps the data
     /// that they have not synced.
-    pub fn kill(&mut self, _job: Job) {}
+    pub fn kill(&mut self, job: Job) {
+        for (pid, _) in self.kernel.tasks.of_job(job) {
+            exit::end_process(
+                &mut self.kernel,
+                &mut *self.platform,
+                pid,
+                Exit::Signal(Signal::KILL),
+            );
+        }
+    }
 
     /// Holds the thread that makes a certain later call. It replaces a hold that has not struck yet.
-    pub fn hold(&mut self, _hold: Hold) {}
+    pub const fn hold(&mut self, hold: Hold) {
+        self.kernel.scheduler.hold = Some(hold);
+    }
 
     /// Cuts the power: all jobs and sockets vanish without an event or a packet, and `seed` decides
     /// which unsynced changes reach the disk. Afterwards the machine is on again, without programs and
     /// with its monotonic clock at zero. Returns what was lost, in phrases for a report.
     pub fn lose_power(&mut self, seed: u64) -> Vec<String> {
-        fs::lose_power(&mut self.kernel, &mut *self.platform, Seed(seed))
+        self.kernel.tasks.spaces().for_each(|space| self.platform.destroy(space));
+        let lost = fs::lose_power(&mut self.kernel, &mut *self.platform, Seed(seed));
+        self.platform.clear_shared(self.kernel.used_regions());
+        self.kernel.reset();
+        // Processes get their old numbers again, but other random bytes.
+        self.kernel.seed = Seed(self.kernel.seed.draw("boot", &[]));
+        lost
     }
 
     /// Makes all files durable, as `sync` does.
@@ -163,11 +194,13 @@ impl Machine {
     }
 
     /// Switches [`Event::Call`] on or off. It does not change the run.
-    pub fn trace(&mut self, _is_on: bool) {}
+    pub const fn trace(&mut self, is_on: bool) {
+        self.kernel.scheduler.is_tracing = is_on;
+    }
 
     /// A hash of all calls so far: thread, time, number, arguments, result and place in the program.
     #[must_use]
-    pub fn hash(&self) -> u64 {
-        0
+    pub const fn hash(&self) -> u64 {
+        self.kernel.scheduler.hash
     }
 }

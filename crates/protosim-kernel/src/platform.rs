@@ -113,8 +113,8 @@ pub enum Change {
     Protect(u32),
     /// Drops private changes, like `MADV_DONTNEED`.
     Discard,
-    /// Moves the pages to another address.
-    Move(u64),
+    /// Moves, grows or shrinks one mapping, so that it has this range.
+    Resize(Range<u64>),
 }
 
 /// A file of the host. Times, owners and inode numbers are left out, because they differ between

@@ -1,124 +1,221 @@
-//! CONTRACT, to be replaced: processes, threads, signals, memory.
+//! Processes and threads: their state, and the table of all of them.
 
-use syscalls::Errno;
+pub(crate) mod address_space;
+mod delivery;
+mod elf;
+pub(crate) mod exec;
+pub(crate) mod exit;
+pub(crate) mod fork;
+pub(crate) mod futex;
+pub(crate) mod identity;
+pub(crate) mod limits;
+pub(crate) mod memory;
+mod procfs;
+pub(crate) mod scheduler;
+pub(crate) mod segments;
+mod signal;
+pub(crate) mod signal_calls;
+pub(crate) mod system;
+pub(crate) mod time;
+mod trace;
 
-use crate::call::{Call, Outcome};
-use crate::descriptors::{Descriptors, FileId};
-use crate::event::Job;
-use crate::kernel::Kernel;
-use crate::platform::Space;
-use crate::poll::Readiness;
+use std::collections::BTreeMap;
 
+use syscalls::x86_64::Sysno;
+
+pub(crate) use self::address_space::AddressSpace;
+use self::delivery::AlternateStack;
+use self::futex::Waiter;
+use self::limits::Limits;
+pub(crate) use self::procfs::{PROC_FILES, proc_file};
+use self::segments::Segments;
+pub use self::signal::Signal;
+use self::signal::{Action, Info};
+pub(crate) use self::signal::{SignalSet, send_from_outside};
+pub(crate) use self::signal_calls::{read_signals, signal_readiness};
+use self::time::Timer;
+use crate::call::{Attempt, OnSignal};
+use crate::clock::Nanos;
+use crate::descriptors::Descriptors;
+use crate::event::{Exit, Job};
+use crate::fs::Directory;
+use crate::platform::{Registers, Space};
+
+/// The number of a process or a thread. The first thread has the number of its process.
 pub(crate) type Pid = u32;
 
-/// The number of a signal. `Display` gives its name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Signal(pub u8);
-
-impl Signal {
-    /// `SIGKILL`.
-    pub const KILL: Self = Self(9);
-    /// `SIGPIPE`.
-    pub const PIPE: Self = Self(13);
-    /// `SIGTERM`.
-    pub const TERM: Self = Self(15);
-}
-
-impl std::fmt::Display for Signal {
-    fn fmt(&self, _: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        Ok(())
-    }
-}
-
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct SignalSet(pub(crate) u64);
-
-#[derive(Clone, Debug)]
-pub(crate) struct Limits;
-
-impl Limits {
-    pub(crate) fn open_files(&self) -> u64 {
-        1024
-    }
-}
+/// The parent of the first process of a job, and of orphans. It does not exist.
+const INIT: Pid = 1;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Process {
     pub(crate) job: Job,
     pub(crate) descriptors: Descriptors,
-    pub(crate) directory: crate::fs::Directory,
+    pub(crate) directory: Directory,
     pub(crate) umask: u32,
     pub(crate) limits: Limits,
     /// The absolute path of the executable.
     pub(crate) program: String,
+    /// The arguments and the environment, each string with its terminator.
+    command_line: Vec<u8>,
+    environment: Vec<u8>,
+    space: Space,
+    parent: Pid,
+    group: Pid,
+    session: Pid,
+    /// Whether its end is the end of its job.
+    leads_job: bool,
+    /// The thread that waits in `vfork` until this process calls `execve` or ends.
+    vfork_parent: Option<Pid>,
+    /// The signal that it gets when its parent ends.
+    death_signal: Option<Signal>,
+    actions: BTreeMap<Signal, Action>,
+    pending: Vec<Info>,
+    /// Counts the signals that have become pending.
+    signals: u64,
+    is_stopped: bool,
+    /// A stop or a continuation that `wait` has not reported yet, as its status.
+    news: Option<u32>,
+    timers: BTreeMap<i32, Timer>,
+    started: Nanos,
+    cpu_time: Nanos,
+    /// Counts requests for random bytes.
+    draws: u64,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Thread;
+pub(crate) struct Thread {
+    pid: Pid,
+    name: Vec<u8>,
+    registers: Registers,
+    /// Its place in [`VECTOR_AREAS`](crate::platform::VECTOR_AREAS).
+    vector_area: u64,
+    state: State,
+    mask: SignalSet,
+    /// The mask to restore when the current call has ended.
+    saved_mask: Option<SignalSet>,
+    pending: Vec<Info>,
+    alternate_stack: AlternateStack,
+    /// The address that is cleared when the thread ends.
+    clear_tid: u64,
+    robust_list: u64,
+    waiter: Option<Waiter>,
+    /// Whether its blocked call waits only for time, signals and futexes, and so not for any change.
+    is_asleep: bool,
+    /// How often in a row it has polled in vain.
+    polls: u32,
+    was_spinning: bool,
+    cpu_time: Nanos,
+}
 
 #[derive(Clone, Debug)]
-pub(crate) struct Memory;
+enum State {
+    /// It executes instructions, from this time on.
+    Running {
+        from: Nanos,
+    },
+    /// It has made a call, which the kernel serves from this time on.
+    Entering {
+        from: Nanos,
+    },
+    Blocked(Box<Blocked>),
+}
 
-impl Memory {
-    pub(crate) fn check(&self, _address: u64, _length: u64, _write: bool) -> Result<(), Errno> {
-        Ok(())
+#[derive(Clone, Debug)]
+struct Blocked {
+    number: Sysno,
+    attempt: Attempt,
+    until: Option<Nanos>,
+    on_signal: OnSignal,
+    /// [`Kernel::changes`](crate::kernel::Kernel::changes) at the last attempt.
+    changes: u64,
+}
+
+impl Thread {
+    fn new(pid: Pid, name: Vec<u8>, vector_area: u64) -> Self {
+        Self {
+            pid,
+            name,
+            registers: Registers::default(),
+            vector_area,
+            state: State::Running { from: 0 },
+            mask: SignalSet::EMPTY,
+            saved_mask: None,
+            pending: Vec::new(),
+            alternate_stack: AlternateStack::default(),
+            clear_tid: 0,
+            robust_list: 0,
+            waiter: None,
+            is_asleep: false,
+            polls: 0,
+            was_spinning: false,
+            cpu_time: 0,
+        }
+    }
+
+    fn arguments(&self) -> [u64; 6] {
+        use Registers as R;
+        [R::RDI, R::RSI, R::RDX, R::R10, R::R8, R::R9].map(|register| self.registers.0[register])
     }
 }
 
+/// A process that has ended, and whose parent has not asked for its status yet.
+#[derive(Clone, Copy, Debug)]
+struct Zombie {
+    parent: Pid,
+    group: Pid,
+    exit: Exit,
+}
+
+/// All processes of a machine. A power loss forgets them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Tasks;
+pub(crate) struct Tasks {
+    processes: BTreeMap<Pid, Process>,
+    threads: BTreeMap<Pid, Thread>,
+    zombies: BTreeMap<Pid, Zombie>,
+    spaces: BTreeMap<Space, AddressSpace>,
+    segments: Segments,
+    created: u32,
+    /// Counts waits on futexes, which end in their order.
+    waits: u64,
+}
 
 impl Tasks {
-    pub(crate) fn process(&mut self, _: Pid) -> &mut Process {
-        unreachable!()
+    pub(crate) fn process(&mut self, pid: Pid) -> &mut Process {
+        self.processes.get_mut(&pid).expect("the process exists")
     }
-    pub(crate) fn thread(&mut self, _: Pid) -> &mut Thread {
-        unreachable!()
+
+    pub(crate) fn thread(&mut self, tid: Pid) -> &mut Thread {
+        self.threads.get_mut(&tid).expect("the thread exists")
     }
-    pub(crate) fn memory(&mut self, _: Space) -> &mut Memory {
-        unreachable!()
+
+    pub(crate) fn memory(&mut self, space: Space) -> &mut AddressSpace {
+        self.spaces.get_mut(&space).expect("the address space exists")
     }
+
     /// The processes that run, in order.
     pub(crate) fn pids(&self) -> Vec<Pid> {
-        Vec::new()
+        self.processes.keys().copied().collect()
     }
+
     /// The threads of a process. It is empty if there is no such process.
-    pub(crate) fn tids(&self, _: Pid) -> Vec<Pid> {
-        Vec::new()
+    pub(crate) fn tids(&self, pid: Pid) -> Vec<Pid> {
+        self.threads.iter().filter(|(_, thread)| thread.pid == pid).map(|(tid, _)| *tid).collect()
     }
-}
 
-/// The names of the regular files in `/proc/PID` and `/proc/PID/task/TID`.
-pub(crate) const PROC_FILES: &[&str] =
-    &["cmdline", "comm", "environ", "limits", "maps", "stat", "statm", "status"];
-
-/// The contents of one of [`PROC_FILES`] for a thread. The first thread has the number of its process.
-pub(crate) fn proc_file(_: &Kernel, _tid: Pid, _name: &str) -> Option<Vec<u8>> {
-    None
-}
-
-impl Call<'_> {
-    /// Sends a signal to the calling thread, such as `SIGPIPE`.
-    pub(crate) fn raise(&mut self, _: Signal) {}
-    /// Replaces the signal mask until the call returns, as `ppoll` does, unless `address` is null.
-    /// It may be called in each attempt.
-    pub(crate) fn mask_during_call(&mut self, _address: u64) -> Result<(), Errno> {
-        Ok(())
+    /// The processes of a job, each with whether it is the first one.
+    pub(crate) fn of_job(&self, job: Job) -> Vec<(Pid, bool)> {
+        let members = self.processes.iter().filter(|(_, process)| process.job == job);
+        members.map(|(pid, process)| (*pid, process.leads_job)).collect()
     }
-    /// Bytes as `getrandom` gives them.
-    pub(crate) fn entropy(&mut self, _count: usize) -> Vec<u8> {
-        Vec::new()
-    }
-}
 
-pub(crate) fn read_signals(
-    _: &mut Call<'_>,
-    _: FileId,
-    _: SignalSet,
-    _: usize,
-) -> Outcome<Vec<u8>> {
-    Err(Errno::ENOSYS.into())
-}
-pub(crate) fn signal_readiness(_: &Kernel, _: Pid, _: SignalSet) -> Readiness {
-    Readiness::default()
+    pub(crate) fn spaces(&self) -> impl Iterator<Item = Space> {
+        self.spaces.keys().copied()
+    }
+
+    /// The first numbers belong to the system on a real machine too.
+    const fn new_pid(&mut self) -> Pid {
+        self.created += 1;
+        99 + self.created
+    }
 }

@@ -8,6 +8,7 @@
 use syscalls::Errno;
 use syscalls::x86_64::Sysno;
 
+use crate::abi::USER;
 use crate::call::{Buffers, Call, Outcome};
 use crate::fs::{self, At};
 use crate::{descriptors, io};
@@ -200,7 +201,169 @@ fn attributes(call: &mut Call<'_>) -> Outcome {
 }
 
 fn processes(call: &mut Call<'_>) -> Outcome {
+    use crate::process::{exec, exit, fork, futex, identity, limits};
+    let [a, b, c, d, ..] = call.args;
     match call.number {
-        _ => Err(Errno::ENOSYS.into()),
+        Sysno::futex => futex::futex(call),
+        Sysno::set_robust_list => futex::set_robust_list(call, a),
+        Sysno::fork => fork::fork(call),
+        Sysno::vfork => fork::vfork(call),
+        Sysno::clone => fork::clone(call),
+        Sysno::clone3 => fork::clone3(call, a, b),
+        Sysno::execve => exec::execve(call, a, b, c),
+        Sysno::exit => exit::exit_thread(call, a as u8),
+        Sysno::exit_group => exit::exit_process(call, a as u8),
+        Sysno::wait4 => exit::wait4(call, a as i32, b, c, d),
+        Sysno::waitid => exit::waitid(call),
+        Sysno::getpid => Ok(call.pid.into()),
+        Sysno::gettid => Ok(call.tid.into()),
+        Sysno::getppid => identity::getppid(call),
+        Sysno::getpgrp => identity::getpgid(call, 0),
+        Sysno::getpgid => identity::getpgid(call, a as u32),
+        Sysno::setpgid => identity::setpgid(call, a as u32, b as u32),
+        Sysno::getsid => identity::getsid(call, a as u32),
+        Sysno::setsid => identity::setsid(call),
+        Sysno::getuid | Sysno::geteuid | Sysno::getgid | Sysno::getegid => Ok(USER.into()),
+        Sysno::getresuid | Sysno::getresgid => identity::get_ids(call, [a, b, c]),
+        Sysno::setuid | Sysno::setgid => identity::set_ids(&[a]),
+        Sysno::setreuid | Sysno::setregid => identity::set_ids(&[a, b]),
+        Sysno::setresuid | Sysno::setresgid => identity::set_ids(&[a, b, c]),
+        Sysno::getgroups => Ok(0),
+        Sysno::capget => identity::capget(call, a, b),
+        Sysno::set_tid_address => identity::set_tid_address(call, a),
+        Sysno::arch_prctl => identity::arch_prctl(call, a as u32, b),
+        Sysno::prctl => identity::prctl(call, a as u32, b),
+        Sysno::getrlimit => limits::prlimit(call, 0, a as u32, 0, b),
+        Sysno::setrlimit => limits::prlimit(call, 0, a as u32, b, 0),
+        Sysno::prlimit64 => limits::prlimit(call, a as u32, b as u32, c, d),
+        _ => signals_and_time(call),
+    }
+}
+
+fn signals_and_time(call: &mut Call<'_>) -> Outcome {
+    use crate::process::{signal_calls as signals, time};
+    let [a, b, c, d, ..] = call.args;
+    match call.number {
+        Sysno::rt_sigaction => signals::sigaction(call, a, b, c),
+        Sysno::rt_sigprocmask => signals::sigprocmask(call, a as u32, b, c),
+        Sysno::rt_sigreturn => signals::sigreturn(call),
+        Sysno::rt_sigpending => signals::sigpending(call, a),
+        Sysno::rt_sigsuspend => signals::suspend(call, a),
+        Sysno::pause => signals::suspend(call, 0),
+        Sysno::rt_sigtimedwait => signals::sigtimedwait(call, a, b, c),
+        Sysno::sigaltstack => signals::sigaltstack(call, a, b),
+        Sysno::kill => signals::kill(call, a as i32, b),
+        Sysno::tkill => signals::kill_thread(call, None, a as u32, b),
+        Sysno::tgkill => signals::kill_thread(call, Some(a as u32), b as u32, c),
+        Sysno::rt_sigqueueinfo => signals::queue(call, a as u32, None, b, c),
+        Sysno::rt_tgsigqueueinfo => signals::queue(call, a as u32, Some(b as u32), c, d),
+        Sysno::signalfd => signals::signalfd(call, a, b, 0),
+        Sysno::signalfd4 => signals::signalfd(call, a, b, d as u32),
+        Sysno::clock_gettime => time::clock_gettime(call, a, b),
+        Sysno::clock_getres => time::clock_getres(call, a, b),
+        Sysno::gettimeofday => time::gettimeofday(call, a, b),
+        Sysno::time => time::time(call, a),
+        Sysno::times => time::times(call, a),
+        Sysno::getrusage => time::getrusage(call, a as i32, b),
+        Sysno::nanosleep => time::nanosleep(call, 1, 0, a, b),
+        Sysno::clock_nanosleep => time::nanosleep(call, a, b, c, d),
+        Sysno::alarm => time::alarm(call, a as u32),
+        Sysno::getitimer => time::setitimer(call, a as u32, 0, b),
+        Sysno::setitimer => time::setitimer(call, a as u32, b, c),
+        Sysno::timer_create => time::timer_create(call, a, b, c),
+        Sysno::timer_gettime => time::timer_settime(call, a as i32, 0, 0, b),
+        Sysno::timer_settime => time::timer_settime(call, a as i32, b, c, d),
+        Sysno::timer_delete => time::timer_delete(call, a as i32),
+        _ => memory_and_machine(call),
+    }
+}
+
+fn memory_and_machine(call: &mut Call<'_>) -> Outcome {
+    use crate::process::{memory, segments, system};
+    let [a, b, c, ..] = call.args;
+    match call.number {
+        Sysno::mmap => memory::mmap(call),
+        Sysno::munmap => memory::munmap(call, a, b),
+        Sysno::mprotect => memory::mprotect(call, a, b, c as u32),
+        Sysno::madvise => memory::madvise(call, a, b, c as u32),
+        Sysno::mremap => memory::mremap(call),
+        Sysno::msync => memory::msync(call, a, b, c),
+        Sysno::mincore => memory::mincore(call, a, b, c),
+        Sysno::brk => memory::brk(call, a),
+        Sysno::shmget => segments::shmget(call, a as u32, b, c),
+        Sysno::shmat => segments::shmat(call, a, b, c),
+        Sysno::shmdt => segments::shmdt(call, a),
+        Sysno::shmctl => segments::shmctl(call, a, b as u32, c),
+        Sysno::getrandom => system::getrandom(call, a, b),
+        Sysno::uname => system::uname(call, a),
+        Sysno::sysinfo => system::sysinfo(call, a),
+        Sysno::sched_getaffinity => system::sched_getaffinity(call, b as u32, c),
+        Sysno::getcpu => system::write_zeros(call, &[a, b]),
+        Sysno::sched_getparam => system::write_zeros(call, &[b]),
+        Sysno::getpriority => Ok(20),
+        // These only influence speed. The seed decides about that.
+        Sysno::sched_yield
+        | Sysno::sched_setaffinity
+        | Sysno::sched_getscheduler
+        | Sysno::sched_get_priority_min
+        | Sysno::sched_get_priority_max
+        | Sysno::setpriority
+        | Sysno::mlock
+        | Sysno::mlock2
+        | Sysno::mlockall
+        | Sysno::munlock
+        | Sysno::munlockall => Ok(0),
+        // The user has no privileges.
+        Sysno::setgroups
+        | Sysno::chroot
+        | Sysno::mount
+        | Sysno::sethostname
+        | Sysno::clock_settime
+        | Sysno::settimeofday => Err(Errno::EPERM.into()),
+        // Linux can be built without these, and runtimes probe for them at each start.
+        Sysno::rseq
+        | Sysno::membarrier
+        | Sysno::pkey_alloc
+        | Sysno::get_mempolicy
+        | Sysno::set_mempolicy
+        | Sysno::mbind => Err(Errno::ENOSYS.into()),
+        number => {
+            call.kernel.unsupported(number.name().to_owned());
+            Err(Errno::ENOSYS.into())
+        }
+    }
+}
+
+/// Whether a call changes nothing that another thread's blocked call polls for. Futexes and signals
+/// wake their threads directly.
+pub(crate) const fn is_local(number: Sysno) -> bool {
+    matches!(
+        number,
+        Sysno::futex
+            | Sysno::nanosleep
+            | Sysno::clock_nanosleep
+            | Sysno::rt_sigaction
+            | Sysno::rt_sigprocmask
+            | Sysno::rt_sigreturn
+            | Sysno::sigaltstack
+            | Sysno::mmap
+            | Sysno::munmap
+            | Sysno::mprotect
+            | Sysno::madvise
+            | Sysno::brk
+            | Sysno::getpid
+            | Sysno::gettid
+            | Sysno::getrandom
+    )
+}
+
+/// Whether a call that has not blocked is one round of a busy loop, if it is repeated often enough.
+pub(crate) fn is_in_vain(number: Sysno, result: Result<u64, Errno>) -> bool {
+    match number {
+        Sysno::sched_yield | Sysno::clock_gettime | Sysno::gettimeofday | Sysno::time => true,
+        Sysno::epoll_wait | Sysno::epoll_pwait | Sysno::epoll_pwait2 => result == Ok(0),
+        Sysno::poll | Sysno::ppoll | Sysno::select | Sysno::pselect6 => result == Ok(0),
+        Sysno::nanosleep | Sysno::clock_nanosleep | Sysno::wait4 => result == Ok(0),
+        _ => matches!(result, Err(Errno::EAGAIN | Errno::ETIMEDOUT)),
     }
 }

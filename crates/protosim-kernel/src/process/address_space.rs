@@ -1,0 +1,157 @@
+//! The mappings of an address space. The kernel chooses all addresses, so they repeat.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use syscalls::Errno;
+
+use super::Pid;
+use crate::descriptors::FileId;
+use crate::platform::{ADDRESS_END, Backing};
+
+pub(super) const PROT_READ: u32 = 1;
+pub(super) const PROT_WRITE: u32 = 2;
+pub(super) const PROT_EXEC: u32 = 4;
+
+/// The lowest address that a program can map.
+pub(super) const ADDRESS_START: u64 = 0x1_0000;
+pub(super) const STACK_TOP: u64 = ADDRESS_END - 0x1000;
+/// Mappings without a fixed address grow downwards from here.
+const MAPPINGS_TOP: u64 = ADDRESS_END - (1 << 36);
+
+/// A range of addresses with equal properties.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Area {
+    pub(super) range: Range<u64>,
+    pub(super) protection: u32,
+    pub(super) is_shared: bool,
+    /// The origin of the first byte.
+    pub(super) backing: Backing,
+    /// The file with the offset of the first byte. Each area holds a reference to it.
+    pub(super) file: Option<(FileId, u64)>,
+}
+
+impl Area {
+    pub(super) const fn anonymous(range: Range<u64>, protection: u32) -> Self {
+        Self { range, protection, is_shared: false, backing: Backing::Anonymous, file: None }
+    }
+
+    /// The place of an address in the machine's shared memory, if other processes can see it.
+    pub(super) const fn shared_offset(&self, address: u64) -> Option<u64> {
+        match self.backing {
+            Backing::Shared(offset) if self.is_shared => Some(offset + address - self.range.start),
+            Backing::Shared(_) | Backing::Host(..) | Backing::Anonymous => None,
+        }
+    }
+
+    fn split_off(&mut self, address: u64) -> Self {
+        let skipped = address - self.range.start;
+        let mut rest = self.clone();
+        (self.range.end, rest.range.start) = (address, address);
+        if let Backing::Host(_, offset) | Backing::Shared(offset) = &mut rest.backing {
+            *offset += skipped;
+        }
+        rest.file = self.file.map(|(file, offset)| (file, offset + skipped));
+        rest
+    }
+
+    fn continues(&self, before: &Self) -> bool {
+        let is_plain = |area: &Self| area.backing == Backing::Anonymous && area.file.is_none();
+        is_plain(self)
+            && is_plain(before)
+            && (before.range.end, before.protection) == (self.range.start, self.protection)
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct AddressSpace {
+    /// By their first address.
+    areas: BTreeMap<u64, Area>,
+    /// What `brk` has allocated.
+    pub(super) heap: Range<u64>,
+    /// The thread whose vector registers the processor has. Those of the others are in memory.
+    pub(super) vectors_of: Option<Pid>,
+}
+
+impl AddressSpace {
+    pub(super) fn areas(&self) -> impl Iterator<Item = &Area> {
+        self.areas.values()
+    }
+
+    pub(super) fn area_at(&self, address: u64) -> Option<&Area> {
+        let (_, area) = self.areas.range(..=address).next_back()?;
+        (address < area.range.end).then_some(area)
+    }
+
+    pub(super) fn overlapping(&self, range: &Range<u64>) -> impl Iterator<Item = &Area> {
+        let first = self.area_at(range.start).map_or(range.start, |area| area.range.start);
+        self.areas.range(first..range.end).map(|(_, area)| area)
+    }
+
+    /// Whether the range has no gap, and all its areas satisfy `condition`.
+    pub(super) fn covers(&self, range: &Range<u64>, condition: impl Fn(&Area) -> bool) -> bool {
+        let mut next = range.start;
+        while next < range.end {
+            match self.area_at(next) {
+                Some(area) if condition(area) => next = area.range.end,
+                Some(_) | None => return false,
+            }
+        }
+        true
+    }
+
+    /// Fails unless the program itself could read or write these bytes.
+    pub(crate) fn check(&self, address: u64, length: u64, write: bool) -> Result<(), Errno> {
+        let range = address..address.checked_add(length).ok_or(Errno::EFAULT)?;
+        let needed = if write { PROT_WRITE } else { PROT_READ | PROT_WRITE };
+        let is_allowed = self.covers(&range, |area| area.protection & needed != 0);
+        if is_allowed { Ok(()) } else { Err(Errno::EFAULT) }
+    }
+
+    pub(super) fn is_free(&self, range: &Range<u64>) -> bool {
+        let is_inside = range.start >= ADDRESS_START && range.end <= ADDRESS_END;
+        is_inside && self.overlapping(range).next().is_none()
+    }
+
+    /// The highest free range of this length.
+    pub(super) fn find_free(&self, length: u64) -> Result<Range<u64>, Errno> {
+        let mut end = MAPPINGS_TOP;
+        for area in self.areas.range(..end).rev().map(|(_, area)| area) {
+            if end.saturating_sub(area.range.end) >= length {
+                break;
+            }
+            end = area.range.start;
+        }
+        let start = end.checked_sub(length).filter(|start| *start >= ADDRESS_START);
+        start.map(|start| start..end).ok_or(Errno::ENOMEM)
+    }
+
+    /// Takes out the areas of a range. `retain` gets the file of each area that has to be split.
+    pub(super) fn remove(
+        &mut self,
+        range: &Range<u64>,
+        mut retain: impl FnMut(FileId),
+    ) -> Vec<Area> {
+        for address in [range.start, range.end] {
+            let before = self.areas.range_mut(..address).next_back();
+            if let Some((_, area)) = before.filter(|(_, area)| address < area.range.end) {
+                let rest = area.split_off(address);
+                rest.file.inspect(|(file, _)| retain(*file));
+                self.areas.insert(address, rest);
+            }
+        }
+        self.areas.extract_if(range.clone(), |_, _| true).map(|(_, area)| area).collect()
+    }
+
+    /// Adds an area where there is none. Equal anonymous neighbors become one area.
+    pub(super) fn insert(&mut self, mut area: Area) {
+        if let Some(next) = self.areas.get(&area.range.end).filter(|next| next.continues(&area)) {
+            let start = std::mem::replace(&mut area.range.end, next.range.end);
+            self.areas.remove(&start);
+        }
+        match self.areas.range_mut(..area.range.start).next_back() {
+            Some((_, before)) if area.continues(before) => before.range.end = area.range.end,
+            Some(_) | None => drop(self.areas.insert(area.range.start, area)),
+        }
+    }
+}

@@ -1,0 +1,202 @@
+//! What a signal does to the thread that takes it: frames for handlers, and default actions.
+
+use syscalls::Errno;
+
+use super::signal::{self, Action, Effect, Info};
+use super::{Signal, SignalSet, exit};
+use crate::abi::{Fields as _, Record};
+use crate::call::{Call, Outcome};
+use crate::event::{Event, Exit};
+use crate::platform::{Backing, Registers};
+
+const SA_ONSTACK: u64 = 0x800_0000;
+pub(super) const SA_RESTART: u64 = 0x1000_0000;
+const SA_NODEFER: u64 = 0x4000_0000;
+const SA_RESETHAND: u64 = 0x8000_0000;
+
+/// Offsets in Linux's `ucontext_t`, and its size.
+const REGISTERS: usize = 40;
+const VECTORS: usize = 224;
+const MASK: usize = 296;
+const CONTEXT_SIZE: usize = 304;
+
+/// The bytes below the stack pointer that a function may use without moving it.
+const RED_ZONE: u64 = 128;
+
+/// The stack of `sigaltstack`. It is disabled if it is empty.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct AlternateStack {
+    pub(super) start: u64,
+    pub(super) size: u64,
+}
+
+impl AlternateStack {
+    pub(super) const DISABLE: u32 = 2;
+
+    pub(super) const fn contains(self, pointer: u64) -> bool {
+        pointer > self.start && pointer - self.start <= self.size
+    }
+
+    /// Appends the `stack_t` for a thread with this stack pointer.
+    pub(super) fn encode(self, record: Record, pointer: u64) -> Record {
+        let flags = if self.size == 0 { Self::DISABLE } else { self.contains(pointer).into() };
+        record.u64(self.start).u64(flags.into()).u64(self.size)
+    }
+}
+
+/// What is left of a thread after its signals.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Fate {
+    /// It goes on, and no signal is deliverable.
+    Undisturbed,
+    /// The next signal has this handler, and is still pending.
+    Interrupted(Action),
+    /// Its process has stopped or ended.
+    Halted,
+}
+
+impl Call<'_> {
+    /// Takes deliverable signals up to the first one that has a handler.
+    pub(super) fn apply_default_actions(&mut self) -> Fate {
+        loop {
+            let tasks = &self.kernel.tasks;
+            let (thread, process) = (&tasks.threads[&self.tid], &tasks.processes[&self.pid]);
+            let Some(info) = signal::first_pending(thread, process, thread.mask.complement())
+            else {
+                return Fate::Undisturbed;
+            };
+            let effect = process.effect(info.signal);
+            if effect == Effect::Handle {
+                return Fate::Interrupted(process.action(info.signal));
+            }
+            self.take_signal(SignalSet::of(info.signal));
+            if effect == Effect::Stop {
+                self.process().is_stopped = true;
+                signal::tell_parent(self.kernel, self.pid, u32::from(info.signal.0) << 8 | 0x7f);
+            } else if effect == Effect::Ignore {
+                continue;
+            } else {
+                self.die(info.signal);
+            }
+            return Fate::Halted;
+        }
+    }
+
+    /// Delivers all signals before the thread executes instructions. Returns whether it can.
+    pub(super) fn deliver_signals(&mut self) -> bool {
+        loop {
+            match self.apply_default_actions() {
+                Fate::Halted => return false,
+                Fate::Undisturbed => match self.thread().saved_mask.take() {
+                    Some(mask) => self.thread().mask = mask,
+                    None => return true,
+                },
+                Fate::Interrupted(_) => {
+                    let deliverable = self.thread().mask.complement();
+                    let info = self.take_signal(deliverable).expect("a signal is pending");
+                    if !self.enter_handler(info, [0; 2]) {
+                        return false;
+                    }
+                }
+            }
+        }
+    }
+
+    /// Handles an exception of the processor, which cannot be blocked or ignored.
+    pub(super) fn fault(&mut self, info: Info, exception: [u64; 2]) {
+        let is_blocked = self.thread().mask.contains(info.signal);
+        if is_blocked || self.process().effect(info.signal) != Effect::Handle {
+            self.die(info.signal);
+        } else {
+            self.enter_handler(info, exception);
+        }
+    }
+
+    fn die(&mut self, signal: Signal) {
+        if signal.default_effect() == Effect::Crash {
+            let areas = self.kernel.tasks.memory(self.space).areas();
+            let files = areas.filter_map(|area| match &area.backing {
+                Backing::Host(path, offset) => Some((area.range.clone(), path.clone(), *offset)),
+                Backing::Anonymous | Backing::Shared(_) => None,
+            });
+            let (files, registers) = (files.collect::<Vec<_>>(), self.thread().registers);
+            let backtrace = self.platform.backtrace(self.space, &registers, &files);
+            let (job, program) = (self.process().job, self.process().program.clone());
+            self.kernel.events.push(Event::Crashed { job, program, signal, backtrace });
+        }
+        exit::end_process(self.kernel, self.platform, self.pid, Exit::Signal(signal));
+    }
+
+    /// Builds Linux's `rt_sigframe`. Returns false if the stack has no room, which ends the process.
+    fn enter_handler(&mut self, info: Info, exception: [u64; 2]) -> bool {
+        let action = self.process().action(info.signal);
+        let vector_size = self.platform.vector_size();
+        let thread = self.thread();
+        let (Registers(old), stack) = (thread.registers, thread.alternate_stack);
+        let pointer = old[Registers::RSP];
+        let switches = action.flags & SA_ONSTACK != 0 && stack.size > 0 && !stack.contains(pointer);
+        let top = if switches {
+            stack.start.wrapping_add(stack.size)
+        } else {
+            pointer.wrapping_sub(RED_ZONE)
+        };
+        let vectors = top.wrapping_sub(vector_size) & !63;
+        let frame = (vectors.wrapping_sub(8 + CONTEXT_SIZE as u64 + 128) & !15).wrapping_sub(8);
+        let mask = thread.saved_mask.take().unwrap_or(thread.mask);
+
+        let context = stack.encode(Record::default().u64(7).u64(0), pointer);
+        let context = old[..18].iter().fold(context, |record, register| record.u64(*register));
+        let context =
+            context.u64(0x2b << 48 | 0x33).u64(exception[0]).u64(exception[1]).u64(mask.0);
+        let fault_address = if exception == [0; 2] { 0 } else { info.fields[0] };
+        let context = context.u64(fault_address).u64(vectors).padded(MASK).u64(mask.0);
+        let bytes = Record::default().u64(action.restorer).bytes(&context.0).bytes(&info.encode());
+        if self.kernel.tasks.memory(self.space).check(frame, top.wrapping_sub(frame), true).is_err()
+        {
+            self.die(Signal::SEGV);
+            return false;
+        }
+        self.activate_vectors();
+        self.platform.write(self.space, frame, &bytes.0);
+        self.platform.save_vectors(self.space, vectors);
+        self.platform.load_vectors(self.space, None);
+
+        let thread = self.thread();
+        let own = if action.flags & SA_NODEFER == 0 { SignalSet::of(info.signal).0 } else { 0 };
+        thread.mask = SignalSet::blocking(thread.mask.0 | action.mask.0 | own);
+        thread.was_spinning = false;
+        let Registers(new) = &mut thread.registers;
+        (new[Registers::RSP], new[Registers::RIP], new[Registers::RAX]) =
+            (frame, action.handler, 0);
+        new[Registers::RDI] = info.signal.0.into();
+        (new[Registers::RSI], new[Registers::RDX]) = (frame + 8 + CONTEXT_SIZE as u64, frame + 8);
+        // Functions expect the direction flag to be clear.
+        new[Registers::FLAGS] &= !0x400;
+        if action.flags & SA_RESETHAND != 0 {
+            self.process().actions.remove(&info.signal);
+        }
+        true
+    }
+}
+
+pub(super) fn sigreturn(call: &mut Call<'_>) -> Outcome {
+    let restore = |call: &mut Call<'_>| {
+        let address = call.thread().registers.0[Registers::RSP];
+        let context = call.read(address, CONTEXT_SIZE)?;
+        let (vectors, size) = (context.u64_at(VECTORS), call.platform.vector_size());
+        call.kernel.tasks.memory(call.space).check(
+            vectors,
+            size * u64::from(vectors != 0),
+            false,
+        )?;
+        call.activate_vectors();
+        call.platform.load_vectors(call.space, (vectors != 0).then_some(vectors));
+        let thread = call.thread();
+        for (index, register) in thread.registers.0[..18].iter_mut().enumerate() {
+            *register = context.u64_at(REGISTERS + 8 * index);
+        }
+        thread.mask = SignalSet::blocking(context.u64_at(MASK));
+        Ok::<_, Errno>(thread.registers.0[Registers::RAX])
+    };
+    Ok(restore(call).inspect_err(|_| call.die(Signal::SEGV))?)
+}

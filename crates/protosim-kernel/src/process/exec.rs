@@ -1,0 +1,283 @@
+//! Starting programs: `execve`, and the first process of a job.
+
+use std::collections::BTreeMap;
+
+use syscalls::Errno;
+use syscalls::x86_64::Sysno;
+
+use super::address_space::{Area, PROT_READ, PROT_WRITE, STACK_TOP};
+use super::elf::{self, Elf};
+use super::limits::Limits;
+use super::signal::SIG_IGN;
+use super::{AddressSpace, INIT, Process, Thread, exit, memory, time};
+use crate::abi::{Fields as _, O_RDONLY, O_WRONLY, PAGE, USER};
+use crate::call::{Attempt, Call, Outcome, Stop};
+use crate::config::Command;
+use crate::console::Console;
+use crate::descriptors::{self, Descriptors, FileId, Object, release};
+use crate::event::{Exit, Job, Stream};
+use crate::fs;
+use crate::kernel::Kernel;
+use crate::platform::{Platform, Registers, VDSO};
+
+/// Where Linux puts a position-independent executable if it does not randomize addresses.
+const PROGRAM_BASE: u64 = 0x5555_5555_4000;
+
+const STRING_MAX: usize = 32 * PAGE as usize;
+const STRINGS_MAX: usize = 2 << 20;
+
+type Strings = Vec<Vec<u8>>;
+
+fn read_strings(call: &mut Call<'_>, mut address: u64) -> Result<Strings, Errno> {
+    let (mut strings, mut size) = (Vec::new(), 0);
+    while address != 0 && size < STRINGS_MAX {
+        // Pointers are read in batches, because each read is a round trip to the process.
+        let batch = call.read(address, ((PAGE - address % PAGE) as usize & !7).clamp(8, 512))?;
+        for pointer in batch.chunks(8).map(|pointer| pointer.u64_at(0)) {
+            if pointer == 0 {
+                return Ok(strings);
+            }
+            let too_long = |error| if error == Errno::ENAMETOOLONG { Errno::E2BIG } else { error };
+            let string = call.read_string(pointer, STRING_MAX).map_err(too_long)?;
+            size += string.len() + 9;
+            strings.push(string);
+        }
+        address += batch.len() as u64;
+    }
+    if address == 0 { Ok(strings) } else { Err(Errno::E2BIG) }
+}
+
+pub(crate) fn execve(call: &mut Call<'_>, path: u64, arguments: u64, environment: u64) -> Outcome {
+    let path = call.read_path(path)?;
+    let (arguments, environment) =
+        (read_strings(call, arguments)?, read_strings(call, environment)?);
+    execute(call, &path, arguments, &environment)
+}
+
+fn execute(
+    call: &mut Call<'_>,
+    path: &[u8],
+    mut arguments: Strings,
+    environment: &Strings,
+) -> Outcome {
+    let mut opened = Vec::new();
+    let result = resolve(call, path, &mut arguments, &mut opened).map(|(program, interpreter)| {
+        reset_process(call, path);
+        let file = opened[opened.len() - 1 - usize::from(interpreter.is_some())];
+        call.process().program = fs::path_of(call.kernel, file);
+        load(call, &program, interpreter.as_ref(), path, &arguments, environment);
+    });
+    opened.into_iter().for_each(|file| release(call.kernel, call.platform, file));
+    result.map(|()| 0)
+}
+
+/// Follows `#!` lines to an executable and its dynamic linker. All files are added to `opened`.
+fn resolve(
+    call: &mut Call<'_>,
+    path: &[u8],
+    arguments: &mut Strings,
+    opened: &mut Vec<FileId>,
+) -> Outcome<(Elf, Option<Elf>)> {
+    let mut open = |call: &mut Call<'_>, path: &[u8]| {
+        fs::open_executable(call, path).inspect(|file| opened.push(*file))
+    };
+    let mut path = path.to_vec();
+    for _ in 0..5 {
+        let file = open(call, &path)?;
+        let start = fs::read(call, file, 256, Some(0))?;
+        let Some(line) = start.strip_prefix(b"#!") else {
+            let program = Elf::read(call, file)?;
+            let linker = program.interpreter.as_ref().map(|path| open(call, path)).transpose()?;
+            return Ok((program, linker.map(|file| Elf::read(call, file)).transpose()?));
+        };
+        let line = line.split(|byte| *byte == b'\n').next().unwrap_or_default().trim_ascii();
+        let words = line.splitn(2, u8::is_ascii_whitespace).map(|word| word.trim_ascii().to_vec());
+        arguments.splice(..arguments.len().min(1), words.chain([path]));
+        path = arguments[0].clone();
+    }
+    Err(Errno::ELOOP.into())
+}
+
+/// Gives the caller an empty address space, and drops all else that `execve` does not keep.
+fn reset_process(call: &mut Call<'_>, path: &[u8]) {
+    let name = path.rsplit(|byte| *byte == b'/').next().unwrap_or_default();
+    let mut thread = Thread::new(call.pid, name[..name.len().min(15)].to_vec(), 0);
+    (thread.mask, thread.pending) =
+        (call.thread().mask, std::mem::take(&mut call.thread().pending));
+    exit::forget_threads(call.kernel, call.pid);
+    call.tid = call.pid;
+    call.kernel.tasks.threads.insert(call.tid, thread);
+
+    call.space = call.platform.create();
+    let space = call.space;
+    let mut memory = AddressSpace::default();
+    memory.vectors_of = Some(call.tid);
+    call.kernel.tasks.spaces.insert(space, memory);
+    call.platform.load_vectors(space, None);
+
+    let process = call.process();
+    let old = std::mem::replace(&mut process.space, space);
+    process.vfork_parent = None;
+    process.actions.retain(|_, action| action.handler == SIG_IGN);
+    process.timers.retain(|id, _| *id == time::ALARM);
+    let marked = process.descriptors.0.iter().filter(|(_, descriptor)| descriptor.closes_on_exec);
+    for number in marked.map(|(number, _)| *number).collect::<Vec<_>>() {
+        descriptors::close(call.kernel, call.platform, call.pid, number).ok();
+    }
+    memory::release_space(call.kernel, call.platform, old);
+}
+
+fn joined(strings: &Strings) -> Vec<u8> {
+    strings.iter().flat_map(|string| string.iter().copied().chain([0])).collect()
+}
+
+/// Maps the program and builds its first stack, as section 3.4 of the System V ABI describes it.
+fn load(
+    call: &mut Call<'_>,
+    program: &Elf,
+    linker: Option<&Elf>,
+    path: &[u8],
+    arguments: &Strings,
+    environment: &Strings,
+) {
+    let base = if program.is_relocatable { PROGRAM_BASE } else { 0 };
+    program.load(call, base);
+    let heap = (base + program.end).next_multiple_of(PAGE);
+    call.kernel.tasks.memory(call.space).heap = heap..heap;
+    let (mut entry, mut linker_base) = (base.wrapping_add(program.entry), 0);
+    if let Some(linker) = linker {
+        let free =
+            call.kernel.tasks.memory(call.space).find_free(linker.end.next_multiple_of(PAGE));
+        linker_base = free.expect("executables are much smaller than an address space").start;
+        linker.load(call, linker_base);
+        entry = linker_base.wrapping_add(linker.entry);
+    }
+    let stack = STACK_TOP - call.process().limits.stack()..STACK_TOP;
+    memory::map(call, Area::anonymous(stack, PROT_READ | PROT_WRITE));
+
+    let (command_line, variables) = (joined(arguments), joined(environment));
+    let text =
+        [&call.entropy(16), &b"x86_64\0\0"[..], &command_line, &variables, path, &[0; 9]].concat();
+    let random = STACK_TOP - text.len() as u64;
+    let mut words = vec![arguments.len() as u64];
+    let mut next = random + 24;
+    for strings in [arguments, environment] {
+        for string in strings {
+            words.push(next);
+            next += string.len() as u64 + 1;
+        }
+        words.push(0);
+    }
+    let user = USER.into();
+    let auxiliary = [
+        [3 /* AT_PHDR */, base + program.headers.0],
+        [4 /* AT_PHENT */, elf::HEADER_SIZE as u64],
+        [5 /* AT_PHNUM */, program.headers.1],
+        [6 /* AT_PAGESZ */, PAGE],
+        [7 /* AT_BASE */, linker_base],
+        [9 /* AT_ENTRY */, base.wrapping_add(program.entry)],
+        [11 /* AT_UID */, user],
+        [12 /* AT_EUID */, user],
+        [13 /* AT_GID */, user],
+        [14 /* AT_EGID */, user],
+        [15 /* AT_PLATFORM */, random + 16],
+        [17 /* AT_CLKTCK */, 100],
+        [23 /* AT_SECURE */, 0],
+        [25 /* AT_RANDOM */, random],
+        [31 /* AT_EXECFN */, next],
+        [33 /* AT_SYSINFO_EHDR */, VDSO],
+        [51 /* AT_MINSIGSTKSZ */, call.platform.vector_size() + 1024],
+        [0; 2],
+    ];
+    words.extend(auxiliary.as_flattened());
+    let pointer = (random - 8 * words.len() as u64) & !15;
+    let words: Vec<u8> = words.into_iter().flat_map(u64::to_le_bytes).collect();
+    call.platform.write(call.space, random, &text);
+    call.platform.write(call.space, pointer, &words);
+
+    let Registers(registers) = &mut call.thread().registers;
+    (registers[Registers::RIP], registers[Registers::RSP]) = (entry, pointer);
+    (call.process().command_line, call.process().environment) = (command_line, variables);
+}
+
+/// Starts the first process of a job.
+pub(crate) fn start(
+    kernel: &mut Kernel,
+    platform: &mut dyn Platform,
+    job: Job,
+    command: &Command,
+) -> Result<(), String> {
+    let name = command.arguments.first().ok_or("the command is empty")?;
+    let directory = fs::directory(kernel, platform, command.directory.as_bytes())
+        .map_err(|error| format!("cannot enter {}: {}", command.directory, reason(error)))?;
+    let (pid, space) = (kernel.tasks.new_pid(), platform.create());
+    let process = Process {
+        job,
+        descriptors: Descriptors::default(),
+        directory,
+        umask: 0o022,
+        limits: Limits::default(),
+        program: String::new(),
+        command_line: Vec::new(),
+        environment: Vec::new(),
+        space,
+        parent: INIT,
+        group: pid,
+        session: pid,
+        leads_job: false,
+        vfork_parent: None,
+        death_signal: None,
+        actions: BTreeMap::new(),
+        pending: Vec::new(),
+        signals: 0,
+        is_stopped: false,
+        news: None,
+        timers: BTreeMap::new(),
+        started: kernel.now(),
+        cpu_time: 0,
+        draws: 0,
+    };
+    kernel.tasks.processes.insert(pid, process);
+    kernel.tasks.threads.insert(pid, Thread::new(pid, Vec::new(), 0));
+    kernel.tasks.spaces.insert(space, AddressSpace::default());
+    let attempt = Attempt { started: kernel.now(), ..Attempt::default() };
+    let (number, args) = (Sysno::execve, [0; 6]);
+    let call = &mut Call { kernel, platform, pid, tid: pid, space, number, args, attempt };
+    let result = search_and_execute(call, job, command);
+    call.process().leads_job = result.is_ok();
+    result.map(drop).map_err(|stop| {
+        exit::end_process(call.kernel, call.platform, pid, Exit::Code(127));
+        let error = if let Stop::Failed(error) = stop { error } else { Errno::EIO };
+        format!("cannot start {name}: {}", reason(error))
+    })
+}
+
+fn search_and_execute(call: &mut Call<'_>, job: Job, command: &Command) -> Outcome {
+    call.open(Object::Console(Console::Input(job)), O_RDONLY)?;
+    call.open(Object::Console(Console::Output(job, Stream::Stdout)), O_WRONLY)?;
+    call.open(Object::Console(Console::Output(job, Stream::Stderr)), O_WRONLY)?;
+    let arguments: Strings =
+        command.arguments.iter().map(|text| text.as_bytes().to_vec()).collect();
+    let variables = command.environment.iter();
+    let environment =
+        variables.clone().map(|(name, value)| format!("{name}={value}").into()).collect();
+    let name = &command.arguments[0];
+    if name.contains('/') {
+        return execute(call, name.as_bytes(), arguments, &environment);
+    }
+    let path =
+        variables.rev().find(|(name, _)| name == "PATH").map_or("/usr/bin:/bin", |(_, path)| path);
+    let not_found = Err(Errno::ENOENT.into());
+    let mut attempts = path.split(':').map(|directory| {
+        execute(call, format!("{directory}/{name}").as_bytes(), arguments.clone(), &environment)
+    });
+    attempts.find(|result| *result != not_found).unwrap_or(not_found)
+}
+
+fn reason(error: Errno) -> &'static str {
+    match error {
+        Errno::ENOENT => "no such file (it or its interpreter is missing, or not visible)",
+        Errno::ENOEXEC => "it is neither an executable for Linux on x86-64 nor a script with #!",
+        _ => error.description().unwrap_or("unknown error"),
+    }
+}

@@ -1,0 +1,183 @@
+//! New threads and processes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use syscalls::Errno;
+
+use super::{Pid, Process, Thread};
+use crate::abi::Fields as _;
+use crate::call::{Call, OnSignal, Outcome, Stop};
+use crate::platform::{Registers, VECTOR_AREAS};
+
+const CLONE_VM: u64 = 0x100;
+const CLONE_FS: u64 = 0x200;
+const CLONE_FILES: u64 = 0x400;
+const CLONE_SIGHAND: u64 = 0x800;
+const CLONE_VFORK: u64 = 0x4000;
+const CLONE_THREAD: u64 = 0x1_0000;
+const CLONE_SYSVSEM: u64 = 0x4_0000;
+const CLONE_SETTLS: u64 = 0x8_0000;
+const CLONE_PARENT_SETTID: u64 = 0x10_0000;
+const CLONE_CHILD_CLEARTID: u64 = 0x20_0000;
+const CLONE_DETACHED: u64 = 0x40_0000;
+const CLONE_CHILD_SETTID: u64 = 0x100_0000;
+const CLONE_CLEAR_SIGHAND: u64 = 1 << 32;
+
+const THREAD: u64 = CLONE_THREAD | CLONE_VM | CLONE_FS | CLONE_FILES | CLONE_SIGHAND;
+const FOR_ALL: u64 = CLONE_SYSVSEM
+    | CLONE_SETTLS
+    | CLONE_PARENT_SETTID
+    | CLONE_CHILD_CLEARTID
+    | CLONE_DETACHED
+    | CLONE_CHILD_SETTID;
+const FOR_PROCESSES: u64 = CLONE_VM | CLONE_VFORK | CLONE_CLEAR_SIGHAND;
+
+/// The most threads and processes of a machine. They bound what a run can take from the host.
+const THREADS_MAX: usize = 4096;
+const PROCESSES_MAX: usize = 512;
+
+/// The arguments of `clone`. The signal for the parent is always `SIGCHLD`.
+#[derive(Clone, Copy, Debug, Default)]
+struct Request {
+    flags: u64,
+    stack: u64,
+    parent_tid: u64,
+    child_tid: u64,
+    tls: u64,
+}
+
+pub(crate) fn fork(call: &mut Call<'_>) -> Outcome {
+    create(call, Request::default())
+}
+
+pub(crate) fn vfork(call: &mut Call<'_>) -> Outcome {
+    create(call, Request { flags: CLONE_VM | CLONE_VFORK, ..Request::default() })
+}
+
+pub(crate) fn clone(call: &mut Call<'_>) -> Outcome {
+    let [flags, stack, parent_tid, child_tid, tls, _] = call.args;
+    create(call, Request { flags: flags & 0xffff_ff00, stack, parent_tid, child_tid, tls })
+}
+
+pub(crate) fn clone3(call: &mut Call<'_>, address: u64, size: u64) -> Outcome {
+    if size < 64 {
+        return Err(Errno::EINVAL.into());
+    }
+    let bytes = call.read(address, 64)?;
+    let [flags, _, child_tid, parent_tid, _, stack, size, tls] =
+        std::array::from_fn(|index| bytes.u64_at(8 * index));
+    create(call, Request { flags, stack: stack.wrapping_add(size), parent_tid, child_tid, tls })
+}
+
+fn create(call: &mut Call<'_>, request: Request) -> Outcome {
+    if !call.attempt.is_retry {
+        call.attempt.progress = create_once(call, request)?.into();
+    }
+    let child = call.kernel.tasks.processes.get(&(call.attempt.progress as Pid));
+    if child.is_some_and(|child| child.vfork_parent == Some(call.tid)) {
+        return Err(Stop::Blocked { until: None, on_signal: OnSignal::Wait });
+    }
+    Ok(call.attempt.progress)
+}
+
+fn create_once(call: &mut Call<'_>, request: Request) -> Outcome<Pid> {
+    let flags = request.flags;
+    let is_thread = flags & !FOR_ALL == THREAD;
+    if !is_thread && flags & !FOR_ALL & !FOR_PROCESSES != 0 {
+        return Err(call.unsupported(format_args!("with the flags {flags:#x}"), Errno::EINVAL));
+    }
+    let tasks = &mut call.kernel.tasks;
+    if tasks.threads.len() >= THREADS_MAX || !is_thread && tasks.processes.len() >= PROCESSES_MAX {
+        let limits = format_args!("beyond {THREADS_MAX} threads or {PROCESSES_MAX} processes");
+        return Err(call.unsupported(limits, Errno::EAGAIN));
+    }
+    let tid = tasks.new_pid();
+    let pid = if is_thread { call.pid } else { tid };
+    let mut child = Thread::new(pid, call.thread().name.clone(), call.free_vector_area());
+    call.activate_vectors();
+    call.platform.save_vectors(call.space, call.vector_address(child.vector_area));
+    (child.registers, child.mask) = (call.thread().registers, call.thread().mask);
+    child.registers.0[Registers::RAX] = 0;
+    if request.stack != 0 {
+        child.registers.0[Registers::RSP] = request.stack;
+    }
+    if flags & CLONE_SETTLS != 0 {
+        child.registers.0[Registers::FS_BASE] = super::identity::segment_base(request.tls)?;
+    }
+    if flags & CLONE_CHILD_CLEARTID != 0 {
+        child.clear_tid = request.child_tid;
+    }
+    if !is_thread {
+        child.alternate_stack = call.thread().alternate_stack;
+        copy_process(call, pid, flags);
+    }
+    call.kernel.tasks.threads.insert(tid, child);
+    if flags & CLONE_PARENT_SETTID != 0 {
+        call.write(request.parent_tid, &tid.to_le_bytes()).ok();
+    }
+    let space = call.kernel.tasks.process(pid).space;
+    let is_writable = call.kernel.tasks.memory(space).check(request.child_tid, 4, true).is_ok();
+    if flags & CLONE_CHILD_SETTID != 0 && is_writable {
+        call.platform.write(space, request.child_tid, &tid.to_le_bytes());
+    }
+    Ok(tid)
+}
+
+fn copy_process(call: &mut Call<'_>, pid: Pid, flags: u64) {
+    let mut child = Process {
+        parent: call.pid,
+        leads_job: false,
+        vfork_parent: (flags & CLONE_VFORK != 0).then_some(call.tid),
+        death_signal: None,
+        pending: Vec::new(),
+        news: None,
+        timers: BTreeMap::new(),
+        started: call.kernel.now(),
+        cpu_time: 0,
+        ..call.process().clone()
+    };
+    if flags & CLONE_CLEAR_SIGHAND != 0 {
+        child.actions.retain(|_, action| action.handler == super::signal::SIG_IGN);
+    }
+    for descriptor in child.descriptors.0.values() {
+        call.kernel.files.retain(descriptor.file);
+    }
+    if flags & CLONE_VM == 0 {
+        let mut memory = call.kernel.tasks.memory(call.space).clone();
+        memory.vectors_of = Some(pid);
+        for (file, _) in memory.areas().filter_map(|area| area.file) {
+            call.kernel.files.retain(file);
+        }
+        child.space = call.platform.fork(call.space);
+        call.kernel.tasks.spaces.insert(child.space, memory);
+    }
+    call.kernel.tasks.processes.insert(pid, child);
+}
+
+impl Call<'_> {
+    fn free_vector_area(&self) -> u64 {
+        let tasks = &self.kernel.tasks;
+        let neighbors =
+            tasks.threads.values().filter(|t| tasks.processes[&t.pid].space == self.space);
+        let used: BTreeSet<u64> = neighbors.map(|thread| thread.vector_area).collect();
+        used.iter().zip(0..).take_while(|(used, next)| *used == next).count() as u64
+    }
+
+    fn vector_address(&self, area: u64) -> u64 {
+        VECTOR_AREAS.start + area * self.platform.vector_size()
+    }
+
+    /// Gives the processor the caller's vector registers.
+    pub(super) fn activate_vectors(&mut self) {
+        let previous = self.kernel.tasks.memory(self.space).vectors_of.replace(self.tid);
+        if previous == Some(self.tid) {
+            return;
+        }
+        if let Some(previous) = previous {
+            let area = self.kernel.tasks.thread(previous).vector_area;
+            self.platform.save_vectors(self.space, self.vector_address(area));
+        }
+        let area = self.thread().vector_area;
+        self.platform.load_vectors(self.space, Some(self.vector_address(area)));
+    }
+}

@@ -1,0 +1,151 @@
+//! Futexes: the queues in which threads wait for locks.
+
+use syscalls::Errno;
+
+use crate::call::{Call, OnSignal, Outcome};
+use crate::clock::ClockId;
+use crate::platform::Space;
+
+const PRIVATE: u32 = 128;
+const CLOCK_REALTIME: u32 = 256;
+const ALL_BITS: u32 = u32::MAX;
+
+/// Identifies a futex in all processes that can see it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Key {
+    Private(Space, u64),
+    Shared(u64),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Waiter {
+    key: Key,
+    bits: u32,
+    order: u64,
+}
+
+fn key(call: &mut Call<'_>, address: u64, operation: u32) -> Result<Key, Errno> {
+    if !address.is_multiple_of(4) {
+        return Err(Errno::EINVAL);
+    }
+    if operation & PRIVATE != 0 {
+        return Ok(Key::Private(call.space, address));
+    }
+    let area = call.kernel.tasks.memory(call.space).area_at(address).ok_or(Errno::EFAULT)?;
+    Ok(area.shared_offset(address).map_or(Key::Private(call.space, address), Key::Shared))
+}
+
+/// Wakes the longest waiting threads, or moves them to another futex. Returns their number.
+fn wake(call: &mut Call<'_>, key: Key, bits: u32, most: u32, target: Option<Key>) -> u64 {
+    let threads = call.kernel.tasks.threads.values_mut();
+    let mut waiting: Vec<_> =
+        threads.filter(|t| t.waiter.is_some_and(|w| w.key == key && w.bits & bits != 0)).collect();
+    waiting.sort_by_key(|thread| thread.waiter.map(|waiter| waiter.order));
+    waiting.truncate(most as usize);
+    for thread in &mut waiting {
+        thread.waiter = thread.waiter.zip(target).map(|(waiter, key)| Waiter { key, ..waiter });
+        if thread.waiter.is_none() {
+            thread.wake();
+        }
+    }
+    waiting.len() as u64
+}
+
+pub(super) fn wake_one(call: &mut Call<'_>, address: u64) {
+    if let Ok(key) = key(call, address, 0) {
+        wake(call, key, ALL_BITS, 1, None);
+    }
+}
+
+pub(crate) fn futex(call: &mut Call<'_>) -> Outcome {
+    let [address, operation, value, timeout, other, third] = call.args;
+    let (operation, value, third) = (operation as u32, value as u32, third as u32);
+    let first = key(call, address, operation)?;
+    // Linux wakes one thread even if it is asked for none.
+    let most = (value as i32).max(1) as u32;
+    match operation & !(PRIVATE | CLOCK_REALTIME) {
+        9 | 10 if third == 0 => Err(Errno::EINVAL.into()),
+        0 /* WAIT */ => {
+            let until = call.read_timespec(timeout)?.map(|span| call.attempt.started + span);
+            wait(call, first, ALL_BITS, until)
+        }
+        9 /* WAIT_BITSET */ => {
+            let clock = if operation & CLOCK_REALTIME == 0 { ClockId::Monotonic } else { ClockId::Realtime };
+            let until = call.read_timespec(timeout)?.map(|at| call.kernel.clocks.deadline(clock, at));
+            wait(call, first, third, until)
+        }
+        1 /* WAKE */ => Ok(wake(call, first, ALL_BITS, most, None)),
+        10 /* WAKE_BITSET */ => Ok(wake(call, first, third, most, None)),
+        4 /* CMP_REQUEUE */ if call.read_u32(address)? != third => Err(Errno::EAGAIN.into()),
+        3 /* REQUEUE */ | 4 => {
+            let second = key(call, other, operation)?;
+            let woken = wake(call, first, ALL_BITS, value, None);
+            Ok(woken + wake(call, first, ALL_BITS, timeout as u32, Some(second)))
+        }
+        5 /* WAKE_OP */ => {
+            let second = key(call, other, operation)?;
+            let holds = modify(call, other, third)?;
+            let woken = wake(call, first, ALL_BITS, most, None);
+            Ok(woken + if holds { wake(call, second, ALL_BITS, (timeout as u32).max(1), None) } else { 0 })
+        }
+        command => Err(call.unsupported(format_args!("operation {command}"), Errno::ENOSYS)),
+    }
+}
+
+fn wait(call: &mut Call<'_>, key: Key, bits: u32, until: Option<u64>) -> Outcome {
+    if !call.attempt.is_retry {
+        if call.read_u32(call.args[0])? != call.args[2] as u32 {
+            return Err(Errno::EAGAIN.into());
+        }
+        call.kernel.tasks.waits += 1;
+        call.thread().waiter = Some(Waiter { key, bits, order: call.kernel.tasks.waits });
+    }
+    if call.thread().waiter.is_none() {
+        return Ok(0);
+    }
+    if until.is_some_and(|until| until <= call.kernel.now()) {
+        return Err(Errno::ETIMEDOUT.into());
+    }
+    Err(call.sleep(until, if until.is_some() { OnSignal::Fail } else { OnSignal::Restart }))
+}
+
+/// Applies the operation of `FUTEX_WAKE_OP` to a word, and returns whether its condition held.
+fn modify(call: &mut Call<'_>, address: u64, code: u32) -> Result<bool, Errno> {
+    let (mut argument, bound) = ((code << 8) as i32 >> 20, (code << 20) as i32 >> 20);
+    if code >> 31 == 1 {
+        argument = 1 << (argument & 31);
+    }
+    let old = call.read_u32(address)? as i32;
+    let results =
+        [argument, old.wrapping_add(argument), old | argument, old & !argument, old ^ argument];
+    let new = results.get((code >> 28 & 7) as usize).ok_or(Errno::ENOSYS)?;
+    call.write(address, &new.to_le_bytes())?;
+    let conditions =
+        [old == bound, old != bound, old < bound, old <= bound, old > bound, old >= bound];
+    conditions.get((code >> 24 & 15) as usize).copied().ok_or(Errno::ENOSYS)
+}
+
+pub(crate) fn set_robust_list(call: &mut Call<'_>, head: u64) -> Outcome {
+    call.thread().robust_list = head;
+    Ok(0)
+}
+
+/// Marks the robust mutexes of an ending thread, so that their next owners know.
+pub(super) fn abandon_locks(call: &mut Call<'_>) -> Option<()> {
+    const WAITERS: u32 = 1 << 31;
+    const OWNER_DIED: u32 = 1 << 30;
+    let head = call.thread().robust_list;
+    let (mut entry, offset) = (call.read_u64(head).ok()?, call.read_u64(head + 8).ok()?);
+    let mut entries = vec![call.read_u64(head + 16).ok()?];
+    while entry != head && entries.len() < 2048 {
+        entries.push(entry);
+        entry = call.read_u64(entry & !1).unwrap_or(head);
+    }
+    for address in entries.into_iter().map(|entry| (entry & !1).wrapping_add(offset)) {
+        if let Some(word) = call.read_u32(address).ok().filter(|word| word << 2 >> 2 == call.tid) {
+            call.write(address, &(word & WAITERS | OWNER_DIED).to_le_bytes()).ok();
+            wake_one(call, address);
+        }
+    }
+    Some(())
+}

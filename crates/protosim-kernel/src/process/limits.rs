@@ -1,0 +1,55 @@
+//! Resource limits. Those of open files and of the stack have an effect.
+
+use syscalls::Errno;
+
+use super::Pid;
+use crate::abi::{Fields as _, PAGE, Record};
+use crate::call::{Call, Outcome};
+
+pub(super) const UNLIMITED: u64 = u64::MAX;
+
+const STACK: usize = 3;
+const CORE: usize = 4;
+pub(super) const NOFILE: usize = 7;
+
+/// The soft and the hard limit of each resource.
+#[derive(Clone, Debug)]
+pub(crate) struct Limits(pub(super) [[u64; 2]; 16]);
+
+impl Default for Limits {
+    /// The limits that systemd gives a service, except for the hard limit of open files. Some programs
+    /// raise the soft limit to it, and then allocate or close that many descriptors.
+    fn default() -> Self {
+        let mut limits = [[UNLIMITED; 2]; 16];
+        limits[STACK][0] = 8 << 20;
+        limits[CORE][0] = 0;
+        limits[NOFILE] = [1024, 16_384];
+        Self(limits)
+    }
+}
+
+impl Limits {
+    pub(crate) const fn open_files(&self) -> u64 {
+        self.0[NOFILE][0]
+    }
+
+    /// The size of the first thread's stack. It has room for the largest arguments.
+    pub(super) fn stack(&self) -> u64 {
+        self.0[STACK][0].clamp(8 << 20, 1 << 30).next_multiple_of(PAGE)
+    }
+}
+
+pub(crate) fn prlimit(call: &mut Call<'_>, pid: Pid, resource: u32, new: u64, old: u64) -> Outcome {
+    let bytes = (new != 0).then(|| call.read(new, 16)).transpose()?;
+    let process = call.kernel.tasks.processes.get_mut(&if pid == 0 { call.pid } else { pid });
+    let limit =
+        process.ok_or(Errno::ESRCH)?.limits.0.get_mut(resource as usize).ok_or(Errno::EINVAL)?;
+    let before = *limit;
+    *limit = match bytes.map_or(before, |bytes| [bytes.u64_at(0), bytes.u64_at(8)]) {
+        [soft, hard] if soft > hard => return Err(Errno::EINVAL.into()),
+        [_, hard] if hard > before[1] => return Err(Errno::EPERM.into()),
+        limit => limit,
+    };
+    call.write_optional(old, &Record::default().u64(before[0]).u64(before[1]).0)?;
+    Ok(0)
+}

@@ -1,0 +1,279 @@
+//! The calls that change mappings.
+
+use std::ops::Range;
+
+use syscalls::Errno;
+
+use super::address_space::{ADDRESS_START, Area, PROT_READ, PROT_WRITE};
+use crate::abi::PAGE;
+use crate::call::{Call, Outcome};
+use crate::descriptors::{Object, release};
+use crate::fs;
+use crate::kernel::{Kernel, REGION_SIZE};
+use crate::platform::{ADDRESS_END, Backing, Change, Platform, Space};
+
+const MAP_SHARED: u64 = 1;
+const MAP_FIXED: u64 = 0x10;
+const MAP_ANONYMOUS: u64 = 0x20;
+const MAP_32BIT: u64 = 0x40;
+const MAP_HUGETLB: u64 = 0x4_0000;
+const MAP_SYNC: u64 = 0x8_0000;
+const MAP_FIXED_NOREPLACE: u64 = 0x10_0000;
+
+/// The pages that contain `length` bytes from the start of a page on.
+fn pages(address: u64, length: u64) -> Result<Range<u64>, Errno> {
+    if !address.is_multiple_of(PAGE) {
+        return Err(Errno::EINVAL);
+    }
+    let end = length.checked_next_multiple_of(PAGE).and_then(|length| length.checked_add(address));
+    end.filter(|end| *end <= ADDRESS_END).map(|end| address..end).ok_or(Errno::ENOMEM)
+}
+
+/// Takes the areas of a range out of the kernel's table, with their references.
+fn take(call: &mut Call<'_>, range: &Range<u64>) -> Vec<Area> {
+    let Kernel { tasks, files, .. } = &mut *call.kernel;
+    tasks.memory(call.space).remove(range, |file| files.retain(file))
+}
+
+/// Drops the references of areas that no longer exist.
+fn discard(kernel: &mut Kernel, platform: &mut dyn Platform, areas: Vec<Area>) {
+    for area in areas {
+        match (area.file, area.backing) {
+            (Some((file, _)), _) => release(kernel, platform, file),
+            (None, Backing::Shared(offset)) => free_region(kernel, platform, offset),
+            (None, Backing::Anonymous | Backing::Host(..)) => {}
+        }
+    }
+}
+
+/// The number of address spaces that map a part of the region with this offset.
+pub(super) fn users_of_region(kernel: &Kernel, offset: u64) -> usize {
+    let is_inside = |area: &Area| {
+        area.shared_offset(area.range.start)
+            .is_some_and(|at| at / REGION_SIZE == offset / REGION_SIZE)
+    };
+    kernel.tasks.spaces.values().filter(|space| space.areas().any(is_inside)).count()
+}
+
+/// Frees the anonymous shared memory around an offset, unless it is still in use.
+pub(super) fn free_region(kernel: &Kernel, platform: &mut dyn Platform, offset: u64) {
+    let start = offset - offset % REGION_SIZE;
+    if users_of_region(kernel, start) == 0 && !kernel.tasks.segments.has_region(start) {
+        platform.clear_shared(start..start + REGION_SIZE);
+    }
+}
+
+/// Frees an address space, unless a process still uses it.
+pub(super) fn release_space(kernel: &mut Kernel, platform: &mut dyn Platform, space: Space) {
+    if kernel.tasks.processes.values().all(|process| process.space != space) {
+        let areas = kernel.tasks.spaces.remove(&space).expect("the address space exists");
+        platform.destroy(space);
+        discard(kernel, platform, areas.areas().cloned().collect());
+    }
+}
+
+/// Replaces a range of the caller's address space.
+pub(super) fn map(call: &mut Call<'_>, area: Area) {
+    area.file.inspect(|(file, _)| call.kernel.files.retain(*file));
+    let replaced = take(call, &area.range);
+    let Area { protection, is_shared, .. } = area;
+    let change = Change::Map { protection, backing: area.backing.clone(), is_shared };
+    call.platform.change(call.space, area.range.clone(), change);
+    call.kernel.tasks.memory(call.space).insert(area);
+    discard(call.kernel, call.platform, replaced);
+}
+
+pub(super) fn unmap(call: &mut Call<'_>, range: Range<u64>) {
+    let areas = take(call, &range);
+    call.platform.change(call.space, range, Change::Unmap);
+    discard(call.kernel, call.platform, areas);
+}
+
+/// Chooses the addresses of a new mapping.
+fn place(call: &mut Call<'_>, hint: u64, length: u64, flags: u64) -> Result<Range<u64>, Errno> {
+    let memory = call.kernel.tasks.memory(call.space);
+    if flags & (MAP_FIXED | MAP_FIXED_NOREPLACE) != 0 {
+        return match pages(hint, length)? {
+            range if range.start < ADDRESS_START => Err(Errno::EPERM),
+            range if flags & MAP_FIXED_NOREPLACE != 0 && !memory.is_free(&range) => {
+                Err(Errno::EEXIST)
+            }
+            range => Ok(range),
+        };
+    }
+    let length = pages(0, length)?.end;
+    let is_free = |start| pages(start, length).ok().filter(|range| memory.is_free(range));
+    if flags & MAP_32BIT != 0 {
+        let starts = (1 << 30..(1u64 << 31).saturating_sub(length)).step_by(1 << 16);
+        return starts.filter_map(is_free).next().ok_or(Errno::ENOMEM);
+    }
+    is_free(hint - hint % PAGE).map_or_else(|| memory.find_free(length), Ok)
+}
+
+pub(crate) fn mmap(call: &mut Call<'_>) -> Outcome {
+    let [hint, length, protection, flags, descriptor, offset] = call.args;
+    let (protection, is_shared) = (protection as u32 & 7, flags & MAP_SHARED != 0);
+    if length == 0 || flags & 3 == 0 || !offset.is_multiple_of(PAGE) {
+        return Err(Errno::EINVAL.into());
+    }
+    if flags & MAP_HUGETLB != 0 {
+        return Err(Errno::ENOMEM.into());
+    }
+    if flags & MAP_SYNC != 0 && flags & 3 == 3 {
+        return Err(Errno::EOPNOTSUPP.into());
+    }
+    let mut area = Area::anonymous(place(call, hint, length, flags)?, protection);
+    if flags & MAP_ANONYMOUS == 0 {
+        let id = call.file_id(descriptor)?;
+        let file = &call.kernel.files[id];
+        let may_write = is_shared && protection & PROT_WRITE != 0;
+        if !file.is_readable() || may_write && !file.is_writable() {
+            return Err(Errno::EACCES.into());
+        }
+        if !matches!(file.object, Object::Node(_)) {
+            return Err(Errno::ENODEV.into());
+        }
+        area.backing = fs::map(call, id, offset, may_write)?;
+        area.file = (area.backing != Backing::Anonymous).then_some((id, offset));
+    }
+    if is_shared && area.backing == Backing::Anonymous {
+        area.backing = Backing::Shared(call.kernel.new_region());
+    }
+    // A region ends where the next one begins.
+    if let Backing::Shared(start) = area.backing
+        && start % REGION_SIZE + length > REGION_SIZE
+    {
+        return Err(call.unsupported("of more than 64 GiB of shared memory", Errno::ENOMEM));
+    }
+    let address = area.range.start;
+    map(call, Area { is_shared, ..area });
+    Ok(address)
+}
+
+pub(crate) fn munmap(call: &mut Call<'_>, address: u64, length: u64) -> Outcome {
+    let range = pages(address, length).ok().filter(|range| !range.is_empty());
+    unmap(call, range.ok_or(Errno::EINVAL)?);
+    Ok(0)
+}
+
+/// The areas of a range without gaps.
+fn mapped(
+    call: &mut Call<'_>,
+    address: u64,
+    length: u64,
+) -> Result<(Range<u64>, Vec<Area>), Errno> {
+    let range = pages(address, length)?;
+    let memory = call.kernel.tasks.memory(call.space);
+    let areas = memory.overlapping(&range).cloned().collect();
+    if memory.covers(&range, |_| true) { Ok((range, areas)) } else { Err(Errno::ENOMEM) }
+}
+
+pub(crate) fn mprotect(call: &mut Call<'_>, address: u64, length: u64, bits: u32) -> Outcome {
+    let (range, areas) = mapped(call, address, length)?;
+    let protection = bits & 7;
+    let writes = |area: &&Area| area.is_shared && protection & PROT_WRITE != 0;
+    for (file, offset) in areas.iter().filter(writes).filter_map(|area| area.file) {
+        if !call.kernel.files[file].is_writable() {
+            return Err(Errno::EACCES.into());
+        }
+        fs::map(call, file, offset, true)?;
+    }
+    if !range.is_empty() {
+        for area in take(call, &range) {
+            call.kernel.tasks.memory(call.space).insert(Area { protection, ..area });
+        }
+        call.platform.change(call.space, range, Change::Protect(protection));
+    }
+    Ok(0)
+}
+
+pub(crate) fn madvise(call: &mut Call<'_>, address: u64, length: u64, advice: u32) -> Outcome {
+    let (range, _) = mapped(call, address, length)?;
+    match advice {
+        // `MADV_FREE` would leave it to the host whether a page keeps its contents.
+        4 /* DONTNEED */ | 8 /* FREE */ if !range.is_empty() => {
+            call.platform.change(call.space, range, Change::Discard);
+            Ok(0)
+        }
+        // Hints that change no bytes. A child of `fork` gets pages that it was not meant to have.
+        0..=4 | 8 | 10..=17 | 20..=23 | 25 => Ok(0),
+        // Libraries probe for `MADV_WIPEONFORK` and guard regions, and for the refusal of nonsense.
+        18 | 19 | 102 | 103 | u32::MAX => Err(Errno::EINVAL.into()),
+        _ => Err(call.unsupported(advice, Errno::EINVAL)),
+    }
+}
+
+pub(crate) fn mremap(call: &mut Call<'_>) -> Outcome {
+    const MAYMOVE: u64 = 1;
+    const FIXED: u64 = 2;
+    let [address, old_length, length, flags, target, _] = call.args;
+    if !matches!(flags, 0 | MAYMOVE | 3) || length == 0 || old_length == 0 {
+        return Err(Errno::EINVAL.into());
+    }
+    let (old, length) = (pages(address, old_length)?, pages(0, length)?.end);
+    let memory = call.kernel.tasks.memory(call.space);
+    let area = memory.area_at(address).filter(|area| old.end <= area.range.end);
+    let shared_offset = area.ok_or(Errno::EFAULT)?.shared_offset(address);
+    if shared_offset.is_some_and(|offset| offset % REGION_SIZE + length > REGION_SIZE) {
+        return Err(Errno::ENOMEM.into());
+    }
+    let new = if flags & FIXED != 0 {
+        let new = pages(target, length).ok().filter(|new| new.start >= ADDRESS_START);
+        new.filter(|new| new.end <= old.start || old.end <= new.start).ok_or(Errno::EINVAL)?
+    } else if address + length <= old.end || memory.is_free(&(old.end..address + length)) {
+        address..address + length
+    } else if flags & MAYMOVE != 0 {
+        memory.find_free(length)?
+    } else {
+        return Err(Errno::ENOMEM.into());
+    };
+    let area = take(call, &old).pop().expect("the range is one area");
+    let replaced = take(call, &new);
+    call.platform.change(call.space, old, Change::Resize(new.clone()));
+    call.kernel.tasks.memory(call.space).insert(Area { range: new.clone(), ..area });
+    discard(call.kernel, call.platform, replaced);
+    Ok(new.start)
+}
+
+pub(crate) fn msync(call: &mut Call<'_>, address: u64, length: u64, flags: u64) -> Outcome {
+    const MS_SYNC: u64 = 4;
+    if flags & !7 != 0 || flags & 5 == 5 {
+        return Err(Errno::EINVAL.into());
+    }
+    let (range, areas) = mapped(call, address, length)?;
+    // A repeated attempt syncs the earlier files again, which is harmless.
+    for area in areas.iter().filter(|area| area.is_shared && flags & MS_SYNC != 0) {
+        if let Some((file, offset)) = area.file {
+            let in_file =
+                |at: u64| offset + at.clamp(area.range.start, area.range.end) - area.range.start;
+            fs::sync_mapping(call, file, in_file(range.start)..in_file(range.end))?;
+        }
+    }
+    Ok(0)
+}
+
+/// All pages count as resident, because the truth would depend on the host.
+pub(crate) fn mincore(call: &mut Call<'_>, address: u64, length: u64, result: u64) -> Outcome {
+    let (range, _) = mapped(call, address, length)?;
+    call.write(result, &vec![1; ((range.end - range.start) / PAGE) as usize])?;
+    Ok(0)
+}
+
+pub(crate) fn brk(call: &mut Call<'_>, end: u64) -> Outcome {
+    let memory = call.kernel.tasks.memory(call.space);
+    let heap = memory.heap.clone();
+    if !(heap.start..ADDRESS_END).contains(&end) {
+        return Ok(heap.end);
+    }
+    let (old, new) = (heap.end.next_multiple_of(PAGE), end.next_multiple_of(PAGE));
+    if new > old && !memory.is_free(&(old..new)) {
+        return Ok(heap.end);
+    }
+    memory.heap.end = end;
+    if new > old {
+        map(call, Area::anonymous(old..new, PROT_READ | PROT_WRITE));
+    } else if new < old {
+        unmap(call, new..old);
+    }
+    Ok(end)
+}

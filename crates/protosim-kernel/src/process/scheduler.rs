@@ -1,0 +1,338 @@
+//! Decides which thread runs, and carries it through its calls.
+//!
+//! One thread runs at a time, and threads change only at calls and reads of clocks. Computing takes no
+//! time, but each call does.
+
+use syscalls::Errno;
+use syscalls::x86_64::Sysno;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::delivery::{Fate, SA_RESTART};
+use super::signal::{self, Info};
+use super::{Blocked, Pid, Signal, State, Thread, time, trace};
+use crate::call::{Attempt, Call, OnSignal, Stop};
+use crate::clock::{MICROSECOND, MILLISECOND, Nanos};
+use crate::event::Event;
+use crate::kernel::Kernel;
+use crate::machine::Hold;
+use crate::platform::{Platform, Registers, Trap, Turn};
+use crate::{fs, net, poll, syscalls as table};
+
+/// The longest time that a machine runs before other machines and faults get their turn.
+const QUANTUM: Nanos = 230 * MICROSECOND;
+const CALL_TIME: Nanos = MICROSECOND;
+const CLOCK_READS_PER_TURN: u32 = 128;
+
+/// Choices are keyed by periods, so that a run returns to its course after a small difference.
+const PERIOD: Nanos = 10 * MILLISECOND;
+
+/// A thread that polls in vain more often than this rests in between, each time twice as long. A busy
+/// loop would otherwise cost ten real seconds for each simulated one.
+const POLLS_WITHOUT_REST: u32 = 16;
+const LONGEST_REST: Nanos = 4 * MILLISECOND;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Scheduler {
+    /// The thread whose slice has begun, with the steps that are left. A call is two steps, so a slice
+    /// can end before it or after it.
+    current: Option<(Pid, u64)>,
+    period: u64,
+    choices: u64,
+    pub(crate) hold: Option<Hold>,
+    pub(crate) is_tracing: bool,
+    pub(crate) hash: u64,
+    has_failed: bool,
+}
+
+impl Thread {
+    /// Has the blocked call attempted again.
+    pub(super) fn wake(&mut self) {
+        if let State::Blocked(blocked) = &mut self.state {
+            blocked.until = Some(0);
+        }
+    }
+
+    /// Counts a step without progress, and returns how long the thread rests.
+    fn poll(&mut self) -> Nanos {
+        self.polls = self.polls.saturating_add(1);
+        let excess = self.polls.checked_sub(POLLS_WITHOUT_REST);
+        excess.map_or(0, |excess| (MICROSECOND << excess.min(20)).min(LONGEST_REST))
+    }
+}
+
+impl<'a> Call<'a> {
+    /// The context of a thread outside of a call.
+    pub(super) fn idle(kernel: &'a mut Kernel, platform: &'a mut dyn Platform, tid: Pid) -> Self {
+        let pid = kernel.tasks.threads[&tid].pid;
+        let (space, attempt) = (kernel.tasks.processes[&pid].space, Attempt::default());
+        Self {
+            kernel,
+            platform,
+            pid,
+            tid,
+            space,
+            number: Sysno::restart_syscall,
+            args: [0; 6],
+            attempt,
+        }
+    }
+}
+
+/// From when on a thread may be able to take a step.
+fn ready_at(kernel: &Kernel, thread: &Thread) -> Option<Nanos> {
+    let process = &kernel.tasks.processes[&thread.pid];
+    let has_signal = || signal::first_pending(thread, process, thread.mask.complement()).is_some();
+    match &thread.state {
+        _ if process.is_stopped => None,
+        _ if process.pending.iter().any(|info| info.signal == Signal::KILL) => Some(0),
+        State::Running { .. } if has_signal() => Some(0),
+        State::Running { from } | State::Entering { from } => Some(*from),
+        State::Blocked(blocked) if !thread.is_asleep && blocked.changes != kernel.changes => {
+            Some(0)
+        }
+        State::Blocked(blocked) if blocked.on_signal != OnSignal::Wait && has_signal() => Some(0),
+        State::Blocked(blocked) => blocked.until,
+    }
+}
+
+/// The time of the next thing that happens without an input.
+pub(crate) fn deadline(kernel: &Kernel) -> Option<Nanos> {
+    let threads = kernel.tasks.threads.values().map(|thread| ready_at(kernel, thread));
+    let timers =
+        [time::deadline, net::deadline, poll::deadline, fs::deadline].map(|next| next(kernel));
+    threads.chain(timers).flatten().min().filter(|_| !kernel.scheduler.has_failed)
+}
+
+fn fire_timers(kernel: &mut Kernel, platform: &mut dyn Platform) {
+    let now = kernel.now();
+    let is_due = |deadline: Option<Nanos>| deadline.is_some_and(|deadline| deadline <= now);
+    if is_due(time::deadline(kernel)) {
+        time::expire(kernel);
+    }
+    if is_due(net::deadline(kernel)) {
+        net::expire(kernel);
+        kernel.changes += 1;
+    }
+    if is_due(poll::deadline(kernel)) {
+        poll::expire(kernel);
+        kernel.changes += 1;
+    }
+    if is_due(fs::deadline(kernel)) {
+        fs::expire(kernel, platform);
+        kernel.changes += 1;
+    }
+}
+
+fn is_ready(kernel: &Kernel, thread: &Thread) -> bool {
+    ready_at(kernel, thread).is_some_and(|time| time <= kernel.now())
+}
+
+/// Draws the next thread and the length of its slice.
+fn choose(kernel: &mut Kernel) -> Option<(Pid, u64)> {
+    let ready = kernel.tasks.threads.iter().filter(|(_, thread)| is_ready(kernel, thread));
+    let ready: Vec<Pid> = ready.map(|(tid, _)| *tid).collect();
+    let period = kernel.now() / PERIOD;
+    let scheduler = &mut kernel.scheduler;
+    if std::mem::replace(&mut scheduler.period, period) != period {
+        scheduler.choices = 0;
+    }
+    let draw = kernel.seed.draw("schedule", &[period, scheduler.choices]);
+    let tid = ready[((draw >> 32).checked_rem(ready.len() as u64)?) as usize];
+    scheduler.choices += 1;
+    Some((tid, 1 + (draw >> 8) % (1 << (draw % 256 % 10))))
+}
+
+/// Runs threads until none can go on, or until the quantum is over.
+pub(crate) fn run(kernel: &mut Kernel, platform: &mut dyn Platform) {
+    let end = kernel.now() + QUANTUM;
+    fire_timers(kernel, platform);
+    while kernel.now() < end && !kernel.scheduler.has_failed {
+        let goes_on = |(tid, steps): &(Pid, u64)| {
+            *steps > 0
+                && kernel.tasks.threads.get(tid).is_some_and(|thread| is_ready(kernel, thread))
+        };
+        let current = kernel.scheduler.current.filter(goes_on).or_else(|| {
+            fire_timers(kernel, platform);
+            choose(kernel)
+        });
+        kernel.scheduler.current = current.map(|(tid, steps)| (tid, steps - 1));
+        let Some((tid, _)) = current else { return };
+        step(&mut Call::idle(kernel, platform, tid));
+    }
+}
+
+fn step(call: &mut Call<'_>) {
+    if call.process().pending.iter().any(|info| info.signal == Signal::KILL) {
+        let killed = crate::event::Exit::Signal(Signal::KILL);
+        return super::exit::end_process(call.kernel, call.platform, call.pid, killed);
+    }
+    call.args = call.thread().arguments();
+    match std::mem::replace(&mut call.thread().state, State::Running { from: 0 }) {
+        State::Running { .. } => execute(call),
+        State::Entering { .. } => enter(call),
+        State::Blocked(blocked) => {
+            (call.number, call.attempt) = (blocked.number, blocked.attempt);
+            serve(call);
+        }
+    }
+}
+
+fn charge(call: &mut Call<'_>, span: Nanos) {
+    call.kernel.clocks.advance(span);
+    call.process().cpu_time += span;
+    call.thread().cpu_time += span;
+}
+
+/// Lets the thread execute instructions until its next trap.
+fn execute(call: &mut Call<'_>) {
+    if !call.deliver_signals() {
+        return;
+    }
+    call.activate_vectors();
+    let (clocks, thread) = (call.kernel.clocks, call.kernel.tasks.thread(call.tid));
+    let mut turn =
+        Turn { clocks, clock_reads: CLOCK_READS_PER_TURN, was_spinning: thread.was_spinning };
+    let trap = call.platform.run(call.space, &mut thread.registers, &mut turn);
+    thread.was_spinning = trap == Trap::Spinning;
+    let reads = CLOCK_READS_PER_TURN.saturating_sub(turn.clock_reads);
+    charge(call, CALL_TIME + u64::from(reads) * Turn::CLOCK_READ);
+    let now = call.kernel.now();
+    match trap {
+        Trap::Call => call.thread().state = State::Entering { from: now + hold(call) },
+        Trap::Fault { signal, code, address, exception } => {
+            call.fault(Info { signal: Signal(signal), code, fields: [address, 0] }, exception);
+        }
+        Trap::Preempted => {
+            call.thread().state = State::Running { from: now + call.thread().poll() }
+        }
+        Trap::Spinning => {
+            // Each look at a spin loop takes many single steps, so the first rest is long already.
+            let thread = call.thread();
+            thread.polls = thread.polls.max(POLLS_WITHOUT_REST + 7);
+            thread.state = State::Running { from: now + thread.poll() };
+        }
+        Trap::Failed(reason) => {
+            let reason =
+                format!("{} (thread {}): {reason}", call.process().program.clone(), call.tid);
+            call.kernel.events.push(Event::Failed(reason));
+            call.kernel.scheduler.has_failed = true;
+        }
+    }
+}
+
+fn number(thread: &Thread) -> Option<Sysno> {
+    Sysno::new(thread.registers.0[Registers::RAX] as u32 as usize)
+}
+
+/// How long a fault holds the call that the thread has just made.
+fn hold(call: &mut Call<'_>) -> Nanos {
+    let counts = |number| number == Sysno::futex || !table::is_local(number);
+    if call.kernel.scheduler.hold.is_none() || !number(call.thread()).is_some_and(counts) {
+        return 0;
+    }
+    let hold = &mut call.kernel.scheduler.hold;
+    let struck = hold.take_if(|hold| hold.after == 0);
+    *hold = hold.map(|hold| Hold { after: hold.after - 1, ..hold });
+    struck.map_or(0, |hold| hold.span)
+}
+
+fn enter(call: &mut Call<'_>) {
+    call.attempt.started = call.kernel.now();
+    if let Some(number) = number(call.thread()) {
+        call.number = number;
+        return serve(call);
+    }
+    let rax = &mut call.thread().registers.0[Registers::RAX];
+    let number = std::mem::replace(rax, encode(Err(Errno::ENOSYS))) as i64;
+    call.kernel.unsupported(format!("system call {number}"));
+}
+
+fn encode(result: Result<u64, Errno>) -> u64 {
+    result.unwrap_or_else(|error| -i64::from(error.into_raw()) as u64)
+}
+
+/// Makes one attempt at a call.
+fn serve(call: &mut Call<'_>) {
+    let (progress, Registers(caller)) = (call.attempt.progress, call.thread().registers);
+    call.thread().is_asleep = false;
+    let result = match table::dispatch(call) {
+        Ok(value) => Ok(value),
+        Err(Stop::Failed(error)) => Err(error),
+        Err(Stop::Blocked { until, on_signal }) => {
+            call.kernel.changes += u64::from(call.attempt.progress != progress);
+            let Some(result) = block(call, until, on_signal) else { return };
+            result
+        }
+    };
+    record(call, result, [caller[Registers::RIP], caller[Registers::RSP]]);
+    let is_in_vain = !call.attempt.is_retry && table::is_in_vain(call.number, result);
+    call.kernel.changes += u64::from(!is_in_vain && !table::is_local(call.number));
+    let now = call.kernel.now();
+    let Some(thread) = call.kernel.tasks.threads.get_mut(&call.tid) else { return };
+    thread.registers.0[Registers::RAX] = encode(result);
+    thread.waiter = None;
+    // A call that succeeds does not let a signal through that only its own mask allows.
+    if let Some(mask) = thread.saved_mask.take_if(|_| result != Err(Errno::EINTR)) {
+        thread.mask = mask;
+    }
+    if is_in_vain {
+        thread.state = State::Running { from: now + thread.poll() };
+    } else {
+        thread.polls = 0;
+    }
+    if call.number == Sysno::sched_yield {
+        call.kernel.scheduler.current = None;
+    }
+}
+
+/// Puts the thread to sleep, unless a signal ends its call with a result.
+fn block(
+    call: &mut Call<'_>,
+    until: Option<Nanos>,
+    on_signal: OnSignal,
+) -> Option<Result<u64, Errno>> {
+    let fate =
+        if on_signal == OnSignal::Wait { Fate::Undisturbed } else { call.apply_default_actions() };
+    let thread = call.kernel.tasks.threads.get_mut(&call.tid)?;
+    match (fate, on_signal) {
+        (Fate::Interrupted(_), OnSignal::Return(value)) => Some(Ok(value)),
+        (Fate::Interrupted(action), OnSignal::Restart) if action.flags & SA_RESTART != 0 => {
+            // The program makes the call again when the handler has returned.
+            thread.registers.0[Registers::RIP] -= 2;
+            thread.waiter = None;
+            None
+        }
+        (Fate::Interrupted(_), _) => Some(Err(Errno::EINTR)),
+        (Fate::Undisturbed | Fate::Halted, _) => {
+            let attempt = Attempt { is_retry: true, ..std::mem::take(&mut call.attempt) };
+            let until = until.map(|until| until.max(call.kernel.clocks.monotonic + 1));
+            let blocked = Blocked {
+                number: call.number,
+                attempt,
+                until,
+                on_signal,
+                changes: call.kernel.changes,
+            };
+            thread.state = State::Blocked(Box::new(blocked));
+            None
+        }
+    }
+}
+
+/// Adds a finished call to the hash and to the trace.
+fn record(call: &mut Call<'_>, result: Result<u64, Errno>, [rip, rsp]: [u64; 2]) {
+    let [a, b, c, ..] = call.args;
+    let words =
+        [call.tid.into(), call.kernel.now(), call.number as u64, a, b, c, encode(result), rip, rsp];
+    let scheduler = &mut call.kernel.scheduler;
+    scheduler.hash = xxh3_64_with_seed(words.map(u64::to_le_bytes).as_flattened(), scheduler.hash);
+    if matches!(call.number, Sysno::write | Sysno::pwrite64 | Sysno::sendto) {
+        let data =
+            call.attempt.reads.iter().find(|read| read.0 == b).map_or(&[][..], |read| &read.1);
+        scheduler.hash = xxh3_64_with_seed(data, scheduler.hash);
+    }
+    if scheduler.is_tracing {
+        let line = trace::describe(call, result);
+        call.kernel.events.push(Event::Call(line));
+    }
+}

@@ -1,0 +1,109 @@
+//! Shared memory of System V. PostgreSQL uses it to notice the processes of an earlier start.
+
+use std::collections::BTreeMap;
+
+use syscalls::Errno;
+
+use super::Pid;
+use super::address_space::{Area, PROT_READ, PROT_WRITE};
+use super::memory;
+use crate::abi::{PAGE, Record, USER};
+use crate::call::{Call, Outcome};
+use crate::kernel::REGION_SIZE;
+use crate::platform::Backing;
+
+const IPC_PRIVATE: u32 = 0;
+const IPC_CREAT: u64 = 0o1000;
+const IPC_EXCL: u64 = 0o2000;
+const SHM_HUGETLB: u64 = 0o4000;
+const SHM_RDONLY: u64 = 0o10_000;
+
+#[derive(Clone, Copy, Debug)]
+struct Segment {
+    key: u32,
+    size: u64,
+    mode: u32,
+    region: u64,
+    creator: Pid,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Segments {
+    by_id: BTreeMap<u32, Segment>,
+    created: u32,
+}
+
+impl Segments {
+    pub(super) fn has_region(&self, region: u64) -> bool {
+        self.by_id.values().any(|segment| segment.region == region)
+    }
+}
+
+fn find(call: &Call<'_>, id: u64) -> Result<Segment, Errno> {
+    call.kernel.tasks.segments.by_id.get(&(id as u32)).copied().ok_or(Errno::EINVAL)
+}
+
+pub(crate) fn shmget(call: &mut Call<'_>, key: u32, size: u64, flags: u64) -> Outcome {
+    let mut segments = call.kernel.tasks.segments.by_id.iter();
+    let error = match segments.find(|(_, segment)| key != IPC_PRIVATE && segment.key == key) {
+        Some(_) if flags & IPC_CREAT != 0 && flags & IPC_EXCL != 0 => Errno::EEXIST,
+        Some((id, segment)) if size <= segment.size => return Ok((*id).into()),
+        Some(_) => Errno::EINVAL,
+        None if key != IPC_PRIVATE && flags & IPC_CREAT == 0 => Errno::ENOENT,
+        None if size == 0 || size > REGION_SIZE => Errno::EINVAL,
+        None if flags & SHM_HUGETLB != 0 => Errno::ENOMEM,
+        None => {
+            let (mode, region) = (flags as u32 & 0o777, call.kernel.new_region());
+            let Segments { by_id, created } = &mut call.kernel.tasks.segments;
+            *created += 1;
+            by_id.insert(*created, Segment { key, size, mode, region, creator: call.pid });
+            return Ok((*created).into());
+        }
+    };
+    Err(error.into())
+}
+
+pub(crate) fn shmat(call: &mut Call<'_>, id: u64, address: u64, flags: u64) -> Outcome {
+    let segment = find(call, id)?;
+    let (space, length) =
+        (call.kernel.tasks.memory(call.space), segment.size.next_multiple_of(PAGE));
+    let range = if address == 0 {
+        space.find_free(length)?
+    } else {
+        address..address.saturating_add(length)
+    };
+    if !address.is_multiple_of(PAGE) || !space.is_free(&range) {
+        return Err(Errno::EINVAL.into());
+    }
+    let protection = if flags & SHM_RDONLY == 0 { PROT_READ | PROT_WRITE } else { PROT_READ };
+    let (start, backing) = (range.start, Backing::Shared(segment.region));
+    memory::map(call, Area { range, protection, is_shared: true, backing, file: None });
+    Ok(start)
+}
+
+pub(crate) fn shmdt(call: &mut Call<'_>, address: u64) -> Outcome {
+    let area = call.kernel.tasks.memory(call.space).area_at(address);
+    let area =
+        area.filter(|area| area.range.start == address && area.is_shared && area.file.is_none());
+    let range = area.ok_or(Errno::EINVAL)?.range.clone();
+    memory::unmap(call, range);
+    Ok(0)
+}
+
+pub(crate) fn shmctl(call: &mut Call<'_>, id: u64, command: u32, result: u64) -> Outcome {
+    let segment = find(call, id)?;
+    match command & 0xff {
+        0 /* IPC_RMID */ => {
+            call.kernel.tasks.segments.by_id.remove(&(id as u32));
+            memory::free_region(call.kernel, call.platform, segment.region);
+        }
+        2 /* IPC_STAT */ => {
+            let owners = (0..4).fold(Record::default().u32(segment.key), |record, _| record.u32(USER));
+            let sized = owners.u32(segment.mode).padded(48).u64(segment.size).padded(80);
+            let attached = memory::users_of_region(call.kernel, segment.region) as u64;
+            call.write(result, &sized.u32(segment.creator).u32(0).u64(attached).padded(112).0)?;
+        }
+        _ => return Err(call.unsupported(command, Errno::EINVAL)),
+    }
+    Ok(0)
+}

@@ -1,0 +1,229 @@
+//! Signals, and sending them.
+
+use std::fmt;
+
+use super::exit::CONTINUED;
+use super::{INIT, Pid, Process, Thread};
+use crate::abi::{Record, USER};
+use crate::call::Call;
+use crate::kernel::Kernel;
+
+/// The number of a signal, from 1 to 64. `Display` gives its name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Signal(pub u8);
+
+impl Signal {
+    /// `SIGKILL`.
+    pub const KILL: Self = Self(9);
+    /// `SIGTERM`.
+    pub const TERM: Self = Self(15);
+    /// `SIGCONT`.
+    pub const CONT: Self = Self(18);
+    /// `SIGSTOP`.
+    pub const STOP: Self = Self(19);
+    pub(crate) const SEGV: Self = Self(11);
+    pub(crate) const PIPE: Self = Self(13);
+    pub(super) const ALRM: Self = Self(14);
+    pub(super) const CHLD: Self = Self(17);
+
+    pub(super) fn new(number: u64) -> Option<Self> {
+        (1..=64).contains(&(number as u32)).then_some(Self(number as u8))
+    }
+
+    pub(super) const fn default_effect(self) -> Effect {
+        match self.0 {
+            17 | 18 | 23 | 28 => Effect::Ignore,
+            19..=22 => Effect::Stop,
+            4..=8 | 11 | 31 => Effect::Crash,
+            _ => Effect::Terminate,
+        }
+    }
+}
+
+impl fmt::Display for Signal {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        const NAMES: &str = "HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM \
+            STKFLT CHLD CONT STOP TSTP TTIN TTOU URG XCPU XFSZ VTALRM PROF WINCH IO PWR SYS";
+        match NAMES.split(' ').zip(1..).find(|(_, number)| *number == self.0) {
+            Some((name, _)) => write!(formatter, "SIG{name}"),
+            None => write!(formatter, "signal {}", self.0),
+        }
+    }
+}
+
+/// What a signal does to a process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Effect {
+    Ignore,
+    Stop,
+    Terminate,
+    /// It ends the process, and stands for a bug of the program.
+    Crash,
+    Handle,
+}
+
+/// Bit `n - 1` stands for the signal `n`.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct SignalSet(pub(crate) u64);
+
+impl SignalSet {
+    pub(super) const EMPTY: Self = Self(0);
+
+    pub(super) const fn of(signal: Signal) -> Self {
+        Self(1 << (signal.0 - 1))
+    }
+
+    /// A mask. It never has `SIGKILL` or `SIGSTOP`.
+    pub(super) const fn blocking(bits: u64) -> Self {
+        Self(bits & !Self::of(Signal::KILL).0 & !Self::of(Signal::STOP).0)
+    }
+
+    pub(super) const fn contains(self, signal: Signal) -> bool {
+        self.0 & Self::of(signal).0 != 0
+    }
+
+    pub(super) const fn complement(self) -> Self {
+        Self(!self.0)
+    }
+}
+
+pub(super) const SIG_DFL: u64 = 0;
+pub(super) const SIG_IGN: u64 = 1;
+const SA_NOCLDSTOP: u64 = 1;
+pub(super) const SA_NOCLDWAIT: u64 = 2;
+
+/// Linux's `struct sigaction`.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Action {
+    pub(super) handler: u64,
+    pub(super) flags: u64,
+    pub(super) restorer: u64,
+    pub(super) mask: SignalSet,
+}
+
+/// A signal with its `siginfo_t`.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Info {
+    pub(super) signal: Signal,
+    pub(super) code: i32,
+    /// The first two words of the union: sender and value, or the address of a fault.
+    pub(super) fields: [u64; 2],
+}
+
+impl Info {
+    pub(super) const SI_TKILL: i32 = -6;
+    pub(super) const SI_KERNEL: i32 = 0x80;
+
+    pub(super) const fn user(signal: Signal, sender: Pid) -> Self {
+        Self { signal, code: 0, fields: [sender as u64 | (USER as u64) << 32, 0] }
+    }
+
+    /// The `SIGCHLD` for a status of `wait`.
+    pub(super) const fn child(pid: Pid, status: u32) -> Self {
+        let (code, value) = match status & 0x7f {
+            _ if status == CONTINUED => (6, Signal::CONT.0 as u32),
+            0 => (1, status >> 8),
+            0x7f => (5, status >> 8),
+            signal => (2, signal),
+        };
+        let sender = Self::user(Signal::CHLD, pid).fields[0];
+        Self { signal: Signal::CHLD, code, fields: [sender, value as u64] }
+    }
+
+    pub(super) fn encode(self) -> Vec<u8> {
+        let head = Record::default().u32(self.signal.0.into()).u32(0).u64(self.code as u32 as u64);
+        head.u64(self.fields[0]).u64(self.fields[1]).padded(128).0
+    }
+}
+
+impl Process {
+    pub(super) fn action(&self, signal: Signal) -> Action {
+        self.actions.get(&signal).copied().unwrap_or_default()
+    }
+
+    pub(super) fn effect(&self, signal: Signal) -> Effect {
+        match self.action(signal).handler {
+            SIG_DFL => signal.default_effect(),
+            SIG_IGN => Effect::Ignore,
+            _ => Effect::Handle,
+        }
+    }
+}
+
+/// The first pending signal of a thread within `set`: its own come first, and then lower numbers.
+pub(super) fn first_pending(thread: &Thread, process: &Process, set: SignalSet) -> Option<Info> {
+    let first = |pending: &[Info]| {
+        pending
+            .iter()
+            .filter(|info| set.contains(info.signal))
+            .min_by_key(|info| info.signal)
+            .copied()
+    };
+    first(&thread.pending).or_else(|| first(&process.pending))
+}
+
+/// Makes a signal pending for a process, or for one of its threads. It takes effect when the scheduler
+/// next looks at a thread that does not block it.
+pub(super) fn send(kernel: &mut Kernel, pid: Pid, tid: Option<Pid>, info: Info) {
+    const QUEUE_MAX: usize = 4096;
+    let signal = info.signal;
+    kernel.changes += 1;
+    if signal == Signal::CONT {
+        let process = kernel.tasks.process(pid);
+        process.pending.retain(|info| info.signal.default_effect() != Effect::Stop);
+        if std::mem::take(&mut process.is_stopped) {
+            tell_parent(kernel, pid, CONTINUED);
+        }
+    }
+    let tasks = &mut kernel.tasks;
+    let process = tasks.processes.get_mut(&pid).expect("the process exists");
+    process.is_stopped &= signal != Signal::KILL;
+    let is_blocked =
+        tasks.threads.get(&tid.unwrap_or(pid)).is_some_and(|t| t.mask.contains(signal));
+    if process.effect(signal) == Effect::Ignore && !is_blocked {
+        return;
+    }
+    process.signals += 1;
+    let pending = match tid.and_then(|tid| tasks.threads.get_mut(&tid)) {
+        Some(thread) => &mut thread.pending,
+        None => &mut process.pending,
+    };
+    // Only real-time signals are queued.
+    let is_new = signal.0 >= 32 || pending.iter().all(|other| other.signal != signal);
+    if is_new && pending.len() < QUEUE_MAX {
+        pending.push(info);
+    }
+}
+
+pub(crate) fn send_from_outside(kernel: &mut Kernel, pid: Pid, signal: Signal) {
+    send(kernel, pid, None, Info::user(signal, INIT));
+}
+
+/// Reports that a process has stopped or continued.
+pub(super) fn tell_parent(kernel: &mut Kernel, pid: Pid, status: u32) {
+    kernel.changes += 1;
+    kernel.tasks.process(pid).news = Some(status);
+    let parent = kernel.tasks.process(pid).parent;
+    let action = kernel.tasks.processes.get(&parent).map(|parent| parent.action(Signal::CHLD));
+    if action.is_some_and(|action| action.flags & SA_NOCLDSTOP == 0) {
+        send(kernel, parent, None, Info::child(pid, status));
+    }
+}
+
+impl Call<'_> {
+    /// Sends a signal to the calling thread, such as `SIGPIPE`.
+    pub(crate) fn raise(&mut self, signal: Signal) {
+        send(self.kernel, self.pid, Some(self.tid), Info::user(signal, self.pid));
+    }
+
+    /// Removes the first pending signal of the caller within `set`.
+    pub(super) fn take_signal(&mut self, set: SignalSet) -> Option<Info> {
+        let tasks = &mut self.kernel.tasks;
+        let thread = tasks.threads.get_mut(&self.tid)?;
+        let process = tasks.processes.get_mut(&self.pid)?;
+        let signal = first_pending(thread, process, set)?.signal;
+        [&mut thread.pending, &mut process.pending].into_iter().find_map(|pending| {
+            pending.iter().position(|info| info.signal == signal).map(|index| pending.remove(index))
+        })
+    }
+}

@@ -1,0 +1,222 @@
+//! The calls that send, block, handle and wait for signals.
+
+use syscalls::Errno;
+
+use super::delivery::{self, AlternateStack};
+use super::signal::{self, Action, Effect, Info};
+use super::{INIT, Pid, Signal, SignalSet};
+use crate::abi::{Fields as _, O_CLOEXEC, O_NONBLOCK, O_RDWR, Record};
+use crate::call::{BLOCKED, Call, OnSignal, Outcome, Stop};
+use crate::descriptors::{FileId, Object};
+use crate::kernel::Kernel;
+use crate::platform::Registers;
+use crate::poll::{self, Readiness};
+
+impl Call<'_> {
+    /// Replaces the signal mask until the call returns, as `ppoll` does, unless `address` is null.
+    /// It may be called in each attempt.
+    pub(crate) fn mask_during_call(&mut self, address: u64) -> Result<(), Errno> {
+        if address != 0 && !self.attempt.is_retry {
+            let mask = SignalSet::blocking(self.read_u64(address)?);
+            let thread = self.thread();
+            thread.saved_mask = Some(std::mem::replace(&mut thread.mask, mask));
+        }
+        Ok(())
+    }
+}
+
+pub(crate) fn sigreturn(call: &mut Call<'_>) -> Outcome {
+    delivery::sigreturn(call)
+}
+
+pub(crate) fn sigaction(call: &mut Call<'_>, number: u64, new: u64, old: u64) -> Outcome {
+    let signal = Signal::new(number).ok_or(Errno::EINVAL)?;
+    let before = call.process().action(signal);
+    if new != 0 {
+        if matches!(signal, Signal::KILL | Signal::STOP) {
+            return Err(Errno::EINVAL.into());
+        }
+        let bytes = call.read(new, 32)?;
+        let [handler, flags, restorer, mask] = [0, 8, 16, 24].map(|at| bytes.u64_at(at));
+        let process = call.process();
+        process
+            .actions
+            .insert(signal, Action { handler, flags, restorer, mask: SignalSet::blocking(mask) });
+        if process.effect(signal) == Effect::Ignore {
+            process.pending.retain(|info| info.signal != signal);
+            for tid in call.kernel.tasks.tids(call.pid) {
+                call.kernel.tasks.thread(tid).pending.retain(|info| info.signal != signal);
+            }
+        }
+    }
+    let record = Record::default().u64(before.handler).u64(before.flags).u64(before.restorer);
+    call.write_optional(old, &record.u64(before.mask.0).0)?;
+    Ok(0)
+}
+
+pub(crate) fn sigprocmask(call: &mut Call<'_>, how: u32, new: u64, old: u64) -> Outcome {
+    let before = call.thread().mask.0;
+    if new != 0 {
+        let set = call.read_u64(new)?;
+        let mask = [before | set, before & !set, set].get(how as usize).copied();
+        call.thread().mask = SignalSet::blocking(mask.ok_or(Errno::EINVAL)?);
+    }
+    call.write_optional(old, &before.to_le_bytes())?;
+    Ok(0)
+}
+
+pub(crate) fn sigaltstack(call: &mut Call<'_>, new: u64, old: u64) -> Outcome {
+    const MINSIGSTKSZ: u64 = 2048;
+    let (before, pointer) =
+        (call.thread().alternate_stack, call.thread().registers.0[Registers::RSP]);
+    if new != 0 {
+        let bytes = call.read(new, 24)?;
+        let stack = AlternateStack { start: bytes.u64_at(0), size: bytes.u64_at(16) };
+        call.thread().alternate_stack = match bytes.u32_at(8) {
+            _ if before.contains(pointer) => return Err(Errno::EPERM.into()),
+            AlternateStack::DISABLE => AlternateStack::default(),
+            0 | 1 if stack.size < MINSIGSTKSZ => return Err(Errno::ENOMEM.into()),
+            0 | 1 => stack,
+            flags => return Err(call.unsupported(format_args!("{flags:#x}"), Errno::EINVAL)),
+        };
+    }
+    call.write_optional(old, &before.encode(Record::default(), pointer).0)?;
+    Ok(0)
+}
+
+pub(crate) fn sigpending(call: &mut Call<'_>, result: u64) -> Outcome {
+    let tasks = &call.kernel.tasks;
+    let pending =
+        tasks.threads[&call.tid].pending.iter().chain(&tasks.processes[&call.pid].pending);
+    let set =
+        pending.fold(0, |set, info| set | SignalSet::of(info.signal).0) & call.thread().mask.0;
+    call.write(result, &set.to_le_bytes())?;
+    Ok(0)
+}
+
+/// `rt_sigsuspend`, and `pause` with a null mask.
+pub(crate) fn suspend(call: &mut Call<'_>, mask: u64) -> Outcome {
+    call.mask_during_call(mask)?;
+    Err(call.sleep(None, OnSignal::Fail))
+}
+
+pub(crate) fn sigtimedwait(call: &mut Call<'_>, set: u64, info: u64, timeout: u64) -> Outcome {
+    let set = SignalSet::blocking(call.read_u64(set)?);
+    let until = call.read_timespec(timeout)?.map(|span| call.attempt.started + span);
+    if let Some(taken) = call.take_signal(set) {
+        call.write_optional(info, &taken.encode())?;
+        return Ok(taken.signal.0.into());
+    }
+    if until.is_some_and(|until| until <= call.kernel.now()) {
+        return Err(Errno::EAGAIN.into());
+    }
+    Err(Stop::Blocked { until, on_signal: OnSignal::Fail })
+}
+
+/// The signal 0 only tests whether its target exists.
+fn optional_signal(number: u64) -> Result<Option<Signal>, Errno> {
+    if number as u32 == 0 { Ok(None) } else { Signal::new(number).map(Some).ok_or(Errno::EINVAL) }
+}
+
+pub(crate) fn kill(call: &mut Call<'_>, target: i32, number: u64) -> Outcome {
+    let signal = optional_signal(number)?;
+    let own_group = call.process().group;
+    let tasks = &call.kernel.tasks;
+    let process = tasks.threads.get(&(target as Pid)).map_or(target as Pid, |thread| thread.pid);
+    let is_meant = |pid: Pid, group: Pid| match target {
+        -1 => pid != call.pid,
+        0 => group == own_group,
+        ..-1 => group == target.unsigned_abs(),
+        1.. => pid == process,
+    };
+    let meant = tasks.processes.iter().filter(|(pid, process)| is_meant(**pid, process.group));
+    let pids: Vec<Pid> = meant.map(|(pid, _)| *pid).collect();
+    if pids.is_empty() && !tasks.zombies.iter().any(|(pid, zombie)| is_meant(*pid, zombie.group)) {
+        return Err(if target == INIT as i32 { Errno::EPERM } else { Errno::ESRCH }.into());
+    }
+    for (pid, signal) in pids.into_iter().filter_map(|pid| Some((pid, signal?))) {
+        signal::send(call.kernel, pid, None, Info::user(signal, call.pid));
+    }
+    Ok(0)
+}
+
+/// `tgkill`, and `tkill` without a process.
+pub(crate) fn kill_thread(call: &mut Call<'_>, pid: Option<Pid>, tid: Pid, number: u64) -> Outcome {
+    let signal = optional_signal(number)?;
+    let owner = call.kernel.tasks.threads.get(&tid).map(|thread| thread.pid);
+    let pid = owner.filter(|owner| pid.is_none_or(|pid| pid == *owner)).ok_or(Errno::ESRCH)?;
+    if let Some(signal) = signal {
+        let info = Info { code: Info::SI_TKILL, ..Info::user(signal, call.pid) };
+        signal::send(call.kernel, pid, Some(tid), info);
+    }
+    Ok(0)
+}
+
+/// `rt_sigqueueinfo`, and `rt_tgsigqueueinfo` with a thread.
+pub(crate) fn queue(
+    call: &mut Call<'_>,
+    pid: Pid,
+    tid: Option<Pid>,
+    number: u64,
+    info: u64,
+) -> Outcome {
+    let (signal, bytes) = (optional_signal(number)?, call.read(info, 32)?);
+    let threads = call.kernel.tasks.tids(pid);
+    if threads.is_empty() || tid.is_some_and(|tid| !threads.contains(&tid)) {
+        return Err(Errno::ESRCH.into());
+    }
+    if let Some(signal) = signal {
+        let (code, fields) = (bytes.u32_at(8) as i32, [bytes.u64_at(16), bytes.u64_at(24)]);
+        signal::send(call.kernel, pid, tid, Info { signal, code, fields });
+    }
+    Ok(0)
+}
+
+pub(crate) fn signalfd(call: &mut Call<'_>, descriptor: u64, set: u64, flags: u32) -> Outcome {
+    let object = Object::Signals(SignalSet::blocking(call.read_u64(set)?));
+    if flags & !(O_CLOEXEC | O_NONBLOCK) != 0 {
+        return Err(Errno::EINVAL.into());
+    }
+    if descriptor as i32 == -1 {
+        return call.open(object, flags | O_RDWR);
+    }
+    let file = call.file(descriptor)?;
+    if !matches!(file.object, Object::Signals(_)) {
+        return Err(Errno::EINVAL.into());
+    }
+    file.object = object;
+    Ok(descriptor)
+}
+
+pub(crate) fn read_signals(
+    call: &mut Call<'_>,
+    id: FileId,
+    set: SignalSet,
+    size: usize,
+) -> Outcome<Vec<u8>> {
+    const RECORD_SIZE: usize = 128;
+    let encode = |Info { signal, code, fields: [sender, value] }| {
+        let head = Record::default().u32(signal.0.into()).u32(0).u32(code as u32).u64(sender);
+        let (status, value) = if signal == Signal::CHLD { (value, 0) } else { (0, value) };
+        head.padded(40).u32(status as u32).u32(value as u32).u64(value).padded(RECORD_SIZE).0
+    };
+    let taken = std::iter::from_fn(|| call.take_signal(set)).take(size / RECORD_SIZE);
+    let bytes: Vec<u8> = taken.flat_map(encode).collect();
+    match bytes.is_empty() {
+        false => Ok(bytes),
+        true if size < RECORD_SIZE => Err(Errno::EINVAL.into()),
+        true if call.kernel.files[id].is_nonblocking() => Err(Errno::EAGAIN.into()),
+        true => Err(BLOCKED),
+    }
+}
+
+pub(crate) fn signal_readiness(kernel: &Kernel, tid: Pid, set: SignalSet) -> Readiness {
+    let thread = &kernel.tasks.threads[&tid];
+    let process = &kernel.tasks.processes[&thread.pid];
+    let is_readable = signal::first_pending(thread, process, set).is_some();
+    Readiness {
+        events: poll::IN * u32::from(is_readable),
+        read_edges: process.signals,
+        write_edges: 0,
+    }
+}

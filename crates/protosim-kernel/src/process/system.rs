@@ -1,0 +1,53 @@
+//! What a program can learn about its machine.
+
+use syscalls::Errno;
+
+use crate::abi::Record;
+use crate::call::{Call, Outcome};
+use crate::clock::SECOND;
+
+impl Call<'_> {
+    /// Bytes as `getrandom` gives them. They don't depend on what other processes have drawn.
+    pub(crate) fn entropy(&mut self, count: usize) -> Vec<u8> {
+        let process = self.process();
+        process.draws += 1;
+        let (job, draws) = (process.job.0.into(), process.draws);
+        self.kernel.seed.bytes(count, "entropy", &[job, self.pid.into(), draws])
+    }
+}
+
+pub(crate) fn getrandom(call: &mut Call<'_>, result: u64, count: u64) -> Outcome {
+    let bytes = call.entropy(count.min(1 << 25) as usize);
+    call.write(result, &bytes)?;
+    Ok(bytes.len() as u64)
+}
+
+pub(crate) fn uname(call: &mut Call<'_>, result: u64) -> Outcome {
+    let name = call.kernel.config.name.clone();
+    let fields = ["Linux", &name, "6.1.0-protosim", "#1 SMP", "x86_64", "(none)"];
+    let pad = |field: &str| Record::default().bytes(field.as_bytes()).padded(64).padded(65).0;
+    call.write(result, &fields.map(pad).concat())?;
+    Ok(0)
+}
+
+pub(crate) fn sysinfo(call: &mut Call<'_>, result: u64) -> Outcome {
+    let (memory, threads) = (call.kernel.config.memory, call.kernel.tasks.threads.len());
+    let record = Record::default().u64(call.kernel.now() / SECOND).padded(32).u64(memory);
+    let record = record.u64(memory / 4 * 3).padded(80).u16(threads as u16).padded(104).u32(1);
+    call.write(result, &record.padded(112).0)?;
+    Ok(0)
+}
+
+pub(crate) fn sched_getaffinity(call: &mut Call<'_>, size: u32, result: u64) -> Outcome {
+    if size == 0 || !size.is_multiple_of(8) {
+        return Err(Errno::EINVAL.into());
+    }
+    call.write(result, &(u64::MAX >> (64 - call.kernel.config.processors)).to_le_bytes())?;
+    Ok(8)
+}
+
+/// Writes a zero to each address that is not null: the processor and its node, or a priority.
+pub(crate) fn write_zeros(call: &mut Call<'_>, results: &[u64]) -> Outcome {
+    results.iter().try_for_each(|result| call.write_optional(*result, &[0; 4]))?;
+    Ok(0)
+}

@@ -1,0 +1,225 @@
+//! Reading clocks, sleeping, and timers that send signals.
+
+use syscalls::Errno;
+
+use super::signal::{self, Info};
+use super::{Pid, Signal};
+use crate::abi::{Fields as _, Record};
+use crate::call::{Call, OnSignal, Outcome, Stop};
+use crate::clock::{ClockId, MICROSECOND, MILLISECOND, Nanos, SECOND};
+use crate::kernel::Kernel;
+
+/// Linux wakes a sleeping thread up to this much later, so that it can serve several timers at once.
+const TIMER_SLACK: Nanos = 50 * MICROSECOND;
+const TIMER_ABSTIME: u64 = 1;
+
+/// The key of the timer of `alarm` and `setitimer`. POSIX timers count from zero.
+pub(super) const ALARM: i32 = -1;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Timer {
+    clock: ClockId,
+    due: Option<Nanos>,
+    interval: Nanos,
+    info: Option<Info>,
+    thread: Option<Pid>,
+}
+
+impl Timer {
+    /// The interval and the time that is left.
+    fn setting(&self, now: Nanos) -> [Nanos; 2] {
+        [self.interval, self.due.map_or(0, |due| due.saturating_sub(now).max(MICROSECOND))]
+    }
+}
+
+pub(super) fn deadline(kernel: &Kernel) -> Option<Nanos> {
+    kernel
+        .tasks
+        .processes
+        .values()
+        .flat_map(|process| process.timers.values())
+        .filter_map(|t| t.due)
+        .min()
+}
+
+pub(super) fn expire(kernel: &mut Kernel) {
+    let now = kernel.now();
+    let mut fired = Vec::new();
+    for (pid, process) in &mut kernel.tasks.processes {
+        for timer in process.timers.values_mut() {
+            if let Some(due) = timer.due.filter(|due| *due <= now) {
+                timer.due =
+                    (now - due).checked_rem(timer.interval).map(|late| now - late + timer.interval);
+                fired.extend(timer.info.map(|info| (*pid, timer.thread, info)));
+            }
+        }
+    }
+    fired.into_iter().for_each(|(pid, tid, info)| signal::send(kernel, pid, tid, info));
+}
+
+impl Call<'_> {
+    /// Blocks until a time, a signal, or [`Thread::wake`](super::Thread::wake).
+    pub(super) fn sleep(&mut self, until: Option<Nanos>, on_signal: OnSignal) -> Stop {
+        self.thread().is_asleep = true;
+        Stop::Blocked { until: until.map(|until| until.saturating_add(TIMER_SLACK)), on_signal }
+    }
+}
+
+pub(crate) fn clock_gettime(call: &mut Call<'_>, clock: u64, result: u64) -> Outcome {
+    let is_thread = clock as i32 == 3 || (clock as i32) < 0 && clock & 4 != 0;
+    let reading = match ClockId::new(clock)? {
+        ClockId::Realtime => call.kernel.clocks.realtime,
+        ClockId::Monotonic => call.kernel.now(),
+        ClockId::Processor if is_thread => call.thread().cpu_time,
+        ClockId::Processor => call.process().cpu_time,
+    };
+    call.write(result, &Record::default().timespec(reading).0)?;
+    Ok(0)
+}
+
+pub(crate) fn clock_getres(call: &mut Call<'_>, clock: u64, result: u64) -> Outcome {
+    ClockId::new(clock)?;
+    call.write_optional(result, &Record::default().timespec(1).0)?;
+    Ok(0)
+}
+
+pub(crate) fn gettimeofday(call: &mut Call<'_>, result: u64, zone: u64) -> Outcome {
+    call.write_optional(result, &Record::default().timeval(call.kernel.clocks.realtime).0)?;
+    call.write_optional(zone, &[0; 8])?;
+    Ok(0)
+}
+
+pub(crate) fn time(call: &mut Call<'_>, result: u64) -> Outcome {
+    let seconds = call.kernel.clocks.realtime / SECOND;
+    call.write_optional(result, &seconds.to_le_bytes())?;
+    Ok(seconds)
+}
+
+/// The unit of `times` and of `/proc`.
+pub(super) const CLOCK_TICK: Nanos = 10 * MILLISECOND;
+
+pub(crate) fn times(call: &mut Call<'_>, result: u64) -> Outcome {
+    let used = call.process().cpu_time / CLOCK_TICK;
+    call.write_optional(result, &Record::default().u64(used).padded(32).0)?;
+    Ok(call.kernel.now() / CLOCK_TICK)
+}
+
+pub(crate) fn getrusage(call: &mut Call<'_>, who: i32, result: u64) -> Outcome {
+    let used = match who {
+        -1 /* children */ => 0,
+        0 => call.process().cpu_time,
+        1 => call.thread().cpu_time,
+        _ => return Err(Errno::EINVAL.into()),
+    };
+    call.write(result, &Record::default().timeval(used).padded(144).0)?;
+    Ok(0)
+}
+
+pub(crate) fn nanosleep(
+    call: &mut Call<'_>,
+    clock: u64,
+    flags: u64,
+    time: u64,
+    left: u64,
+) -> Outcome {
+    let (clock, time) = (ClockId::new(clock)?, call.read_timespec(time)?.ok_or(Errno::EFAULT)?);
+    let is_absolute = flags & TIMER_ABSTIME != 0;
+    let until = if is_absolute {
+        call.kernel.clocks.deadline(clock, time)
+    } else {
+        call.attempt.started + time
+    };
+    let Some(remaining) = until.checked_sub(call.kernel.now()).filter(|remaining| *remaining > 0)
+    else {
+        return Ok(0);
+    };
+    let tasks = &call.kernel.tasks;
+    let (thread, process) = (&tasks.threads[&call.tid], &tasks.processes[&call.pid]);
+    if !is_absolute && signal::first_pending(thread, process, thread.mask.complement()).is_some() {
+        call.write_optional(left, &Record::default().timespec(remaining).0)?;
+    }
+    Err(call.sleep(Some(until), OnSignal::Fail))
+}
+
+/// Sets the timer of `alarm`, and returns its last setting.
+fn swap_alarm(call: &mut Call<'_>, setting: Option<[Nanos; 2]>) -> [Nanos; 2] {
+    let now = call.kernel.now();
+    let timers = &mut call.process().timers;
+    let before = timers.get(&ALARM).map_or([0; 2], |timer| timer.setting(now));
+    if let Some([interval, span]) = setting {
+        let info = Some(Info { signal: Signal::ALRM, code: Info::SI_KERNEL, fields: [0; 2] });
+        let due = (span > 0).then_some(now + span);
+        timers
+            .insert(ALARM, Timer { clock: ClockId::Monotonic, due, interval, info, thread: None });
+    }
+    before
+}
+
+pub(crate) fn alarm(call: &mut Call<'_>, seconds: u32) -> Outcome {
+    let [_, left] = swap_alarm(call, Some([0, u64::from(seconds) * SECOND]));
+    Ok(((left + SECOND / 2) / SECOND).max((left > 0).into()))
+}
+
+/// `setitimer`, and `getitimer` with a null setting.
+pub(crate) fn setitimer(call: &mut Call<'_>, which: u32, new: u64, old: u64) -> Outcome {
+    let bytes = (new != 0).then(|| call.read(new, 32)).transpose()?;
+    let setting = bytes.map(|bytes| Ok::<_, Errno>([bytes.timeval_at(0)?, bytes.timeval_at(16)?]));
+    let [interval, left] = match (which, setting.transpose()?) {
+        (0, setting) => swap_alarm(call, setting),
+        (1 | 2, None | Some([_, 0])) => [0; 2],
+        _ => return Err(call.unsupported("on CPU time", Errno::EINVAL)),
+    };
+    call.write_optional(old, &Record::default().timeval(interval).timeval(left).0)?;
+    Ok(0)
+}
+
+pub(crate) fn timer_create(call: &mut Call<'_>, clock: u64, event: u64, result: u64) -> Outcome {
+    const SI_TIMER: i32 = -2;
+    let clock = ClockId::new(clock)?;
+    if clock == ClockId::Processor {
+        return Err(call.unsupported("on CPU time", Errno::EINVAL));
+    }
+    let id = call.process().timers.last_key_value().map_or(0, |(last, _)| last + 1);
+    let default = Record::default().u64(id as u64).u32(Signal::ALRM.0.into()).padded(20).0;
+    let event = if event == 0 { default } else { call.read(event, 20)? };
+    let (signal, thread) = match (event.u32_at(12), Signal::new(event.u32_at(8).into())) {
+        (1 /* SIGEV_NONE */, _) => (None, None),
+        (0 /* SIGEV_SIGNAL */, signal @ Some(_)) => (signal, None),
+        (4 /* SIGEV_THREAD_ID */, signal @ Some(_)) => (signal, Some(event.u32_at(16))),
+        _ => return Err(Errno::EINVAL.into()),
+    };
+    let info =
+        signal.map(|signal| Info { signal, code: SI_TIMER, fields: [id as u64, event.u64_at(0)] });
+    call.write(result, &id.to_le_bytes())?;
+    call.process().timers.insert(id, Timer { clock, due: None, interval: 0, info, thread });
+    Ok(0)
+}
+
+/// `timer_settime`, and `timer_gettime` with a null setting.
+pub(crate) fn timer_settime(
+    call: &mut Call<'_>,
+    id: i32,
+    flags: u64,
+    new: u64,
+    old: u64,
+) -> Outcome {
+    let (bytes, clocks) = ((new != 0).then(|| call.read(new, 32)).transpose()?, call.kernel.clocks);
+    let timer = call.process().timers.get_mut(&id).filter(|_| id != ALARM).ok_or(Errno::EINVAL)?;
+    let [interval, left] = timer.setting(clocks.monotonic);
+    if let Some(bytes) = bytes {
+        let time = bytes.timespec_at(16)?;
+        let due = if flags & TIMER_ABSTIME == 0 {
+            clocks.monotonic + time
+        } else {
+            clocks.deadline(timer.clock, time)
+        };
+        (timer.interval, timer.due) = (bytes.timespec_at(0)?, (time > 0).then_some(due));
+    }
+    call.write_optional(old, &Record::default().timespec(interval).timespec(left).0)?;
+    Ok(0)
+}
+
+pub(crate) fn timer_delete(call: &mut Call<'_>, id: i32) -> Outcome {
+    let timer = (id != ALARM).then(|| call.process().timers.remove(&id));
+    timer.flatten().map(|_| 0).ok_or_else(|| Errno::EINVAL.into())
+}
