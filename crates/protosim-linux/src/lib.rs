@@ -1,6 +1,32 @@
-//! CONTRACT, to be replaced.
+//! Runs unmodified Linux programs on the simulated kernel of `protosim-kernel`.
+//!
+//! Each simulated process is one real process with one real thread. A seccomp filter turns all its
+//! system calls into signals, and a small stub passes them on to the simulator. This needs Linux 5.9
+//! or later on x86-64, and no privileges.
+//!
+//! A program cannot change the host's files or use its network by accident. This is no sandbox for
+//! hostile code, though. This crate makes no promise of stability.
+//!
+//! ```no_run
+//! use protosim_kernel::{Command, Config};
+//! use protosim_linux::{Host, Options};
+//!
+//! let host = Host::new(Options::default())?;
+//! let mut machine = host.machine(Config::new("one", [10, 0, 0, 1].into()), 42)?;
+//! let arguments = vec!["/bin/date".to_owned()];
+//! machine.start(&Command { arguments, directory: "/data".to_owned(), ..Command::default() })?;
+//! println!("{:?}", machine.run());
+//! # Ok::<(), String>(())
+//! ```
+
+#[cfg(native)]
+mod native;
+#[cfg(not(native))]
+#[path = "elsewhere.rs"]
+mod native;
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use protosim_kernel::{Config, Machine};
 
@@ -11,41 +37,54 @@ pub struct Options {
     pub root: PathBuf,
     /// Absolute paths that name the real host's directories even if `root` is another one.
     pub shared: Vec<String>,
-    /// The most private memory of one process, in bytes.
+    /// The most resident memory of one process, in bytes.
     pub memory_limit: u64,
     /// The most CPU time that a thread may use between two calls.
-    pub compute_limit: std::time::Duration,
+    pub compute_limit: Duration,
 }
 
 impl Default for Options {
     fn default() -> Self {
-        let compute_limit = std::time::Duration::from_secs(20);
+        let compute_limit = Duration::from_secs(20);
         Self { root: "/".into(), shared: Vec::new(), memory_limit: 4 << 30, compute_limit }
     }
 }
 
-/// The real computer. It and its machines belong to the thread that made it (they are not `Send`).
+/// The real computer. It and its machines belong to the thread that made it.
+///
+/// While a machine exists, that thread stays on one processor together with the machine's processes.
+/// Threads and processes that it starts meanwhile inherit this restriction.
 #[derive(Debug)]
-pub struct Host(std::rc::Rc<()>);
+pub struct Host(native::Host);
 
 impl Host {
-    /// Fails with reason and remedy if this computer cannot run programs: not Linux on x86-64, no seccomp.
-    pub fn new(_options: Options) -> Result<Self, String> {
-        Err(String::new())
+    /// Checks that this computer can run programs.
+    ///
+    /// # Errors
+    ///
+    /// If it is not Linux on x86-64, or refuses seccomp. The string gives the reason and a remedy.
+    pub fn new(options: Options) -> Result<Self, String> {
+        native::Host::new(options).map(Self)
     }
 
-    /// A new machine. It takes about a millisecond.
-    pub fn machine(&self, _config: Config, _seed: u64) -> Result<Machine, String> {
-        Err(String::new())
+    /// A machine without programs. This takes about a millisecond.
+    ///
+    /// # Errors
+    ///
+    /// If the host has no room for another process.
+    pub fn machine(&self, config: Config, seed: u64) -> Result<Machine, String> {
+        Ok(Machine::new(config, seed, self.0.platform()?))
     }
 
-    /// The processor's model and the features that programs see, for the record of a failure.
+    /// The features of the processor that programs see. A run repeats where they are equal.
+    #[must_use]
     pub fn processor(&self) -> Vec<String> {
-        Vec::new()
+        self.0.processor()
     }
 
     /// The paths and hashes of all executables and libraries that machines have mapped so far.
+    #[must_use]
     pub fn programs(&self) -> Vec<(String, u64)> {
-        Vec::new()
+        self.0.programs()
     }
 }

@@ -1,0 +1,38 @@
+//! Compiles the stub: a static executable without libc, which the library embeds.
+
+#![expect(clippy::disallowed_methods, reason = "Cargo passes its settings in the environment")]
+
+use std::env::var;
+use std::process::Command;
+
+#[expect(dead_code, reason = "only the address of the stub matters here")]
+#[path = "stub/mailbox.rs"]
+mod mailbox;
+
+fn main() {
+    println!("cargo::rerun-if-changed=stub");
+    println!("cargo::rustc-check-cfg=cfg(native)");
+    let setting = |name| var(name).expect("Cargo sets this variable");
+    if setting("CARGO_CFG_TARGET_OS") != "linux" || setting("CARGO_CFG_TARGET_ARCH") != "x86_64" {
+        return;
+    }
+    println!("cargo::rustc-cfg=native");
+    let mut errors = String::new();
+    // lld takes only the first option, and GNU ld only the second.
+    for option in ["--image-base", "-Ttext-segment"] {
+        let base = mailbox::STUB;
+        let output = Command::new(setting("RUSTC"))
+            .args(["stub/main.rs", "--crate-name=stub", "--edition=2024", "-Copt-level=2", "-Clto"])
+            .args(["-Cpanic=abort", "-Cstrip=symbols", "-Crelocation-model=pie"])
+            .args(["--target", &setting("TARGET"), "--out-dir", &setting("OUT_DIR")])
+            .args(var("RUSTC_LINKER").map(|linker| format!("-Clinker={linker}")))
+            .arg(format!("-Clink-args=-nostdlib -static -no-pie -Wl,--no-relax,{option}={base:#x}"))
+            .output()
+            .expect("the compiler that runs this script exists");
+        if output.status.success() {
+            return;
+        }
+        errors += &String::from_utf8_lossy(&output.stderr);
+    }
+    panic!("cannot compile the stub:\n{errors}");
+}

@@ -1,0 +1,120 @@
+//! The processor that programs see: a Haswell with one core, the same on all hosts.
+//!
+//! Programs choose their code by `cpuid`, so a run repeats elsewhere only if the answers are equal.
+//! The model has no `rdrand`, which cannot be intercepted, and no features that the host lacks.
+
+use std::arch::x86_64::{__cpuid_count, CpuidResult};
+use std::sync::LazyLock;
+
+use protosim_kernel::platform::Registers;
+
+/// Names and bits of features: those of x86-64-v3, and AES.
+const LEAF_1_ECX: &[(&str, u32)] = &[
+    ("sse3", 0),
+    ("pclmulqdq", 1),
+    ("ssse3", 9),
+    ("fma", 12),
+    ("cx16", 13),
+    ("sse4.1", 19),
+    ("sse4.2", 20),
+    ("movbe", 22),
+    ("popcnt", 23),
+    ("aes", 25),
+    ("xsave", 26),
+    ("osxsave", 27),
+    ("avx", 28),
+    ("f16c", 29),
+];
+const LEAF_7_EBX: &[(&str, u32)] = &[("bmi1", 3), ("avx2", 5), ("bmi2", 8)];
+const EXTENDED_ECX: &[(&str, u32)] = &[("lahf", 0), ("lzcnt", 5)];
+
+/// `rep movsb` is fast. This is only a hint, which no host needs to have.
+const ERMS: u32 = 1 << 9;
+
+/// The real answers that the model needs. In a virtual machine, each `cpuid` takes many microseconds.
+struct Real {
+    features: [(&'static [(&'static str, u32)], u32); 3],
+    /// The layout of `xsave`, which must be the real one.
+    xsave: [[u32; 4]; 32],
+}
+
+static REAL: LazyLock<Real> = LazyLock::new(|| Real {
+    features: [
+        (LEAF_1_ECX, real(1, 0)[2]),
+        (LEAF_7_EBX, real(7, 0)[1]),
+        (EXTENDED_ECX, real(0x8000_0001, 0)[2]),
+    ],
+    xsave: std::array::from_fn(|subleaf| real(0xd, subleaf as u32)),
+});
+
+fn real(leaf: u32, subleaf: u32) -> [u32; 4] {
+    let CpuidResult { eax, ebx, ecx, edx } = __cpuid_count(leaf, subleaf);
+    [eax, ebx, ecx, edx]
+}
+
+/// Four registers with the bytes of `text` from `start` on.
+fn text(text: &[u8], start: usize) -> [u32; 4] {
+    let byte = |index| text.get(start + index).copied().unwrap_or(0);
+    std::array::from_fn(|word| u32::from_le_bytes(std::array::from_fn(|n| byte(4 * word + n))))
+}
+
+/// `eax`, `ebx`, `ecx` and `edx`, as volume 2A of Intel's manual describes them.
+fn answer(leaf: u32, subleaf: u32) -> [u32; 4] {
+    let [leaf_1, leaf_7, extended] =
+        REAL.features.map(|(known, bits)| known.iter().map(|(_, bit)| bits & 1 << bit).sum());
+    let cache =
+        |kind_and_level, ways: u32, sets: u32| [kind_and_level, (ways - 1) << 22 | 63, sets - 1, 0];
+    match (leaf, subleaf) {
+        (0, _) => {
+            let [ebx, edx, ecx, _] = text(b"GenuineIntel", 0);
+            [0xd, ebx, ecx, edx]
+        }
+        (1, _) => [0x306c3, 0x0001_0800, leaf_1, 0x078b_fbff],
+        // The caches are described in leaf 4.
+        (2, _) => [0x00ff_0001, 0, 0, 0],
+        (4, 0) => cache(0x121, 8, 64),
+        (4, 1) => cache(0x122, 8, 64),
+        (4, 2) => cache(0x143, 8, 512),
+        (4, 3) => cache(0x163, 16, 8192),
+        (7, 0) => [0, leaf_7 | ERMS, 0, 0],
+        (0xb, 0 | 1) => [0, 1, (subleaf + 1) << 8 | subleaf, 0],
+        (0xb, _) => [0, 0, subleaf & 0xff, 0],
+        (0xd, ..32) => REAL.xsave[subleaf as usize],
+        (0x8000_0000, _) => [0x8000_0008, 0, 0, 0],
+        (0x8000_0001, _) => [0, 0, extended, 0x2810_0800],
+        (0x8000_0002..=0x8000_0004, _) => {
+            text(b"Simulated processor @ 2.00GHz", 16 * (leaf - 0x8000_0002) as usize)
+        }
+        (0x8000_0006, _) => [0, 0, 0x0100_6040, 0],
+        // The time stamp counter has a constant rate.
+        (0x8000_0007, _) => [0, 0, 0, 0x100],
+        (0x8000_0008, _) => [0x3027, 0, 0, 0],
+        _ => [0; 4],
+    }
+}
+
+/// Executes the instruction `cpuid`.
+pub(super) fn emulate(Registers(registers): &mut Registers) {
+    let values = answer(registers[Registers::RAX] as u32, registers[Registers::RCX] as u32);
+    let targets = [Registers::RAX, Registers::RBX, Registers::RCX, Registers::RDX];
+    for (target, value) in targets.into_iter().zip(values) {
+        registers[target] = value.into();
+    }
+    registers[Registers::RIP] += 2;
+}
+
+/// The features of the model. If the host cannot trap `cpuid`, programs see its own processor.
+pub(super) fn describe(traps_cpuid: bool) -> Vec<String> {
+    let features = REAL.features.iter().flat_map(|(known, bits)| {
+        known
+            .iter()
+            .filter(move |(_, bit)| bits & 1 << bit != 0)
+            .map(|(name, _)| (*name).to_owned())
+    });
+    let unsimulated = (!traps_cpuid).then(|| {
+        let name = [2, 3, 4].map(|leaf| real(0x8000_0000 + leaf, 0).map(u32::to_le_bytes));
+        let name = String::from_utf8_lossy(name.as_flattened().as_flattened()).into_owned();
+        format!("cpuid and rdrand of the host: {}", name.trim_matches(['\0', ' ']))
+    });
+    features.chain(unsimulated).collect()
+}

@@ -1,0 +1,295 @@
+//! The real processes of one machine.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::io;
+use std::ops::Range;
+use std::os::unix::ffi::OsStringExt as _;
+use std::os::unix::fs::FileExt as _;
+use std::rc::Rc;
+
+use nix::libc;
+use protosim_kernel::Platform;
+use protosim_kernel::platform::{
+    Backing, Change, HostFile, Registers, Space, Trap, Turn, VDSO, VECTOR_AREAS,
+};
+
+use super::family::Family;
+use super::files::HostFiles;
+use super::mailbox::{Request, SHARED_FD};
+use super::shared_memory::Image;
+use super::stub::Stub;
+use super::{backtrace, execute, vdso};
+
+const READ_WRITE: u32 = (libc::PROT_READ | libc::PROT_WRITE) as u32;
+
+/// The size of the vector registers with AVX-512, rounded up. Smaller ones are padded, so that signal
+/// frames have the same addresses on all hosts.
+const VECTOR_SIZE: u64 = 3072;
+
+#[derive(Debug)]
+pub(super) struct Processes {
+    family: Rc<Family>,
+    files: Rc<RefCell<HostFiles>>,
+    /// A process without a program.
+    empty: Rc<RefCell<Stub>>,
+    /// Equal address spaces share one process. It forks when one of them is used, so a run pays nothing
+    /// for the processes of its snapshot that never wake up.
+    spaces: BTreeMap<Space, Rc<RefCell<Stub>>>,
+    last_space: u32,
+    /// The only space that can have waiting requests. So their effects on shared memory keep their
+    /// order.
+    current: Option<Space>,
+    /// Whether the excerpts of the current space still equal its memory.
+    has_excerpts: bool,
+    vector_size: u64,
+    /// The shared memory of a snapshot.
+    image: Option<Image>,
+    failure: Option<String>,
+}
+
+impl Processes {
+    pub(super) fn new(mut empty: Stub, files: Rc<RefCell<HostFiles>>) -> Self {
+        let greeting = empty.letter().greeting;
+        let anonymous = |range| map(range, READ_WRITE, None, false);
+        let prepared = (empty.push(anonymous(VECTOR_AREAS)))
+            .and_then(|()| empty.push(anonymous(VDSO..VDSO + vdso::SIZE)))
+            .and_then(|()| empty.write(VDSO, &vdso::image(greeting.vdso)));
+        Self {
+            family: Rc::clone(&empty.family),
+            files,
+            empty: Rc::new(RefCell::new(empty)),
+            spaces: BTreeMap::new(),
+            last_space: 0,
+            current: None,
+            has_excerpts: false,
+            vector_size: greeting.vector_size.max(VECTOR_SIZE),
+            image: None,
+            failure: prepared.err(),
+        }
+    }
+
+    fn add(&mut self, stub: Rc<RefCell<Stub>>) -> Space {
+        self.last_space += 1;
+        self.spaces.insert(Space(self.last_space), stub);
+        Space(self.last_space)
+    }
+
+    /// Carries out all waiting requests.
+    fn flush(&mut self) {
+        self.has_excerpts = false;
+        if let Some(space) = self.current.take().filter(|_| self.failure.is_none()) {
+            self.failure = self.spaces[&space].borrow_mut().flush().err();
+        }
+    }
+
+    /// Works with the process of a space. After a failure, nothing happens any more.
+    fn with<T>(
+        &mut self,
+        space: Space,
+        work: impl FnOnce(&mut Stub) -> Result<T, String>,
+    ) -> Option<T> {
+        if self.current != Some(space) {
+            self.flush();
+            self.current = Some(space);
+        }
+        if self.failure.is_some() {
+            return None;
+        }
+        let stub = self.spaces.get_mut(&space).expect("the kernel uses only its own spaces");
+        let attempt = || {
+            if Rc::strong_count(stub) > 1 {
+                let copy = stub.borrow_mut().fork()?;
+                *stub = Rc::new(RefCell::new(copy));
+            }
+            work(&mut stub.borrow_mut())
+        };
+        attempt().map_err(|failure| self.failure = Some(failure)).ok()
+    }
+
+    /// Queues a request that changes the memory of a space.
+    fn modify(&mut self, space: Space, work: impl FnOnce(&mut Stub) -> Result<(), String>) {
+        self.with(space, work);
+        self.has_excerpts = false;
+    }
+
+    fn note(&mut self, result: io::Result<()>) {
+        if let Err(error) = result {
+            self.failure.get_or_insert_with(|| format!("cannot use shared memory: {error}"));
+        }
+    }
+}
+
+fn call<const N: usize>(number: i64, args: [u64; N]) -> Request {
+    let args = std::array::from_fn(|index| args.get(index).copied().unwrap_or(0));
+    Request::Call { number: number as u64, args }
+}
+
+/// Maps zeros, or the shared memory from `offset` on.
+fn map(range: Range<u64>, protection: u32, offset: Option<u64>, is_shared: bool) -> Request {
+    let sharing = if is_shared { libc::MAP_SHARED } else { libc::MAP_PRIVATE };
+    let origin = if offset.is_some() { 0 } else { libc::MAP_ANONYMOUS };
+    let flags = (libc::MAP_FIXED | libc::MAP_NORESERVE | sharing | origin) as u64;
+    let (length, offset) = (range.end - range.start, offset.unwrap_or(0));
+    call(libc::SYS_mmap, [range.start, length, protection.into(), flags, SHARED_FD, offset])
+}
+
+impl Platform for Processes {
+    fn create(&mut self) -> Space {
+        self.add(Rc::clone(&self.empty))
+    }
+
+    fn fork(&mut self, space: Space) -> Space {
+        self.flush();
+        self.add(Rc::clone(&self.spaces[&space]))
+    }
+
+    fn destroy(&mut self, space: Space) {
+        self.flush();
+        self.spaces.remove(&space);
+    }
+
+    fn change(&mut self, space: Space, range: Range<u64>, change: Change) {
+        let (address, length) = (range.start, range.end - range.start);
+        let request = match change {
+            Change::Map { protection, backing: Backing::Host(path, offset), .. } => {
+                let mut location = self.files.borrow().locate(&path).into_os_string().into_vec();
+                location.push(0);
+                if protection & libc::PROT_EXEC as u32 != 0 {
+                    self.files.borrow_mut().note_program(&path);
+                }
+                let protection = protection.into();
+                let request = |at| Request::MapFile { at, address, length, protection, offset };
+                return self.modify(space, |stub| stub.push_with(&location, request));
+            }
+            Change::Map { protection, backing: Backing::Shared(offset), is_shared } => {
+                map(range, protection, Some(offset), is_shared)
+            }
+            Change::Map { protection, backing: Backing::Anonymous, .. } => {
+                map(range, protection, None, false)
+            }
+            Change::Unmap => call(libc::SYS_munmap, [address, length]),
+            Change::Protect(bits) => call(libc::SYS_mprotect, [address, length, bits.into()]),
+            Change::Discard => {
+                call(libc::SYS_madvise, [address, length, libc::MADV_DONTNEED as u64])
+            }
+            Change::Resize(new) => {
+                let moves = libc::MREMAP_MAYMOVE | libc::MREMAP_FIXED;
+                let flags = if new.start == address { 0 } else { moves as u64 };
+                call(libc::SYS_mremap, [address, length, new.end - new.start, flags, new.start])
+            }
+        };
+        self.modify(space, |stub| stub.push(request));
+    }
+
+    fn read(&mut self, space: Space, address: u64, bytes: &mut [u8]) {
+        let has_excerpts = self.has_excerpts && self.current == Some(space);
+        self.with(space, |stub| {
+            match stub.excerpt(address, bytes.len()).filter(|_| has_excerpts) {
+                Some(excerpt) => {
+                    bytes.copy_from_slice(excerpt);
+                    Ok(())
+                }
+                None => stub.read(address, bytes),
+            }
+        });
+    }
+
+    fn write(&mut self, space: Space, address: u64, bytes: &[u8]) {
+        self.modify(space, |stub| stub.write(address, bytes));
+    }
+
+    fn vector_size(&self) -> u64 {
+        self.vector_size
+    }
+
+    fn save_vectors(&mut self, space: Space, address: u64) {
+        self.modify(space, |stub| stub.push(Request::SaveVectors { address }));
+    }
+
+    fn load_vectors(&mut self, space: Space, address: Option<u64>) {
+        self.with(space, |stub| stub.push(Request::LoadVectors { address: address.unwrap_or(0) }));
+    }
+
+    fn run(&mut self, space: Space, registers: &mut Registers, turn: &mut Turn) -> Trap {
+        let trap = self.with(space, |stub| execute::run(stub, registers, turn));
+        self.has_excerpts = true;
+        trap.unwrap_or_else(|| Trap::Failed(self.failure.clone().unwrap_or_default()))
+    }
+
+    fn backtrace(
+        &mut self,
+        space: Space,
+        registers: &Registers,
+        files: &[(Range<u64>, String, u64)],
+    ) -> Vec<String> {
+        let host = Rc::clone(&self.files);
+        let load = |path: &str| std::fs::read(host.borrow().locate(path)).ok();
+        let walk = |stub: &mut Stub| {
+            stub.flush()?;
+            let read = |address| {
+                let mut word = [0; 8];
+                stub.read(address, &mut word).ok().map(|()| u64::from_le_bytes(word))
+            };
+            Ok(backtrace::walk(registers, files, load, read))
+        };
+        self.with(space, walk).unwrap_or_default()
+    }
+
+    fn read_shared(&mut self, offset: u64, bytes: &mut [u8]) {
+        self.flush();
+        self.note(self.family.shared.0.read_exact_at(bytes, offset));
+    }
+
+    fn write_shared(&mut self, offset: u64, bytes: &[u8]) {
+        self.flush();
+        self.note(self.family.shared.0.write_all_at(bytes, offset));
+    }
+
+    fn clear_shared(&mut self, range: Range<u64>) {
+        self.flush();
+        self.note(self.family.shared.clear(range));
+    }
+
+    fn used_shared(&mut self, range: Range<u64>) -> Vec<Range<u64>> {
+        self.flush();
+        self.family.shared.used(range)
+    }
+
+    fn host_file(&mut self, path: &str) -> Option<HostFile> {
+        self.files.borrow_mut().file(path)
+    }
+
+    fn host_directory(&mut self, path: &str) -> Vec<String> {
+        self.files.borrow_mut().directory(path)
+    }
+
+    fn read_host(&mut self, path: &str, offset: u64, bytes: &mut [u8]) -> Option<usize> {
+        self.files.borrow_mut().read(path, offset, bytes)
+    }
+
+    fn duplicate(&mut self) -> Box<dyn Platform> {
+        assert_eq!(
+            Rc::strong_count(&self.empty),
+            1 + self.spaces.values().filter(|stub| Rc::ptr_eq(stub, &self.empty)).count(),
+            "the previous copy of a snapshot must be dropped first"
+        );
+        self.flush();
+        // The processes of the previous copy sleep, but their memory should be free before the next.
+        self.family.reap(None);
+        let result = match &self.image {
+            Some(image) => self.family.shared.restore(image),
+            None => self.family.shared.save().map(|image| self.image = Some(image)),
+        };
+        self.note(result);
+        Box::new(Self {
+            family: Rc::clone(&self.family),
+            files: Rc::clone(&self.files),
+            empty: Rc::clone(&self.empty),
+            spaces: self.spaces.clone(),
+            image: None,
+            failure: self.failure.clone(),
+            ..*self
+        })
+    }
+}
