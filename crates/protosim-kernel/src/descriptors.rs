@@ -223,6 +223,7 @@ pub(crate) fn fcntl(call: &mut Call<'_>, number: u64, command: u32, argument: u6
             Ok(0)
         }
         5..=7 | 36..=38 => fs::lock_range(call, id, command, argument),
+        8 /* F_SETOWN, which only matters for SIGIO */ => Ok(0),
         1031 | 1032 => net::pipe_size(call, id, command, argument),
         _ => Err(call.unsupported(command, Errno::EINVAL)),
     }

@@ -125,7 +125,11 @@ pub(crate) fn ioctl(call: &mut Call<'_>, file: FileId, request: u32, argument: u
         (Object::Socket(SocketId::Unix(key)), TIOCOUTQ) => net.unix.in_flight(*key),
         (Object::Socket(_), TIOCOUTQ | SIOCATMARK) => 0,
         (Object::Socket(_), 0x8910..=0x89ff) => return interfaces::ioctl(call, request, argument),
-        (_, 0x5452 /* FIOASYNC */) => return Err(call.unsupported("FIOASYNC", Errno::ENOTTY)),
+        (_, 0x5452 /* FIOASYNC */) => {
+            // nginx needs the request to succeed, and does without the signal.
+            call.kernel.unsupported("SIGIO".to_owned());
+            return Ok(0);
+        }
         _ => return Err(Errno::ENOTTY.into()),
     };
     call.write(argument, &(count as u32).to_le_bytes())?;

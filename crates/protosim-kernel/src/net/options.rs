@@ -114,6 +114,7 @@ const SETTINGS: &[Setting] = &[
     number(SOL_IP, 1, 0, i32::MIN, i32::MAX),   // IP_TOS
     number(SOL_IP, 2, 64, -1, 255),             // IP_TTL
     number(SOL_IP, 10, 1, 0, 5),                // IP_MTU_DISCOVER
+    flag(SOL_IP, 13, 0),                        // IP_RECVTOS
     flag(SOL_IP, 24, 0),                        // IP_BIND_ADDRESS_NO_PORT
     number(SOL_IP, 32, 0, i32::MIN, i32::MAX),  // IP_MULTICAST_IF
     number(SOL_IP, 33, 1, -1, 255),             // IP_MULTICAST_TTL
@@ -124,6 +125,8 @@ const SETTINGS: &[Setting] = &[
     number(SOL_IPV6, 23, 1, 0, 5),              // IPV6_MTU_DISCOVER
     flag(SOL_IPV6, 25, 0),                      // IPV6_RECVERR
     flag(SOL_IPV6, 29, 1),                      // IPV6_MULTICAST_ALL
+    flag(SOL_IPV6, 62, 0),                      // IPV6_DONTFRAG
+    flag(SOL_IPV6, 66, 0),                      // IPV6_RECVTCLASS
     number(SOL_IPV6, 67, 0, -1, 255),           // IPV6_TCLASS
     flag(SOL_NETLINK, 11, 0),                   // NETLINK_EXT_ACK
     flag(SOL_NETLINK, 12, 0),                   // NETLINK_GET_STRICT_CHK
@@ -219,7 +222,7 @@ pub(crate) fn set(call: &mut Call<'_>) -> Outcome {
         (SOL_SOCKET, SO_LINGER, _) => {
             options.linger = (value.u32_at(0) != 0).then(|| u64::from(value.u32_at(4)) * SECOND);
         }
-        (SOL_SOCKET, 32 | 33 /* SO_SNDBUFFORCE, SO_RCVBUFFORCE */, _) => {
+        (SOL_SOCKET, 32 | 33 | 36 /* SO_SNDBUFFORCE, SO_RCVBUFFORCE, SO_MARK */, _) => {
             return Err(Errno::EPERM.into());
         }
         (SOL_TCP, TCP_CONGESTION, _) => {}
