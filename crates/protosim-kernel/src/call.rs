@@ -5,7 +5,7 @@ use syscalls::x86_64::Sysno;
 
 use crate::abi::{Fields as _, PAGE};
 use crate::clock::Nanos;
-use crate::descriptors::{FileId, OpenFile};
+use crate::descriptors::{self, FileId, OpenFile};
 use crate::kernel::Kernel;
 use crate::platform::{Platform, Space};
 use crate::process::{Pid, Process, Thread};
@@ -59,6 +59,27 @@ pub(crate) struct Attempt {
     pub(crate) progress: u64,
     /// What the call has read from the caller's memory. Linux reads arguments once, too.
     pub(crate) reads: Vec<(u64, Vec<u8>)>,
+    /// The open file that the first argument names, once the handler has looked it up.
+    pub(crate) file: Option<FileId>,
+    /// Whether the call has a reference to `file`. As on Linux, a blocked call goes on with its file
+    /// even if another thread closes the descriptor.
+    pub(crate) holds_file: bool,
+}
+
+impl Attempt {
+    pub(crate) fn hold_file(&mut self, kernel: &mut Kernel) {
+        let is_open = |file: &FileId| kernel.files.get(*file).is_some();
+        if let Some(file) = self.file.filter(|file| !self.holds_file && is_open(file)) {
+            kernel.files.retain(file);
+            self.holds_file = true;
+        }
+    }
+
+    pub(crate) fn release_file(&self, kernel: &mut Kernel, platform: &mut dyn Platform) {
+        if let Some(file) = self.file.filter(|_| self.holds_file) {
+            descriptors::release(kernel, platform, file);
+        }
+    }
 }
 
 /// The context of a handler.
@@ -90,7 +111,13 @@ impl Call<'_> {
 
     /// The open file behind a descriptor of the caller.
     pub(crate) fn file_id(&mut self, descriptor: u64) -> Result<FileId, Errno> {
-        self.process().descriptors.get(descriptor)
+        if descriptor != self.args[0] {
+            return self.process().descriptors.get(descriptor);
+        }
+        if !self.attempt.holds_file {
+            self.attempt.file = self.process().descriptors.get(descriptor).ok();
+        }
+        self.attempt.file.ok_or(Errno::EBADF)
     }
 
     pub(crate) fn file(&mut self, descriptor: u64) -> Result<&mut OpenFile, Errno> {

@@ -238,5 +238,8 @@ pub(crate) fn readiness(kernel: &Kernel, end: PipeEnd) -> Readiness {
     let reading = when(!pipe.pages.is_empty(), IN) | when(has_ended, HUP);
     let writing = when(!pipe.is_full(), OUT) | when(pipe.readers.open == 0, ERR);
     let events = when(end.reads, reading) | when(end.writes, writing);
-    Readiness { events, read_edges: pipe.readers.edges, write_edges: pipe.writers.edges }
+    // An end hears only the wakeups of its own side.
+    let read_edges = if end.reads { pipe.readers.edges } else { pipe.writers.edges };
+    let write_edges = if end.writes { pipe.writers.edges } else { pipe.readers.edges };
+    Readiness { events, read_edges, write_edges }
 }

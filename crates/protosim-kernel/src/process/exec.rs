@@ -104,7 +104,7 @@ fn reset_process(call: &mut Call<'_>, path: &[u8]) {
     let mut thread = Thread::new(call.pid, name[..name.len().min(15)].to_vec(), 0);
     (thread.mask, thread.pending) =
         (call.thread().mask, std::mem::take(&mut call.thread().pending));
-    exit::forget_threads(call.kernel, call.pid);
+    exit::forget_threads(call.kernel, call.platform, call.pid);
     call.tid = call.pid;
     call.kernel.tasks.threads.insert(call.tid, thread);
 

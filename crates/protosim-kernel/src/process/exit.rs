@@ -28,14 +28,17 @@ impl Exit {
     }
 }
 
-fn forget_thread(kernel: &mut Kernel, tid: Pid) {
+fn forget_thread(kernel: &mut Kernel, platform: &mut dyn Platform, tid: Pid) {
     let thread = kernel.tasks.threads.remove(&tid).expect("the thread exists");
     let space = kernel.tasks.process(thread.pid).space;
     kernel.tasks.memory(space).vectors_of.take_if(|owner| *owner == tid);
+    if let super::State::Blocked(blocked) = thread.state {
+        blocked.attempt.release_file(kernel, platform);
+    }
 }
 
-pub(super) fn forget_threads(kernel: &mut Kernel, pid: Pid) {
-    kernel.tasks.tids(pid).into_iter().for_each(|tid| forget_thread(kernel, tid));
+pub(super) fn forget_threads(kernel: &mut Kernel, platform: &mut dyn Platform, pid: Pid) {
+    kernel.tasks.tids(pid).into_iter().for_each(|tid| forget_thread(kernel, platform, tid));
 }
 
 pub(crate) fn exit_thread(call: &mut Call<'_>, code: u8) -> Outcome {
@@ -47,7 +50,7 @@ pub(crate) fn exit_thread(call: &mut Call<'_>, code: u8) -> Outcome {
     if call.write(address, &[0; 4]).is_ok() {
         futex::wake_one(call, address);
     }
-    forget_thread(call.kernel, call.tid);
+    forget_thread(call.kernel, call.platform, call.tid);
     Ok(0)
 }
 
@@ -64,7 +67,7 @@ pub(crate) fn end_process(kernel: &mut Kernel, platform: &mut dyn Platform, pid:
             futex::abandon_locks(&mut Call::idle(kernel, platform, tid));
         }
     }
-    forget_threads(kernel, pid);
+    forget_threads(kernel, platform, pid);
     for number in kernel.tasks.process(pid).descriptors.0.keys().copied().collect::<Vec<_>>() {
         descriptors::close(kernel, platform, pid, number).ok();
     }

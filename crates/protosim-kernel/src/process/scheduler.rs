@@ -173,6 +173,7 @@ fn step(call: &mut Call<'_>) {
         State::Blocked(blocked) => {
             (call.number, call.attempt) = (blocked.number, blocked.attempt);
             serve(call);
+            call.attempt.release_file(call.kernel, call.platform);
         }
     }
 }
@@ -304,7 +305,8 @@ fn block(
         }
         (Fate::Interrupted(_), _) => Some(Err(Errno::EINTR)),
         (Fate::Undisturbed | Fate::Halted, _) => {
-            let attempt = Attempt { is_retry: true, ..std::mem::take(&mut call.attempt) };
+            let mut attempt = Attempt { is_retry: true, ..std::mem::take(&mut call.attempt) };
+            attempt.hold_file(call.kernel);
             let until = until.map(|until| until.max(call.kernel.clocks.monotonic + 1));
             let blocked = Blocked {
                 number: call.number,
@@ -313,7 +315,7 @@ fn block(
                 on_signal,
                 changes: call.kernel.changes,
             };
-            thread.state = State::Blocked(Box::new(blocked));
+            call.thread().state = State::Blocked(Box::new(blocked));
             None
         }
     }
