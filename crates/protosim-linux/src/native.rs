@@ -3,6 +3,7 @@
 mod affinity;
 mod backtrace;
 mod cpuid;
+mod cpuid_faulting;
 mod execute;
 mod family;
 mod files;

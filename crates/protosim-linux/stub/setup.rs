@@ -16,6 +16,10 @@ pub static mut FIRST_STACK: Stack<FIRST_STACK_SIZE> = Stack([0; _]);
 const SIGNAL_STACK_SIZE: usize = 1 << 16;
 static mut SIGNAL_STACK: Stack<SIGNAL_STACK_SIZE> = Stack([0; _]);
 
+pub fn is_on_signal_stack(pointer: u64) -> bool {
+    pointer.wrapping_sub(&raw const SIGNAL_STACK as u64) < SIGNAL_STACK_SIZE as u64
+}
+
 static SIMULATOR: AtomicI64 = AtomicI64::new(0);
 
 const PR_SET_PDEATHSIG: u64 = 1;
@@ -59,8 +63,8 @@ pub extern "C" fn start() -> ! {
 fn catch_signals() {
     let stack = [&raw const SIGNAL_STACK as u64, 0, SIGNAL_STACK_SIZE as u64];
     require(call(sys::SIGALTSTACK, [stack.as_ptr() as u64]));
-    // SA_SIGINFO, SA_RESTORER, SA_ONSTACK and SA_NODEFER. Only the program is ever interrupted.
-    let (flags, mask) = (0x4c00_0004, 1 << (SIGALRM - 1));
+    // SA_SIGINFO, SA_RESTORER, SA_ONSTACK and SA_NODEFER. No signal is ever blocked.
+    let (flags, mask) = (0x4c00_0004, 0);
     let action = [on_signal as *const () as u64, flags, restore as *const () as u64, mask];
     for signal in [4 /* ILL */, SIGTRAP, 7 /* BUS */, 8 /* FPE */, SIGSEGV, SIGALRM, SIGSYS] {
         require(call(sys::SIGACTION, [signal as u64, action.as_ptr() as u64, 0, 8]));
