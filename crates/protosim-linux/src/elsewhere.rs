@@ -4,7 +4,7 @@ use std::env::consts::{ARCH, OS};
 
 use protosim_kernel::Platform;
 
-use crate::Options;
+use crate::{Options, SpinLoop};
 
 #[derive(Debug)]
 pub(crate) enum Host {}
@@ -18,6 +18,10 @@ impl Host {
     }
 
     pub(crate) fn platform(&self) -> Result<Box<dyn Platform>, String> {
+        match *self {}
+    }
+
+    pub(crate) fn spin_loops(&self) -> &mut Vec<SpinLoop> {
         match *self {}
     }
 

@@ -50,6 +50,15 @@ impl Default for Options {
     }
 }
 
+/// A loop in which a thread waits for another one without a system call.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SpinLoop {
+    /// The executable or library.
+    pub path: String,
+    /// The place of the loop's first instruction in that file, in bytes.
+    pub offset: u64,
+}
+
 /// The real computer. It and its machines belong to the thread that made it.
 ///
 /// While a machine exists, that thread stays on one processor together with the machine's processes.
@@ -74,6 +83,22 @@ impl Host {
     /// If the host has no room for another process.
     pub fn machine(&self, config: Config, seed: u64) -> Result<Machine, String> {
         Ok(Machine::new(config, seed, self.0.platform()?))
+    }
+
+    /// The spin loops that are known, in the order in which they became so.
+    ///
+    /// A real timer finds each loop, so a run during which this list has grown may not be repeatable.
+    /// Run it again, with its boot: from then on, a breakpoint stops the loop at an exact point.
+    #[must_use]
+    pub fn spin_loops(&self) -> Vec<SpinLoop> {
+        self.0.spin_loops().clone()
+    }
+
+    /// Adds a loop that an earlier run has found in the same file, which saves finding it again.
+    pub fn add_spin_loop(&self, known: SpinLoop) {
+        if !self.0.spin_loops().contains(&known) {
+            self.0.spin_loops().push(known);
+        }
     }
 
     /// The features of the processor that programs see. A run repeats where they are equal.

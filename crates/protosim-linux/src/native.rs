@@ -2,6 +2,7 @@
 
 mod affinity;
 mod backtrace;
+mod breakpoints;
 mod cpuid;
 mod cpuid_faulting;
 mod execute;
@@ -16,7 +17,7 @@ mod spin;
 mod stub;
 mod vdso;
 
-use std::cell::RefCell;
+use std::cell::{RefCell, RefMut};
 use std::fs::File;
 use std::io::{self, Write as _};
 use std::rc::{Rc, Weak};
@@ -30,7 +31,7 @@ use self::family::Family;
 use self::files::HostFiles;
 use self::platform::Processes;
 use self::stub::Stub;
-use crate::Options;
+use crate::{Options, SpinLoop};
 
 const STUB: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/stub"));
 
@@ -38,6 +39,7 @@ const STUB: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/stub"));
 pub(crate) struct Host {
     options: Rc<Options>,
     files: Rc<RefCell<HostFiles>>,
+    loops: Rc<RefCell<Vec<SpinLoop>>>,
     executable: File,
     affinity: RefCell<Weak<Affinity>>,
     traps_cpuid: bool,
@@ -57,7 +59,7 @@ impl Host {
             .map_err(|error| format!("cannot create a file in memory: {error}"))?;
         let files = Rc::new(RefCell::new(HostFiles::new(&options)?));
         let (options, affinity) = (Rc::new(options), RefCell::default());
-        let mut host = Self { options, files, executable, affinity, traps_cpuid: false };
+        let mut host = Self { options, files, loops: Rc::default(), executable, affinity, traps_cpuid: false };
         host.traps_cpuid = host.first_stub()?.letter().greeting.traps_cpuid == 1;
         Ok(host)
     }
@@ -71,7 +73,11 @@ impl Host {
     }
 
     pub(crate) fn platform(&self) -> Result<Box<dyn Platform>, String> {
-        Ok(Box::new(Processes::new(self.first_stub()?, Rc::clone(&self.files))))
+        Ok(Box::new(Processes::new(self.first_stub()?, Rc::clone(&self.files), Rc::clone(&self.loops))))
+    }
+
+    pub(crate) fn spin_loops(&self) -> RefMut<'_, Vec<SpinLoop>> {
+        self.loops.borrow_mut()
     }
 
     pub(crate) fn processor(&self) -> Vec<String> {

@@ -6,12 +6,15 @@ use nix::libc::{SI_KERNEL, SIGALRM, SIGSEGV, SIGSYS, SIGTRAP};
 use protosim_kernel::Clocks;
 use protosim_kernel::platform::{Registers, Trap, Turn};
 
-use super::cpuid;
 use super::mailbox::{CLOCK_READ, CODE_SIZE, PREEMPT, Request, Stop};
-use super::spin::{CycleFinder, Verdict};
+use super::spin::{CycleFinder, Passes, Verdict};
 use super::stub::Stub;
+use super::{breakpoints, cpuid};
+use crate::SpinLoop;
 
 const _: () = assert!(CLOCK_READ == Turn::CLOCK_READ);
+
+const RIP: usize = Registers::RIP;
 
 /// With this flag, the processor raises `SIGTRAP` after each instruction.
 const TRAP_FLAG: u64 = 0x100;
@@ -52,54 +55,92 @@ impl Watchdog {
     }
 }
 
+/// Why a thread executes one instruction at a time.
+#[derive(Debug)]
+enum Stepping {
+    No,
+    Searching(CycleFinder),
+    /// It spins at a breakpoint, and stops after this many steps.
+    Stopping(u64),
+}
+
+/// Adds the spin loops that it finds to `loops`.
 pub(super) fn run(
     stub: &mut Stub,
     registers: &mut Registers,
     turn: &mut Turn,
+    loops: &mut Vec<SpinLoop>,
 ) -> Result<Trap, String> {
     stub.turns += 1;
     if stub.turns.is_multiple_of(TURNS_PER_MEMORY_CHECK) {
         stub.check_memory()?;
     }
-    let mut watchdog = Watchdog::default();
-    let mut finder = turn.was_spinning.then(CycleFinder::again);
+    breakpoints::arm(stub, loops)?;
+    let (mut watchdog, mut passes) = (Watchdog::default(), Passes::default());
+    // Generated code gets no breakpoints.
+    let must_search = turn.was_spinning && stub.breakpoints.locate(registers.0[RIP]).is_none();
+    let mut stepping = if must_search { Stepping::Searching(CycleFinder::again()) } else { Stepping::No };
+    let mut lifted = None;
     loop {
-        if finder.is_some() {
+        if lifted.is_some() || !matches!(stepping, Stepping::No) {
             registers.0[Registers::FLAGS] |= TRAP_FLAG;
         }
         let stop = resume(stub, registers, turn, &mut watchdog)?;
-        let rip = registers.0[Registers::RIP];
+        let rip = registers.0[RIP];
         let code = stub.excerpt(rip, CODE_SIZE as usize).and_then(|code| code.try_into().ok());
-        let is_protection_fault = (stop.signal, stop.code) == (SIGSEGV, SI_KERNEL);
-        match (stop.signal, code.unwrap_or([0; 4])) {
-            (SIGSYS, _) => {
-                // `syscall` copies the flags to this register.
-                registers.0[Registers::R11] &= !TRAP_FLAG;
-                let is_call = registers.0[Registers::RAX] != PREEMPT;
-                return Ok(if is_call { Trap::Call } else { Trap::Preempted });
-            }
-            (SIGALRM, code) if can_step(code) => {
-                finder.get_or_insert_with(|| CycleFinder::new(watchdog.steps()));
+        let (code, is_step) = (code.unwrap_or([0; 4]), (stop.signal, stop.code) == (SIGTRAP, TRAP_TRACE));
+        if let Some(address) = lifted.take_if(|_| stop.signal != SIGALRM) {
+            breakpoints::set(stub, address, true)?;
+        }
+        match (stop.signal, &mut stepping) {
+            (SIGALRM, Stepping::No) if can_step(code) => {
+                stepping = Stepping::Searching(CycleFinder::new(watchdog.steps()));
             }
             (SIGALRM, _) => {}
-            (SIGTRAP, code) if stop.code == TRAP_TRACE => {
-                match finder.as_mut().map(|finder| finder.step(registers, stop.state, turn.clocks))
-                {
-                    Some(Verdict::Stop) if can_step(code) => return Ok(Trap::Spinning),
-                    Some(Verdict::Continue) if can_step(code) => {}
-                    _ => finder = None,
+            (_, Stepping::No) if is_step => {}
+            (_, Stepping::Stopping(steps)) if is_step => match steps.checked_sub(1) {
+                Some(fewer) if can_step(code) => *steps = fewer,
+                _ => return Ok(Trap::Spinning),
+            },
+            (_, Stepping::Searching(finder)) if is_step => {
+                match finder.step(registers, stop.state, turn.clocks) {
+                    Verdict::Continue if can_step(code) => {}
+                    Verdict::Stop { head } if can_step(code) => {
+                        loops.extend(stub.breakpoints.locate(head).filter(|new| !loops.contains(new)));
+                        return Ok(Trap::Spinning);
+                    }
+                    _ => stepping = Stepping::No,
                 }
             }
-            (_, [0x0f, 0xa2, ..]) if is_protection_fault => cpuid::emulate(registers),
-            // The stub passes `rdtsc` on only when the clock reads are used up.
-            (_, [0x0f, 0x31, ..] | [0x0f, 0x01, 0xf9, _]) if is_protection_fault => {
-                return Ok(Trap::Preempted);
+            (SIGTRAP, _) if stub.breakpoints.is_at(rip - 1) => {
+                (registers.0[RIP], lifted) = (rip - 1, Some(rip - 1));
+                breakpoints::set(stub, rip - 1, false)?;
+                if !matches!(stepping, Stepping::Stopping(_)) {
+                    let steps = passes.add(registers, stop.state, turn.clocks);
+                    stepping = steps.map_or(Stepping::No, Stepping::Stopping);
+                }
             }
-            _ => {
-                let Stop { signal, code, address, exception, .. } = stop;
-                return Ok(Trap::Fault { signal: signal as u8, code, address, exception });
-            }
+            _ => match classify(stop, code, registers) {
+                Some(trap) => return Ok(trap),
+                None => cpuid::emulate(registers),
+            },
         }
+    }
+}
+
+/// The trap for a stop that the program has caused. `None` stands for `cpuid`.
+fn classify(stop: Stop, instruction: [u8; 4], registers: &mut Registers) -> Option<Trap> {
+    let Stop { signal, code, address, exception, .. } = stop;
+    match (signal, code, instruction) {
+        (SIGSYS, ..) => {
+            // `syscall` copies the flags to this register.
+            registers.0[Registers::R11] &= !TRAP_FLAG;
+            Some(if registers.0[Registers::RAX] == PREEMPT { Trap::Preempted } else { Trap::Call })
+        }
+        (SIGSEGV, SI_KERNEL, [0x0f, 0xa2, ..]) => None,
+        // The stub passes `rdtsc` on only when the clock reads are used up.
+        (SIGSEGV, SI_KERNEL, [0x0f, 0x31, ..] | [0x0f, 0x01, 0xf9, _]) => Some(Trap::Preempted),
+        _ => Some(Trap::Fault { signal: signal as u8, code, address, exception }),
     }
 }
 

@@ -20,6 +20,7 @@ use super::mailbox::{Request, SHARED_FD};
 use super::shared_memory::Image;
 use super::stub::Stub;
 use super::{backtrace, execute, vdso};
+use crate::SpinLoop;
 
 const READ_WRITE: u32 = (libc::PROT_READ | libc::PROT_WRITE) as u32;
 
@@ -31,6 +32,7 @@ const VECTOR_SIZE: u64 = 3072;
 pub(super) struct Processes {
     family: Rc<Family>,
     files: Rc<RefCell<HostFiles>>,
+    loops: Rc<RefCell<Vec<SpinLoop>>>,
     /// A process without a program.
     empty: Rc<RefCell<Stub>>,
     /// Equal address spaces share one process. It forks when one of them is used, so a run pays nothing
@@ -49,7 +51,7 @@ pub(super) struct Processes {
 }
 
 impl Processes {
-    pub(super) fn new(mut empty: Stub, files: Rc<RefCell<HostFiles>>) -> Self {
+    pub(super) fn new(mut empty: Stub, files: Rc<RefCell<HostFiles>>, loops: Rc<RefCell<Vec<SpinLoop>>>) -> Self {
         let greeting = empty.letter().greeting;
         let anonymous = |range| map(range, READ_WRITE, None, false);
         let prepared = (empty.push(anonymous(VECTOR_AREAS)))
@@ -58,6 +60,7 @@ impl Processes {
         Self {
             family: Rc::clone(&empty.family),
             files,
+            loops,
             empty: Rc::new(RefCell::new(empty)),
             spaces: BTreeMap::new(),
             last_space: 0,
@@ -151,13 +154,22 @@ impl Platform for Processes {
 
     fn change(&mut self, space: Space, range: Range<u64>, change: Change) {
         let (address, length) = (range.start, range.end - range.start);
+        if !matches!(change, Change::Protect(_) | Change::Discard) {
+            let code = match &change {
+                Change::Map { protection, backing: Backing::Host(path, offset), .. }
+                    if protection & libc::PROT_EXEC as u32 != 0 => Some((path.as_str(), *offset)),
+                _ => None,
+            };
+            code.inspect(|(path, _)| self.files.borrow_mut().note_program(path));
+            self.modify(space, |stub| {
+                stub.breakpoints.replace(&range, code);
+                Ok(())
+            });
+        }
         let request = match change {
             Change::Map { protection, backing: Backing::Host(path, offset), .. } => {
                 let mut location = self.files.borrow().locate(&path).into_os_string().into_vec();
                 location.push(0);
-                if protection & libc::PROT_EXEC as u32 != 0 {
-                    self.files.borrow_mut().note_program(&path);
-                }
                 let protection = protection.into();
                 let request = |at| Request::MapFile { at, address, length, protection, offset };
                 return self.modify(space, |stub| stub.push_with(&location, request));
@@ -212,7 +224,8 @@ impl Platform for Processes {
     }
 
     fn run(&mut self, space: Space, registers: &mut Registers, turn: &mut Turn) -> Trap {
-        let trap = self.with(space, |stub| execute::run(stub, registers, turn));
+        let loops = Rc::clone(&self.loops);
+        let trap = self.with(space, |stub| execute::run(stub, registers, turn, &mut loops.borrow_mut()));
         self.has_excerpts = true;
         trap.unwrap_or_else(|| Trap::Failed(self.failure.clone().unwrap_or_default()))
     }
@@ -285,6 +298,7 @@ impl Platform for Processes {
         Box::new(Self {
             family: Rc::clone(&self.family),
             files: Rc::clone(&self.files),
+            loops: Rc::clone(&self.loops),
             empty: Rc::clone(&self.empty),
             spaces: self.spaces.clone(),
             image: None,

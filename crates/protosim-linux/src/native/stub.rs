@@ -16,6 +16,7 @@ use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
 use nix::time::ClockId;
 use nix::unistd::Pid;
 
+use super::breakpoints::Breakpoints;
 use super::family::{Family, Slot};
 use super::mailbox::{Bell, Letter, REQUEST_DATA, Request};
 
@@ -39,6 +40,7 @@ pub(super) struct Stub {
     is_away: bool,
     /// Counts the times that the program has run.
     pub(super) turns: u64,
+    pub(super) breakpoints: Breakpoints,
 }
 
 impl Stub {
@@ -65,7 +67,7 @@ impl Stub {
                  vm.memfd_noexec must be 0"
             )
         })?;
-        let mut stub = Self::new(family, pid, slot);
+        let mut stub = Self::new(family, pid, slot, Breakpoints::default());
         stub.wait(&mut |_| Ok(()))?;
         if stub.letter().result < 0 {
             return Err(format!(
@@ -77,9 +79,9 @@ impl Stub {
         Ok(stub)
     }
 
-    fn new(family: Rc<Family>, pid: Pid, slot: Slot) -> Self {
+    fn new(family: Rc<Family>, pid: Pid, slot: Slot, breakpoints: Breakpoints) -> Self {
         let (slot, requests) = (ManuallyDrop::new(slot), Vec::new());
-        Self { family, pid, slot, requests, data_end: REQUEST_DATA, is_away: false, turns: 0 }
+        Self { family, pid, slot, requests, data_end: REQUEST_DATA, is_away: false, turns: 0, breakpoints }
     }
 
     pub(super) fn fork(&mut self) -> Result<Self, String> {
@@ -95,7 +97,7 @@ impl Stub {
         // Nothing but the stub has run since, so this is a real result of `clone`.
         let pid = Pid::from_raw(self.letter().result as i32);
         assert!(pid.as_raw() > 1);
-        Ok(Self::new(Rc::clone(&self.family), pid, slot))
+        Ok(Self::new(Rc::clone(&self.family), pid, slot, self.breakpoints.clone()))
     }
 
     pub(super) fn letter(&mut self) -> &mut Letter {
