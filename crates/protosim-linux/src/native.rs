@@ -59,7 +59,8 @@ impl Host {
             .map_err(|error| format!("cannot create a file in memory: {error}"))?;
         let files = Rc::new(RefCell::new(HostFiles::new(&options)?));
         let (options, affinity) = (Rc::new(options), RefCell::default());
-        let mut host = Self { options, files, loops: Rc::default(), executable, affinity, traps_cpuid: false };
+        let mut host =
+            Self { options, files, loops: Rc::default(), executable, affinity, traps_cpuid: false };
         host.traps_cpuid = host.first_stub()?.letter().greeting.traps_cpuid == 1;
         Ok(host)
     }
@@ -73,7 +74,11 @@ impl Host {
     }
 
     pub(crate) fn platform(&self) -> Result<Box<dyn Platform>, String> {
-        Ok(Box::new(Processes::new(self.first_stub()?, Rc::clone(&self.files), Rc::clone(&self.loops))))
+        Ok(Box::new(Processes::new(
+            self.first_stub()?,
+            Rc::clone(&self.files),
+            Rc::clone(&self.loops),
+        )))
     }
 
     pub(crate) fn spin_loops(&self) -> RefMut<'_, Vec<SpinLoop>> {

@@ -188,8 +188,17 @@ pub(crate) fn mprotect(call: &mut Call<'_>, address: u64, length: u64, bits: u32
 }
 
 pub(crate) fn madvise(call: &mut Call<'_>, address: u64, length: u64, advice: u32) -> Outcome {
-    let (range, _) = mapped(call, address, length)?;
+    let (range, areas) = mapped(call, address, length)?;
     match advice {
+        9 /* REMOVE */ if areas.iter().any(|area| !area.is_shared) => Err(Errno::EINVAL.into()),
+        9 if areas.iter().all(|area| area.file.is_none()) => {
+            for area in areas {
+                let ends = [range.start.max(area.range.start), range.end.min(area.range.end)];
+                let [start, end] = ends.map(|address| area.shared_offset(address).unwrap_or(0));
+                call.platform.clear_shared(start..end);
+            }
+            Ok(0)
+        }
         // `MADV_FREE` would leave it to the host whether a page keeps its contents.
         4 /* DONTNEED */ | 8 /* FREE */ if !range.is_empty() => {
             call.platform.change(call.space, range, Change::Discard);

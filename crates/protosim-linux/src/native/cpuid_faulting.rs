@@ -55,9 +55,11 @@ extern "C" fn on_fault(_: c_int, info: *mut libc::siginfo_t, context: *mut c_voi
         return;
     }
     allow_cpuid(true);
-    let real = __cpuid_count(registers[REG_RAX as usize] as u32, registers[REG_RCX as usize] as u32);
+    let real =
+        __cpuid_count(registers[REG_RAX as usize] as u32, registers[REG_RCX as usize] as u32);
     allow_cpuid(false);
-    let results = [(REG_RAX, real.eax), (REG_RBX, real.ebx), (REG_RCX, real.ecx), (REG_RDX, real.edx)];
+    let results =
+        [(REG_RAX, real.eax), (REG_RBX, real.ebx), (REG_RCX, real.ecx), (REG_RDX, real.edx)];
     for (register, value) in results {
         registers[register as usize] = value.into();
     }

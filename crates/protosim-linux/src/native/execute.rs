@@ -79,7 +79,8 @@ pub(super) fn run(
     let (mut watchdog, mut passes) = (Watchdog::default(), Passes::default());
     // Generated code gets no breakpoints.
     let must_search = turn.was_spinning && stub.breakpoints.locate(registers.0[RIP]).is_none();
-    let mut stepping = if must_search { Stepping::Searching(CycleFinder::again()) } else { Stepping::No };
+    let mut stepping =
+        if must_search { Stepping::Searching(CycleFinder::again()) } else { Stepping::No };
     let mut lifted = None;
     loop {
         if lifted.is_some() || !matches!(stepping, Stepping::No) {
@@ -88,7 +89,8 @@ pub(super) fn run(
         let stop = resume(stub, registers, turn, &mut watchdog)?;
         let rip = registers.0[RIP];
         let code = stub.excerpt(rip, CODE_SIZE as usize).and_then(|code| code.try_into().ok());
-        let (code, is_step) = (code.unwrap_or([0; 4]), (stop.signal, stop.code) == (SIGTRAP, TRAP_TRACE));
+        let (code, is_step) =
+            (code.unwrap_or([0; 4]), (stop.signal, stop.code) == (SIGTRAP, TRAP_TRACE));
         if let Some(address) = lifted.take_if(|_| stop.signal != SIGALRM) {
             breakpoints::set(stub, address, true)?;
         }
@@ -106,7 +108,9 @@ pub(super) fn run(
                 match finder.step(registers, stop.state, turn.clocks) {
                     Verdict::Continue if can_step(code) => {}
                     Verdict::Stop { head } if can_step(code) => {
-                        loops.extend(stub.breakpoints.locate(head).filter(|new| !loops.contains(new)));
+                        loops.extend(
+                            stub.breakpoints.locate(head).filter(|new| !loops.contains(new)),
+                        );
                         return Ok(Trap::Spinning);
                     }
                     _ => stepping = Stepping::No,

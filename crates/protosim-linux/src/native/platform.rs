@@ -51,7 +51,11 @@ pub(super) struct Processes {
 }
 
 impl Processes {
-    pub(super) fn new(mut empty: Stub, files: Rc<RefCell<HostFiles>>, loops: Rc<RefCell<Vec<SpinLoop>>>) -> Self {
+    pub(super) fn new(
+        mut empty: Stub,
+        files: Rc<RefCell<HostFiles>>,
+        loops: Rc<RefCell<Vec<SpinLoop>>>,
+    ) -> Self {
         let greeting = empty.letter().greeting;
         let anonymous = |range| map(range, READ_WRITE, None, false);
         let prepared = (empty.push(anonymous(VECTOR_AREAS)))
@@ -157,7 +161,10 @@ impl Platform for Processes {
         if !matches!(change, Change::Protect(_) | Change::Discard) {
             let code = match &change {
                 Change::Map { protection, backing: Backing::Host(path, offset), .. }
-                    if protection & libc::PROT_EXEC as u32 != 0 => Some((path.as_str(), *offset)),
+                    if protection & libc::PROT_EXEC as u32 != 0 =>
+                {
+                    Some((path.as_str(), *offset))
+                }
                 _ => None,
             };
             code.inspect(|(path, _)| self.files.borrow_mut().note_program(path));
@@ -225,7 +232,8 @@ impl Platform for Processes {
 
     fn run(&mut self, space: Space, registers: &mut Registers, turn: &mut Turn) -> Trap {
         let loops = Rc::clone(&self.loops);
-        let trap = self.with(space, |stub| execute::run(stub, registers, turn, &mut loops.borrow_mut()));
+        let trap =
+            self.with(space, |stub| execute::run(stub, registers, turn, &mut loops.borrow_mut()));
         self.has_excerpts = true;
         trap.unwrap_or_else(|| Trap::Failed(self.failure.clone().unwrap_or_default()))
     }

@@ -42,7 +42,13 @@ pub(super) struct CycleFinder {
 
 impl CycleFinder {
     pub(super) const fn new(steps_max: usize) -> Self {
-        Self { steps_max, places: Vec::new(), seen: BTreeMap::new(), frames: Vec::new(), remaining: None }
+        Self {
+            steps_max,
+            places: Vec::new(),
+            seen: BTreeMap::new(),
+            frames: Vec::new(),
+            remaining: None,
+        }
     }
 
     pub(super) const fn again() -> Self {

@@ -81,7 +81,16 @@ impl Stub {
 
     fn new(family: Rc<Family>, pid: Pid, slot: Slot, breakpoints: Breakpoints) -> Self {
         let (slot, requests) = (ManuallyDrop::new(slot), Vec::new());
-        Self { family, pid, slot, requests, data_end: REQUEST_DATA, is_away: false, turns: 0, breakpoints }
+        Self {
+            family,
+            pid,
+            slot,
+            requests,
+            data_end: REQUEST_DATA,
+            is_away: false,
+            turns: 0,
+            breakpoints,
+        }
     }
 
     pub(super) fn fork(&mut self) -> Result<Self, String> {

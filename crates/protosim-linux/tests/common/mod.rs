@@ -13,10 +13,15 @@ pub(crate) fn executable() -> String {
     path.to_str().expect("its path is UTF-8").to_owned()
 }
 
+/// The directory of this test's executable.
+pub(crate) fn directory() -> String {
+    executable().rsplit_once('/').expect("the path is absolute").0.to_owned()
+}
+
 /// A machine that can see this test's executable.
 pub(crate) fn machine_with(options: Options, seed: u64) -> Machine {
     let mut config = Config::new("one", [10, 0, 0, 1].into());
-    config.visible.extend(executable().rsplit_once('/').map(|(directory, _)| directory.to_owned()));
+    config.visible.push(directory());
     let host = Host::new(options).expect("this computer can run programs");
     let mut machine = host.machine(config, seed).expect("there is room for a process");
     machine.set_clocks(Clocks { monotonic: 100 * SECOND, realtime: 1_800_000_000 * SECOND });

@@ -1,0 +1,196 @@
+//! A run is a function of its seed, from a snapshot too, and its failures explain themselves.
+
+use std::collections::{BTreeSet, HashSet};
+use std::hint::black_box;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
+use std::time::{Duration, SystemTime};
+
+use protosim_kernel::{Config, Event, Hold, Machine, Signal};
+use protosim_linux::{Host, Options};
+
+use crate::common::{self, SECOND, machine_with};
+use crate::{Guest, Test, named, run, start};
+
+pub(crate) const TESTS: &[Test] = named![
+    equal_seeds_give_equal_runs,
+    trace_does_not_change_the_run,
+    run_from_a_snapshot_equals_a_cold_one,
+    counting_spin_loop_repeats_once_it_is_known,
+    held_thread_is_overtaken,
+    crash_has_a_backtrace,
+];
+pub(crate) const GUESTS: &[Guest] = named![observe, serve, count_while_waiting, race, crash];
+
+/// Prints everything that differs between two real runs.
+fn observe(_: &[String]) {
+    let local = 0;
+    println!("{:?} {:?} {}", SystemTime::now(), std::time::Instant::now(), std::process::id());
+    println!("{:p} {:p} {:p}", &raw const local, Box::new(0), observe as fn(&[String]));
+    println!("{:?}", (0..9).collect::<HashSet<_>>());
+    println!("{}", unsafe { std::arch::x86_64::_rdtsc() });
+    println!("{:?}", unsafe { *(libc::getauxval(libc::AT_RANDOM) as *const [u8; 16]) });
+    for file in
+        ["/proc/self/stat", "/proc/self/maps", "/proc/uptime", "/proc/sys/kernel/random/uuid"]
+    {
+        println!("{:?}", std::fs::read_to_string(file));
+    }
+    std::thread::scope(|scope| {
+        for thread in 0..3 {
+            scope.spawn(move || (0..5).for_each(|round| println!("thread {thread} round {round}")));
+        }
+    });
+}
+
+fn observed(seed: u64, is_traced: bool) -> (String, u64) {
+    let mut machine = machine_with(Options::default(), seed);
+    machine.trace(is_traced);
+    (run(&mut machine, &["observe"]), machine.hash())
+}
+
+fn equal_seeds_give_equal_runs() {
+    let runs: Vec<_> = (0..6).map(|seed| observed(seed, false)).collect();
+    assert_eq!(runs, (0..6).map(|seed| observed(seed, false)).collect::<Vec<_>>());
+    let threads =
+        |text: &str| text.lines().filter(|line| line.starts_with("thread")).collect::<String>();
+    let orders: BTreeSet<_> = runs.iter().map(|(text, _)| threads(text)).collect();
+    assert!(orders.len() > 2, "the seed decides the order of threads: {orders:#?}");
+}
+
+fn trace_does_not_change_the_run() {
+    assert_eq!(observed(1, true), observed(1, false));
+    let mut machine = machine_with(Options::default(), 1);
+    machine.trace(true);
+    common::start(&mut machine, &["sh", "-c", "echo hello > note"]);
+    let events = format!("{:#?}", common::run_until(&mut machine, |_| false));
+    assert!(events.contains(r#"write(1, \"hello\\n\", 6) = 6"#), "{events}");
+    assert!(events.contains(r#"openat(-100, \"note\", "#), "{events}");
+}
+
+/// Keeps state in private memory, shared memory, a file and a child, and changes it for each line.
+fn serve(_: &[String]) {
+    let flags = libc::MAP_SHARED | libc::MAP_ANONYMOUS;
+    let shared =
+        unsafe { libc::mmap(std::ptr::null_mut(), 8192, 3, flags, -1, 0) }.cast::<[u64; 1024]>();
+    let shared = unsafe { &mut *shared };
+    shared[0] = 100;
+    if unsafe { libc::fork() } == 0 {
+        loop {
+            std::thread::sleep(Duration::from_millis(100));
+            unsafe { std::ptr::write_volatile(&raw mut shared[0], shared[0] + 1) };
+        }
+    }
+    std::thread::sleep(Duration::from_millis(20));
+    println!("ready");
+    for (private, _) in std::io::stdin().lines().enumerate() {
+        std::thread::sleep(Duration::from_millis(250));
+        let file = std::fs::read_to_string("file").unwrap_or_default();
+        std::fs::write("file", format!("{file}x")).unwrap();
+        shared[1000] += 1;
+        println!("{private} {} {} {file:?}", black_box(&shared)[0], shared[1000]);
+        observe(&[]);
+    }
+}
+
+fn run_from_a_snapshot_equals_a_cold_one() {
+    let boot = || {
+        let mut machine = machine_with(Options::default(), 0);
+        let job = start(&mut machine, &["serve"]);
+        common::run_until(&mut machine, |event| matches!(event, Event::Line { .. }));
+        (machine, job)
+    };
+    let (machine, job) = boot();
+    let finish = |mut machine: Machine, seed| {
+        machine.reseed(seed);
+        machine.write_input(job, b"\n\n");
+        machine.close_input(job);
+        (common::finish(&mut machine, job), machine.hash())
+    };
+    let mut snapshot = machine.snapshot();
+    for seed in [1, 2, 1] {
+        let resumed = finish(snapshot.resume(), seed);
+        assert!(resumed.0.contains("1 105 2 \"x\""), "{}", resumed.0);
+        assert_eq!(resumed, finish(boot().0, seed));
+    }
+}
+
+fn count_while_waiting(_: &[String]) {
+    static IS_DONE: AtomicBool = AtomicBool::new(false);
+    static ROUNDS: AtomicU64 = AtomicU64::new(0);
+    std::thread::spawn(|| {
+        std::thread::sleep(Duration::from_millis(20));
+        IS_DONE.store(true, SeqCst);
+    });
+    // The counter never passes through a register, so the loop looks the same in each round.
+    unsafe {
+        std::arch::asm!("2: lock inc qword ptr [{}]", "cmp byte ptr [{}], 0", "je 2b",
+            in(reg) ROUNDS.as_ptr(), in(reg) IS_DONE.as_ptr());
+    }
+    println!("{ROUNDS:?}");
+}
+
+fn counting_spin_loop_repeats_once_it_is_known() {
+    let host = Host::new(Options::default()).unwrap();
+    let rounds = |host: &Host| {
+        let config = Config {
+            visible: vec![common::directory()],
+            ..Config::new("one", [10, 0, 0, 1].into())
+        };
+        run(&mut host.machine(config, 1).unwrap(), &["count_while_waiting"])
+            .trim()
+            .parse::<u64>()
+            .unwrap()
+    };
+    let by_timer = rounds(&host);
+    let [known] = host.spin_loops().try_into().expect("one loop is found");
+    let exact = rounds(&host);
+    assert!(exact < by_timer);
+    let other = Host::new(Options::default()).unwrap();
+    other.add_spin_loop(known);
+    assert_eq!([rounds(&host), rounds(&other)], [exact; 2]);
+}
+
+fn race(_: &[String]) {
+    let late = std::thread::spawn(|| {
+        std::thread::sleep(Duration::from_secs(2));
+        unsafe { libc::write(1, c"late\n".as_ptr().cast(), 5) };
+    });
+    std::thread::sleep(Duration::from_secs(1));
+    println!("first");
+    println!("second");
+    late.join().unwrap();
+}
+
+fn held_thread_is_overtaken() {
+    let mut outputs = (0..60).map(|after| {
+        let mut machine = machine_with(Options::default(), 0);
+        machine.hold(Hold { after, span: 5 * SECOND });
+        run(&mut machine, &["race"])
+    });
+    assert!(outputs.any(|output| output == "first\nlate\nsecond\n"));
+    assert_eq!(run(&mut machine_with(Options::default(), 0), &["race"]), "first\nsecond\nlate\n");
+}
+
+#[inline(never)]
+fn give_up() {
+    if black_box(true) {
+        unsafe { libc::abort() };
+    }
+}
+
+fn crash(_: &[String]) {
+    give_up();
+    println!("unreachable");
+}
+
+fn crash_has_a_backtrace() {
+    let mut machine = machine_with(Options::default(), 0);
+    start(&mut machine, &["crash"]);
+    let events = common::run_until(&mut machine, |_| false);
+    let Some(Event::Crashed { signal, backtrace, .. }) = events.first() else {
+        panic!("{events:?}")
+    };
+    assert_eq!(*signal, Signal(6));
+    let place = |name| backtrace.iter().position(|frame| frame.contains(name));
+    let frames = ["abort", "determinism::give_up", "machine::main"].map(place);
+    assert!(frames.is_sorted() && frames[0].is_some(), "{backtrace:#?}");
+}
