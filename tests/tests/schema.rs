@@ -164,7 +164,7 @@ fn changes_of_steps() -> Vec<(&'static str, Value)> {
         ("/steps/0/do", json!({ "heal": {}, "crash": { "node": "r0" } })),
         ("/steps/0/do/crash/hard", json!(true)),
         ("/steps/0/do/crash/node", json!("leader")),
-        ("/steps/0/do/crash/node", json!("r7")),
+        ("/steps/0/do/crash/node", json!("r32")),
         ("/steps/0/do/crash", json!({})),
         ("/steps/1/on/moment", json!("sant")),
         ("/steps/1/on/kind", json!("Vote")),

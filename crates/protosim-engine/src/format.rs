@@ -1,14 +1,37 @@
 //! Text that every report shares: names of nodes, faults, times and numbers.
 
+use std::sync::OnceLock;
+
 use crate::engine::disk::DiskIncidentKind;
 use crate::engine::{NodeIndex, NodeSet, Span, Time};
 use crate::faults::{Fault, Selector};
+
+static SERVER_NAMES: OnceLock<Vec<String>> = OnceLock::new();
+
+/// Replaces `r0`, `r1` and so on in all later reports of this process, which must simulate only one
+/// cluster. Scenarios keep the numbers.
+pub fn name_servers(names: Vec<String>) {
+    SERVER_NAMES.get_or_init(|| names);
+}
+
+/// The name of a server: `r0`, or the one from [`name_servers`].
+#[must_use]
+pub fn server(number: u8) -> String {
+    let name = SERVER_NAMES.get().and_then(|names| names.get(usize::from(number)));
+    name.cloned().unwrap_or_else(|| format!("r{number}"))
+}
+
+/// A selector with the name of its server, if it is one by number.
+fn word(selector: &Selector) -> String {
+    let number = selector.word().strip_prefix('r').and_then(|digits| digits.parse().ok());
+    number.map_or_else(|| selector.to_string(), server)
+}
 
 /// The name of a node in a cluster with this many servers: `r0`, `c3`.
 #[must_use]
 pub fn node(node: NodeIndex, servers: u8) -> String {
     match node.number().checked_sub(servers) {
-        None => format!("r{}", node.number()),
+        None => server(node.number()),
         Some(client) => format!("c{client}"),
     }
 }
@@ -52,19 +75,22 @@ pub fn fault(fault: &Fault, struck: NodeSet, servers: u8) -> String {
     match fault {
         Fault::Partition { sides } => {
             let side = |side: &Vec<Selector>| {
-                let names: Vec<&str> = side.iter().map(Selector::word).collect();
+                let names: Vec<String> = side.iter().map(word).collect();
                 format!("{{{}}}", names.join(" "))
             };
             let sides: Vec<String> = sides.iter().map(side).collect();
             format!("partition {}", sides.join(" | "))
         }
-        Fault::Cut { from, to } => format!("cut from {from} to {to}, {struck}"),
+        Fault::Cut { from, to } => format!("cut from {} to {}, {struck}", word(from), word(to)),
         Fault::Hold { from, to, kinds } => {
             let kinds = if kinds.is_empty() { "all".to_owned() } else { kinds.join(" ") };
-            format!("hold {kinds} from {from} to {to}, {struck}")
+            format!("hold {kinds} from {} to {}, {struck}", word(from), word(to))
         }
         Fault::Isolate { .. } => format!("isolate {struck}"),
         Fault::Sleep { .. } => format!("sleep {struck}, whose monotonic clock stands still"),
+        Fault::Stall { after, span, .. } => {
+            format!("stall a thread of {struck} for {}, after {after} calls", seconds(*span))
+        }
         Fault::Lose { from, to, kind, identity, .. } => {
             format!("lose {kind} {identity} from {from} to {to}, {struck}")
         }
@@ -83,6 +109,9 @@ pub fn fault(fault: &Fault, struck: NodeSet, servers: u8) -> String {
         | Fault::WallBack { .. }
         | Fault::WallSet { .. }
         | Fault::Pause { .. }
+        | Fault::Kill { .. }
+        | Fault::Terminate { .. }
+        | Fault::Upgrade { .. }
         | Fault::FailFlush { .. }
         | Fault::WriteError { .. }
         | Fault::ReadError { .. }

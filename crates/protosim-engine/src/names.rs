@@ -6,8 +6,11 @@ use crate::faults::Selector;
 /// The largest number of clients in a run.
 pub const CLIENT_COUNT_MAX: u8 = 100;
 
-/// The largest number of servers in a run.
+/// The largest number of servers in a run of state machines.
 pub const SERVER_COUNT_MAX: u8 = 7;
+
+/// The largest number of servers in any run.
+pub const MACHINE_COUNT_MAX: u8 = 32;
 
 /// The prefix that restricts a word to nodes that are busy.
 pub const BUSY: &str = "busy-";
@@ -115,7 +118,10 @@ impl NodeNames {
     /// The name of a node.
     #[must_use]
     pub fn name(self, node: NodeIndex) -> Selector {
-        Selector::new(crate::format::node(node, self.servers))
+        Selector::new(match node.number().checked_sub(self.servers) {
+            None => format!("r{}", node.number()),
+            Some(client) => format!("c{client}"),
+        })
     }
 
     fn numbered(self, (is_server, number): (bool, u8)) -> NodeSet {
@@ -128,7 +134,8 @@ impl NodeNames {
 }
 
 /// The text of a request, with the server that it asks: `Get(1) from r2`.
-pub(crate) fn with_server(text: String, server: Option<u8>) -> String {
+#[must_use]
+pub fn with_server(text: String, server: Option<u8>) -> String {
     match server {
         Some(server) => format!("{text} from r{server}"),
         None => text,
@@ -136,7 +143,8 @@ pub(crate) fn with_server(text: String, server: Option<u8>) -> String {
 }
 
 /// The opposite of [`with_server`]. `None` if the text names no server.
-pub(crate) fn split_server(text: &str) -> Option<(&str, u8)> {
+#[must_use]
+pub fn split_server(text: &str) -> Option<(&str, u8)> {
     let (operation, server) = text.rsplit_once(" from r")?;
     Some((operation, server.parse().ok()?))
 }
@@ -150,7 +158,7 @@ fn numbered(word: &str) -> Option<(bool, u8)> {
     };
     let is_plain = digits.bytes().all(|byte| byte.is_ascii_digit());
     let number: u8 = digits.parse().ok().filter(|number| is_plain && *number < CLIENT_COUNT_MAX)?;
-    (number < SERVER_COUNT_MAX || !is_server).then_some((is_server, number))
+    (number < MACHINE_COUNT_MAX || !is_server).then_some((is_server, number))
 }
 
 #[cfg(test)]
@@ -167,7 +175,7 @@ mod tests {
             assert!(NAMES.is_word(&Selector::new(word)), "{word}");
         }
         let unknown =
-            ["r7", "c100", "r", "r-1", "r+1", "primary", "", "ré", "n128", "busy-", "busy-x"];
+            ["r32", "c100", "r", "r-1", "r+1", "primary", "", "ré", "n128", "busy-", "busy-x"];
         for word in unknown {
             assert!(!NAMES.is_word(&Selector::new(word)), "{word}");
         }

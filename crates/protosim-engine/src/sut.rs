@@ -10,6 +10,7 @@ use std::fmt::Debug;
 use serde_json::{Map, Value};
 
 use crate::engine::{Mutation, PacketFault, PacketName, Process, Seed, Span, Time};
+use crate::faults::Fault;
 use crate::fields::Fields;
 use crate::model::HistoryVerdict;
 use crate::names::Party;
@@ -121,6 +122,13 @@ pub trait SystemUnderTest: Copy + Debug + Default + Eq + Send + Sync + 'static {
     /// Whether the engine's mistakes are tried too. They concern messages and disks.
     const HAS_ENGINE_MUTATIONS: bool = true;
 
+    /// Roughly how many times more a run costs than one of a state machine. It divides the runs that
+    /// the shrinker and the search for nondeterminism can afford in any case.
+    const RUN_COST: u64 = 1;
+
+    /// What explanations say about a step for a deadline, and about one for a command.
+    const STEP_TEXTS: [&'static str; 2] = ["reaches a deadline", "gets work"];
+
     /// The process on a node: a server or a client.
     type Node: Process<Event: 'static>;
 
@@ -150,6 +158,28 @@ pub trait SystemUnderTest: Copy + Debug + Default + Eq + Send + Sync + 'static {
 
     /// Draws the scenario of `seed`.
     fn draw(service: &Self::Service, seed: Seed, overrides: &Overrides) -> Scenario<Self>;
+
+    /// Checks the settings of the command line.
+    ///
+    /// # Errors
+    ///
+    /// When one of them cannot apply to this system, with a remedy.
+    fn check_overrides(service: &Self::Service, overrides: &Overrides) -> Result<(), String> {
+        let _ = (service, overrides);
+        Ok(())
+    }
+
+    /// Whether a scenario may contain this kind of fault.
+    fn has_fault(fault: &Fault) -> bool {
+        !fault.needs_programs()
+    }
+
+    /// What the runs so far have depended on apart from their scenarios and this program, as names
+    /// and values. A failure stores it, and a replay says what has changed.
+    fn environment(service: &Self::Service) -> Vec<(String, String)> {
+        let _ = service;
+        Vec::new()
+    }
 
     /// Reports values of a scenario that make no sense together. Each value alone is valid.
     fn validate(scenario: &Scenario<Self>, validation: &mut Validation<'_>) {

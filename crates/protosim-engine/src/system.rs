@@ -11,6 +11,7 @@ use std::sync::Arc;
 use crate::command;
 use crate::engine::process::{Kinds, Process as _};
 use crate::engine::{Mutation, PacketFault, PacketName, Seed, Span, Time};
+use crate::faults::Fault;
 use crate::names::Party;
 use crate::run::history::ClientHistory;
 use crate::run::{Controls, Finding, Listener, Outcome, Watch, downcast};
@@ -34,6 +35,8 @@ pub struct Names {
     pub roles: &'static [&'static str],
     /// The kinds of messages, events and disk zones.
     pub kinds: Kinds,
+    /// [`SystemUnderTest::STEP_TEXTS`].
+    pub steps: [&'static str; 2],
 }
 
 /// A system under test and its service. Copies share them.
@@ -47,9 +50,18 @@ impl System {
     /// Clusters of `G` that run `service`.
     #[must_use]
     pub fn new<G: SystemUnderTest>(service: G::Service) -> Self {
+        Self::with_options::<G>(service, Vec::new())
+    }
+
+    /// As [`Self::new`], for a program whose `options` before the subcommand have decided what the
+    /// system is. Commands in reports repeat them.
+    #[must_use]
+    pub fn with_options<G: SystemUnderTest>(service: G::Service, options: Vec<String>) -> Self {
+        let words = options.iter().map(|option| command::argument(option.as_ref()));
+        let command = command::complete(G::COMMAND, G::VARIABLES);
         // Names live as long as the program, which has a few systems.
-        let command = command::complete(G::COMMAND, G::VARIABLES).leak();
-        Self { interface: Arc::new(Typed::<G> { service, command }), mutation: None }
+        let command = words.fold(command, |command, word| command + " " + &word).leak();
+        Self { interface: Arc::new(Typed::<G> { service, command, options }), mutation: None }
     }
 
     /// The same system, whose servers make a mistake on purpose.
@@ -91,6 +103,25 @@ pub trait Interface: Debug + Send + Sync {
 
     /// See [`SystemUnderTest::validate`].
     fn validate(&self, scenario: &Scenario, validation: &mut Validation<'_>);
+
+    /// See [`System::with_options`].
+    fn options(&self) -> &[String];
+
+    /// See [`SystemUnderTest::RUN_COST`].
+    fn run_cost(&self) -> u64;
+
+    /// See [`SystemUnderTest::check_overrides`].
+    ///
+    /// # Errors
+    ///
+    /// When a setting cannot apply.
+    fn check_overrides(&self, overrides: &Overrides) -> Result<(), String>;
+
+    /// See [`SystemUnderTest::has_fault`].
+    fn has_fault(&self, fault: &Fault) -> bool;
+
+    /// See [`SystemUnderTest::environment`].
+    fn environment(&self) -> Vec<(String, String)>;
 
     /// The types of the system's sections of a scenario.
     fn section_types(&self) -> SectionTypes;
@@ -229,6 +260,7 @@ pub trait AnyRunner {
 struct Typed<G: SystemUnderTest> {
     service: G::Service,
     command: &'static str,
+    options: Vec<String>,
 }
 
 impl<G: SystemUnderTest> Interface for Typed<G> {
@@ -238,8 +270,9 @@ impl<G: SystemUnderTest> Interface for Typed<G> {
             command: self.command,
             regressions: G::REGRESSIONS,
             scenarios: G::SCENARIOS,
-            roles: <G::Cluster as sut::Cluster>::ROLES,
+            roles: <G::Cluster as sut::Cluster>::roles(),
             kinds: Kinds::of::<G::Node>(),
+            steps: G::STEP_TEXTS,
         }
     }
 
@@ -249,6 +282,26 @@ impl<G: SystemUnderTest> Interface for Typed<G> {
 
     fn validate(&self, scenario: &Scenario, validation: &mut Validation<'_>) {
         G::validate(&scenario.typed(), validation);
+    }
+
+    fn options(&self) -> &[String] {
+        &self.options
+    }
+
+    fn run_cost(&self) -> u64 {
+        G::RUN_COST
+    }
+
+    fn check_overrides(&self, overrides: &Overrides) -> Result<(), String> {
+        G::check_overrides(&self.service, overrides)
+    }
+
+    fn has_fault(&self, fault: &Fault) -> bool {
+        G::has_fault(fault)
+    }
+
+    fn environment(&self) -> Vec<(String, String)> {
+        G::environment(&self.service)
     }
 
     fn section_types(&self) -> SectionTypes {

@@ -60,11 +60,15 @@ pub(super) struct OtherProcess(Option<Child>);
 
 impl OtherProcess {
     /// Starts to run the first of these seeds.
-    pub(super) fn start(seeds: &Range<u64>, settings: Settings) -> Self {
+    pub(super) fn start(system: &System, seeds: &Range<u64>, settings: Settings) -> Self {
         let Range { start, end } = *seeds;
-        let seeds = format!("{start}..{}", end.min(start.saturating_add(COMPARED)));
+        let seeds = format!(
+            "{start}..{}",
+            end.min(start.saturating_add(COMPARED.div_ceil(system.run_cost())))
+        );
         let child = std::env::current_exe().and_then(|program| {
             Command::new(program)
+                .args(system.options())
                 .args(["hashes", "--seeds", &seeds])
                 .args(settings.flags().split_whitespace())
                 .stdin(Stdio::null())

@@ -31,7 +31,11 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand, ValueEnum};
+use clap::error::ErrorKind;
+use clap::parser::ValueSource;
+use clap::{
+    ArgMatches, Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand, ValueEnum,
+};
 
 use self::color::{Color, Painted};
 use crate::command::argument;
@@ -46,7 +50,7 @@ use crate::system::System;
 
 /// Simulates clusters under faults. Each run is a function of its seed and ends with a verdict.
 #[derive(Debug, Parser)]
-#[command(version, args_conflicts_with_subcommands = true)]
+#[command(version)]
 struct Cli {
     #[command(subcommand)]
     command: Option<Command>,
@@ -100,8 +104,11 @@ struct OverrideArgs {
 }
 
 impl OverrideArgs {
-    /// Refuses flags about clients if the test has none.
+    /// Refuses flags that cannot apply, such as those about clients if the test has none.
     fn check(&self, system: &System) -> Result<(), CliError> {
+        let mut all = self.settings(ProfileName::Swarm).all();
+        all.try_for_each(|overrides| system.check_overrides(&overrides))
+            .map_err(CliError::Usage)?;
         let flags =
             [("--clients", self.clients.is_some()), ("--requests", self.requests.is_some())];
         match flags.iter().find(|(_, is_given)| *is_given && !system.has_clients()) {
@@ -190,9 +197,37 @@ impl From<io::Error> for CliError {
 /// Runs the command that the process was started with. Returns the exit code.
 #[must_use]
 pub fn main(system: &System) -> ExitCode {
-    let name = system.names().name;
-    let matches = Cli::command().name(name).get_matches();
-    let cli = match Cli::from_arg_matches(&matches) {
+    run(&parse(command(system.names().name)), system)
+}
+
+/// The subcommands and flags, for a program that adds its own. It then calls [`parse`] and
+/// [`run()`].
+#[must_use]
+pub fn command(name: &'static str) -> clap::Command {
+    Cli::command().name(name)
+}
+
+/// Reads the arguments of the process, or exits. Only global flags may precede a subcommand.
+#[must_use]
+pub fn parse(mut command: clap::Command) -> ArgMatches {
+    let matches = command.get_matches_mut();
+    let is_given = |flag: &&clap::Arg| {
+        let is_own =
+            !flag.is_global_set() && matches.try_contains_id(flag.get_id().as_str()).is_ok();
+        is_own && matches.value_source(flag.get_id().as_str()) == Some(ValueSource::CommandLine)
+    };
+    let misplaced = command.get_arguments().find(is_given).map(ToString::to_string);
+    if let (Some(flag), Some(name)) = (misplaced, matches.subcommand_name()) {
+        let message = format!("'{flag}' cannot be used before the subcommand '{name}'");
+        command.error(ErrorKind::ArgumentConflict, message).exit();
+    }
+    matches
+}
+
+/// Runs the command in `matches`. Returns the exit code.
+#[must_use]
+pub fn run(matches: &ArgMatches, system: &System) -> ExitCode {
+    let cli = match Cli::from_arg_matches(matches) {
         Ok(cli) => cli,
         Err(error) => error.exit(),
     };
@@ -252,7 +287,7 @@ fn cpu_ns() -> Option<u64> {
 }
 
 /// The exit code of invalid arguments or files.
-const USAGE: u8 = 2;
+pub const USAGE: u8 = 2;
 
 /// The exit code when one scenario gives two different runs.
 const NONDETERMINISM: u8 = 14;

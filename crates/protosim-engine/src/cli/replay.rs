@@ -16,7 +16,7 @@ use crate::report::text;
 use crate::report::transcript::Transcript;
 use crate::run::{Outcome, Verdict};
 use crate::scenario::{Scenario, file};
-use crate::search::artefacts::{EVENTS, PROGRAM, SCENARIO, SHRUNK};
+use crate::search::artefacts::{ENVIRONMENT, EVENTS, PROGRAM, SCENARIO, SHRUNK};
 use crate::search::recording::{Divergence, Recorder, Recording};
 use crate::search::regressions;
 use crate::system::System;
@@ -212,6 +212,22 @@ impl Replayed<'_> {
         (is_other && self.outcome.verdict == Verdict::Pass).then(|| theirs.to_owned())
     }
 
+    /// The processor and the programs that are not those of the failure.
+    fn changes(&self) -> Vec<String> {
+        let theirs = std::fs::read_to_string(self.path.with_file_name(ENVIRONMENT));
+        let (theirs, mine) = (theirs.unwrap_or_default(), self.system.environment());
+        let change = |line: &str| {
+            let (name, old) = line.split_once('\t')?;
+            let (_, new) = mine.iter().find(|(other, value)| other == name && value != old)?;
+            let only = |one: &str, other: &str| {
+                let words = one.split(' ').filter(|word| !other.split(' ').any(|it| it == *word));
+                words.collect::<Vec<_>>().join(" ")
+            };
+            Some(format!("{name}: had `{}`, has `{}`", only(old, new), only(new, old)))
+        };
+        theirs.lines().filter_map(change).collect()
+    }
+
     fn differs(&self) -> bool {
         let has_difference = |comparison: &Comparison| comparison.difference.is_some();
         self.comparison.as_ref().is_some_and(has_difference) || self.is_judged_otherwise()
@@ -288,6 +304,9 @@ impl Replayed<'_> {
         };
         if let Some(seed) = self.scenario.shrunk_from {
             line("shrunk from", format!("seed {}", seed.number()));
+        }
+        for change in self.changes() {
+            line("changed", change);
         }
         if self.is_artefact() {
             if let Some(program) = self.failed_with() {

@@ -304,6 +304,6 @@ pub(super) fn context_of(
 pub(super) fn decide(context: &mut FailureContext, system: &System, run: (&Scenario, &Outcome)) {
     let clock = stopwatch();
     let is_over = || clock() >= DECISION_MAX.as_ns() || super::interrupt::is_interrupted();
-    let explanation = &mut context.explanation;
-    explanation.decision = Decision::of(system, run, &explanation.causes, decision::RUNS, &is_over);
+    let (explanation, runs) = (&mut context.explanation, decision::RUNS / system.run_cost());
+    explanation.decision = Decision::of(system, run, &explanation.causes, runs, &is_over);
 }

@@ -86,8 +86,13 @@ pub(super) struct SweepArgs {
 }
 
 impl SweepArgs {
-    fn settings(&self) -> Settings {
-        let default = if self.seeds.is_none() { ProfileName::Mixed } else { ProfileName::Swarm };
+    fn settings(&self, system: &System) -> Settings {
+        let mixed = OverrideArgs { profile: Some(ProfileName::Mixed), ..self.overrides };
+        let default = if self.seeds.is_none() && mixed.check(system).is_ok() {
+            ProfileName::Mixed
+        } else {
+            ProfileName::Swarm
+        };
         self.overrides.settings(default)
     }
 
@@ -117,17 +122,17 @@ pub(super) fn run(args: &SweepArgs, system: &System) -> Result<u8, CliError> {
     }
     let scenarios = regressions_of(args, system)?;
     let out = (args.out.as_deref(), args.resume);
-    let begun = Begun::new(out, system, args.settings(), &plan.seeds, &whole.0)?;
+    let begun = Begun::new(out, system, args.settings(system), &plan.seeds, &whole.0)?;
     let directory = Directory::create(system, begun.directory.as_deref(), &date(), "sweep");
     let mut writer =
-        FailureWriter::new(directory, system, args.settings(), &begun.results().summary());
+        FailureWriter::new(directory, system, args.settings(system), &begun.results().summary());
     if begun.is_resumed {
         writer.remove_unlisted();
     }
     writer.note(&EventRecord::begun(command_line(system)));
     // The duration includes the regressions.
     let clock = stopwatch();
-    let other = OtherProcess::start(&plan.seeds, args.settings());
+    let other = OtherProcess::start(system, &plan.seeds, args.settings(system));
     let regressions = scenarios.map(|scenarios| regressions::replay(&scenarios, system));
     for unmet in regressions.iter().flat_map(|regressions| &regressions.unmet) {
         let Unmet { path, expected, found, .. } = unmet;
@@ -163,7 +168,7 @@ pub(super) fn run(args: &SweepArgs, system: &System) -> Result<u8, CliError> {
 /// be compared between builds.
 fn count_failures(args: &SweepArgs, system: &System, plan: &SweepPlan) -> Result<u8, CliError> {
     let clock = stopwatch();
-    let subject = Drawn { system: system.clone(), settings: args.settings() };
+    let subject = Drawn { system: system.clone(), settings: args.settings(system) };
     let (sender, receiver) = mpsc::channel();
     let summary = {
         let progress = Progress::new(args, plan, sender);
@@ -231,7 +236,7 @@ impl<C: Fn() -> u64 + Sync> Sweeping<'_, C> {
     /// Runs the seeds, and writes results and failures on a thread of its own.
     fn sweep(self, writer: FailureWriter) -> (Begun, FailureWriter) {
         let Self { args, system, mut plan, clock, mut begun, others } = self;
-        let drawn = Drawn { system: system.clone(), settings: args.settings() };
+        let drawn = Drawn { system: system.clone(), settings: args.settings(system) };
         let subject = Compared { drawn, others };
         let shard = begun.shard.clone();
         plan.seeds.start = shard.done().end;

@@ -7,7 +7,7 @@ use super::network::{Dropped, Network, NetworkFaultId};
 use super::node::{Incarnation, NodeIndex, NodeSet};
 use super::nodes::Nodes;
 use super::observer::Observer;
-use super::process::{Process, Zone};
+use super::process::{Intervention, Process, Zone};
 use super::random::{Dice, Seed};
 use super::time::{LocalTime, Span, Time, WallTime};
 use super::world::{Counters, NodeState, Scheduled, Setup, World};
@@ -174,6 +174,13 @@ impl<P: Process, O: Observer<P>> World<P, O> {
     pub fn command(&mut self, node: NodeIndex, command: P::Command) {
         let command = self.commands.insert(command);
         self.queue.push(self.now, Scheduled::Command { node, command });
+    }
+
+    /// Schedules an intervention for this moment. Returns false if the node isn't up, or is no
+    /// machine.
+    pub fn intervene(&mut self, node: NodeIndex, what: Intervention) -> bool {
+        let command = P::intervention(what).filter(|_| self.state(node) == NodeState::Up);
+        command.map(|command| self.command(node, command)).is_some()
     }
 
     /// Tells the process of a node that it will stop soon. Returns false if the node isn't up.
@@ -385,6 +392,11 @@ impl<P: Process, O: Observer<P>> World<P, O> {
     #[must_use]
     pub fn process(&self, node: NodeIndex) -> Option<&P> {
         self.view().process(node)
+    }
+
+    /// The last process of each node that has booted.
+    pub fn into_processes(self) -> impl Iterator<Item = P> {
+        self.nodes.into_iter().filter_map(|node| node.process)
     }
 
     /// The state of a node's process.

@@ -29,6 +29,7 @@ mod tag {
     pub(super) const WRITE_FAILED: u8 = 14;
     pub(super) const INCIDENT: u8 = 15;
     pub(super) const DRAINED: u8 = 16;
+    pub(super) const DIGEST: u8 = 17;
 }
 
 impl<P: Process, O: Observer<P>> World<P, O> {
@@ -402,6 +403,9 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         self.pulse.end();
         self.stepping = None;
         self.counters.steps += 1;
+        if let Some(digest) = self.effects.digest.take() {
+            self.trace.add([node_word(tag::DIGEST, index, 0), digest]);
+        }
         let cost = self.effects.take_cost().plus(node.step_cost);
         if cost > Span::ZERO {
             node.busy_until = self.now.plus(cost);

@@ -54,6 +54,35 @@ pub fn identity_of_text(text: &str) -> u64 {
     xxh3_64(text.as_bytes())
 }
 
+/// An act of an operator or a fault on a node that is a whole machine. The machine stays on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Intervention {
+    /// Its programs die at once, and stay stopped until [`Self::Start`].
+    Kill,
+    /// Its programs are asked to stop, and stay stopped until [`Self::Start`].
+    Terminate,
+    /// As [`Self::Terminate`], but the next version of the programs starts.
+    Upgrade,
+    /// Takes back one of the above.
+    Start,
+    /// One thread stands still at a system call.
+    Stall {
+        /// The number of calls that pass first.
+        after: u32,
+        /// How long the thread stands still.
+        span: Span,
+    },
+    /// The faults of its disk change.
+    Disk {
+        /// The latency in percent of the usual one, or [`HUNG`](super::disk::HUNG).
+        percent: u64,
+        /// The requests that fail.
+        failure: DiskFailureMode,
+    },
+    /// The next write to its disk fails.
+    FailFlush,
+}
+
 /// The process of a node.
 pub trait Process: Sized {
     /// The messages between nodes. They cross the simulated network as values.
@@ -77,6 +106,12 @@ pub trait Process: Sized {
     /// The engine calls it once for each packet, because matching on the message kind dominates the
     /// cost.
     fn describe(message: &Self::Message) -> MessageInfo;
+
+    /// The command that carries out an intervention. A state machine has none.
+    fn intervention(what: Intervention) -> Option<Self::Command> {
+        let _ = what;
+        None
+    }
 
     /// Creates the process at the start of a run or after a crash.
     ///
@@ -269,6 +304,8 @@ pub struct Effects<P: Process> {
     list: VecDeque<Effect<P>>,
     /// The virtual time of the step.
     cost: Span,
+    /// See [`Context::digest`].
+    pub(super) digest: Option<u64>,
     /// Free buffers by size. In a common pool small writes would take large buffers, which wastes
     /// cache.
     buffers: [Vec<Vec<u8>>; 3],
@@ -288,7 +325,12 @@ fn buffers_for(size: usize) -> usize {
 
 impl<P: Process> Default for Effects<P> {
     fn default() -> Self {
-        Self { list: VecDeque::new(), cost: Span::ZERO, buffers: [const { Vec::new() }; 3] }
+        Self {
+            list: VecDeque::new(),
+            cost: Span::ZERO,
+            digest: None,
+            buffers: [const { Vec::new() }; 3],
+        }
     }
 }
 
@@ -418,6 +460,11 @@ impl<'a, P: Process> Context<'a, P> {
     /// order.
     pub const fn charge(&mut self, span: Span) {
         self.effects.cost = self.effects.cost.plus(span);
+    }
+
+    /// Adds a hash of work that has no effects to the trace hash, such as that of system calls.
+    pub const fn digest(&mut self, digest: u64) {
+        self.effects.digest = Some(digest);
     }
 
     /// Requests an effect.

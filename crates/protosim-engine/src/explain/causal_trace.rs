@@ -117,6 +117,7 @@ pub(super) struct CausalTrace {
     /// The entry at which the faults stop.
     pub(super) healed: Option<usize>,
     kinds: &'static [&'static str],
+    steps: [&'static str; 2],
     /// The number of events that are not recorded.
     skipped: u64,
     /// The end of the recording.
@@ -158,6 +159,7 @@ impl CausalTrace {
             entries: Vec::new(),
             healed: None,
             kinds: system.names().kinds.messages,
+            steps: system.names().steps,
             skipped: events.saturating_sub(EVENTS_MAX),
             until,
             is_on: false,
@@ -371,8 +373,8 @@ impl Listener for CausalTrace {
                 let how = if is_durable { "completes" } else { "fails" };
                 (format!("{how} a write to {zone}"), began)
             }
-            Stimulus::Deadline => ("reaches a deadline".to_owned(), None),
-            Stimulus::Command => ("gets work".to_owned(), None),
+            Stimulus::Deadline => (self.steps[0].to_owned(), None),
+            Stimulus::Command => (self.steps[1].to_owned(), None),
             Stimulus::Drain => ("is told to stop".to_owned(), None),
         };
         self.begin(now, node, Sort::Input, &what, trigger);

@@ -232,6 +232,33 @@ pub enum Fault {
         /// The node.
         node: Selector,
     },
+    /// The programs of a machine get `SIGKILL`, and start again when the step ends. The kernel
+    /// closes their sockets, and keeps the data that they have not synced.
+    Kill {
+        /// The machine.
+        node: Selector,
+    },
+    /// The programs of a machine get `SIGTERM`. When the step ends, those that still run are
+    /// killed, and all start again.
+    Terminate {
+        /// The machine.
+        node: Selector,
+    },
+    /// As `terminate`, but the next version of the programs starts.
+    Upgrade {
+        /// The machine.
+        node: Selector,
+    },
+    /// One thread of a machine stands still at a system call, while all others go on. Instant.
+    Stall {
+        /// The machine.
+        node: Selector,
+        /// The number of calls on files, sockets and locks that pass first.
+        #[serde(default)]
+        after: u32,
+        /// How long the thread stands still.
+        span: Span,
+    },
 }
 
 /// The selectors of a fault, shared or mutable, as the fault is borrowed.
@@ -263,6 +290,10 @@ macro_rules! selectors {
             | Fault::WipeDisk { node }
             | Fault::ReplaceDisk { node }
             | Fault::CopyDisk { node }
+            | Fault::Kill { node }
+            | Fault::Terminate { node }
+            | Fault::Upgrade { node }
+            | Fault::Stall { node, .. }
             | Fault::RestoreDisk { node } => vec![node],
             Fault::Partition { sides } => sides.$iter().flatten().collect(),
             Fault::Cut { from, to }
@@ -276,7 +307,7 @@ macro_rules! selectors {
 
 impl Fault {
     /// The names of all faults, in the order of [`Self::index`].
-    pub const NAMES: [&'static str; 33] = [
+    pub const NAMES: [&'static str; 37] = [
         "crash",
         "restart",
         "power-loss",
@@ -310,6 +341,10 @@ impl Fault {
         "copy-disk",
         "restore-disk",
         "sleep",
+        "kill",
+        "terminate",
+        "upgrade",
+        "stall",
     ];
 
     /// The index of the kind of fault in [`Self::NAMES`].
@@ -349,6 +384,10 @@ impl Fault {
             Self::CopyDisk { .. } => 30,
             Self::RestoreDisk { .. } => 31,
             Self::Sleep { .. } => 32,
+            Self::Kill { .. } => 33,
+            Self::Terminate { .. } => 34,
+            Self::Upgrade { .. } => 35,
+            Self::Stall { .. } => 36,
         }
     }
 
@@ -394,6 +433,10 @@ impl Fault {
             | Self::WallSet { .. }
             | Self::Pause { .. }
             | Self::Sleep { .. }
+            | Self::Kill { .. }
+            | Self::Terminate { .. }
+            | Self::Upgrade { .. }
+            | Self::Stall { .. }
             | Self::Rot { .. }
             | Self::LoseWrite { .. }
             | Self::MisdirectWrite { .. }
@@ -407,6 +450,15 @@ impl Fault {
             | Self::CopyDisk { .. }
             | Self::RestoreDisk { .. } => &[],
         }
+    }
+
+    /// Whether only a machine that runs programs can have it.
+    #[must_use]
+    pub const fn needs_programs(&self) -> bool {
+        matches!(
+            self,
+            Self::Kill { .. } | Self::Terminate { .. } | Self::Upgrade { .. } | Self::Stall { .. }
+        )
     }
 
     /// Whether it corrupts a disk, or reports a write as durable that isn't.
@@ -442,6 +494,10 @@ impl Fault {
             | Self::WallSet { .. }
             | Self::Pause { .. }
             | Self::Sleep { .. }
+            | Self::Kill { .. }
+            | Self::Terminate { .. }
+            | Self::Upgrade { .. }
+            | Self::Stall { .. }
             | Self::FailFlush { .. }
             | Self::WriteError { .. }
             | Self::ReadError { .. }

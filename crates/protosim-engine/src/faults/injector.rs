@@ -6,8 +6,8 @@ use super::selector::{Resolver, Selector, TriggerContext};
 use crate::engine::clock::STOPPED;
 use crate::engine::disk::{HUNG, ORDINARY};
 use crate::engine::{
-    DiskFailureMode, Network, NetworkFaultId, NodeIndex, NodeSet, NodeState, Observer, PacketName,
-    Process, RateChange, Span, Time, WallTime, World, WriteFault, Zone,
+    DiskFailureMode, Intervention, Network, NetworkFaultId, NodeIndex, NodeSet, NodeState,
+    Observer, PacketName, Process, RateChange, Span, Time, WallTime, World, WriteFault, Zone,
 };
 
 /// The limits of a plan.
@@ -45,6 +45,8 @@ enum Undo {
     Down(NodeSet),
     /// The nodes were told that they will restart, which takes some time.
     Drained(NodeSet, Span),
+    /// The programs of the machines stay stopped.
+    Stopped(NodeSet),
     Network(NetworkFaultId),
     SlowDisk(NodeSet, Option<Zone>, u64),
     SlowProcess(NodeSet, Span),
@@ -63,7 +65,11 @@ impl Undo {
             | Self::Skew(..)
             | Self::Asleep(_)
             | Self::DiskFailureMode(..) => true,
-            Self::Down(_) | Self::Drained(..) | Self::Network(_) | Self::Paused(_) => false,
+            Self::Down(_)
+            | Self::Drained(..)
+            | Self::Stopped(_)
+            | Self::Network(_)
+            | Self::Paused(_) => false,
         }
     }
 }
@@ -179,6 +185,14 @@ impl<P: Process, O: Observer<P>, R: Resolver<P, O>> Injection<'_, P, O, R> {
         }
     }
 
+    fn intervene(&mut self, node: &Selector, what: Intervention) -> Result<Done, Skipped> {
+        let nodes = self.select(node)?;
+        let nodes: NodeSet =
+            nodes.iter().filter(|node| self.world.intervene(*node, what)).collect();
+        let undo = (!matches!(what, Intervention::Stall { .. })).then_some(Undo::Stopped(nodes));
+        if nodes.is_empty() { Err(Skipped::NoEffect) } else { Ok((undo, nodes)) }
+    }
+
     /// Applies a fault to one zone of each selected disk.
     fn on_disks(
         &mut self,
@@ -222,7 +236,9 @@ impl<P: Process, O: Observer<P>, R: Resolver<P, O>> Injection<'_, P, O, R> {
                     world.set_write_fault(node, zone, WriteFault::Misdirected)
                 })
             }
-            Fault::FailFlush { node } => self.on_whole_disks(node, World::fail_flush),
+            Fault::FailFlush { node } => self.on_whole_disks(node, |world, node| {
+                world.intervene(node, Intervention::FailFlush) || world.fail_flush(node)
+            }),
             Fault::WipeDisk { node } => self.on_whole_disks(node, World::wipe),
             Fault::ReplaceDisk { node } => self.on_whole_disks(node, World::replace_disk),
             Fault::CopyDisk { node } => self.on_whole_disks(node, World::copy_disk),
@@ -255,6 +271,10 @@ impl<P: Process, O: Observer<P>, R: Resolver<P, O>> Injection<'_, P, O, R> {
             | Fault::WallBack { .. }
             | Fault::WallSet { .. }
             | Fault::Pause { .. }
+            | Fault::Kill { .. }
+            | Fault::Terminate { .. }
+            | Fault::Upgrade { .. }
+            | Fault::Stall { .. }
             | Fault::Sleep { .. } => unreachable!("faults of disks alone come here"),
         }
     }
@@ -374,6 +394,12 @@ impl Injector {
                 injection.set_wall_clocks(node, |_| WallTime::ZERO.plus(*to))?
             }
             Fault::Pause { node } | Fault::Sleep { node } => injection.pause(node, fault)?,
+            Fault::Kill { node } => injection.intervene(node, Intervention::Kill)?,
+            Fault::Terminate { node } => injection.intervene(node, Intervention::Terminate)?,
+            Fault::Upgrade { node } => injection.intervene(node, Intervention::Upgrade)?,
+            Fault::Stall { node, after, span } => {
+                injection.intervene(node, Intervention::Stall { after: *after, span: *span })?
+            }
             Fault::Rot { .. }
             | Fault::LoseWrite { .. }
             | Fault::MisdirectWrite { .. }
@@ -387,6 +413,16 @@ impl Injector {
             | Fault::CopyDisk { .. }
             | Fault::RestoreDisk { .. } => injection.on_disk(fault)?,
         };
+        Ok((self.activate(world, undo, nodes), nodes))
+    }
+
+    /// Remembers how to end a fault that lasts.
+    fn activate<P: Process, O: Observer<P>>(
+        &mut self,
+        world: &mut World<P, O>,
+        undo: Option<Undo>,
+        nodes: NodeSet,
+    ) -> Option<FaultId> {
         let is_slowing = undo.as_ref().is_some_and(Undo::is_about_disk_or_clock);
         let id = undo.map(|undo| {
             let id = FaultId(self.count);
@@ -397,7 +433,7 @@ impl Injector {
         if is_slowing {
             self.set_disks_and_clocks(world, nodes);
         }
-        Ok((id, nodes))
+        id
     }
 
     fn crash<P: Process, O: Observer<P>>(
@@ -439,6 +475,7 @@ impl Injector {
                     self.boot(nodes, down, world);
                 }
             }
+            Undo::Stopped(nodes) => start_programs(nodes, world),
             Undo::Network(id) => {
                 world.lift(id);
             }
@@ -484,11 +521,13 @@ impl Injector {
         for node in nodes.iter() {
             let (mut skew_ppm, mut fails) = (0, DiskFailureMode::default());
             let (mut step_cost, mut is_asleep) = (Span::ZERO, false);
-            world.disk_mut().set_slowness(node, None, ORDINARY);
+            let mut percent = ORDINARY;
+            world.disk_mut().set_slowness(node, None, percent);
             for (_, undo) in &self.on {
                 match undo {
                     Undo::SlowDisk(nodes, zone, slow) if nodes.contains(node) => {
                         world.disk_mut().set_slowness(node, *zone, *slow);
+                        percent = *slow;
                     }
                     Undo::SlowProcess(nodes, cost) if nodes.contains(node) => step_cost = *cost,
                     Undo::Skew(nodes, skew) if nodes.contains(node) => skew_ppm = *skew,
@@ -503,12 +542,14 @@ impl Injector {
                     | Undo::DiskFailureMode(..)
                     | Undo::Down(_)
                     | Undo::Drained(..)
+                    | Undo::Stopped(_)
                     | Undo::Network(_)
                     | Undo::Paused(_) => {}
                 }
             }
             let skew_ppm = if is_asleep { STOPPED } else { skew_ppm };
             world.disk_mut().set_failing(node, fails);
+            world.intervene(node, Intervention::Disk { percent, failure: fails });
             world.set_step_cost(node, step_cost);
             if world.skew_ppm(node) != skew_ppm {
                 world.set_skew(node, skew_ppm);
@@ -529,6 +570,10 @@ impl Injector {
                     for node in nodes.intersection(healed).iter() {
                         world.resume(node);
                     }
+                    nodes
+                }
+                Undo::Stopped(nodes) => {
+                    start_programs(nodes.intersection(healed), world);
                     nodes
                 }
                 Undo::Down(nodes)
@@ -577,6 +622,12 @@ fn power_loss<P: Process, O: Observer<P>>(
 ) -> Result<Done, Skipped> {
     let crashed: NodeSet = nodes.iter().filter(|node| world.crash(*node)).collect();
     if crashed.is_empty() { Err(Skipped::NoEffect) } else { Ok((Some(Undo::Down(nodes)), crashed)) }
+}
+
+fn start_programs<P: Process, O: Observer<P>>(nodes: NodeSet, world: &mut World<P, O>) {
+    for node in nodes.iter() {
+        world.intervene(node, Intervention::Start);
+    }
 }
 
 fn kinds_of<P: Process>(names: &[String]) -> u64 {

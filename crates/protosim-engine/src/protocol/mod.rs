@@ -25,7 +25,7 @@ mod spec;
 mod step_kind;
 mod sut;
 mod test;
-mod transactions;
+pub mod transactions;
 
 use std::fmt::Debug;
 use std::hash::Hash;

@@ -16,7 +16,7 @@ use crate::run::{Finding, FindingKind};
 pub type Accesses = Result<Vec<(u64, Access)>, Vec<(u64, Access)>>;
 
 /// Whether the transactions satisfy the level.
-pub(super) fn judge<I, O>(
+pub fn judge<I, O>(
     operations: &[Operation<I, O>],
     level: Level,
     accesses: impl Fn(&I, Option<&O>) -> Accesses,

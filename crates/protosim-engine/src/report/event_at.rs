@@ -1,8 +1,7 @@
 //! Everything that happens in one event of a run.
 
-use std::cell::RefCell;
 use std::io::{self, Write};
-use std::rc::Rc;
+use std::sync::{Arc, MutexGuard, PoisonError};
 
 use super::grid::{Detail, Grid};
 use crate::engine::{Time, Trace};
@@ -47,19 +46,25 @@ impl Listener for EventAt {
 
 /// Text that one listener writes and another one reads.
 #[derive(Clone, Debug, Default)]
-pub struct SharedText(Rc<RefCell<Vec<u8>>>);
+#[expect(clippy::disallowed_types, reason = "a listener may run on another thread")]
+pub struct SharedText(Arc<std::sync::Mutex<Vec<u8>>>);
 
 impl SharedText {
+    /// The text so far.
+    pub(crate) fn bytes(&self) -> MutexGuard<'_, Vec<u8>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Takes the text out.
     #[must_use]
     pub fn take(&self) -> Vec<u8> {
-        self.0.take()
+        std::mem::take(&mut self.bytes())
     }
 }
 
 impl Write for SharedText {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.borrow_mut().write(bytes)
+        self.bytes().write(bytes)
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -27,7 +27,7 @@ const COLUMN_WIDTH: usize = 22;
 ///
 /// The system decides what a column shows. A dash marks a server that is down.
 pub struct Grid {
-    out: Option<Box<dyn Write>>,
+    out: Option<Box<dyn Write + Send>>,
     detail: Detail,
     columns: Vec<String>,
     /// Events of the current step. The columns show the state after it.
@@ -44,17 +44,17 @@ impl fmt::Debug for Grid {
 impl Grid {
     /// A trace of a cluster with this many servers.
     #[must_use]
-    pub fn new(out: Box<dyn Write>, detail: Detail, servers: u8) -> Self {
+    pub fn new(out: Box<dyn Write + Send>, detail: Detail, servers: u8) -> Self {
         Self::with_columns(out, detail, servers, servers)
     }
 
     /// A trace without the columns of the servers.
     #[must_use]
-    pub fn without_columns(out: Box<dyn Write>, detail: Detail, servers: u8) -> Self {
+    pub fn without_columns(out: Box<dyn Write + Send>, detail: Detail, servers: u8) -> Self {
         Self::with_columns(out, detail, servers, 0)
     }
 
-    fn with_columns(out: Box<dyn Write>, detail: Detail, servers: u8, columns: u8) -> Self {
+    fn with_columns(out: Box<dyn Write + Send>, detail: Detail, servers: u8, columns: u8) -> Self {
         let mut grid = Self {
             out: Some(out),
             detail,
@@ -62,7 +62,7 @@ impl Grid {
             pending: Vec::new(),
             servers,
         };
-        let names = (0..columns).map(|server| format!("r{server}"));
+        let names = (0..columns).map(format::server);
         let header = line("time", "event", names);
         grid.write(&header);
         grid

@@ -12,7 +12,7 @@ use crate::engine::Time;
 use crate::explain::{Cause, Explanation};
 use crate::faults::Fault;
 use crate::format::{count, counted, seconds, signature, time, wall};
-use crate::run::{FaultCounts, Finding, Outcome, Verdict};
+use crate::run::{FaultCounts, Finding, NOT_SIMULATED, Outcome, Verdict};
 use crate::system::{Names, System};
 
 /// The width of a line without its indentation, if its parts are short enough.
@@ -66,7 +66,16 @@ fn passed(outcome: &Outcome, wall_ns: u64) -> String {
     }
     line(format!("  views      {} view changes", count(outcome.view_changes)));
     line(format!("  trace      {:032x}", outcome.trace_hash));
-    text
+    text + &not_simulated(outcome)
+}
+
+/// A line about the requests that got an error instead of being simulated, if there are any.
+fn not_simulated(outcome: &Outcome) -> String {
+    outcome
+        .coverage
+        .not_simulated()
+        .map(|all| format!("  {NOT_SIMULATED}{all}\n"))
+        .unwrap_or_default()
 }
 
 /// Commands to try after a seed has passed.
@@ -194,6 +203,7 @@ fn cause(cause: &Cause) -> Vec<String> {
 
 fn push_commands(text: &mut String, system: &System, outcome: &Outcome, context: &FailureContext) {
     text.push('\n');
+    *text += &not_simulated(outcome);
     for (label, command) in commands(system, outcome, context) {
         // Writing to a string never fails.
         writeln!(text, "  {label:<11} {command}").ok();
@@ -348,6 +358,7 @@ fn reached(summary: &Summary, is_verbose: bool) -> Vec<(&'static str, String)> {
         let reached = marks - unreached.len();
         lines.push(("coverage", format!("{reached} of {marks} marks{rest}")));
     }
+    lines.extend(summary.coverage.not_simulated().map(|all| ("not simulated", all)));
     lines.extend(summary.confidence().map(|confidence| ("confidence", confidence)));
     lines
 }

@@ -10,6 +10,10 @@ use serde::{Deserialize, Deserializer, Serialize};
 use super::name::Read;
 use crate::engine::{Observer, Process, World};
 
+/// The prefix of marks that name something which the code under test has asked for in vain, such as
+/// a system call. Reports always show them.
+pub const NOT_SIMULATED: &str = "not simulated: ";
+
 /// A counter for each coverage mark of a system, in the system's order.
 #[derive(Clone, Default, PartialEq, Eq, Serialize)]
 pub struct Coverage(Vec<(&'static str, u64)>);
@@ -58,6 +62,15 @@ impl Coverage {
                 None => self.0.push((name, *count)),
             }
         }
+    }
+
+    /// What was [not simulated](NOT_SIMULATED), in one line. `None` if all was.
+    #[must_use]
+    pub fn not_simulated(&self) -> Option<String> {
+        let mut names: Vec<_> =
+            self.0.iter().filter_map(|it| it.0.strip_prefix(NOT_SIMULATED)).collect();
+        names.sort_unstable();
+        (!names.is_empty()).then(|| names.join(" · "))
     }
 
     /// All marks with their counters, unreached marks included.

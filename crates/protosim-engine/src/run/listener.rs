@@ -100,8 +100,8 @@ pub enum Stimulus {
     Deadline,
 }
 
-/// Watches a run. Every method does nothing by default.
-pub trait Listener: Any {
+/// Watches a run, which may happen on another thread. Every method does nothing by default.
+pub trait Listener: Any + Send {
     /// Whether the listener can watch the same scenario again, from [`Self::run_begins`] on.
     ///
     /// Long runs prune their history. If that history turns out to be needed, the run is repeated

@@ -17,7 +17,7 @@ mod watch;
 pub mod watchdog;
 
 pub use controls::Controls;
-pub use coverage::Coverage;
+pub use coverage::{Coverage, NOT_SIMULATED};
 pub use driven::{Driven, Monitor, Totals, Watched, Work};
 pub use driver::{Driver, Ended, QUIET_TIMEOUTS};
 pub use event::{ClientEvent, Relevance};

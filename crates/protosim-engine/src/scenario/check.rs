@@ -177,6 +177,10 @@ impl Check<'_> {
                 if let Err(error) = fault.check_trigger(step.on.as_ref()) {
                     self.validation.refuse_field(&path, error.to_string());
                 }
+                if !self.system.has_fault(fault) {
+                    let message = format!("`{name}` does not apply to this kind of system");
+                    self.validation.refuse_field(&path, message);
+                }
                 self.fault(&path, fault);
             }
             Action::Request(request) => self.request(&path, request),

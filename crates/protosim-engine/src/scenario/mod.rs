@@ -211,6 +211,32 @@ impl<S: Sections<Cluster: HasNodes>> Scenario<S> {
     }
 }
 
+impl<S: Sections<Cluster: Default, Budget: Default>> Scenario<S> {
+    /// A scenario without requests and faults, in which every value has its default.
+    #[must_use]
+    pub fn empty(seed: Seed) -> Self {
+        Self {
+            format: FORMAT,
+            title: String::new(),
+            description: Vec::new(),
+            catches: Vec::new(),
+            seed,
+            shrunk_from: None,
+            cluster: S::Cluster::default(),
+            network: LinkRates::default(),
+            disk: DiskRates::default(),
+            budget: S::Budget::default(),
+            clock: Clocks::default(),
+            workload: None,
+            packet_faults: Vec::new(),
+            duration: default_duration(),
+            steps: Vec::new(),
+            expect: Expect::default(),
+            redraw: None,
+        }
+    }
+}
+
 const fn first_seed() -> Seed {
     Seed::new(0)
 }

@@ -65,7 +65,7 @@ fn insert_kinds(fields: &mut Map<String, Value>, kinds: Kinds) {
 }
 
 /// A server or a client by number, as [`crate::names::NodeNames`] parses it.
-const NUMBERED: &str = "(r0*[0-6]|c0*[0-9]{1,2})";
+const NUMBERED: &str = "(r0*([12]?[0-9]|3[01])|c0*[0-9]{1,2})";
 
 fn selector(system: &System) -> Value {
     let roles = system.names().roles;

@@ -27,6 +27,12 @@ pub trait Cluster: Section + Default {
     /// nodes.
     const ROLES: &'static [&'static str];
 
+    /// [`Self::ROLES`], and the words that are only known at run time.
+    #[must_use]
+    fn roles() -> &'static [&'static str] {
+        Self::ROLES
+    }
+
     /// The number of servers. They are the first nodes.
     fn servers(&self) -> u8;
 

@@ -216,7 +216,7 @@ impl<T: Section> AnySection for T {
 
 impl<C: Cluster> HasNodes for C {
     fn names(&self) -> NodeNames {
-        NodeNames { servers: self.servers(), clients: self.clients(), roles: C::ROLES }
+        NodeNames { servers: self.servers(), clients: self.clients(), roles: C::roles() }
     }
 }
 

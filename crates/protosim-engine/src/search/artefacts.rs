@@ -1,17 +1,16 @@
 //! The files of a command: one directory for each command, and inside it one directory for each
 //! failure.
 
-use std::cell::RefCell;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::rc::Rc;
 
 use serde::Serialize;
 
 use super::recording::Recorder;
 use crate::command::argument;
 use crate::engine::Seed;
+use crate::report::event_at::SharedText;
 use crate::report::grid::{Detail, Grid};
 use crate::report::html::{self, Diagram};
 use crate::report::summary::Failure;
@@ -45,6 +44,9 @@ pub const README: &str = "README.md";
 
 /// The file with the command line of the program that failed, without its arguments.
 pub const PROGRAM: &str = "program.txt";
+
+/// The file with what a run depends on apart from its scenario: one name and value on each line.
+pub const ENVIRONMENT: &str = "environment.txt";
 
 /// The file that explains the failure.
 pub const REPORT: &str = "report.html";
@@ -305,6 +307,11 @@ impl Evidence {
         write(README, &readme(&self.system, &self.outcome, context))?;
         write(REPORT, &self.page(context))?;
         write(PROGRAM, &format!("{}\n", self.system.names().command))?;
+        let environment = self.system.environment();
+        if !environment.is_empty() {
+            let lines = environment.iter().map(|(name, value)| format!("{name}\t{value}\n"));
+            write(ENVIRONMENT, &lines.collect::<String>())?;
+        }
         write("history.jsonl", &self.history.lines())?;
         write_atomically(&directory.join("trace.txt"), &self.trace.take())?;
         if self.outcome.counters.events <= EVENTS_MAX {
@@ -339,7 +346,7 @@ fn readme(system: &System, outcome: &Outcome, context: &FailureContext) -> Strin
 
 /// Keeps the end of what is written to it.
 #[derive(Clone, Debug, Default)]
-struct Tail(Rc<RefCell<Vec<u8>>>);
+struct Tail(SharedText);
 
 impl Tail {
     fn take(&self) -> Vec<u8> {
@@ -349,7 +356,7 @@ impl Tail {
 
 impl Write for Tail {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let mut kept = self.0.borrow_mut();
+        let mut kept = self.0.bytes();
         if kept.len() > 2 * TRACE_MAX {
             let cut = kept.len() - TRACE_MAX;
             let line = kept[cut..].iter().position(|byte| *byte == b'\n').map_or(0, |end| end + 1);

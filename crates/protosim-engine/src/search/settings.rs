@@ -45,6 +45,12 @@ impl Settings {
         self.overrides
     }
 
+    /// The settings of all seeds, some of them several times.
+    pub fn all(self) -> impl Iterator<Item = Overrides> {
+        let seeds = 0..SHARES.iter().map(|(share, _)| share).sum();
+        seeds.map(move |seed| self.of(Seed::new(seed)))
+    }
+
     /// The flags of the command line that differ from their defaults, each after a space.
     #[must_use]
     pub fn flags(&self) -> String {

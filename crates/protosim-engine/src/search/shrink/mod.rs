@@ -112,7 +112,7 @@ fn reduce(
 ) -> Result<Shrunk, NotShrunk> {
     let SameFailure { system, finding, .. } = subject;
     let events = before.counters.events;
-    let events_max = events.saturating_mul(EVENTS_FACTOR).max(EVENTS_LEAST);
+    let events_max = events.saturating_mul(EVENTS_FACTOR).max(EVENTS_LEAST / system.run_cost());
     let budget = Budget { cost_max: budget.cost_max.min(events_max), ..budget };
     let mut search = Search::new(subject, (scenario.clone(), events), jobs, budget);
     if system.has_client_machines() {
@@ -329,6 +329,7 @@ fn reduce_service(system: &System, search: &mut Search<'_, SameFailure>) {
         clients(),
         simplify("plain workload", simplify::plain_workload),
     ];
+    let run_cost = system.run_cost();
     let costly = vec![
         simplify(REPLICAS, remove::some_servers),
         simplify("requests", simplify::fewer_requests),
@@ -336,7 +337,7 @@ fn reduce_service(system: &System, search: &mut Search<'_, SameFailure>) {
         simplify("pairs of steps", shortcuts::without_pairs),
         simplify("slow disks by name", simplify::slow_disk_by_name),
         simplify("single nodes", simplify::single_nodes),
-        simplify("steps, other seeds", shortcuts::other_seeds),
+        simplify("steps, other seeds", move |scenario| shortcuts::other_seeds(scenario, run_cost)),
     ];
     let (cheap, costly) = (allowed(system, cheap), allowed(system, costly));
     search.reduce(&cheap);

@@ -78,12 +78,13 @@ pub(super) fn without_pairs(scenario: &Scenario) -> Candidates<'_, Scenario> {
 }
 
 /// The scenario with only its last faults, or without one step or packet fault, under other seeds.
-pub(super) fn other_seeds(scenario: &Scenario) -> Candidates<'_, Scenario> {
+/// The more a run costs, the fewer seeds are tried.
+pub(super) fn other_seeds(scenario: &Scenario, run_cost: u64) -> Candidates<'_, Scenario> {
     let packet_faults = (0..scenario.packet_faults.len())
         .map(|place| remove::packet_faults(scenario, place..place + 1));
     let steps = (0..scenario.steps.len()).map(|place| remove::steps(scenario, place..place + 1));
     let fewer = last_faults(scenario).chain(packet_faults.chain(steps).flatten());
-    Box::new(fewer.flat_map(|fewer| reseeded(fewer, SEEDS)))
+    Box::new(fewer.flat_map(move |fewer| reseeded(fewer, SEEDS.div_ceil(run_cost))))
 }
 
 /// The places of the faults among the steps.
