@@ -37,6 +37,9 @@ pub struct Options {
     pub root: PathBuf,
     /// Absolute paths that name the real host's directories even if `root` is another one.
     pub shared: Vec<String>,
+    /// Absolute paths that the listing of their directory leaves out, such as the simulator's own
+    /// output. Programs can still open them.
+    pub unlisted: Vec<PathBuf>,
     /// The most resident memory of one process, in bytes.
     pub memory_limit: u64,
     /// The most CPU time that a thread may use between two calls.
@@ -46,7 +49,8 @@ pub struct Options {
 impl Default for Options {
     fn default() -> Self {
         let compute_limit = Duration::from_secs(20);
-        Self { root: "/".into(), shared: Vec::new(), memory_limit: 4 << 30, compute_limit }
+        let (shared, unlisted) = Default::default();
+        Self { root: "/".into(), shared, unlisted, memory_limit: 4 << 30, compute_limit }
     }
 }
 
