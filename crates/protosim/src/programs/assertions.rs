@@ -1,0 +1,65 @@
+//! Reads the assertions of the Antithesis SDKs, which write JSON lines to the file that
+//! `ANTITHESIS_SDK_LOCAL_OUTPUT` names.
+
+use protosim_engine::run::FindingKind;
+use serde_json::Value;
+
+use super::event::Event;
+
+/// The meaning of a line that the machine `name` has written. Other lines than assertions have
+/// none.
+pub(super) fn read(name: &str, line: &str) -> Option<Event> {
+    let line: Value = serde_json::from_str(line).ok()?;
+    let assertion = line.get("antithesis_assert")?;
+    let flag = |field: &str| assertion[field].as_bool().unwrap_or(false);
+    let message = assertion["message"].as_str()?;
+    let mark = |is_reached| Some(Event::Mark { name: format!("`{message}`"), is_reached });
+    // A line without `hit` only declares an assertion.
+    let is_violated = match assertion["assert_type"].as_str()? {
+        "sometimes" => return mark(flag("hit") && flag("condition")),
+        "reachability" if flag("must_hit") => return mark(flag("hit")),
+        "reachability" => flag("hit"),
+        _ => flag("hit") && !flag("condition"),
+    };
+    if !is_violated {
+        return if flag("must_hit") { mark(flag("hit")) } else { None };
+    }
+    let mut text = format!("An assertion on {name} does not hold: {message}\n");
+    let location = &assertion["location"];
+    if let Some(file) = location["file"].as_str() {
+        text += &format!("\n    at {file}:{}", location["begin_line"]);
+    }
+    if let Some(details) = assertion.get("details").filter(|details| !details.is_null()) {
+        text += &format!("\n    {details}");
+    }
+    Some(Event::violated(FindingKind::Safety, "assertion", message.to_owned(), text))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_assertions_that_were_hit_can_fail() {
+        for (kind, must_hit, hit, condition, expected) in [
+            ("always", true, false, false, "declares `m`"),
+            ("always", true, true, true, "reaches `m`"),
+            ("always", true, true, false, "violates assertion"),
+            ("always", false, true, true, ""),
+            ("sometimes", true, true, false, "declares `m`"),
+            ("sometimes", true, true, true, "reaches `m`"),
+            ("reachability", true, true, true, "reaches `m`"),
+            ("reachability", false, false, false, ""),
+            ("reachability", false, true, false, "violates assertion"),
+        ] {
+            let line = json!({"antithesis_assert": {
+                "message": "m", "assert_type": kind, "must_hit": must_hit, "hit": hit,
+                "condition": condition,
+            }});
+            let text = read("db", &line.to_string()).map(|event| event.text());
+            assert_eq!(text.unwrap_or_default(), expected, "{line}");
+        }
+    }
+}

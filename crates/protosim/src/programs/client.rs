@@ -1,0 +1,247 @@
+//! Feeds operations to a client program, one at a time, and reads their outcomes.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use protosim_engine::engine::{Mutation, Seed, Span};
+use protosim_engine::run::FindingKind;
+use serde_json::Value;
+
+use super::event::Event;
+use super::operation::{Answer, Key, Operation, Output, Reply, Request};
+use super::project::{Mix, Project};
+
+/// How long a client waits after one, two or more requests in a row were not `ok`, in percent of
+/// the timeout. Otherwise a server that is down would use up the workload at once.
+const BACKOFF_PERCENTS: [u64; 5] = [0, 10, 40, 100, 200];
+
+/// How often a client waits for the next round, and how often it turns to any server.
+const ROUND_PPM: u32 = 500_000;
+const OTHER_SERVER_PPM: u32 = 300_000;
+
+/// The operations of a client from number `next` up to `until`.
+#[derive(Debug, Default)]
+pub(crate) struct Work {
+    pub(super) next: u32,
+    pub(super) until: u32,
+    /// The number of the first operation that steps request, and these operations.
+    pub(super) listed: (u32, Vec<Request>),
+}
+
+/// The settings that all clients of a run share.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Settings {
+    pub(super) seed: Seed,
+    /// Clients work in rounds of this length. So their requests meet, and yet last for the run.
+    pub(super) round: Span,
+    pub(super) mutation: Option<Mutation>,
+}
+
+#[derive(Debug)]
+struct Open {
+    request: Request,
+    is_final: bool,
+    /// Whether the client will get the operation once more, for [`Mutation::ExecutedTwice`].
+    repeats: bool,
+}
+
+/// Times are nanoseconds since the start of the run.
+#[derive(Debug)]
+pub(super) struct Client {
+    index: u8,
+    mix: &'static Mix,
+    settings: Settings,
+    work: Work,
+    /// The final reads that have not succeeded yet.
+    finals: VecDeque<Operation>,
+    open: Option<Open>,
+    /// When the next request begins, or when the open one is given up.
+    deadline: Option<u64>,
+    /// The position of the next server among those of the workload.
+    server: usize,
+    /// The number of requests in a row that were not `ok`.
+    failures: usize,
+    lines: u64,
+    /// The last value that it has seen of each register.
+    known: BTreeMap<Key, i64>,
+    /// The last result of a read, for [`Mutation::EarlierAnswer`].
+    earlier: Option<Output>,
+    /// The line for the program, until the node takes it.
+    pub(super) input: Option<String>,
+}
+
+impl Client {
+    pub(super) fn new(index: u8, mix: &'static Mix, settings: Settings) -> Self {
+        Self {
+            index,
+            mix,
+            settings,
+            work: Work::default(),
+            finals: VecDeque::new(),
+            open: None,
+            deadline: None,
+            server: index.into(),
+            failures: 0,
+            lines: 0,
+            known: BTreeMap::new(),
+            earlier: None,
+            input: None,
+        }
+    }
+
+    pub(super) fn is_busy(&self) -> bool {
+        self.open.is_some() || self.work.next < self.work.until || !self.finals.is_empty()
+    }
+
+    /// The operation that it waits for, or that it tries again and again.
+    pub(super) fn pending(&self) -> Option<&Operation> {
+        self.open.as_ref().map(|open| &open.request.operation).or_else(|| self.finals.front())
+    }
+
+    pub(super) const fn deadline(&self) -> Option<u64> {
+        self.deadline
+    }
+
+    pub(super) fn assign(&mut self, now: u64, work: Work) {
+        self.work = Work { next: self.work.next.max(work.next), ..work };
+        self.plan(now);
+    }
+
+    pub(super) fn finish(&mut self, now: u64, reads: Vec<Operation>) {
+        (self.finals, self.failures) = (reads.into(), 0);
+        self.plan(now);
+    }
+
+    /// The program has lost its power, and the open request with it.
+    pub(super) fn lose_power(&mut self) {
+        (self.open, self.deadline) = (None, None);
+    }
+
+    fn listed(&self) -> Option<&Request> {
+        let (first, requests) = &self.work.listed;
+        requests.get(self.work.next.checked_sub(*first)? as usize)
+    }
+
+    /// The randomness of the next operation. Removing another one does not change it.
+    fn seed(&self) -> Seed {
+        let place = u64::from(self.index) << 32 | u64::from(self.work.next);
+        self.settings.seed.derive("operation", place)
+    }
+
+    /// Decides when the next request begins.
+    fn plan(&mut self, now: u64) {
+        if self.open.is_some() {
+            return;
+        }
+        let percent = BACKOFF_PERCENTS[self.failures.min(BACKOFF_PERCENTS.len() - 1)];
+        let backoff = Project::get().timeout.percent(percent).as_ns();
+        self.deadline = if self.work.next >= self.work.until {
+            (!self.finals.is_empty()).then_some(now + backoff)
+        } else if self.listed().is_some() {
+            Some(now)
+        } else {
+            let (stream, round) = (&mut self.seed().stream("pause"), self.settings.round.as_ns());
+            let begins_round = round > 0 && stream.chance(ROUND_PPM);
+            let earliest = if begins_round { (now + 1).next_multiple_of(round) } else { now };
+            Some(earliest.max(now + backoff) + stream.within(1, (round / 200).max(1)))
+        };
+    }
+
+    /// Begins the next request if it is due. If the open one is overdue instead, it returns
+    /// [`Event::GaveUp`], and the program must start again.
+    pub(super) fn poll(&mut self, now: u64) -> Option<Event> {
+        self.deadline.take_if(|deadline| *deadline <= now)?;
+        let workload = &Project::get().workload;
+        if self.open.is_some() {
+            return Some(self.end(now, Err(format!("no reply within {}", workload.give_up))));
+        }
+        let is_final = self.work.next >= self.work.until;
+        let mut request = match self.listed() {
+            _ if is_final => Request { operation: self.finals.front()?.clone(), server: None },
+            Some(request) => request.clone(),
+            None => self.draw(),
+        };
+        request.server.get_or_insert(workload.servers[self.server % workload.servers.len()]);
+        let number = (!is_final).then_some(self.work.next);
+        self.work.next += u32::from(!is_final);
+        let repeats = self.settings.mutation == Some(Mutation::ExecutedTwice);
+        self.send(&request);
+        self.open = Some(Open { request: request.clone(), is_final, repeats });
+        self.deadline = Some(now + workload.give_up.as_ns());
+        Some(Event::Invoked(number, request))
+    }
+
+    fn draw(&mut self) -> Request {
+        let stream = &mut self.seed().stream("operation");
+        if stream.chance(OTHER_SERVER_PPM) {
+            self.server = stream.place(Project::get().workload.servers.len());
+        }
+        let clients = i64::from(Project::get().clients());
+        let place = i64::from(self.work.next) * clients + i64::from(self.index) + 1;
+        let operation =
+            Operation::draw(self.mix, stream, place * 10, |key| self.known.get(&key).copied());
+        Request { operation, server: None }
+    }
+
+    fn send(&mut self, request: &Request) {
+        self.lines += 1;
+        let mut line = request.operation.fields(&[]);
+        let server =
+            request.server.map(|server| &*Project::get().machines[usize::from(server)].name);
+        line.insert("server".to_owned(), server.into());
+        line.insert("id".to_owned(), (self.lines * 100 + u64::from(self.index)).into());
+        self.input = Some(format!("{}\n", Value::Object(line)));
+    }
+
+    /// Takes the reply in `line`.
+    pub(super) fn on_reply(&mut self, now: u64, reply: &Reply, line: &str) -> Option<Event> {
+        let outcome = match &mut self.open {
+            Some(open) if open.repeats => {
+                open.repeats = false;
+                let request = open.request.clone();
+                self.send(&request);
+                return None;
+            }
+            Some(open) => reply.read(&open.request.operation),
+            None => Err("a client writes one outcome for each operation".to_owned()),
+        };
+        Some(match outcome {
+            Ok(outcome) => self.end(now, outcome),
+            Err(rule) => {
+                let message =
+                    format!("c{} writes an invalid reply: {rule}.\n\n    {line}", self.index);
+                Event::violated(FindingKind::Panic, "client-protocol", String::new(), message)
+            }
+        })
+    }
+
+    /// Ends the open request with an answer, or with the reason why there is none.
+    fn end(&mut self, now: u64, mut outcome: Result<Answer, String>) -> Event {
+        let Open { request, is_final, .. } = self.open.take().expect("a request is open");
+        if let Ok(Answer::Ok(output)) = &mut outcome {
+            self.failures = 0;
+            self.finals.drain(..usize::from(is_final));
+            self.learn(&request.operation, output);
+        } else {
+            (self.failures, self.server) = (self.failures + 1, self.server + 1);
+        }
+        self.plan(now);
+        outcome.map_or_else(Event::GaveUp, Event::Returned)
+    }
+
+    fn learn(&mut self, operation: &Operation, output: &mut Output) {
+        let is_read = matches!(operation, Operation::Read(_) | Operation::ReadAll);
+        if is_read && self.settings.mutation == Some(Mutation::EarlierAnswer) {
+            *output = self.earlier.replace(output.clone()).unwrap_or_else(|| output.clone());
+        }
+        match (operation, &*output) {
+            (Operation::Write(key, value), _)
+            | (Operation::Cas { key, to: value, .. }, Output::Swapped(true)) => {
+                self.known.insert(*key, *value);
+            }
+            (Operation::Read(key), Output::Register(Some(text))) => {
+                self.known.extend(text.parse().ok().map(|value| (*key, value)));
+            }
+            _ => {}
+        }
+    }
+}

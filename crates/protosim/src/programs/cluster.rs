@@ -1,0 +1,118 @@
+//! The section `cluster` of a scenario, and the words that select its machines.
+
+use protosim_engine::engine::{NodeIndex, NodeSet, NodeState};
+use protosim_engine::faults::selector::any_of;
+use protosim_engine::faults::{Resolver, Selector, TriggerContext};
+use protosim_engine::names::{NodeNames, Party};
+use protosim_engine::run::{Watch, Watched};
+use protosim_engine::scenario::source_location::Path;
+use protosim_engine::scenario::validate::Validation;
+use protosim_engine::sut;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::monitor::Monitor;
+use super::node::Node;
+use super::project::Project;
+use super::system::Programs;
+
+/// The machines of a run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Cluster {
+    /// The servers of `protosim.toml` in order, which steps call `r0`, `r1` and so on.
+    #[serde(default = "server_names")]
+    pub(super) machines: Vec<String>,
+    /// The number of clients that take part.
+    #[serde(default = "client_count")]
+    pub(super) clients: u8,
+    /// Whether the run begins before the programs start, so that faults can meet their first boot.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) boot: bool,
+    /// Whether a power loss may do all that POSIX allows, and not only what ext4, xfs or btrfs do.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) strict: bool,
+}
+
+fn server_names() -> Vec<String> {
+    Project::get().servers().iter().map(|plan| plan.name.clone()).collect()
+}
+
+fn client_count() -> u8 {
+    Project::get().clients()
+}
+
+impl Default for Cluster {
+    fn default() -> Self {
+        Self { machines: server_names(), clients: client_count(), boot: false, strict: false }
+    }
+}
+
+impl sut::Cluster for Cluster {
+    const ROLES: &'static [&'static str] = &["leader", "follower"];
+
+    fn roles() -> &'static [&'static str] {
+        Project::try_get().map_or(Self::ROLES, |project| &project.roles)
+    }
+
+    fn servers(&self) -> u8 {
+        Project::get().servers
+    }
+
+    fn clients(&self) -> u8 {
+        self.clients
+    }
+
+    /// The file fixes the servers, so the shrinker never calls this.
+    fn set_servers(&mut self, _: u8) {}
+
+    fn set_clients(&mut self, count: u8) {
+        self.clients = count;
+    }
+
+    fn validate(&self, validation: &mut Validation<'_>, path: &Path) {
+        if self.machines != server_names() {
+            let message =
+                format!("protosim.toml has other machines: {}", server_names().join(", "));
+            validation.refuse(&path.field("machines"), message);
+        }
+        let most = client_count();
+        if !(most.min(1)..=most).contains(&self.clients) {
+            let message = format!("expected {} to {most}, as in protosim.toml", most.min(1));
+            validation.refuse(&path.field("clients"), message);
+        }
+    }
+}
+
+/// Finds a machine by its name, by its kind, or by its role.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Roles(pub(super) NodeNames);
+
+impl Resolver<Node, (Monitor, Watch<Programs>)> for Roles {
+    fn knows(&self, word: &str) -> bool {
+        self.0.is_word(&Selector::new(word))
+    }
+
+    fn resolve(
+        &mut self,
+        world: &Watched<Programs>,
+        word: &str,
+        context: &TriggerContext,
+    ) -> Option<NodeSet> {
+        let (servers, leader) = (self.0.party(Party::Server), world.observer().0.notes.leader);
+        let is_up = |node: &NodeIndex| world.state(*node) == NodeState::Up;
+        let set = match word {
+            // As long as no leader is known, any server may be it.
+            "leader" => leader.map_or(servers, NodeSet::only),
+            "follower" => servers.iter().filter(|it| Some(*it) != leader).filter(is_up).collect(),
+            "replica" => servers,
+            "client" => self.0.party(Party::Client),
+            _ if self.0.fixed(word).is_some() => return self.0.fixed(word),
+            _ => {
+                let plans = servers.iter().zip(&Project::get().machines);
+                plans.filter(|(_, it)| it.name == word || it.kind == word).map(|it| it.0).collect()
+            }
+        };
+        Some(any_of(set, context.dice, 0))
+    }
+}

@@ -1,0 +1,337 @@
+//! Draws the scenario of a seed.
+//!
+//! Real programs are slow to simulate, so runs are short, with few requests and few faults. The
+//! faults are those of the engine's swarm, adapted to programs and to what the file allows.
+
+use protosim_engine::engine::{LinkRates, NodeIndex, Seed, Span, Stream, Time};
+use protosim_engine::faults::{self, Fault, Gate, Selector, Step, StepDuration, SwarmConfig};
+use protosim_engine::faults::{Trigger, TriggerTemplate, WorldEventName};
+use protosim_engine::names::NodeNames;
+use protosim_engine::protocol::Workload;
+use protosim_engine::scenario::{Action, Overrides, Profile, Scenario};
+
+use super::cluster::Cluster;
+use super::project::{FaultKind, Project};
+use super::system::Programs;
+
+/// The shares of runs that begin before the programs start, that have random faults of packets, and
+/// that have each of the further patterns.
+const BOOT_PPM: u32 = 50_000;
+const LOSSY_PPM: u32 = 300_000;
+const PATTERN_PPM: u32 = 300_000;
+const EVEN_PPM: u32 = 500_000;
+
+/// The slowest disk. Its longest syncs take four seconds.
+const SLOW_DISK_PERCENT: u32 = 20_000;
+
+pub(super) fn scenario(seed: Seed, overrides: &Overrides) -> Scenario<Programs> {
+    let project = Project::get();
+    let stream = &mut seed.stream("cluster");
+    let most = project.workload.requests;
+    let requests = small(stream.within(most.div_ceil(3).into(), most.into()));
+    let requests = overrides.requests.unwrap_or(requests);
+    let duration = project.workload.duration.percent(stream.within(40, 100));
+    let clients = overrides.clients.unwrap_or(u8::MAX).min(project.clients());
+    let is_calm = overrides.profile == Profile::Calm;
+    let has_boot = NodeIndex::first(project.servers).any(|node| !project.serves_setup(node));
+    let boot = stream.chance(BOOT_PPM) && has_boot && !is_calm;
+    let names = NodeNames { servers: project.servers, clients, roles: &project.roles };
+    let mut plan =
+        Plan { stream: seed.stream("programs"), names, requests, duration, steps: Vec::new() };
+    let mut network = plan.swarm(seed);
+    plan.further(boot);
+    let strict = overrides.profile == Profile::HarshDisk;
+    if strict {
+        plan.disk_errors();
+    }
+    if is_calm || !project.faults.contains(&FaultKind::Packets) || !stream.chance(LOSSY_PPM) {
+        network = network.without_faults();
+    }
+    // Half of a client's requests wait for the next round.
+    let rounds = u64::from(requests / u32::from(clients.max(1)) / 2).max(1);
+    let think_max = Span::from_us(duration.as_ns() / rounds / 1_000);
+    let requests = if project.mix().is_some() { requests } else { 0 };
+    let steps = plan.steps.into_iter().filter(|_| !is_calm);
+    Scenario {
+        cluster: Cluster { clients, boot, strict, ..Cluster::default() },
+        network,
+        workload: (clients > 0).then_some(Workload { requests, think_max }),
+        duration,
+        steps: steps.map(|step| step.map(Action::Fault)).collect(),
+        ..Scenario::empty(seed)
+    }
+}
+
+/// The group of a fault in the key `faults`. `None` if programs cannot have it.
+pub(super) const fn kind_of(fault: &Fault) -> Option<FaultKind> {
+    Some(match fault {
+        Fault::Kill { .. } => FaultKind::Kill,
+        Fault::Terminate { .. } => FaultKind::Terminate,
+        Fault::Upgrade { .. } => FaultKind::Upgrade,
+        Fault::Crash { .. } | Fault::PowerLoss { .. } => FaultKind::PowerLoss,
+        Fault::Pause { .. } | Fault::Sleep { .. } | Fault::SlowProcess { .. } => FaultKind::Pause,
+        Fault::Stall { .. } => FaultKind::Stall,
+        Fault::Partition { .. } | Fault::Cut { .. } | Fault::Isolate { .. } => FaultKind::Partition,
+        Fault::Rates { .. } | Fault::Hold { .. } | Fault::Lose { .. } | Fault::Delay {} => {
+            FaultKind::Packets
+        }
+        Fault::Skew { .. }
+        | Fault::WallAhead { .. }
+        | Fault::WallBack { .. }
+        | Fault::WallSet { .. } => FaultKind::Clock,
+        Fault::SlowDisk { .. }
+        | Fault::HangDisk { .. }
+        | Fault::FailFlush { .. }
+        | Fault::WriteError { .. }
+        | Fault::ReadError { .. }
+        | Fault::FullDisk { .. } => FaultKind::Disk,
+        Fault::Restart { .. }
+        | Fault::Heal {}
+        | Fault::Drain { .. }
+        | Fault::Rot { .. }
+        | Fault::LoseWrite { .. }
+        | Fault::MisdirectWrite { .. }
+        | Fault::Misread { .. }
+        | Fault::WipeDisk { .. }
+        | Fault::ReplaceDisk { .. }
+        | Fault::CopyDisk { .. }
+        | Fault::RestoreDisk { .. } => return None,
+    })
+}
+
+fn small(number: u64) -> u32 {
+    u32::try_from(number).expect("it was drawn from a small range")
+}
+
+/// The faults of a run.
+struct Plan {
+    stream: Stream,
+    names: NodeNames,
+    requests: u32,
+    duration: Span,
+    steps: Vec<Step>,
+}
+
+impl Plan {
+    /// Adds the steps of the swarm, and returns its links.
+    fn swarm(&mut self, seed: Seed) -> LinkRates {
+        let project = Project::get();
+        let data =
+            |weight, moment| TriggerTemplate { weight, moment, kind: "Data", times: self.requests };
+        let triggers = [data(1, WorldEventName::Sent), data(1, WorldEventName::Delivered)];
+        let swarm = faults::draw(
+            seed,
+            &SwarmConfig {
+                nodes: self.names.servers + self.names.clients,
+                servers: &[(2, "leader"), (3, "replica")],
+                clients: &[],
+                all_servers: "replicas",
+                patterns: (1, 8),
+                span: self.duration,
+                timeout: project.timeout,
+                triggers: if self.names.clients > 0 { &triggers } else { &[] },
+                handovers: &[],
+                leader: "leader",
+                new_leader: "",
+                server_count: self.names.servers,
+                has_leases: self.names.servers > 1,
+                holds: &[],
+                zones: &[],
+            },
+        );
+        let victim = self.server();
+        for mut step in swarm.plan.steps {
+            // No real clock shows centuries, and no program promises to survive that.
+            if !matches!(step.action, Fault::WallSet { .. }) {
+                self.adapt(&mut step, &victim);
+                self.push(step);
+            }
+        }
+        // Each round trip costs steps of real programs, and their timeouts assume a local network.
+        let most = project.timeout.percent(1);
+        let LinkRates { latency, jitter, .. } = swarm.links;
+        LinkRates { latency: latency.min(most), jitter: jitter.min(most), ..swarm.links }
+    }
+
+    /// `victim` stands for the leader in faults of links, so that reports can name both ends.
+    fn adapt(&mut self, step: &mut Step, victim: &Selector) {
+        if let Gate::After(gap) = &mut step.gate {
+            *gap = self.duration.min(*gap);
+        }
+        for trigger in step.on.iter_mut().chain(step.lasts.trigger_mut()) {
+            self.aim(trigger);
+        }
+        // A sync that has begun does not get faster when the fault ends.
+        if let Fault::SlowDisk { percent, .. } = &mut step.action {
+            *percent = SLOW_DISK_PERCENT.min(*percent);
+        }
+        let is_link = step.action.selectors().len() > 1;
+        for word in step.action.selectors_mut() {
+            if let Some(node) = word.fixed(NodeIndex::COUNT_MAX).filter(|it| it.count() == 1) {
+                node.iter().for_each(|node| *word = self.names.name(node));
+            } else if is_link && word.word() == "leader" {
+                victim.clone_into(word);
+            } else if is_link && word.word() == "replica" {
+                *word = self.server();
+            }
+        }
+        if let Fault::Crash { node } | Fault::Drain { node, .. } = &step.action {
+            step.action = self.stop(node.clone());
+        }
+    }
+
+    /// The swarm knows only servers that send messages and boot.
+    fn aim(&mut self, trigger: &mut Trigger) {
+        trigger.node = Some(Selector::new("replicas"));
+        if trigger.moment == WorldEventName::WriteStarted {
+            (trigger.moment, trigger.kind) = (WorldEventName::Delivered, Some("Data".to_owned()));
+        }
+        if trigger.moment == WorldEventName::Booted {
+            (trigger.moment, trigger.kind) = (WorldEventName::Event, Some("Started".to_owned()));
+        } else if self.names.clients > 0
+            && (self.names.servers == 1 || self.stream.chance(EVEN_PPM))
+        {
+            trigger.peer = Some(Selector::new("clients"));
+        } else {
+            trigger.nth *= small(self.stream.magnitude(1, 10));
+        }
+    }
+
+    /// Adds the patterns that the swarm lacks.
+    fn further(&mut self, boot: bool) {
+        let timeout = Project::get().timeout;
+        if boot {
+            let at = Time::from_ns(
+                self.stream.magnitude(100_000, timeout.as_ns().min(self.duration.as_ns())),
+            );
+            let node = self.server();
+            let step = Step::at(at, self.stop(node));
+            self.push_for(step, 2, 200, "a server stops during its first start");
+        }
+        if self.names.servers > 1 && self.stream.chance(PATTERN_PPM) {
+            let one = self.server();
+            let others = NodeIndex::first(self.names.servers).map(|node| self.names.name(node));
+            let others = others.filter(|other| *other != one).collect();
+            let at = Time::from_ns(self.stream.below(self.duration.as_ns() / 2));
+            let step = Step::at(at, Fault::Partition { sides: vec![vec![one], others] });
+            self.push_for(step, 200, 800, "a server loses its peers, but not its clients");
+        }
+        if self.names.clients > 0 && self.stream.chance(PATTERN_PPM) {
+            self.stall();
+        }
+        if self.stream.chance(EVEN_PPM) {
+            self.upgrade();
+        }
+    }
+
+    /// One thread stands still while a server works on a request. The server may stop meanwhile.
+    fn stall(&mut self) {
+        let timeout = Project::get().timeout.as_ns();
+        let nth = small(self.stream.magnitude(1, self.requests.into()));
+        let mut on = Trigger { nth, ..Trigger::first(WorldEventName::Delivered, "Data") };
+        on.peer = Some(Selector::new("clients"));
+        let (node, after) = (self.server(), small(self.stream.magnitude(1, 40) - 1));
+        let span = self.stream.magnitude(timeout / 100, timeout * 3);
+        let fault = Fault::Stall { node: node.clone(), after, span: Span::from_ns(span) };
+        self.push(Step { why: "a thread stands still".to_owned(), ..Step::on(on, fault) });
+        if self.stream.chance(EVEN_PPM) {
+            let gap = Span::from_ns(self.stream.below(span)).min(self.duration);
+            let step = Step::after(gap, self.stop(node));
+            self.push_for(step, 2, 200, "its server stops");
+        }
+    }
+
+    /// Disks fail for a while. A power loss often follows, and shows what the errors have cost.
+    fn disk_errors(&mut self) {
+        for _ in 0..self.stream.within(1, 3) {
+            let (node, at) = (self.server(), self.stream.below(self.duration.as_ns()));
+            let fault = match self.stream.below(5) {
+                0 => Fault::ReadError { node: node.clone() },
+                1 => Fault::WriteError { node: node.clone() },
+                2 => Fault::FullDisk { node: node.clone() },
+                _ => Fault::FailFlush { node: node.clone() },
+            };
+            self.push_for(Step::at(Time::from_ns(at), fault), 10, 300, "a disk fails");
+            if self.stream.chance(EVEN_PPM) {
+                let gap = Span::from_ns(self.stream.below(self.duration.as_ns() - at));
+                self.push_for(Step::after(gap, Fault::Crash { node }), 2, 200, "its power fails");
+            }
+        }
+    }
+
+    /// The servers that have another version restart with it, one after the other.
+    fn upgrade(&mut self) {
+        let plans = NodeIndex::first(self.names.servers).zip(Project::get().servers());
+        let mut nodes: Vec<_> =
+            plans.filter(|(_, it)| !it.upgrade.is_empty()).map(|it| it.0).collect();
+        self.stream.shuffle(&mut nodes);
+        let (slot, mut at) = (self.duration.as_ns() / (nodes.len() as u64 + 1), 0);
+        for node in nodes {
+            at += self.stream.within(slot / 2, slot);
+            let step = Step::at(Time::from_ns(at), Fault::Upgrade { node: self.names.name(node) });
+            self.push_for(step, 10, 100, "a rolling upgrade");
+        }
+    }
+
+    fn server(&mut self) -> Selector {
+        self.names
+            .name(NodeIndex::new(self.stream.below(self.names.servers.into()).to_le_bytes()[0]))
+    }
+
+    /// One of the ways in which a server stops, if possible one that the file allows.
+    fn stop(&mut self, node: Selector) -> Fault {
+        let mut ways = vec![
+            (4, Fault::Crash { node: node.clone() }),
+            (3, Fault::Kill { node: node.clone() }),
+            (2, Fault::Terminate { node: node.clone() }),
+        ];
+        ways.retain(|(_, fault)| !self.allowed(fault).is_empty());
+        if ways.is_empty() {
+            Fault::Kill { node }
+        } else {
+            self.stream.pick_weighted(&ways).clone()
+        }
+    }
+
+    /// The servers that may have this kind of fault.
+    fn allowed(&self, fault: &Fault) -> Vec<Selector> {
+        let (project, Some(kind)) = (Project::get(), kind_of(fault)) else { return Vec::new() };
+        let is_network = matches!(kind, FaultKind::Partition | FaultKind::Packets);
+        let plans = NodeIndex::first(self.names.servers).zip(project.servers());
+        plans
+            .filter(|(_, plan)| {
+                if is_network { &project.faults } else { &plan.faults }.contains(&kind)
+            })
+            .map(|(node, _)| self.names.name(node))
+            .collect()
+    }
+
+    /// Adds a step that lasts between two percentages of the timeout.
+    fn push_for(&mut self, step: Step, least: u64, most: u64, why: &str) {
+        let span = Project::get().timeout.percent(self.stream.magnitude(least, most));
+        self.push(Step { lasts: StepDuration::For(span), why: why.to_owned(), ..step });
+    }
+
+    /// Adds a step, as far as the file allows its fault.
+    fn push(&mut self, mut step: Step) {
+        let mut allowed = self.allowed(&step.action);
+        if allowed.len() == usize::from(self.names.servers) {
+            return self.steps.push(step);
+        }
+        // What is left strikes single servers.
+        let Some(word) = step.action.selectors().first().map(|word| (*word).clone()) else {
+            return;
+        };
+        if allowed.contains(&word) {
+            allowed = vec![word];
+        } else if word.word() != "replicas" {
+            self.stream.shuffle(&mut allowed);
+            allowed.truncate(usize::from(!matches!(step.action, Fault::Upgrade { .. })));
+        }
+        for node in allowed {
+            *step.action.selectors_mut()[0] = node;
+            self.steps.push(step.clone());
+            (step.gate, step.on) = (Gate::After(Span::ZERO), None);
+        }
+    }
+}

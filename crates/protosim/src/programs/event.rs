@@ -1,0 +1,109 @@
+//! What a machine reports about itself.
+
+use protosim_engine::engine::process::{self, identity_of_text};
+use protosim_engine::format;
+use protosim_engine::run::{FindingKind, Relevance};
+
+use super::operation::{Answer, Request};
+use super::output;
+
+/// The names of the kinds of [`Event`], for the triggers of a scenario.
+pub(super) const KINDS: &[&str] =
+    &["Invoked", "Returned", "GaveUp", "Leads", "Started", "Ready", "Logged", "Other"];
+
+#[derive(Clone, Debug)]
+pub(crate) enum Event {
+    /// A client begins its operation with this number, or a final read.
+    Invoked(Option<u32>, Request),
+    Returned(Answer),
+    /// The outcome of the operation is unknown, for this reason.
+    GaveUp(String),
+    /// A log line shows that the machine has become the leader.
+    Leads,
+    /// A program with this name has started.
+    Started(String),
+    Ready,
+    Logged(String),
+    /// Any other change of the machine.
+    Noted(String),
+    /// A coverage mark exists, or has been reached.
+    Mark {
+        name: String,
+        is_reached: bool,
+    },
+    Violated(Box<Violation>),
+    /// The simulation cannot go on, for this reason.
+    Aborted(String),
+}
+
+/// A [`Finding`](protosim_engine::run::Finding) without its time.
+#[derive(Clone, Debug)]
+pub(crate) struct Violation {
+    pub(super) kind: FindingKind,
+    pub(super) property: &'static str,
+    pub(super) place: String,
+    pub(super) message: String,
+}
+
+impl Event {
+    pub(super) fn violated(
+        kind: FindingKind,
+        property: &'static str,
+        place: String,
+        message: String,
+    ) -> Self {
+        Self::Violated(Box::new(Violation { kind, property, place, message }))
+    }
+
+    /// The text that follows the name of the machine.
+    pub(super) fn text(&self) -> String {
+        match self {
+            Self::Invoked(_, Request { operation, server: None }) => {
+                format!("requests {operation}")
+            }
+            Self::Invoked(_, Request { operation, server: Some(server) }) => {
+                format!("requests {operation} from {}", format::server(*server))
+            }
+            Self::Returned(answer) => format!("has the answer {answer}"),
+            Self::GaveUp(reason) if reason.is_empty() => "does not know the outcome".to_owned(),
+            Self::GaveUp(reason) => format!("does not know the outcome ({reason})"),
+            Self::Leads => "becomes leader".to_owned(),
+            Self::Started(name) => format!("starts {name}"),
+            Self::Ready => "is ready".to_owned(),
+            Self::Logged(line) => format!("logs {line}"),
+            Self::Noted(text) | Self::Aborted(text) => text.clone(),
+            Self::Mark { name, is_reached: true } => format!("reaches {name}"),
+            Self::Mark { name, is_reached: false } => format!("declares {name}"),
+            Self::Violated(violation) => format!("violates {}", violation.property),
+        }
+    }
+
+    pub(super) fn relevance(&self) -> Relevance {
+        match self {
+            Self::Invoked(..) | Self::Returned(_) | Self::GaveUp(_) => {
+                Relevance::Step { operation: 0 }
+            }
+            Self::Leads | Self::Started(_) | Self::Noted(_) | Self::Violated(_) => Relevance::Turn,
+            Self::Logged(line) if output::is_error(line) => Relevance::Hint,
+            Self::Logged(_) | Self::Ready | Self::Mark { .. } | Self::Aborted(_) => {
+                Relevance::Routine
+            }
+        }
+    }
+}
+
+impl process::Event for Event {
+    fn describe(&self) -> (u8, u64) {
+        let kind = match self {
+            Self::Invoked(..) => 0,
+            Self::Returned(_) => 1,
+            Self::GaveUp(_) => 2,
+            Self::Leads => 3,
+            Self::Started(_) => 4,
+            Self::Ready => 5,
+            Self::Logged(_) => 6,
+            Self::Noted(_) | Self::Mark { .. } | Self::Violated(_) | Self::Aborted(_) => 7,
+        };
+        (kind, identity_of_text(&self.text()))
+    }
+}

@@ -1,0 +1,32 @@
+//! A cluster of simulated Linux machines as a system under test.
+//!
+//! | module | role |
+//! |---|---|
+//! | `project` | reads `protosim.toml` |
+//! | `node`, `supervisor`, `client` | one machine: its clocks and packets, its programs, its requests |
+//! | `operation`, `history`, `assertions` | what clients request, and how results are judged |
+//! | `draw`, `cluster`, `system` | scenarios, and the vocabulary for the engine |
+//! | `boot`, `run`, `workers` | snapshots, the phases of a run, and the threads that own machines |
+//! | `monitor`, `capture` | observers of a run |
+
+mod assertions;
+mod boot;
+mod capture;
+mod client;
+mod cluster;
+mod draw;
+mod event;
+mod history;
+mod monitor;
+mod node;
+mod operation;
+mod output;
+mod project;
+mod run;
+mod supervisor;
+mod system;
+mod workers;
+
+pub(crate) use capture::Capture;
+pub(crate) use project::Project;
+pub(crate) use system::Programs;

@@ -1,0 +1,200 @@
+//! Watches a run: records the history, the first violation and the coverage marks.
+
+#![expect(clippy::disallowed_types, reason = "all threads share the names of marks")]
+
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::sync::{Mutex, PoisonError};
+
+use protosim_engine::engine::{Incarnation, NodeIndex, NodeSet, Nodes, Observer, Packet, Time};
+use protosim_engine::model::process_of;
+use protosim_engine::run::{self, Coverage, Finding, Totals};
+use protosim_engine::sut::{Seen, SystemUnderTest as _};
+
+use super::capture::Tap;
+use super::event::{Event, Violation};
+use super::node::{Blueprint, Message, Node};
+use super::operation::{Answer, Request};
+use super::project::Project;
+use super::system::Programs;
+
+/// What the boot of a cluster passes on to each run.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Notes {
+    /// The server that has last logged that it leads, or else has last answered a request.
+    pub(super) leader: Option<NodeIndex>,
+    marks: BTreeMap<&'static str, u64>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct ClientRecord {
+    /// Its process in the history. After an unknown outcome, a client is a new process.
+    process: u64,
+    next: u32,
+    /// The server that has last sent it data.
+    heard: Option<NodeIndex>,
+    pub(super) answered: u64,
+    pub(super) answer: Option<Answer>,
+    /// The reason of its last outcome that was not `ok`.
+    pub(super) error: String,
+}
+
+#[derive(Debug)]
+pub(crate) struct Monitor {
+    pub(super) notes: Notes,
+    pub(super) history: Vec<Seen<Request, Answer>>,
+    pub(super) clients: Vec<ClientRecord>,
+    pub(super) finding: Option<Finding>,
+    /// Why the simulation could not go on.
+    pub(super) aborted: Option<String>,
+    pub(super) tap: Option<Tap>,
+    off: Rc<Cell<NodeSet>>,
+    processes: u64,
+    leader_changes: u64,
+    changed: Time,
+}
+
+impl Monitor {
+    pub(super) fn new(blueprint: &Blueprint, notes: Notes, tap: Option<Tap>) -> Self {
+        Self {
+            notes,
+            history: Vec::new(),
+            clients: vec![ClientRecord::default(); Project::get().clients().into()],
+            finding: None,
+            aborted: None,
+            tap,
+            off: Rc::clone(&blueprint.off),
+            processes: 0,
+            leader_changes: 0,
+            changed: Time::ZERO,
+        }
+    }
+
+    fn client(&mut self, node: NodeIndex) -> Option<&mut ClientRecord> {
+        self.clients.get_mut(usize::from(node.number().checked_sub(Project::get().servers)?))
+    }
+
+    fn next_process(&mut self, node: NodeIndex) {
+        self.processes += 1;
+        let process =
+            process_of(node.number().wrapping_sub(Project::get().servers), self.processes);
+        self.client(node).into_iter().for_each(|client| client.process = process);
+    }
+
+    fn on_client_event(&mut self, now: Time, node: NodeIndex, event: &Event) {
+        let (Some(seen), Some(client)) = (Programs::client_event(event), self.client(node)) else {
+            return;
+        };
+        let (process, heard) = (client.process, client.heard);
+        if let Event::Invoked(Some(number), _) = event {
+            client.next = number + 1;
+        } else if let Event::GaveUp(error) | Event::Returned(Answer::Failed(error)) = event {
+            client.error.clone_from(error);
+        } else if let Event::Returned(answer) = event {
+            (client.answered, client.answer) = (client.answered + 1, Some(answer.clone()));
+            if Project::get().machines.iter().all(|plan| plan.leader.is_none()) {
+                self.notes.leader = heard;
+            }
+        }
+        self.history.push(Seen { process, at: now, event: seen });
+    }
+
+    fn tap_calls(&mut self, now: Time, node: &Node) {
+        if let Some(tap) = &mut self.tap {
+            tap.calls(now, &node.computer.supervisor.plan.name, node.calls.take());
+        }
+    }
+}
+
+/// Programs name their marks at run time. Each name stays in memory once.
+fn intern(name: &str) -> &'static str {
+    static NAMES: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
+    let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);
+    if !names.contains(name) {
+        names.insert(name.to_owned().leak());
+    }
+    names.get(name).expect("it was just added")
+}
+
+impl run::Monitor<Programs> for Monitor {
+    fn report(&mut self, finding: Finding) {
+        self.finding.get_or_insert(finding);
+    }
+
+    fn next_operation(&self, client: u8) -> u32 {
+        self.clients[usize::from(client)].next
+    }
+
+    fn changed(&self) -> Time {
+        self.changed
+    }
+
+    fn totals(&self) -> Totals {
+        Totals {
+            requests: self.clients.iter().map(|client| client.answered).sum(),
+            view_changes: self.leader_changes,
+            coverage: Coverage::new(self.notes.marks.clone()),
+        }
+    }
+}
+
+impl Observer<Node> for Monitor {
+    fn packet_sent(&mut self, now: Time, packet: &Packet<Message>) {
+        if let Some(tap) = &mut self.tap {
+            tap.packet(now, &packet.message.packet);
+        }
+    }
+
+    fn packet_delivered(&mut self, _: Time, packet: &Packet<Message>) {
+        let from = packet.name.from;
+        if from.number() < Project::get().servers && !packet.message.packet.data().is_empty() {
+            self.client(packet.name.to).into_iter().for_each(|client| client.heard = Some(from));
+        }
+    }
+
+    fn node_crashed(&mut self, now: Time, node: NodeIndex, process: &Node) {
+        self.off.update(|off| off.union(NodeSet::only(node)));
+        self.tap_calls(now, process);
+    }
+
+    fn node_booted(&mut self, _: Time, node: NodeIndex, _: Incarnation) {
+        self.off.update(|off| off.difference(NodeSet::only(node)));
+        self.next_process(node);
+    }
+
+    fn event(&mut self, now: Time, node: NodeIndex, event: &Event) {
+        match event {
+            Event::Logged(line) => {
+                self.tap.iter_mut().for_each(|tap| tap.line(now, node, line));
+                return;
+            }
+            Event::Invoked(..) | Event::Returned(_) => self.on_client_event(now, node, event),
+            Event::GaveUp(_) => {
+                self.on_client_event(now, node, event);
+                self.next_process(node);
+            }
+            Event::Leads => {
+                self.leader_changes += u64::from(self.notes.leader.replace(node) != Some(node));
+            }
+            Event::Mark { name, is_reached } => {
+                *self.notes.marks.entry(intern(name)).or_default() += u64::from(*is_reached);
+            }
+            Event::Violated(violation) => {
+                let Violation { kind, property, place, message } = *violation.clone();
+                self.finding.get_or_insert(Finding { kind, property, place, message, at: now });
+            }
+            Event::Aborted(reason) => drop(self.aborted.get_or_insert_with(|| reason.clone())),
+            Event::Started(_) | Event::Ready | Event::Noted(_) => {}
+        }
+        self.changed = now;
+    }
+
+    fn after_step(&mut self, now: Time, node: NodeIndex, nodes: Nodes<'_, Node>) {
+        self.tap_calls(now, nodes.latest(node));
+    }
+
+    fn stops(&self) -> bool {
+        self.finding.is_some() || self.aborted.is_some()
+    }
+}

@@ -1,0 +1,315 @@
+//! The operations of clients: as text in scenarios, and as JSON lines for client programs.
+
+use std::fmt;
+
+use protosim_engine::engine::Stream;
+use protosim_engine::names::split_server;
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+
+use super::project::{Function, Mix, Model, Project};
+
+/// An operation, and the server that the client should ask.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Request {
+    pub(super) operation: Operation,
+    /// `None` until a client chooses one.
+    pub(super) server: Option<u8>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Operation {
+    /// Reads a register.
+    Read(Key),
+    Write(Key, i64),
+    Cas {
+        key: Key,
+        from: i64,
+        to: i64,
+    },
+    /// Reads the set or the counter.
+    ReadAll,
+    Add(i64),
+    /// Each access appends to a list, or reads it.
+    Transaction(Vec<(Key, Option<i64>)>),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Key(pub(super) u8);
+
+/// An outcome that a client is sure of.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Answer {
+    Ok(Output),
+    /// The operation had no effect, for this reason.
+    Failed(String),
+}
+
+/// The result of an operation that took effect.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Output {
+    Done,
+    /// The text of a register, if it has one.
+    Register(Option<String>),
+    Swapped(bool),
+    Total(i64),
+    Elements(Vec<i64>),
+    /// The result of each read of a transaction.
+    Lists(Vec<Vec<i64>>),
+}
+
+/// The line with which a client ends an operation.
+#[derive(Debug, Deserialize)]
+pub(super) struct Reply {
+    outcome: String,
+    #[serde(default)]
+    value: Value,
+    #[serde(default)]
+    error: Value,
+}
+
+impl Reply {
+    /// The answer, or the reason why the outcome is unknown. The outer error says what a valid
+    /// reply looks like.
+    pub(super) fn read(&self, operation: &Operation) -> Result<Result<Answer, String>, String> {
+        let error = text_of(&self.error).unwrap_or_default();
+        match &*self.outcome {
+            "ok" => operation.output(&self.value).map(|output| Ok(Answer::Ok(output))),
+            "fail" => Ok(Ok(Answer::Failed(error))),
+            "unknown" => Ok(Err(error)),
+            _ => Err("`outcome` must be `ok`, `fail` or `unknown`".to_owned()),
+        }
+    }
+}
+
+fn text_of(value: &Value) -> Option<String> {
+    (!value.is_null()).then(|| value.as_str().map_or_else(|| value.to_string(), str::to_owned))
+}
+
+/// Many stores return numbers as strings.
+fn number(value: &Value) -> Option<i64> {
+    text_of(value)?.parse().ok()
+}
+
+fn numbers(value: &Value) -> Option<Vec<i64>> {
+    if value.is_null() { Some(Vec::new()) } else { value.as_array()?.iter().map(number).collect() }
+}
+
+impl Operation {
+    /// Draws an operation. No other one has the values from `unique` to `unique + 3`. A `cas`
+    /// expects the value that `known` returns.
+    pub(super) fn draw(
+        mix: &Mix,
+        stream: &mut Stream,
+        unique: i64,
+        known: impl Fn(Key) -> Option<i64>,
+    ) -> Self {
+        let any_key = |stream: &mut Stream| Key(stream.below(mix.keys.into()).to_le_bytes()[0]);
+        let key = any_key(stream);
+        match (*stream.pick(&mix.functions), mix.model) {
+            (Function::Read, Model::Register) => Self::Read(key),
+            (Function::Read, _) => Self::ReadAll,
+            (Function::Write, _) => Self::Write(key, unique),
+            (Function::Cas, _) => Self::Cas { key, from: known(key).unwrap_or(0), to: unique },
+            (Function::Add, Model::Counter) => Self::Add(stream.within(1, 9).cast_signed()),
+            (Function::Add, _) => Self::Add(unique),
+            (Function::Txn, _) => {
+                let values = unique..unique + stream.within(1, 4).cast_signed();
+                let access = |value| (any_key(stream), stream.chance(500_000).then_some(value));
+                Self::Transaction(values.map(access).collect())
+            }
+        }
+    }
+
+    /// The keys that it may change.
+    pub(super) fn written(&self) -> Vec<Key> {
+        match self {
+            Self::Write(key, _) | Self::Cas { key, .. } => vec![*key],
+            Self::Transaction(accesses) => {
+                accesses.iter().filter(|(_, value)| value.is_some()).map(|(key, _)| *key).collect()
+            }
+            Self::Read(_) | Self::ReadAll | Self::Add(_) => Vec::new(),
+        }
+    }
+
+    /// The operations that read all of `keys`, which must not be empty.
+    pub(super) fn reads(model: Model, keys: impl Iterator<Item = Key>) -> Vec<Self> {
+        match model {
+            Model::Register => keys.map(Self::Read).collect(),
+            Model::Set | Model::Counter => vec![Self::ReadAll],
+            Model::ListAppend(_) => vec![Self::Transaction(keys.map(|key| (key, None)).collect())],
+        }
+    }
+
+    /// The fields `f`, `key` and `value`, as in Jepsen. The reads of a transaction have the values
+    /// in `lists`, or `null`.
+    pub(super) fn fields(&self, lists: &[Vec<i64>]) -> Map<String, Value> {
+        let (function, key, value) = match self {
+            Self::Read(key) => ("read", Some(key), None),
+            Self::Write(key, value) => ("write", Some(key), Some(json!(value))),
+            Self::Cas { key, from, to } => ("cas", Some(key), Some(json!([from, to]))),
+            Self::ReadAll => ("read", None, None),
+            Self::Add(value) => ("add", None, Some(json!(value))),
+            Self::Transaction(accesses) => {
+                let mut lists = lists.iter();
+                let access = |(key, value): &(Key, Option<i64>)| match value {
+                    Some(value) => json!(["append", key.to_string(), value]),
+                    None => json!(["r", key.to_string(), lists.next()]),
+                };
+                ("txn", None, Some(accesses.iter().map(access).collect()))
+            }
+        };
+        let key = key.map(|key| json!(key.to_string()));
+        let fields = [("f", Some(json!(function))), ("key", key), ("value", value)];
+        fields.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
+    }
+
+    /// Reads the `value` of a reply. The error says which values are valid.
+    fn output(&self, value: &Value) -> Result<Output, String> {
+        let is_counter = || Project::get().mix().is_some_and(|mix| mix.model == Model::Counter);
+        let (output, expected) = match self {
+            Self::Write(..) | Self::Add(_) => return Ok(Output::Done),
+            Self::Read(_) => return Ok(Output::Register(text_of(value))),
+            Self::Cas { .. } => (value.as_bool().map(Output::Swapped), "`true` or `false`"),
+            Self::ReadAll if is_counter() => (number(value).map(Output::Total), "an integer"),
+            Self::ReadAll => {
+                let sorted = |mut elements: Vec<i64>| {
+                    elements.sort_unstable();
+                    Output::Elements(elements)
+                };
+                (numbers(value).map(sorted), "a list of integers")
+            }
+            Self::Transaction(accesses) => {
+                let done = value.as_array().filter(|done| done.len() == accesses.len());
+                let lists = done.and_then(|done| {
+                    let reads = accesses.iter().zip(done).filter(|((_, value), _)| value.is_none());
+                    reads.map(|(_, done)| numbers(done.get(2)?)).collect()
+                });
+                (lists.map(Output::Lists), "the transaction, with a list in each read")
+            }
+        };
+        output.ok_or_else(|| format!("the `value` of `{self}` must be {expected}"))
+    }
+
+    /// The opposite of `Display`.
+    fn parse(text: &str, model: Model) -> Option<Self> {
+        let key = |word: &str| Some(Key(word.strip_prefix('k')?.parse().ok()?));
+        let access = |text: &str| match text.split_whitespace().collect::<Vec<_>>()[..] {
+            ["read", name] => Some((key(name)?, None)),
+            ["append", name, value] => Some((key(name)?, Some(value.parse().ok()?))),
+            _ => None,
+        };
+        Some(match (model, &text.split_whitespace().collect::<Vec<_>>()[..]) {
+            (Model::Register, ["read", name]) => Self::Read(key(name)?),
+            (Model::Register, ["write", name, value]) => {
+                Self::Write(key(name)?, value.parse().ok()?)
+            }
+            (Model::Register, ["cas", name, from, "to", to]) => {
+                Self::Cas { key: key(name)?, from: from.parse().ok()?, to: to.parse().ok()? }
+            }
+            (Model::Set | Model::Counter, ["read"]) => Self::ReadAll,
+            (Model::Set | Model::Counter, ["add", value]) => Self::Add(value.parse().ok()?),
+            (Model::ListAppend(_), _) => {
+                Self::Transaction(text.split(',').map(access).collect::<Option<_>>()?)
+            }
+            _ => return None,
+        })
+    }
+}
+
+impl Request {
+    /// Reads a request of a scenario, such as `write k0 7 from r1`.
+    pub(super) fn parse(text: &str, project: &Project) -> Result<Self, String> {
+        let model = project.mix().ok_or("only a workload with a `client` has requests")?.model;
+        let (words, server) = split_server(text).map_or((text, None), |it| (it.0, Some(it.1)));
+        if server.is_some_and(|server| server >= project.servers) {
+            return Err(format!("the servers are r0 to r{}", project.servers - 1));
+        }
+        let examples = match model {
+            Model::Register => "`read k0`, `write k0 7` or `cas k0 7 to 8`",
+            Model::Set | Model::Counter => "`read` or `add 7`",
+            Model::ListAppend(_) => "`read k0, append k1 7`",
+        };
+        let operation = Operation::parse(words, model);
+        let operation =
+            operation.ok_or_else(|| format!("expected an operation such as {examples}"))?;
+        Ok(Self { operation, server })
+    }
+}
+
+impl fmt::Display for Key {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "k{}", self.0)
+    }
+}
+
+impl fmt::Display for Operation {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Read(key) => write!(formatter, "read {key}"),
+            Self::Write(key, value) => write!(formatter, "write {key} {value}"),
+            Self::Cas { key, from, to } => write!(formatter, "cas {key} {from} to {to}"),
+            Self::ReadAll => formatter.write_str("read"),
+            Self::Add(value) => write!(formatter, "add {value}"),
+            Self::Transaction(accesses) => {
+                let access = |(key, value): &(Key, Option<i64>)| match value {
+                    Some(value) => format!("append {key} {value}"),
+                    None => format!("read {key}"),
+                };
+                formatter.write_str(&accesses.iter().map(access).collect::<Vec<_>>().join(", "))
+            }
+        }
+    }
+}
+
+impl fmt::Display for Answer {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Failed(error) if error.is_empty() => formatter.write_str("failed"),
+            Self::Failed(error) => write!(formatter, "failed ({error})"),
+            Self::Ok(Output::Done) => formatter.write_str("ok"),
+            Self::Ok(Output::Register(text)) => {
+                formatter.write_str(text.as_deref().unwrap_or("null"))
+            }
+            Self::Ok(Output::Swapped(is_swapped)) => write!(formatter, "{is_swapped}"),
+            Self::Ok(Output::Total(total)) => write!(formatter, "{total}"),
+            Self::Ok(Output::Elements(elements)) => write!(formatter, "{elements:?}"),
+            Self::Ok(Output::Lists(lists)) => write!(formatter, "{lists:?}"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use linearizability::transactions::Level;
+    use protosim_engine::engine::Seed;
+
+    use super::*;
+
+    #[test]
+    fn drawn_operations_are_read_back_from_their_text() {
+        use Function::{Add, Cas, Read, Txn, Write};
+        let stream = &mut Seed::new(0).stream("test");
+        for (model, functions) in [
+            (Model::Register, vec![Read, Write, Cas]),
+            (Model::Set, vec![Read, Add]),
+            (Model::Counter, vec![Read, Add]),
+            (Model::ListAppend(Level::Serializable), vec![Txn]),
+        ] {
+            let mix = Mix { model, functions, keys: 3 };
+            for unique in 0..50 {
+                let operation = Operation::draw(&mix, stream, unique, |_| Some(5));
+                assert_eq!(Operation::parse(&operation.to_string(), model), Some(operation));
+            }
+        }
+    }
+
+    #[test]
+    fn transaction_returns_the_lists_of_its_reads() {
+        let operation = Operation::Transaction(vec![(Key(0), Some(7)), (Key(1), None)]);
+        let done = operation.fields(&[vec![1, 2]])["value"].clone();
+        assert_eq!(done, json!([["append", "k0", 7], ["r", "k1", [1, 2]]]));
+        assert_eq!(operation.output(&done), Ok(Output::Lists(vec![vec![1, 2]])));
+        assert!(operation.output(&json!([["r", "k1", [1]]])).is_err());
+    }
+}

@@ -1,0 +1,117 @@
+//! The last lines of a program, and the error among them.
+
+use std::collections::VecDeque;
+
+/// The number of lines in the message of a failure.
+const LINES: usize = 12;
+
+/// The most bytes that are kept of a line.
+const WIDTH: usize = 400;
+
+/// The most characters of an error in a signature.
+const SIGNATURE: usize = 120;
+
+const ERROR_WORDS: [&str; 6] = ["error", "fatal", "panic", "exception", "assert", "fail"];
+
+/// Whether a log line looks like the report of an error.
+pub(super) fn is_error(line: &str) -> bool {
+    let line = line.to_ascii_lowercase();
+    ERROR_WORDS.iter().any(|word| line.contains(word))
+}
+
+/// The last lines of a program.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Tail {
+    lines: VecDeque<String>,
+    /// The last error, unless only the frames of a stack have followed the line before it. Go
+    /// prints hundreds of them after its reason.
+    error: Option<String>,
+    /// The number of lines since `error` that are no frames.
+    age: usize,
+}
+
+impl Tail {
+    pub(super) fn push(&mut self, line: &str) {
+        let line = line[..line.floor_char_boundary(WIDTH)].trim_end();
+        if line.is_empty()
+            || is_frame(line) && self.error.is_some() && self.age == 0 && self.is_full_of_frames()
+        {
+            return;
+        }
+        if !is_frame(line) {
+            self.age += 1;
+            if is_error(line) {
+                (self.error, self.age) = (Some(line.to_owned()), 0);
+            } else if self.age >= LINES {
+                self.error = None;
+            }
+        }
+        if self.lines.len() == LINES {
+            self.lines.pop_front();
+        }
+        self.lines.push_back(line.to_owned());
+    }
+
+    /// Whether half of the lines are frames that follow the error.
+    fn is_full_of_frames(&self) -> bool {
+        self.lines.iter().rev().take_while(|line| is_frame(line)).count() >= LINES / 2
+    }
+
+    /// The lines as an indented paragraph that follows a sentence.
+    pub(super) fn paragraph(&self) -> String {
+        let lines = self.lines.iter().map(|line| format!("\n    {line}"));
+        if self.lines.is_empty() {
+            String::new()
+        } else {
+            format!("\n{}", lines.collect::<String>())
+        }
+    }
+
+    /// The error or the last line, without what differs from run to run.
+    pub(super) fn signature(&self) -> String {
+        self.error.as_ref().or_else(|| self.lines.back()).map(|it| constant(it)).unwrap_or_default()
+    }
+}
+
+/// Whether a line belongs to a stack trace of Go, Java, Python or Node.
+fn is_frame(line: &str) -> bool {
+    line.starts_with(char::is_whitespace)
+        || line.starts_with("goroutine ")
+        || line.starts_with("created by ")
+        || line.ends_with(')') && !line.split('(').next().is_some_and(|name| name.contains(' '))
+}
+
+/// A line without the words that contain digits, such as times, addresses and identifiers.
+fn constant(line: &str) -> String {
+    let words = line.split(|it: char| it.is_whitespace() || ",\"{}".contains(it));
+    let words = words.filter(|word| word.contains(char::is_alphabetic));
+    let words: Vec<&str> =
+        words.filter(|word| !word.contains(|it: char| it.is_ascii_digit())).collect();
+    words.join(" ").chars().take(SIGNATURE).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn tail(text: &str) -> Tail {
+        let mut tail = Tail::default();
+        text.lines().for_each(|line| tail.push(line));
+        tail
+    }
+
+    #[test]
+    fn signature_is_the_error_without_numbers() {
+        let log = "2026-01-01 00:00:03.1 [17] FATAL:  no segment 0x1f\n00:00:04 LOG:  shut down";
+        assert_eq!(tail(log).signature(), "FATAL: no segment");
+        assert_eq!(tail("starting\nport 80 is taken").signature(), "port is taken");
+    }
+
+    #[test]
+    fn long_stack_does_not_hide_its_reason() {
+        let frames = "goroutine 1 [running]:\nmain.fail(0x1, 0x2)\n\t/x/main.go:7\n".repeat(50);
+        let tail = tail(&format!("panic: lost entry 12\n\n{frames}"));
+        assert_eq!(tail.signature(), "panic: lost entry");
+        assert!(tail.paragraph().contains("panic: lost entry 12"));
+    }
+}

@@ -1,0 +1,227 @@
+//! The cluster that `protosim.toml` describes, checked and with all placeholders filled in.
+
+mod lookup;
+mod manifest;
+mod placeholders;
+mod resolve;
+
+use std::net::Ipv4Addr;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+
+use protosim_engine::engine::process::identity_of_text;
+use protosim_engine::engine::{NodeIndex, Span};
+use protosim_engine::format;
+use protosim_kernel::Command;
+use protosim_linux::{Host, Options};
+use regex::Regex;
+
+pub(super) use self::manifest::{FaultKind, Function};
+
+/// The most machines of a cluster, with those of clients.
+const MACHINES_MAX: usize = protosim_engine::names::MACHINE_COUNT_MAX as usize;
+
+/// One process simulates one cluster. Sections of scenarios are read without any context, but they
+/// need its names and defaults.
+static PROJECT: OnceLock<Project> = OnceLock::new();
+
+/// A cluster and its test.
+#[derive(Debug)]
+pub(crate) struct Project {
+    /// The servers in the order of the file, and then the clients.
+    pub(super) machines: Vec<Plan>,
+    pub(super) servers: u8,
+    /// The words that select servers in a scenario.
+    pub(super) roles: Vec<&'static str>,
+    pub(super) workload: Workload,
+    /// How long the system takes to suspect a machine. Faults and runs last multiples of it.
+    pub(super) timeout: Span,
+    /// How long the system may take to become ready, or to answer, when there are no faults.
+    pub(super) recovery: Span,
+    pub(super) faults: Vec<FaultKind>,
+    pub(super) host: Options,
+    /// Whether each run boots the cluster again.
+    pub(super) is_cold: bool,
+    /// A hash of the file, and the names in its directory, for the record of a failure.
+    pub(super) sources: Vec<(String, String)>,
+}
+
+/// What one machine runs.
+#[derive(Debug)]
+pub(super) struct Plan {
+    pub(super) name: String,
+    /// The name of its table in the file.
+    pub(super) kind: String,
+    pub(super) address: Ipv4Addr,
+    pub(super) files: Vec<(String, String)>,
+    /// The machines that must be ready before this one starts.
+    pub(super) after: Vec<NodeIndex>,
+    pub(super) setup: Vec<Program>,
+    pub(super) run: Vec<Program>,
+    /// Replaces `run` after an upgrade. Empty if there is none.
+    pub(super) upgrade: Vec<Program>,
+    pub(super) ready: Readiness,
+    pub(super) check: Option<Program>,
+    /// Whether programs that exit are started again.
+    pub(super) restarts: bool,
+    pub(super) leader: Option<Regex>,
+    pub(super) forbidden: Vec<Regex>,
+    pub(super) faults: Vec<FaultKind>,
+}
+
+/// A command of the file.
+#[derive(Debug)]
+pub(super) struct Program {
+    /// A short name for reports, such as `postgres` or `client.py`.
+    pub(super) name: String,
+    pub(super) command: Command,
+}
+
+/// The conditions that a machine meets when it is ready.
+#[derive(Debug, Default)]
+pub(super) struct Readiness {
+    pub(super) ports: Vec<u16>,
+    pub(super) log: Option<Regex>,
+    pub(super) probe: Option<Program>,
+}
+
+/// The work of the clients.
+#[derive(Debug)]
+pub(super) struct Workload {
+    pub(super) load: Load,
+    /// The servers to which clients are sent.
+    pub(super) servers: Vec<u8>,
+    /// The most requests of a drawn run.
+    pub(super) requests: u32,
+    /// The longest phase of faults in a drawn run.
+    pub(super) duration: Span,
+    /// How long the cluster runs with its clients before the snapshot.
+    pub(super) warmup: Span,
+    /// How long a client may take to report an outcome, before it is started again.
+    pub(super) give_up: Span,
+}
+
+/// The source of the load.
+#[derive(Debug)]
+pub(super) enum Load {
+    /// The cluster has no clients.
+    None,
+    /// The engine draws operations, and judges their history.
+    Operations(Mix),
+    /// Each client runs its command once, which must exit with 0.
+    Commands(Vec<Program>),
+}
+
+/// The operations that clients request.
+#[derive(Debug)]
+pub(super) struct Mix {
+    pub(super) model: Model,
+    pub(super) functions: Vec<Function>,
+    pub(super) keys: u8,
+}
+
+/// The object that a history is judged against.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Model {
+    Register,
+    Set,
+    Counter,
+    ListAppend(linearizability::transactions::Level),
+}
+
+/// A mistake in the file.
+#[derive(Debug)]
+struct Mistake {
+    /// The bytes of the file that are wrong.
+    place: Range<usize>,
+    message: String,
+}
+
+impl Mistake {
+    fn new(place: Range<usize>, message: impl Into<String>) -> Self {
+        Self { place, message: message.into() }
+    }
+
+    /// The message with its place, and the line that contains it.
+    fn render(&self, path: &Path, text: &str) -> String {
+        let before = &text[..self.place.start];
+        let start = before.rfind('\n').map_or(0, |end| end + 1);
+        let (number, indent) = (before.matches('\n').count() + 1, before[start..].chars().count());
+        let line = text[start..].lines().next().unwrap_or_default();
+        let wrong = text[self.place.clone()].lines().next().unwrap_or_default();
+        let marks = "^".repeat(wrong.chars().count().max(1));
+        let (path, column, message) = (path.display(), indent + 1, &self.message);
+        format!("{path}:{number}:{column}: {message}\n\n    {line}\n    {:indent$}{marks}", "")
+    }
+}
+
+impl Project {
+    /// Reads the file, with `parameters` in the place of its own values, and makes it the project
+    /// of this process. Machines do not find `outputs` when they list a directory.
+    pub(crate) fn load(
+        path: &Path,
+        parameters: &[(String, String)],
+        outputs: &[PathBuf],
+        is_cold: bool,
+    ) -> Result<(), String> {
+        let unreadable =
+            |error| format!("cannot read {}: {error}. `protosim init` writes one", path.display());
+        let text = std::fs::read_to_string(path).map_err(unreadable)?;
+        let file = std::fs::canonicalize(path).map_err(unreadable)?;
+        let directory = file.parent().unwrap_or(&file);
+        let mut manifest = manifest::parse(&text).map_err(|it| it.render(path, &text))?;
+        for (name, value) in parameters {
+            let missing = || format!("--set: {} has no parameter `{name}`", path.display());
+            value.clone_into(manifest.parameters.get_mut(name).ok_or_else(missing)?);
+        }
+        let mut project =
+            resolve::project(&manifest, directory).map_err(|it| it.render(path, &text))?;
+        project.host.unlisted = outputs.iter().flat_map(std::path::absolute).collect();
+        Host::new(project.host.clone())?;
+        let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
+        let entries = entries.filter(|entry| !project.host.unlisted.contains(&entry.path()));
+        let mut names: Vec<_> = entries.map(|it| it.file_name().display().to_string()).collect();
+        names.sort();
+        let sources = vec![
+            ("protosim.toml".to_owned(), format!("{:016x}", identity_of_text(&text))),
+            ("its directory".to_owned(), names.join(" ")),
+        ];
+        let project = PROJECT.get_or_init(|| Self { is_cold, sources, ..project });
+        format::name_servers(project.servers().iter().map(|plan| plan.name.clone()).collect());
+        Ok(())
+    }
+
+    /// The project of this process.
+    pub(super) fn get() -> &'static Self {
+        PROJECT.get().expect("commands that simulate load the project first")
+    }
+
+    /// The project, if this command has one.
+    pub(super) fn try_get() -> Option<&'static Self> {
+        PROJECT.get()
+    }
+
+    pub(super) fn servers(&self) -> &[Plan] {
+        &self.machines[..self.servers.into()]
+    }
+
+    pub(super) fn clients(&self) -> u8 {
+        u8::try_from(self.machines.len()).expect("a cluster has few machines") - self.servers
+    }
+
+    /// The drawn operations, if the workload has any.
+    pub(super) const fn mix(&self) -> Option<&Mix> {
+        match &self.workload.load {
+            Load::Operations(mix) => Some(mix),
+            Load::None | Load::Commands(_) => None,
+        }
+    }
+
+    /// Whether the programs of `node` must run so that all setup steps can.
+    pub(super) fn serves_setup(&self, node: NodeIndex) -> bool {
+        (0..).map(NodeIndex::new).zip(&self.machines).any(|(other, plan)| {
+            plan.after.contains(&node) && (!plan.setup.is_empty() || self.serves_setup(other))
+        })
+    }
+}

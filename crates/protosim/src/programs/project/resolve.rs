@@ -1,0 +1,394 @@
+//! Checks the file, and turns each kind of machine into its machines.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::net::Ipv4Addr;
+use std::ops::{Range, RangeInclusive};
+use std::path::Path;
+
+use linearizability::transactions::Level;
+use protosim_engine::engine::{NodeIndex, Span};
+use protosim_kernel::Command;
+use protosim_linux::Options;
+use regex::Regex;
+use toml::Spanned;
+
+use super::lookup::Lookup;
+use super::manifest::{self, Kind, Manifest, ModelName, OneOrMany, Table, Text};
+use super::placeholders::{Values, fill};
+use super::{FaultKind, Function, Load, MACHINES_MAX, Mistake, Mix, Model};
+use super::{Plan, Program, Project, Readiness, Workload};
+
+type Result<T> = std::result::Result<T, Mistake>;
+
+/// The environment of all programs, unless the file replaces a variable.
+const ENVIRONMENT: [(&str, &str); 4] = [
+    ("ANTITHESIS_SDK_LOCAL_OUTPUT", "/dev/assertions"),
+    ("HOME", "/home/user"),
+    ("LANG", "C.UTF-8"),
+    // Python would keep its output in a buffer, so reports would lack it.
+    ("PYTHONUNBUFFERED", "1"),
+];
+
+/// The range of all durations in the file.
+const SPANS: RangeInclusive<Span> = Span::from_ms(1)..=Span::from_secs(3_600);
+
+/// A server before its commands are resolved.
+struct Server<'a> {
+    name: String,
+    kind: &'a Text,
+    table: &'a Kind,
+    index: u8,
+}
+
+struct Resolver<'a> {
+    manifest: &'a Manifest,
+    servers: Vec<Server<'a>>,
+    lookup: Lookup,
+    /// The placeholders and the environment of the current machine.
+    values: Values,
+    environment: BTreeMap<String, String>,
+    files: Vec<(String, String)>,
+}
+
+pub(super) fn project(manifest: &Manifest, directory: &Path) -> Result<Project> {
+    let servers = servers(manifest)?;
+    let values = common_values(manifest, &servers, directory);
+    let root = manifest.root.as_ref().map(|root| {
+        let path = directory.join(at(root, fill(root.get_ref(), &values))?);
+        let missing = |error| format!("cannot read the image {}: {error}", path.display());
+        at(root, path.canonicalize().map_err(missing))
+    });
+    let root = root.transpose()?;
+    let mut lookup = Lookup::new(directory, root.clone());
+    for text in &manifest.visible {
+        at(text, fill(text.get_ref(), &values).and_then(|it| lookup.show(&it)))?;
+    }
+    for text in &manifest.path {
+        at(text, fill(text.get_ref(), &values).and_then(|it| lookup.search(&it)))?;
+    }
+    let (environment, files) = (BTreeMap::new(), Vec::new());
+    let mut resolver = Resolver { manifest, servers, lookup, values, environment, files };
+    let timeout = within(&manifest.timeout, SPANS, Span::from_secs(1))?;
+    let recovery = timeout.times(30).max(Span::from_secs(30));
+    let mut machines: Vec<Plan> =
+        (0..resolver.servers.len()).map(|place| resolver.server(place)).collect::<Result<_>>()?;
+    let workload = resolver.workload(timeout, &mut machines)?;
+    let names = resolver.servers.iter().flat_map(|it| [it.kind.get_ref(), &it.name]);
+    let mut roles: Vec<&str> = names.map(|name| &*name.clone().leak()).collect();
+    roles.extend(["leader", "follower"]);
+    let (root, shared) = (root.unwrap_or_else(|| "/".into()), resolver.lookup.visible());
+    Ok(Project {
+        machines,
+        servers: small(resolver.servers.len()),
+        roles,
+        workload,
+        timeout,
+        recovery: within(&manifest.recovery, SPANS, recovery)?,
+        faults: manifest.faults.clone().unwrap_or_else(|| FaultKind::ALL.into()),
+        host: Options { root, shared, ..Options::default() },
+        is_cold: false,
+        sources: Vec::new(),
+    })
+}
+
+/// Gives an error its place.
+fn at<T, V>(value: &Spanned<V>, result: std::result::Result<T, String>) -> Result<T> {
+    result.map_err(|message| Mistake::new(value.span(), message))
+}
+
+fn refuse<T, V>(value: &Spanned<V>, message: impl Into<String>) -> Result<T> {
+    at(value, Err(message.into()))
+}
+
+/// The value of an optional key with a limited range.
+#[expect(clippy::ref_option, reason = "each caller passes a field of the file")]
+fn within<T: Copy + Display + Ord>(
+    value: &Option<Spanned<T>>,
+    range: RangeInclusive<T>,
+    default: T,
+) -> Result<T> {
+    match value {
+        Some(value) if !range.contains(value.get_ref()) => {
+            refuse(value, format!("expected {} to {}", range.start(), range.end()))
+        }
+        Some(value) => Ok(*value.get_ref()),
+        None => Ok(default),
+    }
+}
+
+fn small(count: usize) -> u8 {
+    u8::try_from(count).expect("a cluster has few machines")
+}
+
+fn address(place: usize) -> Ipv4Addr {
+    Ipv4Addr::new(10, 0, 0, small(place + 1))
+}
+
+/// The servers in the order of the file.
+fn servers(manifest: &Manifest) -> Result<Vec<Server<'_>>> {
+    let mut kinds: Vec<_> = manifest.machines.iter().collect();
+    kinds.sort_by_key(|(name, _)| name.span().start);
+    let mut servers = Vec::<Server<'_>>::new();
+    for (kind, table) in kinds {
+        let word = kind.get_ref();
+        let is_plain = |it: char| it.is_ascii_lowercase() || it.is_ascii_digit() || it == '-';
+        if !word.starts_with(|it: char| it.is_ascii_lowercase()) || !word.chars().all(is_plain) {
+            return refuse(kind, "this is a host name: use lowercase letters, digits and `-`");
+        }
+        if word.strip_prefix(['c', 'n', 'r']).is_some_and(|rest| rest.parse::<u8>().is_ok()) {
+            return refuse(kind, "scenarios use such names for machines by number: choose another");
+        }
+        for index in 0..within(&table.count, 1..=small(MACHINES_MAX), 1)? {
+            let name = if table.count.is_some() { format!("{word}-{index}") } else { word.clone() };
+            if servers.iter().any(|other| other.name == name) {
+                return refuse(kind, format!("two machines are called `{name}`"));
+            }
+            servers.push(Server { name, kind, table, index });
+        }
+        if servers.len() > MACHINES_MAX {
+            return refuse(kind, format!("a cluster has at most {MACHINES_MAX} machines"));
+        }
+    }
+    if servers.is_empty() {
+        return Err(Mistake::new(0..0, "there are no machines: add a table `[machines.NAME]`"));
+    }
+    Ok(servers)
+}
+
+/// The placeholders that are equal on all machines.
+fn common_values(manifest: &Manifest, servers: &[Server<'_>], directory: &Path) -> Values {
+    let mut values = manifest.parameters.clone();
+    values.insert("dir".to_owned(), directory.display().to_string());
+    for (place, server) in servers.iter().enumerate() {
+        let address = address(place).to_string();
+        for (list, item) in [("names", &server.name), ("addresses", &address)] {
+            let list = values.entry(format!("{list}.{}", server.kind.get_ref())).or_default();
+            *list += &format!("{}{item}", if list.is_empty() { "" } else { "," });
+        }
+        values.insert(format!("address.{}", server.name), address);
+    }
+    values
+}
+
+impl Resolver<'_> {
+    /// Makes a machine the current one.
+    fn enter(&mut self, place: usize, name: &str, index: u8, tables: [&Table; 2]) -> Result<()> {
+        let own = [name.to_owned(), index.to_string(), address(place).to_string()];
+        self.values.extend(["name", "index", "address"].map(str::to_owned).into_iter().zip(own));
+        let [environment, files] = tables;
+        let defaults = ENVIRONMENT.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        self.environment = defaults.into();
+        for (name, value) in self.manifest.environment.iter().chain(environment) {
+            self.environment.insert(name.get_ref().clone(), self.text(value)?);
+        }
+        self.files.clear();
+        for (path, contents) in files {
+            let absolute = Path::new("/data").join(self.text(path)?).display().to_string();
+            self.files.push((absolute, self.text(contents)?));
+        }
+        Ok(())
+    }
+
+    fn text(&self, text: &Text) -> Result<String> {
+        at(text, fill(text.get_ref(), &self.values))
+    }
+
+    fn pattern(&self, text: &Text) -> Result<Regex> {
+        let invalid = |error: regex::Error| {
+            let error = error.to_string();
+            let reason = error.lines().last().unwrap_or_default().trim_start_matches("error: ");
+            format!("invalid regular expression: {reason}")
+        };
+        at(text, Regex::new(&self.text(text)?).map_err(invalid))
+    }
+
+    fn program_at(&mut self, text: &str, place: Range<usize>) -> Result<Program> {
+        let is_own =
+            |path: &str| path.starts_with("/data/") || self.files.iter().any(|it| it.0 == path);
+        let command = fill(text, &self.values).and_then(|text| self.lookup.command(&text, is_own));
+        let (name, arguments) = command.map_err(|message| Mistake::new(place, message))?;
+        let mut environment = self.environment.clone();
+        environment.entry("PATH".to_owned()).or_insert_with(|| self.lookup.path());
+        let (environment, directory) = (environment.into_iter().collect(), "/data".to_owned());
+        Ok(Program { name, command: Command { arguments, environment, directory } })
+    }
+
+    fn program(&mut self, text: Option<&Text>) -> Result<Option<Program>> {
+        text.map(|text| self.program_at(text.get_ref(), text.span())).transpose()
+    }
+
+    fn programs(&mut self, texts: Option<&Spanned<OneOrMany<String>>>) -> Result<Vec<Program>> {
+        let Some(texts) = texts else { return Ok(Vec::new()) };
+        texts.get_ref().0.iter().map(|text| self.program_at(text, texts.span())).collect()
+    }
+
+    /// The servers of a kind, or the one with this name.
+    fn select(&self, word: &Text) -> Result<Vec<u8>> {
+        let is_meant = |it: &Server<'_>| it.kind == word || it.name == *word.get_ref();
+        let places = (0..).zip(&self.servers).filter(|(_, it)| is_meant(it));
+        let places: Vec<u8> = places.map(|(place, _)| place).collect();
+        if places.is_empty() {
+            let kinds: Vec<&str> =
+                self.manifest.machines.keys().map(|it| &**it.get_ref()).collect();
+            return refuse(word, format!("no such machines. The file has: {}", kinds.join(", ")));
+        }
+        Ok(places)
+    }
+
+    fn server(&mut self, place: usize) -> Result<Plan> {
+        let Server { ref name, kind, table, index } = self.servers[place];
+        let name = name.clone();
+        self.enter(place, &name, index, [&table.environment, &table.files])?;
+        let mut after = Vec::new();
+        for word in &table.after {
+            let places = self.select(word)?;
+            // So no machines wait for each other.
+            if places.iter().any(|other| {
+                self.servers[usize::from(*other)].kind.span().start >= kind.span().start
+            }) {
+                return refuse(word, "a machine can only wait for those above it in the file");
+            }
+            after.extend(places.into_iter().map(NodeIndex::new));
+        }
+        let mut faults = self.manifest.faults.clone().unwrap_or_else(|| FaultKind::ALL.into());
+        if let Some(own) = &table.faults {
+            if own
+                .get_ref()
+                .iter()
+                .any(|it| matches!(it, FaultKind::Partition | FaultKind::Packets))
+            {
+                return refuse(own, "only the key `faults` at the top has faults of the network");
+            }
+            faults.clone_from(own.get_ref());
+        }
+        let forbidden = self.manifest.forbid.iter().chain(&table.forbid);
+        Ok(Plan {
+            name,
+            kind: kind.get_ref().clone(),
+            address: address(place),
+            after,
+            forbidden: forbidden.map(|text| self.pattern(text)).collect::<Result<_>>()?,
+            setup: self.programs(table.setup.as_ref())?,
+            run: self.programs(Some(&table.run))?,
+            upgrade: self.programs(table.upgrade.as_ref())?,
+            ready: Readiness {
+                ports: table.ready.port.iter().flat_map(|ports| ports.0.clone()).collect(),
+                log: table.ready.log.as_ref().map(|text| self.pattern(text)).transpose()?,
+                probe: self.program(table.ready.command.as_ref())?,
+            },
+            check: self.program(table.check.as_ref())?,
+            restarts: table.restart,
+            leader: table.leader.as_ref().map(|text| self.pattern(text)).transpose()?,
+            faults,
+            files: self.files.clone(),
+        })
+    }
+
+    /// Adds the clients to `machines`.
+    fn workload(&mut self, timeout: Span, machines: &mut Vec<Plan>) -> Result<Workload> {
+        let mut workload = Workload {
+            load: Load::None,
+            servers: (0..small(machines.len())).collect(),
+            requests: 40,
+            duration: timeout.times(10),
+            warmup: timeout,
+            give_up: timeout.times(10),
+        };
+        let Some(spanned) = &self.manifest.workload else { return Ok(workload) };
+        let table = spanned.get_ref();
+        if table.client.is_some() == table.command.is_some() {
+            return refuse(spanned, "a workload has either a `client` or a `command`");
+        }
+        let count = within(&table.clients, 1..=31, if table.client.is_some() { 3 } else { 1 })?;
+        if machines.len() + usize::from(count) > MACHINES_MAX {
+            let message =
+                format!("a cluster has at most {MACHINES_MAX} machines, with its clients");
+            return refuse(spanned, message);
+        }
+        let mut commands = Vec::new();
+        for index in 0..count {
+            machines.push(self.client(table, index)?);
+            commands.extend(self.program(table.command.as_ref())?);
+        }
+        workload.load = match (&table.command, &table.model) {
+            (None, Some(model)) => Load::Operations(self.mix(table, model)?),
+            (None, None) => {
+                let models = "`register`, `set`, `counter` or `list-append`";
+                return refuse(spanned, format!("a client needs a `model`: {models}"));
+            }
+            (Some(_), Some(model)) => return refuse(model, "only a `client` has a model"),
+            (Some(_), None) => Load::Commands(commands),
+        };
+        if let Some(servers) = &table.servers {
+            workload.servers = self.select(servers)?;
+        }
+        workload.requests = within(&table.requests, 1..=100_000, workload.requests)?;
+        workload.duration = within(&table.duration, SPANS, workload.duration)?;
+        workload.warmup = within(&table.warmup, SPANS, workload.warmup)?;
+        workload.give_up = within(&table.give_up, SPANS, workload.give_up)?;
+        Ok(workload)
+    }
+
+    /// The first client also runs the setup and the check of the workload.
+    fn client(&mut self, table: &manifest::Workload, index: u8) -> Result<Plan> {
+        let (servers, name) = (small(self.servers.len()), format!("c{index}"));
+        let place = usize::from(servers + index);
+        self.enter(place, &name, index, [&table.environment, &table.files])?;
+        Ok(Plan {
+            name,
+            kind: "client".to_owned(),
+            address: address(place),
+            after: NodeIndex::first(servers + index.min(1)).collect(),
+            setup: self.programs(table.setup.as_ref().filter(|_| index == 0))?,
+            run: self.program(table.client.as_ref())?.into_iter().collect(),
+            upgrade: Vec::new(),
+            ready: Readiness::default(),
+            check: self.program(table.check.as_ref().filter(|_| index == 0))?,
+            restarts: false,
+            leader: None,
+            forbidden: self
+                .manifest
+                .forbid
+                .iter()
+                .map(|it| self.pattern(it))
+                .collect::<Result<_>>()?,
+            faults: Vec::new(),
+            files: self.files.clone(),
+        })
+    }
+
+    fn mix(&self, table: &manifest::Workload, name: &Spanned<ModelName>) -> Result<Mix> {
+        use Function::{Add, Cas, Read, Txn, Write};
+        let (model, known, usual): (_, &[_], _) = match (name.get_ref(), &table.isolation) {
+            (ModelName::ListAppend, level) => {
+                let level = level.as_ref().map(|level| self.level(level)).transpose()?;
+                (Model::ListAppend(level.unwrap_or(Level::Serializable)), &[Txn], 1)
+            }
+            (_, Some(level)) => return refuse(level, "only `list-append` has an isolation level"),
+            (ModelName::Register, None) => (Model::Register, &[Read, Write, Cas], 2),
+            (ModelName::Set, None) => (Model::Set, &[Read, Add], 2),
+            (ModelName::Counter, None) => (Model::Counter, &[Read, Add], 2),
+        };
+        let functions = match &table.operations {
+            None => known[..usual].to_vec(),
+            Some(own)
+                if !own.get_ref().is_empty()
+                    && own.get_ref().iter().all(|it| known.contains(it)) =>
+            {
+                own.get_ref().clone()
+            }
+            Some(own) => return refuse(own, format!("this model has {known:?}").to_lowercase()),
+        };
+        Ok(Mix { model, functions, keys: within(&table.keys, 1..=100, 2)? })
+    }
+
+    fn level(&self, text: &Text) -> Result<Level> {
+        let word = |level: &Level| level.name().replace(' ', "-");
+        let written = self.text(text)?;
+        Level::ALL.into_iter().find(|level| word(level) == written).ok_or_else(|| {
+            let known: Vec<String> = Level::ALL.iter().map(word).collect();
+            Mistake::new(text.span(), format!("unknown level. Use one of: {}", known.join(", ")))
+        })
+    }
+}

@@ -1,0 +1,201 @@
+//! The phases of a run.
+//!
+//! First, clients work while faults happen. Then all faults stop, and each machine must become
+//! ready. One client reads all data, and the commands of the key `check` run. Finally, the history
+//! is judged.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use protosim_engine::engine::{Mutation, NodeIndex, NodeSet, Span, World};
+use protosim_engine::model::HistoryVerdict;
+use protosim_engine::run::{self, ClientEvent, Controls, Driver, Ended, Finding, FindingKind};
+use protosim_engine::run::{Monitor as _, Outcome, Verdict, Watch};
+use protosim_engine::scenario::Scenario;
+use protosim_engine::sut::SystemUnderTest as _;
+use protosim_linux::Host;
+
+use super::boot::{self, Booted};
+use super::capture::Tap;
+use super::client;
+use super::monitor::{Monitor, Notes};
+use super::node::{Blueprint, Node, Order};
+use super::operation::{Key, Operation};
+use super::project::Project;
+use super::supervisor::{Goal, Purpose};
+use super::system::Programs;
+
+/// A run with more events has no verdict.
+const EVENTS_MAX: u64 = 5_000_000;
+
+/// How many steps the checker may take for each key.
+const CHECK_STEPS: u64 = 5_000_000;
+
+/// Runs `scenario` on a cluster, or gives it the verdict of a boot that has failed.
+pub(super) fn run(
+    host: &Rc<Host>,
+    booted: Result<Booted, Verdict>,
+    scenario: &Scenario<Programs>,
+    controls: &mut Controls,
+    (mut watch, tap): (Watch<Programs>, Option<Tap>),
+) -> (Outcome, Watch<Programs>) {
+    let mut setup = run::setup(scenario, controls, controls.events_max.unwrap_or(EVENTS_MAX));
+    setup.mutation.take_if(|(mutation, _)| *mutation != Mutation::NoRecovery);
+    let none = || Booted { computers: Vec::new(), age: Span::ZERO, notes: Notes::default() };
+    let (Booted { mut computers, age, notes }, failure) =
+        booted.map_or_else(|verdict| (none(), Some(verdict)), |booted| (booted, None));
+    computers.iter_mut().for_each(|it| it.machine.set_strict(scenario.cluster.strict));
+    let round = scenario.workload.map_or(Span::ZERO, |workload| workload.think_max);
+    let blueprint = Blueprint {
+        host: Rc::clone(host),
+        computers: RefCell::new(computers.into_iter().take(setup.nodes.into()).map(Some).collect()),
+        age,
+        clients: client::Settings { seed: scenario.seed, round, mutation: controls.mutation },
+        is_traced: tap.as_ref().is_some_and(Tap::has_calls),
+        off: Rc::default(),
+    };
+    watch.run_begins(&());
+    let monitor = Monitor::new(&blueprint, notes, tap);
+    let mut world = World::new(blueprint, setup, scenario.seed, (monitor, watch));
+    run::prepare(scenario, &mut world, controls);
+    let mut driver = Driver::new(scenario, &(), &mut world, u32::MAX, controls.until);
+    let verdict = failure.unwrap_or_else(|| {
+        let ended = phases(&mut driver);
+        verdict(
+            &mut driver,
+            ended,
+            controls.check_steps.map_or(CHECK_STEPS, |it| it.min(CHECK_STEPS)),
+        )
+    });
+    let (outcome, watch) = driver.finish(verdict, controls);
+    // The engine's own marks are about its disks and clocks, which machines do not use.
+    let outcome = Outcome { coverage: world.observer().0.totals().coverage, ..outcome };
+    if let Some(tap) = world.observer_mut().0.tap.take() {
+        tap.finish(&mut world.into_processes().map(|node| node.computer).collect::<Vec<_>>());
+    }
+    (outcome, watch)
+}
+
+type Run<'a> = Driver<'a, Programs>;
+
+fn phases(run: &mut Run<'_>) -> Result<(), Ended> {
+    run.boot()?;
+    while run.has_faults_left() {
+        boot::start_machines(run.world, Goal::Running);
+        run.run_faults()?;
+    }
+    run.refuse_unfired()?;
+    run.stop_faults(NodeSet::first(run.world.setup().nodes));
+    let now = run.world.now();
+    run.world.observer_mut().1.listener().phase_begins(now, "the faults stop");
+    run.assign_late(0);
+    wait(run, |run| {
+        let late = boot::start_machines(run.world, Goal::Running).first().copied();
+        late.map(|node| boot::not_ready(run.world, node, "the faults have stopped"))
+    })?;
+    wait(run, stuck)?;
+    if let Some(reads) = final_reads(run) {
+        run.world.command(NodeIndex::new(Project::get().servers), Order::Finish(reads));
+        wait(run, stuck)?;
+    }
+    check(run)
+}
+
+/// Runs until `problem` finds none. A problem that outlasts the time for recovery ends the run.
+fn wait(run: &mut Run<'_>, problem: impl Fn(&mut Run<'_>) -> Option<Finding>) -> Result<(), Ended> {
+    let project = Project::get();
+    let end = run.world.now().plus(project.recovery);
+    // Nodes take the orders that they have just got.
+    run.advance(run.world.now())?;
+    let mut look = project.timeout.percent(1);
+    while let Some(finding) = problem(run) {
+        if run.world.now() >= end {
+            run.world.observer_mut().0.report(finding);
+            return Err(Ended::Violation);
+        }
+        run.assign();
+        run.advance(run.world.now().plus(look))?;
+        look = look.times(2).min(project.timeout.percent(20));
+    }
+    Ok(())
+}
+
+/// The finding about a client that has work left, if there is one.
+fn stuck(run: &mut Run<'_>) -> Option<Finding> {
+    if run.clients_are_done() {
+        return None;
+    }
+    let (world, recovery) = (&*run.world, Project::get().recovery);
+    let mut message = format!("Clients are not done after {recovery} without faults.\n");
+    for (index, node) in run.clients() {
+        let client = world.process(node).and_then(|node| node.client.as_ref());
+        if let Some(operation) = client.and_then(client::Client::pending) {
+            let error = &world.observer().0.clients[usize::from(index)].error;
+            message += &format!("\n    c{index} has no result of `{operation}`: {error}");
+        }
+    }
+    for node in world.nodes().filter_map(|node| world.process(node)) {
+        if node.client.is_none() || node.is_busy() {
+            message += &node.computer.supervisor.account().1;
+        }
+    }
+    let (kind, message) = (FindingKind::NoProgress, message.replace("\n\n\n", "\n\n"));
+    let property = "requests-answered";
+    Some(Finding { kind, property, place: String::new(), message, at: world.now() })
+}
+
+/// Reads of all that clients may have changed. A scenario without a workload has only the requests
+/// of its steps.
+fn final_reads(run: &Run<'_>) -> Option<Vec<Operation>> {
+    let mix = Project::get().mix().filter(|_| run.scenario.workload.is_some())?;
+    let mut keys = BTreeSet::new();
+    for seen in &run.world.observer().0.history {
+        if let ClientEvent::Invoked(request) = &seen.event {
+            keys.extend(request.operation.written());
+        }
+    }
+    if keys.is_empty() {
+        keys.insert(Key(0));
+    }
+    Some(Operation::reads(mix.model, keys.into_iter()))
+}
+
+fn check(run: &mut Run<'_>) -> Result<(), Ended> {
+    let project = Project::get();
+    for (node, plan) in run.world.nodes().zip(&project.machines) {
+        if plan.check.is_some() {
+            run.world.command(node, Order::Check);
+        }
+    }
+    wait(run, |run| {
+        let is_checking = |node: &&Node| node.computer.supervisor.job(Purpose::Check).is_some();
+        let node =
+            run.world.nodes().filter_map(|node| run.world.process(node)).find(is_checking)?;
+        let (place, account) = node.computer.supervisor.account();
+        let message = format!("A check does not end within {}.{account}", project.recovery);
+        let kind = FindingKind::NoProgress;
+        Some(Finding { kind, property: "check", place, message, at: run.world.now() })
+    })
+}
+
+fn verdict(run: &mut Run<'_>, ended: Result<(), Ended>, check_steps: u64) -> Verdict {
+    // The programs are in other processes, so a panic is one of the simulator.
+    if let Some(panic) = run.panic_finding() {
+        return Verdict::Unknown(format!("the simulator failed: {}", panic.message));
+    }
+    let monitor = &run.world.observer().0;
+    if let Some(reason) = &monitor.aborted {
+        return Verdict::Unknown(reason.clone());
+    }
+    let fail = |finding| Verdict::Fail(Box::new(finding));
+    // A wrong answer comes before whatever has ended the run.
+    match (Programs::judge(&(), &monitor.history, check_steps), &monitor.finding, ended) {
+        (HistoryVerdict::NotLinearizable(_, finding), ..) => Verdict::Fail(finding),
+        (_, Some(finding), _) => fail(finding.clone()),
+        (HistoryVerdict::Unknown(budget), ..) | (.., Err(Ended::Budget(budget))) => {
+            Verdict::Unknown(budget)
+        }
+        _ => run.unmet_end_state().map_or(Verdict::Pass, fail),
+    }
+}

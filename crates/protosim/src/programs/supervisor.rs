@@ -1,0 +1,402 @@
+//! Starts and stops the programs of a machine, and judges how they end.
+
+use std::collections::BTreeMap;
+
+use protosim_engine::engine::disk::{HUNG, ORDINARY};
+use protosim_engine::engine::{DiskFailureMode, Intervention, Span, WriteFault};
+use protosim_engine::run::FindingKind;
+use protosim_kernel::{DiskFault, Exit, Hold, Job, Machine, Signal};
+
+use super::event::Event;
+use super::output::Tail;
+use super::project::{Plan, Program, Project};
+
+const SIGABRT: Signal = Signal(6);
+const SIGTERM: Signal = Signal(15);
+
+/// The time between a kill and the next start, in which the kernel frees ports and locks.
+const AFTER_KILL: Span = Span::from_ms(1);
+
+/// How far a machine gets by itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Goal {
+    Idle,
+    /// The setup is done and durable.
+    Installed,
+    Running,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Setup,
+    /// The program with this position in the key `run`.
+    Service(usize),
+    /// A service that was asked to stop.
+    Stopping,
+    Probe,
+    Workload,
+    Check,
+}
+
+#[derive(Clone, Debug)]
+struct Task {
+    purpose: Purpose,
+    program: &'static Program,
+    tail: Tail,
+    /// Whether the program may end by itself, and is then started again.
+    may_exit: bool,
+}
+
+/// The progress of the services since their last start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Stage {
+    Stopped,
+    Started,
+    /// The line that shows readiness has appeared.
+    Logged,
+    /// The command that tests readiness has succeeded.
+    Probed,
+    Ready,
+}
+
+/// Times are readings of the machine's monotonic clock.
+#[derive(Clone, Debug)]
+pub(super) struct Supervisor {
+    pub(super) plan: &'static Plan,
+    pub(super) goal: Goal,
+    /// Whether the machine has ever been ready.
+    pub(super) was_ready: bool,
+    steps_done: usize,
+    stage: Stage,
+    services: &'static [Program],
+    tasks: BTreeMap<Job, Task>,
+    /// The number of faults that keep the services stopped.
+    stops: u32,
+    /// No service or probe starts before this time.
+    wait_until: Option<u64>,
+    probes: u64,
+    /// The last probe or service that ended without being a failure.
+    last_exit: Option<(Task, Exit)>,
+    /// What has happened since the node last took this list.
+    pub(super) events: Vec<Event>,
+}
+
+impl Supervisor {
+    pub(super) fn new(plan: &'static Plan) -> Self {
+        Self {
+            plan,
+            goal: Goal::Idle,
+            was_ready: false,
+            steps_done: 0,
+            stage: Stage::Stopped,
+            services: &plan.run,
+            tasks: BTreeMap::new(),
+            stops: 0,
+            wait_until: None,
+            probes: 0,
+            last_exit: None,
+            events: Vec::new(),
+        }
+    }
+
+    pub(super) fn is_installed(&self) -> bool {
+        self.steps_done == self.plan.setup.len()
+    }
+
+    pub(super) fn is_ready(&self) -> bool {
+        self.stage == Stage::Ready
+    }
+
+    pub(super) const fn state(&self) -> &'static str {
+        match self.stage {
+            Stage::Stopped => "stopped",
+            Stage::Started | Stage::Logged | Stage::Probed => "starting",
+            Stage::Ready => "ready",
+        }
+    }
+
+    pub(super) const fn deadline(&self) -> Option<u64> {
+        self.wait_until
+    }
+
+    pub(super) fn job(&self, purpose: Purpose) -> Option<Job> {
+        self.tasks.iter().find(|(_, task)| task.purpose == purpose).map(|(job, _)| *job)
+    }
+
+    /// Cuts the power. That ends all programs, and all faults of the disk.
+    pub(super) fn lose_power(&mut self, machine: &mut Machine, seed: u64) {
+        self.events.extend(machine.lose_power(seed).into_iter().map(Event::Noted));
+        set_disk(machine, ORDINARY, DiskFailureMode::default());
+        self.tasks.clear();
+        (self.stage, self.stops, self.wait_until) = (Stage::Stopped, 0, None);
+    }
+
+    /// The machine has lost its files too, so the setup runs again.
+    pub(super) const fn lose_disk(&mut self) {
+        self.steps_done = 0;
+    }
+
+    /// Starts whatever is due. Returns whether it has started a program.
+    pub(super) fn advance(&mut self, machine: &mut Machine, now: u64) -> bool {
+        self.wait_until.take_if(|time| *time <= now);
+        if self.goal == Goal::Idle || self.is_ready() || self.job(Purpose::Setup).is_some() {
+            return false;
+        }
+        if let Some(step) = self.plan.setup.get(self.steps_done) {
+            return self.start(machine, Purpose::Setup, step);
+        }
+        if self.goal < Goal::Running || self.stops > 0 {
+            return false;
+        }
+        if self.stage == Stage::Stopped && self.wait_until.is_none() {
+            (self.stage, self.probes) = (Stage::Started, 0);
+            let mut has_started = false;
+            for (place, program) in self.services.iter().enumerate() {
+                if self.job(Purpose::Service(place)).is_none() {
+                    has_started |= self.start(machine, Purpose::Service(place), program);
+                }
+            }
+            return self.test_readiness(machine) || has_started;
+        }
+        self.test_readiness(machine)
+    }
+
+    /// Returns whether it has started a probe.
+    fn test_readiness(&mut self, machine: &mut Machine) -> bool {
+        let ready = &self.plan.ready;
+        let least = if ready.log.is_some() { Stage::Logged } else { Stage::Started };
+        if self.stage < least || !ready.ports.iter().all(|port| machine.is_listening(*port)) {
+            return false;
+        }
+        if let Some(probe) = ready.probe.as_ref().filter(|_| self.stage < Stage::Probed) {
+            let is_due = self.wait_until.is_none() && self.job(Purpose::Probe).is_none();
+            return is_due && self.start(machine, Purpose::Probe, probe);
+        }
+        (self.stage, self.was_ready, self.last_exit) = (Stage::Ready, true, None);
+        self.events.push(Event::Ready);
+        false
+    }
+
+    /// Returns whether the program has started.
+    pub(super) fn start(
+        &mut self,
+        machine: &mut Machine,
+        purpose: Purpose,
+        program: &'static Program,
+    ) -> bool {
+        match machine.start(&program.command) {
+            Ok(job) => {
+                // A client reads operations. All others would wait for input in vain.
+                if self.plan.kind != "client" || purpose != Purpose::Service(0) {
+                    machine.close_input(job);
+                }
+                let may_exit = self.plan.restarts;
+                self.tasks.insert(job, Task { purpose, program, tail: Tail::default(), may_exit });
+                if purpose != Purpose::Probe {
+                    self.events.push(Event::Started(program.name.clone()));
+                }
+                true
+            }
+            Err(error) => {
+                let message = format!("{} cannot start {}: {error}", self.plan.name, program.name);
+                let place = format!("{} on {}", program.name, self.plan.kind);
+                self.halt(Event::violated(FindingKind::Panic, "starts", place, message));
+                false
+            }
+        }
+    }
+
+    pub(super) fn intervene(&mut self, machine: &mut Machine, now: u64, what: Intervention) {
+        match what {
+            Intervention::Kill => {
+                self.stops += 1;
+                self.kill_services(machine, now);
+            }
+            Intervention::Terminate | Intervention::Upgrade => {
+                (self.stops, self.stage) = (self.stops + 1, Stage::Stopped);
+                if what == Intervention::Upgrade && !self.plan.upgrade.is_empty() {
+                    self.services = &self.plan.upgrade;
+                }
+                for (job, task) in &mut self.tasks {
+                    if let Purpose::Service(_) = task.purpose {
+                        task.purpose = Purpose::Stopping;
+                        machine.signal(*job, SIGTERM);
+                    }
+                }
+            }
+            // After a power loss, the services run already.
+            Intervention::Start if self.stops == 0 => {}
+            Intervention::Start => {
+                self.stops -= 1;
+                self.kill_services(machine, now);
+            }
+            Intervention::Stall { after, span } => machine.hold(Hold { after, span: span.as_ns() }),
+            Intervention::Disk { percent, failure } => set_disk(machine, percent, failure),
+            Intervention::FailFlush => machine.set_disk_fault(DiskFault::OneWriteError, true),
+        }
+    }
+
+    /// Kills the services. They start again at once, unless a fault keeps them stopped.
+    pub(super) fn kill_services(&mut self, machine: &mut Machine, now: u64) {
+        self.tasks.retain(|job, task| {
+            let ends =
+                matches!(task.purpose, Purpose::Service(_) | Purpose::Stopping | Purpose::Probe);
+            if ends {
+                machine.kill(*job);
+            }
+            if task.purpose == Purpose::Stopping {
+                self.events.push(Event::Noted(format!("kills {}", task.program.name)));
+            }
+            !ends
+        });
+        (self.stage, self.wait_until) = (Stage::Stopped, Some(now + AFTER_KILL.as_ns()));
+    }
+
+    /// To stop is a proper reaction to an error of the disk.
+    pub(super) fn on_disk_errors(&mut self, errors: Vec<String>) {
+        self.tasks.values_mut().for_each(|task| task.may_exit |= !errors.is_empty());
+        self.events
+            .extend(errors.into_iter().map(|error| Event::Noted(format!("sees that {error}"))));
+    }
+
+    pub(super) fn on_line(&mut self, job: Job, line: String) {
+        let (plan, task) = (self.plan, self.tasks.get_mut(&job));
+        let purpose = task.map(|task| {
+            task.tail.push(&line);
+            task.purpose
+        });
+        if purpose == Some(Purpose::Probe) || line.is_empty() {
+            return;
+        }
+        let has =
+            |pattern: &Option<regex::Regex>| pattern.as_ref().is_some_and(|it| it.is_match(&line));
+        let is_service = matches!(purpose, Some(Purpose::Service(_)));
+        if is_service && self.stage == Stage::Started && has(&plan.ready.log) {
+            self.stage = Stage::Logged;
+        }
+        let leads = (is_service && has(&plan.leader)).then_some(Event::Leads);
+        let violation = plan.forbidden.iter().find(|it| it.is_match(&line)).map(|pattern| {
+            let message =
+                format!("{} logs a line that matches `{pattern}`:\n\n    {line}", plan.name);
+            let place = format!("`{pattern}` on {}", plan.kind);
+            Event::violated(FindingKind::Safety, "forbidden-log", place, message)
+        });
+        self.events.push(Event::Logged(line));
+        self.events.extend(leads.into_iter().chain(violation));
+    }
+
+    pub(super) fn on_exit(&mut self, machine: &mut Machine, now: u64, job: Job, exit: Exit) {
+        let Some(task) = self.tasks.remove(&job) else { return };
+        let (how, is_success) = (exit_text(exit), exit == Exit::Code(0));
+        if task.purpose != Purpose::Probe {
+            self.events.push(Event::Noted(format!("sees that {} {how}", task.program.name)));
+        }
+        // As in a container, nothing outlives the first process.
+        machine.kill(job);
+        let timeout = Project::get().timeout;
+        match task.purpose {
+            Purpose::Setup if is_success => {
+                self.steps_done += 1;
+                machine.sync();
+            }
+            Purpose::Probe if self.stage == Stage::Stopped => {}
+            Purpose::Probe if is_success => self.stage = Stage::Probed,
+            Purpose::Probe => {
+                self.probes += 1;
+                self.wait_until = Some(now + timeout.percent(10 * self.probes).as_ns());
+                self.last_exit = Some((task, exit));
+            }
+            Purpose::Service(_) if task.may_exit => {
+                (self.stage, self.wait_until) = (Stage::Stopped, Some(now + timeout.as_ns()));
+                self.last_exit = Some((task, exit));
+            }
+            Purpose::Stopping => {}
+            Purpose::Workload | Purpose::Check if is_success => {}
+            Purpose::Setup => self.fail(FindingKind::Panic, "setup", &task, &how, ""),
+            Purpose::Workload => self.fail(FindingKind::Safety, "workload", &task, &how, ""),
+            Purpose::Check => self.fail(FindingKind::Safety, "check", &task, &how, ""),
+            Purpose::Service(_) => {
+                let hint =
+                    "\n\nA program must stay in the foreground. If it may exit, set `restart`.";
+                let hint = if is_success { hint } else { "" };
+                self.fail(FindingKind::Panic, "no-crash", &task, &how, hint);
+            }
+        }
+    }
+
+    /// Any process of a job has died of a fault, or has aborted.
+    pub(super) fn on_crash(&mut self, job: Job, program: &str, signal: Signal, frames: &[String]) {
+        let Some(task) = self.tasks.get(&job).cloned() else { return };
+        // Servers that rely on a restart often abort on purpose.
+        if task.may_exit && signal == SIGABRT {
+            return;
+        }
+        let frames: String = frames.iter().map(|frame| format!("\n    {frame}")).collect();
+        let stack = format!("\n\nThe stack of {program}:\n{frames}");
+        self.fail(FindingKind::Panic, "no-crash", &task, &format!("dies of {signal}"), &stack);
+    }
+
+    fn fail(
+        &mut self,
+        kind: FindingKind,
+        property: &'static str,
+        task: &Task,
+        how: &str,
+        more: &str,
+    ) {
+        let (Plan { name, kind: machines, .. }, program) = (self.plan, &task.program.name);
+        let place = format!("{program} on {machines} {how}: {}", task.tail.signature());
+        let message = format!("{program} on {name} {how}.{}{more}", task.tail.paragraph());
+        let place = place.trim_end_matches([':', ' ']).to_owned();
+        self.halt(Event::violated(kind, property, place, message));
+    }
+
+    /// Reports the end of the run. Nothing starts any more.
+    fn halt(&mut self, violation: Event) {
+        self.goal = Goal::Idle;
+        self.events.push(violation);
+    }
+
+    /// What the machine is doing, for the report of a cluster that is stuck: the part of the
+    /// signature, and the last lines of each program.
+    pub(super) fn account(&self) -> (String, String) {
+        let (name, mut error, mut text) = (&self.plan.name, String::new(), String::new());
+        for task in self.tasks.values().filter(|task| task.purpose != Purpose::Probe) {
+            text += &format!("\n\n{} on {name} runs.{}", task.program.name, task.tail.paragraph());
+        }
+        if let Some((task, exit)) = &self.last_exit {
+            let (program, how) = (&task.program.name, exit_text(*exit));
+            text += &format!("\n\n{program} on {name} {how}.{}", task.tail.paragraph());
+            error = format!(": {}", task.tail.signature());
+        }
+        (format!("{}{error}", self.plan.kind), text)
+    }
+
+    /// The first condition of readiness that the machine does not meet.
+    pub(super) fn missing(&self, machine: &Machine) -> String {
+        let ready = &self.plan.ready;
+        let port = ready.ports.iter().find(|port| !machine.is_listening(**port));
+        match (self.stage, port, &ready.log) {
+            _ if !self.is_installed() => "its setup does not end".to_owned(),
+            (Stage::Stopped, ..) => "its programs do not keep running".to_owned(),
+            (_, Some(port), _) => format!("nothing listens on port {port}"),
+            (Stage::Started, _, Some(pattern)) => format!("no line matches `{pattern}`"),
+            _ => "the command in `ready` does not succeed".to_owned(),
+        }
+    }
+}
+
+fn set_disk(machine: &mut Machine, percent: u64, failure: DiskFailureMode) {
+    machine.set_disk_latency(u32::try_from(percent).unwrap_or(100));
+    machine.set_disk_fault(DiskFault::Hang, percent == HUNG);
+    machine.set_disk_fault(DiskFault::ReadError, failure.reads);
+    machine.set_disk_fault(DiskFault::WriteError, failure.writes == Some(WriteFault::Failed));
+    machine.set_disk_fault(DiskFault::Full, failure.writes == Some(WriteFault::Full));
+}
+
+fn exit_text(exit: Exit) -> String {
+    match exit {
+        Exit::Code(code) => format!("exits with code {code}"),
+        Exit::Signal(signal) => format!("dies of {signal}"),
+    }
+}

@@ -1,0 +1,237 @@
+//! The cluster as a system under test: its types and its words for the engine.
+
+use std::collections::BTreeSet;
+
+use protosim_engine::Fields;
+use protosim_engine::engine::{Mutation, NodeIndex, Seed, Span};
+use protosim_engine::faults::{Fault, TriggerContext};
+use protosim_engine::model::HistoryVerdict;
+use protosim_engine::names::{NodeNames, Party, with_server};
+use protosim_engine::protocol::{Expectation, Workload};
+use protosim_engine::run::{self, Driven, Finding, FindingKind, Watched};
+use protosim_engine::scenario::{Overrides, Profile, Scenario};
+use protosim_engine::sut::{ClientEvent, Relevance, Seen, Subject, SystemUnderTest};
+use serde_json::{Map, Value, json};
+
+use super::client::Work;
+use super::cluster::{Cluster, Roles};
+use super::event::Event;
+use super::monitor::Monitor;
+use super::node::{Message, Node, Order};
+use super::operation::{Answer, Output, Request};
+use super::project::Project;
+use super::{draw, history, workers};
+
+/// The cluster of [`Project::get`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Programs;
+
+impl SystemUnderTest for Programs {
+    const NAME: &'static str = "protosim";
+    const COMMAND: &'static str = "protosim";
+    const REGRESSIONS: &'static str = "regressions";
+    const MUTATIONS: &'static [Mutation] = &[
+        Mutation::DiskLost,
+        Mutation::NoRecovery,
+        Mutation::ExecutedTwice,
+        Mutation::EarlierAnswer,
+    ];
+    const HAS_CLIENT_MACHINES: bool = true;
+    const HAS_ENGINE_MUTATIONS: bool = false;
+    const RUN_COST: u64 = 50;
+    const STEP_TEXTS: [&'static str; 2] = ["runs", "runs"];
+
+    type Node = Node;
+    type Service = ();
+    type Cluster = Cluster;
+    type Workload = Workload;
+    type Budget = ();
+    type Expectation = Expectation;
+    type Operation = Request;
+    type Answer = Answer;
+    type Runner = workers::Runner;
+
+    fn draw((): &(), seed: Seed, overrides: &Overrides) -> Scenario<Self> {
+        draw::scenario(seed, overrides)
+    }
+
+    fn check_overrides((): &(), overrides: &Overrides) -> Result<(), String> {
+        let project = Project::get();
+        if overrides.replicas.is_some() {
+            return Err("--replicas does not apply: set `count` in protosim.toml".to_owned());
+        }
+        if overrides.clients > Some(project.clients()) {
+            return Err(format!("--clients: protosim.toml has only {}", project.clients()));
+        }
+        match overrides.profile {
+            Profile::Swarm | Profile::Calm | Profile::HarshDisk => Ok(()),
+            Profile::HarshDiskBeyond | Profile::Around | Profile::Degraded => {
+                let remedy = "use `swarm`, `calm` or `harsh-disk`";
+                Err(format!("this profile does not apply to programs: {remedy}"))
+            }
+        }
+    }
+
+    fn has_fault(fault: &Fault) -> bool {
+        draw::kind_of(fault).is_some() || matches!(fault, Fault::Restart { .. } | Fault::Heal {})
+    }
+
+    fn environment((): &()) -> Vec<(String, String)> {
+        workers::environment()
+    }
+
+    fn parse_operation((): &(), _: &Cluster, text: &str) -> Result<Request, String> {
+        Request::parse(text, Project::get())
+    }
+
+    fn operation_text((): &(), request: &Request) -> String {
+        request.operation.to_string()
+    }
+
+    fn operation_source((): &(), request: &Request) -> Option<String> {
+        Some(with_server(request.operation.to_string(), request.server))
+    }
+
+    fn answer_text((): &(), answer: &Answer) -> String {
+        answer.to_string()
+    }
+
+    fn history_fields((): &(), request: &Request, answer: Option<&Answer>) -> Map<String, Value> {
+        let (name, value) = match answer {
+            None | Some(Answer::Ok(Output::Done)) => return request.operation.fields(&[]),
+            Some(Answer::Ok(Output::Lists(lists))) => return request.operation.fields(lists),
+            Some(Answer::Failed(_)) => ("type", json!("fail")),
+            Some(Answer::Ok(Output::Register(text))) => (
+                "output",
+                text.as_deref().and_then(|it| it.parse().ok()).unwrap_or_else(|| json!(text)),
+            ),
+            Some(Answer::Ok(Output::Swapped(is_swapped))) => ("output", json!(is_swapped)),
+            Some(Answer::Ok(Output::Total(total))) => ("output", json!(total)),
+            Some(Answer::Ok(Output::Elements(elements))) => ("output", json!(elements)),
+        };
+        request.operation.fields(&[]).into_iter().chain([(name.to_owned(), value)]).collect()
+    }
+
+    fn message_text((): &(), message: &Message) -> String {
+        message.packet.to_string()
+    }
+
+    fn message_relevance(message: &Message) -> Relevance {
+        if message.packet.data().is_empty() { Relevance::Transport } else { Relevance::Routine }
+    }
+
+    fn event_text((): &(), event: &Event) -> String {
+        event.text()
+    }
+
+    fn event_relevance(event: &Event) -> Relevance {
+        event.relevance()
+    }
+
+    fn log_line(event: &Event) -> Option<&str> {
+        if let Event::Logged(line) = event { Some(line) } else { None }
+    }
+
+    fn is_minor(event: &Event) -> bool {
+        matches!(event, Event::Mark { .. })
+    }
+
+    fn state_text(node: &Node) -> Option<String> {
+        node.client.is_none().then(|| node.computer.supervisor.state().to_owned())
+    }
+
+    fn role_text(_: &Node) -> String {
+        " (power loss)".to_owned()
+    }
+
+    fn client_event(event: &Event) -> Option<ClientEvent<Request, Answer>> {
+        if let Event::Invoked(_, request) = event {
+            Some(ClientEvent::Invoked(request.clone()))
+        } else if let Event::Returned(answer) = event {
+            Some(ClientEvent::Returned(answer.clone()))
+        } else {
+            matches!(event, Event::GaveUp(_)).then_some(ClientEvent::Restarted)
+        }
+    }
+
+    fn judge((): &(), history: &[Seen<Request, Answer>], steps: u64) -> HistoryVerdict {
+        let mix = Project::get().mix();
+        mix.map_or(HistoryVerdict::Holds, |mix| history::judge(mix.model, history, steps))
+    }
+
+    /// All requests, unless the finding itself lists the relevant ones.
+    fn operations_in(finding: &Finding, _: &str) -> BTreeSet<u64> {
+        (finding.kind != FindingKind::NotLinearizable).then_some(0).into_iter().collect()
+    }
+
+    fn emitter_of(kind: u8) -> Party {
+        if kind < 3 { Party::Client } else { Party::Any }
+    }
+
+    fn event_subject(_: u8) -> Option<Subject> {
+        None
+    }
+
+    fn fixed((): &()) -> Overrides {
+        let project = Project::get();
+        let clients = project.mix().is_none().then(|| project.clients());
+        Overrides { replicas: Some(project.servers), clients, ..Overrides::default() }
+    }
+
+    fn suspicion(_: &Cluster) -> Span {
+        Project::get().timeout
+    }
+}
+
+impl Driven for Programs {
+    type Monitor = Monitor;
+    type Roles = Roles;
+
+    fn roles(names: NodeNames) -> Roles {
+        Roles(names)
+    }
+
+    fn assign(world: &mut Watched<Self>, node: NodeIndex, work: run::Work<'_, Request>) {
+        let run::Work { next, until, listed: (first, requests) } = work;
+        world.command(node, Order::Work(Work { next, until, listed: (first, requests.to_vec()) }));
+    }
+
+    fn is_busy(node: &Node) -> bool {
+        node.is_busy()
+    }
+
+    fn unmet(
+        expectation: &Expectation,
+        world: &Watched<Self>,
+        mut roles: Roles,
+        context: &TriggerContext,
+    ) -> Option<String> {
+        let nodes = expectation.nodes.resolve(world, context, &mut roles);
+        if nodes.is_empty() {
+            return Some(format!("`{}` matches no machine", expectation.nodes));
+        }
+        nodes.iter().find_map(|node| {
+            let found = observe(expectation, world, node);
+            let name = &Project::get().machines[node.index()].name;
+            (found != *expectation).then(|| format!("{name} has {found}"))
+        })
+    }
+}
+
+/// The actual values of all that `expectation` mentions.
+fn observe(expectation: &Expectation, world: &Watched<Programs>, node: NodeIndex) -> Expectation {
+    let (monitor, mut fields) = (&world.observer().0, Fields::default());
+    fields.add("state", world.process(node).map_or("off", |it| it.computer.supervisor.state()));
+    let fields = fields.iter().filter(|(name, _)| expectation.fields.contains_key(*name));
+    let client = node.number().checked_sub(Project::get().servers);
+    let client = client.map(|client| &monitor.clients[usize::from(client)]);
+    let answer = client.and_then(|client| client.answer.as_ref()).map(Answer::to_string);
+    Expectation {
+        nodes: expectation.nodes.clone(),
+        up: expectation.up.map(|_| world.process(node).is_some()),
+        leader: expectation.leader.map(|_| monitor.notes.leader == Some(node)),
+        fields: fields.map(|(name, value)| (name.to_owned(), value.clone())).collect(),
+        answered: expectation.answered.and(client).map(|client| client.answered),
+        answer: expectation.answer.as_ref().and(answer),
+    }
+}

@@ -1,0 +1,146 @@
+//! The threads that own machines.
+//!
+//! Real processes belong to the thread that has started them, and a boot can take seconds. The
+//! engine makes many runners on short-lived threads. So each run borrows a worker with its
+//! snapshots, and there are only as many workers as runs at a time.
+
+#![expect(
+    clippy::disallowed_types,
+    clippy::disallowed_methods,
+    reason = "workers are outside of all simulations"
+)]
+
+use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
+use std::sync::mpsc::{Sender, channel};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::thread;
+
+use protosim_engine::report::event_at::SharedText;
+use protosim_engine::run::{Controls, Outcome, Verdict, Watch};
+use protosim_engine::scenario::Scenario;
+use protosim_engine::sut;
+use protosim_kernel::Snapshot;
+use protosim_linux::Host;
+
+use super::boot::{self, Booted};
+use super::capture::Tap;
+use super::project::Project;
+use super::run;
+use super::supervisor::Goal;
+use super::system::Programs;
+
+type Task = Box<dyn FnOnce(&mut Worker) + Send>;
+
+/// The workers without a run. They take turns, so a run that is repeated tests another boot too.
+static IDLE: Mutex<VecDeque<Sender<Task>>> = Mutex::new(VecDeque::new());
+
+/// The processor, and the hash of each program that any worker has loaded.
+static ENVIRONMENT: Mutex<BTreeMap<String, String>> = Mutex::new(BTreeMap::new());
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// What runs depend on, apart from their scenarios.
+pub(super) fn environment() -> Vec<(String, String)> {
+    lock(&ENVIRONMENT).clone().into_iter().chain(Project::get().sources.clone()).collect()
+}
+
+struct Worker {
+    /// The cluster at each goal that a run has started from.
+    snapshots: BTreeMap<Goal, Result<Booted<Snapshot>, Verdict>>,
+    host: Rc<Host>,
+}
+
+impl Worker {
+    fn spawn() -> Sender<Task> {
+        let (sender, tasks) = channel::<Task>();
+        thread::spawn(move || {
+            let host = Host::new(Project::get().host.clone()).expect("loading has tested the host");
+            lock(&ENVIRONMENT).insert("processor".to_owned(), host.processor().join(" "));
+            let mut worker = Self { snapshots: BTreeMap::new(), host: Rc::new(host) };
+            tasks.into_iter().for_each(|task| task(&mut worker));
+        });
+        sender
+    }
+
+    fn run(
+        &mut self,
+        scenario: &Scenario<Programs>,
+        controls: &mut Controls,
+        (watch, mut tap): (Watch<Programs>, Option<Tap>),
+    ) -> (Outcome, Watch<Programs>) {
+        let (host, project) = (&self.host, Project::get());
+        let goal = if scenario.cluster.boot { Goal::Installed } else { Goal::Running };
+        let booted = if project.is_cold || tap.is_some() {
+            boot::boot(host, goal, &mut tap)
+        } else {
+            let boot = || boot::boot(host, goal, &mut None).map(Booted::snapshot);
+            let count = usize::from(project.servers + scenario.cluster.clients);
+            match self.snapshots.entry(goal).or_insert_with(boot) {
+                Ok(snapshot) => Ok(snapshot.resume(count)),
+                Err(verdict) => Err(verdict.clone()),
+            }
+        };
+        let finished = run::run(host, booted, scenario, controls, (watch, tap));
+        let programs = host.programs().into_iter();
+        lock(&ENVIRONMENT).extend(programs.map(|(path, hash)| (path, format!("{hash:016x}"))));
+        finished
+    }
+}
+
+/// Runs scenarios on workers.
+#[derive(Debug, Default)]
+pub(crate) struct Runner(Controls);
+
+impl Runner {
+    fn run_on_worker(
+        &mut self,
+        scenario: &Scenario<Programs>,
+        observers: (Watch<Programs>, Option<Tap>),
+    ) -> (Outcome, Watch<Programs>) {
+        let idle = lock(&IDLE).pop_front();
+        let worker = idle.unwrap_or_else(Worker::spawn);
+        let (sender, result) = channel();
+        let (scenario, mut controls) = (scenario.clone(), std::mem::take(&mut self.0));
+        let task = move |worker: &mut Worker| {
+            let finished = worker.run(&scenario, &mut controls, observers);
+            sender.send((finished, controls)).ok();
+        };
+        worker.send(Box::new(task)).ok();
+        let finished;
+        (finished, self.0) = result.recv().expect("the worker has panicked");
+        lock(&IDLE).push_back(worker);
+        finished
+    }
+}
+
+impl sut::Runner<Programs> for Runner {
+    fn new((): &()) -> Self {
+        Self::default()
+    }
+
+    fn controls(&mut self) -> &mut Controls {
+        &mut self.0
+    }
+
+    fn run_with(
+        &mut self,
+        scenario: &Scenario<Programs>,
+        watch: Watch<Programs>,
+    ) -> (Outcome, Watch<Programs>) {
+        self.run_on_worker(scenario, (watch, Tap::requested()))
+    }
+
+    fn explain_difference(&mut self, scenario: &Scenario<Programs>) -> Option<String> {
+        let [first, second] = [(); 2].map(|()| {
+            let calls = SharedText::default();
+            self.run_on_worker(scenario, (Watch::default(), Some(Tap::of_calls(calls.clone()))));
+            String::from_utf8_lossy(&calls.take()).into_owned() + "the end of the run"
+        });
+        let (first, second) =
+            first.lines().zip(second.lines()).find(|(one, other)| one != other)?;
+        Some(format!("\n\n    {first}\n    {second}\n\nAll earlier calls are equal"))
+    }
+}

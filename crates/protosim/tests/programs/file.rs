@@ -1,0 +1,47 @@
+//! Bad input gets its place, a remedy and exit code 2.
+
+use crate::Project;
+
+#[test]
+fn mistakes_in_the_file_have_a_place_and_a_remedy() {
+    let project = Project::empty("mistakes");
+    project.run("sweep").has(2, &["cannot read protosim.toml", "protosim init"]);
+    let mut arm = *b"\x7fELF\x02\x01\x01\0\0\0\0\0\0\0\0\0\x02\0\0\0";
+    arm[18] = 183;
+    project.write("arm", arm);
+    for (keys, expected) in [
+        ("run = 'sh'\nreday = {}", "3:1: unknown key `reday`: did you mean `ready`?"),
+        ("count = 2", "missing key `run`"),
+        ("run = 'no-such-program'", "2:7: cannot find `no-such-program`. Install it"),
+        ("run = './arm'", "arm is built for ARM. Use a build for Linux on x86-64"),
+        ("run = 'sh {nmae}'", "2:7: unknown placeholder `{nmae}`"),
+        ("run = 'sh'\ncount = 33", "3:9: expected 1 to 32"),
+        ("run = 'sh'\nleader = '('", "3:10: invalid regular expression"),
+        ("run = 'sh'\nafter = ['db']", "3:10: a machine can only wait for those above it"),
+        ("run = 'sh'\nfaults = ['kil']", "did you mean `kill`?"),
+        ("run = 'sh'\n[workload]\nclient = 'sh'", "a client needs a `model`"),
+    ] {
+        project.write("protosim.toml", format!("[machines.db]\n{keys}\n"));
+        project.run("sweep").has(2, &[expected]);
+    }
+}
+
+#[test]
+fn settings_that_cannot_apply_are_refused() {
+    let project = Project::new("settings", "[machines.db]\nrun = 'sleep 1000'");
+    project.run("sweep --profile degraded").has(2, &["does not apply to programs"]);
+    project.run("sweep --replicas 5").has(2, &["set `count`"]);
+    project.run("sweep --set size=5").has(2, &["no parameter `size`"]);
+    project.run("--seed 1 sweep").has(2, &["before the subcommand"]);
+    let wipe = r#"{"at": "1s", "do": {"copy-disk": {"node": "db"}}}"#;
+    project.run_steps(wipe, "").has(2, &["`copy-disk` does not apply"]);
+}
+
+#[test]
+fn init_overwrites_nothing() {
+    let project = Project::empty("init");
+    project.run("init").has(0, &["wrote protosim.toml"]);
+    project.write("protosim.toml", "mine");
+    project.run("init").has(2, &["protosim.toml exists"]);
+    assert_eq!(project.read("protosim.toml"), "mine");
+}

@@ -1,0 +1,105 @@
+//! Each property and each fault of a machine, with shell scripts as programs.
+
+use crate::Project;
+
+/// A server that runs `script`, and then waits. `keys` follow it in the file.
+fn server(name: &str, script: &str, keys: &str) -> Project {
+    let run = format!("{script}\nwhile true; do sleep 1; done");
+    Project::new(name, &format!("recovery = '5s'\n[machines.db]\nrun = '''{run}'''\n{keys}"))
+}
+
+fn fault(name: &str) -> String {
+    format!(r#"{{"at": "10ms", "do": {{"{name}": {{"node": "db"}}}}, "for": "2s"}}"#)
+}
+
+#[test]
+fn program_that_dies_fails_with_its_last_lines_and_its_error() {
+    let signature = |name, error| {
+        let script = format!("echo opening; sleep 1.5; echo '{error}' >&2; exit 3");
+        let project = server(name, &script, "");
+        let steps = r#"{"at": "2s", "do": {"heal": {}}}"#;
+        project.run_steps(steps, "").has(13, &["on db exits with code 3", "opening", error]);
+        project.run_steps(steps, "--format json").record()["signature"].clone()
+    };
+    let first = signature("dies-1", "fatal: no page 17");
+    assert_eq!(first, signature("dies-2", "fatal: no page 4"));
+    assert_ne!(first, signature("dies-3", "fatal: no lock"));
+}
+
+#[test]
+fn program_must_become_ready_at_first_and_after_a_restart() {
+    let never = server("never-ready", "echo hello", "ready = { port = 80 }");
+    never.run("run --seed 0").has(12, &["nothing listens on port 80", "hello", "in the boot"]);
+    let script = "test -e lock && exit 1; touch lock; echo serving";
+    let locked = server("locked", script, "ready = { log = 'serving' }\nrestart = true");
+    locked.run_steps("", "").has(0, &[]);
+    locked.run_steps(&fault("kill"), "").has(12, &["db is not ready", "exits with code 1"]);
+}
+
+#[test]
+fn machines_wait_for_setup_and_for_each_other() {
+    let file = "[machines.db]\nsetup = 'echo {name} {address} > note'\n\
+                run = 'cat note; sleep 2; touch up; exec sleep 1000'\n\
+                ready = { command = 'test -e up' }\n\
+                [machines.web]\ncount = 2\nafter = ['db']\n\
+                files = { start = \"#!/bin/sh\\necho {index} $PEERS; exec sleep 1000\" }\n\
+                environment = { PEERS = '{names.web}' }\nrun = '/data/start'";
+    let project = Project::new("order", file);
+    project.run_steps("", "--logs logs").has(0, &[]);
+    let logs = project.read("logs");
+    let line = |end: &str| logs.lines().find(|line| line.ends_with(end)).expect(&logs);
+    assert!(line("db db 10.0.0.1").starts_with("boot 0."), "{logs}");
+    assert!(line("web-1 1 web-0,web-1").starts_with("boot 2."), "{logs}");
+}
+
+#[test]
+fn only_terminate_lets_a_program_clean_up_and_only_upgrade_replaces_it() {
+    let keys = "upgrade = 'echo new; exec sleep 1000'";
+    let project = server("stops", "trap 'echo bye; exit' TERM; echo old", keys);
+    for (name, expected) in [
+        ("kill", "old old"),
+        ("crash", "old old"),
+        ("terminate", "old bye old"),
+        ("upgrade", "old bye new"),
+    ] {
+        let steps = fault(name) + r#", {"at": "3s", "do": {"heal": {}}}"#;
+        project.run_steps(&steps, "--logs logs").has(0, &[]);
+        let logs = project.read("logs");
+        let words: Vec<_> = logs.lines().filter_map(|line| line.rsplit(' ').next()).collect();
+        assert_eq!(words.join(" "), expected, "{name}");
+    }
+}
+
+#[test]
+fn logs_assertions_checks_and_workloads_can_fail() {
+    let assertion = r#"{"antithesis_assert": {"assert_type": "always", "hit": true,
+        "condition": false, "message": "balance is positive"}}"#;
+    let assertion =
+        format!("echo '{}' > $ANTITHESIS_SDK_LOCAL_OUTPUT", assertion.replace('\n', ""));
+    for (script, keys, code, expected) in [
+        ("echo CORRUPT 7", "forbid = ['CORRUPT [0-9]']", 10, "forbidden-log"),
+        (&*assertion, "", 10, "balance is positive"),
+        ("touch data", "check = 'test -e data'", 0, "PASS"),
+        ("true", "check = 'test -e data'", 10, "test on db exits with code 1"),
+        ("true", "[workload]\ncommand = 'sleep 1'", 0, "PASS"),
+        ("true", "[workload]\ncommand = 'sleep 1; false'", 10, "on c0 exits with code 1"),
+        ("true", "[workload]\ncommand = 'sleep 1000'", 12, "sleep on c0 runs"),
+    ] {
+        let project = server("properties", script, keys);
+        project.run("run --seed 0 --profile calm").has(code, &[expected]);
+    }
+}
+
+#[test]
+fn client_must_keep_to_the_protocol() {
+    let client = |reply: &str| {
+        let script = format!("while read line; do {reply}; done");
+        let keys =
+            format!("[workload]\nmodel = 'counter'\nclient = '''{script}'''\ngive_up = '1s'");
+        server("clients", "true", &keys).run("run --seed 0 --profile calm")
+    };
+    client(r#"echo '{"outcome": "done"}'"#).has(13, &["`outcome` must be `ok`, `fail` or"]);
+    client(r#"echo '{"outcome": "ok", "value": 0}'"#).has(11, &["no order explains"]);
+    client(r#"echo '{"outcome": "fail", "error": "full"}'"#).has(12, &["`read`: full"]);
+    client("sleep 1000").has(12, &["no reply within 1s"]);
+}

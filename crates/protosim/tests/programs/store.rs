@@ -1,0 +1,119 @@
+//! The way of a user, from a sweep to a regression. This executable is also the server and the
+//! client of a small store.
+
+#![expect(clippy::disallowed_methods, reason = "the store is an ordinary program")]
+
+use std::fs::{self, File};
+use std::io::{self, BufRead as _, BufReader, Write as _};
+use std::net::{TcpListener, TcpStream};
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::Project;
+
+const TIMEOUT: Option<Duration> = Some(Duration::from_secs(1));
+
+/// Keeps each register in a file.
+#[test]
+#[ignore = "a program for the simulated machines"]
+fn server() {
+    let Ok(sync) = std::env::var("STORE_SYNC") else { return };
+    let serve = |mut stream: TcpStream| -> io::Result<()> {
+        stream.set_read_timeout(TIMEOUT)?;
+        let mut line = String::new();
+        BufReader::new(&stream).read_line(&mut line)?;
+        let request: Value = serde_json::from_str(&line)?;
+        let key = request["key"].as_str().unwrap();
+        if request["f"] == "write" {
+            fs::write("new", request["value"].to_string())?;
+            File::open("new")?.sync_all()?;
+            fs::rename("new", key)?;
+        }
+        if sync == "yes" {
+            File::open(".")?.sync_all()?;
+        }
+        writeln!(stream, "{}", fs::read_to_string(key).unwrap_or_else(|_| "null".to_owned()))
+    };
+    for stream in TcpListener::bind("0.0.0.0:7000").unwrap().incoming() {
+        stream.and_then(serve).ok();
+    }
+}
+
+#[test]
+#[ignore = "a program for the simulated machines"]
+fn client() {
+    let ask = |request: String| -> io::Result<Value> {
+        let mut stream = TcpStream::connect("store:7000")?;
+        stream.set_read_timeout(TIMEOUT)?;
+        stream.write_all((request + "\n").as_bytes())?;
+        let mut line = String::new();
+        BufReader::new(stream).read_line(&mut line)?;
+        Ok(serde_json::from_str(&line)?)
+    };
+    for request in std::env::var("STORE_SYNC").into_iter().flat_map(|_| io::stdin().lines()) {
+        let reply = match ask(request.unwrap()) {
+            Ok(value) => json!({"outcome": "ok", "value": value}),
+            Err(error) => json!({"outcome": "unknown", "error": error.to_string()}),
+        };
+        writeln!(io::stdout(), "\n{reply}").unwrap();
+    }
+}
+
+fn store(name: &str) -> Project {
+    let program = std::env::current_exe().unwrap();
+    let run = |test| format!("'{} --ignored --exact store::{test}'", program.display());
+    let (server, client) = (run("server"), run("client"));
+    let file = format!(
+        "[parameters]\nsync = 'no'\n[environment]\nSTORE_SYNC = '{{sync}}'\n\
+         [machines.store]\nrun = {server}\nready = {{ port = 7000 }}\n\
+         [workload]\nclient = {client}\nmodel = 'register'\nclients = 2\nrequests = 20\n"
+    );
+    Project::new(name, &file)
+}
+
+#[test]
+fn sweep_finds_a_missing_sync_and_its_regression_passes_with_the_fix() {
+    let project = store("sweep");
+    let found = project.run("sweep --seeds 0..60 --max-failures 1 --jobs 1");
+    found.has(11, &["store crashes (power loss)", "no order explains"]);
+    let shrunk = project.run("shrink latest --to kept.json --format json").record();
+    assert_eq!(shrunk["faults"], 1, "{shrunk}");
+    assert!(shrunk["requests"].as_u64() <= Some(3), "{shrunk}");
+    project.run("replay latest --exact").has(11, &["as recorded"]);
+    project.run("replay kept.json --set sync=yes").has(0, &[]);
+    project.run("--set sync=yes sweep --seeds 0..30 --out fixed").has(0, &["30 passed"]);
+
+    let failures = fs::read_dir(project.0.join("target/protosim/latest/failures")).unwrap();
+    let history = failures.flatten().next().unwrap().path().join("history.jsonl");
+    project.run(&format!("check {}", history.display())).has(11, &[]);
+    project.write("protosim.toml", project.read("protosim.toml") + "# edited");
+    project.run("replay latest").has(11, &["changed     protosim.toml"]);
+}
+
+#[test]
+fn cold_runs_equal_those_from_a_snapshot() {
+    let project = store("cold");
+    let hashes = project.run("hashes --seeds 0..30");
+    assert_eq!(hashes.has(0, &[]).1, project.run("hashes --seeds 0..30 --cold").1);
+}
+
+#[test]
+fn run_writes_its_calls_packets_and_files() {
+    let project = store("capture");
+    let write = r#"{"at": "1ms", "do": {"request": {"from": "c0", "operation": "write k1 77"}}}"#;
+    let hash = |flags| project.run_steps(write, flags).has(0, &[]).record()["trace_hash"].clone();
+    assert_eq!(hash("--format json"), hash("--format json --strace calls --pcap pcap --files at"));
+    assert!(
+        project.read("calls").lines().any(|it| it.contains(" store ") && it.contains("fsync("))
+    );
+    assert!(project.read("pcap").contains(r#""value":77"#));
+    assert_eq!(project.read("at/store/data/k1"), "77");
+}
+
+#[test]
+fn mutate_shows_that_the_test_notices_lost_disks() {
+    let done = store("mutate").run("--set sync=yes mutate --seeds 0..12 --format json");
+    let line = done.1.lines().find(|line| line.contains("loses the whole disk"));
+    assert!(line.expect(&done.1).contains("noticed"), "{}", done.1);
+}
