@@ -1,0 +1,4 @@
+CREATE TABLE payments (
+    order_id bigint UNIQUE,
+    amount integer NOT NULL
+);
