@@ -10,18 +10,19 @@
     reason = "workers are outside of all simulations"
 )]
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::sync::mpsc::{Sender, channel};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 
+use protosim_engine::engine::process::identity_of_text;
 use protosim_engine::report::event_at::SharedText;
 use protosim_engine::run::{Controls, Outcome, Verdict, Watch};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::sut;
 use protosim_kernel::Snapshot;
-use protosim_linux::Host;
+use protosim_linux::{Host, SpinLoop};
 
 use super::boot::{self, Booted};
 use super::capture::Tap;
@@ -38,6 +39,12 @@ static IDLE: Mutex<VecDeque<Sender<Task>>> = Mutex::new(VecDeque::new());
 /// The processor, and the hash of each program that any worker has loaded.
 static ENVIRONMENT: Mutex<BTreeMap<String, String>> = Mutex::new(BTreeMap::new());
 
+/// The loops that spin without a call. A run that finds a new one may not be repeatable.
+static SPIN_LOOPS: Mutex<Vec<SpinLoop>> = Mutex::new(Vec::new());
+
+/// Hashes of the scenarios that have run to their end without a new loop.
+static REHEARSED: Mutex<BTreeSet<u64>> = Mutex::new(BTreeSet::new());
+
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -51,6 +58,8 @@ struct Worker {
     /// The cluster at each goal that a run has started from.
     snapshots: BTreeMap<Goal, Result<Booted<Snapshot>, Verdict>>,
     host: Rc<Host>,
+    /// The number of spin loops that were known when the snapshots were taken.
+    spin_loops: usize,
 }
 
 impl Worker {
@@ -59,13 +68,52 @@ impl Worker {
         thread::spawn(move || {
             let host = Host::new(Project::get().host.clone()).expect("loading has tested the host");
             lock(&ENVIRONMENT).insert("processor".to_owned(), host.processor().join(" "));
-            let mut worker = Self { snapshots: BTreeMap::new(), host: Rc::new(host) };
+            let mut worker =
+                Self { snapshots: BTreeMap::new(), host: Rc::new(host), spin_loops: 0 };
             tasks.into_iter().for_each(|task| task(&mut worker));
         });
         sender
     }
 
+    /// Repeats the run until it finds no new spin loop. Most observers can watch only once, so a
+    /// run without them comes first.
     fn run(
+        &mut self,
+        scenario: &Scenario<Programs>,
+        controls: &mut Controls,
+        (mut watch, mut tap): (Watch<Programs>, Option<Tap>),
+    ) -> (Outcome, Watch<Programs>) {
+        let key = identity_of_text(&format!("{scenario:?} {:?}", controls.mutation));
+        let is_observed = tap.is_some() || !watch.is_repeatable();
+        if is_observed && !lock(&REHEARSED).contains(&key) {
+            self.run(scenario, controls, (Watch::default(), None));
+        }
+        loop {
+            self.share_spin_loops();
+            let outcome;
+            (outcome, watch) = self.run_once(scenario, controls, (watch, tap.take()));
+            if !self.share_spin_loops() || is_observed {
+                lock(&REHEARSED).insert(key);
+                return (outcome, watch);
+            }
+        }
+    }
+
+    /// Returns whether the last run has found a loop. Snapshots from before a new one are dropped.
+    fn share_spin_loops(&mut self) -> bool {
+        let (mut all, mut own) = (lock(&SPIN_LOOPS), self.host.spin_loops());
+        let has_found = own.len() > self.spin_loops;
+        own.retain(|known| !all.contains(known));
+        all.extend(own);
+        if all.len() > self.spin_loops {
+            self.snapshots.clear();
+            all.iter().for_each(|known| self.host.add_spin_loop(known.clone()));
+            self.spin_loops = all.len();
+        }
+        has_found
+    }
+
+    fn run_once(
         &mut self,
         scenario: &Scenario<Programs>,
         controls: &mut Controls,
