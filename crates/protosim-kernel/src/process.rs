@@ -209,6 +209,12 @@ impl Tasks {
         members.map(|(pid, process)| (*pid, process.leads_job)).collect()
     }
 
+    /// When a thread made the call in which it is blocked.
+    pub(crate) fn blocked_since(&self, tid: Pid) -> Option<Nanos> {
+        let State::Blocked(blocked) = &self.threads.get(&tid)?.state else { return None };
+        Some(blocked.attempt.started)
+    }
+
     pub(crate) fn spaces(&self) -> impl Iterator<Item = Space> {
         self.spaces.keys().copied()
     }

@@ -1,5 +1,6 @@
 //! Advisory locks: of whole files with `flock`, and of ranges with `fcntl`.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use syscalls::Errno;
@@ -7,6 +8,7 @@ use syscalls::Errno;
 use super::{Node, O_PATH, handle, host, node_of, usable};
 use crate::abi::{Fields as _, Record};
 use crate::call::{BLOCKED, Call, Outcome};
+use crate::clock::Nanos;
 use crate::descriptors::FileId;
 use crate::kernel::Kernel;
 use crate::process::Pid;
@@ -43,32 +45,37 @@ impl Lock {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Locks(Vec<Lock>);
+pub(super) struct Locks {
+    held: Vec<Lock>,
+    /// What threads have waited for, with the start of their call. A signal may have ended the
+    /// call.
+    awaited: BTreeMap<Pid, (Nanos, Lock)>,
+}
 
 impl Locks {
     pub(super) fn file_closed(&mut self, id: FileId) {
-        self.0.retain(|lock| lock.owner != Owner::File(id) && lock.owner != Owner::Flock(id));
+        self.held.retain(|lock| lock.owner != Owner::File(id) && lock.owner != Owner::Flock(id));
     }
 
     fn obstacle(&self, wanted: &Lock) -> Option<&Lock> {
-        self.0.iter().filter(|lock| lock.conflicts(wanted)).min_by_key(|lock| lock.range.start)
+        self.held.iter().filter(|lock| lock.conflicts(wanted)).min_by_key(|lock| lock.range.start)
     }
 
     /// Takes the range of `freed` out of the locks of its owner.
     fn release(&mut self, freed: &Lock) {
         let is_own = |lock: &mut Lock| lock.owner == freed.owner && lock.node == freed.node;
-        for lock in self.0.extract_if(.., is_own).collect::<Vec<_>>() {
+        for lock in self.held.extract_if(.., is_own).collect::<Vec<_>>() {
             let before = lock.range.start..lock.range.end.min(freed.range.start);
             let after = lock.range.start.max(freed.range.end)..lock.range.end;
             let rests = [before, after].into_iter().filter(|range| !range.is_empty());
-            self.0.extend(rests.map(|range| Lock { range, ..lock.clone() }));
+            self.held.extend(rests.map(|range| Lock { range, ..lock.clone() }));
         }
     }
 
     /// Replaces what the owner holds in the range, and joins the lock with equal neighbors.
     fn take(&mut self, mut new: Lock) {
         self.release(&new);
-        self.0.retain(|old| {
+        self.held.retain(|old| {
             let joins = (old.owner, old.is_exclusive) == (new.owner, new.is_exclusive)
                 && (old.range.end == new.range.start || old.range.start == new.range.end)
                 && old.node == new.node;
@@ -77,7 +84,7 @@ impl Locks {
             }
             !joins
         });
-        self.0.push(new);
+        self.held.push(new);
     }
 }
 
@@ -85,7 +92,7 @@ impl Locks {
 pub(crate) fn descriptor_closed(kernel: &mut Kernel, pid: Pid, id: FileId) {
     if kernel.files[id].flags & O_PATH == 0 {
         let node = node_of(kernel, id);
-        kernel.fs.locks.0.retain(|lock| lock.owner != Owner::Process(pid) || lock.node != node);
+        kernel.fs.locks.held.retain(|lock| lock.owner != Owner::Process(pid) || lock.node != node);
     }
 }
 
@@ -105,9 +112,9 @@ pub(crate) fn flock(call: &mut Call<'_>, descriptor: u64, operation: u32) -> Out
         Lock { node, owner: Owner::Flock(id), range: 0..END, is_exclusive: kind == EXCLUSIVE };
     // Linux gives up the old lock before it waits for the new one.
     let locks = &mut call.kernel.fs.locks;
-    let count = locks.0.len();
+    let count = locks.held.len();
     locks.release(&lock);
-    call.kernel.changes += u64::from(locks.0.len() < count);
+    call.kernel.changes += u64::from(locks.held.len() < count);
     match locks.obstacle(&lock) {
         _ if kind == UNLOCK => {}
         Some(_) if operation & NONBLOCKING != 0 => return Err(Errno::EAGAIN.into()),
@@ -142,6 +149,25 @@ fn range(call: &mut Call<'_>, id: FileId, request: &[u8]) -> Result<Range<u64>, 
     }
 }
 
+/// Blocks, unless processes would wait for each other in a cycle. Like Linux, this follows ten
+/// steps.
+fn wait(call: &mut Call<'_>, wanted: Lock) -> Outcome {
+    let (tasks, locks) = (&call.kernel.tasks, &mut call.kernel.fs.locks);
+    locks.awaited.retain(|tid, (started, _)| tasks.blocked_since(*tid) == Some(*started));
+    let holders = std::iter::successors(locks.obstacle(&wanted), |held| {
+        let mut awaited = locks.awaited.values().map(|(_, lock)| lock);
+        locks.obstacle(awaited.find(|lock| lock.owner == held.owner)?)
+    });
+    let is_cycle = holders.take(10).any(|held| held.owner == wanted.owner);
+    if let Owner::Process(_) = wanted.owner {
+        if is_cycle {
+            return Err(Errno::EDEADLK.into());
+        }
+        locks.awaited.insert(call.tid, (call.attempt.started, wanted));
+    }
+    Err(BLOCKED)
+}
+
 /// `F_GETLK`, `F_SETLK`, `F_SETLKW` and their `F_OFD_` forms.
 pub(crate) fn lock_range(call: &mut Call<'_>, id: FileId, command: u32, address: u64) -> Outcome {
     const READ: u16 = 0;
@@ -168,7 +194,8 @@ pub(crate) fn lock_range(call: &mut Call<'_>, id: FileId, command: u32, address:
         }
         _ if !is_allowed => return Err(Errno::EBADF.into()),
         _ if kind == UNLOCK => locks.release(&lock),
-        Some(_) => return Err(if waits { BLOCKED } else { Errno::EAGAIN.into() }),
+        Some(_) if waits => return wait(call, lock),
+        Some(_) => return Err(Errno::EAGAIN.into()),
         None => locks.take(lock),
     }
     Ok(0)

@@ -32,10 +32,12 @@ fn vacancy(call: &mut Call<'_>, place: &Place, is_directory: bool) -> Result<Ino
 
 pub(super) fn create(call: &mut Call<'_>, at: &Place, kind: Kind, mode: u32) -> Result<Ino, Errno> {
     let parent = vacancy(call, at, matches!(kind, Kind::Directory(_)))?;
-    if call.kernel.fs.room(parent) == 0 {
-        return Err(disk::fail(call, parent, Errno::ENOSPC));
-    }
     let ino = call.kernel.fs.tree.create(parent, &at.name, kind, mode, call.kernel.clocks.realtime);
+    if call.kernel.fs.room(parent) == 0 {
+        let error = disk::fail(call, ino, Errno::ENOSPC);
+        call.kernel.fs.tree.collect(ino);
+        return Err(error);
+    }
     relink(call, ino, vec![Link::new(parent, &at.name, Some(ino))]);
     Ok(ino)
 }

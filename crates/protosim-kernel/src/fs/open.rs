@@ -65,12 +65,14 @@ pub(crate) fn open(call: &mut Call<'_>, at: At, mut flags: u32, mode: u32) -> Ou
         return Err(Errno::EINVAL.into());
     }
     call.free_descriptor(0)?;
+    if has(O_CREAT) && at.place(call, Last::Name)?.has_slash {
+        return Err(Errno::EISDIR.into());
+    }
     let is_exclusive = has(O_CREAT | O_EXCL);
     let place =
         at.place(call, if has(O_NOFOLLOW) || is_exclusive { Last::Keep } else { Last::Follow })?;
     let permissions = mode & !call.process().umask;
     let node = match place.node.clone() {
-        _ if has(O_CREAT) && place.has_slash => return Err(Errno::EISDIR.into()),
         None if has(O_CREAT) => {
             Node::Own(names::create(call, &place, Kind::File(File::default()), permissions)?)
         }

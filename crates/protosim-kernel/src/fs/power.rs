@@ -6,6 +6,8 @@
 
 use std::ops::Range;
 
+use xxhash_rust::xxh3::xxh3_64;
+
 use super::file::{Edit, File, SIZE_MAX};
 use super::image::{Image, SECTOR, pieces, within};
 use super::journal::Operation;
@@ -53,8 +55,8 @@ struct Draws {
 impl Draws {
     fn new(seed: Seed, file: &File, is_strict: bool) -> Self {
         let count = file.changes.len();
-        let (point, size) =
-            (cut(seed, count, "cut of file", &[]), cut(seed, count, "cut of size", &[]));
+        let point = cut(seed, count, "cut of file", &[]);
+        let size = cut(seed, count, "cut of size", &[0]).max(cut(seed, count, "cut of size", &[1]));
         let (common, unit, size) = match seed.below(8, "order of sectors", &[]) {
             0 => (Some(0), PAGE, 0),
             1 | 2 => (Some(point), PAGE, point),
@@ -186,11 +188,9 @@ fn describe(tree: &Tree, operation: &Operation) -> String {
 fn recover_names(tree: &mut Tree, seed: Seed, is_strict: bool) -> Vec<String> {
     let point = cut(seed, tree.journal.len(), "cut of journal", &[]);
     let kept = tree.closure(|index, operation| {
-        let link = &operation.links[0];
-        let subject = [
-            tree.get(link.directory).map_or(0, |it| it.key),
-            xxhash_rust::xxh3::xxh3_64(&link.name),
-        ];
+        let link = &operation.links[operation.links.len() - 1];
+        let directory = tree.get(link.directory).map_or(0, |it| it.key);
+        let subject = [directory, xxh3_64(&link.name), link.node.is_some().into()];
         if is_strict {
             seed.below(2, "name lands", &subject) == 0
         } else {

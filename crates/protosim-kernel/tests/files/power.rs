@@ -1,0 +1,220 @@
+//! The states after a power loss.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use protosim_kernel::STRICT_ONLY;
+use syscalls::x86_64::Sysno;
+
+use crate::guest::{Guest, O_DIRECT, O_SYNC, O_TRUNC, SECOND, describe};
+
+/// Performs one step in the notation of `states.txt`.
+fn perform(guest: &mut Guest, step: &str) -> u64 {
+    let words: Vec<_> = step.split(' ').collect();
+    let number = |index: usize| words[index].parse::<u64>().unwrap();
+    let mut write = |flags| {
+        let (file, byte) =
+            (guest.open(words[1], flags), words.get(4).unwrap_or(&"n").as_bytes()[0]);
+        guest.write(file, number(2), number(3), byte).unwrap()
+    };
+    match words[..] {
+        ["write", ..] => write(0),
+        ["O_TRUNC", ..] => write(O_TRUNC),
+        ["O_SYNC", ..] => write(O_SYNC),
+        ["O_DIRECT", ..] => write(O_DIRECT),
+        ["RWF_DSYNC", path, ..] => {
+            let (file, bytes) =
+                (guest.open(path, 0), guest.place(1, &vec![b'n'; number(3) as usize]));
+            let vector = guest.place(2, [bytes, number(3)].map(u64::to_le_bytes).as_flattened());
+            guest.call(Sysno::pwritev2, &[file, vector, 1, number(2), 0, 2])
+        }
+        ["store", path, ..] => {
+            let file = guest.open(path, 0);
+            let address = guest.call(Sysno::mmap, &[0, 1 << 20, 3, 1, file, 0]);
+            guest.store(number(2), number(3) as usize, b'n');
+            if words.len() > 4 { guest.call(Sysno::msync, &[address, 1 << 20, 4]) } else { 0 }
+        }
+        ["mkdir", path] => guest.name(Sysno::mkdir, &[path], &[0o755]),
+        ["truncate", path, _] => guest.name(Sysno::truncate, &[path], &[number(2)]),
+        ["fallocate", path, _] => {
+            let file = guest.open(path, 0);
+            guest.call(Sysno::fallocate, &[file, 0, 0, number(2)])
+        }
+        ["copy", from, to] => {
+            let (from, to) = (guest.open(from, 0), guest.open(to, 0));
+            guest.call(Sysno::copy_file_range, &[from, 0, to, 0, 1 << 30, 0])
+        }
+        ["close"] => guest.call(Sysno::close_range, &[3, 1000, 0]),
+        ["kill"] => {
+            guest.kill();
+            0
+        }
+        ["sleep", _] => guest.wait(number(1) * SECOND).map_or(0, |_| panic!("no call was made")),
+        [call @ ("rename" | "link" | "unlink" | "rmdir"), ..] => {
+            guest.name(call.parse().unwrap(), &words[1..], &[])
+        }
+        [call, path] => {
+            let file = guest.name(Sysno::open, &[path], &[0]);
+            guest.call(call.parse().unwrap(), &[file, 0, 0, 7])
+        }
+        _ => panic!("unknown step `{step}`"),
+    }
+}
+
+fn prepare(old: &str, steps: &str) -> Guest {
+    let mut guest = Guest::new(0);
+    for entry in old.split(", ").filter(|entry| !entry.is_empty()) {
+        let (path, size) = entry.split_once(' ').map_or((entry, None), |it| (it.0, Some(it.1)));
+        let contents = size.map(|size| vec![b'o'; size.parse().unwrap()]);
+        guest.machine.install(&format!("/data/{path}"), contents.as_deref(), 0o755).unwrap();
+    }
+    for step in steps.split(", ") {
+        perform(&mut guest, step);
+    }
+    guest
+}
+
+/// The state and the losses after each of many power losses.
+fn outcomes(old: &str, steps: &str, is_strict: bool) -> Vec<(String, Vec<String>)> {
+    let mut machine = prepare(old, steps).machine;
+    machine.set_strict(is_strict);
+    let (before, mut snapshot, mut texts) = (machine.files(), machine.snapshot(), BTreeMap::new());
+    let outcome = |seed| {
+        let mut machine = snapshot.resume();
+        let (losses, after) = (machine.lose_power(seed), machine.files());
+        assert!(
+            before == after || !losses.is_empty(),
+            "{steps}: {} has no phrase",
+            describe(&after)
+        );
+        (texts.entry(after).or_insert_with_key(|files| describe(files)).clone(), losses)
+    };
+    (0..if is_strict { 100 } else { 200 }).map(outcome).collect()
+}
+
+#[test]
+fn power_losses_leave_exactly_the_listed_states() {
+    let mut differences = Vec::new();
+    for case in include_str!("states.txt").split("\n\n").filter(|case| !case.starts_with('#')) {
+        let lines = |key: &'static str| {
+            let lines = case.lines().filter_map(|line| line.split_once(':'));
+            lines.filter(move |(name, _)| *name == key).map(|(_, value)| value.trim())
+        };
+        let listed = |key| lines(key).flat_map(|line| line.split(" | ")).map(String::from);
+        let (old, steps) = (lines("old").next().unwrap_or(""), lines("steps").next().unwrap());
+        let usual: BTreeSet<_> = outcomes(old, steps, false).into_iter().map(|it| it.0).collect();
+        let expected: BTreeSet<_> =
+            ["linux", "zeros", "early", "model"].into_iter().flat_map(listed).collect();
+        if lines("sectors").eq(["any"]) {
+            assert!(listed("linux").all(|state| usual.contains(&state)), "{steps}: {usual:?}");
+            continue;
+        }
+        let mut added = BTreeSet::new();
+        for (state, losses) in
+            outcomes(old, steps, true).into_iter().filter(|it| !usual.contains(&it.0))
+        {
+            assert!(losses[0].ends_with(STRICT_ONLY), "{steps}: {state} is not marked: {losses:?}");
+            added.extend((!losses.concat().contains("torn")).then_some(state));
+        }
+        if usual != expected || added != listed("strict").collect() {
+            let (missing, extra) = (&expected - &usual, &usual - &expected);
+            differences
+                .push(format!("{steps}: lacks {missing:?}, has {extra:?}, strict {added:?}"));
+        }
+    }
+    assert!(differences.is_empty(), "{}", differences.join("\n"));
+}
+
+#[test]
+fn only_the_strict_setting_tears_a_sector() {
+    let is_torn = |(state, _): &(String, _)| state != "a[200o]" && state != "a[50o 100n 50o]";
+    assert!(!outcomes("a 200", "write a 50 100", false).iter().any(is_torn));
+    let torn: Vec<_> =
+        outcomes("a 200", "write a 50 100", true).into_iter().filter(is_torn).collect();
+    assert!(torn.len() > 10);
+    // The bytes around the write stay as they were.
+    assert!(torn.iter().all(|(state, _)| state.ends_with("o]") && state.matches('n').count() == 1));
+}
+
+#[test]
+fn sectors_of_one_page_land_in_any_order() {
+    let states: BTreeSet<_> =
+        outcomes("a 1536", "write a 0 1536", false).into_iter().map(|it| it.0).collect();
+    assert_eq!(states.len(), 8, "{states:?}");
+}
+
+#[test]
+fn losses_name_the_file_and_the_call() {
+    let outcomes =
+        outcomes("a 100, b 4096", "write t 0 9, fsync t, rename t a, write b 4096 9", false);
+    let phrases: BTreeSet<_> = outcomes.iter().flat_map(|it| &it.1).map(String::as_str).collect();
+    let expected = [
+        "/data/b lost 9 bytes: `pwrite64` at offset 4096 was never synced",
+        "/data/b lost 9 bytes: `pwrite64` at offset 4096 was never synced, and the size is 4096 \
+         instead of 4105",
+        "`rename` of /data/t to /data/a is undone: the directory /data was never synced",
+    ];
+    assert_eq!(phrases, expected.into());
+}
+
+#[test]
+fn other_files_do_not_change_what_a_file_loses() {
+    let states = |steps| outcomes("z 4096", steps, false).into_iter().map(|it| it.0);
+    for (alone, among) in states("write z 0 4096").zip(states("write a 0 9, write z 0 4096")) {
+        assert!(among.ends_with(&alone), "{alone} and {among}");
+    }
+}
+
+#[test]
+fn a_sync_is_durable_only_at_its_end() {
+    let state = |seed| {
+        let mut guest = prepare("a 100", "write a 0 100");
+        guest.begin(Sysno::fsync, &[3]);
+        assert_eq!(guest.wait(50_000), None);
+        guest.lose_power(seed);
+        describe(&guest.machine.files())
+    };
+    assert_eq!((0..20).map(state).collect::<BTreeSet<_>>().len(), 2);
+}
+
+#[test]
+fn memory_is_empty_after_a_power_loss() {
+    let mut guest = prepare("", "write /dev/shm/a 0 9, fsync /dev/shm/a, fsync /dev/shm");
+    let has_file = |guest: &mut Guest| guest.machine.files().iter().any(|it| it.0 == "/dev/shm/a");
+    assert!(has_file(&mut guest));
+    guest.lose_power(0);
+    assert!(!has_file(&mut guest));
+}
+
+#[test]
+fn a_machine_stops_at_each_crash_point() {
+    let expected = [
+        "after `open` of /data/t",
+        "after `truncate` of /data/t",
+        "during `fsync` of /data/t",
+        "after `rename` of /data/t",
+    ];
+    for (count, expected) in (1..).zip(expected) {
+        let mut guest = Guest::new(0);
+        guest.machine.stop_at(Some(count));
+        let (old, new) = (guest.place(0, b"t"), guest.place(1, b"a"));
+        let calls = [
+            (Sysno::open, [old, 0o102, 0o644]),
+            (Sysno::truncate, [old, 9, 0]),
+            (Sysno::fsync, [3, 0, 0]),
+            (Sysno::rename, [old, new, 0]),
+            (Sysno::unlink, [new, 0, 0]),
+        ];
+        let returns = |(number, arguments): &&(Sysno, [u64; 3])| {
+            guest.begin(*number, arguments);
+            guest.wait(60 * SECOND).is_some()
+        };
+        let returned = calls.iter().take_while(returns).count() as u64;
+        assert_eq!(returned, count - u64::from(expected.starts_with("during")));
+        assert_eq!(
+            (guest.machine.stopped(), guest.machine.crash_points()),
+            (Some(expected), count)
+        );
+        guest.lose_power(0);
+        guest.open("b", 0);
+    }
+}
