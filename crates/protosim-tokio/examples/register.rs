@@ -125,7 +125,7 @@ enum Operation {
 }
 
 fn draw(draw: &mut Draw) -> Operation {
-    if draw.chance(500_000) { Operation::Write(draw.unique()) } else { Operation::Read }
+    if draw.chance_ppm(500_000) { Operation::Write(draw.unique()) } else { Operation::Read }
 }
 
 /// What a client does.

@@ -80,7 +80,7 @@ impl<const TORN: bool> Protocol for Lists<TORN> {
 }
 
 fn draw(draw: &mut Draw) -> Operation {
-    if draw.chance(500_000) { Operation::Append(draw.unique()) } else { Operation::Read }
+    if draw.chance_ppm(500_000) { Operation::Append(draw.unique()) } else { Operation::Read }
 }
 
 /// What a transaction did to each list.

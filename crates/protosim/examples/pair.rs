@@ -98,7 +98,7 @@ impl Protocol for Pair {
 
 fn draw(draw: &mut Draw) -> Operation {
     let key = draw.small(0, 1);
-    if draw.chance(500_000) { Operation::Put(key, draw.unique()) } else { Operation::Get(key) }
+    if draw.chance_ppm(500_000) { Operation::Put(key, draw.unique()) } else { Operation::Get(key) }
 }
 
 fn key(operation: &Operation) -> u8 {

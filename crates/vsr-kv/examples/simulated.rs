@@ -39,7 +39,7 @@ const MISTAKES: &[&str] = &["LPUSH a 1", "INCR", "SET a 1 NX XX", "WATCH a"];
 /// Draws an operation. Some transactions have a refused command.
 fn operation(draw: &mut Draw) -> Operation {
     let operation = Operation::draw(draw, true);
-    let has_mistake = operation.kind == Kind::Transaction && draw.chance(400_000);
+    let has_mistake = operation.kind == Kind::Transaction && draw.chance_ppm(400_000);
     Operation { mistake: has_mistake.then(|| *draw.pick(MISTAKES)), ..operation }
 }
 

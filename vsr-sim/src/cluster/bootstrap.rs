@@ -24,9 +24,9 @@ pub fn root() -> Header {
 #[must_use]
 pub fn remembered_cluster(seed: Seed, strangers_ppm: u32) -> ClusterId {
     let stream = &mut seed.stream("remembered cluster");
-    if !stream.chance(strangers_ppm) {
+    if !stream.chance_ppm(strangers_ppm) {
         root().cluster
-    } else if stream.chance(500_000) {
+    } else if stream.chance_ppm(500_000) {
         Header::found(ViewNumber::new(1), FIRST_DISKS).cluster
     } else {
         ClusterId::NONE

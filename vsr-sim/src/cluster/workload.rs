@@ -212,7 +212,7 @@ impl Pace {
     #[must_use]
     pub fn skips_log(&self, number: u32) -> bool {
         let name = u64::from(self.client) << 32 | u64::from(number);
-        self.keyed.dice(DIRECT, name).chance(0, self.workload.direct_reads_ppm)
+        self.keyed.dice(DIRECT, name).chance_ppm(0, self.workload.direct_reads_ppm)
     }
 
     /// The pause of the client before its operation `number`.

@@ -36,7 +36,7 @@ pub(super) fn ordinary(seed: Seed, overrides: &Overrides) -> Scenario {
     let mut cluster = draw_cluster(&mut seed.stream("cluster"));
     cluster.timeouts = draw_timeouts(&mut seed.stream("timeouts"));
     let mut workload = draw_workload(&mut seed.stream("workload"));
-    let is_focused = seed.stream("focus").chance(FOCUSED_PPM);
+    let is_focused = seed.stream("focus").chance_ppm(FOCUSED_PPM);
     if is_focused {
         focus(&mut seed.stream("focused"), &mut cluster, &mut workload);
     }
@@ -152,8 +152,11 @@ fn draw_cluster(stream: &mut Stream) -> Cluster {
     let clients = small(stream.within(1, 8));
     let pipeline = *stream.pick_weighted(&[(4, 8_u32), (1, 1), (3, 2), (2, 4), (1, 16)]);
     // Sometimes the table is so small that returning clients evict others.
-    let sessions =
-        if stream.chance(250_000) { u32::from(clients) + word(stream.within(1, 3)) } else { 64 };
+    let sessions = if stream.chance_ppm(250_000) {
+        u32::from(clients) + word(stream.within(1, 3))
+    } else {
+        64
+    };
     Cluster { replicas, clients, pipeline, sessions, ..Cluster::default() }
 }
 
@@ -164,7 +167,7 @@ const FOCUSED_PPM: u32 = 820_000;
 /// Narrows the cluster and the workload to the ranges that find most planted bugs per event: three
 /// replicas, several clients, short pauses, and few requests with many faults.
 fn focus(stream: &mut Stream, cluster: &mut Cluster, workload: &mut Workload) {
-    if stream.chance(700_000) {
+    if stream.chance_ppm(700_000) {
         cluster.replicas = 3;
     }
     let clients = small(stream.within(4, 8));
@@ -178,7 +181,7 @@ fn focus(stream: &mut Stream, cluster: &mut Cluster, workload: &mut Workload) {
 /// One replica is down or cut off while the others reuse their logs several times.
 fn draw_sleepers(stream: &mut Stream, requests: u32, span: Span) -> Vec<Step> {
     let mut steps = Vec::new();
-    if !stream.chance(150_000) {
+    if !stream.chance_ppm(150_000) {
         return steps;
     }
     for _ in 0..stream.within(1, 2) {
@@ -186,13 +189,13 @@ fn draw_sleepers(stream: &mut Stream, requests: u32, span: Span) -> Vec<Step> {
         on.nth = word(stream.within(1, u64::from(requests) / 2));
         let node =
             Selector::new(*stream.pick_weighted(&[(3, "replica"), (2, "backup"), (1, "primary")]));
-        let (fault, why) = if stream.chance(600_000) {
+        let (fault, why) = if stream.chance_ppm(600_000) {
             (Fault::Crash { node }, "one sleeps for long")
         } else {
             (Fault::Isolate { node }, "one is alone for long")
         };
         let mut step = Step::on(on, fault);
-        step.lasts = if stream.chance(300_000) {
+        step.lasts = if stream.chance_ppm(300_000) {
             StepDuration::Permanent
         } else {
             StepDuration::For(span.percent(stream.within(10, 90)))
@@ -206,7 +209,7 @@ fn draw_sleepers(stream: &mut Stream, requests: u32, span: Span) -> Vec<Step> {
 fn draw_log(stream: &mut Stream, cluster: &mut Cluster) {
     let intervals = [(1, 4_u32), (4, 8), (3, 12), (3, 16), (1, 32), (1, 64)];
     cluster.fit_log(*stream.pick_weighted(&intervals));
-    if stream.chance(250_000) {
+    if stream.chance_ppm(250_000) {
         cluster.slots *= 2;
     }
 }
@@ -215,7 +218,7 @@ fn draw_log(stream: &mut Stream, cluster: &mut Cluster) {
 fn draw_timeouts(stream: &mut Stream) -> TimeoutSpans {
     let patience = *stream.pick_weighted(&[(1, 40_u64), (4, 100), (2, 200), (1, 400)]);
     let mut spans = TimeoutSpans::default().scaled(patience);
-    if stream.chance(150_000) {
+    if stream.chance_ppm(150_000) {
         // Just above three heartbeats, which is the least valid value.
         spans.suspect_primary = spans.suspect_primary.percent(61);
         spans.check_quorum = spans.check_quorum.percent(50);
@@ -326,7 +329,7 @@ fn draw_swarm(
 /// Packets that are lost by kind and link, and faults that all end early.
 fn draw_more_steps(stream: &mut Stream, requests: u32) -> Vec<Step> {
     let mut steps = Vec::new();
-    if stream.chance(250_000) {
+    if stream.chance_ppm(250_000) {
         for _ in 0..stream.within(1, 4) {
             let kind = *stream.pick_weighted(&HOLDS[..6]);
             let (from, to) = (Selector::new("replicas"), Selector::new("replicas"));
@@ -344,11 +347,11 @@ fn draw_more_steps(stream: &mut Stream, requests: u32) -> Vec<Step> {
         on.nth = word(stream.within(1, 2 * u64::from(requests)));
         on
     };
-    if stream.chance(150_000) {
+    if stream.chance_ppm(150_000) {
         let step = Step::on(committed(stream), Fault::Heal {});
         steps.push(because(step, "the network is mended, all at once"));
     }
-    if stream.chance(200_000) {
+    if stream.chance_ppm(200_000) {
         let node = Selector::new("replicas");
         let step = Step::on(committed(stream), Fault::Restart { node });
         steps.push(because(step, "whoever is down starts at once"));
@@ -366,7 +369,7 @@ fn aimed(stream: &mut Stream, mut step: Step) -> Step {
     if let Fault::Crash { node } | Fault::PowerLoss { nodes: node } = &mut step.action
         && !is_again
         && !node.word().starts_with('c')
-        && stream.chance(AIMED_PPM)
+        && stream.chance_ppm(AIMED_PPM)
     {
         let word = if node.word() == "busy" { "replica" } else { node.word() };
         *node = Selector::new(format!("{BUSY}{word}"));
@@ -405,7 +408,7 @@ fn forget_missing(step: &mut Step<Action>, words: NodeNames) {
 
 fn draw_workload(stream: &mut Stream) -> Workload {
     let mut weight = |usual: u32| {
-        if stream.chance(150_000) { 0 } else { word(stream.within(1, 2 * u64::from(usual))) }
+        if stream.chance_ppm(150_000) { 0 } else { word(stream.within(1, 2 * u64::from(usual))) }
     };
     let mix = Mix {
         // The workload needs writes and reads, or the history shows nothing.
@@ -421,7 +424,11 @@ fn draw_workload(stream: &mut Stream) -> Workload {
         keys: small(stream.within(1, 8)),
         hot_ppm: word(stream.within(0, 700_000)),
         mix,
-        large_ppm: if stream.chance(600_000) { word(stream.within(20_000, 500_000)) } else { 0 },
+        large_ppm: if stream.chance_ppm(600_000) {
+            word(stream.within(20_000, 500_000))
+        } else {
+            0
+        },
         direct_reads_ppm: 0,
         strangers_ppm: 0,
         think_min: Span::ZERO,
@@ -432,7 +439,7 @@ fn draw_workload(stream: &mut Stream) -> Workload {
 
 /// In some runs, the primary refuses requests.
 fn draw_queue(stream: &mut Stream) -> u32 {
-    if stream.chance(250_000) { word(stream.within(1, 4)) } else { Cluster::default().queue }
+    if stream.chance_ppm(250_000) { word(stream.within(1, 4)) } else { Cluster::default().queue }
 }
 
 /// Half of the runs have reads without the log, with any share of all reads. In every fifth run,
@@ -440,7 +447,7 @@ fn draw_queue(stream: &mut Stream) -> u32 {
 fn draw_habits(seed: Seed, workload: &mut Workload) {
     let share = |name, runs_ppm| {
         let stream = &mut seed.stream(name);
-        if stream.chance(runs_ppm) { word(stream.within(100_000, 1_000_000)) } else { 0 }
+        if stream.chance_ppm(runs_ppm) { word(stream.within(100_000, 1_000_000)) } else { 0 }
     };
     workload.direct_reads_ppm = share("direct reads", 500_000);
     workload.strangers_ppm = share("strangers", 200_000);
@@ -449,8 +456,8 @@ fn draw_habits(seed: Seed, workload: &mut Workload) {
 fn draw_clocks(stream: &mut Stream, uptime: Span) -> Clocks {
     Clocks {
         uptime,
-        skew_ppm: if stream.chance(500_000) { word(stream.magnitude(10, 50_000)) } else { 0 },
-        wall_offset: if stream.chance(500_000) {
+        skew_ppm: if stream.chance_ppm(500_000) { word(stream.magnitude(10, 50_000)) } else { 0 },
+        wall_offset: if stream.chance_ppm(500_000) {
             Span::from_ms(stream.magnitude(1, 60_000))
         } else {
             Span::ZERO

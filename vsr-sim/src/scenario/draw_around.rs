@@ -60,7 +60,7 @@ pub(super) fn scenario(seed: Seed, overrides: &Overrides) -> Scenario {
     let kept = *stream.pick(&all);
     let is_equal = |other: &&Scenario| other.cluster.replicas == kept.cluster.replicas;
     let others: Vec<&Scenario> = all.into_iter().filter(is_equal).collect();
-    let other = stream.chance(SECOND_PPM).then(|| *stream.pick(&others));
+    let other = stream.chance_ppm(SECOND_PPM).then(|| *stream.pick(&others));
     let some = u8::try_from(stream.within(1, 8)).expect("a small number");
     let named = kept.cluster.clients.max(other.map_or(1, |other| other.cluster.clients));
     let clients = overrides.clients.or_else(|| Some(some.max(named)));
@@ -78,7 +78,7 @@ fn join(
 ) -> Scenario {
     let cluster = draw_cluster(stream, &mut drawn, kept);
     let (mut duration, timeout) = (kept.duration, cluster.timeouts.suspect_primary);
-    let has_requests = stream.chance(REQUESTS_PPM);
+    let has_requests = stream.chance_ppm(REQUESTS_PPM);
     let mut steps = situation(stream, &kept.steps, has_requests, timeout);
     if let Some(other) = other {
         steps.extend(situation(stream, &other.steps, false, timeout));
@@ -124,12 +124,12 @@ fn draw_cluster(stream: &mut Stream, drawn: &mut Scenario, kept: &Scenario) -> C
         sessions: kept.cluster.sessions.max(u32::from(drawn.cluster.clients) + 1),
         ..kept.cluster
     };
-    if stream.chance(ENVIRONMENT_PPM) {
+    if stream.chance_ppm(ENVIRONMENT_PPM) {
         (drawn.network, drawn.disk, drawn.clock) = (kept.network, kept.disk, kept.clock);
     } else {
         cluster.timeouts = drawn.cluster.timeouts;
     }
-    if cluster.slots == Cluster::default().slots && stream.chance(SHORT_LOG_PPM) {
+    if cluster.slots == Cluster::default().slots && stream.chance_ppm(SHORT_LOG_PPM) {
         let Cluster { pipeline, slots, checkpoint_interval, .. } = drawn.cluster;
         cluster = Cluster { pipeline, slots, checkpoint_interval, ..cluster };
     }

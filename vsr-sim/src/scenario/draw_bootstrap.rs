@@ -21,7 +21,10 @@ const MOMENTS: [(WorldEventName, &str); 5] = [
 /// Changes a drawn run, if the seed has such a run.
 pub(super) fn apply(mut scenario: Scenario) -> Scenario {
     let stream = &mut scenario.seed.stream("founding");
-    if !scenario.budget.is_by_hand() || scenario.steps.is_empty() || !stream.chance(BOOTSTRAP_PPM) {
+    if !scenario.budget.is_by_hand()
+        || scenario.steps.is_empty()
+        || !stream.chance_ppm(BOOTSTRAP_PPM)
+    {
         return scenario;
     }
     scenario.cluster.bootstrap = true;
@@ -33,10 +36,10 @@ pub(super) fn apply(mut scenario: Scenario) -> Scenario {
 }
 
 fn draw_step(stream: &mut Stream, timeout: Span) -> Step {
-    let is_late = stream.chance(250_000);
+    let is_late = stream.chance_ppm(250_000);
     let node = if is_late { Selector::new("replica") } else { Selector::subject() };
     let fault =
-        if stream.chance(500_000) { Fault::Crash { node } } else { Fault::Isolate { node } };
+        if stream.chance_ppm(500_000) { Fault::Crash { node } } else { Fault::Isolate { node } };
     let mut step = if is_late {
         Step::at(Time::ZERO, fault)
     } else {

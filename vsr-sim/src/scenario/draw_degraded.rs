@@ -31,23 +31,23 @@ pub(super) fn scenario(seed: Seed, overrides: &Overrides) -> Scenario {
         return scenario;
     }
     let requests = scenario.workload.map_or(1, |workload| u64::from(workload.requests));
-    if stream.chance(WRONG_STATE_PPM) {
+    if stream.chance_ppm(WRONG_STATE_PPM) {
         // A replica that restarts may fetch the wrong checkpoint, so none does.
         let replica = u8::try_from(stream.below(replicas.into())).expect("a replica");
         let after = u32::try_from(stream.magnitude(1, requests)).expect("a request");
         scenario.cluster.wrong_state = Some(WrongState { replica, after });
         return scenario;
     }
-    if stream.chance(ROLLING_PPM) {
+    if stream.chance_ppm(ROLLING_PPM) {
         rolling(stream, &mut scenario, requests);
         return scenario;
     }
-    if stream.chance(ABSENCE_PPM) {
+    if stream.chance_ppm(ABSENCE_PPM) {
         absences(stream, &mut scenario, requests);
         return scenario;
     }
     condition(stream, &mut scenario, requests);
-    if quorums.tolerated() >= 2 && stream.chance(700_000) {
+    if quorums.tolerated() >= 2 && stream.chance_ppm(700_000) {
         let restart = restart(stream, scenario.cluster.timeouts.suspect_primary, requests);
         scenario.steps.push(restart.map(Action::Fault));
     }
@@ -78,7 +78,7 @@ fn condition(stream: &mut Stream, scenario: &mut Scenario, requests: u64) {
         3 => (Fault::SlowDisk { node, percent, zone }, "the disk of a backup is slow"),
         4 => (Fault::HangDisk { node, zone }, "the disk of a backup hangs"),
         _ => {
-            let other = if stream.chance(500_000) { Selector::new("r0") } else { other };
+            let other = if stream.chance_ppm(500_000) { Selector::new("r0") } else { other };
             (Fault::Partition { sides: vec![vec![one], vec![other]] }, "a link is cut")
         }
     };
@@ -99,19 +99,19 @@ fn absences(stream: &mut Stream, scenario: &mut Scenario, requests: u64) {
     let timeout = scenario.cluster.timeouts.suspect_primary;
     let mut steps = Vec::new();
     for _ in 0..stream.within(1, 3) {
-        let is_down = stream.chance(600_000);
+        let is_down = stream.chance_ppm(600_000);
         let fault =
             if is_down { Fault::Crash { node: node() } } else { Fault::Isolate { node: node() } };
         let mut away = Step::on(prepared(stream), fault);
         away.gate = Gate::After(Span::ZERO);
-        away.lasts = if stream.chance(500_000) {
+        away.lasts = if stream.chance_ppm(500_000) {
             StepDuration::Until(prepared(stream))
         } else {
             StepDuration::For(timeout.percent(stream.magnitude(1, 600)))
         };
         "a backup is away".clone_into(&mut away.why);
         steps.push(away);
-        if is_down && stream.chance(300_000) {
+        if is_down && stream.chance_ppm(300_000) {
             let mut new = Step::after(Span::from_us(1), Fault::ReplaceDisk { node: node() });
             "it gets a new disk".clone_into(&mut new.why);
             steps.push(new);
@@ -125,7 +125,7 @@ fn absences(stream: &mut Stream, scenario: &mut Scenario, requests: u64) {
 fn rolling(stream: &mut Stream, scenario: &mut Scenario, requests: u64) {
     let timeout = scenario.cluster.timeouts.suspect_primary;
     let (count, gap) = (stream.within(2, 4), timeout.times(RETURN_TIMEOUTS));
-    let cuts_links = stream.chance(300_000);
+    let cuts_links = stream.chance_ppm(300_000);
     for turn in 0..count {
         let mut step = restart(stream, timeout, requests / count);
         if cuts_links {
@@ -155,7 +155,7 @@ fn restart(stream: &mut Stream, timeout: Span, requests: u64) -> Step {
     on.nth = u32::try_from(stream.within(1, requests.max(1))).unwrap_or(u32::MAX);
     let node = Selector::new("primary");
     let down = Span::from_ns(stream.magnitude(10_000, timeout.times(4).as_ns()));
-    let is_planned = stream.chance(500_000);
+    let is_planned = stream.chance_ppm(500_000);
     let (fault, lasts, why) = if is_planned {
         (Fault::Drain { node, down }, timeout.times(4), "the primary is restarted")
     } else {

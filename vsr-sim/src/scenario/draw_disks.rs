@@ -25,10 +25,10 @@ pub(super) struct Size {
 pub(super) fn apply(scenario: &mut Scenario, profile: Profile, size: Size) {
     let seed = scenario.seed;
     match profile {
-        Profile::Swarm if seed.stream("calm").chance(CALM_PPM) => calm(scenario),
+        Profile::Swarm if seed.stream("calm").chance_ppm(CALM_PPM) => calm(scenario),
         Profile::Swarm => {
             // Some routine runs also have disk errors and lossy crashes, but no corruption.
-            if seed.stream("disk trouble").chance(ERRORS_ONLY_PPM) {
+            if seed.stream("disk trouble").chance_ppm(ERRORS_ONLY_PPM) {
                 add_disk_faults(scenario, Budget::Nothing, size);
             } else {
                 draw_replacement::apply(scenario, size.requests);
@@ -46,7 +46,7 @@ pub(super) fn apply(scenario: &mut Scenario, profile: Profile, size: Size) {
         Profile::Around | Profile::Degraded => unreachable!("they start from another profile"),
     }
     let has_faults = !scenario.steps.is_empty();
-    if has_faults && seed.stream("read errors").chance(READ_ERRORS_PPM) {
+    if has_faults && seed.stream("read errors").chance_ppm(READ_ERRORS_PPM) {
         add_steps(scenario, size, |config| draw_failing_reads(seed, config));
     }
 }
@@ -60,7 +60,7 @@ const SLOW_PPM: u32 = 20_000;
 
 /// Makes all disks slow in some runs.
 pub(super) fn slow_down(stream: &mut Stream, disk: &mut DiskRates, timeouts: &TimeoutSpans) {
-    if stream.chance(SLOW_PPM) {
+    if stream.chance_ppm(SLOW_PPM) {
         let patience = timeouts.check_quorum.as_ns();
         disk.write_latency = Span::from_ns(stream.magnitude(patience / 20, patience * 3));
     }
@@ -100,7 +100,7 @@ const LARGE_PPM: u32 = 250_000;
 fn add_disk_faults(scenario: &mut Scenario, budget: Budget, size: Size) {
     let seed = scenario.seed;
     let timeout = scenario.cluster.timeouts.suspect_primary;
-    if budget != Budget::Nothing && seed.stream("disks alone").chance(ALONE_PPM) {
+    if budget != Budget::Nothing && seed.stream("disks alone").chance_ppm(ALONE_PPM) {
         scenario.steps.clear();
     }
     enlarge(scenario);
@@ -117,7 +117,7 @@ const LOST_END_PPM: u32 = 300_000;
 /// Corrupts both copies of an entry that a replica has just acknowledged. It must not forget that
 /// the entry may exist, however often it restarts before a peer can say so.
 fn lose_end_of_log(stream: &mut Stream, scenario: &mut Scenario, size: Size) {
-    if !stream.chance(LOST_END_PPM) {
+    if !stream.chance_ppm(LOST_END_PPM) {
         return;
     }
     let nth = u32::try_from(stream.magnitude(1, size.requests.into())).expect("a request");
@@ -138,7 +138,7 @@ fn lose_end_of_log(stream: &mut Stream, scenario: &mut Scenario, size: Size) {
     push(Step::on(on.clone(), primary), Some(alone), "the primary can't say where the log ends");
     let crash = || Fault::PowerLoss { nodes: Selector::subject() };
     push(Step::on(on, crash()), Some(Span::from_us(1)), "the replica restarts");
-    if stream.chance(500_000) {
+    if stream.chance_ppm(500_000) {
         let mut again = Step::after(Span::ZERO, crash());
         let nth = u32::try_from(stream.within(1, 4)).expect("a few");
         let (moment, kind) = (WorldEventName::WriteEnded, "Headers");
@@ -151,7 +151,7 @@ fn lose_end_of_log(stream: &mut Stream, scenario: &mut Scenario, size: Size) {
 fn enlarge(scenario: &mut Scenario) {
     let stream = &mut scenario.seed.stream("disk sizes");
     let Some(workload) = &mut scenario.workload else { return };
-    if stream.chance(LARGE_PPM) {
+    if stream.chance_ppm(LARGE_PPM) {
         let ppm = u32::try_from(stream.within(400_000, 900_000)).expect("parts of a million");
         workload.large_ppm = workload.large_ppm.max(ppm);
     }
@@ -214,7 +214,7 @@ mod tests {
                 fault.check(Kinds::of::<Node>(), &|word| names.is_word(word)).is_ok()
             }));
             assert!(faults.count() > 0 && harsh.budget.is_within() && !harsh.budget.is_by_hand());
-            let is_calm = swarm.seed.stream("calm").chance(CALM_PPM);
+            let is_calm = swarm.seed.stream("calm").chance_ppm(CALM_PPM);
             if is_calm || !swarm.budget.is_by_hand() {
                 continue;
             }

@@ -24,19 +24,19 @@ const DISKS: [(u32, Role); 2] = [(3, Role::Primary), (1, Role::Backup)];
 
 /// The load of a run, if it has one.
 pub(super) fn draw(stream: &mut Stream) -> Option<Load> {
-    if !stream.chance(LOAD_PPM) {
+    if !stream.chance_ppm(LOAD_PPM) {
         return None;
     }
     let requests = u32::try_from(stream.within(1, REQUESTS_MAX)).expect("a few requests");
-    let has_failure = stream.chance(FAILURE_PPM);
+    let has_failure = stream.chance_ppm(FAILURE_PPM);
     Some(Load { requests, failure: has_failure.then(|| draw_failure(stream)) })
 }
 
 fn draw_failure(stream: &mut Stream) -> LastingFailure {
-    if stream.chance(350_000) {
+    if stream.chance_ppm(350_000) {
         let node = *stream.pick_weighted(&DISKS);
         let percent = u32::try_from(stream.magnitude(200, 5_000)).expect("some thousands");
-        let is_hung = stream.chance(600_000);
+        let is_hung = stream.chance_ppm(600_000);
         return if is_hung {
             LastingFailure::HungDisk { node }
         } else {

@@ -19,15 +19,18 @@ pub(super) fn apply(
     workload: &mut Workload,
 ) -> Vec<Step<Action>> {
     let room = cluster.sessions.checked_sub(cluster.clients.into()).filter(|room| *room <= 3);
-    let Some(room) = room.filter(|_| stream.chance(NEWCOMERS_PPM)) else { return Vec::new() };
+    let Some(room) = room.filter(|_| stream.chance_ppm(NEWCOMERS_PPM)) else { return Vec::new() };
     let timeouts = &mut cluster.timeouts;
     timeouts.retry_request = timeouts.retry_request.percent(stream.within(10, 30));
     workload.think_max = workload.think_max.max(timeouts.retry_request.times(stream.within(2, 30)));
     let node = Selector::new("client");
     let newcomer = |_| {
         // A new primary does not know yet which sessions are in use.
-        let (kind, times) =
-            if stream.chance(300_000) { ("LogChosen", 3) } else { ("Prepared", workload.requests) };
+        let (kind, times) = if stream.chance_ppm(300_000) {
+            ("LogChosen", 3)
+        } else {
+            ("Prepared", workload.requests)
+        };
         let nth = u32::try_from(stream.within(1, times.into())).expect("at most `times`");
         let on = Trigger { nth, ..Trigger::first(WorldEventName::Event, kind) };
         let mut step = Step::on(on, Fault::Crash { node: node.clone() });

@@ -41,11 +41,11 @@ pub(super) fn apply(scenario: &mut Scenario, requests: u32) {
     let stream = &mut scenario.seed.stream("replacement");
     let configuration = scenario.cluster.configuration();
     let Some(node) = budget::lost_disk(&configuration, scenario.seed) else { return };
-    if !stream.chance(REPLACED_PPM) {
+    if !stream.chance_ppm(REPLACED_PPM) {
         return;
     }
     scenario.budget = Budget::Wiped;
-    if stream.chance(REMOVED_PPM) {
+    if stream.chance_ppm(REMOVED_PPM) {
         draw_removal(scenario, stream, node, requests);
         return;
     }
@@ -75,7 +75,7 @@ fn draw_removal(scenario: &mut Scenario, stream: &mut Stream, node: NodeIndex, r
     let configuration = scenario.cluster.configuration();
     let tolerated = configuration.quorums().tolerated();
     let most = tolerated.min(configuration.replica_count - node.number());
-    let count = if stream.chance(500_000) { most.min(2) } else { 1 };
+    let count = if stream.chance_ppm(500_000) { most.min(2) } else { 1 };
     scenario.cluster.removal = Some(Removal {
         first: node.number(),
         count,
@@ -83,7 +83,7 @@ fn draw_removal(scenario: &mut Scenario, stream: &mut Stream, node: NodeIndex, r
         every: stream.magnitude(1, requests.max(2).into()),
         asks_again_after: draw_second_request(scenario),
     });
-    if stream.chance(JOINS_AGAIN_PPM) {
+    if stream.chance_ppm(JOINS_AGAIN_PPM) {
         let node = Selector::new(format!("r{}", node.number()));
         let mut on = Trigger::first(WorldEventName::Event, "Halted");
         on.node = Some(node.clone());
@@ -102,7 +102,7 @@ fn draw_removal(scenario: &mut Scenario, stream: &mut Stream, node: NodeIndex, r
 fn draw_second_request(scenario: &Scenario) -> Option<Span> {
     let stream = &mut scenario.seed.stream("second request");
     let patience = scenario.cluster.timeouts.check_quorum;
-    stream.chance(333_333).then(|| patience.percent(stream.within(150, 600)))
+    stream.chance_ppm(333_333).then(|| patience.percent(stream.within(150, 600)))
 }
 
 struct Replacement<'a> {
@@ -125,8 +125,8 @@ impl Replacement<'_> {
             .unwrap_or(u32::MAX);
         let mut boots = Trigger::first(WorldEventName::Booted, "");
         boots.node = Some(node.clone());
-        let is_worst = self.stream.chance(WORST_PPM);
-        let is_old = self.stream.chance(OLD_PPM);
+        let is_worst = self.stream.chance_ppm(WORST_PPM);
+        let is_old = self.stream.chance_ppm(OLD_PPM);
         if is_old {
             on.nth = on.nth.saturating_add(self.copy(&on));
         }
@@ -147,10 +147,10 @@ impl Replacement<'_> {
             (Fault::ReplaceDisk { node: node.clone() }, "it has a new disk")
         };
         self.push(Step::after(Span::from_us(1), new), StepDuration::Permanent, why);
-        if !is_old && !is_worst && self.stream.chance(LOST_AGAIN_PPM) {
+        if !is_old && !is_worst && self.stream.chance_ppm(LOST_AGAIN_PPM) {
             self.lose_while_joining();
         }
-        if is_old && self.stream.chance(NOTICED_PPM) {
+        if is_old && self.stream.chance_ppm(NOTICED_PPM) {
             let mut on = Trigger::first(WorldEventName::Event, "Outdated");
             on.node = Some(node.clone());
             let down = self.duration(10_000, 2);
@@ -192,7 +192,7 @@ impl Replacement<'_> {
         let (copied, node) = (on.nth, self.node.clone());
         let copy = Fault::CopyDisk { node: node.clone() };
         self.push(Step::on(on, copy), StepDuration::Permanent, "a disk is copied");
-        if self.stream.chance(RESTARTS_PPM) {
+        if self.stream.chance_ppm(RESTARTS_PPM) {
             let down = self.duration(10_000, 2);
             let restart = Step::after(Span::from_us(1), Fault::PowerLoss { nodes: node });
             self.push(restart, down, "its machine restarts");

@@ -49,7 +49,7 @@ impl Large {
 
     /// The size of a run, if it is large.
     pub(super) fn draw(stream: &mut Stream) -> Option<Self> {
-        if !stream.chance(LARGE_PPM) {
+        if !stream.chance_ppm(LARGE_PPM) {
             return None;
         }
         let mut number = |low, high| u32::try_from(stream.magnitude(low, high)).expect("thousands");
@@ -62,7 +62,7 @@ impl Large {
         let (latency_percent, abandon_percent) = (stream.within(12, 20), stream.within(60, 120));
         let pipeline = *stream.pick(&[8, 16, 32, 64]);
         let lag = *stream.pick(&[Lag::Entries, Lag::State, Lag::State]);
-        let has_load = stream.chance(500_000);
+        let has_load = stream.chance_ppm(500_000);
         let (requests, checkpoint_interval) = match lag {
             Lag::Entries => (long, long),
             Lag::State => (short, interval),

@@ -24,7 +24,7 @@ pub(super) fn apply(
     links: &LinkRates,
     steps: &mut Vec<Step<Action>>,
 ) -> Option<u32> {
-    if !stream.chance(SLOW_RETURN_PPM) {
+    if !stream.chance_ppm(SLOW_RETURN_PPM) {
         return None;
     }
     let word = |number| u32::try_from(number).expect("a number of four bytes");
@@ -38,7 +38,7 @@ pub(super) fn apply(
     (workload.keys, workload.hot_ppm, workload.large_ppm) = (4, 0, 800_000);
     workload.think_min = Span::ZERO;
     workload.think_max = Span::from_ns(stream.magnitude(100_000, 5_000_000));
-    if !stream.chance(FAULTY_PPM) {
+    if !stream.chance_ppm(FAULTY_PPM) {
         steps.clear();
     }
     let node = Selector::new(format!("r{}", stream.below(3)));

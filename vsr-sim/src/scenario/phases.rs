@@ -131,12 +131,12 @@ impl<'a> Run<'a> {
         let has_rivals = self.monitor().checkers().has_rival_roots();
         let least =
             if has_rivals { order.len() } else { (quorum + self.spares()).min(order.len()) };
-        let size = if stream.chance(500_000) {
+        let size = if stream.chance_ppm(500_000) {
             least
         } else {
             least + stream.place(order.len() - least + 1)
         };
-        self.core = self.core_of(&order, size, stream.chance(500_000));
+        self.core = self.core_of(&order, size, stream.chance_ppm(500_000));
     }
 
     pub(super) fn core_replicas(&self) -> ReplicaSet {

@@ -18,7 +18,7 @@ impl Run<'_> {
     /// The cluster is idle, so the disk of each replica has all operations that it has executed.
     pub(super) fn salvage(&mut self, service: &AnyService) -> Result<(), Ended> {
         let (scenario, disk) = (self.driver.scenario, self.driver.world.disk());
-        if !Keyed::new(scenario.seed, "salvage").dice(0, 0).chance(0, SALVAGED_PPM) {
+        if !Keyed::new(scenario.seed, "salvage").dice(0, 0).chance_ppm(0, SALVAGED_PPM) {
             return Ok(());
         }
         let configuration = scenario.cluster.configuration_after_restart();

@@ -60,7 +60,7 @@ pub(super) fn draw(
     cluster: &mut Cluster,
     workload: &mut Workload,
 ) -> Vec<Step<Action>> {
-    if !stream.chance(UPGRADE_PPM) {
+    if !stream.chance_ppm(UPGRADE_PPM) {
         return Vec::new();
     }
     let mut number = |low: u32, high: u32| {

@@ -384,7 +384,7 @@ mod tests {
             let mut now = Time::ZERO;
             let reach = stream.magnitude(1, 1 << 45);
             for event in 0..2_000 {
-                if stream.chance(550_000) {
+                if stream.chance_ppm(550_000) {
                     let distance = stream.within(0, 45).min(reach.ilog2().into());
                     let distance = Span::from_ns(stream.below(1 << distance));
                     queue.push(now.plus(distance), event);

@@ -133,8 +133,9 @@ impl Stream {
         self.within(floor, ceiling)
     }
 
-    /// True with a probability of `parts_per_million`.
-    pub fn chance(&mut self, parts_per_million: u32) -> bool {
+    /// Returns true with a probability in parts per million: `500_000` is one half, and from
+    /// `1_000_000` on the result is always true.
+    pub fn chance_ppm(&mut self, parts_per_million: u32) -> bool {
         self.below(MILLION.into()) < u64::from(parts_per_million)
     }
 
@@ -256,7 +257,7 @@ impl Dice {
 
     /// True with a probability of `parts_per_million`.
     #[must_use]
-    pub const fn chance(self, lane: u64, parts_per_million: u32) -> bool {
+    pub const fn chance_ppm(self, lane: u64, parts_per_million: u32) -> bool {
         ((self.lane(lane) >> 32) * MILLION as u64) >> 32 < parts_per_million as u64
     }
 
@@ -337,12 +338,13 @@ mod tests {
     fn probabilities_are_exact() {
         let mut stream = Seed::new(5).stream("chance");
         let keyed = Keyed::new(Seed::new(5), "chance");
-        let streamed = (0..100_000).filter(|_| stream.chance(100_000)).count();
-        let hits = (0..100_000).filter(|which| keyed.dice(1, *which).chance(0, 100_000)).count();
+        let streamed = (0..100_000).filter(|_| stream.chance_ppm(100_000)).count();
+        let hits =
+            (0..100_000).filter(|which| keyed.dice(1, *which).chance_ppm(0, 100_000)).count();
         assert!((9_500..10_500).contains(&streamed), "{streamed}");
         assert!((9_500..10_500).contains(&hits), "{hits}");
-        assert!((0..1_000).all(|which| keyed.dice(1, which).chance(0, MILLION)));
-        assert!(!(0..1_000).any(|which| keyed.dice(1, which).chance(0, 0)));
+        assert!((0..1_000).all(|which| keyed.dice(1, which).chance_ppm(0, MILLION)));
+        assert!(!(0..1_000).any(|which| keyed.dice(1, which).chance_ppm(0, 0)));
     }
 
     #[test]

@@ -73,7 +73,7 @@ impl Setup {
             return Clock::default();
         }
         let dice = Keyed::new(seed, "uptime").dice(node.number().into(), 0);
-        let most = if dice.chance(1, 500_000) { UPTIME } else { self.uptime };
+        let most = if dice.chance_ppm(1, 500_000) { UPTIME } else { self.uptime };
         let less = dice.up_to(0, most.as_ns());
         let local = LocalTime::from_ns(self.uptime.as_ns().saturating_sub(less));
         Clock::starting_at(local.max(ORIGIN))

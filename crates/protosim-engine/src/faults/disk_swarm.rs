@@ -79,13 +79,13 @@ const PATTERNS_MAX: u64 = 12;
 #[must_use]
 pub fn draw_rates(seed: Seed, rates: DiskRates, timeout: Span, is_honest: bool) -> DiskRates {
     let stream = &mut seed.stream("disk lies");
-    let late = stream.chance(EVEN_PPM).then(|| ppm(stream.magnitude(10_000, 900_000)));
+    let late = stream.chance_ppm(EVEN_PPM).then(|| ppm(stream.magnitude(10_000, 900_000)));
     // Sometimes a crash tears nearly all writes.
-    let calmer = if stream.chance(TORN_PPM) { 8 } else { 1 };
+    let calmer = if stream.chance_ppm(TORN_PPM) { 8 } else { 1 };
     let crash_late = Span::from_ns(stream.magnitude(10_000, timeout.as_ns().saturating_mul(2)));
     let mut rate = |likely, most| {
         let drawn = ppm(stream.magnitude(50, most));
-        if stream.chance(likely) { drawn } else { 0 }
+        if stream.chance_ppm(likely) { drawn } else { 0 }
     };
     let error_ppm = rate(200_000, 3_000);
     let (rot, lost) = (rate(EVEN_PPM, 100_000), rate(EVEN_PPM, 100_000));
@@ -113,7 +113,7 @@ pub fn draw_disk_plan(seed: Seed, config: &DiskSwarmConfig<'_>, is_honest: bool)
     let all: &[(u32, FaultPattern)] = if is_honest { &CRASH_PATTERNS } else { &PATTERNS };
     let mut patterns: Vec<(u32, FaultPattern)> = Vec::new();
     for one in all {
-        if generator.stream.chance(EVEN_PPM) {
+        if generator.stream.chance_ppm(EVEN_PPM) {
             patterns.push(*one);
         }
     }
@@ -193,7 +193,7 @@ impl<'a> PlanGenerator<'a> {
     fn spoil_all(&mut self) {
         let on = self.acknowledgement();
         let zone = self.zone().0.to_owned();
-        let target = if self.stream.chance(EVEN_PPM) {
+        let target = if self.stream.chance_ppm(EVEN_PPM) {
             CorruptionTarget::LastWritten
         } else {
             CorruptionTarget::Anywhere
@@ -232,14 +232,14 @@ impl<'a> PlanGenerator<'a> {
     fn lie_then_crash(&mut self) {
         let (zone, on) = self.writing();
         let node = Selector::subject();
-        let complete_silently = if self.stream.chance(650_000) {
+        let complete_silently = if self.stream.chance_ppm(650_000) {
             Fault::LoseWrite { node, zone }
         } else {
             Fault::MisdirectWrite { node, zone }
         };
         self.push(Step::on(on, complete_silently), "a write is lost or misdirected");
         let gap = self.gap();
-        let crash = if self.stream.chance(EVEN_PPM) {
+        let crash = if self.stream.chance_ppm(EVEN_PPM) {
             self.power_loss()
         } else {
             Fault::Crash { node: self.server() }
@@ -273,7 +273,7 @@ impl<'a> PlanGenerator<'a> {
         step.on = Some(self.soon(|generator| {
             let most = generator.config.zones.iter().max_by_key(|(weight, _)| weight);
             match most {
-                Some((_, (zone, _))) if generator.stream.chance(LIKELY_PPM) => {
+                Some((_, (zone, _))) if generator.stream.chance_ppm(LIKELY_PPM) => {
                     Trigger::first(WorldEventName::WriteStarted, zone)
                 }
                 Some(_) | None => generator.writing().1,
@@ -286,7 +286,8 @@ impl<'a> PlanGenerator<'a> {
     /// other servers get ahead.
     fn slow_zone(&mut self) {
         let zones = self.config.zones.iter().map(|(_, zone)| *zone);
-        let rarest = zones.min_by_key(|(_, times)| *times).filter(|_| self.stream.chance(EVEN_PPM));
+        let rarest =
+            zones.min_by_key(|(_, times)| *times).filter(|_| self.stream.chance_ppm(EVEN_PPM));
         let (zone, times) = rarest.unwrap_or_else(|| self.zone());
         let mut on = Trigger::first(WorldEventName::WriteStarted, zone);
         on.nth = self.nth(times);
@@ -317,7 +318,7 @@ impl<'a> PlanGenerator<'a> {
         let crash = Step::on(on, Fault::Crash { node: Selector::subject() });
         self.lasting(crash, "a server crashes");
         let node = Selector::subject();
-        let reads = if self.stream.chance(EVEN_PPM) {
+        let reads = if self.stream.chance_ppm(EVEN_PPM) {
             Fault::ReadError { node }
         } else {
             Fault::Misread { node }
@@ -333,7 +334,7 @@ impl<'a> PlanGenerator<'a> {
         let step = Step::on(on, self.power_loss());
         self.lasting(step, "power loss");
         let node = Selector::new(self.config.all_servers);
-        let (new, why) = if self.stream.chance(EVEN_PPM) {
+        let (new, why) = if self.stream.chance_ppm(EVEN_PPM) {
             (Fault::WipeDisk { node }, "a disk is erased")
         } else {
             (Fault::ReplaceDisk { node }, "a disk is replaced")

@@ -143,7 +143,7 @@ pub fn draw(seed: Seed, config: &SwarmConfig<'_>) -> Swarm {
         let late = clocks::draw_clocks(seed, config);
         has_late_leader = !late.is_empty();
         plan.steps.extend(late);
-    } else if seed.stream("healthy").chance(EVEN_PPM) {
+    } else if seed.stream("healthy").chance_ppm(EVEN_PPM) {
         (links, disks) = (links.without_faults(), disks.without_faults());
         plan.steps = maintenance::draw_handover(seed, config);
     }
@@ -163,7 +163,7 @@ fn draw_links(stream: &mut Stream, config: &SwarmConfig<'_>) -> LinkRates {
     let latency = stream.magnitude(20_000, (timeout / 20).max(20_000));
     let jitter = stream.magnitude(latency / 10, latency * 4);
     let mut rate =
-        |most| if stream.chance(LIKELY_PPM) { ppm(stream.magnitude(100, most)) } else { 0 };
+        |most| if stream.chance_ppm(LIKELY_PPM) { ppm(stream.magnitude(100, most)) } else { 0 };
     let (loss_ppm, duplicate_ppm, tail_ppm) = (rate(150_000), rate(100_000), rate(50_000));
     let tail = stream.magnitude(timeout, timeout.saturating_mul(30));
     LinkRates {
@@ -179,7 +179,8 @@ fn draw_links(stream: &mut Stream, config: &SwarmConfig<'_>) -> LinkRates {
 fn draw_disks(stream: &mut Stream, config: &SwarmConfig<'_>) -> DiskRates {
     let most = (config.timeout.as_ns() / 20).max(10_000);
     let write = stream.magnitude(10_000, most);
-    let tail_ppm = if stream.chance(EVEN_PPM) { ppm(stream.magnitude(1_000, 100_000)) } else { 0 };
+    let tail_ppm =
+        if stream.chance_ppm(EVEN_PPM) { ppm(stream.magnitude(1_000, 100_000)) } else { 0 };
     let kept = stream.below(u64::from(MILLION) + 1);
     let lost = stream.below(u64::from(MILLION) - kept + 1);
     DiskRates {
@@ -200,10 +201,10 @@ fn draw_disks(stream: &mut Stream, config: &SwarmConfig<'_>) -> DiskRates {
 /// wraps.
 fn draw_uptime(stream: &mut Stream, span: Span) -> Span {
     const WRAPS: [u64; 4] = [1_000 << 31, 1_000 << 32, 1_000_000 << 31, 1_000_000 << 32];
-    if stream.chance(300_000) {
+    if stream.chance_ppm(300_000) {
         return UPTIME;
     }
-    Span::from_ns(if stream.chance(LIKELY_PPM) {
+    Span::from_ns(if stream.chance_ppm(LIKELY_PPM) {
         *stream.pick(&WRAPS) - stream.below(span.as_ns().min(WRAPS[0]).max(1))
     } else {
         stream.magnitude(UPTIME.as_ns(), 1 << 61)
@@ -223,11 +224,11 @@ struct PlanGenerator<'a> {
 
 impl PlanGenerator<'_> {
     fn draw_plan(mut self) -> Plan<Fault> {
-        if self.stream.chance(CALM_PPM) {
+        if self.stream.chance_ppm(CALM_PPM) {
             return Plan::default();
         }
         let mut patterns: Vec<(u32, FaultPattern)> =
-            PATTERNS.into_iter().filter(|_| self.stream.chance(EVEN_PPM)).collect();
+            PATTERNS.into_iter().filter(|_| self.stream.chance_ppm(EVEN_PPM)).collect();
         if self.config.clients.is_empty() {
             patterns.retain(|(_, one)| {
                 !matches!(one, FaultPattern::ClientCrash | FaultPattern::IsolateClient)
@@ -294,7 +295,7 @@ impl PlanGenerator<'_> {
     fn crash_while_writing(&mut self) {
         let Some(zone) = self.zone() else { return self.crash() };
         let times = self.config.triggers.iter().map(|trigger| trigger.times).max().unwrap_or(1);
-        let moment = if self.stream.chance(750_000) {
+        let moment = if self.stream.chance_ppm(750_000) {
             WorldEventName::WriteStarted
         } else {
             WorldEventName::WriteEnded
@@ -325,7 +326,7 @@ impl PlanGenerator<'_> {
             let lasts = self.lasts();
             let mut again = Step::after(Span::ZERO, Fault::Crash { node: Selector::subject() });
             again.on = Some(Trigger::first(WorldEventName::Booted, ""));
-            if self.stream.chance(EVEN_PPM)
+            if self.stream.chance_ppm(EVEN_PPM)
                 && let Some(zone) = self.zone()
             {
                 again.on = Some(Trigger::first(WorldEventName::WriteStarted, &zone));
@@ -390,7 +391,7 @@ impl PlanGenerator<'_> {
         let step = self.triggered(hold);
         self.push(step, StepDuration::Until(until), "packets are held back over a restart");
         let gap = self.stream.magnitude(1_000, self.config.timeout.as_ns().saturating_mul(6));
-        let node = if self.stream.chance(EVEN_PPM) { from } else { self.server_by_word() };
+        let node = if self.stream.chance_ppm(EVEN_PPM) { from } else { self.server_by_word() };
         // A step that follows by time alone has no subject.
         let node = if node == Selector::subject() { self.server_by_word() } else { node };
         let lasts = self.lasts();
@@ -420,8 +421,8 @@ impl PlanGenerator<'_> {
 
     fn one_way(&mut self) {
         let (one, all) = (self.server(), Selector::new(self.config.all_servers));
-        let other = if self.stream.chance(EVEN_PPM) { all } else { self.server_by_word() };
-        let (from, to) = if self.stream.chance(EVEN_PPM) { (one, other) } else { (other, one) };
+        let other = if self.stream.chance_ppm(EVEN_PPM) { all } else { self.server_by_word() };
+        let (from, to) = if self.stream.chance_ppm(EVEN_PPM) { (one, other) } else { (other, one) };
         self.step(Fault::Cut { from, to }, "one direction is cut");
     }
 
@@ -432,11 +433,12 @@ impl PlanGenerator<'_> {
     }
 
     fn storm(&mut self) {
-        let mut rate =
-            |most| self.stream.chance(EVEN_PPM).then(|| ppm(self.stream.magnitude(10_000, most)));
+        let mut rate = |most| {
+            self.stream.chance_ppm(EVEN_PPM).then(|| ppm(self.stream.magnitude(10_000, most)))
+        };
         let (loss_ppm, duplicate_ppm, tail_ppm) = (rate(900_000), rate(900_000), rate(500_000));
         let latency_percent =
-            self.stream.chance(EVEN_PPM).then(|| ppm(self.stream.magnitude(150, 5_000)));
+            self.stream.chance_ppm(EVEN_PPM).then(|| ppm(self.stream.magnitude(150, 5_000)));
         let change = RateChange { loss_ppm, duplicate_ppm, tail_ppm, latency_percent };
         self.step(
             Fault::Rates { from: Selector::all(), to: Selector::all(), change },
@@ -448,7 +450,7 @@ impl PlanGenerator<'_> {
     fn skew(&mut self) {
         let parts =
             i32::try_from(self.stream.magnitude(1, 200_000)).expect("parts of a million are few");
-        let ppm = if self.stream.chance(EVEN_PPM) { parts } else { -parts };
+        let ppm = if self.stream.chance_ppm(EVEN_PPM) { parts } else { -parts };
         let node = self.server_by_word();
         self.push(
             Step::at(Time::ZERO, Fault::Skew { node, ppm }),
@@ -460,7 +462,7 @@ impl PlanGenerator<'_> {
     fn wall_jump(&mut self) {
         let (node, by) =
             (self.server(), Span::from_ns(self.stream.magnitude(1_000, 100_000_000_000)));
-        let ahead = self.stream.chance(EVEN_PPM);
+        let ahead = self.stream.chance_ppm(EVEN_PPM);
         let fault =
             if ahead { Fault::WallAhead { node, by } } else { Fault::WallBack { node, by } };
         let step = self.triggered(fault);
@@ -481,7 +483,7 @@ impl PlanGenerator<'_> {
     /// A step that mostly waits for a protocol event and sometimes for a time.
     fn triggered(&mut self, fault: Fault) -> Step {
         let needs_sight = fault.selectors().contains(&&Selector::subject());
-        if self.config.triggers.is_empty() || !needs_sight && self.stream.chance(150_000) {
+        if self.config.triggers.is_empty() || !needs_sight && self.stream.chance_ppm(150_000) {
             return Step::at(
                 Time::from_ns(self.stream.below(self.config.span.as_ns().max(1))),
                 fault,
@@ -498,7 +500,7 @@ impl PlanGenerator<'_> {
     /// One of about `times` occurrences. Early ones are more likely.
     fn nth(&mut self, times: u32) -> u32 {
         let times = u64::from(times.max(1));
-        let nth = if self.stream.chance(250_000) {
+        let nth = if self.stream.chance_ppm(250_000) {
             self.stream.magnitude(1, times)
         } else {
             self.stream.within(1, times)
@@ -522,7 +524,7 @@ impl PlanGenerator<'_> {
 
     /// A server, often the one at which the trigger occurs.
     fn server(&mut self) -> Selector {
-        if !self.config.triggers.is_empty() && self.stream.chance(400_000) {
+        if !self.config.triggers.is_empty() && self.stream.chance_ppm(400_000) {
             return Selector::subject();
         }
         self.server_by_word()
@@ -543,7 +545,7 @@ impl PlanGenerator<'_> {
     }
 
     fn hold_kinds(&mut self) -> Vec<String> {
-        if self.config.holds.is_empty() || self.stream.chance(200_000) {
+        if self.config.holds.is_empty() || self.stream.chance_ppm(200_000) {
             return Vec::new();
         }
         vec![(*self.stream.pick_weighted(self.config.holds)).to_owned()]

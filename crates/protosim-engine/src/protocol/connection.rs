@@ -245,7 +245,7 @@ impl<M: Clone> Connections<M> {
         let end = End { id, sent: 0, received: 0, early, complete: now, alive_at };
         let before = std::mem::replace(&mut self.peers[usize::from(peer)], State::Open(end));
         if let State::Open(before) = before {
-            if self.stream.chance(500_000) {
+            if self.stream.chance_ppm(500_000) {
                 let late = Span::from_ns(self.stream.within(1, self.timeout.as_ns()));
                 self.dying.push((peer, before, now.plus(late)));
             } else {

@@ -28,7 +28,7 @@ pub(super) fn draw(seed: Seed, requests: u32, timeout: Span) -> Vec<Step> {
         ..step
     };
     let mut steps = Vec::new();
-    if stream.chance(READ_ERRORS_PPM) {
+    if stream.chance_ppm(READ_ERRORS_PPM) {
         // Most servers read their disks only when they start.
         let (on, down) = (answer(stream), timeout.percent(stream.magnitude(2, 100)));
         let power_loss = Fault::PowerLoss { nodes: Selector::new("replicas") };
@@ -37,7 +37,7 @@ pub(super) fn draw(seed: Seed, requests: u32, timeout: Span) -> Vec<Step> {
         let span = down.plus(timeout.percent(stream.within(1, 800)));
         steps.push(lasting(errors, span, "reads fail while the servers start"));
     }
-    if stream.chance(FULL_DISKS_PPM) {
+    if stream.chance_ppm(FULL_DISKS_PPM) {
         let full = Step::on(answer(stream), Fault::FullDisk { node: disks(stream) });
         steps.push(lasting(full, timeout.percent(stream.within(10, 800)), "disks are full"));
     }

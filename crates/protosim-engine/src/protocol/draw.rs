@@ -89,12 +89,14 @@ impl Draw {
     pub(super) fn other_server(&self) -> Option<u8> {
         let stream = &mut self.id.seed.stream("server");
         let server = stream.place(self.servers.into());
-        stream.chance(OTHER_SERVER_PPM).then(|| u8::try_from(server).expect("one of the servers"))
+        stream
+            .chance_ppm(OTHER_SERVER_PPM)
+            .then(|| u8::try_from(server).expect("one of the servers"))
     }
 
     /// Whether a machine waits for the next round of requests before the operation.
     pub(super) fn begins_round(&self) -> bool {
-        self.id.seed.stream("round").chance(ROUND_PPM)
+        self.id.seed.stream("round").chance_ppm(ROUND_PPM)
     }
 
     /// How long the client waits before the operation.

@@ -40,14 +40,14 @@ pub(super) fn adapt<P: Protocol>(
         stretch(step, percent, P::TIMEOUT.times(GAP_TIMEOUTS));
         aim_at_servers(step);
     }
-    if stream.chance(ROUNDS_PPM) {
+    if stream.chance_ppm(ROUNDS_PPM) {
         let timeout = P::TIMEOUT.percent(percent).as_ns();
         workload.think_max = Span::from_ns(stream.magnitude(timeout / 4, timeout * 2));
     }
-    if stream.chance(BUSY_PPM) {
+    if stream.chance_ppm(BUSY_PPM) {
         steps.push(busy(stream, P::TIMEOUT));
     }
-    if stream.chance(LONG_PPM) && fixed.clients != Some(0) {
+    if stream.chance_ppm(LONG_PPM) && fixed.clients != Some(0) {
         steps.truncate(LONG_STEPS);
         workload.requests = fixed.requests.unwrap_or(workload.requests * LONG_FACTOR);
         workload.think_max = workload.think_max.min(P::TIMEOUT);

@@ -34,7 +34,7 @@ impl Protocol for Register {
 
 fn failure_of(seed: u64) -> Option<Failed> {
     let test = protosim_engine::test::<Register>()
-        .operations(|draw| draw.chance(500_000).then(|| draw.unique()))
+        .operations(|draw| draw.chance_ppm(500_000).then(|| draw.unique()))
         .model(
             |_| (),
             |value: &mut u64, operation| {

@@ -48,7 +48,7 @@ impl Protocol for Register {
 
 fn test() -> Test<Register> {
     protosim_engine::test::<Register>()
-        .operations(|draw| draw.chance(500_000).then(|| draw.unique()))
+        .operations(|draw| draw.chance_ppm(500_000).then(|| draw.unique()))
         .model(
             |_| (),
             |value: &mut u64, operation| {

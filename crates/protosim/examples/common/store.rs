@@ -42,7 +42,7 @@ impl Store {
 /// Draws what a client requests.
 pub fn draw(draw: &mut Draw) -> Operation {
     let key = draw.small(0, 2);
-    if draw.chance(500_000) { Operation::Put(key, draw.unique()) } else { Operation::Get(key) }
+    if draw.chance_ppm(500_000) { Operation::Put(key, draw.unique()) } else { Operation::Get(key) }
 }
 
 /// The part of the model that an operation belongs to.

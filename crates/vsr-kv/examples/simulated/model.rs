@@ -100,7 +100,7 @@ impl Operation {
             }
             Kind::Watched => vec!["GET a".to_owned(), command(draw, &["SET K N", "INCR a"])],
         };
-        Self { group: draw.chance(200_000).into(), kind, commands, mistake: None }
+        Self { group: draw.chance_ppm(200_000).into(), kind, commands, mistake: None }
     }
 
     /// The arguments of a command. The key `b` begins with the byte that the store reserves.
@@ -117,7 +117,7 @@ impl Operation {
 fn command(draw: &mut Draw, forms: &[&str]) -> String {
     let form = forms[usize::from(draw.small(1, forms.len().try_into().expect("few"))) - 1];
     let word = |word: &str| match word {
-        "K" => if draw.chance(600_000) { "a" } else { "b" }.to_owned(),
+        "K" => if draw.chance_ppm(600_000) { "a" } else { "b" }.to_owned(),
         "N" => (draw.unique() % 100_000 * 100).to_string(),
         "V" => draw.small(1, 2).to_string(),
         "T" => (1 << draw.small(1, 12)).to_string(),

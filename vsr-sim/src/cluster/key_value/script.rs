@@ -85,7 +85,7 @@ impl KeyValueScript {
     }
 
     fn key(&self, dice: Dice) -> u8 {
-        if dice.chance(lane::HOT, self.workload.hot_ppm.min(MILLION)) {
+        if dice.chance_ppm(lane::HOT, self.workload.hot_ppm.min(MILLION)) {
             return 0;
         }
         let key = dice.up_to(lane::KEY, u64::from(self.workload.keys) - 1);
@@ -112,7 +112,7 @@ impl KeyValueScript {
     fn fill_value(&mut self, dice: Dice, number: u32) {
         self.value.clear();
         write!(self.value, "c{}.{number};", self.client).expect("writing to a buffer never fails");
-        if dice.chance(lane::LARGE, self.workload.large_ppm.min(MILLION)) {
+        if dice.chance_ppm(lane::LARGE, self.workload.large_ppm.min(MILLION)) {
             let most = self.body_size_max.saturating_sub(OPERATION_SIZE);
             let size = if dice.lane(lane::SIZE).is_multiple_of(8) {
                 let room = dice.up_to(lane::ROOM, 400).saturating_sub(100);

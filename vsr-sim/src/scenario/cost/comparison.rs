@@ -42,7 +42,7 @@ pub(in crate::scenario) fn is_compared(scenario: &Scenario) -> bool {
         && scenario.cluster.removal.is_none()
         // A replica without room for a checkpoint restarts during the measurement.
         && scenario.cluster.upgrade.is_none_or(|upgrade| upgrade.snapshot_size.is_none())
-        && Keyed::new(scenario.seed, "cost").dice(0, 0).chance(0, COMPARED_PPM)
+        && Keyed::new(scenario.seed, "cost").dice(0, 0).chance_ppm(0, COMPARED_PPM)
 }
 
 /// A short run of the same cluster without faults.

@@ -333,16 +333,16 @@ impl Disk {
             return None;
         }
         let (rates, dice) = (&self.rates, write.dice);
-        if rates.error_ppm > 0 && dice.chance(lane::ERROR, rates.error_ppm) {
+        if rates.error_ppm > 0 && dice.chance_ppm(lane::ERROR, rates.error_ppm) {
             return Some(WriteFault::Failed);
         }
         if rates.is_healthy() {
             return None;
         }
         let place = self.place(write.node, write.zone);
-        let fault = if dice.chance(lane::LOST, rates.lost_ppm) {
+        let fault = if dice.chance_ppm(lane::LOST, rates.lost_ppm) {
             WriteFault::Lost
-        } else if dice.chance(lane::MISDIRECTED, rates.misdirected_ppm) {
+        } else if dice.chance_ppm(lane::MISDIRECTED, rates.misdirected_ppm) {
             WriteFault::Misdirected
         } else {
             return None;
@@ -426,7 +426,7 @@ impl Disk {
         let write = self.writes.get(slot);
         if self.rates.rot_ppm == 0
             || self.healthy.contains(write.node)
-            || !write.dice.chance(lane::ROT, self.rates.rot_ppm)
+            || !write.dice.chance_ppm(lane::ROT, self.rates.rot_ppm)
         {
             return;
         }
@@ -505,7 +505,7 @@ impl Disk {
         let may_be_silent = self.allows(DiskFaultClass::Silent, place, read.offset, size);
         let failing = self.failing[read.node.index()];
         let fails =
-            failing.reads || !is_healthy && read.dice.chance(lane::ERROR, self.rates.error_ppm);
+            failing.reads || !is_healthy && read.dice.chance_ppm(lane::ERROR, self.rates.error_ppm);
         let mut tell = |kind| {
             let Read { node, zone, offset, .. } = *read;
             let size = u64::from(read.size);
@@ -524,7 +524,7 @@ impl Disk {
             && (failing.misreads
                 || !is_healthy
                     && self.rates.misread_ppm > 0
-                    && read.dice.chance(lane::MISREAD, self.rates.misread_ppm));
+                    && read.dice.chance_ppm(lane::MISREAD, self.rates.misread_ppm));
         if is_astray {
             tell(DiskIncidentKind::ReadMisdirected);
             self.misread(place, read, buffer.bytes_mut());

@@ -385,7 +385,7 @@ impl Disk {
             ORDINARY | HUNG => ordinary,
             percent => ordinary.percent(percent),
         };
-        if rates.tail_ppm == 0 || !dice.chance(lane::TAIL, rates.tail_ppm) {
+        if rates.tail_ppm == 0 || !dice.chance_ppm(lane::TAIL, rates.tail_ppm) {
             return delay;
         }
         delay.plus(Span::from_ns(dice.up_to(lane::TAIL_LENGTH, rates.tail.as_ns())))
@@ -499,7 +499,7 @@ impl Disk {
         let kept = u64::from(self.rates.crash_kept_ppm);
         let lost = u64::from(self.rates.crash_lost_ppm);
         let is_lost = (kept..kept + lost).contains(&draw);
-        if is_lost && dice.chance(lane::LATE, self.rates.crash_late_ppm) {
+        if is_lost && dice.chance_ppm(lane::LATE, self.rates.crash_late_ppm) {
             self.put_off(now, slot);
             return Some((slot, Resolution::Late));
         }

@@ -25,7 +25,7 @@ impl PlanGenerator<'_> {
     fn restart_with_read_errors(&mut self) {
         let timeout = self.config.timeout.as_ns().max(100_000);
         let on = self.acknowledgement();
-        let restart = if self.stream.chance(LIKELY_PPM) {
+        let restart = if self.stream.chance_ppm(LIKELY_PPM) {
             self.power_loss()
         } else {
             Fault::PowerLoss { nodes: self.server() }
@@ -36,7 +36,7 @@ impl PlanGenerator<'_> {
         let TriggerTemplate { moment, kind, .. } = self.config.starting;
         let mut starting = Some(Trigger::first(moment, kind));
         for _ in 0..self.stream.within(1, 3) {
-            let node = if self.stream.chance(EVEN_PPM) {
+            let node = if self.stream.chance_ppm(EVEN_PPM) {
                 Selector::new(self.config.all_servers)
             } else {
                 self.server()

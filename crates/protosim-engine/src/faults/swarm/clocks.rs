@@ -17,7 +17,7 @@ const LEASES_PPM: u32 = 300_000;
 pub(super) fn draw_clocks(seed: Seed, config: &SwarmConfig<'_>) -> Vec<Step> {
     let stream = seed.stream("leases");
     let mut generator = PlanGenerator { stream, config, steps: Vec::new() };
-    if config.has_leases && generator.stream.chance(LEASES_PPM) {
+    if config.has_leases && generator.stream.chance_ppm(LEASES_PPM) {
         for _ in 0..generator.stream.within(1, 3) {
             generator.late_leader();
         }
@@ -33,7 +33,7 @@ impl PlanGenerator<'_> {
         let timeout = self.config.timeout.as_ns();
         let lasts = Span::from_ns(self.stream.within(timeout * 3, timeout.saturating_mul(12)));
         let lasts = StepDuration::For(lasts);
-        let clock = if self.stream.chance(EVEN_PPM) {
+        let clock = if self.stream.chance_ppm(EVEN_PPM) {
             let ppm = i32::try_from(self.stream.within(300_000, 500_000)).expect("half a million");
             (Fault::Skew { node: leader.clone(), ppm: -ppm }, lasts.clone(), "its clock is slow")
         } else {

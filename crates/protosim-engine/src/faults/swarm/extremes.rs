@@ -36,7 +36,7 @@ const EXTREMES_MAX: u64 = 4;
 pub(super) fn draw_extremes(seed: Seed, config: &SwarmConfig<'_>) -> Vec<Step> {
     let stream = seed.stream("extremes");
     let mut generator = PlanGenerator { stream, config, steps: Vec::new() };
-    if generator.stream.chance(EXTREMES_PPM) {
+    if generator.stream.chance_ppm(EXTREMES_PPM) {
         for _ in 0..generator.stream.within(1, EXTREMES_MAX) {
             generator.draw_extreme();
         }
@@ -58,7 +58,7 @@ impl PlanGenerator<'_> {
     /// A disk, or one zone of it, stops while a server writes there.
     fn hung_disk(&mut self) {
         let (on, zone) = self.writing();
-        let zone = if self.stream.chance(EVEN_PPM) { zone } else { None };
+        let zone = if self.stream.chance_ppm(EVEN_PPM) { zone } else { None };
         let node = self.writer_or_leader();
         let step = Step::on(on, Fault::HangDisk { node, zone });
         let lasts = self.lasts_long();
@@ -84,7 +84,7 @@ impl PlanGenerator<'_> {
 
     /// Mostly the leader's, because timestamps come from there.
     fn wall_clock(&mut self) {
-        let node = if self.stream.chance(EVEN_PPM) { self.leader() } else { self.server() };
+        let node = if self.stream.chance_ppm(EVEN_PPM) { self.leader() } else { self.server() };
         let near = self.stream.magnitude(1, Span::from_secs(60).as_ns());
         let to = match self.stream.below(6) {
             0 => 0,
@@ -136,7 +136,11 @@ impl PlanGenerator<'_> {
     }
 
     fn gone(&mut self, node: Selector) -> Fault {
-        if self.stream.chance(EVEN_PPM) { Fault::Isolate { node } } else { Fault::Crash { node } }
+        if self.stream.chance_ppm(EVEN_PPM) {
+            Fault::Isolate { node }
+        } else {
+            Fault::Crash { node }
+        }
     }
 
     /// A write to one zone, and the zone.
@@ -149,7 +153,7 @@ impl PlanGenerator<'_> {
     }
 
     fn writer_or_leader(&mut self) -> Selector {
-        if self.stream.chance(EVEN_PPM) { Selector::subject() } else { self.leader() }
+        if self.stream.chance_ppm(EVEN_PPM) { Selector::subject() } else { self.leader() }
     }
 
     fn leader(&self) -> Selector {
@@ -158,7 +162,7 @@ impl PlanGenerator<'_> {
 
     /// From a timeout to dozens of them, or until the faults stop.
     fn lasts_long(&mut self) -> StepDuration {
-        if self.stream.chance(200_000) {
+        if self.stream.chance_ppm(200_000) {
             return StepDuration::Permanent;
         }
         let timeout = self.config.timeout.as_ns().max(1);

@@ -16,7 +16,7 @@ const MAINTENANCE_PPM: u32 = 200_000;
 pub(super) fn draw_maintenance(seed: Seed, config: &SwarmConfig<'_>) -> Vec<Step> {
     let stream = seed.stream("maintenance");
     let mut generator = PlanGenerator { stream, config, steps: Vec::new() };
-    if generator.stream.chance(MAINTENANCE_PPM) {
+    if generator.stream.chance_ppm(MAINTENANCE_PPM) {
         for _ in 0..generator.stream.within(1, config.server_count.max(1).into()) {
             generator.planned_restart();
         }
@@ -39,7 +39,7 @@ pub(super) fn draw_handover(seed: Seed, config: &SwarmConfig<'_>) -> Vec<Step> {
 impl PlanGenerator<'_> {
     /// Mostly the leader restarts, because only a leader has work to hand over.
     fn planned_restart(&mut self) {
-        let node = if self.stream.chance(EVEN_PPM) {
+        let node = if self.stream.chance_ppm(EVEN_PPM) {
             Selector::new(self.config.leader)
         } else {
             self.server()

@@ -44,7 +44,7 @@ fn test(renew: &'static str) -> Test<Host<Operation, Answer>> {
         |_| notes::leases::serve(),
         move |server, operation| call(server, renew, operation),
     )
-    .operations(|draw| if draw.chance(500_000) { Operation::Acquire } else { Operation::Renew })
+    .operations(|draw| if draw.chance_ppm(500_000) { Operation::Acquire } else { Operation::Renew })
     .nondeterministic_model(|_| (), step)
     .servers(1)
 }

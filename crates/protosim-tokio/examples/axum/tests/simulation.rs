@@ -25,7 +25,7 @@ fn apply(note: &mut String, operation: &Operation) -> String {
 
 fn test(path: &'static str) -> Test<Host<Operation, String>> {
     protosim_tokio::test(|_| notes::serve(), move |server, operation| call(server, path, operation))
-        .operations(|draw| draw.chance(500_000).then(|| format!("note {}", draw.unique())))
+        .operations(|draw| draw.chance_ppm(500_000).then(|| format!("note {}", draw.unique())))
         .model(|_| (), apply)
         .servers(1)
 }

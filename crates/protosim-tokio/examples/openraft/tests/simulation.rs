@@ -17,8 +17,8 @@ async fn call(server: Server, operation: Operation) -> std::io::Result<Answer> {
 }
 
 fn draw(draw: &mut Draw) -> Operation {
-    let key = if draw.chance(500_000) { "a" } else { "b" }.to_owned();
-    if draw.chance(500_000) {
+    let key = if draw.chance_ppm(500_000) { "a" } else { "b" }.to_owned();
+    if draw.chance_ppm(500_000) {
         Operation::Put(key, draw.unique().to_string())
     } else {
         Operation::Get(key)
