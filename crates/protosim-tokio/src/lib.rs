@@ -26,7 +26,7 @@
 //!     .operations(|_| ())
 //!     .model(|()| (), |count: &mut u64, ()| { *count += 1; *count })
 //!     .servers(1)
-//!     .profile(protosim::scenario::Profile::Calm)
+//!     .profile(protosim::Profile::Calm)
 //!     .seeds(0..5)
 //!     .run();
 //! ```

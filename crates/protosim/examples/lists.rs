@@ -10,9 +10,9 @@
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
-use protosim::protocol::{Access, Accesses, Level};
-use protosim::scenario::Profile;
-use protosim::{Boot, Draw, Input, LocalTime, Output, Protocol, Test};
+use protosim::{
+    Access, Accesses, Boot, Draw, Input, Level, LocalTime, Output, Profile, Protocol, Test,
+};
 
 type Pair = [Vec<u64>; 2];
 
@@ -106,7 +106,7 @@ fn main() -> ExitCode {
 
 #[cfg(test)]
 mod tests {
-    use protosim::protocol::Level;
+    use protosim::Level;
 
     #[test]
     fn whole_copies_are_serializable() {

@@ -42,13 +42,52 @@
 //!             },
 //!         )
 //!         .servers(1)
-//!         .profile(protosim::scenario::Profile::Calm)
+//!         .profile(protosim::Profile::Calm)
 //!         .seeds(0..20)
 //!         .run();
 //! }
 //! ```
 //!
-//! The same test also runs as a command line ([`Test::main`](protocol::Test::main)). A protocol
-//! with its own clients and checkers implements [`sut::SystemUnderTest`].
+//! # Where to look
+//!
+//! | to | see |
+//! |---|---|
+//! | write a server | [`Protocol`], [`Input`], [`Output`], [`Boot`] |
+//! | draw the workload | [`Untested::operations`], [`Draw`] |
+//! | give the oracle: a model, or an isolation level | [`Unmodelled`] |
+//! | add invariants, and choose seeds and the faults to inject | [`Test`], [`Servers`], [`Profile`] |
+//! | get a command line that sweeps, replays and shrinks | `Test::main`, with the feature `cli` |
+//! | read results in code | [`Summary`], [`Failed`], [`Review`] |
+//!
+//! # Stability
+//!
+//! The items on this page follow semantic versioning. They are implemented in `protosim-engine`,
+//! whose other items may change in any release, even if a field or a method here leads to them.
+//!
+//! # Sources
+//!
+//! The method is that of FoundationDB (Zhou et al., SIGMOD 2021) and of TigerBeetle's VOPR. Each
+//! seed enables a random subset of the faults, as in "Swarm Testing" (Groce et al., ISSTA 2012).
+//! Histories are checked for linearizability (Herlihy and Wing, TOPLAS 1990), and failures are
+//! shrunk by delta debugging (Zeller and Hildebrandt, TSE 2002).
 
-pub use protosim_engine::*;
+// The trait.
+pub use protosim_engine::engine::{Boot, DiskError, Incarnation, NodeIndex, Token};
+pub use protosim_engine::protocol::{Fields, Input, Output, Protocol, Request, Value};
+
+// Time and randomness.
+pub use protosim_engine::engine::{LocalTime, Seed, Span, Stream, Time, WallTime};
+
+// The builder.
+pub use protosim_engine::protocol::{
+    Access, Accesses, Draw, Level, Servers, Test, Unmodelled, Untested, same, test,
+};
+pub use protosim_engine::scenario::Profile;
+
+// The results.
+pub use protosim_engine::engine::Mutation;
+pub use protosim_engine::report::summary::Summary;
+pub use protosim_engine::run::{Finding, FindingKind, Outcome, Verdict};
+pub use protosim_engine::search::review::{Detection, Review, Tried};
+pub use protosim_engine::search::shrink::Shrunk;
+pub use protosim_engine::testing::Failed;

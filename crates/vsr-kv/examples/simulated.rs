@@ -24,8 +24,7 @@ use std::io;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use protosim::protocol::Untested;
-use protosim::{Draw, Span, Test};
+use protosim::{Draw, Span, Test, Untested};
 use protosim_tokio::{Host, Server};
 
 use admin::{Admin, FILLER};

@@ -3,9 +3,9 @@
 use std::hint::black_box;
 
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
-use protosim::engine::queue::Queue;
-use protosim::engine::trace::Trace;
-use protosim::engine::{Seed, Span, Time};
+use protosim_engine::engine::queue::Queue;
+use protosim_engine::engine::trace::Trace;
+use protosim_engine::engine::{Seed, Span, Time};
 use vsr_core::checksum::Checksum;
 use vsr_core::header::Header;
 use vsr_core::number::ClusterId;

@@ -3,9 +3,9 @@
 
 use std::ops::Range;
 
-use protosim::engine::{Seed, Span};
-use protosim::sut::Runner as _;
-use protosim::run::{Outcome, Verdict};
+use protosim_engine::engine::{Seed, Span};
+use protosim_engine::sut::Runner as _;
+use protosim_engine::run::{Outcome, Verdict};
 use vsr_sim::cluster::workload::Workload;
 use vsr_sim::scenario::run::Runner;
 use vsr_sim::scenario::{Cluster, Scenario};

@@ -12,8 +12,8 @@ mod window;
 
 pub use peers::{by_madsim, by_turmoil};
 
-use protosim::engine::broadcast::{Broadcast, BroadcastNode};
-use protosim::engine::{LinkRates, Seed, Setup, Span, Time, World};
+use protosim_engine::engine::broadcast::{Broadcast, BroadcastNode};
+use protosim_engine::engine::{LinkRates, Seed, Setup, Span, Time, World};
 
 /// The number of nodes, with the sender.
 pub const NODES: u8 = 5;

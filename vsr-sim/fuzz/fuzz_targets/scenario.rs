@@ -5,8 +5,8 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use protosim::report::sentences;
-use protosim::scenario::file;
+use protosim_engine::report::sentences;
+use protosim_engine::scenario::file;
 use vsr_sim::cluster::service::AnyService;
 
 fuzz_target!(|input: &[u8]| {

@@ -24,6 +24,7 @@ mod upgrade;
 mod verdict;
 
 pub use cluster::{Cluster, TimeoutSpans};
+pub use protosim_engine::engine::Seed;
 pub use protosim_engine::scenario::{Clocks, Expect, FORMAT, Overrides, Profile, file};
 pub use upgrade::Upgrade;
 

@@ -4,8 +4,7 @@
 
 use std::fmt;
 
-use protosim::engine::Stream;
-use protosim::{Boot, Fields, Input, LocalTime, Output, Protocol, Request, Span};
+use protosim::{Boot, Fields, Input, LocalTime, Output, Protocol, Request, Span, Stream};
 
 use crate::disk::{self, Entry};
 use crate::store::{Answer, Operation, Store};

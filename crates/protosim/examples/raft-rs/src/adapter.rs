@@ -4,8 +4,7 @@
 use std::fmt;
 
 use protobuf::Message as _;
-use protosim::engine::Seed;
-use protosim::{Boot, Fields, Input, LocalTime, Output, Protocol, Span, Token};
+use protosim::{Seed, Boot, Fields, Input, LocalTime, Output, Protocol, Span, Token};
 use raft::eraftpb::{Entry, HardState, Message, MessageType};
 use raft::storage::MemStorage;
 use raft::{Config, RawNode, StateRole};
