@@ -1,0 +1,4 @@
+//! Workloads that several benchmarks share. README.md lists the benchmarks.
+
+pub mod histories;
+pub mod simulator;

@@ -1,0 +1,68 @@
+#!/bin/bash
+# Runs docs/ci/slurm.sh on a Slurm cluster of one machine: 16 tasks sweep a Raft with a planted bug. The
+# merged result must have one finding, which is shrunk once.
+#
+# Needs root, and the Debian packages slurm-wlm, munge and iproute2. Everything runs in namespaces of
+# its own. The simulator to test is the first argument, or $PWD/target/release/examples/raft.
+set -euo pipefail
+here=$(cd "$(dirname "$0")" && pwd)
+program=$(realpath "${1:-$here/../../target/release/examples/raft}")
+if [ -z "${IN_NAMESPACE:-}" ]; then
+  export IN_NAMESPACE=1
+  exec unshare --net --uts --pid --fork --kill-child --mount-proc "$0" "$program"
+fi
+
+# Slurm accepts no address of the range 127.0.0.0/8.
+hostname simulate
+ip link set lo up
+ip address add 10.77.0.1/32 dev lo
+
+folder=$(mktemp -d)
+trap 'rm -rf "$folder"' EXIT
+chmod 755 "$folder"
+cd "$folder"
+mkdir state spool shards
+head -c 1024 /dev/urandom > munge.key
+chmod 600 munge.key
+cat > slurm.conf <<CONF
+ClusterName=simulate
+SlurmctldHost=simulate(10.77.0.1)
+SlurmUser=root
+AuthInfo=socket=$folder/munge.socket
+ProctrackType=proctrack/linuxproc
+TaskPlugin=task/none
+SelectType=select/cons_tres
+SlurmdParameters=config_overrides
+StateSaveLocation=$folder/state
+SlurmdSpoolDir=$folder/spool
+SlurmctldPidFile=$folder/slurmctld.pid
+SlurmdPidFile=$folder/slurmd.pid
+SlurmctldLogFile=$folder/slurmctld.log
+SlurmdLogFile=$folder/slurmd.log
+NodeName=simulate NodeAddr=10.77.0.1 CPUs=4 State=UNKNOWN
+PartitionName=all Nodes=simulate Default=YES State=UP
+CONF
+export SLURM_CONF=$folder/slurm.conf
+munged --force --socket=munge.socket --key-file="$folder/munge.key" --pid-file="$folder/munged.pid" \
+  --log-file="$folder/munged.log" --seed-file="$folder/munged.seed" 2> munged.err \
+  || { cat munged.err; exit 1; }
+slurmctld
+slurmd
+
+export BUG=3 SIMULATE=$program SEEDS=0..800
+job=$(sbatch --parsable "$here/slurm.sh")
+sbatch --wait --dependency=afterany:"$job" --output=merge.log \
+  --wrap "$program merge shards/*/ --out results" || true
+cat merge.log
+python3 - <<'CHECK'
+import glob, json
+result = json.load(open("results/summary.json"))
+shards = [json.load(open(path)) for path in glob.glob("shards/*/summary.json")]
+shrunk = glob.glob("results/failures/*/shrunk.json")
+assert len(shards) == 16 and all(shard["seeds"] == 50 for shard in shards), len(shards)
+assert result["seeds"] == 800 and result["missing"] == [], result["missing"]
+assert sum(len(shard["findings"]) for shard in shards) > 1, "the bug shows in several shards"
+assert len(result["findings"]) == 1 and len(shrunk) == 1, result["findings"]
+assert not glob.glob("shards/*/failures/*/shrunk.json"), "shards shrink nothing"
+print("16 tasks, one finding, shrunk once")
+CHECK
