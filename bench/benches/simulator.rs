@@ -3,6 +3,8 @@
 use std::hint::black_box;
 
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
+use protosim_bench::simulator::by_us;
+use protosim_bench::simulator::clusters::{SwarmConfig, run, sweep};
 use protosim_engine::engine::queue::Queue;
 use protosim_engine::engine::trace::Trace;
 use protosim_engine::engine::{Seed, Span, Time};
@@ -10,8 +12,6 @@ use vsr_core::checksum::Checksum;
 use vsr_core::header::Header;
 use vsr_core::number::ClusterId;
 use vsr_sim::scenario::Overrides;
-use protosim_bench::simulator::by_us;
-use protosim_bench::simulator::clusters::{SwarmConfig, run, sweep};
 
 /// Messages of the broadcast: the engine alone, without listeners.
 fn broadcast(criterion: &mut Criterion) {

@@ -19,7 +19,9 @@ fuzz_target!(|input: &[u8]| match read(input, &ReadOptions::default()) {
         Content::Transactions(history, names) => {
             let checker = Checker::new(&history);
             for level in Level::ALL {
-                if let linearizability::transactions::Verdict::Violated(anomaly) = checker.check(level) {
+                if let linearizability::transactions::Verdict::Violated(anomaly) =
+                    checker.check(level)
+                {
                     assert!(!anomaly.reasons(&history, &names).is_empty());
                 }
             }

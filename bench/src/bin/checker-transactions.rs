@@ -35,7 +35,12 @@ fn main() {
     let strict = measure(&format!("{own} {} --level strict-serializable", path("lists.edn")));
     println!("{transactions} transactions, 20 clients");
     println!("lists, strict serializable: {strict}");
-    compare("ELLE", "--model list-append --consistency-models strict-serializable", &path("lists.edn"), strict);
+    compare(
+        "ELLE",
+        "--model list-append --consistency-models strict-serializable",
+        &path("lists.edn"),
+        strict,
+    );
 
     let registers = generate(Workload { lists: false, ..workload }, 2);
     write(&path("plume.txt"), &registers.plume());
@@ -46,7 +51,8 @@ fn main() {
     }
     let sessions = folder.join("dbcop");
     fs::create_dir_all(&sessions).expect("the folder for temporary files is writable");
-    let small = generate(Workload { transactions: transactions / 500, lists: false, ..workload }, 3);
+    let small =
+        generate(Workload { transactions: transactions / 500, lists: false, ..workload }, 3);
     let file = sessions.join("history.json");
     write(&file.display().to_string(), &small.dbcop());
     let found = measure(&format!("{own} {} --level causal", file.display()));

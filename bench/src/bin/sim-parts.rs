@@ -1,15 +1,15 @@
 //! Counts the instructions of each component with callgrind. The result does not depend on other
 //! programs.
 //!
-//! `cargo run --release --bin sim-parts -- calm`, or `swarm`, `long` (two seeds of 10,000 requests),
-//! `broadcast` (the engine alone). Needs valgrind.
+//! `cargo run --release --bin sim-parts -- calm`, or `swarm`, `long` (two seeds of 10,000
+//! requests), `broadcast` (the engine alone). Needs valgrind.
 
 use std::collections::BTreeMap;
 use std::process::Command;
 
-use vsr_sim::scenario::Overrides;
 use protosim_bench::simulator::by_us;
 use protosim_bench::simulator::clusters::{SwarmConfig, run, sweep};
+use vsr_sim::scenario::Overrides;
 
 /// The component of a line of code, by a part of its file's path. The first match counts.
 const PARTS: [(&str, &str); 22] = [

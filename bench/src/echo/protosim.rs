@@ -5,7 +5,7 @@ mod workload;
 use std::convert::Infallible;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use protosim::{Span, Profile};
+use protosim::{Profile, Span};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::spawn;
 use tokio::time::sleep;

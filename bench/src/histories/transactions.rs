@@ -46,7 +46,8 @@ pub struct Transactions {
 /// reads.
 pub fn generate(workload: Workload, seed: u64) -> Transactions {
     let mut random = Random::new(seed);
-    let mut keys: Vec<(u64, Vec<u64>)> = (0..workload.keys as u64).map(|key| (key, vec![])).collect();
+    let mut keys: Vec<(u64, Vec<u64>)> =
+        (0..workload.keys as u64).map(|key| (key, vec![])).collect();
     let (mut fresh_key, mut time) = (workload.keys as u64, 0);
     // The open transaction of each client, and whether it took effect.
     let mut open: Vec<Option<(usize, bool)>> = vec![None; workload.clients];
@@ -115,7 +116,9 @@ impl Transactions {
                         let name = if self.lists { "append" } else { "w" };
                         write!(text, "[:{name} {key} {value}] ").ok();
                     }
-                    Access::Read(key, _) if !is_return => write!(text, "[:r {key} nil] ").unwrap_or(()),
+                    Access::Read(key, _) if !is_return => {
+                        write!(text, "[:r {key} nil] ").unwrap_or(())
+                    }
                     Access::Read(key, values) if self.lists => {
                         write!(text, "[:r {key} [").ok();
                         values.iter().for_each(|value| write!(text, "{value} ").unwrap_or(()));
@@ -161,7 +164,8 @@ impl Transactions {
                             format!(r#"{{"Write":{{"variable":{key},"version":{version}}}}}"#)
                         }
                         Access::Read(key, values) => {
-                            let version = values.first().map(|value| version(key, value).to_string());
+                            let version =
+                                values.first().map(|value| version(key, value).to_string());
                             let version = version.unwrap_or_else(|| "null".to_owned());
                             format!(r#"{{"Read":{{"variable":{key},"version":{version}}}}}"#)
                         }

@@ -4,8 +4,8 @@
 use std::ops::Range;
 
 use protosim_engine::engine::{Seed, Span};
-use protosim_engine::sut::Runner as _;
 use protosim_engine::run::{Outcome, Verdict};
+use protosim_engine::sut::Runner as _;
 use vsr_sim::cluster::workload::Workload;
 use vsr_sim::scenario::run::Runner;
 use vsr_sim::scenario::{Cluster, Scenario};

@@ -21,9 +21,9 @@ const WORDS: [&str; 6] = ["replica", "replicas", "client", "clients", "subject",
 /// Which nodes a message or an event belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Party {
-    /// Servers.
+    /// A node that runs the system under test.
     Server,
-    /// Clients.
+    /// A node that runs the workload.
     Client,
     /// Any node.
     Any,

@@ -29,7 +29,7 @@ pub struct Seen<O, A> {
     pub process: u64,
     /// The time.
     pub at: Time,
-    /// The event.
+    /// What happened to the client's request.
     pub event: ClientEvent<O, A>,
 }
 
@@ -203,7 +203,7 @@ pub trait SystemUnderTest: Copy + Debug + Default + Eq + Send + Sync + 'static {
     /// The text of an operation that [`Self::parse_operation`] reads back, if there is one.
     fn operation_source(service: &Self::Service, operation: &Self::Operation) -> Option<String>;
 
-    /// The text of an answer.
+    /// An answer as traces and histories show it.
     fn answer_text(service: &Self::Service, answer: &Self::Answer) -> String;
 
     /// The fields of an operation and its answer in a history file.
@@ -220,7 +220,7 @@ pub trait SystemUnderTest: Copy + Debug + Default + Eq + Send + Sync + 'static {
         fields
     }
 
-    /// The text of a message.
+    /// A message as traces show it, on one line.
     fn message_text(service: &Self::Service, message: &<Self::Node as Process>::Message) -> String;
 
     /// The text of a message in the explanation of a failure, where it may be longer.

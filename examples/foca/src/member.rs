@@ -7,7 +7,7 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use foca::{Codec as _, Config, Foca, Identity, NoCustomBroadcast, Notification, PostcardCodec};
-use protosim::{Stream, Boot, Fields, Input, LocalTime, Output, Protocol, Span, Token};
+use protosim::{Boot, Fields, Input, LocalTime, Output, Protocol, Span, Stream, Token};
 use serde::{Deserialize, Serialize};
 
 /// How often a member announces itself until the others accept its name.

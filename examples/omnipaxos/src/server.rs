@@ -47,8 +47,7 @@ impl Protocol for Server {
     type Answer = Answer;
 
     const NAME: &'static str = "omnipaxos";
-    const COMMAND: &'static str =
-        "cargo run --manifest-path examples/omnipaxos/Cargo.toml --";
+    const COMMAND: &'static str = "cargo run --manifest-path examples/omnipaxos/Cargo.toml --";
     const MESSAGES: &'static [&'static str] =
         &["Heartbeat", "PrepareReq", "Prepare", "Promise", "Accept", "Accepted", "Decide", "Other"];
     const CONNECTIONS: bool = true;

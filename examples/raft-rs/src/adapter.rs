@@ -4,7 +4,7 @@
 use std::fmt;
 
 use protobuf::Message as _;
-use protosim::{Seed, Boot, Fields, Input, LocalTime, Output, Protocol, Span, Token};
+use protosim::{Boot, Fields, Input, LocalTime, Output, Protocol, Seed, Span, Token};
 use raft::eraftpb::{Entry, HardState, Message, MessageType};
 use raft::storage::MemStorage;
 use raft::{Config, RawNode, StateRole};
@@ -66,8 +66,7 @@ impl Protocol for Server {
     type Answer = Answer;
 
     const NAME: &'static str = "raft-rs";
-    const COMMAND: &'static str =
-        "cargo run --manifest-path examples/raft-rs/Cargo.toml --";
+    const COMMAND: &'static str = "cargo run --manifest-path examples/raft-rs/Cargo.toml --";
     const MESSAGES: &'static [&'static str] =
         &["Append", "AppendResponse", "RequestVote", "Vote", "Heartbeat", "Other"];
 

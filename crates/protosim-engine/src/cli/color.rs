@@ -13,9 +13,9 @@ pub(super) enum Color {
     /// On a terminal, unless `NO_COLOR` is set.
     #[default]
     Auto,
-    /// Always.
+    /// Even if the output is not a terminal.
     Always,
-    /// Never.
+    /// Plain text, even on a terminal.
     Never,
 }
 

@@ -31,7 +31,6 @@ enum Record {
     Follow(FollowRecord),
 }
 
-/// The schema.
 pub(super) fn schema() -> Value {
     schema_for!(Record).to_value()
 }

@@ -39,13 +39,13 @@ enum ScenarioCommand {
     },
     /// Check scenario files. Each error has its file, line and column.
     Validate {
-        /// The files.
+        /// The scenarios to check.
         #[arg(value_name = "FILE", required = true)]
         files: Vec<PathBuf>,
     },
     /// Rewrite scenario files with one step on a line, and without default values.
     Format {
-        /// The files.
+        /// The scenarios to rewrite in place.
         #[arg(value_name = "FILE", required = true)]
         files: Vec<PathBuf>,
     },

@@ -54,7 +54,7 @@ pub struct BreakpointHit {
     pub watch: BreakpointId,
     /// The observation that hit it.
     pub observation: Observation,
-    /// The time.
+    /// When it happened, in virtual time since the start of the run.
     pub time: Time,
 }
 

@@ -35,7 +35,7 @@ impl Broadcast {
     }
 }
 
-/// The messages of a broadcast.
+/// What the sender and the receivers of values exchange.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BroadcastMessage {
     /// A value, by number.
@@ -44,7 +44,7 @@ pub enum BroadcastMessage {
     Acknowledge(u64),
 }
 
-/// The events of a broadcast.
+/// What a node of the broadcast reports to observers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BroadcastEvent {
     /// The value has enough acknowledgements and is recorded.

@@ -319,7 +319,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         &self.setup
     }
 
-    /// The hash of the trace.
+    /// A digest of all events so far. Equal runs have equal hashes on every machine.
     #[must_use]
     pub fn trace_hash(&self) -> u128 {
         self.trace.hash()
@@ -342,18 +342,18 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         &mut self.blueprint
     }
 
-    /// The observer.
+    /// The observer that this world tells of everything that happens.
     #[must_use]
     pub const fn observer(&self) -> &O {
         &self.observer
     }
 
-    /// The observer.
+    /// As [`Self::observer`], to change it between two events.
     pub const fn observer_mut(&mut self) -> &mut O {
         &mut self.observer
     }
 
-    /// The network.
+    /// The links between nodes, with their faults and the packets in flight.
     #[must_use]
     pub const fn network(&self) -> &Network<P::Message> {
         &self.network
@@ -364,7 +364,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         &mut self.network
     }
 
-    /// The disks.
+    /// The disks of all nodes, with their contents and the requests in flight.
     #[must_use]
     pub const fn disk(&self) -> &Disk {
         &self.disk
@@ -381,7 +381,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         Nodes::new(&self.nodes, &self.network)
     }
 
-    /// All nodes.
+    /// A view of the nodes at this moment, for invariants.
     pub fn nodes(
         &self,
     ) -> impl DoubleEndedIterator<Item = NodeIndex> + ExactSizeIterator + Clone + use<P, O> {

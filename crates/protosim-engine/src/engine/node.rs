@@ -72,7 +72,7 @@ impl Incarnation {
     }
 }
 
-/// A set of nodes.
+/// A bit set of up to 128 nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeSet(u128);
 

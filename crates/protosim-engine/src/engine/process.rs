@@ -232,7 +232,7 @@ pub enum Input<'a, P: Process> {
     Message {
         /// The sender.
         from: NodeIndex,
-        /// The message.
+        /// The payload, exactly as it was sent.
         message: P::Message,
     },
     /// Work from the driver.
@@ -243,7 +243,7 @@ pub enum Input<'a, P: Process> {
     Written {
         /// The token of the request.
         token: Token,
-        /// The result.
+        /// `Ok` if the bytes are durable.
         result: Result<(), DiskError>,
     },
     /// A read has ended.
@@ -264,25 +264,25 @@ pub enum Effect<P: Process> {
     Send {
         /// The receiver.
         to: NodeIndex,
-        /// The message.
+        /// The payload. It may be lost, delayed or duplicated.
         message: P::Message,
     },
     /// Write `bytes` to the disk. [`Input::Written`] reports when they are durable.
     Write {
         /// The token for [`Input::Written`].
         token: Token,
-        /// The zone.
+        /// The address space that the offset refers to.
         zone: Zone,
         /// The address of the first byte within the zone.
         offset: u64,
-        /// The bytes.
+        /// The data to write at the offset.
         bytes: Vec<u8>,
     },
     /// Read from the disk. [`Input::Read`] returns the bytes.
     Read {
         /// The token for [`Input::Read`].
         token: Token,
-        /// The zone.
+        /// The address space that the offset refers to.
         zone: Zone,
         /// The address of the first byte within the zone.
         offset: u64,

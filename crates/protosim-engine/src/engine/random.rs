@@ -33,7 +33,7 @@ impl Seed {
         Self(number)
     }
 
-    /// The number.
+    /// The value that reports print and `--seed` takes.
     #[must_use]
     pub const fn number(self) -> u64 {
         self.0

@@ -89,10 +89,10 @@ impl WallTime {
 }
 
 impl Span {
-    /// Zero.
+    /// No time at all.
     pub const ZERO: Self = Self(0);
 
-    /// The maximum.
+    /// The longest span: about 584 years.
     pub const MAX: Self = Self(u64::MAX);
 
     /// Whether the span is zero.
@@ -130,28 +130,28 @@ impl Span {
         Self(s.saturating_mul(1_000_000_000))
     }
 
-    /// Nanoseconds.
+    /// The length in nanoseconds.
     #[inline]
     #[must_use]
     pub const fn as_ns(self) -> u64 {
         self.0
     }
 
-    /// The sum, or the maximum.
+    /// The sum. It saturates at [`Self::MAX`].
     #[inline]
     #[must_use]
     pub const fn plus(self, other: Self) -> Self {
         Self(self.0.saturating_add(other.0))
     }
 
-    /// The product, or the maximum.
+    /// The product. It saturates at [`Self::MAX`].
     #[inline]
     #[must_use]
     pub const fn times(self, factor: u64) -> Self {
         Self(self.0.saturating_mul(factor))
     }
 
-    /// `percent` of the span.
+    /// The span times `percent` / 100, rounded down: `percent(150)` is half as long again.
     #[inline]
     #[must_use]
     pub const fn percent(self, percent: u64) -> Self {

@@ -409,7 +409,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         self.breakpoints.add(pattern, nth)
     }
 
-    /// Removes a breakpoint.
+    /// Stops watching for the pattern of a breakpoint.
     pub fn remove_breakpoint(&mut self, watch: BreakpointId) {
         self.breakpoints.remove(watch);
     }

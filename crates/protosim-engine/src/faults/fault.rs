@@ -16,18 +16,18 @@ pub enum Fault {
     /// A process crashes. Each of its writes under way is kept, lost or torn. The fault is skipped
     /// if too many servers would be down: see [`Limits`](super::Limits).
     Crash {
-        /// The node.
+        /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
     },
     /// Nodes that are down boot, even if another fault keeps them down. Instant.
     Restart {
-        /// The nodes.
+        /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
     },
     /// Processes learn that they will stop soon, and can hand over their work. They restart when
     /// the step ends, unless too many servers would be down: see [`Limits`](super::Limits).
     Drain {
-        /// The nodes.
+        /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
         /// The duration of the restart.
         #[serde(default, skip_serializing_if = "Span::is_zero")]
@@ -35,12 +35,12 @@ pub enum Fault {
     },
     /// Several processes crash at the same time, without a limit.
     PowerLoss {
-        /// The nodes.
+        /// The target: a name such as `r0`, a role such as `primary`, or a group.
         nodes: Selector,
     },
     /// Nodes on different sides can't communicate. Nodes on no side can reach all others.
     Partition {
-        /// The sides.
+        /// The groups of nodes that can still talk among themselves.
         sides: Vec<Vec<Selector>>,
     },
     /// One direction of some links is cut.
@@ -52,7 +52,7 @@ pub enum Fault {
     },
     /// Some nodes can't communicate with the others.
     Isolate {
-        /// The nodes.
+        /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
     },
     /// All network faults end. Instant.
@@ -95,9 +95,9 @@ pub enum Fault {
     ///
     /// With `until`, a packet can outlive a full round of leaders.
     Delay {},
-    /// A disk is slow.
+    /// Reads and writes of a disk take longer.
     SlowDisk {
-        /// The node.
+        /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
         /// The latency in percent of the usual one.
         percent: u32,
@@ -107,7 +107,7 @@ pub enum Fault {
     },
     /// Reads and writes of a disk don't complete until the step ends.
     HangDisk {
-        /// The node.
+        /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
         /// The only zone that hangs. All zones, if it is missing.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -115,55 +115,55 @@ pub enum Fault {
     },
     /// Each step of a process takes longer. Inputs that arrive during a step wait in order.
     SlowProcess {
-        /// The node.
+        /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
         /// The additional virtual time of each step.
         step: Span,
     },
     /// A monotonic clock runs too fast or too slow.
     Skew {
-        /// The node.
+        /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
         /// The error in parts per million, negative for a slow clock.
         ppm: i32,
     },
     /// A wall clock jumps ahead. Instant.
     WallAhead {
-        /// The node.
+        /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
         /// The length of the jump.
         by: Span,
     },
     /// A wall clock jumps back. Instant.
     WallBack {
-        /// The node.
+        /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
         /// The length of the jump.
         by: Span,
     },
     /// A wall clock is set to any value. Instant.
     WallSet {
-        /// The node.
+        /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
         /// The time since 1970, at most `18446744073709551615ns`.
         to: Span,
     },
     /// A process is paused. Its inputs wait.
     Pause {
-        /// The node.
+        /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
     },
     /// A machine sleeps: its process is paused, and its monotonic clock stands still. Its wall
     /// clock goes on.
     Sleep {
-        /// The node.
+        /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
     },
     /// Sectors of a disk become corrupt and stay so until they are overwritten. Instant.
     Rot {
-        /// The node.
+        /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
-        /// The zone.
+        /// The name of a zone of the disk, as the system under test calls it.
         zone: String,
         /// The sectors.
         #[serde(rename = "spot")]
@@ -173,63 +173,63 @@ pub enum Fault {
     },
     /// The newest write under way in a zone is lost, but reported durable. Instant.
     LoseWrite {
-        /// The node.
+        /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
-        /// The zone.
+        /// The name of a zone of the disk, as the system under test calls it.
         zone: String,
     },
     /// The newest write under way in a zone goes to the wrong place, but is reported durable.
     /// Instant.
     MisdirectWrite {
-        /// The node.
+        /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
-        /// The zone.
+        /// The name of a zone of the disk, as the system under test calls it.
         zone: String,
     },
     /// All writes under way to a disk fail. Each sector is old or new. Instant.
     FailFlush {
-        /// The node.
+        /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
     },
     /// All writes to a disk fail. Each sector is old or new.
     WriteError {
-        /// The node.
+        /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
     },
     /// All reads of a disk fail.
     ReadError {
-        /// The node.
+        /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
     },
     /// All reads of a disk return one sector from the wrong place.
     Misread {
-        /// The node.
+        /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
     },
     /// A disk is full. All writes fail without an effect.
     FullDisk {
-        /// The node.
+        /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
     },
     /// The disk of a node that is down is replaced by an empty one. Instant.
     WipeDisk {
-        /// The node.
+        /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
     },
     /// The disk of a node that is down is replaced by a new one, which the system has formatted as
     /// a replacement. Instant.
     ReplaceDisk {
-        /// The node.
+        /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
     },
     /// A copy of a disk is made, as a backup or a snapshot of a virtual machine. Instant.
     CopyDisk {
-        /// The node.
+        /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
     },
     /// The disk of a node that is down goes back to its last copy. Instant.
     RestoreDisk {
-        /// The node.
+        /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
     },
     /// The programs of a machine get `SIGKILL`, and start again when the step ends. The kernel
@@ -397,7 +397,7 @@ impl Fault {
         Self::NAMES[self.index()]
     }
 
-    /// All selectors.
+    /// The selectors of all fields that name nodes.
     #[must_use]
     pub fn selectors(&self) -> Vec<&Selector> {
         selectors!(self, iter)
@@ -408,7 +408,7 @@ impl Fault {
         selectors!(self, iter_mut)
     }
 
-    /// All kinds of messages in it.
+    /// The kinds of messages that the fault names. Empty for most faults.
     #[must_use]
     pub fn message_kinds(&self) -> &[String] {
         match self {

@@ -16,7 +16,7 @@ use crate::engine::{Kinds, Process, Span, Time, WorldEvent};
     bound(serialize = "A: Clone + Serialize", deserialize = "A: Deserialize<'de>")
 )]
 pub struct Plan<A = Fault> {
-    /// The steps.
+    /// The steps in order. A step may be timed relative to the one before it.
     pub steps: Vec<Step<A>>,
 }
 
@@ -42,7 +42,7 @@ pub struct Step<A = Fault> {
     pub gate: Gate,
     /// The event to wait for.
     pub on: Option<Trigger>,
-    /// The action.
+    /// What happens when the step is due.
     pub action: A,
     /// The duration of the action.
     pub lasts: StepDuration,
@@ -77,7 +77,7 @@ pub enum Settled {
     Quiet,
 }
 
-/// The duration of a step.
+/// How long the fault of a step stays in effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StepDuration {
     /// Until the plan ends.

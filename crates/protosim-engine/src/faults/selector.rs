@@ -44,7 +44,7 @@ impl Selector {
         Self::new("all")
     }
 
-    /// The word.
+    /// The selector as a scenario spells it, such as `r0` or `primary`.
     #[must_use]
     pub fn word(&self) -> &str {
         &self.0

@@ -99,7 +99,7 @@ pub trait Protocol: Debug + Sized + 'static {
     const CLIENTS_ARE_MACHINES: bool = false;
 
     /// Whether [`Self::around_run`] reports steps that never return. Otherwise the simulator does:
-    /// see [`watchdog`](crate::run::watchdog).
+    /// it names the step and ends the process.
     const HAS_WATCHDOG: bool = false;
 
     /// Whether machines talk over connections instead of single packets.
@@ -195,14 +195,14 @@ pub enum Input<'a, P: Protocol> {
     Message {
         /// The server that sent it.
         from: u8,
-        /// The message.
+        /// The payload, exactly as it was passed to [`Output::send`].
         message: P::Message,
     },
     /// A client requests an operation.
     Request {
         /// The name of the request.
         request: Request,
-        /// The operation.
+        /// What the workload has drawn. A repeated request has the same operation.
         operation: P::Operation,
     },
     /// A write is done. It is durable if the result is `Ok`.
@@ -216,7 +216,7 @@ pub enum Input<'a, P: Protocol> {
     Read {
         /// The token of the read.
         token: Token,
-        /// The bytes.
+        /// As many bytes as were requested, or why the disk refused.
         result: Result<&'a [u8], DiskError>,
     },
     /// The time of [`Protocol::deadline`] has come.
@@ -347,12 +347,14 @@ impl<P: Protocol> Output<'_, '_, P> {
     }
 
     /// How busy this node is. A real process would take all waiting inputs together.
+    #[doc(hidden)]
     #[must_use]
     pub const fn load(&self) -> Load {
         self.context.load()
     }
 
     /// The requests to the disk that fail now, for a protocol that simulates files of its own.
+    #[doc(hidden)]
     #[must_use]
     pub fn disk_failure(&self) -> crate::engine::DiskFailureMode {
         self.context.disk_failure()
@@ -375,8 +377,8 @@ impl<P: Protocol> Output<'_, '_, P> {
         self.context.charge(span);
     }
 
-    /// Starts a write. It is durable when [`Input::Written`] arrives. A crash before that keeps,
-    /// loses or tears it.
+    /// Starts a write at `offset`, in bytes. It is durable when [`Input::Written`] arrives. A crash
+    /// before that keeps, loses or tears it.
     pub fn write(&mut self, token: Token, offset: u64, bytes: &[u8]) {
         self.shell.write(token, offset, bytes, self.context);
     }
@@ -387,7 +389,7 @@ impl<P: Protocol> Output<'_, '_, P> {
         self.shell.write_and_wait(offset, bytes, self.context);
     }
 
-    /// Starts a read of `size` bytes.
+    /// Starts a read of `size` bytes at `offset`. [`Input::Read`] delivers them, with `token`.
     pub fn read(&mut self, token: Token, offset: u64, size: u32) {
         self.carry_out(Effect::Read { token, zone: Zone(0), offset, size });
     }

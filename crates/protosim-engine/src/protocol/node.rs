@@ -23,14 +23,14 @@ pub enum Packet<P: Protocol> {
     Request {
         /// The name of the request.
         request: Request,
-        /// The operation.
+        /// What the workload has drawn for this request.
         operation: P::Operation,
     },
     /// From a server to a client.
     Answer {
         /// The name of the request.
         request: Request,
-        /// The answer.
+        /// The result that the client adds to its history.
         answer: P::Answer,
         /// The step that sent it. It is no part of the message.
         step: StepKind,
@@ -137,9 +137,9 @@ pub struct Config<P: Protocol> {
 /// A server or a client.
 #[derive(Debug)]
 pub enum Node<P: Protocol> {
-    /// A server.
+    /// Runs the protocol.
     Server(Server<P>),
-    /// A client.
+    /// Runs the workload, and repeats requests until they are answered.
     Client(Box<Client<P>>),
 }
 

@@ -18,7 +18,6 @@ use crate::system::System;
 pub(super) type History<P> =
     linearizability::History<<P as Protocol>::Operation, <P as Protocol>::Answer>;
 
-/// Draws an operation.
 pub(super) type DrawOperation<P> = dyn Fn(&mut Draw) -> <P as Protocol>::Operation + Send + Sync;
 
 /// Judges a history, with a limit on the steps of the checker.

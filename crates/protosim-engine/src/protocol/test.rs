@@ -259,7 +259,7 @@ impl<P: Protocol> Test<P> {
         self
     }
 
-    /// Which faults may happen.
+    /// Which faults are injected. The default is [`Profile::Swarm`].
     pub fn profile(mut self, profile: Profile) -> Self {
         self.rules.fixed.profile = profile;
         self

@@ -128,7 +128,7 @@ pub struct FailureRecord {
 /// All failures of a sweep that have one signature.
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct FindingRecord {
-    /// The signature.
+    /// Sixteen hexadecimal digits that are equal for failures of one group.
     pub signature: String,
     /// The violated property.
     pub property: &'static str,
@@ -349,7 +349,7 @@ pub struct Ending<'a> {
     pub wall_ns: u64,
     /// CPU time of the process in nanoseconds, if the system reports it.
     pub cpu_ns: Option<u64>,
-    /// The exit code.
+    /// The code with which the command exits: 0 if everything passed.
     pub exit_code: u8,
     /// The results of the regressions, if there are any.
     pub regressions: Option<&'a Regressions>,

@@ -21,7 +21,7 @@ const SLOWEST_KEPT: usize = 5;
 /// A failing seed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failure {
-    /// The seed.
+    /// Repeats the run, together with the flags.
     pub seed: Seed,
     /// The number of events of its run.
     pub events: u64,

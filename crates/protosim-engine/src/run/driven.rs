@@ -49,7 +49,7 @@ pub trait Monitor<G: SystemUnderTest>: Observer<G::Node> {
     /// The counts of the run so far.
     fn totals(&self) -> Totals;
 
-    /// A fault begins.
+    /// Called when `fault` is injected.
     fn fault_begins(&mut self, now: Time, fault: &Fault) {
         let _ = (now, fault);
     }

@@ -35,7 +35,6 @@ pub enum Ended {
     Budget(String),
 }
 
-/// The state of a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum StepState {
     /// Its trigger has not happened yet.

@@ -16,14 +16,14 @@ pub enum ClientEvent<O, A> {
 pub enum Relevance {
     /// An operation in the finding is created: one side of the contradiction.
     Side {
-        /// The operation.
+        /// The number of the operation, such as its position in the log.
         operation: u64,
         /// Tells two operations with the same number apart.
         identity: u128,
     },
     /// Something happens to an operation in the finding.
     Step {
-        /// The operation.
+        /// The number of the operation, such as its position in the log.
         operation: u64,
     },
     /// It changes the course of the run, such as the election of a leader.

@@ -42,7 +42,7 @@ pub struct Described {
     pub call: Time,
     /// When it was answered.
     pub returned: Option<Time>,
-    /// The operation.
+    /// What the client requested, as a trace shows it.
     pub operation: String,
     /// The answer. Empty without one.
     pub answer: String,

@@ -29,7 +29,7 @@ pub struct PacketView<'a> {
     pub name: PacketName,
     /// The number of the copy. The original has 0.
     pub copy: u8,
-    /// The message.
+    /// The payload, which can describe itself.
     pub message: &'a dyn MessageView,
 }
 
@@ -209,7 +209,7 @@ pub trait Listener: Any + Send {
         let _ = (now, fault, nodes);
     }
 
-    /// `fault` ends.
+    /// Called when a fault that lasts is lifted.
     fn fault_ends(&mut self, now: Time, fault: &Fault) {
         let _ = (now, fault);
     }

@@ -57,7 +57,7 @@ pub struct Unfired {
 pub struct Outcome {
     /// The seed of the scenario.
     pub seed: Seed,
-    /// The verdict.
+    /// Pass, fail, or unknown if a budget ran out.
     pub verdict: Verdict,
     /// The hash of everything that happened.
     pub trace_hash: u128,

@@ -22,7 +22,7 @@ pub enum FileError {
     Io {
         /// The file.
         path: PathBuf,
-        /// The error.
+        /// What the operating system reported.
         error: io::Error,
     },
     /// The text is no valid scenario.

@@ -23,7 +23,7 @@ pub struct NamedPacketFault {
     /// The number of earlier packets with the same link, kind and identity.
     #[serde(default)]
     pub nth: u32,
-    /// The fault.
+    /// What happens to the packet.
     #[serde(alias = "fate")]
     pub fault: PacketFault,
 }

@@ -58,7 +58,7 @@ impl From<&serde_path_to_error::Path> for Path {
 /// The part of a field that a path points to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Part {
-    /// The value.
+    /// What follows the name of a field.
     Value,
     /// The name of the field.
     Name,

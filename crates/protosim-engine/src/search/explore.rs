@@ -96,7 +96,7 @@ pub struct Explored<'a> {
     pub number: u64,
     /// The index of the stage in [`stages`].
     pub stage: usize,
-    /// The scenario.
+    /// The schedule that was run, with its faults.
     pub scenario: &'a Scenario,
     /// The result.
     pub outcome: &'a Outcome,

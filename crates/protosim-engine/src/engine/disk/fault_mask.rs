@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-/// A class of disk faults.
+/// A group of disk faults that a fault budget permits or forbids together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskFaultClass {
     /// Bytes change or can't be read. A checksum detects it.

@@ -14,11 +14,11 @@ pub struct Write {
     pub incarnation: Incarnation,
     /// The token of the process.
     pub token: Token,
-    /// The zone.
+    /// The address space that the offset refers to.
     pub zone: Zone,
     /// The address of the first byte within the zone.
     pub offset: u64,
-    /// The bytes.
+    /// The data, which is not durable before the write completes.
     pub bytes: Vec<u8>,
     /// The time of the request.
     pub started: Time,
@@ -32,7 +32,6 @@ pub struct Write {
     pub(super) fault: Option<WriteFault>,
 }
 
-/// The state of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WriteState {
     UnderWay,
@@ -108,7 +107,7 @@ pub(crate) enum Finish {
     Landed,
     /// It was reported durable.
     Durable,
-    /// It failed.
+    /// The disk reported an error, and this much of the data remains.
     Failed(Resolution),
 }
 
@@ -161,17 +160,17 @@ impl Read {
 pub struct DiskIncident {
     /// The node of the disk.
     pub node: NodeIndex,
-    /// The zone.
+    /// The address space in which it happened.
     pub zone: Zone,
     /// The address of the first affected byte.
     pub offset: u64,
     /// The number of affected bytes.
     pub size: u64,
-    /// The kind.
+    /// What went wrong.
     pub kind: DiskIncidentKind,
 }
 
-/// The kinds of disk incidents.
+/// The ways in which a disk can deviate from what it was asked to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskIncidentKind {
     /// A bit was flipped.
@@ -188,9 +187,9 @@ pub enum DiskIncidentKind {
     Overwritten,
     /// A write reached the disk after its process had crashed.
     WriteLate,
-    /// A write failed.
+    /// The disk answered a write with an error.
     WriteFailed,
-    /// A read failed.
+    /// The disk answered a read with an error.
     ReadFailed,
     /// A read returned a sector from the wrong place.
     ReadMisdirected,

@@ -47,7 +47,7 @@ const CLIENTS: &str = "clients";
 /// A shrunk scenario.
 #[derive(Clone, Debug)]
 pub struct Shrunk {
-    /// The scenario.
+    /// The smallest scenario found that fails in the same way.
     pub scenario: Scenario,
     /// How it fails.
     pub outcome: Outcome,
