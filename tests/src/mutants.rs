@@ -22,5 +22,5 @@ pub use detection::{Detection, Failure, Mutant, PROBE_SEEDS};
 pub use failure_check::{FAILURE_CHECK_COLUMNS, FailureCheck};
 pub use failure_rate::{FailureRate, decimal, failing_seeds, geometric_mean, ratio};
 pub use patch::Patch;
-pub use scenario_check::{SCENARIO_MUTANTS, ScenarioCheck, check_scenarios};
+pub use scenario_check::{ScenarioCheck, check_scenarios, scenario_mutants};
 pub use simulator::Simulator;

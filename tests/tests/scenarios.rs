@@ -2,7 +2,7 @@
 //! snapshot.
 //!
 //! Review a changed trace like code: it must still show what the scenario describes.
-//! `vsr_tests::mutants::SCENARIO_MUTANTS` lists the planted bugs that each scenario catches, and
+//! `vsr_tests::mutants::scenario_mutants` lists the planted bugs that each scenario catches, and
 //! `cargo run -p vsr-tests --bin mutants -- scenarios` tries them.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +19,7 @@ use vsr_sim::scenario;
 use vsr_sim::scenario::Action;
 use vsr_sim::scenario::Scenario;
 use vsr_sim::scenario::run::Runner;
-use vsr_tests::mutants::{Patch, SCENARIO_MUTANTS, workspace};
+use vsr_tests::mutants::{Patch, scenario_mutants, workspace};
 
 /// The longest trace, in lines. A longer one should be two scenarios.
 const LINES_MAX: usize = 130;
@@ -255,17 +255,18 @@ fn most_scenarios_have_a_bug_that_breaks_them() {
         ids.extend(Patch::all(&directory).unwrap().into_iter().map(|patch| patch.id));
     }
     let mut broken = BTreeSet::new();
-    for (path, bugs) in SCENARIO_MUTANTS {
+    let all = scenario_mutants().unwrap();
+    for (path, bugs) in &all {
         let (directory, name) = path.split_once('/').expect("a directory and a name");
         assert!(path_of(directory, name).exists(), "there is no scenario {path}");
-        assert!(broken.insert(*path), "{path} is there twice");
-        for bug in *bugs {
-            assert!(ids.contains(*bug), "{path}: there is no planted bug {bug}");
+        assert!(broken.insert(path), "{path} is there twice");
+        for bug in bugs {
+            assert!(ids.contains(bug), "{path}: there is no planted bug {bug}");
         }
     }
     assert!(broken.len() >= 25, "{} of {} scenarios", broken.len(), SCENARIOS.len());
     for witness in ["V-02", "T-01", "S-02"] {
-        assert!(SCENARIO_MUTANTS.iter().any(|(_, bugs)| bugs.contains(&witness)), "{witness}");
+        assert!(all.iter().flat_map(|(_, bugs)| bugs).any(|bug| bug == witness), "{witness}");
     }
     // A scenario that no bug can break proves nothing.
 }

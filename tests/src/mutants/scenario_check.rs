@@ -1,6 +1,8 @@
 //! Scenario checks: each scenario must fail with the planted bugs that break its rule.
 
-use std::fmt;
+use std::{fmt, fs};
+
+use serde_json::Value;
 
 use super::simulator::text;
 use super::{MutantBuilder, Patch, Simulator, workspace};
@@ -8,7 +10,8 @@ use super::{MutantBuilder, Patch, Simulator, workspace};
 /// The scenarios, by directory and name, with the planted bugs that must make them fail.
 ///
 /// Lists only bugs that break the rule of the scenario. Other bugs may make it fail as well.
-pub const SCENARIO_MUTANTS: &[(&str, &[&str])] = &[
+/// Regressions name their bugs themselves, in the field `catches`.
+const SCENARIO_MUTANTS: &[(&str, &[&str])] = &[
     ("checkpoint/reports-only-durable-checkpoints", &["T-15"]),
     ("checkpoint/interrupted-checkpoint-keeps-the-previous-one", &["K-11"]),
     ("checkpoint/fetched-checkpoint-replaces-the-state", &["K-03"]),
@@ -100,11 +103,6 @@ pub const SCENARIO_MUTANTS: &[(&str, &[&str])] = &[
     ("storage/greater-view-is-not-always-newer", &["S-14"]),
     ("storage/header-is-written-after-its-entry", &["S-11"]),
     ("storage/header-reveals-a-lost-write", &["S-18"]),
-    ("regressions/first-primary-joins-the-cluster-of-the-others", &["G-41"]),
-    ("regressions/acknowledgement-is-bound-to-its-view", &["N-23"]),
-    ("regressions/late-founder-is-ahead-of-the-cluster", &["G-44"]),
-    ("regressions/full-log-keeps-the-source-of-its-checkpoint", &["T-33"]),
-    ("regressions/fetched-checkpoint-has-no-evicted-session", &["C-49"]),
     ("storage/repeated-power-loss", &["S-11"]),
     ("storage/promise-survives-corrupt-superblock-copies", &["S-25"]),
     ("storage/corrupt-headers-are-rewritten", &["S-24"]),
@@ -141,11 +139,40 @@ pub const SCENARIO_MUTANTS: &[(&str, &[&str])] = &[
     ("view-change/fetched-entries-are-compared", &["V-50"]),
 ];
 
+/// Each scenario, by directory and name, with the ids of the planted bugs that must make it fail.
+///
+/// # Errors
+///
+/// When a regression cannot be read.
+pub fn scenario_mutants() -> Result<Vec<(String, Vec<String>)>, String> {
+    let owned = |(scenario, ids): &(&str, &[&str])| {
+        ((*scenario).to_owned(), ids.iter().map(|id| (*id).to_owned()).collect::<Vec<_>>())
+    };
+    let mut all: Vec<_> = SCENARIO_MUTANTS.iter().map(owned).collect();
+    let regressions = fs::read_dir(workspace().join("scenarios/regressions"));
+    for entry in regressions.map_err(|error| error.to_string())? {
+        let path = entry.map_err(|error| error.to_string())?.path();
+        if path.extension().is_none_or(|extension| extension != "json") {
+            continue;
+        }
+        let file = fs::read(&path).map_err(|error| error.to_string())?;
+        let file: Value = serde_json::from_slice(&file).map_err(|error| error.to_string())?;
+        let catches = file["catches"].as_array().into_iter().flatten().filter_map(Value::as_str);
+        // A planted bug is named as in `N-23 old-acknowledgement-counts`.
+        let ids = catches.filter_map(|bug| bug.split(' ').next()).filter(|id| *id != "commit");
+        let name = path.file_stem().unwrap_or_default().to_string_lossy();
+        all.push((format!("regressions/{name}"), ids.map(str::to_owned).collect()));
+    }
+    all.retain(|(_, ids)| !ids.is_empty());
+    all.sort();
+    Ok(all)
+}
+
 /// The result of one scenario with one bug.
 #[derive(Debug)]
 pub struct ScenarioCheck {
     /// The scenario, by directory and name.
-    pub scenario: &'static str,
+    pub scenario: String,
     /// The bug.
     pub patch: Patch,
     /// The violated property; `None` if the scenario passes in spite of the bug.
@@ -173,7 +200,7 @@ impl fmt::Display for ScenarioCheck {
     }
 }
 
-/// Runs the scenarios of [`SCENARIO_MUTANTS`], with their bugs and without. Passes each result to
+/// Runs the scenarios of [`scenario_mutants`], with their bugs and without. Passes each result to
 /// `report`.
 ///
 /// Runs only those with a bug in `ids`, unless that is empty.
@@ -186,9 +213,10 @@ pub fn check_scenarios(
     ids: &[String],
     mut report: impl FnMut(&ScenarioCheck),
 ) -> Result<(), String> {
-    let scenarios_of = |id: &str| {
-        let scenarios = SCENARIO_MUTANTS.iter().filter(|(_, bugs)| bugs.contains(&id));
-        scenarios.map(|(scenario, _)| *scenario).collect::<Vec<_>>()
+    let all = scenario_mutants()?;
+    let scenarios_of = |id: &String| {
+        let scenarios = all.iter().filter(|(_, bugs)| bugs.contains(id));
+        scenarios.map(|(scenario, _)| scenario).collect::<Vec<_>>()
     };
     if let Some(id) = ids.iter().find(|id| scenarios_of(id).is_empty()) {
         return Err(format!("no scenario must fail with {id}"));
@@ -207,7 +235,7 @@ pub fn check_scenarios(
                 return Err(format!("{scenario} violates {property} without any bug"));
             }
             let property = mutant.clone().and_then(|mutant| violated(&mutant, scenario));
-            report(&ScenarioCheck { scenario, patch: patch.clone(), property });
+            report(&ScenarioCheck { scenario: scenario.clone(), patch: patch.clone(), property });
         }
     }
     Ok(())
@@ -231,8 +259,11 @@ mod tests {
     #[test]
     fn passing_scenario_never_looks_like_a_failing_one() {
         let patch = Patch { id: "N-02".into(), name: "arrival".into(), path: workspace() };
-        let check =
-            |property| ScenarioCheck { scenario: "normal/order", patch: patch.clone(), property };
+        let check = |property| ScenarioCheck {
+            scenario: "normal/order".into(),
+            patch: patch.clone(),
+            property,
+        };
         let good = check(Ok(Some("execution-order".into())));
         assert!(good.is_good());
         assert_eq!(good.to_string(), "| normal/order | N-02 arrival | execution-order |");
