@@ -140,7 +140,7 @@ impl Client {
             Some(now)
         } else {
             let (stream, round) = (&mut self.seed().stream("pause"), self.settings.round.as_ns());
-            let begins_round = round > 0 && stream.chance(ROUND_PPM);
+            let begins_round = round > 0 && stream.chance_ppm(ROUND_PPM);
             let earliest = if begins_round { (now + 1).next_multiple_of(round) } else { now };
             Some(earliest.max(now + backoff) + stream.within(1, (round / 200).max(1)))
         };
@@ -172,7 +172,7 @@ impl Client {
 
     fn draw(&mut self) -> Request {
         let stream = &mut self.seed().stream("operation");
-        if stream.chance(OTHER_SERVER_PPM) {
+        if stream.chance_ppm(OTHER_SERVER_PPM) {
             self.server = stream.place(Project::get().workload.servers.len());
         }
         let clients = i64::from(Project::get().clients());

@@ -34,7 +34,7 @@ pub(super) fn scenario(seed: Seed, overrides: &Overrides) -> Scenario<Programs> 
     let clients = overrides.clients.unwrap_or(u8::MAX).min(project.clients());
     let is_calm = overrides.profile == Profile::Calm;
     let has_boot = NodeIndex::first(project.servers).any(|node| !project.serves_setup(node));
-    let boot = stream.chance(BOOT_PPM) && has_boot && !is_calm;
+    let boot = stream.chance_ppm(BOOT_PPM) && has_boot && !is_calm;
     let names = NodeNames { servers: project.servers, clients, roles: &project.roles };
     let mut plan =
         Plan { stream: seed.stream("programs"), names, requests, duration, steps: Vec::new() };
@@ -44,7 +44,7 @@ pub(super) fn scenario(seed: Seed, overrides: &Overrides) -> Scenario<Programs> 
     if strict {
         plan.disk_errors();
     }
-    if is_calm || !project.faults.contains(&FaultKind::Packets) || !stream.chance(LOSSY_PPM) {
+    if is_calm || !project.faults.contains(&FaultKind::Packets) || !stream.chance_ppm(LOSSY_PPM) {
         network = network.without_faults();
     }
     // Half of a client's requests wait for the next round.
@@ -189,7 +189,7 @@ impl Plan {
         if trigger.moment == WorldEventName::Booted {
             (trigger.moment, trigger.kind) = (WorldEventName::Event, Some("Started".to_owned()));
         } else if self.names.clients > 0
-            && (self.names.servers == 1 || self.stream.chance(EVEN_PPM))
+            && (self.names.servers == 1 || self.stream.chance_ppm(EVEN_PPM))
         {
             trigger.peer = Some(Selector::new("clients"));
         } else {
@@ -208,7 +208,7 @@ impl Plan {
             let step = Step::at(at, self.stop(node));
             self.push_for(step, 2, 200, "a server stops during its first start");
         }
-        if self.names.servers > 1 && self.stream.chance(PATTERN_PPM) {
+        if self.names.servers > 1 && self.stream.chance_ppm(PATTERN_PPM) {
             let one = self.server();
             let others = NodeIndex::first(self.names.servers).map(|node| self.names.name(node));
             let others = others.filter(|other| *other != one).collect();
@@ -216,10 +216,10 @@ impl Plan {
             let step = Step::at(at, Fault::Partition { sides: vec![vec![one], others] });
             self.push_for(step, 200, 800, "a server loses its peers, but not its clients");
         }
-        if self.names.clients > 0 && self.stream.chance(PATTERN_PPM) {
+        if self.names.clients > 0 && self.stream.chance_ppm(PATTERN_PPM) {
             self.stall();
         }
-        if self.stream.chance(EVEN_PPM) {
+        if self.stream.chance_ppm(EVEN_PPM) {
             self.upgrade();
         }
     }
@@ -234,7 +234,7 @@ impl Plan {
         let span = self.stream.magnitude(timeout / 100, timeout * 3);
         let fault = Fault::Stall { node: node.clone(), after, span: Span::from_ns(span) };
         self.push(Step { why: "a thread stands still".to_owned(), ..Step::on(on, fault) });
-        if self.stream.chance(EVEN_PPM) {
+        if self.stream.chance_ppm(EVEN_PPM) {
             let gap = Span::from_ns(self.stream.below(span)).min(self.duration);
             let step = Step::after(gap, self.stop(node));
             self.push_for(step, 2, 200, "its server stops");
@@ -252,7 +252,7 @@ impl Plan {
                 _ => Fault::FailFlush { node: node.clone() },
             };
             self.push_for(Step::at(Time::from_ns(at), fault), 10, 300, "a disk fails");
-            if self.stream.chance(EVEN_PPM) {
+            if self.stream.chance_ppm(EVEN_PPM) {
                 let gap = Span::from_ns(self.stream.below(self.duration.as_ns() - at));
                 self.push_for(Step::after(gap, Fault::Crash { node }), 2, 200, "its power fails");
             }

@@ -115,7 +115,7 @@ impl Operation {
             (Function::Add, _) => Self::Add(unique),
             (Function::Txn, _) => {
                 let values = unique..unique + stream.within(1, 4).cast_signed();
-                let access = |value| (any_key(stream), stream.chance(500_000).then_some(value));
+                let access = |value| (any_key(stream), stream.chance_ppm(500_000).then_some(value));
                 Self::Transaction(values.map(access).collect())
             }
         }
