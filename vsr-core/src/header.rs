@@ -98,7 +98,7 @@ pub struct Header {
     pub session: Session,
     /// The number of the request in its session.
     pub request: RequestNumber,
-    /// The wall clock of the primary in nanoseconds, adjusted to increase strictly along the log.
+    /// The median of the wall clocks in nanoseconds, adjusted to increase strictly along the log.
     pub timestamp: u64,
     /// The configuration of the entry: how often the members have changed.
     pub epoch: u32,

@@ -34,7 +34,7 @@ pub enum Input<'a> {
         /// All requested bytes. Bytes that were never written are zero.
         result: Result<&'a [u8], ReadError>,
     },
-    /// The wall clock in nanoseconds since any epoch.
+    /// The wall clock in nanoseconds, since an epoch that all replicas share.
     ClockSample(u64),
     /// The time of [`crate::Replica::deadline`] has passed.
     Deadline,

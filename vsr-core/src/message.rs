@@ -40,6 +40,9 @@ pub struct Message {
     pub found: (ViewNumber, OpNumber),
     /// The sender's [`Configuration::agreement`](crate::configuration::Configuration::agreement).
     pub agreement: u32,
+    /// The wall clock of the sender in nanoseconds, or 0 for none. A transport sets it to 0 for a
+    /// receiver of release 0.1.0: see [`wire`](crate::wire).
+    pub clock: u64,
     /// The content.
     pub command: Command,
 }

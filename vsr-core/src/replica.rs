@@ -4,6 +4,7 @@
 mod checkpoint;
 mod checkpoint_recovery;
 pub(crate) mod checkpoint_writer;
+mod clocks;
 mod comparison;
 mod corruption;
 mod disk_reads;
@@ -49,6 +50,7 @@ use crate::token::{Subject, Tokens};
 use crate::view_state::ViewState;
 
 use checkpoint::Checkpoints;
+use clocks::Clocks;
 use comparison::Comparison;
 use corruption::UncertainHead;
 use fetched::Fetched;
@@ -148,6 +150,7 @@ pub struct Replica<S> {
     disk_answered: Instant,
     /// The number of requests to peers: see [`Replica::next_nonce`].
     nonce_count: u32,
+    clocks: Clocks,
     /// The last known wall clock, and the time when it was read.
     wall_clock: (u64, Instant),
     /// A buffer for replies of the state machine.
@@ -267,6 +270,7 @@ impl<S: StateMachine> Replica<S> {
             tokens: Tokens::default(),
             disk_answered: Instant::ZERO,
             nonce_count: 0,
+            clocks: Clocks::default(),
             wall_clock: (0, Instant::ZERO),
             reply_buffer: Vec::new(),
             configuration,
@@ -455,6 +459,7 @@ impl<S: StateMachine> Replica<S> {
             }
             return;
         }
+        self.read_clock(from, message.clock);
         if self.is_outdated(&message, effects) {
             ignore(from, Ignored::OldDisk, effects);
             return;
@@ -573,6 +578,7 @@ impl<S: StateMachine> Replica<S> {
         assert_ne!(to, self.me);
         let durable = self.superblock.as_ref().expect("the superblock was read").durable();
         let message = Message {
+            clock: self.wall_time(),
             cluster: self.cluster_for(&command),
             from: self.me,
             disk: durable.disk,

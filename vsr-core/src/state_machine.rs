@@ -28,8 +28,8 @@ pub trait StateMachine {
 
     /// As [`StateMachine::apply`], for a service that needs the time. A replica calls this method.
     ///
-    /// `time` is the wall clock of the primary that prepared the operation, in nanoseconds. It is
-    /// part of the log, so it is equal on all replicas, and it never decreases.
+    /// `time` is the median of the wall clocks when the operation was prepared, in nanoseconds. It
+    /// is part of the log, so it is equal on all replicas, and it never decreases.
     fn apply_at(&mut self, time: u64, operation: &[u8], reply: &mut Vec<u8>) {
         let _ = time;
         self.apply(operation, reply);

@@ -16,8 +16,12 @@
 //! 64  history   16   of the sender   /
 //! 80  durable    8   at the sender   |
 //! 88  found     16   at its start   /
+//! 104 clock      8   of the sender: only in version 9, and never 0
 //!     ...            the fields of this kind of message
 //! ```
+//!
+//! A message with a [clock](Message::clock) has version 9, and all other frames have version 8.
+//! Release 0.1.0 reads only the latter.
 //!
 //! Every message has exactly one encoding: [`encode`] reproduces whatever [`decode`] accepts.
 //! Decoding checks the form, such as checksums, bounds and counts. The receiver checks the meaning.
@@ -55,6 +59,7 @@ const SIZE_KNOWN_AFTER: usize = 28;
 
 const MAGIC: [u8; 4] = *b"VSRw";
 const VERSION: u16 = 8;
+const VERSION_WITH_CLOCK: u16 = 9;
 
 /// The sender field in messages of clients.
 const FROM_CLIENT: u8 = 255;
@@ -117,7 +122,10 @@ impl fmt::Display for DecodeError {
             Self::Short => write!(formatter, "a frame has at least {PREFIX_SIZE} bytes"),
             Self::Magic => write!(formatter, "the bytes do not start with a frame"),
             Self::Version(version) => {
-                write!(formatter, "frame version {version}: only version {VERSION} is supported")
+                write!(
+                    formatter,
+                    "frame version {version}: only {VERSION} and {VERSION_WITH_CLOCK} are supported"
+                )
             }
             Self::Size { stated, actual } => {
                 write!(formatter, "the frame states a size of {stated} bytes, but has {actual}")
@@ -155,7 +163,7 @@ pub fn frame_size(bytes: &[u8]) -> Result<Option<u32>, DecodeError> {
         return Err(DecodeError::Magic);
     }
     let version = u16::from_le_bytes(reader.array()?);
-    if version != VERSION {
+    if version != VERSION && version != VERSION_WITH_CLOCK {
         return Err(DecodeError::Version(version));
     }
     let [_kind, _from] = reader.array()?;
@@ -182,13 +190,14 @@ pub fn size(frame: &Frame) -> u32 {
 pub fn encode(frame: &Frame, bytes: &mut Vec<u8>) {
     let start = bytes.len();
     let (kind, from, cluster, view) = envelope(frame);
-    let agreement = match frame {
-        Frame::Message(message) => message.agreement,
-        Frame::Request(_) | Frame::ClientMessage(_) => 0,
+    let (agreement, clock) = match frame {
+        Frame::Message(message) => (message.agreement, message.clock),
+        Frame::Request(_) | Frame::ClientMessage(_) => (0, 0),
     };
+    let version = if clock == 0 { VERSION } else { VERSION_WITH_CLOCK };
     bytes.extend_from_slice(&[0; 16]);
     bytes.extend_from_slice(&MAGIC);
-    bytes.extend_from_slice(&VERSION.to_le_bytes());
+    bytes.extend_from_slice(&version.to_le_bytes());
     bytes.extend_from_slice(&[kind as u8, from]);
     bytes.extend_from_slice(&[0; 4]);
     bytes.extend_from_slice(&agreement.to_le_bytes());
@@ -224,6 +233,7 @@ pub fn decode(bytes: &[u8]) -> Result<Frame, DecodeError> {
     let agreement = reader.word()?;
     let envelope = Envelope {
         agreement,
+        has_clock: bytes[20..22] == VERSION_WITH_CLOCK.to_le_bytes(),
         kind: Kind::from_code(bytes[22]).ok_or(DecodeError::Kind(bytes[22]))?,
         from: bytes[23],
         cluster: ClusterId::new(reader.long()?),
@@ -239,7 +249,7 @@ pub fn decode(bytes: &[u8]) -> Result<Frame, DecodeError> {
             | Kind::NewView
             | Kind::Introduction
     );
-    if is_of_client && envelope.agreement != 0 {
+    if is_of_client && (envelope.agreement != 0 || envelope.has_clock) {
         return Err(DecodeError::Padding);
     }
     let frame = frame_of(&envelope, &mut reader)?;
@@ -301,6 +311,7 @@ kinds! {
 /// The fields of the prefix that the receiver needs.
 struct Envelope {
     agreement: u32,
+    has_clock: bool,
     kind: Kind,
     from: u8,
     cluster: ClusterId,
@@ -406,11 +417,19 @@ fn frame_of(envelope: &Envelope, reader: &mut Reader<'_>) -> Result<Frame, Decod
                 durable: reader.op()?,
                 found: (ViewNumber::new(reader.long()?), reader.op()?),
                 agreement,
+                clock: clock_of(envelope, reader)?,
                 command: command_of(kind, reader)?,
             }));
         }
     };
     Ok(Frame::ClientMessage(message))
+}
+
+fn clock_of(envelope: &Envelope, reader: &mut Reader<'_>) -> Result<u64, DecodeError> {
+    if !envelope.has_clock {
+        return Ok(0);
+    }
+    Some(reader.long()?).filter(|clock| *clock != 0).ok_or(DecodeError::Padding)
 }
 
 fn history_of(reader: &mut Reader<'_>) -> Result<StartHistory, DecodeError> {

@@ -161,6 +161,7 @@ fn frame() -> Frame {
         durable: OpNumber::new(72),
         found: (ViewNumber::new(0x2120), OpNumber::new(70)),
         agreement: 0x8182_8384,
+        clock: 0,
         command,
     })
 }
@@ -220,7 +221,8 @@ fn rejects_records_of_later_formats() {
     assert!(Incomplete::read(Checksum::of(&bytes), &bytes).is_none());
 
     let mut bytes = Vec::new();
-    wire::encode(&frame(), &mut bytes);
+    let Frame::Message(message) = frame() else { unreachable!() };
+    wire::encode(&Frame::Message(Message { clock: 1, ..message }), &mut bytes);
     let version = u16::from_le_bytes([bytes[20], bytes[21]]);
     with_later_version(&mut bytes, 20);
     assert_eq!(wire::decode(&bytes), Err(DecodeError::Version(version + 1)));

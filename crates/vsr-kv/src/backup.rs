@@ -202,7 +202,14 @@ impl Restore {
             return Err(Failed::Other(format!("{}: there is no data", self.from.display())));
         }
         // A clock that was far ahead must not stop the expiry of keys in the new cluster too.
+        let ahead = Duration::from_nanos(last.timestamp).saturating_sub(now()).as_secs();
         last.timestamp = last.timestamp.min(u64::try_from(now().as_nanos()).unwrap_or(u64::MAX));
+        if ahead > 0 {
+            say(&format!(
+                "the time of the data is {ahead} seconds ahead of this machine's clock. Keys that \
+                 were written at that time expire late by as much"
+            ));
+        }
         // A backup may be restored beside the cluster that it comes from.
         let state = Inherited { service: &mut service, last, replaces: self.from.is_dir() };
         let folder = &self.identity.folder;

@@ -7,9 +7,9 @@
 //!
 //! Results are part of checkpoints. So a command of level 1 must keep its reply, byte for byte.
 //!
-//! Only the time of a log entry removes a key. A read that meets a key whose deadline has passed on
-//! the clock of the primary goes through the log. So a key that was missing once stays missing,
-//! whatever the clock of the next primary says.
+//! Only the time of a log entry removes a key. A read that meets a key whose deadline has passed by
+//! the clocks goes through the log. So a key that was missing once stays missing, whatever the
+//! clocks say later.
 
 mod keyspace;
 #[cfg(test)]

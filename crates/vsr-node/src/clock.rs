@@ -23,7 +23,7 @@ impl Clock {
     }
 }
 
-/// Nanoseconds since 1970. A primary uses them as timestamps.
+/// Nanoseconds since 1970. The median of all replicas is the time of the log.
 pub(crate) fn wall_clock() -> u64 {
     nanoseconds(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
 }

@@ -52,6 +52,8 @@
 //! | `vsr_view`, `vsr_primary`, `vsr_op`, `vsr_commit`, `vsr_checkpoint`, `vsr_sessions` | the state of the replica |
 //! | `vsr_votes` | whether the replica counts for the majority: 1 or 0 |
 //! | `vsr_foreign_addresses` | the number of addresses that answer for another cluster |
+//! | `vsr_clock_offset_seconds{peer}` | how far the wall clock of `peer` is ahead of the own one. 0 without recent messages from it, as between backups |
+//! | `vsr_log_time_ahead_seconds` | how far the time of the log is ahead of the clocks, at the primary |
 //! | `vsr_commits_total` | executed operations |
 //! | `vsr_commit_seconds` | the time from prepare to commit, at the primary |
 //! | `vsr_round_seconds`, `vsr_round_inputs` | the time for one round of inputs, and their number |
@@ -65,6 +67,7 @@
 pub mod backup;
 pub mod client;
 mod clock;
+mod clock_telemetry;
 mod disk;
 mod inbox;
 mod level;

@@ -17,6 +17,7 @@ use vsr_core::state_machine::StateMachine;
 
 use crate::backup::Backups;
 use crate::clock::{self, Clock};
+use crate::clock_telemetry::ClockTelemetry;
 use crate::disk::{Disk, Job};
 use crate::inbox::{Arrival, Done, Greeted, Inbox, ReplyPath, send};
 use crate::state::{Ended, State};
@@ -140,6 +141,7 @@ impl Node {
             clock: Clock::start(),
             state: publisher,
             telemetry,
+            clock_telemetry: ClockTelemetry::new(&configuration, me),
         };
         let (ending, ended) = watch::channel(None);
         thread::Builder::new().name(format!("vsr-{me}")).spawn(move || {
@@ -258,6 +260,7 @@ struct Run<S, T> {
     clock: Clock,
     state: watch::Sender<State>,
     telemetry: Telemetry,
+    clock_telemetry: ClockTelemetry,
 }
 
 impl<S: StateMachine, T: Transport> Run<S, T> {
@@ -367,6 +370,7 @@ impl<S: StateMachine, T: Transport> Run<S, T> {
         }
         let state = State::of(&self.replica, &self.inbox, &self.configuration);
         self.telemetry.state(now, &state);
+        self.clock_telemetry.report(now, &self.replica);
         self.state.send_if_modified(|old| std::mem::replace(old, state) != state);
     }
 }

@@ -108,6 +108,7 @@ impl<S: StateMachine> Replica<S> {
     /// Appends `entry` to the log. It may be durable at once if the disk has it already.
     pub(super) fn append(&mut self, entry: Arc<Entry>, effects: &mut Effects) {
         let before = self.journal.durable();
+        self.read_log_time(entry.header().timestamp);
         self.journal.append(entry, &mut self.tokens, effects);
         self.on_durable(before, effects);
     }

@@ -376,8 +376,7 @@ impl<S: StateMachine> Replica<S> {
 
     /// The timestamp of an entry that is prepared now.
     pub(super) fn next_timestamp(&self) -> u64 {
-        let (wall, looked_at) = self.wall_clock;
-        let wall = wall.saturating_add(self.now.since(looked_at).as_ns());
+        let wall = self.cluster_time();
         wall.min(TIMESTAMP_MOST).max(self.journal.head().timestamp.saturating_add(1))
     }
 

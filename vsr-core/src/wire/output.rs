@@ -48,6 +48,9 @@ pub(super) fn put_frame(bytes: &mut impl Output, frame: &Frame) {
             put_long(bytes, message.durable.get());
             put_long(bytes, message.found.0.get());
             put_long(bytes, message.found.1.get());
+            if message.clock != 0 {
+                put_long(bytes, message.clock);
+            }
             put_command(bytes, &message.command);
         }
         Frame::Request(request) => put_request(bytes, request),

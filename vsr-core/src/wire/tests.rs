@@ -149,6 +149,7 @@ fn frames() -> Vec<Frame> {
                 durable: OpNumber::new(11),
                 found: (ViewNumber::new(1 << 39), OpNumber::new(10)),
                 agreement: 0x0102_0304,
+                clock: if matches!(command, Command::Commit(_)) { 1 << 60 } else { 0 },
                 command,
             })
         })

@@ -24,6 +24,8 @@ const DISK: Duration = Duration::from_us(100);
 #[derive(Debug, Default)]
 pub(crate) struct Notebook {
     pub(crate) text: Vec<u8>,
+    /// The time of the last operation since the start.
+    pub(crate) time: u64,
     /// Whether the memory of this replica is about to fail: the next operation changes one bit of
     /// an earlier one.
     is_faulty: Rc<Cell<bool>>,
@@ -36,6 +38,11 @@ impl StateMachine for Notebook {
         }
         self.text.extend_from_slice(operation);
         reply.extend_from_slice(&(self.text.len() as u64).to_le_bytes());
+    }
+
+    fn apply_at(&mut self, time: u64, operation: &[u8], reply: &mut Vec<u8>) {
+        self.time = time;
+        self.apply(operation, reply);
     }
 
     fn snapshot(&self, snapshot: &mut Vec<u8>) {
@@ -161,7 +168,7 @@ impl World {
         let seed = self.starts[replica] * 1_000 + replica as u64;
         let configuration = self.configurations[replica];
         let is_faulty = Rc::clone(&self.faulty[replica]);
-        let service = Notebook { text: Vec::new(), is_faulty };
+        let service = Notebook { text: Vec::new(), time: 0, is_faulty };
         let new = Replica::new(configuration, index(replica), seed, service);
         self.replicas[replica] = Some(new);
         self.step(replica, Input::Start);

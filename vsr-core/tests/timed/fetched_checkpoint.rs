@@ -83,6 +83,7 @@ fn ask_for_checkpoint(world: &mut World, peer: ReplicaIndex) {
         view: ViewNumber::ZERO,
         durable: OpNumber::ZERO,
         found: (ViewNumber::ZERO, OpNumber::ZERO),
+        clock: 0,
         agreement: world.configuration.agreement(),
         command: Command::GetCheckpoint(GetCheckpoint { op, checksum, part: 0, offset: 0 }),
     };

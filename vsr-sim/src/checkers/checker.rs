@@ -8,6 +8,8 @@ use vsr_core::message::{Eviction, Message, Refusal, Reply};
 use vsr_core::number::{ClientId, OpNumber, ReplicaIndex, RequestNumber, ViewNumber};
 use vsr_core::superblock::CheckpointRecord;
 
+use protosim_engine::engine::time::Time;
+
 use super::Finding;
 use super::ground_truth::{
     Claim, EntryId, Execution, ExpectedCheckpoint, ExpectedReply, GroundTruth, RequestFacts,
@@ -114,6 +116,7 @@ pub(super) struct CheckpointWritten<'a> {
 pub(super) struct Delivered<'a> {
     pub(super) to: ReplicaIndex,
     pub(super) message: &'a Message,
+    pub(super) sent: Time,
 }
 
 /// A request that reached a replica.
@@ -208,6 +211,8 @@ pub(super) struct NamedCheckpoint<'a> {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct StepEnded {
     pub(super) replica: ReplicaIndex,
-    /// The last value of the wall clock that the replica read, in nanoseconds.
-    pub(super) wall: Option<u64>,
+    pub(super) now: Time,
+    /// What the clocks of its machine show, in nanoseconds.
+    pub(super) wall: u64,
+    pub(super) monotonic: u64,
 }

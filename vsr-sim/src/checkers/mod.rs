@@ -15,6 +15,7 @@ mod bounds;
 mod checker;
 mod checkpoint_equal;
 mod checkpoint_kept;
+mod cluster_time;
 mod cost;
 mod coverage;
 mod determinism;
@@ -75,6 +76,7 @@ type All = nested![
     nack_truthful::NackTruthful,
     acked_durable::AckedDurable,
     timestamp_monotone::TimestampMonotone,
+    cluster_time::ClusterTime,
     forward_once::ForwardOnce,
     exactly_once::ExactlyOnce,
     no_fabrication::NoFabrication,

@@ -204,7 +204,9 @@ impl<S: StateMachine> Checkers<S> {
     /// A replica sends a message to the replica `to`. [`Self::frame_sent`] reports it too.
     pub fn message_addressed(&mut self, now: Time, message: &Message, to: ReplicaIndex) {
         self.facts.now = now;
-        self.judge(|all, facts| all.message_addressed(facts, &Delivered { to, message }));
+        self.judge(|all, facts| {
+            all.message_addressed(facts, &Delivered { to, message, sent: facts.now })
+        });
     }
 
     /// A frame has reached a process that is up.

@@ -67,7 +67,7 @@ impl Checker for RemovalConfirmed {
     }
 
     fn message_delivered(&mut self, _: &GroundTruth, delivered: &Delivered<'_>) -> Judgement {
-        let Delivered { to, message } = *delivered;
+        let Delivered { to, message, .. } = *delivered;
         let primary = &mut self.primaries[to.index()];
         if let Command::CommitOk(ok) = &message.command
             && message.view == primary.view

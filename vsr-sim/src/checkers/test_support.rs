@@ -235,6 +235,7 @@ impl TestCluster {
             view: v(view),
             durable: OpNumber::ZERO,
             found: (v(0), OpNumber::ZERO),
+            clock: 0,
             agreement: self.configuration.agreement(),
             command,
         }
@@ -296,9 +297,9 @@ impl TestCluster {
         self.send(primary, view, Command::Prepare(prepare));
     }
 
-    /// The replica completes a step. `wall` is the last value of its wall clock that it read.
+    /// The replica completes a step. `wall` is what its wall clock shows.
     pub(super) fn clock(&mut self, replica: u8, wall: u64) {
-        self.checkers.step_ended(ReplicaIndex::new(replica), Some(wall));
+        self.checkers.step_ended(Time::ZERO, ReplicaIndex::new(replica), (wall, 0));
     }
 
     pub(super) fn ack(&mut self, from: u8, view: u64, entry: &Entry) {

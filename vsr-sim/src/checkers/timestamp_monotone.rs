@@ -1,38 +1,17 @@
-//! Timestamps increase along the log, and none is older than the clock of the primary that assigned
-//! it.
-//!
-//! A primary assigns the time of its wall clock, or one nanosecond more than the operation before
-//! if the clock shows less. Clocks differ and jump, but a service that uses the time must never see
-//! it run backwards.
+//! Timestamps increase along the log. Clocks differ and jump, but a service that uses the time must
+//! never see it run backwards.
 
 use vsr_core::message::{Command, Message};
-use vsr_core::number::OpNumber;
 
-use super::checker::{Checker, Judgement, StepEnded};
+use super::checker::{Checker, Judgement};
 use super::ground_truth::{GroundTruth, describe};
 use super::property::Property;
-use protosim_engine::engine::time::Time;
 
 const TIMESTAMP_MONOTONE: Property =
     Property::safety("timestamp-monotone", "A primary assigned a timestamp from the past.");
 
-/// The latest time of a wall clock that a primary uses: the year 2262. A later clock is wrong.
-const LATEST: u64 = 1 << 63;
-
-/// The first entry that a replica has created in its current step.
-#[derive(Clone, Copy, Debug)]
-struct Stamped {
-    op: OpNumber,
-    timestamp: u64,
-    /// Identifies the incarnation: a crash can cut a step short.
-    booted_at: Time,
-}
-
 #[derive(Debug, Default)]
-pub(super) struct TimestampMonotone {
-    /// By replica.
-    stamped: [Option<Stamped>; 7],
-}
+pub(super) struct TimestampMonotone;
 
 impl Checker for TimestampMonotone {
     fn message_sent(&mut self, facts: &GroundTruth, message: &Message) -> Judgement {
@@ -44,8 +23,6 @@ impl Checker for TimestampMonotone {
             return None;
         }
         let (op, timestamp) = (header.op, header.timestamp);
-        let booted_at = facts.replica(by).booted_at;
-        self.stamped[by.index()].get_or_insert(Stamped { op, timestamp, booted_at });
         let before = facts.log.get(op.previous()?)?.header(header.parent)?;
         if timestamp > before.timestamp {
             return None;
@@ -58,19 +35,6 @@ impl Checker for TimestampMonotone {
             describe(header),
         );
         Some(facts.finding(&TIMESTAMP_MONOTONE, "Prepare", &evidence))
-    }
-
-    fn step_ended(&mut self, facts: &GroundTruth, step: &StepEnded) -> Judgement {
-        let StepEnded { replica, wall } = *step;
-        let Stamped { op, timestamp, booted_at } = self.stamped[replica.index()].take()?;
-        let wall = wall?;
-        if timestamp >= wall.min(LATEST) || booted_at != facts.replica(replica).booted_at {
-            return None;
-        }
-        let evidence = format!(
-            "the wall clock of {replica} showed {wall} ns\n{replica} prepares {op} with timestamp {timestamp}"
-        );
-        Some(facts.finding(&TIMESTAMP_MONOTONE, "clock", &evidence))
     }
 }
 
@@ -87,7 +51,6 @@ mod tests {
     fn stamped(cluster: &mut TestCluster, timestamp: impl FnOnce(u64) -> u64) -> Arc<Entry> {
         let (first, second) = (cluster.request(1, b"one"), cluster.request(2, b"two"));
         let before = cluster.append(0, &first).header().op.get();
-        cluster.clock(0, 1);
         let entry = cluster.entry_after(0, before + 1, cluster.head(), &second);
         let mut header = *entry.header();
         header.timestamp = timestamp(before);
@@ -101,21 +64,6 @@ mod tests {
             let mut cluster = TestCluster::of(3);
             let entry = stamped(&mut cluster, |before| before + later);
             cluster.prepare(0, &entry, entry.header().op.get() - 1);
-            let expected = if is_rejected { Some("timestamp-monotone") } else { None };
-            assert_eq!(cluster.found(), expected);
-        }
-    }
-
-    #[test]
-    fn rejects_timestamp_older_than_the_clock() {
-        for (wall, is_rejected) in [(71, true), (70, false)] {
-            let mut cluster = TestCluster::of(3);
-            let entry = stamped(&mut cluster, |_| 70);
-            cluster.prepare(0, &entry, entry.header().op.get() - 1);
-            cluster.clock(0, wall);
-            // An entry that is sent again keeps its timestamp.
-            cluster.prepare(0, &entry, entry.header().op.get() - 1);
-            cluster.clock(0, 1_000);
             let expected = if is_rejected { Some("timestamp-monotone") } else { None };
             assert_eq!(cluster.found(), expected);
         }

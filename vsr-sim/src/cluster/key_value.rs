@@ -335,6 +335,12 @@ impl StateMachine for KeyValue {
         }
     }
 
+    /// The digest includes the time of each operation, so all replicas must get that of the log.
+    fn apply_at(&mut self, time: u64, operation: &[u8], reply: &mut Vec<u8>) {
+        self.digest = self.digest.wrapping_add(time.into());
+        self.apply(operation, reply);
+    }
+
     fn read(&self, operation: &[u8], reply: &mut Vec<u8>) -> bool {
         let Ok(Operation::Get { key }) = Operation::decode(operation) else { return false };
         Answer::Value(self.get(key)).encode(reply);

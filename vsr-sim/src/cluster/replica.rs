@@ -28,8 +28,7 @@ const REMOVAL_PAUSE: Duration = Duration::from_ms(30);
 pub struct ReplicaNode {
     replica: Replica<Recorded<Machine>>,
     effects: Effects,
-    /// The last wall clock sample, in nanoseconds.
-    wall: Option<u64>,
+    clocks: (u64, u64),
     /// The replicas that an operator removes, and the time of the next request.
     removal: Option<(Removal, Instant)>,
 }
@@ -49,7 +48,7 @@ impl ReplicaNode {
         };
         let replica = Replica::new(configuration, me, boot.seed.number(), service);
         let removal = blueprint.removal.map(|removal| (removal, Instant::ZERO));
-        Self { replica, effects: Effects::new(), wall: None, removal }
+        Self { replica, effects: Effects::new(), clocks: (0, 0), removal }
     }
 
     /// Takes the buffers of an earlier process. They are empty between steps.
@@ -63,10 +62,10 @@ impl ReplicaNode {
         &self.replica
     }
 
-    /// The last wall clock sample, in nanoseconds.
+    /// The wall clock and the monotonic clock of the machine in the last step, in nanoseconds.
     #[must_use]
-    pub const fn wall(&self) -> Option<u64> {
-        self.wall
+    pub const fn clocks(&self) -> (u64, u64) {
+        self.clocks
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
@@ -80,16 +79,17 @@ impl ReplicaNode {
         context: &mut Context<'_, Node>,
     ) {
         let now = instant(now);
+        self.clocks = (context.wall().as_ns(), now.as_ns());
         match input {
             Input::Start => {
                 self.replica.step(now, io::Input::Start, &mut self.effects);
-                self.sample_clock(now, context);
+                self.sample_clock(now);
             }
             Input::Message { message: Frame::Message(message), .. } => {
                 self.replica.step(now, io::Input::Message(message), &mut self.effects);
             }
             Input::Message { message: Frame::Request(request), .. } => {
-                self.sample_clock(now, context);
+                self.sample_clock(now);
                 self.replica.step(now, io::Input::Request(request), &mut self.effects);
             }
             Input::Written { token, result } => {
@@ -135,11 +135,8 @@ impl ReplicaNode {
         }
     }
 
-    /// Samples the wall clock. The primary takes the timestamps of requests from it.
-    fn sample_clock(&mut self, now: Instant, context: &Context<'_, Node>) {
-        let wall = context.wall().as_ns();
-        self.wall = Some(wall);
-        let sample = io::Input::ClockSample(wall);
+    fn sample_clock(&mut self, now: Instant) {
+        let sample = io::Input::ClockSample(self.clocks.0);
         self.replica.step(now, sample, &mut self.effects);
     }
 

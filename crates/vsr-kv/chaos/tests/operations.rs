@@ -33,8 +33,8 @@ fn wait(cluster: &Cluster, node: usize, what: &str, mut holds: impl FnMut() -> b
     Ok(())
 }
 
-/// The status of a page, as a load balancer asks for it.
-fn status(cluster: &Cluster, node: usize, path: &str) -> std::io::Result<String> {
+/// A page with its head, as a load balancer asks for it.
+fn page(cluster: &Cluster, node: usize, path: &str) -> std::io::Result<String> {
     let mut stream = TcpStream::connect(("127.0.0.1", cluster.metrics_port(node)))?;
     // A request may arrive in several packets.
     stream.write_all(b"GET ")?;
@@ -42,7 +42,11 @@ fn status(cluster: &Cluster, node: usize, path: &str) -> std::io::Result<String>
     write!(stream, "{path} HTTP/1.0\r\n\r\n")?;
     let mut page = String::new();
     stream.read_to_string(&mut page)?;
-    Ok(page.split(' ').nth(1).unwrap_or_default().to_owned())
+    Ok(page)
+}
+
+fn status(cluster: &Cluster, node: usize, path: &str) -> std::io::Result<String> {
+    Ok(page(cluster, node, path)?.split(' ').nth(1).unwrap_or_default().to_owned())
 }
 
 fn ping(cluster: &Cluster, node: usize) -> std::io::Result<Reply> {
@@ -252,7 +256,8 @@ fn backup_of_a_running_cluster_has_all_acknowledged_writes() -> Tested {
 fn is_split(cluster: &Cluster, node: usize) -> bool {
     let says = |command: &[&str], code: &str| {
         let reply = Connection::open(cluster.port(node)).and_then(|mut it| it.call(command));
-        matches!(reply, Ok(Reply::Error(it)) if it.starts_with(code) && it.contains("another cluster"))
+        let Ok(Reply::Error(text)) = reply else { return false };
+        text.starts_with(code) && text.contains("another cluster")
     };
     says(&["SET", "lock", "taken", "NX"], "TRYAGAIN") && says(&["PING"], "MASTERDOWN")
 }
@@ -282,4 +287,34 @@ fn node_is_not_ready_while_an_address_answers_for_another_cluster() -> Tested {
     (1..3).try_for_each(|node| cluster.kill(node))?;
     wait(&cluster, 0, "stays unready", || has_all(&cluster, 0, "old", 1).is_ok_and(|it| it))?;
     add_others(&mut cluster)
+}
+
+#[test]
+#[expect(clippy::print_stderr, reason = "a skipped test says so")]
+fn wrong_clock_of_the_primary_is_reported_and_ends_no_key() -> Tested {
+    let cluster = start()?;
+    let call = |command: &[&str]| Connection::open(cluster.port(0))?.call(command);
+    wait(&cluster, 0, "no write", || {
+        call(&["SET", "a", "1", "EX", "3600"]).is_ok_and(|it| it == Reply::Status("OK".into()))
+    })?;
+    let mut primary = None;
+    wait(&cluster, 0, "no primary", || {
+        primary = cluster.primary();
+        primary.is_some()
+    })?;
+    let primary = primary.ok_or("seen above")?;
+    if !cluster.set_clock(primary, 86_400)? {
+        eprintln!("skipped: this test needs the Debian package `faketime`");
+        return Ok(());
+    }
+    wait(&cluster, primary, "no warning or no metric", || {
+        let warning = format!("the clock of r{primary} differs");
+        let is_far =
+            |line: &str| line.starts_with("vsr_clock_offset_seconds") && line.contains("} -86");
+        (0..3).any(|node| cluster.log(node).contains(&warning))
+            && page(&cluster, primary, "/metrics").is_ok_and(|it| it.lines().any(is_far))
+    })?;
+    wait(&cluster, 0, "the key has expired", || {
+        matches!(call(&["TTL", "a"]), Ok(Reply::Integer(3_000..=3_600)))
+    })
 }

@@ -56,9 +56,9 @@ impl Expiry {
                     );
                 } else {
                     tracing::warn!(
-                        "{file}: a certificate expires within {} days. Renew it, and restart the \
+                        "{file}: a certificate expires within {} hours. Renew it, and restart the \
                          nodes in turns",
-                        days + 1
+                        24 * (days + 1)
                     );
                 }
             }

@@ -9,6 +9,15 @@ use crate::replicas::Machine;
 /// The offsets of the four zones on the disk. The first sector has the level.
 const ZONES: [u64; 4] = [4 << 10, 128 << 10, 256 << 10, 1 << 20];
 
+/// A frame as the transport sends it to a version that reads no clocks.
+fn without_clock(bytes: &[u8]) -> Vec<u8> {
+    let mut frame = vsr_core::wire::decode(bytes).expect("the new version reads all frames");
+    if let vsr_core::wire::Frame::Message(message) = &mut frame {
+        message.clock = 0;
+    }
+    new::encode(&frame)
+}
+
 /// A replica with its store.
 pub(crate) trait Replica: Debug {
     /// Returns the frames to send, with their receivers.
@@ -97,10 +106,14 @@ macro_rules! version {
                 }
             }
 
+            fn decode(bytes: &[u8]) -> Result<Frame, wire::DecodeError> {
+                wire::decode(bytes).or_else(|_| wire::decode(&super::without_clock(bytes)))
+            }
+
             fn translate(input: Input<'_, Machine>) -> io::Input<'_> {
                 match input {
                     Input::Start => io::Input::Start,
-                    Input::Message { message, .. } => match wire::decode(&message.bytes) {
+                    Input::Message { message, .. } => match decode(&message.bytes) {
                         Ok(Frame::Message(message)) => io::Input::Message(message),
                         Ok(Frame::Request(request)) => io::Input::Request(request),
                         other => panic!("the {} version gets {other:?}", stringify!($module)),

@@ -33,7 +33,7 @@ struct Transfer {
 
 impl Checker for MissingPages {
     fn message_addressed(&mut self, facts: &GroundTruth, sent: &Delivered<'_>) -> Judgement {
-        let Delivered { to, message } = *sent;
+        let Delivered { to, message, .. } = *sent;
         if let Command::GetCheckpoint(GetCheckpoint { checksum, part, .. }) = message.command
             && checksum != Checksum::ZERO
         {

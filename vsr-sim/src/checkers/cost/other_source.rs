@@ -35,7 +35,7 @@ struct Asked {
 
 impl Checker for OtherSource {
     fn message_addressed(&mut self, facts: &GroundTruth, sent: &Delivered<'_>) -> Judgement {
-        let Delivered { to: peer, message } = *sent;
+        let Delivered { to: peer, message, .. } = *sent;
         let (by, now) = (message.from, facts.now);
         if !matches!(message.command, Command::GetCheckpoint(_)) {
             return None;

@@ -85,7 +85,7 @@ impl Checker for RepeatedFetch {
     }
 
     fn message_delivered(&mut self, facts: &GroundTruth, delivered: &Delivered<'_>) -> Judgement {
-        let Delivered { to, message } = *delivered;
+        let Delivered { to, message, .. } = *delivered;
         let data = provided(&message.command)?;
         let requested = &mut self.replicas[to.index()];
         let booted_at = facts.replica(to).booted_at;

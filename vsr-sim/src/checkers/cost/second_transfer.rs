@@ -58,7 +58,7 @@ struct Transfer {
 
 impl Checker for SecondTransfer {
     fn message_addressed(&mut self, facts: &GroundTruth, sent: &Delivered<'_>) -> Judgement {
-        let Delivered { to, message } = *sent;
+        let Delivered { to, message, .. } = *sent;
         if let Command::Checkpoint(piece) = &message.command {
             let transfer = &mut self.transfers[to.index()];
             if piece.checksum == transfer.checksum {

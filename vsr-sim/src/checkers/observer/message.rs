@@ -243,10 +243,11 @@ impl<S: StateMachine> Checkers<S> {
         }
     }
 
-    /// A replica has completed a step. `wall` is the last value of its wall clock that it read, in
-    /// nanoseconds.
-    pub fn step_ended(&mut self, replica: ReplicaIndex, wall: Option<u64>) {
-        self.judge(|all, facts| all.step_ended(facts, &StepEnded { replica, wall }));
+    /// A replica has completed a step, in which its machine's clocks showed these nanoseconds.
+    pub fn step_ended(&mut self, now: Time, replica: ReplicaIndex, (wall, monotonic): (u64, u64)) {
+        self.judge(|all, facts| {
+            all.step_ended(facts, &StepEnded { replica, now, wall, monotonic })
+        });
     }
 
     pub(super) fn message_delivered(
@@ -255,7 +256,7 @@ impl<S: StateMachine> Checkers<S> {
         to: ReplicaIndex,
         delivery: &Delivery,
     ) {
-        let delivered = Delivered { to, message };
+        let delivered = Delivered { to, message, sent: delivery.sent };
         self.judge(|all, facts| all.message_delivered(facts, &delivered));
         let known = self.facts.replica(to);
         let is_late = known.booted_at > Time::ZERO && delivery.sent < known.booted_at;

@@ -1,0 +1,137 @@
+//! One wrong clock does not move the time of the log.
+//!
+//! A timestamp is never ahead of all clocks but one. It is never behind all clocks, and not behind
+//! all but one if its primary has just heard from two other members. The bounds are the extremes
+//! that each wall clock has shown in the run. They allow for the real drift of the monotonic clocks
+//! and the real delay of messages.
+//!
+//! A primary that has heard from no other member has only its own clock. That is so if it is alone,
+//! and at the first start of a cluster whose disks were formatted with their root.
+
+use vsr_core::message::{Command, Message};
+use vsr_core::number::OpNumber;
+use vsr_core::quorum::ReplicaSet;
+
+use super::checker::{Checker, Delivered, Judgement, StepEnded};
+use super::ground_truth::GroundTruth;
+use super::property::Property;
+use protosim_engine::engine::time::Time;
+
+const CLUSTER_TIME: Property =
+    Property::safety("cluster-time", "One wrong clock moved the time of the log.");
+
+/// The latest time that a primary takes from clocks: the year 2262.
+const LATEST: i128 = 1 << 63;
+
+/// A message of the last second shows a clock that the primary must use.
+const RECENT_NS: u64 = 1_000_000_000;
+
+/// Each entry is a nanosecond later than its parent, whatever the clocks show.
+const SLACK_NS: i128 = 1_000_000;
+
+/// The clocks of a machine. An offset is a time minus the simulated time, in nanoseconds.
+#[derive(Clone, Copy, Debug, Default)]
+struct Machine {
+    /// The least and the greatest offset of its wall clock.
+    wall: Option<(i128, i128)>,
+    /// The offset of its monotonic clock, and the sum of all its changes.
+    monotonic: i128,
+    drift: i128,
+    booted_at: Time,
+    /// For each sender: when its last message to this process was sent, and delivered.
+    heard: [Option<(Time, Time)>; 7],
+    /// The first new entry of the current step: its timestamp, and the members around it.
+    stamped: Option<(OpNumber, u64, ReplicaSet)>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct ClusterTime {
+    machines: [Machine; 7],
+    /// The greatest offset of a timestamp whose primary had only its own clock.
+    unchecked: Option<i128>,
+}
+
+impl Checker for ClusterTime {
+    fn message_delivered(&mut self, facts: &GroundTruth, delivered: &Delivered<'_>) -> Judgement {
+        let Delivered { to, message, sent } = *delivered;
+        // A replica that still reads its disk ignores messages, and has sent none.
+        if facts.replica(to).has_sent && message.cluster == facts.root.0.cluster {
+            self.machines[to.index()].heard[message.from.index()] = Some((sent, facts.now));
+        }
+        None
+    }
+
+    fn message_sent(&mut self, facts: &GroundTruth, message: &Message) -> Judgement {
+        let Command::Prepare(prepare) = &message.command else { return None };
+        let header = prepare.entry.header();
+        // An entry that is sent again keeps its timestamp.
+        if facts.log.get(header.op).is_none_or(|known| known.header(header.checksum).is_none()) {
+            let stays =
+                ReplicaSet::of(|it| !header.removed.either(header.removed_before).contains(it));
+            let stamped = (header.op, header.timestamp, stays);
+            self.machines[message.from.index()].stamped.get_or_insert(stamped);
+        }
+        None
+    }
+
+    fn step_ended(&mut self, facts: &GroundTruth, step: &StepEnded) -> Judgement {
+        let (now, booted_at) =
+            (i128::from(step.now.as_ns()), facts.replica(step.replica).booted_at);
+        let (wall, monotonic) = (i128::from(step.wall) - now, i128::from(step.monotonic) - now);
+        let own = &mut self.machines[step.replica.index()];
+        if own.wall.is_none() || own.booted_at != booted_at {
+            // A crash can cut a step short.
+            *own = Machine {
+                monotonic,
+                booted_at,
+                wall: own.wall,
+                drift: own.drift,
+                ..Machine::default()
+            };
+        }
+        own.drift += (monotonic - std::mem::replace(&mut own.monotonic, monotonic)).abs();
+        own.wall =
+            Some(own.wall.map_or((wall, wall), |(low, high)| (low.min(wall), high.max(wall))));
+        let (op, timestamp, members) = own.stamped.take()?;
+        let (heard, offset) = (own.heard, i128::from(timestamp) - now);
+
+        let of_members = || members.iter().filter_map(|it| heard[it.index()]);
+        if of_members().next().is_none() {
+            self.unchecked = self.unchecked.max(Some(offset));
+        }
+        let recent = of_members().filter(|(_, at)| step.now.since(*at).as_ns() <= RECENT_NS);
+        let delay = heard.iter().flatten().map(|(sent, at)| at.since(*sent).as_ns()).max();
+        let drift = 2 * self.machines.iter().map(|it| it.drift).max()? + SLACK_NS;
+        let walls = || self.machines.iter().filter_map(|it| it.wall);
+        let (lowest, second_lowest) = least_two(walls().map(|(low, _)| low));
+        let second_highest = -least_two(walls().map(|(_, high)| -high)).1;
+        let least = if recent.count() >= 2 { second_lowest } else { lowest };
+        let least = least.min(LATEST - now) - i128::from(delay.unwrap_or(0)) - drift;
+        let most = self.unchecked.unwrap_or(i128::MIN).max(second_highest) + drift;
+        if (least..=most).contains(&offset) {
+            return None;
+        }
+        let ms = |ns: i128| (ns - wall) / 1_000_000;
+        let evidence = format!(
+            "the clocks allow {} ms to {} ms, counted from the wall clock of {by}\n\
+             {by} prepares {op} with a timestamp at {} ms",
+            ms(least),
+            ms(most),
+            ms(offset),
+            by = step.replica,
+        );
+        Some(facts.finding(
+            &CLUSTER_TIME,
+            if offset > most { "ahead" } else { "behind" },
+            &evidence,
+        ))
+    }
+}
+
+/// The least value and the next one. They are equal if there is only one.
+fn least_two(values: impl Iterator<Item = i128>) -> (i128, i128) {
+    let (least, next) = values.fold((i128::MAX, i128::MAX), |(least, next), value| {
+        (least.min(value), next.min(least.max(value)))
+    });
+    (least, if next == i128::MAX { least } else { next })
+}
