@@ -142,7 +142,11 @@ impl Call<'_> {
     /// The lowest unused descriptor from `least` on.
     pub(crate) fn free_descriptor(&mut self, least: u32) -> Result<u32, Errno> {
         let process = self.process();
-        let used = process.descriptors.0.range(least..).map(|(number, _)| *number);
+        let all = &process.descriptors.0;
+        // A search through a table without gaps would make opening many files quadratic.
+        let has_gaps = all.last_key_value().is_some_and(|(last, _)| *last as usize >= all.len());
+        let least = if has_gaps { least } else { least.max(all.len() as u32) };
+        let used = all.range(least..).map(|(number, _)| *number);
         let free = least + used.zip(least..).take_while(|(used, next)| used == next).count() as u32;
         if u64::from(free) < process.limits.open_files() { Ok(free) } else { Err(Errno::EMFILE) }
     }
