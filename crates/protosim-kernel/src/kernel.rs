@@ -41,7 +41,7 @@ impl Kernel {
     pub(crate) fn new(config: Config, seed: Seed) -> Self {
         Self {
             fs: FileSystem::new(&config),
-            net: Network::new(&config),
+            net: Network::default(),
             config: Arc::new(config),
             seed,
             clocks: Clocks::default(),
@@ -59,7 +59,7 @@ impl Kernel {
 
     /// Forgets all that a power loss takes, except for the file system, which does so itself.
     pub(crate) fn reset(&mut self) {
-        self.net = Network::new(&self.config);
+        self.net = Network::default();
         self.clocks.monotonic = 0;
         (self.tasks, self.files, self.consoles, self.alarms) = Default::default();
         self.scheduler.hold = None;

@@ -25,7 +25,6 @@ mod wire;
 use syscalls::Errno;
 
 use crate::call::{Call, Outcome};
-use crate::config::Config;
 use crate::descriptors::{FileId, Object};
 use crate::kernel::Kernel;
 use crate::platform::Platform;
@@ -60,10 +59,6 @@ pub(crate) enum SocketId {
 }
 
 impl Network {
-    pub(crate) fn new(_config: &Config) -> Self {
-        Self::default()
-    }
-
     /// Grows whenever the readiness of a socket or a pipe may have changed.
     pub(crate) const fn version(&self) -> u64 {
         self.tcp.sockets.version()

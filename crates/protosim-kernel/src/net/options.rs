@@ -296,6 +296,7 @@ fn value(net: &mut Network, socket: SocketId, level: u32, name: u32) -> Option<R
             SocketId::Unix(_) | SocketId::Netlink(_) => 0,
         }),
         (SOL_SOCKET, 39 /* SO_DOMAIN */, _) => record.u32(common.family as u32),
+        (SOL_SOCKET, 56 /* SO_INCOMING_NAPI_ID */, _) => record.u32(0),
         (SOL_IP, 4 /* IP_OPTIONS */, _) => record,
         (SOL_TCP, 11 /* TCP_INFO */, SocketId::Tcp(key)) => information(&net.tcp.sockets[key]),
         (SOL_TCP, TCP_CONGESTION, _) => record.bytes(b"cubic").padded(16),
