@@ -58,6 +58,12 @@ pub(crate) fn read(
     Ok(input.bytes.drain(..size.min(input.bytes.len())).collect())
 }
 
+/// The number of bytes that a read could take at once.
+pub(crate) fn available(kernel: &Kernel, console: Console) -> u32 {
+    let Console::Input(job) = console else { return 0 };
+    kernel.consoles.inputs.get(&job).map_or(0, |input| input.bytes.len() as u32)
+}
+
 pub(crate) fn write(kernel: &mut Kernel, console: Console, bytes: &[u8]) -> u64 {
     let Console::Output(job, stream) = console else { return 0 };
     let line = kernel.consoles.lines.entry((job, stream)).or_default();

@@ -7,7 +7,7 @@ use syscalls::Errno;
 
 use crate::abi::{O_ACCMODE, O_APPEND, O_CLOEXEC, O_NONBLOCK, O_RDONLY, O_WRONLY};
 use crate::call::{Call, Outcome};
-use crate::console::Console;
+use crate::console::{self, Console};
 use crate::kernel::Kernel;
 use crate::platform::Platform;
 use crate::process::{Pid, SignalSet};
@@ -247,6 +247,10 @@ pub(crate) fn ioctl(call: &mut Call<'_>, number: u64, request: u32, argument: u6
         _ => match call.kernel.files[id].object {
             Object::Node(_) => fs::ioctl(call, id, request, argument),
             Object::Socket(_) | Object::Pipe(_) => net::ioctl(call, id, request, argument),
+            Object::Console(console) if request == 0x541b /* FIONREAD */ => {
+                call.write(argument, &console::available(call.kernel, console).to_le_bytes())?;
+                Ok(0)
+            }
             Object::Notifier(_) | Object::Signals(_) | Object::Console(_) => {
                 Err(Errno::ENOTTY.into())
             }

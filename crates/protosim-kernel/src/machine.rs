@@ -184,7 +184,7 @@ impl Machine {
 
     /// The paths and contents of the machine's own regular files.
     pub fn files(&mut self) -> Vec<(String, Vec<u8>)> {
-        fs::export(&mut self.kernel, &mut *self.platform)
+        fs::export(&self.kernel, &mut *self.platform)
     }
 
     /// Whether a TCP socket listens on this port.

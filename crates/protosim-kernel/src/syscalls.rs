@@ -308,6 +308,8 @@ fn memory_and_machine(call: &mut Call<'_>) -> Outcome {
         | Sysno::sched_get_priority_min
         | Sysno::sched_get_priority_max
         | Sysno::setpriority
+        | Sysno::ioprio_get
+        | Sysno::ioprio_set
         | Sysno::mlock
         | Sysno::mlock2
         | Sysno::mlockall
@@ -324,6 +326,7 @@ fn memory_and_machine(call: &mut Call<'_>) -> Outcome {
         Sysno::rseq
         | Sysno::membarrier
         | Sysno::pkey_alloc
+        | Sysno::pidfd_open
         | Sysno::get_mempolicy
         | Sysno::set_mempolicy
         | Sysno::mbind => Err(Errno::ENOSYS.into()),
@@ -361,9 +364,7 @@ pub(crate) const fn is_local(number: Sysno) -> bool {
 pub(crate) fn is_in_vain(number: Sysno, result: Result<u64, Errno>) -> bool {
     match number {
         Sysno::sched_yield | Sysno::clock_gettime | Sysno::gettimeofday | Sysno::time => true,
-        Sysno::epoll_wait | Sysno::epoll_pwait | Sysno::epoll_pwait2 => result == Ok(0),
-        Sysno::poll | Sysno::ppoll | Sysno::select | Sysno::pselect6 => result == Ok(0),
-        Sysno::nanosleep | Sysno::clock_nanosleep | Sysno::wait4 => result == Ok(0),
+        Sysno::epoll_wait | Sysno::epoll_pwait | Sysno::epoll_pwait2 | Sysno::poll | Sysno::ppoll | Sysno::select | Sysno::pselect6 | Sysno::nanosleep | Sysno::clock_nanosleep | Sysno::wait4 => result == Ok(0),
         _ => matches!(result, Err(Errno::EAGAIN | Errno::ETIMEDOUT)),
     }
 }

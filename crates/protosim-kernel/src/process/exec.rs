@@ -120,9 +120,10 @@ fn reset_process(call: &mut Call<'_>, path: &[u8]) {
     process.vfork_parent = None;
     process.actions.retain(|_, action| action.handler == SIG_IGN);
     process.timers.retain(|id, _| *id == time::ALARM);
-    let marked = process.descriptors.0.iter().filter(|(_, descriptor)| descriptor.closes_on_exec);
-    for number in marked.map(|(number, _)| *number).collect::<Vec<_>>() {
-        descriptors::close(call.kernel, call.platform, call.pid, number).ok();
+    for (number, descriptor) in process.descriptors.0.clone() {
+        if descriptor.closes_on_exec {
+            descriptors::close(call.kernel, call.platform, call.pid, number).ok();
+        }
     }
     memory::release_space(call.kernel, call.platform, old);
 }

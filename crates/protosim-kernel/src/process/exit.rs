@@ -68,7 +68,7 @@ pub(crate) fn end_process(kernel: &mut Kernel, platform: &mut dyn Platform, pid:
         }
     }
     forget_threads(kernel, platform, pid);
-    for number in kernel.tasks.process(pid).descriptors.0.keys().copied().collect::<Vec<_>>() {
+    for number in kernel.tasks.process(pid).descriptors.0.clone().into_keys() {
         descriptors::close(kernel, platform, pid, number).ok();
     }
     let process = kernel.tasks.processes.remove(&pid).expect("the process exists");

@@ -104,8 +104,8 @@ pub(crate) fn prctl(call: &mut Call<'_>, option: u32, argument: u64) -> Outcome 
             let name = Record::default().bytes(&call.thread().name).padded(16);
             call.write(argument, &name.0)?;
         }
-        // Dumps, the bounding set of capabilities, timer slack, privileges, huge pages and tracers.
-        4 | 23 | 29 | 38 | 41 | 42 | 0x5961_6d61 => {}
+        // Dumps, capabilities, timer slack, privileges, huge pages and tracers.
+        4 | 23 | 27 | 29 | 38 | 39 | 41 | 42 | 47 | 0x5961_6d61 => {}
         // Linux can be built without names for anonymous memory.
         0x5356_4d41 => return Err(Errno::EINVAL.into()),
         _ => return Err(call.unsupported(option, Errno::EINVAL)),

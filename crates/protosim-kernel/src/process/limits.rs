@@ -23,7 +23,7 @@ impl Default for Limits {
         let mut limits = [[UNLIMITED; 2]; 16];
         limits[STACK][0] = 8 << 20;
         limits[CORE][0] = 0;
-        limits[NOFILE] = [1024, 16_384];
+        limits[NOFILE] = [1024, 65_536];
         Self(limits)
     }
 }

@@ -131,7 +131,7 @@ impl Info {
     }
 
     pub(super) fn encode(self) -> Vec<u8> {
-        let head = Record::default().u32(self.signal.0.into()).u32(0).u64(self.code as u32 as u64);
+        let head = Record::default().u32(self.signal.0.into()).u32(0).u32(self.code as u32).u32(0);
         head.u64(self.fields[0]).u64(self.fields[1]).padded(128).0
     }
 }

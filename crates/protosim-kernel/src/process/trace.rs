@@ -11,6 +11,7 @@ const SHOWN: usize = 48;
 /// A letter for each argument: a `p`ath, a buffer that the call `r`eads or `w`rites, a `d`ecimal or a
 /// he`x`adecimal number.
 #[expect(clippy::wildcard_enum_match_arm, reason = "most calls are rare")]
+#[expect(clippy::match_same_arms, reason = "related calls share a line")]
 const fn signature(number: Sysno) -> &'static str {
     use Sysno as S;
     match number {

@@ -183,7 +183,7 @@ fn grow(_: &[String]) {
 }
 
 fn compute(_: &[String]) {
-    (0u64..).for_each(|round| _ = std::hint::black_box(round));
+    (0..u64::MAX).for_each(|round| _ = std::hint::black_box(round));
 }
 
 fn memory_and_computing_have_limits() {
