@@ -45,6 +45,7 @@ pub extern "C" fn start() -> ! {
     map_mailbox(0);
     SIMULATOR.store(letter().result, Ordering::Relaxed);
     die_with_simulator();
+    call(sys::PRCTL, [15 /* name */, c"protosim-guest".as_ptr() as u64]);
     call(sys::CLOSE_RANGE, [2, u32::MAX.into()]);
     call(sys::SETRLIMIT, [4 /* size of core dumps */, [0u64; 2].as_ptr() as u64]);
     // The first stack and the vDSO of Linux have random addresses, and the latter the real time.
