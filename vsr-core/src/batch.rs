@@ -21,7 +21,7 @@ pub const BATCHED_SIZE: usize = 52;
 /// A request in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LoggedRequest<'a> {
-    /// The client.
+    /// The sender of the request, who gets the reply.
     pub client: ClientId,
     /// The session, or 0 for a registration.
     pub session: Session,

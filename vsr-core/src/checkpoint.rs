@@ -172,7 +172,7 @@ impl Checkpoint {
         &self.index
     }
 
-    /// The pages.
+    /// The pages of the service's `PagedMap`. Empty if it has none.
     #[must_use]
     pub fn pages(&self) -> &[Page] {
         &self.pages

@@ -34,7 +34,7 @@ mod tests;
 /// The number of retries that double the timeout.
 const DOUBLINGS_MAX: u32 = 3;
 
-/// The input of a client.
+/// What can make a [`Client`] take a step.
 #[derive(Clone, Debug)]
 pub enum ClientInput {
     /// Requests an operation. The next one may follow after [`ClientEffect::Completed`].

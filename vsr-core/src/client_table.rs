@@ -37,7 +37,7 @@ pub struct SessionRecord {
     pub op: OpNumber,
     /// The checksum of its reply. The next request must contain it.
     pub reply_checksum: Checksum,
-    /// The result.
+    /// What the service returned. A repeated request gets these bytes again.
     pub result: Arc<[u8]>,
 }
 

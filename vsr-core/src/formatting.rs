@@ -110,7 +110,7 @@ pub fn format_replacement(
 /// The state with which a cluster begins.
 #[derive(Debug)]
 pub struct Inherited<'a, S> {
-    /// The service.
+    /// The state machine, whose state becomes the first checkpoint.
     pub service: &'a mut S,
     /// The header of the last operation in its state.
     pub last: Header,

@@ -79,7 +79,7 @@ impl Operation {
 pub struct Header {
     /// The checksum of all other encoded bytes of this header.
     pub checksum: Checksum,
-    /// The checksum of the body.
+    /// Ties the body to this header, and so to the hash chain of the log.
     pub checksum_body: Checksum,
     /// The checksum of the previous header. It makes the log a chain.
     pub parent: Checksum,
@@ -314,7 +314,7 @@ impl Entry {
         Some(Self { header, body: body.into() })
     }
 
-    /// The header.
+    /// The part of the entry that the hash chain links, and that the ring of headers repeats.
     #[must_use]
     pub const fn header(&self) -> &Header {
         &self.header

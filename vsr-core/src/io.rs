@@ -55,14 +55,14 @@ pub enum Effect {
     Send {
         /// The receiver. It is never the sender.
         to: ReplicaIndex,
-        /// The message.
+        /// The content. [`wire`](crate::wire) encodes it for the network.
         message: Message,
     },
     /// Sends a message to a client.
     Reply {
         /// The receiver.
         to: ClientId,
-        /// The message.
+        /// The content. [`wire`](crate::wire) encodes it for the network.
         message: ClientMessage,
     },
     /// Writes whole sectors to the disk. The caller reports with [`Input::Written`] when they are
@@ -70,7 +70,7 @@ pub enum Effect {
     Write {
         /// The token of the write. No other active read or write has it.
         token: Token,
-        /// The zone.
+        /// The part of the disk that the offset refers to.
         zone: Zone,
         /// The offset in the zone.
         offset: u64,
@@ -81,7 +81,7 @@ pub enum Effect {
     Read {
         /// The token of the read. No other active read or write has it.
         token: Token,
-        /// The zone.
+        /// The part of the disk that the offset refers to.
         zone: Zone,
         /// The offset in the zone.
         offset: u64,
@@ -157,7 +157,7 @@ pub enum Event {
         status: Status,
         /// The current view.
         view: ViewNumber,
-        /// The view of the log.
+        /// The last view in which the replica had normal status.
         log_view: ViewNumber,
     },
     /// A primary has appended an operation.
@@ -222,7 +222,7 @@ pub enum Event {
     },
     /// A new primary has selected the log of its view.
     LogChosen {
-        /// The view.
+        /// The view that starts with this log.
         view: ViewNumber,
         /// The replica that supplied the log.
         from: ReplicaIndex,
@@ -289,7 +289,7 @@ pub enum Event {
     Ignored {
         /// The sender. `None` for a client.
         from: Option<ReplicaIndex>,
-        /// The reason.
+        /// The rule that the message did not meet.
         reason: Ignored,
     },
 }

@@ -188,7 +188,7 @@ pub struct Join {
 /// A request to remove a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Removal {
-    /// The replica.
+    /// Its position in the cluster, starting at 0.
     pub replica: ReplicaIndex,
     /// Its disk. If the replica has joined again with a new one, the request is old.
     pub disk: DiskId,
@@ -278,7 +278,7 @@ pub struct GetHeaders {
 pub struct GetPrepare {
     /// Its operation.
     pub op: OpNumber,
-    /// Its checksum.
+    /// The checksum of its header, so that no other entry with this number is taken for it.
     pub checksum: Checksum,
 }
 
@@ -316,7 +316,7 @@ pub struct CheckpointPiece {
     pub size: u32,
     /// The offset of the piece in that part.
     pub offset: u32,
-    /// The bytes.
+    /// The piece itself, which begins at `offset`.
     pub bytes: Box<[u8]>,
 }
 
@@ -325,7 +325,7 @@ pub struct CheckpointPiece {
 pub struct Request {
     /// The cluster. `NONE` if the client does not know it yet.
     pub cluster: ClusterId,
-    /// The client.
+    /// The sender, by the identity that it drew at its start.
     pub client: ClientId,
     /// The session, or 0 to register.
     pub session: Session,
@@ -402,19 +402,19 @@ impl ClientMessage {
 /// The reply to a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reply {
-    /// The cluster.
+    /// The identity of the sender's cluster.
     pub cluster: ClusterId,
     /// The sender.
     pub from: ReplicaIndex,
     /// The view of the sender. It tells the client which replica is primary.
     pub view: ViewNumber,
-    /// The client.
+    /// The receiver.
     pub client: ClientId,
     /// The session. For a registration, the new session.
     pub session: Session,
     /// The number of the request.
     pub request: RequestNumber,
-    /// The checksum of the request.
+    /// Lets the client verify that the answer belongs to its open request.
     pub request_checksum: Checksum,
     /// The operation that executed it. For a read, the last operation before it.
     pub op: OpNumber,
@@ -448,34 +448,34 @@ impl Reply {
 /// A view that has begun.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NewView {
-    /// The cluster.
+    /// The identity of the sender's cluster.
     pub cluster: ClusterId,
     /// The sender.
     pub from: ReplicaIndex,
     /// The view.
     pub view: ViewNumber,
-    /// The client.
+    /// The receiver.
     pub client: ClientId,
 }
 
 /// The refusal of a request. Another copy of the request may still be executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// The cluster.
+    /// The identity of the sender's cluster.
     pub cluster: ClusterId,
     /// The sender.
     pub from: ReplicaIndex,
     /// The view of the sender.
     pub view: ViewNumber,
-    /// The client.
+    /// The receiver.
     pub client: ClientId,
-    /// The checksum of the request.
+    /// Lets the client verify that the answer belongs to its open request.
     pub request_checksum: Checksum,
-    /// The reason.
+    /// Why the request was not accepted.
     pub reason: RefusalReason,
 }
 
-/// The reason for a refusal.
+/// Why a replica does not accept a request now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RefusalReason {
@@ -511,13 +511,13 @@ impl RefusalReason {
 /// A replica says to which cluster it belongs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Introduction {
-    /// The cluster.
+    /// The identity of the sender's cluster.
     pub cluster: ClusterId,
     /// The sender.
     pub from: ReplicaIndex,
     /// The view of the sender.
     pub view: ViewNumber,
-    /// The client.
+    /// The receiver.
     pub client: ClientId,
     /// The members of the cluster.
     pub members: ReplicaSet,
@@ -526,13 +526,13 @@ pub struct Introduction {
 /// The end of a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Eviction {
-    /// The cluster.
+    /// The identity of the sender's cluster.
     pub cluster: ClusterId,
     /// The sender.
     pub from: ReplicaIndex,
     /// The view of the sender.
     pub view: ViewNumber,
-    /// The client.
+    /// The receiver.
     pub client: ClientId,
     /// The evicted session.
     pub session: Session,

@@ -126,7 +126,7 @@ impl Quorums {
     }
 }
 
-/// A set of replicas.
+/// A bit set of the replicas of one cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReplicaSet(u8);
 

@@ -380,7 +380,7 @@ impl<S: StateMachine> Replica<S> {
         self.me
     }
 
-    /// Its status.
+    /// Whether the replica is reading its disk, changing the view, or serving.
     #[must_use]
     pub const fn status(&self) -> Status {
         self.views.status()

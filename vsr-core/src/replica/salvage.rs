@@ -15,7 +15,7 @@ use crate::time::Instant;
 /// The state on the disk of a replica, with all operations that it had: see [`salvage`].
 #[derive(Debug)]
 pub struct Salvaged<S> {
-    /// The service.
+    /// The state machine, with the state that was recovered from the disk.
     pub service: S,
     /// The header of the last operation in that state.
     pub last: Header,
