@@ -101,6 +101,9 @@ pub(super) fn ioctl(call: &mut Call<'_>, request: u32, argument: u64) -> Outcome
         0x8927 /* SIOCGIFHWADDR */ => answer.u16(interface.hardware).bytes(&interface.mac),
         0x8933 /* SIOCGIFINDEX */ => answer.u32(interface.index),
         0x8942 /* SIOCGIFTXQLEN */ => answer.u32(1000),
+        0x8946 /* SIOCETHTOOL, which a driver need not have */ => {
+            return Err(Errno::EOPNOTSUPP.into());
+        }
         _ => return Err(call.unsupported(format_args!("{request:#x}"), Errno::EOPNOTSUPP)),
     };
     call.write(argument, &answer.0)?;

@@ -7,7 +7,7 @@ use std::ops::Range;
 use syscalls::Errno;
 
 use super::address::{self, Scope};
-use super::options::IPV6_V6ONLY;
+use super::options::{IP_FREEBIND, IPV6_V6ONLY};
 use super::packet::{Body, Packet};
 use super::socket::Common;
 use super::{tcp, udp};
@@ -52,7 +52,11 @@ pub(super) fn bindable(config: &Config, common: &Common, name: &[u8]) -> Result<
         return Err(Errno::EINVAL);
     }
     let is_available = ip.is_unspecified() || is_own(config, ip) || is_group(config, ip);
-    if is_available { Ok(address) } else { Err(Errno::EADDRNOTAVAIL) }
+    if is_available || common.options.is_on(IP_FREEBIND) {
+        Ok(address)
+    } else {
+        Err(Errno::EADDRNOTAVAIL)
+    }
 }
 
 /// The source and the destination of packets that a socket at `local` sends to `to`. There is no

@@ -74,6 +74,7 @@ const TCP_QUICKACK: Setting = flag(SOL_TCP, 12, 1);
 pub(super) const TCP_USER_TIMEOUT: Setting = number(SOL_TCP, 18, 0, 0, i32::MAX);
 pub(super) const IP_PKTINFO: Setting = flag(SOL_IP, 8, 0);
 pub(super) const IP_RECVERR: Setting = flag(SOL_IP, 11, 0);
+pub(super) const IP_FREEBIND: Setting = flag(SOL_IP, 15, 0);
 pub(super) const IP_MULTICAST_LOOP: Setting = flag(SOL_IP, 34, 1);
 pub(super) const IP_MULTICAST_ALL: Setting = flag(SOL_IP, 49, 1);
 pub(super) const IPV6_V6ONLY: Setting = flag(SOL_IPV6, 26, 0);
@@ -97,6 +98,7 @@ const SETTINGS: &[Setting] = &[
     TCP_USER_TIMEOUT,
     IP_PKTINFO,
     IP_RECVERR,
+    IP_FREEBIND,
     IP_MULTICAST_LOOP,
     IP_MULTICAST_ALL,
     IPV6_V6ONLY,
