@@ -1,9 +1,9 @@
 """A client of etcd's JSON gateway. Its argument is the consistency of reads."""
 
 import base64
-import http.client
 import json
 import sys
+from http.client import HTTPConnection, HTTPException
 
 connections = {}
 
@@ -37,10 +37,10 @@ def perform(connection, f, key, value=None, **_):
 for line in sys.stdin:
     operation = json.loads(line)
     server = operation["server"]
-    connection = connections.setdefault(server, http.client.HTTPConnection(server, 2379, timeout=1))
+    connection = connections.setdefault(server, HTTPConnection(server, 2379, timeout=0.3))
     try:
         reply = {"outcome": "ok", "value": perform(connection, **operation)}
-    except (OSError, ValueError, http.client.HTTPException) as error:
+    except (OSError, ValueError, HTTPException) as error:
         connection.close()
         refused = isinstance(error, ConnectionRefusedError)
         reply = {"outcome": "fail" if refused else "unknown", "error": str(error)}

@@ -20,7 +20,7 @@ def perform(connection, operation):
 
 for line in sys.stdin:
     operation = json.loads(line)
-    connection = http.client.HTTPConnection(operation["server"], 8000, timeout=3)
+    connection = http.client.HTTPConnection(operation["server"], 8000, timeout=5)
     try:
         reply = perform(connection, operation)
     except ConnectionRefusedError as error:

@@ -2,6 +2,7 @@
 
 import json
 import os
+import time
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import psycopg2
@@ -12,7 +13,7 @@ database = None
 def execute(statement, *values):
     """Runs one statement. If the connection is broken, it connects again and repeats it."""
     global database
-    for is_last in (False, True):
+    for attempts_left in reversed(range(5)):
         try:
             if database is None or database.closed:
                 database = psycopg2.connect(connect_timeout=2, tcp_user_timeout=2000,
@@ -22,8 +23,9 @@ def execute(statement, *values):
                 cursor.execute(statement, values)
                 return cursor.fetchone() if cursor.description else None
         except psycopg2.OperationalError:
-            if is_last:
+            if attempts_left == 0:
                 raise
+            time.sleep(0.5)
 
 
 def pay(order, amount):

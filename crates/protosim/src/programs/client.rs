@@ -12,11 +12,11 @@ use super::project::{Mix, Project};
 
 /// How long a client waits after one, two or more requests in a row were not `ok`, in percent of
 /// the timeout. Otherwise a server that is down would use up the workload at once.
-const BACKOFF_PERCENTS: [u64; 5] = [0, 10, 40, 100, 200];
+const BACKOFF_PERCENTS: [u64; 5] = [0, 2, 10, 30, 100];
 
 /// How often a client waits for the next round, and how often it turns to any server.
-const ROUND_PPM: u32 = 500_000;
-const OTHER_SERVER_PPM: u32 = 300_000;
+const ROUND_PPM: u32 = 333_000;
+const OTHER_SERVER_PPM: u32 = 500_000;
 
 /// The operations of a client from number `next` up to `until`.
 #[derive(Debug, Default)]

@@ -18,7 +18,7 @@ use super::system::Programs;
 /// that have each of the further patterns.
 const BOOT_PPM: u32 = 50_000;
 const LOSSY_PPM: u32 = 300_000;
-const PATTERN_PPM: u32 = 300_000;
+const PATTERN_PPM: u32 = 400_000;
 const EVEN_PPM: u32 = 500_000;
 
 /// The slowest disk. Its longest syncs take four seconds.
@@ -30,7 +30,7 @@ pub(super) fn scenario(seed: Seed, overrides: &Overrides) -> Scenario<Programs> 
     let most = project.workload.requests;
     let requests = small(stream.within(most.div_ceil(3).into(), most.into()));
     let requests = overrides.requests.unwrap_or(requests);
-    let duration = project.workload.duration.percent(stream.within(40, 100));
+    let duration = project.workload.duration.percent(stream.within(50, 100));
     let clients = overrides.clients.unwrap_or(u8::MAX).min(project.clients());
     let is_calm = overrides.profile == Profile::Calm;
     let has_boot = NodeIndex::first(project.servers).any(|node| !project.serves_setup(node));
@@ -47,8 +47,8 @@ pub(super) fn scenario(seed: Seed, overrides: &Overrides) -> Scenario<Programs> 
     if is_calm || !project.faults.contains(&FaultKind::Packets) || !stream.chance_ppm(LOSSY_PPM) {
         network = network.without_faults();
     }
-    // Half of a client's requests wait for the next round.
-    let rounds = u64::from(requests / u32::from(clients.max(1)) / 2).max(1);
+    // A third of a client's requests wait for the next round.
+    let rounds = u64::from(requests / u32::from(clients.max(1)) / 3).max(1);
     let think_max = Span::from_us(duration.as_ns() / rounds / 1_000);
     let requests = if project.mix().is_some() { requests } else { 0 };
     let steps = plan.steps.into_iter().filter(|_| !is_calm);
@@ -126,7 +126,7 @@ impl Plan {
                 servers: &[(2, "leader"), (3, "replica")],
                 clients: &[],
                 all_servers: "replicas",
-                patterns: (1, 8),
+                patterns: (1, 5),
                 span: self.duration,
                 timeout: project.timeout,
                 triggers: if self.names.clients > 0 { &triggers } else { &[] },
@@ -212,12 +212,15 @@ impl Plan {
             let one = self.server();
             let others = NodeIndex::first(self.names.servers).map(|node| self.names.name(node));
             let others = others.filter(|other| *other != one).collect();
-            let at = Time::from_ns(self.stream.below(self.duration.as_ns() / 2));
+            let at = Time::from_ns(self.stream.below(self.duration.as_ns() / 3));
             let step = Step::at(at, Fault::Partition { sides: vec![vec![one], others] });
-            self.push_for(step, 200, 800, "a server loses its peers, but not its clients");
+            self.push_for(step, 300, 800, "a server loses its peers, but not its clients");
         }
         if self.names.clients > 0 && self.stream.chance_ppm(PATTERN_PPM) {
             self.stall();
+        }
+        if self.names.clients > 0 && self.stream.chance_ppm(PATTERN_PPM) {
+            self.lost_reply();
         }
         if self.stream.chance_ppm(EVEN_PPM) {
             self.upgrade();
@@ -227,10 +230,7 @@ impl Plan {
     /// One thread stands still while a server works on a request. The server may stop meanwhile.
     fn stall(&mut self) {
         let timeout = Project::get().timeout.as_ns();
-        let nth = small(self.stream.magnitude(1, self.requests.into()));
-        let mut on = Trigger { nth, ..Trigger::first(WorldEventName::Delivered, "Data") };
-        on.peer = Some(Selector::new("clients"));
-        let (node, after) = (self.server(), small(self.stream.magnitude(1, 40) - 1));
+        let ((node, on), after) = (self.request(), small(self.stream.magnitude(1, 20) - 1));
         let span = self.stream.magnitude(timeout / 100, timeout * 3);
         let fault = Fault::Stall { node: node.clone(), after, span: Span::from_ns(span) };
         self.push(Step { why: "a thread stands still".to_owned(), ..Step::on(on, fault) });
@@ -239,6 +239,30 @@ impl Plan {
             let step = Step::after(gap, self.stop(node));
             self.push_for(step, 2, 200, "its server stops");
         }
+    }
+
+    /// A server gets a request, but its reply is lost. So the sender cannot know what has happened.
+    fn lost_reply(&mut self) {
+        let (node, on) = self.request();
+        let step = Step::on(on, Fault::Cut { from: node.clone(), to: Selector::all() });
+        if self.stream.chance_ppm(EVEN_PPM) {
+            return self.push_for(step, 100, 500, "a reply is lost");
+        }
+        self.push_for(step, 10, 50, "a reply is lost");
+        let gap = Span::from_us(self.stream.magnitude(100, 50_000)).min(self.duration);
+        let step = Step::after(gap, self.stop(node));
+        self.push_for(step, 2, 200, "its server stops");
+    }
+
+    /// A server, and the moment at which it gets one of the first requests of a client or a peer.
+    fn request(&mut self) -> (Selector, Trigger) {
+        let node = self.server();
+        let is_direct = |it: &u8| self.names.name(NodeIndex::new(*it)) == node;
+        let peer =
+            Project::get().workload.servers.iter().any(is_direct).then(|| Selector::new("clients"));
+        let nth = small(self.stream.within(1, u64::from(self.requests.div_ceil(3))));
+        let on = Trigger::first(WorldEventName::Delivered, "Data");
+        (node.clone(), Trigger { nth, node: Some(node), peer, ..on })
     }
 
     /// Disks fail for a while. A power loss often follows, and shows what the errors have cost.

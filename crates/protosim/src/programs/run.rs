@@ -95,6 +95,7 @@ fn phases(run: &mut Run<'_>) -> Result<(), Ended> {
         late.map(|node| boot::not_ready(run.world, node, "the faults have stopped"))
     })?;
     wait(run, stuck)?;
+    run.run_until(run.world.now().plus(Project::get().workload.settle))?;
     if let Some(reads) = final_reads(run) {
         run.world.command(NodeIndex::new(Project::get().servers), Order::Finish(reads));
         wait(run, stuck)?;

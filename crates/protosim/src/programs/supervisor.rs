@@ -125,7 +125,9 @@ impl Supervisor {
 
     /// Cuts the power. That ends all programs, and all faults of the disk.
     pub(super) fn lose_power(&mut self, machine: &mut Machine, seed: u64) {
-        self.events.extend(machine.lose_power(seed).into_iter().map(Event::Noted));
+        // The most important loss comes first, but a report shows the last events of a step.
+        let losses = machine.lose_power(seed).into_iter().rev();
+        self.events.extend(losses.map(|loss| Event::Noted(format!("finds that {loss}"))));
         set_disk(machine, ORDINARY, DiskFailureMode::default());
         self.tasks.clear();
         (self.stage, self.stops, self.wait_until) = (Stage::Stopped, 0, None);

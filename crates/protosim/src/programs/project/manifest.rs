@@ -88,6 +88,7 @@ pub(super) struct Workload {
     pub(super) requests: Option<Spanned<u32>>,
     pub(super) duration: Option<Spanned<Span>>,
     pub(super) warmup: Option<Spanned<Span>>,
+    pub(super) settle: Option<Spanned<Span>>,
     pub(super) give_up: Option<Spanned<Span>>,
     #[serde(default)]
     pub(super) environment: Table,

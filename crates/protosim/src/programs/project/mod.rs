@@ -98,6 +98,8 @@ pub(super) struct Workload {
     pub(super) duration: Span,
     /// How long the cluster runs with its clients before the snapshot.
     pub(super) warmup: Span,
+    /// How long the cluster runs without faults and requests before the final reads and checks.
+    pub(super) settle: Span,
     /// How long a client may take to report an outcome, before it is started again.
     pub(super) give_up: Span,
 }

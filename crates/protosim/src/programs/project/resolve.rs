@@ -290,9 +290,10 @@ impl Resolver<'_> {
         let mut workload = Workload {
             load: Load::None,
             servers: (0..small(machines.len())).collect(),
-            requests: 40,
+            requests: 100,
             duration: timeout.times(10),
             warmup: timeout,
+            settle: Span::ZERO,
             give_up: timeout.times(10),
         };
         let Some(spanned) = &self.manifest.workload else { return Ok(workload) };
@@ -326,6 +327,7 @@ impl Resolver<'_> {
         workload.requests = within(&table.requests, 1..=100_000, workload.requests)?;
         workload.duration = within(&table.duration, SPANS, workload.duration)?;
         workload.warmup = within(&table.warmup, SPANS, workload.warmup)?;
+        workload.settle = within(&table.settle, SPANS, workload.settle)?;
         workload.give_up = within(&table.give_up, SPANS, workload.give_up)?;
         Ok(workload)
     }
