@@ -12,6 +12,7 @@ use serde_json::{Map, Value};
 use crate::engine::{Mutation, PacketFault, PacketName, Process, Seed, Span, Time};
 use crate::faults::Fault;
 use crate::fields::Fields;
+use crate::format::count;
 use crate::model::HistoryVerdict;
 use crate::names::Party;
 use crate::run::history::History;
@@ -167,6 +168,16 @@ pub trait SystemUnderTest: Copy + Debug + Default + Eq + Send + Sync + 'static {
     fn check_overrides(service: &Self::Service, overrides: &Overrides) -> Result<(), String> {
         let _ = (service, overrides);
         Ok(())
+    }
+
+    /// The first lines in the report of a run that has passed, as labels and values: what has run,
+    /// and what was checked.
+    fn overview(service: &Self::Service, outcome: &Outcome) -> Vec<(&'static str, String)> {
+        let _ = service;
+        vec![
+            ("cluster", format!("{} replicas, {} clients", outcome.replicas, outcome.clients)),
+            ("requests", format!("{} answered, history linearizable", count(outcome.requests))),
+        ]
     }
 
     /// Whether a scenario may contain this kind of fault.

@@ -117,6 +117,9 @@ pub trait Interface: Debug + Send + Sync {
     /// When a setting cannot apply.
     fn check_overrides(&self, overrides: &Overrides) -> Result<(), String>;
 
+    /// See [`SystemUnderTest::overview`].
+    fn overview(&self, outcome: &Outcome) -> Vec<(&'static str, String)>;
+
     /// See [`SystemUnderTest::has_fault`].
     fn has_fault(&self, fault: &Fault) -> bool;
 
@@ -294,6 +297,10 @@ impl<G: SystemUnderTest> Interface for Typed<G> {
 
     fn check_overrides(&self, overrides: &Overrides) -> Result<(), String> {
         G::check_overrides(&self.service, overrides)
+    }
+
+    fn overview(&self, outcome: &Outcome) -> Vec<(&'static str, String)> {
+        G::overview(&self.service, outcome)
     }
 
     fn has_fault(&self, fault: &Fault) -> bool {

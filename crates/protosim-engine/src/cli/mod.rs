@@ -273,12 +273,17 @@ fn stopwatch() -> impl Fn() -> u64 + Sync {
     move || u64::try_from(begin.elapsed().as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// CPU time that this process has used, user and system, in nanoseconds. `None` where the system
-/// does not report it.
+/// CPU time that this process and its ended children have used, user and system, in nanoseconds.
+/// `None` where the system does not report it.
 #[cfg(unix)]
 fn cpu_ns() -> Option<u64> {
+    use nix::sys::resource::{UsageWho, getrusage};
+    use nix::sys::time::TimeValLike as _;
+
     let used = nix::time::clock_gettime(nix::time::ClockId::CLOCK_PROCESS_CPUTIME_ID).ok()?;
-    u64::try_from(std::time::Duration::from(used).as_nanos()).ok()
+    let children = getrusage(UsageWho::RUSAGE_CHILDREN).ok()?;
+    let children = (children.user_time() + children.system_time()).num_nanoseconds();
+    u64::try_from(used.num_nanoseconds() + children).ok()
 }
 
 #[cfg(not(unix))]

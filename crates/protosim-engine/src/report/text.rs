@@ -32,7 +32,7 @@ fn virtual_time(ns: u128) -> String {
 }
 
 /// The report of a run that passed.
-fn passed(outcome: &Outcome, wall_ns: u64) -> String {
+fn passed(system: &System, outcome: &Outcome, wall_ns: u64) -> String {
     let mut text = String::new();
     let counters = &outcome.counters;
     let dropped: u64 = counters.dropped.iter().sum();
@@ -48,8 +48,9 @@ fn passed(outcome: &Outcome, wall_ns: u64) -> String {
         wall(wall_ns)
     ));
     line(String::new());
-    line(format!("  cluster    {} replicas, {} clients", outcome.replicas, outcome.clients));
-    line(format!("  requests   {} answered, history linearizable", count(outcome.requests)));
+    for (label, value) in system.overview(outcome) {
+        line(format!("  {label:<10} {value}"));
+    }
     line(format!(
         "  messages   {} sent, {} dropped, {} duplicated",
         count(counters.sent),
@@ -57,14 +58,16 @@ fn passed(outcome: &Outcome, wall_ns: u64) -> String {
         count(counters.duplicated)
     ));
     line(format!("  faults     {}", fault_counts(&outcome.faults)));
-    if counters.crashes > 0 {
+    if counters.crashes > 0 && counters.writes > 0 {
         line(format!(
             "  crashes    {}, {} of them with a write in flight",
             count(counters.crashes),
             count(counters.crashes_while_writing)
         ));
     }
-    line(format!("  views      {} view changes", count(outcome.view_changes)));
+    if outcome.view_changes > 0 {
+        line(format!("  views      {} view changes", count(outcome.view_changes)));
+    }
     line(format!("  trace      {:032x}", outcome.trace_hash));
     text + &not_simulated(outcome)
 }
@@ -125,7 +128,7 @@ pub struct Kept {
 #[must_use]
 pub fn run(system: &System, outcome: &Outcome, wall_ns: u64, context: &FailureContext) -> String {
     match &outcome.verdict {
-        Verdict::Pass => passed(outcome, wall_ns) + &next_steps(system, context),
+        Verdict::Pass => passed(system, outcome, wall_ns) + &next_steps(system, context),
         Verdict::Unknown(budget) => {
             let mut text =
                 format!("UNKNOWN  seed {}  a budget ran out: {budget}\n", outcome.seed.number());
@@ -287,11 +290,14 @@ pub fn sweep(summary: &Summary, context: &SweepContext<'_>) -> String {
     line(
         "simulated",
         format!(
-            "{} of virtual time · {} requests · {} messages · {} view changes",
+            "{} of virtual time · {} requests · {} messages{}",
             virtual_time(summary.virtual_ns),
             count(summary.requests),
             count(summary.messages),
-            count(summary.view_changes)
+            match summary.view_changes {
+                0 => String::new(),
+                changes => format!(" · {} view changes", count(changes)),
+            }
         ),
     );
     line(
@@ -319,11 +325,14 @@ pub fn sweep(summary: &Summary, context: &SweepContext<'_>) -> String {
         line("slowest", format!("seed {} in {}", seed.number(), wall(*ns)));
     }
     push_seeds(&mut text, summary, context);
-    let rate = u128::from(summary.seeds) * 1_000_000_000 / u128::from(wall_ns.max(1));
+    let rate = match u128::from(summary.seeds) * 60_000_000_000 / u128::from(wall_ns.max(1)) {
+        slow @ ..300 => format!("{slow} seeds/min"),
+        fast => format!("{} seeds/s", fast / 60),
+    };
     let (verdict, seeds) = (verdict(summary, context), counted(summary.seeds, "seed"));
     let speed = match jobs {
         0 => " of all sweeps".to_owned(),
-        _ => format!(" on {} ({rate} seeds/s)", counted(jobs as u64, "thread")),
+        _ => format!(" on {} ({rate})", counted(jobs as u64, "thread")),
     };
     format!("{verdict}  {seeds} in {}{speed}\n\n{text}", wall(wall_ns))
 }
@@ -340,7 +349,8 @@ fn reached(summary: &Summary, is_verbose: bool) -> Vec<(&'static str, String)> {
         for (place, marks) in reached.chunks(4).enumerate() {
             lines.push((if place == 0 { "reached" } else { "" }, marks.join(" · ")));
         }
-        lines.push(("reached least", confidence::rarest_text(&summary.situations)));
+        let rarest = confidence::rarest_text(&summary.situations);
+        lines.extend((!rarest.is_empty()).then_some(("reached least", rarest)));
     } else {
         let faults: u64 = summary.faults.iter().sum();
         let kinds = summary.faults.iter().filter(|times| **times > 0).count();
