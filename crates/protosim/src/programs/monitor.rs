@@ -51,7 +51,6 @@ pub(crate) struct Monitor {
     pub(super) tap: Option<Tap>,
     off: Rc<Cell<NodeSet>>,
     processes: u64,
-    leader_changes: u64,
     changed: Time,
 }
 
@@ -66,7 +65,6 @@ impl Monitor {
             tap,
             off: Rc::clone(&blueprint.off),
             processes: 0,
-            leader_changes: 0,
             changed: Time::ZERO,
         }
     }
@@ -133,7 +131,7 @@ impl run::Monitor<Programs> for Monitor {
     fn totals(&self) -> Totals {
         Totals {
             requests: self.clients.iter().map(|client| client.answered).sum(),
-            view_changes: self.leader_changes,
+            view_changes: 0,
             coverage: Coverage::new(self.notes.marks.clone()),
         }
     }
@@ -175,7 +173,8 @@ impl Observer<Node> for Monitor {
                 self.next_process(node);
             }
             Event::Leads => {
-                self.leader_changes += u64::from(self.notes.leader.replace(node) != Some(node));
+                let has_changed = self.notes.leader.replace(node).is_some_and(|old| old != node);
+                *self.notes.marks.entry("leader-change").or_default() += u64::from(has_changed);
             }
             Event::Mark { name, is_reached } => {
                 *self.notes.marks.entry(intern(name)).or_default() += u64::from(*is_reached);

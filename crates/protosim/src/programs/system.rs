@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 use protosim_engine::Fields;
 use protosim_engine::engine::{Mutation, NodeIndex, Seed, Span};
 use protosim_engine::faults::{Fault, TriggerContext};
+use protosim_engine::format::{count, counted};
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::names::{NodeNames, Party, with_server};
 use protosim_engine::protocol::{Expectation, Workload};
-use protosim_engine::run::{self, Driven, Finding, FindingKind, Watched};
+use protosim_engine::run::{self, Driven, Finding, FindingKind, Outcome, Watched};
 use protosim_engine::scenario::{Overrides, Profile, Scenario};
 use protosim_engine::sut::{ClientEvent, Relevance, Seen, Subject, SystemUnderTest};
 use serde_json::{Map, Value, json};
@@ -19,7 +20,7 @@ use super::event::Event;
 use super::monitor::Monitor;
 use super::node::{Message, Node, Order};
 use super::operation::{Answer, Output, Request};
-use super::project::Project;
+use super::project::{Load, Mix, Model, Project};
 use super::{draw, history, workers};
 
 /// The cluster of [`Project::get`].
@@ -70,6 +71,23 @@ impl SystemUnderTest for Programs {
                 Err(format!("this profile does not apply to programs: {remedy}"))
             }
         }
+    }
+
+    fn overview((): &(), outcome: &Outcome) -> Vec<(&'static str, String)> {
+        let (project, answered) = (Project::get(), count(outcome.requests));
+        let names: Vec<&str> = project.servers().iter().map(|plan| &*plan.name).collect();
+        let clients = counted(outcome.clients.into(), "client");
+        let workload = match &project.workload.load {
+            Load::None => "none: only the programs themselves were checked".to_owned(),
+            Load::Commands(commands) => format!("{} has succeeded on {clients}", commands[0].name),
+            Load::Operations(Mix { model: Model::ListAppend(level), .. }) => {
+                format!("{answered} transactions of {clients} committed, history {level}")
+            }
+            Load::Operations(_) => {
+                format!("{answered} requests of {clients} ok, history linearizable")
+            }
+        };
+        vec![("machines", names.join(", ")), ("workload", workload)]
     }
 
     fn has_fault(fault: &Fault) -> bool {
