@@ -72,7 +72,7 @@ impl Pipe {
         bytes
     }
 
-    /// How many bytes of a write join the last page: all that fill no whole page, or none. So a write
+    /// How many bytes of a write join the last page: all beyond whole pages, or none. So a write
     /// of up to `PIPE_BUF` bytes is never split.
     fn joining(&self, size: usize) -> usize {
         let odd = size % PAGE_SIZE;

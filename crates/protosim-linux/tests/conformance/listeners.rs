@@ -4,7 +4,27 @@ use std::time::Duration;
 
 use crate::sockets::*;
 
-probes!(accept_after_close, accept_after_reset, listener_closes_with_queue, listen_twice, shutdown_wakes_accept, accept_timeout, options_are_inherited, connect_refused, connect_timeout_of_std, events_after_refusal, second_connect_reports_refusal, second_connect_reports_success, connect_to_any_address, self_connect_after_bind, bind_twice, bind_port_of_own_client, bad_arguments, descriptors_run_out);
+probes!(
+    accept_after_close,
+    accept_after_reset,
+    listener_closes_with_queue,
+    listen_twice,
+    shutdown_wakes_accept,
+    accept_timeout,
+    options_are_inherited,
+    connect_refused,
+    connect_timeout_of_std,
+    events_after_refusal,
+    second_connect_reports_refusal,
+    second_connect_reports_success,
+    connect_to_any_address,
+    self_connect_after_bind,
+    bind_twice,
+    bind_foreign_address,
+    bind_port_of_own_client,
+    bad_arguments,
+    descriptors_run_out
+);
 
 /// A socket that keeps others from listening on its port.
 fn closed_port() -> Result<(Fd, Address)> {
@@ -141,6 +161,14 @@ fn bind_twice() -> Result {
         first.listen(1)?;
         note("beside a listener", listener(&first.name()?, flags));
     }
+    Ok(())
+}
+
+fn bind_foreign_address() -> Result {
+    let socket = tcp()?;
+    socket.set(SOL_IP, IP_FREEBIND, 1)?;
+    note("with IP_FREEBIND", socket.bind(&address("198.51.100.7", 0)));
+    note("name", socket.name());
     Ok(())
 }
 

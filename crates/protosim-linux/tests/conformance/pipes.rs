@@ -2,7 +2,16 @@
 
 use crate::sockets::*;
 
-probes!(ends, broken, capacity, small_writes_share_pages, blocking_write_is_whole, reader_leaves_during_write, fifo_without_waiting, fifo_waits_for_the_other_side);
+probes!(
+    ends,
+    broken,
+    capacity,
+    small_writes_share_pages,
+    blocking_write_is_whole,
+    reader_leaves_during_write,
+    fifo_without_waiting,
+    fifo_waits_for_the_other_side
+);
 
 fn open_fifo(flags: i32) -> Result<Fd> {
     // SAFETY: the path is a C string.

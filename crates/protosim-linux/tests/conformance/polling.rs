@@ -2,7 +2,21 @@
 
 use crate::sockets::*;
 
-probes!(poll_entries, select_sets, epoll_edges, epoll_level_and_oneshot, epoll_edges_of_pipes, epoll_survives_close_with_dup, epoll_errors, epoll_nested, epoll_takes_turns, epoll_wakes_for_new_interest, eventfd_counts, timerfd_once, timerfd_repeats);
+probes!(
+    poll_entries,
+    select_sets,
+    epoll_edges,
+    epoll_level_and_oneshot,
+    epoll_edges_of_pipes,
+    epoll_survives_close_with_dup,
+    epoll_errors,
+    epoll_nested,
+    epoll_takes_turns,
+    epoll_wakes_for_new_interest,
+    eventfd_counts,
+    timerfd_once,
+    timerfd_repeats
+);
 
 const MILLISECOND: u64 = 1_000_000;
 
@@ -28,8 +42,11 @@ fn arm(timer: &Fd, flags: i32, setting: [u64; 4]) -> Result<[u64; 4]> {
 fn poll_entries() -> Result {
     let ((reader, writer), (client, _server)) = (pipe(0)?, tcp_pair()?);
     note("timeout", client.poll(EPOLLIN, 10));
-    let mut entries = [-1, 999, reader.0, writer.0, writer.0]
-        .map(|fd| pollfd { fd, events: POLLIN | POLLOUT | POLLWRNORM, revents: 7 });
+    let mut entries = [-1, 999, reader.0, writer.0, writer.0].map(|fd| pollfd {
+        fd,
+        events: POLLIN | POLLOUT | POLLWRNORM,
+        revents: 7,
+    });
     note("ready", call!(poll(entries.as_mut_ptr(), 5, -1)));
     note("events", entries.map(|entry| entry.revents));
     let write = || note("write", writer.write(1));

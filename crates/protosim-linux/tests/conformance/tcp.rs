@@ -4,7 +4,32 @@ use std::time::Duration;
 
 use crate::sockets::*;
 
-probes!(write_after_close, last_answer_after_own_write, reset_then_write, reset_then_read, data_before_reset, waitall_before_reset, linger_zero, shutdown_write, shutdown_read, shutdown_wakes_reader, write_to_shut_down_peer, shutdown_after_reset, shutdown_after_both_ended, events_after_fin, events_after_reset, unconnected, read_timeout, write_timeout, blocking_write_is_whole, waitall, peek, low_water_mark, default_options, invalid_keepalive_options);
+probes!(
+    write_after_close,
+    last_answer_after_own_write,
+    reset_then_write,
+    reset_then_read,
+    data_before_reset,
+    waitall_before_reset,
+    linger_zero,
+    shutdown_write,
+    shutdown_read,
+    shutdown_wakes_reader,
+    write_to_shut_down_peer,
+    shutdown_after_reset,
+    shutdown_after_both_ended,
+    events_after_fin,
+    events_after_reset,
+    unconnected,
+    read_timeout,
+    write_timeout,
+    blocking_write_is_whole,
+    waitall,
+    peek,
+    low_water_mark,
+    default_options,
+    invalid_keepalive_options
+);
 
 /// A connection that the peer has reset, because it closed with an unread byte.
 fn reset_connection(last_words: usize) -> Result<Fd> {

@@ -2,7 +2,19 @@
 
 use crate::sockets::*;
 
-probes!(truncation, sizes, refused_on_receive, refused_on_send, unconnected_to_closed_port, connected_ignores_others, unconnected, shutdown_wakes_reader, bind_twice, packet_information, batches);
+probes!(
+    truncation,
+    sizes,
+    refused_on_receive,
+    refused_on_send,
+    unconnected_to_closed_port,
+    connected_ignores_others,
+    unconnected,
+    shutdown_wakes_reader,
+    bind_twice,
+    packet_information,
+    batches
+);
 
 /// A connected sender and its receiver.
 fn pair() -> Result<(Fd, Fd)> {
@@ -109,7 +121,8 @@ fn batches() -> Result {
     let (sender, receiver) = pair()?;
     let mut bytes = [0_u8; 8];
     let buffers = [3, 5, 8].map(|size| [bytes.as_mut_ptr() as usize, size]);
-    let headers = || buffers.each_ref().map(|buffer| [0, 0, buffer.as_ptr() as usize, 1, 0, 0, 0, 0]);
+    let headers =
+        || buffers.each_ref().map(|buffer| [0, 0, buffer.as_ptr() as usize, 1, 0, 0, 0, 0]);
     let (mut sent, mut received) = (headers(), headers());
     note("sent", call!(sendmmsg(sender.0, sent.as_mut_ptr(), 3, 0)));
     note("received", call!(recvmmsg(receiver.0, received.as_mut_ptr(), 2, 0, 0_usize)));

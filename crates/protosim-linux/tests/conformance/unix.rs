@@ -2,7 +2,21 @@
 
 use crate::sockets::*;
 
-probes!(paths, abstract_names, backlog, unconnected, boundaries, peer_closes, shutdown, full_buffer, large_messages, datagrams_name_their_sender, passing_files, files_without_room_are_closed, credentials);
+probes!(
+    paths,
+    abstract_names,
+    backlog,
+    unconnected,
+    boundaries,
+    peer_closes,
+    shutdown,
+    full_buffer,
+    large_messages,
+    datagrams_name_their_sender,
+    passing_files,
+    files_without_room_are_closed,
+    credentials
+);
 
 /// An abstract name that no other process uses.
 fn unique_name() -> Result<Address> {

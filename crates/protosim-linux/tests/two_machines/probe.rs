@@ -21,7 +21,7 @@ pub(crate) const END: &str = "(ends)";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
     None,
-    /// No packet passes for this many milliseconds, but the hardware address of the peer stays known.
+    /// No packet passes for this many milliseconds, but ARP still knows the peer.
     Cut(u64),
     /// The peer loses power for good.
     PeerOff,
