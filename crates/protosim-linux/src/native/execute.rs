@@ -49,9 +49,9 @@ impl Watchdog {
         stub.check_memory()
     }
 
-    /// A single step costs about 15 µs, so the search takes a fraction of the time so far.
+    /// A single step costs about 15 µs, so all searches take about a seventh of the time so far.
     fn steps(&self) -> usize {
-        (self.interrupted.as_micros() / 50) as usize
+        (self.interrupted.as_micros() / 200) as usize
     }
 }
 
