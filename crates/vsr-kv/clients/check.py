@@ -187,9 +187,11 @@ def caveats():
         except glide.ClosingError as error:
             print(f"valkey-glide with three addresses: {error}".strip()[:120])
 
+    with Cluster(SERVER, 1) as cluster:
         proxy = Proxy()
         proxy.target = cluster.ports[0]
-        client = redis.Redis("127.0.0.1", proxy.port, retry=Retry(NoBackoff(), 0))
+        options = dict(retry=Retry(NoBackoff(), 0), socket_timeout=None)
+        client = redis.Redis("127.0.0.1", proxy.port, **options)
 
         def add_one(pipeline):
             value = int(pipeline.get("n") or 0)
@@ -198,7 +200,7 @@ def caveats():
 
         proxy.lose_reply = True
         client.transaction(add_one, "n")
-        assert client.get("n") == b"2"
+        assert (value := client.get("n")) == b"2", value
         print("redis-py's transaction() applies twice")
 
         errors = []

@@ -113,7 +113,7 @@ class Proxy:
     def copy(self, source, sink):
         try:
             while data := source.recv(1 << 16):
-                if self.lose_reply and (data.startswith(b":") or b"\n*1\r\n" in data):
+                if self.lose_reply and (data.startswith(b":") or b"*1\r\n+OK" in data):
                     self.lose_reply = False
                     break
                 sink.sendall(data)
