@@ -38,8 +38,9 @@ struct Machine {
     monotonic: i128,
     drift: i128,
     booted_at: Time,
-    /// For each sender: when its last message to this process was sent, and delivered.
-    heard: [Option<(Time, Time)>; 7],
+    /// When this process last heard each replica, and the longest delay of a message to it.
+    heard: [Option<Time>; 7],
+    delay_ns: u64,
     /// The first new entry of the current step: its timestamp, and the members around it.
     stamped: Option<(OpNumber, u64, ReplicaSet)>,
 }
@@ -54,9 +55,11 @@ pub(super) struct ClusterTime {
 impl Checker for ClusterTime {
     fn message_delivered(&mut self, facts: &GroundTruth, delivered: &Delivered<'_>) -> Judgement {
         let Delivered { to, message, sent } = *delivered;
-        // A replica that still reads its disk ignores messages, and has sent none.
+        let machine = &mut self.machines[to.index()];
+        machine.delay_ns = machine.delay_ns.max(facts.now.since(sent).as_ns());
+        // A replica that has sent nothing may still read its disk, and ignore the message.
         if facts.replica(to).has_sent && message.cluster == facts.root.0.cluster {
-            self.machines[to.index()].heard[message.from.index()] = Some((sent, facts.now));
+            machine.heard[message.from.index()] = Some(facts.now);
         }
         None
     }
@@ -68,8 +71,13 @@ impl Checker for ClusterTime {
         if facts.log.get(header.op).is_none_or(|known| known.header(header.checksum).is_none()) {
             let stays =
                 ReplicaSet::of(|it| !header.removed.either(header.removed_before).contains(it));
-            let stamped = (header.op, header.timestamp, stays);
-            self.machines[message.from.index()].stamped.get_or_insert(stamped);
+            let machine = &mut self.machines[message.from.index()];
+            if stays.iter().any(|it| machine.heard[it.index()].is_some()) {
+                machine.stamped.get_or_insert((header.op, header.timestamp, stays));
+            } else {
+                let offset = i128::from(header.timestamp) - i128::from(facts.now.as_ns());
+                self.unchecked = self.unchecked.max(Some(offset));
+            }
         }
         None
     }
@@ -93,20 +101,16 @@ impl Checker for ClusterTime {
         own.wall =
             Some(own.wall.map_or((wall, wall), |(low, high)| (low.min(wall), high.max(wall))));
         let (op, timestamp, members) = own.stamped.take()?;
-        let (heard, offset) = (own.heard, i128::from(timestamp) - now);
+        let (heard, delay_ns, offset) = (own.heard, own.delay_ns, i128::from(timestamp) - now);
 
-        let of_members = || members.iter().filter_map(|it| heard[it.index()]);
-        if of_members().next().is_none() {
-            self.unchecked = self.unchecked.max(Some(offset));
-        }
-        let recent = of_members().filter(|(_, at)| step.now.since(*at).as_ns() <= RECENT_NS);
-        let delay = heard.iter().flatten().map(|(sent, at)| at.since(*sent).as_ns()).max();
+        let heard = members.iter().filter_map(|it| heard[it.index()]);
+        let recent = heard.filter(|at| step.now.since(*at).as_ns() <= RECENT_NS);
         let drift = 2 * self.machines.iter().map(|it| it.drift).max()? + SLACK_NS;
         let walls = || self.machines.iter().filter_map(|it| it.wall);
         let (lowest, second_lowest) = least_two(walls().map(|(low, _)| low));
         let second_highest = -least_two(walls().map(|(_, high)| -high)).1;
         let least = if recent.count() >= 2 { second_lowest } else { lowest };
-        let least = least.min(LATEST - now) - i128::from(delay.unwrap_or(0)) - drift;
+        let least = least.min(LATEST - now) - i128::from(delay_ns) - drift;
         let most = self.unchecked.unwrap_or(i128::MIN).max(second_highest) + drift;
         if (least..=most).contains(&offset) {
             return None;
