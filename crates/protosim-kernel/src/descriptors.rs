@@ -27,6 +27,7 @@ pub(crate) enum Object {
     /// An instance of epoll, an eventfd or a timerfd.
     Notifier(poll::Notifier),
     Signals(SignalSet),
+    Inotify,
     Console(Console),
 }
 
@@ -104,6 +105,7 @@ pub(crate) fn release(kernel: &mut Kernel, platform: &mut dyn Platform, id: File
     match kernel.files.files.remove(&id).expect("the file was just used").object {
         Object::Node(handle) => fs::close(kernel, platform, id, &handle),
         Object::Socket(socket) => net::close(kernel, platform, socket),
+        Object::Inotify => fs::inotify::close(kernel, id),
         Object::Pipe(end) => net::close_pipe(kernel, end),
         Object::Notifier(_) | Object::Signals(_) | Object::Console(_) => {}
     }
@@ -246,6 +248,7 @@ pub(crate) fn ioctl(call: &mut Call<'_>, number: u64, request: u32, argument: u6
         0x5451 /* FIOCLEX */ => set_closes_on_exec(call, number, true),
         _ => match call.kernel.files[id].object {
             Object::Node(_) => fs::ioctl(call, id, request, argument),
+Object::Inotify => fs::inotify::ioctl(call, id, request, argument),
             Object::Socket(_) | Object::Pipe(_) => net::ioctl(call, id, request, argument),
             Object::Console(console) if request == 0x541b /* FIONREAD */ => {
                 call.write(argument, &console::available(call.kernel, console).to_le_bytes())?;

@@ -10,6 +10,7 @@ mod disk;
 mod file;
 mod host;
 mod image;
+pub(crate) mod inotify;
 mod journal;
 mod layout;
 mod locks;
@@ -76,6 +77,7 @@ pub(crate) struct FileSystem {
     pub(crate) disk: disk::Disk,
     syncs: sync::Syncs,
     locks: locks::Locks,
+    watchers: inotify::Watchers,
     /// The last of the nodes that every machine has from the start.
     last_built_in: Ino,
 }
@@ -89,6 +91,7 @@ impl FileSystem {
             disk: disk::Disk::default(),
             syncs: sync::Syncs::default(),
             locks: locks::Locks::default(),
+            watchers: inotify::Watchers::default(),
         }
     }
 }
@@ -119,6 +122,8 @@ pub(crate) struct Handle {
     seen_errors: u64,
     /// Whether `linkat` may give the file its first name.
     is_linkable: bool,
+    /// The event of inotify that closing it causes, or zero.
+    close_event: u32,
 }
 
 /// What an operation on files needs. Unlike a [`Call`], it also exists outside of programs.

@@ -23,6 +23,7 @@ pub(crate) fn take(
         _ if offset.is_some() => Err(Errno::ESPIPE.into()),
         Object::Socket(_) | Object::Pipe(_) => net::read(call, id, size),
         Object::Notifier(_) => poll::read(call, id, size),
+        Object::Inotify => fs::inotify::read(call, id, size),
         Object::Signals(set) => process::read_signals(call, id, set, size),
         Object::Console(console) => console::read(call, id, console, size),
     }
@@ -37,7 +38,7 @@ pub(crate) fn give(call: &mut Call<'_>, id: FileId, bytes: &[u8], offset: Option
         _ if offset.is_some() => Err(Errno::ESPIPE.into()),
         Object::Socket(_) | Object::Pipe(_) => net::write(call, id, bytes),
         Object::Notifier(_) => poll::write(call, id, bytes),
-        Object::Signals(_) => Err(Errno::EINVAL.into()),
+        Object::Inotify | Object::Signals(_) => Err(Errno::EINVAL.into()),
         Object::Console(console) => Ok(console::write(call.kernel, console, bytes)),
     }
 }
@@ -67,6 +68,7 @@ pub(crate) fn readiness(kernel: &Kernel, tid: Pid, id: FileId) -> Readiness {
         Object::Socket(socket) => net::readiness(kernel, *socket),
         Object::Pipe(end) => net::pipe_readiness(kernel, *end),
         Object::Notifier(notifier) => poll::readiness(kernel, tid, notifier),
+        Object::Inotify => fs::inotify::readiness(kernel, id),
         Object::Signals(set) => process::signal_readiness(kernel, tid, *set),
         Object::Console(console) => console::readiness(kernel, *console),
     }

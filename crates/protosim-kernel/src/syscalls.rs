@@ -156,6 +156,10 @@ fn names(call: &mut Call<'_>) -> Outcome {
         Sysno::chdir => fs::chdir(call, At::path(a)),
         Sysno::fchdir => fs::chdir(call, At::descriptor(a)),
         Sysno::getcwd => fs::getcwd(call, a, b),
+        Sysno::inotify_init => fs::inotify::init(call, 0),
+        Sysno::inotify_init1 => fs::inotify::init(call, a as u32),
+        Sysno::inotify_add_watch => fs::inotify::add_watch(call, a, At::path(b), c as u32),
+        Sysno::inotify_rm_watch => fs::inotify::remove_watch(call, a, b as u32),
         _ => attributes(call),
     }
 }

@@ -9,7 +9,7 @@ use super::path::{At, WRITE};
 use super::sync::{self, Scope};
 use super::tree::{Device, Ino, Kind, Volume};
 use super::{Node, O_DIRECT, O_DSYNC, O_PATH, O_SYNC, S_IFDIR, S_IFMT, S_IFREG, Vfs};
-use super::{disk, handle, host, is_assertions, mapping, node_of, usable};
+use super::{disk, handle, host, inotify, is_assertions, mapping, node_of, usable};
 use crate::abi::{O_APPEND, PAGE};
 use crate::call::{Call, OnSignal, Outcome, Stop};
 use crate::descriptors::FileId;
@@ -31,6 +31,7 @@ pub(super) fn record(kernel: &mut Kernel, ino: Ino, call: Sysno, edit: Edit) {
 }
 
 fn change(call: &mut Call<'_>, ino: Ino, edit: Edit) {
+    call.kernel.fs.notify(ino, inotify::MODIFY);
     Vfs::of(call).mirror(ino, &edit);
     record(call.kernel, ino, call.number, edit);
     if call.kernel.fs.tree[ino].volume == Volume::Disk {
@@ -72,6 +73,7 @@ pub(crate) fn read(
                 if !range.is_empty() {
                     check_direct(call, id, ino, start, size)?;
                     disk::check_read(call, ino, &range)?;
+                    call.kernel.fs.notify(ino, inotify::ACCESS);
                 }
                 mapping::read(call.platform, call.kernel.fs.tree.file(ino), range)
             }
@@ -181,7 +183,10 @@ pub(super) fn resize(call: &mut Call<'_>, ino: Ino, size: u64) -> Outcome {
         _ if (size as i64) < 0 => return Err(Errno::EINVAL.into()),
         _ if size > SIZE_MAX => return Err(Errno::EFBIG.into()),
         std::cmp::Ordering::Less => change(call, ino, Edit::Shrink(size)),
-        std::cmp::Ordering::Equal => call.kernel.fs.tree[ino].touch(call.kernel.clocks.realtime),
+        std::cmp::Ordering::Equal => {
+            call.kernel.fs.tree[ino].touch(call.kernel.clocks.realtime);
+            call.kernel.fs.notify(ino, inotify::MODIFY);
+        }
         std::cmp::Ordering::Greater => change(call, ino, Edit::Grow(size)),
     }
     Ok(0)

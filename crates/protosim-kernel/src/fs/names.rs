@@ -17,6 +17,7 @@ fn relink(call: &mut Call<'_>, subject: Ino, links: Vec<Link>) {
     if call.kernel.fs.tree[links[0].directory].volume == Volume::Disk {
         disk::crash_point(call, "after", subject);
     }
+    call.kernel.fs.notify_links(subject, &links);
     call.kernel.fs.tree.relink(call.number, subject, links, call.kernel.clocks);
     super::sync::schedule(call.kernel);
 }

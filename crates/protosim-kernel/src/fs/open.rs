@@ -8,7 +8,7 @@ use super::file::File;
 use super::path::{self, At, EXECUTE, Last, READ, WRITE};
 use super::tree::{Device, Kind, ROOT, Volume};
 use super::{Handle, Node, O_DSYNC, O_PATH, O_SYNC, S_IFDIR, S_IFIFO, S_IFLNK, S_IFMT, S_IFREG};
-use super::{S_IFSOCK, Vfs, data, names};
+use super::{S_IFSOCK, Vfs, data, inotify, names};
 use crate::abi::{O_ACCMODE, O_CLOEXEC, O_RDONLY, O_RDWR, O_WRONLY};
 use crate::call::{Call, Outcome};
 use crate::console::Console;
@@ -28,15 +28,24 @@ const O_NOFOLLOW: u32 = 0o400_000;
 const O_TMPFILE: u32 = 0o20_000_000;
 
 /// Makes the state of an open file, which [`close`] must get back.
-fn attach(kernel: &mut Kernel, node: Node, is_linkable: bool) -> Object {
+fn attach(kernel: &mut Kernel, node: Node, flags: u32) -> Object {
+    let is_linkable = flags & (O_TMPFILE | O_EXCL) == O_TMPFILE;
+    let close_event = match flags & (O_PATH | O_ACCMODE) {
+        O_PATH => 0,
+        O_RDONLY => inotify::CLOSE_NOWRITE,
+        _ => inotify::CLOSE_WRITE,
+    };
     let mut seen_errors = 0;
     if let Node::Own(ino) = node {
         let inode = &mut kernel.fs.tree[ino];
         inode.opens += 1;
         seen_errors = inode.file().map_or(0, |file| file.reported_errors);
+        if flags & O_PATH == 0 {
+            kernel.fs.notify(ino, inotify::OPEN);
+        }
     }
     let (text, listing) = (Arc::default(), Arc::default());
-    Object::Node(Handle { node, position: 0, text, listing, seen_errors, is_linkable })
+    Object::Node(Handle { node, position: 0, text, listing, seen_errors, is_linkable, close_event })
 }
 
 /// The last reference is gone. Each mapping holds a reference too.
@@ -47,6 +56,8 @@ pub(crate) fn close(kernel: &mut Kernel, platform: &mut dyn Platform, id: FileId
     if kernel.fs.tree[ino].opens == 0 && kernel.fs.tree[ino].file().is_some() {
         Vfs::new(kernel, platform).drop_mirror(ino);
     }
+    kernel.fs.notify(ino, handle.close_event);
+    kernel.fs.notify_release(ino, 0);
     kernel.fs.tree.collect(ino);
 }
 
@@ -93,11 +104,16 @@ pub(crate) fn open(call: &mut Call<'_>, at: At, mut flags: u32, mode: u32) -> Ou
             None => node,
         },
     };
-    let object = attach(call.kernel, node, has(O_TMPFILE) && !has(O_EXCL));
+    let truncated =
+        call.kernel.fs.tree.regular(&node).filter(|_| has(O_TRUNC) && place.node.is_some());
+    let object = attach(call.kernel, node, flags);
+    if let Some(ino) = truncated {
+        data::resize(call, ino, 0).expect("every file can be empty");
+    }
     call.open(object, flags & !(O_CREAT | O_EXCL | O_NOCTTY | O_TRUNC))
 }
 
-/// Checks and truncates a node that exists. If it stands for another kind of object, this opens
+/// Checks a node that exists. If it stands for another kind of object, this opens
 /// that.
 fn prepare(call: &mut Call<'_>, node: &Node, flags: u32) -> Outcome<Option<u64>> {
     let mut wanted = match flags & O_ACCMODE {
@@ -117,7 +133,7 @@ fn prepare(call: &mut Call<'_>, node: &Node, flags: u32) -> Outcome<Option<u64>>
     match format {
         S_IFSOCK => Err(Errno::ENXIO.into()),
         S_IFIFO => net::open_fifo(call, ino, kept).map(Some),
-        S_IFREG if flags & O_TRUNC != 0 => data::resize(call, ino, 0).map(|_| None),
+
         _ if matches!(call.kernel.fs.tree[ino].kind, Kind::Device(Device::Assertions)) => {
             let console = Console::Output(call.process().job, Stream::Assertions);
             call.open(Object::Console(console), kept).map(Some)
@@ -134,9 +150,11 @@ fn reopen(call: &mut Call<'_>, id: FileId, flags: u32) -> Outcome {
             call.kernel.files.retain(id);
             call.adopt(id, 0, flags & O_CLOEXEC != 0)
         }
-        Object::Node(_) | Object::Socket(_) | Object::Notifier(_) | Object::Signals(_) => {
-            Err(Errno::ENXIO.into())
-        }
+        Object::Node(_)
+        | Object::Socket(_)
+        | Object::Notifier(_)
+        | Object::Signals(_)
+        | Object::Inotify => Err(Errno::ENXIO.into()),
     }
 }
 
@@ -148,7 +166,7 @@ pub(crate) fn open_executable(call: &mut Call<'_>, path: &[u8]) -> Result<FileId
         return Err(Errno::EACCES);
     }
     Vfs::of(call).check_access(&node, EXECUTE)?;
-    let object = attach(call.kernel, node, false);
+    let object = attach(call.kernel, node, O_RDONLY);
     Ok(call.kernel.files.insert(object, O_RDONLY))
 }
 
@@ -162,6 +180,6 @@ pub(crate) fn memfd_create(call: &mut Call<'_>, name: u64, flags: u32) -> Outcom
     let (tree, now) = (&mut call.kernel.fs.tree, call.kernel.clocks.realtime);
     let ino = tree.create(ROOT, &name, Kind::File(File::default()), 0o777, now);
     tree[ino].volume = Volume::Memory;
-    let object = attach(call.kernel, Node::Own(ino), false);
+    let object = attach(call.kernel, Node::Own(ino), O_RDWR);
     call.open(object, O_RDWR | O_LARGEFILE | if flags & MFD_CLOEXEC == 0 { 0 } else { O_CLOEXEC })
 }

@@ -237,7 +237,9 @@ impl Vfs<'_> {
             Node::Unnamed(id) => match self.kernel.files[*id].object {
                 Object::Socket(_) => S_IFSOCK | 0o777,
                 Object::Pipe(_) | Object::Console(_) => S_IFIFO | 0o600,
-                Object::Node(_) | Object::Notifier(_) | Object::Signals(_) => 0o600,
+                Object::Node(_) | Object::Notifier(_) | Object::Signals(_) | Object::Inotify => {
+                    0o600
+                }
             },
         })
     }
@@ -290,7 +292,7 @@ pub(super) fn path(kernel: &Kernel, node: &Node) -> Vec<u8> {
         Node::Unnamed(id) => match kernel.files[*id].object {
             Object::Socket(_) => format!("socket:[{}]", id.0).into(),
             Object::Pipe(_) | Object::Console(_) => format!("pipe:[{}]", id.0).into(),
-            Object::Node(_) | Object::Notifier(_) | Object::Signals(_) => {
+            Object::Node(_) | Object::Notifier(_) | Object::Signals(_) | Object::Inotify => {
                 format!("anon_inode:[{}]", id.0).into()
             }
         },

@@ -8,11 +8,11 @@ use std::ops::Range;
 
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::Vfs;
 use super::file::{Edit, File, SIZE_MAX};
 use super::image::{Image, SECTOR, pieces, within};
 use super::journal::Operation;
 use super::tree::{Ino, Kind, ROOT, Tree, Volume};
-use super::{Vfs, locks, sync};
 use crate::abi::PAGE;
 use crate::clock::Nanos;
 use crate::kernel::Kernel;
@@ -281,6 +281,6 @@ pub(crate) fn lose_power(
         phrases.push(format!("{more} more unsynced changes are lost"));
     }
     (disk.boots, disk.stopped) = (disk.boots + 1, None);
-    (kernel.fs.syncs, kernel.fs.locks) = (sync::Syncs::default(), locks::Locks::default());
+    (kernel.fs.syncs, kernel.fs.locks, kernel.fs.watchers) = Default::default();
     phrases
 }

@@ -180,6 +180,7 @@ fn change(call: &mut Call<'_>, at: At) -> Result<Option<Ino>, Errno> {
     }
     let ino = Vfs::of(call).changeable(&node)?;
     call.kernel.fs.tree[ino].changed = call.kernel.clocks.realtime;
+    call.kernel.fs.notify(ino, super::inotify::ATTRIB);
     Ok(Some(ino))
 }
 
