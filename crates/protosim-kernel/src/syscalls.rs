@@ -215,6 +215,7 @@ fn processes(call: &mut Call<'_>) -> Outcome {
         Sysno::clone => fork::clone(call),
         Sysno::clone3 => fork::clone3(call, a, b),
         Sysno::execve => exec::execve(call, a, b, c),
+        Sysno::execveat => exec::execveat(call),
         Sysno::exit => exit::exit_thread(call, a as u8),
         Sysno::exit_group => exit::exit_process(call, a as u8),
         Sysno::wait4 => exit::wait4(call, a as i32, b, c, d),
@@ -234,6 +235,7 @@ fn processes(call: &mut Call<'_>) -> Outcome {
         Sysno::setresuid | Sysno::setresgid => identity::set_ids(&[a, b, c]),
         Sysno::getgroups => Ok(0),
         Sysno::capget => identity::capget(call, a, b),
+        Sysno::capset => identity::capset(call, b),
         Sysno::set_tid_address => identity::set_tid_address(call, a),
         Sysno::arch_prctl => identity::arch_prctl(call, a as u32, b),
         Sysno::prctl => identity::prctl(call, a as u32, b),
@@ -301,16 +303,18 @@ fn memory_and_machine(call: &mut Call<'_>) -> Outcome {
         Sysno::getrandom => system::getrandom(call, a, b),
         Sysno::uname => system::uname(call, a),
         Sysno::sysinfo => system::sysinfo(call, a),
-        Sysno::sched_getaffinity => system::sched_getaffinity(call, b as u32, c),
+        Sysno::sched_getaffinity => system::sched_getaffinity(call, a as u32, b as u32, c),
         Sysno::getcpu => system::write_zeros(call, &[a, b]),
         Sysno::sched_getparam => system::write_zeros(call, &[b]),
+        Sysno::sched_setscheduler => system::sched_setscheduler(b as u32),
+        Sysno::sched_get_priority_min => system::priority_bound(a as u32, 1),
+        Sysno::sched_get_priority_max => system::priority_bound(a as u32, 99),
         Sysno::getpriority => Ok(20),
         // These only influence speed. The seed decides about that.
         Sysno::sched_yield
         | Sysno::sched_setaffinity
         | Sysno::sched_getscheduler
-        | Sysno::sched_get_priority_min
-        | Sysno::sched_get_priority_max
+        | Sysno::sched_setparam
         | Sysno::setpriority
         | Sysno::ioprio_get
         | Sysno::ioprio_set
@@ -368,7 +372,16 @@ pub(crate) const fn is_local(number: Sysno) -> bool {
 pub(crate) fn is_in_vain(number: Sysno, result: Result<u64, Errno>) -> bool {
     match number {
         Sysno::sched_yield | Sysno::clock_gettime | Sysno::gettimeofday | Sysno::time => true,
-        Sysno::epoll_wait | Sysno::epoll_pwait | Sysno::epoll_pwait2 | Sysno::poll | Sysno::ppoll | Sysno::select | Sysno::pselect6 | Sysno::nanosleep | Sysno::clock_nanosleep | Sysno::wait4 => result == Ok(0),
+        Sysno::epoll_wait
+        | Sysno::epoll_pwait
+        | Sysno::epoll_pwait2
+        | Sysno::poll
+        | Sysno::ppoll
+        | Sysno::select
+        | Sysno::pselect6
+        | Sysno::nanosleep
+        | Sysno::clock_nanosleep
+        | Sysno::wait4 => result == Ok(0),
         _ => matches!(result, Err(Errno::EAGAIN | Errno::ETIMEDOUT)),
     }
 }

@@ -13,6 +13,7 @@ use super::options::{Options, SO_RCVBUF, SO_SNDBUF, TCP_NODELAY};
 use super::packet::{Control, Segment, Urgency};
 use super::socket::{Common, Shutdown, copy_out};
 use crate::clock::{MILLISECOND, Nanos, SECOND};
+use crate::random::Seed;
 
 pub(super) use timers::LINGERING;
 
@@ -286,6 +287,16 @@ impl Connection {
         queued.saturating_sub(self.sender.sent) as usize
     }
 
+    /// How many of `count` bytes the next packet has. On a real network a reader can see a long
+    /// message in parts, so one packet in four ends after some of its frames.
+    fn part(count: usize, seed: Seed, offset: u64) -> usize {
+        let frames = count.div_ceil(FRAME_MAX) as u64;
+        if frames < 2 || seed.below(4, "split", &[offset]) > 0 {
+            return count;
+        }
+        FRAME_MAX * (1 + seed.below(frames - 1, "frames", &[offset]) as usize)
+    }
+
     /// Sends all that the window and Nagle's algorithm allow, and an acknowledgement that is due.
     pub(super) fn transmit(&mut self, options: &Options, now: Nanos) {
         while self.state == State::Established {
@@ -295,6 +306,9 @@ impl Connection {
             let uses_nagle = !options.is_on(TCP_NODELAY) && end.is_none();
             if uses_nagle && count == unsent && small_end > acknowledged {
                 count -= count % frame;
+            }
+            if !self.is_local {
+                count = Self::part(count, Seed(now), sent);
             }
             if count == 0 && end != Some(sent) {
                 break;

@@ -49,9 +49,30 @@ fn read_strings(call: &mut Call<'_>, mut address: u64) -> Result<Strings, Errno>
 
 pub(crate) fn execve(call: &mut Call<'_>, path: u64, arguments: u64, environment: u64) -> Outcome {
     let path = call.read_path(path)?;
+    execute_with_lists(call, &path, arguments, environment)
+}
+
+pub(crate) fn execveat(call: &mut Call<'_>) -> Outcome {
+    const AT_FDCWD: i32 = -100;
+    let [directory, path, arguments, environment, ..] = call.args;
+    let mut path = call.read_path(path)?;
+    if directory as i32 != AT_FDCWD && !path.starts_with(b"/") {
+        call.file_id(directory)?;
+        let separator = if path.is_empty() { "" } else { "/" };
+        path.splice(..0, format!("/dev/fd/{}{separator}", directory as i32).into_bytes());
+    }
+    execute_with_lists(call, &path, arguments, environment)
+}
+
+fn execute_with_lists(
+    call: &mut Call<'_>,
+    path: &[u8],
+    arguments: u64,
+    environment: u64,
+) -> Outcome {
     let (arguments, environment) =
         (read_strings(call, arguments)?, read_strings(call, environment)?);
-    execute(call, &path, arguments, &environment)
+    execute(call, path, arguments, &environment)
 }
 
 fn execute(

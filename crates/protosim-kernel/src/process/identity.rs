@@ -69,6 +69,10 @@ pub(crate) fn capget(call: &mut Call<'_>, header: u64, result: u64) -> Outcome {
     Ok(0)
 }
 
+pub(crate) fn capset(call: &mut Call<'_>, sets: u64) -> Outcome {
+    if call.read(sets, 12)? == [0; 12] { Ok(0) } else { Err(Errno::EPERM.into()) }
+}
+
 pub(crate) fn set_tid_address(call: &mut Call<'_>, address: u64) -> Outcome {
     call.thread().clear_tid = address;
     Ok(call.tid.into())

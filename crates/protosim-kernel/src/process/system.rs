@@ -2,6 +2,7 @@
 
 use syscalls::Errno;
 
+use super::Pid;
 use crate::abi::Record;
 use crate::call::{Call, Outcome};
 use crate::clock::SECOND;
@@ -38,12 +39,33 @@ pub(crate) fn sysinfo(call: &mut Call<'_>, result: u64) -> Outcome {
     Ok(0)
 }
 
-pub(crate) fn sched_getaffinity(call: &mut Call<'_>, size: u32, result: u64) -> Outcome {
+pub(crate) fn sched_getaffinity(call: &mut Call<'_>, tid: Pid, size: u32, result: u64) -> Outcome {
+    if tid != 0 && !call.kernel.tasks.threads.contains_key(&tid) {
+        return Err(Errno::ESRCH.into());
+    }
     if size == 0 || !size.is_multiple_of(8) {
         return Err(Errno::EINVAL.into());
     }
     call.write(result, &(u64::MAX >> (64 - call.kernel.config.processors)).to_le_bytes())?;
     Ok(8)
+}
+
+/// Whether a scheduling policy is one for real time.
+const fn is_real_time(policy: u32) -> Result<bool, Errno> {
+    match policy {
+        1 /* FIFO */ | 2 /* RR */ => Ok(true),
+        0 /* OTHER */ | 3 /* BATCH */ | 5 /* IDLE */ => Ok(false),
+        _ => Err(Errno::EINVAL),
+    }
+}
+
+pub(crate) fn sched_setscheduler(policy: u32) -> Outcome {
+    const RESET_ON_FORK: u32 = 1 << 30;
+    if is_real_time(policy & !RESET_ON_FORK)? { Err(Errno::EPERM.into()) } else { Ok(0) }
+}
+
+pub(crate) fn priority_bound(policy: u32, for_real_time: u64) -> Outcome {
+    Ok(if is_real_time(policy)? { for_real_time } else { 0 })
 }
 
 /// Writes a zero to each address that is not null: the processor and its node, or a priority.

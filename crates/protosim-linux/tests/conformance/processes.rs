@@ -19,6 +19,8 @@ probes!(
     fork_copies_memory_and_shares_positions,
     signal_reaches_a_whole_group,
     sessions,
+    descriptor_can_be_executed,
+    scheduling_policies,
     orphan_gets_its_death_signal,
     limits_can_only_shrink,
     proc_describes_the_process,
@@ -50,8 +52,10 @@ pub(crate) fn status(pid: pid_t, flags: c_int) -> String {
 }
 
 fn sleeper() -> pid_t {
-    child(|| loop {
-        unsafe { pause() };
+    child(|| {
+        loop {
+            unsafe { pause() };
+        }
     })
 }
 
@@ -78,7 +82,13 @@ fn waitid_can_leave_the_zombie() {
     unsafe {
         let mut info: siginfo_t = std::mem::zeroed();
         println!("{}", waitid(P_PID, pid as id_t, &raw mut info, WEXITED | WNOWAIT));
-        println!("{} {} {} {}", info.si_signo, info.si_code, info.si_status(), info.si_pid() == pid);
+        println!(
+            "{} {} {} {}",
+            info.si_signo,
+            info.si_code,
+            info.si_status(),
+            info.si_pid() == pid
+        );
         println!("{} {}", outcome(kill(pid, 0)), status(pid, 0));
     }
 }
@@ -90,7 +100,9 @@ fn ignored_children_leave_no_zombie() {
 
 fn stopped_child_continues() {
     let pid = sleeper();
-    for (signal, flags) in [(SIGSTOP, WUNTRACED), (SIGCONT, WCONTINUED), (SIGSTOP, WUNTRACED), (SIGKILL, 0)] {
+    for (signal, flags) in
+        [(SIGSTOP, WUNTRACED), (SIGCONT, WCONTINUED), (SIGSTOP, WUNTRACED), (SIGKILL, 0)]
+    {
         unsafe { kill(pid, signal) };
         println!("{}", status(pid, flags));
     }
@@ -132,7 +144,8 @@ fn exec_keeps_masks_and_open_descriptors() {
 
 fn fork_copies_memory_and_shares_positions() {
     use std::io::{Seek as _, Write as _};
-    let (mut file, mut value) = (std::fs::File::create("file").unwrap(), std::hint::black_box(1.5f64));
+    let (mut file, mut value) =
+        (std::fs::File::create("file").unwrap(), std::hint::black_box(1.5f64));
     let pid = child(|| {
         println!("{value}");
         value = 2.0;
@@ -148,6 +161,30 @@ fn signal_reaches_a_whole_group() {
         println!("{} {}", getpgid(member) == leader, kill(-leader, SIGTERM));
     }
     println!("{} {} {}", status(-leader, 0), status(-leader, 0), status(-leader, 0));
+}
+
+fn descriptor_can_be_executed() {
+    let (arguments, environment) =
+        ([c"echo".as_ptr(), c"hello".as_ptr(), std::ptr::null()], [std::ptr::null()]);
+    unsafe {
+        fexecve(open(c"/bin/echo".as_ptr(), O_RDONLY), arguments.as_ptr(), environment.as_ptr())
+    };
+}
+
+fn scheduling_policies() {
+    for policy in [SCHED_OTHER, SCHED_FIFO, 99] {
+        unsafe {
+            println!(
+                "{} {}",
+                outcome(sched_get_priority_min(policy)),
+                outcome(sched_get_priority_max(policy))
+            )
+        };
+    }
+    println!("{}", unsafe {
+        sched_setscheduler(0, SCHED_BATCH, &sched_param { sched_priority: 0 })
+    });
+    println!("{}", outcome(unsafe { sched_getaffinity(-1, 128, &mut std::mem::zeroed()) }));
 }
 
 fn sessions() {
@@ -175,9 +212,12 @@ fn orphan_gets_its_death_signal() {
 }
 
 fn limits_can_only_shrink() {
-    let set = |rlim_cur, rlim_max| outcome(unsafe { setrlimit(RLIMIT_NOFILE, &rlimit { rlim_cur, rlim_max }) });
+    let set = |rlim_cur, rlim_max| {
+        outcome(unsafe { setrlimit(RLIMIT_NOFILE, &rlimit { rlim_cur, rlim_max }) })
+    };
     println!("{} {}", set(20, 10), set(10, 20));
-    let opened = std::iter::from_fn(|| Some(unsafe { dup(1) }).filter(|descriptor| *descriptor >= 0));
+    let opened =
+        std::iter::from_fn(|| Some(unsafe { dup(1) }).filter(|descriptor| *descriptor >= 0));
     println!("{:?} {}", opened.last(), outcome(-1));
     println!("{}", set(20, 20));
 }

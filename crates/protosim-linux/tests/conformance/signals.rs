@@ -32,7 +32,11 @@ extern "C" fn count(_: c_int, _: *mut siginfo_t, _: *mut c_void) {
     CALLS.fetch_add(1, SeqCst);
 }
 
-fn handle(signal: c_int, flags: c_int, handler: extern "C" fn(c_int, *mut siginfo_t, *mut c_void)) -> c_int {
+fn handle(
+    signal: c_int,
+    flags: c_int,
+    handler: extern "C" fn(c_int, *mut siginfo_t, *mut c_void),
+) -> c_int {
     let mut action: sigaction = unsafe { std::mem::zeroed() };
     (action.sa_sigaction, action.sa_flags) = (handler as *const () as usize, flags | SA_SIGINFO);
     unsafe { sigaction(signal, &raw const action, null_mut()) }
@@ -50,7 +54,9 @@ fn mask(how: c_int, signals: &[c_int]) {
 
 fn is_blocked(signal: c_int) -> c_int {
     let mut set = set_of(&[]);
-    unsafe { sigprocmask(SIG_BLOCK, null_mut(), &raw mut set) + sigismember(&raw const set, signal) }
+    unsafe {
+        sigprocmask(SIG_BLOCK, null_mut(), &raw mut set) + sigismember(&raw const set, signal)
+    }
 }
 
 /// Repeats `SIGALRM`, so that one arrives during the next call however slow the host is.
@@ -114,8 +120,13 @@ fn read_is_interrupted_or_restarted() {
 fn sleep_reports_the_time_left() {
     handle(SIGALRM, SA_RESTART, count);
     tick_every(2000);
-    let (long, mut left) = (timespec { tv_sec: 100, tv_nsec: 0 }, timespec { tv_sec: 0, tv_nsec: 0 });
-    println!("{} {}", outcome(unsafe { nanosleep(&long, &raw mut left) }), (50..=100).contains(&left.tv_sec));
+    let (long, mut left) =
+        (timespec { tv_sec: 100, tv_nsec: 0 }, timespec { tv_sec: 0, tv_nsec: 0 });
+    println!(
+        "{} {}",
+        outcome(unsafe { nanosleep(&long, &raw mut left) }),
+        (50..=100).contains(&left.tv_sec)
+    );
     println!("{}", outcome(unsafe { nanosleep(&timespec { tv_sec: 0, tv_nsec: -1 }, null_mut()) }));
 }
 
@@ -123,7 +134,12 @@ fn sigsuspend_restores_the_mask() {
     handle(SIGUSR1, 0, count);
     mask(SIG_BLOCK, &[SIGUSR1]);
     unsafe { raise(SIGUSR1) };
-    println!("{} {} {}", outcome(unsafe { sigsuspend(&set_of(&[])) }), CALLS.load(SeqCst), is_blocked(SIGUSR1));
+    println!(
+        "{} {} {}",
+        outcome(unsafe { sigsuspend(&set_of(&[])) }),
+        CALLS.load(SeqCst),
+        is_blocked(SIGUSR1)
+    );
 }
 
 fn ppoll_lets_a_signal_through() {
@@ -132,7 +148,8 @@ fn ppoll_lets_a_signal_through() {
     unsafe { raise(SIGUSR1) };
     let mut writable = pollfd { fd: 1, events: POLLOUT, revents: 0 };
     for descriptors in [1, 0] {
-        let result = outcome(unsafe { ppoll(&raw mut writable, descriptors, null_mut(), &set_of(&[])) });
+        let result =
+            outcome(unsafe { ppoll(&raw mut writable, descriptors, null_mut(), &set_of(&[])) });
         println!("{result} {} {}", CALLS.load(SeqCst), is_blocked(SIGUSR1));
     }
 }
@@ -144,10 +161,18 @@ fn signalfd_reads_blocked_signals() {
         let pid = child(|| _exit(4));
         let mut info: signalfd_siginfo = std::mem::zeroed();
         println!("{}", read(descriptor, (&raw mut info).cast(), 128));
-        println!("{} {} {} {}", info.ssi_signo, info.ssi_code, info.ssi_status, info.ssi_pid == pid as u32);
+        println!(
+            "{} {} {} {}",
+            info.ssi_signo,
+            info.ssi_code,
+            info.ssi_status,
+            info.ssi_pid == pid as u32
+        );
         raise(SIGURG);
         let zero = timespec { tv_sec: 0, tv_nsec: 0 };
-        (0..2).for_each(|_| println!("{}", outcome(sigtimedwait(&set_of(&[SIGURG]), null_mut(), &zero))));
+        (0..2).for_each(|_| {
+            println!("{}", outcome(sigtimedwait(&set_of(&[SIGURG]), null_mut(), &zero)))
+        });
     }
 }
 
@@ -159,7 +184,11 @@ fn fault_runs_on_the_alternate_stack() {
         unsafe {
             let registers = (*context.cast::<ucontext_t>()).uc_mcontext.gregs;
             let (address, exception) = ((*info).si_addr(), registers[REG_TRAPNO as usize]);
-            println!("{signal} {} {} {exception} {is_on_stack}", (*info).si_code, address as usize % 4096);
+            println!(
+                "{signal} {} {} {exception} {is_on_stack}",
+                (*info).si_code,
+                address as usize % 4096
+            );
             mprotect(address.map_addr(|address| address & !4095), 4096, PROT_READ | PROT_WRITE);
         }
     }
@@ -167,8 +196,13 @@ fn fault_runs_on_the_alternate_stack() {
     STACK.store(stack.as_ptr() as usize, SeqCst);
     handle(SIGSEGV, SA_ONSTACK, repair);
     unsafe {
-        sigaltstack(&stack_t { ss_sp: stack.as_mut_ptr().cast(), ss_flags: 0, ss_size: stack.len() }, null_mut());
-        let byte = mmap(null_mut(), 4096, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0).cast::<u8>().add(9);
+        sigaltstack(
+            &stack_t { ss_sp: stack.as_mut_ptr().cast(), ss_flags: 0, ss_size: stack.len() },
+            null_mut(),
+        );
+        let byte = mmap(null_mut(), 4096, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)
+            .cast::<u8>()
+            .add(9);
         byte.write_volatile(5);
         println!("{}", byte.read_volatile());
     }

@@ -70,7 +70,9 @@ fn spin_loop_lets_others_run() {
         std::thread::sleep(Duration::from_millis(20));
         IS_DONE.store(true, SeqCst);
     });
-    while !IS_DONE.load(SeqCst) {}
+    while !IS_DONE.load(SeqCst) {
+        std::hint::spin_loop();
+    }
     println!("done");
 }
 
@@ -81,12 +83,21 @@ fn futex_errors() {
         outcome(unsafe { syscall(SYS_futex, address, operation, value, &raw const short, 0, 0) })
     };
     println!("{} {}", call(word.as_ptr(), FUTEX_WAIT, 0), call(word.as_ptr(), FUTEX_WAIT, 1));
-    println!("{} {}", call(word.as_ptr(), FUTEX_WAKE, 1), call(word.as_ptr(), FUTEX_WAIT_BITSET, 1));
-    println!("{} {}", call(word.as_ptr().wrapping_byte_add(1), FUTEX_WAIT, 1), call(null_mut(), FUTEX_WAIT, 1));
+    println!(
+        "{} {}",
+        call(word.as_ptr(), FUTEX_WAKE, 1),
+        call(word.as_ptr(), FUTEX_WAIT_BITSET, 1)
+    );
+    println!(
+        "{} {}",
+        call(word.as_ptr().wrapping_byte_add(1), FUTEX_WAIT, 1),
+        call(null_mut(), FUTEX_WAIT, 1)
+    );
 }
 
 fn semaphore_works_between_processes() {
-    let (semaphore, value) = (anonymous::<sem_t>(4096, MAP_SHARED), anonymous::<u32>(4096, MAP_SHARED));
+    let (semaphore, value) =
+        (anonymous::<sem_t>(4096, MAP_SHARED), anonymous::<u32>(4096, MAP_SHARED));
     unsafe {
         sem_init(semaphore, 1, 0);
         child(|| {
@@ -126,7 +137,11 @@ fn mapping_errors() {
     };
     let middle = pages.wrapping_add(4096);
     println!("{} {}", map(null_mut(), 0, MAP_PRIVATE), map(null_mut(), 4096, 0));
-    println!("{} {}", map(pages, 4096, MAP_PRIVATE), map(pages, 4096, MAP_PRIVATE | MAP_FIXED_NOREPLACE));
+    println!(
+        "{} {}",
+        map(pages, 4096, MAP_PRIVATE),
+        map(pages, 4096, MAP_PRIVATE | MAP_FIXED_NOREPLACE)
+    );
     println!("{}", map(pages.wrapping_add(1), 4096, MAP_PRIVATE | MAP_FIXED));
     unsafe {
         println!("{} {}", munmap(middle, 1), outcome(munmap(middle, 0)));
@@ -164,7 +179,11 @@ fn madvise_drops_private_pages_only() {
         for advice in [MADV_WILLNEED, MADV_DONTNEED, MADV_REMOVE] {
             unsafe {
                 page.write_volatile(7);
-                println!("{} {}", outcome(madvise(page.cast(), 4096, advice)), page.read_volatile());
+                println!(
+                    "{} {}",
+                    outcome(madvise(page.cast(), 4096, advice)),
+                    page.read_volatile()
+                );
             }
         }
     }
@@ -175,7 +194,12 @@ fn system_v_memory_counts_its_users() {
         let id = shmget(IPC_PRIVATE, 100, 0o600);
         let show = || {
             let mut state: shmid_ds = std::mem::zeroed();
-            println!("{} {} {}", outcome(shmctl(id, IPC_STAT, &raw mut state)), state.shm_segsz, state.shm_nattch);
+            println!(
+                "{} {} {}",
+                outcome(shmctl(id, IPC_STAT, &raw mut state)),
+                state.shm_segsz,
+                state.shm_nattch
+            );
         };
         let byte = shmat(id, null_mut(), 0).cast::<u8>();
         show();
