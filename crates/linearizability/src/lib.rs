@@ -76,6 +76,7 @@ mod tests;
 pub mod transactions;
 mod verdict;
 mod witness;
+pub mod workloads;
 
 #[cfg(feature = "bench")]
 pub use check::decide;
@@ -87,7 +88,7 @@ pub use models::{
     Bag, BagInput, Bank, BankInput, CasRegister, CasRegisterInput, CasRegisterOutput, Counter,
     CounterInput, KeyValue, KeyValueCall, KeyValueInput, KeyValueOutput, KeyValueState, Lock,
     LockInput, Queue, QueueInput, Register, RegisterInput, RegisterOutput, Set, SetInput,
-    SetOutput, Total,
+    SetOutput, Stack, StackInput, Total,
 };
 pub use stream::Stream;
 pub use symbols::{Symbol, Symbols};

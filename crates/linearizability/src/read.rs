@@ -7,7 +7,7 @@
 //! | events in EDN (Jepsen) | `{:process 0, :type :invoke, :f :write, :value 3, :time 10}` |
 //! | `history.txt`, `jepsen.log` | `0 :invoke :write 3` |
 //! | Porcupine's operations | `{"ClientId":0,"Input":{..},"Call":10,"Output":{..},"Return":12}` |
-//! | sessions of dbcop, Plume and AWDIT | `w(1,2,0,5)` |
+//! | sessions of dbcop, Plume and AWDIT | `w(1,2,0,5)`, or `history.bincode` |
 //!
 //! Objects may be one on a line, in one list, or in a field of one object. Equal texts and numbers
 //! are equal, so `3` is `"3"`. The id of an operation is the number of its first line.
@@ -21,38 +21,46 @@
 //! # Ok::<(), linearizability::read::ReadError>(())
 //! ```
 
+mod bincode;
 mod calls;
+mod content;
 mod custom;
 mod events;
 mod fields;
 mod functions;
 mod initial;
+mod logs;
 mod object;
 mod objects;
+mod outcome;
 mod parser;
 mod porcupine;
+mod recognize;
 mod records;
 mod sessions;
+mod source;
 mod store;
 mod store_reader;
 mod tape;
 mod text;
 mod time;
+mod timing;
 mod transactions;
 mod verb;
+mod workloads;
 
 pub use custom::read_as;
 pub use object::{Action, Object, ObjectKey, ObjectOperation, ObjectOutput, ObjectState};
 pub use objects::Objects;
+#[cfg(feature = "cli")]
+pub(crate) use source::lines;
 pub use store_reader::FailedWrite;
 pub use text::Text;
 pub use transactions::FileNames;
 
-use self::calls::{Calls, End};
-use self::records::Format;
-use self::tape::{Node, Tape, Value};
-use self::verb::Verb;
+use self::source::Source;
 use crate::transactions::History as Transactions;
+use crate::workloads::Workload;
 use crate::{History, HistoryError, KeyValue, KeyValueInput, KeyValueOutput};
 use std::collections::BTreeMap;
 use std::io::{self, Read};
@@ -63,10 +71,12 @@ use std::io::{self, Read};
 pub enum Content {
     /// Registers, or a key-value store.
     Store(KeyValue, History<KeyValueInput, KeyValueOutput>),
-    /// Queues, locks, sets, counters or bank accounts.
+    /// Queues, stacks, locks, sets, counters or bank accounts.
     Object(Object, Objects),
     /// Transactions, and the names of their keys and values.
     Transactions(Transactions, FileNames),
+    /// Operations with a guarantee of their own, such as an eventually consistent set.
+    Workload(Workload),
 }
 
 /// A history from a file, and what was assumed about it.
@@ -92,8 +102,8 @@ pub struct Recording {
     pub servers: BTreeMap<u64, String>,
     /// Whether the file has times. Otherwise, the times of the history count events.
     pub has_times: bool,
-    /// The time of each event, if operations count events instead.
-    clock: Vec<i64>,
+    /// The versions that a key-value store reported for its writes, by the line of the call.
+    pub versions: BTreeMap<u64, i64>,
     /// How many time units of the history are one unit of the file.
     pub scale: i64,
 }
@@ -114,25 +124,19 @@ impl Recording {
     pub fn into_store(self) -> Option<(KeyValue, History<KeyValueInput, KeyValueOutput>)> {
         match self.content {
             Content::Store(model, history) => Some((model, history)),
-            Content::Object(..) | Content::Transactions(..) => None,
+            Content::Object(..) | Content::Transactions(..) | Content::Workload(_) => None,
         }
     }
 
-    /// The time in the file of a time in the history. Histories count events if the lines of their
-    /// file are in order.
-    pub fn time(&self, time: i64) -> i64 {
-        real_time(&self.clock, time)
+    /// A time of the history as the file has it. Dates are in seconds.
+    pub fn time(&self, time: i64) -> String {
+        time::show(time, self.scale)
     }
 
     /// The name of a process.
     pub fn process(&self, process: u64) -> String {
         self.processes.get(&process).cloned().unwrap_or_else(|| process.to_string())
     }
-}
-
-fn real_time(clock: &[i64], time: i64) -> i64 {
-    let place = usize::try_from(time - 1).ok();
-    place.and_then(|place| clock.get(place).copied()).unwrap_or(time)
 }
 
 /// The model of a file.
@@ -143,6 +147,8 @@ pub enum ModelName {
     Store,
     /// A first-in-first-out queue.
     Queue,
+    /// A last-in-first-out stack.
+    Stack,
     /// A queue without an order.
     Bag,
     /// A lock.
@@ -155,7 +161,42 @@ pub enum ModelName {
     Bank,
     /// Transactions.
     Transactions,
+    /// A set that only grows and converges in the end, or a broadcast.
+    EventualSet,
+    /// A counter that converges in the end.
+    EventualCounter,
+    /// A generator of ids.
+    UniqueIds,
+    /// Logs with offsets, as in Kafka.
+    Log,
+    /// Watches of a store with revisions, as in etcd.
+    Watches,
 }
+
+/// What shows the order of time in a file with events.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Order {
+    /// Their times.
+    Times,
+    /// Their lines.
+    Lines,
+}
+
+/// What a field or a value in a file says about an operation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Ending {
+    /// It took effect.
+    Ok,
+    /// It had no effect.
+    Failed,
+    /// It may have had an effect, or have one later.
+    Unknown,
+    /// Nothing.
+    Ignored,
+}
+
+/// A function that is called regularly. Reading ends when it returns true.
+pub type Stop<'a> = &'a (dyn Fn() -> bool + Sync);
 
 /// The meaning of nil in the return of a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -190,6 +231,10 @@ pub struct ReadOptions {
     pub nil: Nil,
     /// Names of functions in the file, each with the usual name.
     pub functions: Vec<(String, String)>,
+    /// Fields such as `error`, or fields with a value such as `status:500`, and what they mean.
+    pub outcomes: Vec<(String, Ending)>,
+    /// By default, times count if there are any, and must agree with the lines of each client.
+    pub order: Option<Order>,
     /// The memory limit for the file and for its history, in bytes.
     pub bytes_max: usize,
 }
@@ -202,6 +247,8 @@ impl Default for ReadOptions {
             initial: Initial::default(),
             nil: Nil::default(),
             functions: Vec::new(),
+            outcomes: Vec::new(),
+            order: None,
             bytes_max: 1 << 32,
         }
     }
@@ -229,6 +276,9 @@ pub enum ReadErrorKind {
         /// The limit in bytes.
         limit: usize,
     },
+    /// The caller stopped the reader.
+    #[error("reading was stopped")]
+    Stopped,
     /// The file does not have the form of a history.
     #[error("{problem}. {remedy}")]
     Invalid {
@@ -283,122 +333,44 @@ fn shorten(text: &str) -> String {
 ///
 /// The first invalid line, with a remedy.
 pub fn read(reader: impl Read, options: &ReadOptions) -> Result<Recording, ReadError> {
-    let (tape, source) = load(reader, options)?;
-    match source {
-        Source::Calls(calls, format) => of_calls(tape, calls, format, options),
-        Source::Sessions(history, format) => {
-            let completed = history.committed();
-            let content = Content::Transactions(history, FileNames { tape, clock: Vec::new() });
-            let notes =
-                vec!["the file has no times, so only the order of each session counts".to_owned()];
+    read_texts(&[&read_bytes(reader, options)?], options, &|| false)
+}
+
+fn read_bytes(reader: impl Read, options: &ReadOptions) -> Result<Vec<u8>, ReadError> {
+    let (limit, mut text) = (options.bytes_max, Vec::new());
+    let kind = match reader.take((limit as u64).saturating_add(1)).read_to_end(&mut text) {
+        Ok(length) if length <= limit => return Ok(text),
+        Ok(_) => ReadErrorKind::TooLarge { limit },
+        Err(error) => error.into(),
+    };
+    Err(ReadError { line: 1, kind })
+}
+
+/// Reads one history from the contents of files, such as one for each client. Their times merge
+/// them. Line numbers count through all of them.
+///
+/// # Errors
+///
+/// As for [`read`], or [`ReadErrorKind::Stopped`].
+pub fn read_texts(
+    texts: &[&[u8]],
+    options: &ReadOptions,
+    stop: Stop<'_>,
+) -> Result<Recording, ReadError> {
+    match source::load(texts, options, stop)? {
+        (tape, Source::Calls(calls, format)) => {
+            content::of_calls(tape, calls, format, options, stop)
+        }
+        (tape, Source::Sessions(sessions, format)) => {
+            let is_committed =
+                |it: &&crate::transactions::Transaction| it.outcome == sessions::NO_TIME;
+            let completed = sessions.transactions.iter().filter(is_committed).count();
+            let (content, notes) =
+                transactions::of_sessions(tape, sessions, &options.initial, stop)?;
             let format = format!("{format}, transactions");
             Ok(Recording { notes, ..Recording::new(content, format, completed) })
         }
     }
-}
-
-/// The operations of a file before their model is known.
-enum Source {
-    Calls(Calls, &'static str),
-    Sessions(Transactions, &'static str),
-}
-
-fn load(mut reader: impl Read, options: &ReadOptions) -> Result<(Tape, Source), ReadError> {
-    let at_start = |kind| ReadError { line: 1, kind };
-    let limit = options.bytes_max;
-    let mut text = Vec::new();
-    let mut limited = reader.by_ref().take(limit as u64 + 1);
-    limited.read_to_end(&mut text).map_err(|error| at_start(error.into()))?;
-    if text.len() > limit {
-        return Err(at_start(ReadErrorKind::TooLarge { limit }));
-    }
-    if text.starts_with(b"JEPSEN") {
-        let remedy = "Use history.edn or history.txt from the same folder.";
-        return Err(at_start(ReadErrorKind::invalid("this is Jepsen's binary format", remedy)));
-    }
-    let mut tape = Tape::new(fields::NAMES.iter().map(|(name, _)| *name));
-    let source = match records::recognize(&text) {
-        Format::Plume => Source::Sessions(sessions::of_plume(&text, &mut tape)?, "Plume's events"),
-        Format::Sessions => {
-            Source::Sessions(sessions::of_lines(&text, &mut tape)?, "lines of sessions")
-        }
-        Format::Lines => {
-            let events = events::of_lines(&text, &mut tape);
-            let events = events.map_err(|(line, kind)| ReadError { line, kind })?;
-            if events.is_empty() {
-                return Err(at_start(no_events(&text)));
-            }
-            Source::Calls(calls::of_events(&tape, &events), "lines of Jepsen's events")
-        }
-        Format::Values(language) => {
-            let check = |tape: &Tape| match tape.size() > limit {
-                true => Err(ReadErrorKind::TooLarge { limit }),
-                false => Ok(()),
-            };
-            let mut roots = records::values(&text, language, &mut tape, check)?;
-            let are_numbered = records::number(&mut roots);
-            let mut source = of_values(&tape, &roots, language)?;
-            if let (Source::Calls(calls, _), true) = (&mut source, are_numbered) {
-                calls.notes.push(
-                    "several records share a line, so line numbers count records instead"
-                        .to_owned(),
-                );
-            }
-            source
-        }
-    };
-    Ok((tape, source))
-}
-
-fn no_events(text: &[u8]) -> ReadErrorKind {
-    let line = text.split(|byte| *byte == b'\n').find(|line| !line.trim_ascii().is_empty());
-    let Some(line) = line else {
-        return ReadErrorKind::invalid("the file has no operations", "Record at least one.");
-    };
-    let line = shorten(&String::from_utf8_lossy(line));
-    ReadErrorKind::invalid(
-        format!("unknown format: {line:?}"),
-        "Known are JSON and EDN objects, and lines such as `0 :invoke :write 3`.",
-    )
-}
-
-fn of_values(
-    tape: &Tape,
-    roots: &[records::Root],
-    language: parser::Language,
-) -> Result<Source, ReadError> {
-    let name = match language {
-        parser::Language::Json => ["events in JSON", "operations in JSON"],
-        parser::Language::Edn => ["events in EDN", "operations in EDN"],
-    };
-    let Some(first) = roots.first() else {
-        let kind = ReadErrorKind::invalid("the file has no operations", "Record at least one.");
-        return Err(ReadError { line: 1, kind });
-    };
-    let nodes: Vec<Node> = roots.iter().map(|root| root.node).collect();
-    if nodes.iter().all(|node| sessions::is_session(tape, *node)) {
-        return Ok(Source::Sessions(sessions::of_dbcop(tape, &nodes)?, "sessions of dbcop"));
-    }
-    let map = |root: &records::Root| {
-        let no_map = || {
-            let found = tape.short(root.node);
-            let remedy = "A history has an object for each operation, or for each call and return.";
-            let kind = ReadErrorKind::invalid(format!("{found} is no operation"), remedy);
-            ReadError { line: root.line, kind }
-        };
-        Ok((root.line, tape.map(root.node).ok_or_else(no_map)?))
-    };
-    let maps: Vec<(u64, tape::Parts)> = roots.iter().map(map).collect::<Result<_, _>>()?;
-    let record = fields::Record::new(tape, maps[0].1);
-    let record = record.map_err(|kind| ReadError { line: first.line, kind })?;
-    if record.get(fields::Field::Call).is_some() {
-        let calls = calls::of_operations(tape, maps.into_iter())?;
-        return Ok(Source::Calls(calls, name[1]));
-    }
-    let event =
-        |(line, map)| events::of_map(tape, line, map).map_err(|kind| ReadError { line, kind });
-    let events: Vec<events::Event> = maps.into_iter().map(event).collect::<Result<_, _>>()?;
-    Ok(Source::Calls(calls::of_events(tape, &events), name[0]))
 }
 
 impl Recording {
@@ -414,167 +386,8 @@ impl Recording {
             processes: BTreeMap::new(),
             servers: BTreeMap::new(),
             has_times: false,
-            clock: Vec::new(),
+            versions: BTreeMap::new(),
             scale: 1,
         }
     }
-}
-
-/// The model that has all these functions.
-fn recognize(tape: &Tape, calls: &Calls, verbs: &[Verb]) -> ModelName {
-    let has_keys = calls.has_events && store::are_keyed(tape, &calls.calls, verbs);
-    let calls = &calls.calls;
-    if calls.iter().any(|call| porcupine::verb(tape, call.input).is_some()) {
-        return ModelName::Store;
-    }
-    let has = |verb| verbs.contains(&verb);
-    let value = |node: Node| {
-        let pair = tape.list(node).filter(|_| has_keys);
-        tape.value(pair.and_then(|pair| tape.parts(pair).nth(1)).unwrap_or(node))
-    };
-    // What reads return tells a set from a counter, and a bank from a register.
-    let outputs = || {
-        let reads = calls.iter().zip(verbs).filter(|(_, verb)| **verb == Verb::Read);
-        reads.filter_map(|(call, _)| match call.end {
-            End::Ok(output) => output.map(value),
-            End::Failed | End::Unknown => None,
-        })
-    };
-    let returns = |is: &dyn Fn(Value) -> bool| outputs().any(is);
-    let is_number = |value: Value| matches!(value, Value::Scalar(_));
-    let is_list = |value: Value| matches!(value, Value::List(_) | Value::Set(_));
-    let writes_lists = calls.iter().zip(verbs).any(|(call, verb)| {
-        *verb == Verb::Write && call.input.is_some_and(|it| is_list(value(it)))
-    });
-    if has(Verb::Transaction) {
-        ModelName::Transactions
-    } else if has(Verb::Drain) {
-        ModelName::Bag
-    } else if has(Verb::Enqueue) || has(Verb::Dequeue) {
-        ModelName::Queue
-    } else if has(Verb::Acquire) || has(Verb::Release) {
-        ModelName::Lock
-    } else if has(Verb::Transfer) || returns(&|value| matches!(value, Value::Map(_))) {
-        ModelName::Bank
-    } else if has(Verb::Increase) || has(Verb::Decrease) {
-        ModelName::Counter
-    } else if has(Verb::Contains) || has(Verb::Remove) {
-        ModelName::Set
-    } else if has(Verb::Add) {
-        let adds: Vec<Option<Value>> = calls
-            .iter()
-            .zip(verbs)
-            .filter(|(_, verb)| **verb == Verb::Add)
-            .map(|(call, _)| call.input.map(value))
-            .collect();
-        // Nothing adds an element over and over.
-        let is_same = adds.len() > 2 && adds.iter().all(|add| *add == adds[0]);
-        let is_counter = (returns(&is_number) || is_same) && !returns(&is_list);
-        if is_counter { ModelName::Counter } else { ModelName::Set }
-    } else if returns(&is_list) && !has(Verb::Cas) && !has(Verb::Append) && !writes_lists {
-        // Each write adds to what a read returns.
-        ModelName::Set
-    } else {
-        ModelName::Store
-    }
-}
-
-fn of_calls(
-    tape: Tape,
-    mut calls: Calls,
-    format: &str,
-    options: &ReadOptions,
-) -> Result<Recording, ReadError> {
-    if calls.calls.is_empty() {
-        let kind = ReadErrorKind::invalid("the file has no operations", "Record at least one.");
-        return Err(ReadError { line: 1, kind });
-    }
-    let verbs = functions::verbs(&tape, &calls.calls, &options.functions)?;
-    let model = options.model.unwrap_or_else(|| recognize(&tape, &calls, &verbs));
-    let completed = calls.calls.iter().filter(|call| matches!(call.end, End::Ok(_))).count();
-    let mut notes = std::mem::take(&mut calls.notes);
-    let mut servers = BTreeMap::new();
-    for call in &calls.calls {
-        servers.extend(call.server.map(|server| (call.line, tape.short(server))));
-    }
-    let (clock, scale) = (std::mem::take(&mut calls.clock), calls.scale.max(1));
-    let has_times = calls.has_times;
-    let (faults, processes) = (std::mem::take(&mut calls.faults), calls.processes.clone());
-    let (mut failed, mut if_nil_is_absent) = (Vec::new(), None);
-    let object = objects::Reader::new(&tape, &calls, &verbs).object(model)?;
-    let (words, content) = if let Some((words, model, history)) = object {
-        (words, Content::Object(model, history))
-    } else if model == ModelName::Transactions {
-        let history = transactions::convert(&tape, &calls)?;
-        let names = FileNames { tape, clock: clock.clone() };
-        ("transactions", Content::Transactions(history, names))
-    } else {
-        let found = store::convert(&tape, &calls, &verbs, options.nil)?;
-        if found.nil_reads > 0 && options.nil == Nil::Unknown {
-            let count = found.nil_reads;
-            let reads = if count == 1 { "one read" } else { &*format!("{count} reads") };
-            notes.push(format!(
-                "{reads} returned nil, which counts as an unknown value. If it means a missing \
-                 value, use --nil absent"
-            ));
-            let other = store::convert(&tape, &calls, &verbs, Nil::Absent)?;
-            if_nil_is_absent = Some(Box::new(content_of(other, options, &mut Vec::new())));
-        }
-        failed.clone_from(&found.failed);
-        ("registers", content_of(found, options, &mut notes))
-    };
-    Ok(Recording {
-        notes,
-        failed,
-        if_nil_is_absent,
-        faults,
-        processes,
-        servers,
-        has_times,
-        clock,
-        scale,
-        ..Recording::new(content, format!("{format}, {words}"), completed)
-    })
-}
-
-/// The number of keys that a note names.
-const KEYS_NAMED: usize = 5;
-
-/// Finds the first values of a store.
-fn content_of(found: store::Store, options: &ReadOptions, notes: &mut Vec<String>) -> Content {
-    let store::Store { symbols, history, failed, empty_is_absent, .. } = found;
-    if empty_is_absent {
-        notes
-            .push("an empty value counts as a missing one, because values are appended".to_owned());
-    }
-    let mut model = KeyValue::new(symbols);
-    match &options.initial {
-        Initial::Absent => {}
-        Initial::Value(value) => {
-            let mut symbols = model.into_symbols();
-            let value = symbols.intern(value.as_bytes());
-            model = KeyValue::with_initial(symbols, value);
-        }
-        Initial::Unknown => {
-            let found = initial::assume(&mut model, &history, &failed);
-            let symbols = model.symbols();
-            let shown: Vec<String> = found
-                .iter()
-                .take(KEYS_NAMED)
-                .map(|(key, value)| match symbols.bytes(*key) {
-                    b"" => symbols.text(*value),
-                    _ => format!("{} = {}", symbols.text(*key), symbols.text(*value)),
-                })
-                .collect();
-            let more = match found.len() - shown.len() {
-                0 => String::new(),
-                more => format!(" and {more} more"),
-            };
-            if !shown.is_empty() {
-                let shown = shown.join(", ");
-                notes.push(format!("the first reads show what was there before: {shown}{more}"));
-            }
-        }
-    }
-    Content::Store(model, history)
 }

@@ -34,7 +34,7 @@ fn holds(content: &Content) -> bool {
         Content::Transactions(history, _) => {
             transactions::check(history, Level::StrictSerializable).holds()
         }
-        other => panic!("{other:?}"),
+        Content::Workload(_) | _ => panic!("{content:?}"),
     }
 }
 
@@ -261,7 +261,7 @@ fn sessions_without_times_are_transactions() {
   {"events":[{"Read":{"variable":1,"version":null}}],"committed":true}]]"#;
     for text in [plume, lines, dbcop] {
         let recording = recording(text).unwrap();
-        assert_eq!(recording.notes.len(), 1, "{:?}", recording.notes);
+        assert!(recording.notes[0].contains("no times"), "{:?}", recording.notes);
         let Content::Transactions(history, _) = &recording.content else { panic!("{text}") };
         assert_eq!(history.len(), 3, "{text}");
         assert!(!transactions::check(history, Level::Causal).holds(), "{text}");
@@ -284,7 +284,7 @@ fn times_count_if_lines_are_out_of_order() {
     let dates = "{:process 0, :type :invoke, :f :write, :value 1, :time \"2026-01-01T00:00:00.5Z\"}
 {:process 0, :type :ok, :f :write, :value 1, :time \"2026-01-01T00:00:01Z\"}";
     let found = recording(dates).unwrap();
-    assert_eq!((found.time(2) - found.time(1), found.scale), (500, 1_000));
+    assert_eq!((&*found.time(1_500), found.scale), ("1.5", 1_000));
 }
 
 #[test]
@@ -300,7 +300,7 @@ fn what_was_assumed_is_said() {
         "{:process 0 :type :invoke :f :write :value 7} {:process 0 :type :ok :f :write :value 7}
         {:process 0 :type :invoke :f :read} {:process 0 :type :ok :f :read :value nil}";
     let found = recording(nil).unwrap();
-    assert!(found.notes[1].contains("nil"), "{:?}", found.notes);
+    assert!(found.notes.iter().any(|note| note.contains("nil")), "{:?}", found.notes);
     assert!(holds(&found.content) && !holds(found.if_nil_is_absent.as_ref().unwrap()));
     let options = ReadOptions { nil: Nil::Absent, ..ReadOptions::default() };
     assert!(!holds(&read(nil.as_bytes(), &options).unwrap().content));

@@ -31,7 +31,7 @@ pub(super) fn explain(
         KeyValueState::Absent(_) => Some(None),
         KeyValueState::Prefix(_) | KeyValueState::Unseen => None,
     };
-    let register = Register { model, recording, operations, of_key, culprit, value, initial };
+    let register = Register { model, operations, of_key, culprit, value, initial };
     let writers = register.writers(value);
     if writers.is_empty() && initial != Some(value) {
         return register.never_written(&recording.failed);
@@ -47,7 +47,6 @@ pub(super) fn explain(
 /// The operations on one key.
 struct Register<'a> {
     model: &'a KeyValue,
-    recording: &'a Recording,
     operations: &'a [Access],
     /// Indices of operations.
     of_key: Vec<usize>,
@@ -144,9 +143,8 @@ impl Register<'_> {
     fn written_later(&self, writers: &[usize]) -> Story {
         let first = writers.iter().copied().min_by_key(|&it| self.operations[it].call);
         let first = first.expect("there is a writer");
-        let time = |time: i64| self.recording.time(time);
-        let returned = time(self.operations[self.culprit].returned());
-        let call = time(self.operations[first].call);
+        let returned = self.operations[self.culprit].returned();
+        let call = self.operations[first].call;
         let reason = format!(
             "{} read {} and returned at {returned}, but {} began to write it only at {call}.\nIf two \
              clocks measured these times, they differ by {} or more",

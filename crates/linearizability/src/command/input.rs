@@ -1,33 +1,58 @@
-//! Opens files, compressed or not.
+//! Reads files, compressed or not.
 
+use crate::read::{ReadErrorKind, Stop};
 use std::fs::File;
 use std::io::{self, BufReader, Cursor, Read};
-use std::path::{Path, PathBuf};
+use std::path::Path;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
 
-/// The content of all files, one after the other.
-///
-/// # Errors
-///
-/// The first file that cannot be opened, and the reason.
-pub(super) fn open(files: &[PathBuf]) -> Result<Box<dyn Read>, (String, io::Error)> {
-    let mut all: Box<dyn Read> = Box::new(io::empty());
-    for file in files {
-        let opened = open_one(file).map_err(|error| (file.display().to_string(), error))?;
-        // The last line of a file may have no end.
-        all = Box::new(all.chain(opened).chain(&b"\n"[..]));
-    }
-    Ok(all)
-}
+/// The bytes that are read between two looks at the budget.
+const CHUNK: u64 = 1 << 20;
 
-fn open_one(path: &Path) -> io::Result<Box<dyn Read>> {
-    if path.as_os_str() == "-" {
-        return decompress(io::stdin().lock());
-    }
+/// The time between two looks at the budget while a pipe is silent.
+const PATIENCE: Duration = Duration::from_millis(20);
+
+/// The content of a file, or of stdin for `-`, if it has at most `limit` bytes.
+pub(super) fn read(path: &Path, limit: usize, stop: Stop<'_>) -> Result<Vec<u8>, ReadErrorKind> {
     if path.is_dir() {
         let words = "it is a folder. Name a file in it, such as history.edn";
-        return Err(io::Error::new(io::ErrorKind::IsADirectory, words));
+        return Err(io::Error::new(io::ErrorKind::IsADirectory, words).into());
     }
-    decompress(BufReader::with_capacity(1 << 16, File::open(path)?))
+    let is_stdin = path.as_os_str() == "-";
+    if !is_stdin && path.is_file() {
+        return read_all(File::open(path)?, limit, stop);
+    }
+    // A pipe may block for ever, so another thread waits for it.
+    let (path, (sender, receiver)) = (path.to_owned(), mpsc::channel());
+    std::thread::Builder::new().spawn(move || {
+        let open = || read_all(File::open(path)?, limit, &|| false);
+        sender.send(if is_stdin { read_all(io::stdin(), limit, &|| false) } else { open() }).ok();
+    })?;
+    loop {
+        match receiver.recv_timeout(PATIENCE) {
+            Ok(read) => return read,
+            Err(RecvTimeoutError::Timeout) if !stop() => {}
+            Err(_) => return Err(ReadErrorKind::Stopped),
+        }
+    }
+}
+
+fn read_all(
+    file: impl Read + 'static,
+    limit: usize,
+    stop: Stop<'_>,
+) -> Result<Vec<u8>, ReadErrorKind> {
+    let (mut reader, mut text) = (decompress(BufReader::with_capacity(1 << 16, file))?, Vec::new());
+    while reader.by_ref().take(CHUNK).read_to_end(&mut text)? > 0 {
+        if text.len() > limit {
+            return Err(ReadErrorKind::TooLarge { limit });
+        }
+        if stop() {
+            return Err(ReadErrorKind::Stopped);
+        }
+    }
+    Ok(text)
 }
 
 /// Decompresses gzip and Zstandard. The first bytes show which one it is.

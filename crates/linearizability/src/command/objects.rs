@@ -7,20 +7,20 @@ use super::record::{
     ViolationRecord,
 };
 use super::story::Story;
-use super::{
-    CommandError, Context, INTERRUPTED, PASS, UNKNOWN, VIOLATION, counted, end_text, weaker,
-};
+use super::{CommandError, Context, PASS, VIOLATION, counted, end_text, registers, transactions};
 use crate::read::{Content, Recording};
-use crate::transactions::Level;
+use crate::transactions::{Checker, Level};
 use crate::{
-    Budget, Evidence, Exhausted, History, KeyValue, KeyValueInput, KeyValueOutput, Model, Options,
-    Others, Verdict, Violation, check_others, check_with, explain, symptoms,
+    Evidence, Exhausted, History, KeyValue, KeyValueInput, KeyValueOutput, Model, Options, Others,
+    Verdict, Violation, check_others, check_with, explain, symptoms,
 };
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-/// The time for an explanation in nanoseconds, unless a budget of time is given.
+/// The time in nanoseconds for an explanation, and for each search that was not asked for: this
+/// much, or a quarter of the time so far.
 const EXPLANATION_NS: u64 = 1_000_000_000;
+const SPARE_NS: u64 = 500_000_000;
 
 /// The number of concurrent operations in a text.
 const CONCURRENT_SHOWN: usize = 5;
@@ -28,10 +28,14 @@ const CONCURRENT_SHOWN: usize = 5;
 /// Checks registers, whose violations have their own explanations.
 pub(super) fn store(
     context: &Context<'_>,
-    recording: &Recording,
+    mut recording: Recording,
     model: &KeyValue,
     history: &History<KeyValueInput, KeyValueOutput>,
 ) -> Result<u8, CommandError> {
+    if let Some(exit_code) = as_transactions(context, &mut recording, model, history)? {
+        return Ok(exit_code);
+    }
+    let recording = &recording;
     let story = |evidence: &Evidence| {
         explain_store::explain(model, history, recording, evidence.unplaced).unwrap_or_else(|| {
             Story {
@@ -40,18 +44,54 @@ pub(super) fn store(
             }
         })
     };
-    let other = || {
+    let other = |options: &Options<'_>| {
         let Some(Content::Store(model, history)) = recording.if_nil_is_absent.as_deref() else {
             return None;
         };
-        let verdict = check_with(model, history, &options(context));
-        matches!(verdict, Verdict::NotLinearizable(_)).then(
-            || "If nil means a missing value, the history is not linearizable: see --nil absent",
+        matches!(check_with(model, history, options), Verdict::NotLinearizable(_)).then_some(
+            "If nil means a missing value, the history is not linearizable: see --nil absent",
         )
     };
-    let weaker = || weaker::levels(history).unwrap_or_default();
+    let weaker = |options: &Options<'_>| registers::weaker_levels(model, history, options.budget);
     let further = Further { story: &story, warning: &other, weaker: &weaker };
     judge_with(context, recording, (model, history), further)
+}
+
+/// Checks registers as transactions if they should have a weaker level, or if their versions
+/// contradict the reads. Returns the exit code then.
+fn as_transactions(
+    context: &Context<'_>,
+    recording: &mut Recording,
+    model: &KeyValue,
+    history: &History<KeyValueInput, KeyValueOutput>,
+) -> Result<Option<u8>, CommandError> {
+    let strict = Level::StrictSerializable;
+    let is_weaker = context.args.level.is_some_and(|level| Level::from(level) != strict);
+    if !is_weaker && recording.versions.is_empty() {
+        return Ok(None);
+    }
+    let converted = registers::transactions(model, history, &recording.versions);
+    let Some(converted) = converted.filter(|_| !is_weaker || registers::is_exact(history)) else {
+        if is_weaker {
+            let words = "--level needs transactions, or registers without appends, deletes, and \
+                         swaps that are pending or don't return the value";
+            return Err(CommandError::Usage(words.to_owned()));
+        }
+        let note = "the versions of writes are ignored, because values are appended or deleted";
+        recording.notes.push(note.to_owned());
+        return Ok(None);
+    };
+    if !recording.versions.is_empty() {
+        let note = "of two writes to a key, the one with the lower version is first";
+        recording.notes.push(note.to_owned());
+    }
+    let stop = || context.must_stop();
+    let holds = || Checker::with_budget(&converted, context.budget(&stop)).holds(strict);
+    if !is_weaker && holds() == Some(true) {
+        return Ok(None);
+    }
+    let names = registers::SymbolNames(model.symbols());
+    transactions::judge(context, recording, &converted, &names).map(Some)
 }
 
 /// What only some objects have.
@@ -60,9 +100,9 @@ struct Further<'a> {
     /// The explanation of an operation that fits nowhere.
     story: &'a dyn Fn(&Evidence) -> Story,
     /// A text after a pass.
-    warning: &'a dyn Fn() -> Option<&'static str>,
+    warning: &'a dyn Fn(&Options<'_>) -> Option<&'static str>,
     /// Weaker guarantees of a history that is not linearizable.
-    weaker: &'a dyn Fn() -> Vec<(Level, bool)>,
+    weaker: &'a dyn Fn(&Options<'_>) -> Vec<(Level, bool)>,
 }
 
 /// Checks any other object.
@@ -82,13 +122,17 @@ where
         reason: evidence.reasons(model, history, "line"),
         operations: evidence.operations.clone(),
     };
-    let further = Further { story: &story, warning: &|| None, weaker: &Vec::new };
+    let further = Further { story: &story, warning: &|_| None, weaker: &|_| Vec::new() };
     judge_with(context, recording, (model, history), further)
 }
 
-fn options<'a>(context: &Context<'a>) -> Options<'a> {
-    let budget = Budget { steps: context.limits.steps, bytes: context.limits.bytes, stop: None };
-    Options { budget, threads: context.limits.threads }
+/// Runs a search that follows the verdict. It gets a quarter of the time so far, but at least
+/// `least` nanoseconds. With `--all`, it gets the whole budget.
+fn briefly<T>(context: &Context<'_>, least: u64, search: impl FnOnce(&Options<'_>) -> T) -> T {
+    let begin = context.elapsed();
+    let end = if context.args.all { u64::MAX } else { begin.saturating_add(least.max(begin / 4)) };
+    let stop = || context.must_stop() || context.elapsed() >= end;
+    search(&Options { budget: context.budget(&stop), threads: context.limits.threads })
 }
 
 /// Checks a history. Prints the verdict at once, and then the explanation.
@@ -104,51 +148,51 @@ where
     M::Output: Sync,
     M::Key: Send + Sync,
 {
-    let deadline = context.limits.time;
-    let stop =
-        || (context.host.is_interrupted)() || deadline.is_some_and(|end| context.elapsed() >= end);
-    let options = options(context);
-    let budget = Budget { stop: Some(&stop), ..options.budget };
-    let verdict = check_with(model, history, &Options { budget, ..options });
+    let stop = || context.must_stop();
+    let options = Options { budget: context.budget(&stop), threads: context.limits.threads };
+    let verdict = check_with(model, history, &options);
     let mut case = Case { context, recording, model, history, others: None };
     let exit_code = match &verdict {
         Verdict::Linearizable(_) => PASS,
         Verdict::NotLinearizable(_) => VIOLATION,
-        Verdict::Unknown(_) if (context.host.is_interrupted)() => INTERRUPTED,
-        Verdict::Unknown(_) => UNKNOWN,
+        Verdict::Unknown(_) => context.no_verdict(),
     };
     if context.is_human() {
         context.print(&case.verdict_text(&verdict))?;
     }
     let mut found = None;
     if let Verdict::NotLinearizable(violation) = &verdict {
-        let end = deadline.unwrap_or_else(|| context.elapsed().saturating_add(EXPLANATION_NS));
-        let stop = || (context.host.is_interrupted)() || context.elapsed() >= end;
-        let budget = Budget { stop: Some(&stop), ..budget };
-        let evidence = explain(model, history, violation, &budget);
+        let evidence = briefly(context, EXPLANATION_NS, |options| {
+            explain(model, history, violation, &options.budget)
+        });
         let Story { reason, operations } = (further.story)(&evidence);
         let symptoms = symptoms(model, history, violation, "line");
         // What is wrong as a whole says more than all orders that fail.
         let count = if symptoms.is_empty() { usize::MAX } else { 1 };
         let reasons = reason.lines().take(count).map(str::to_owned);
         let reasons = symptoms.into_iter().chain(reasons).collect();
-        let weaker = (further.weaker)();
+        let weaker = briefly(context, SPARE_NS, further.weaker);
         let shown = Shown { evidence, reasons, operations, weaker };
         if context.is_human() {
             context.print(&case.evidence_text(&shown))?;
         }
         found = Some(shown);
-        let mut others = check_others(model, history, violation, &Options { budget, ..options });
+        let mut others = briefly(context, EXPLANATION_NS, |options| {
+            check_others(model, history, violation, options)
+        });
         others.undecided += violation.undecided;
         case.others = Some(others);
     }
     context.report(|| case.page(&verdict, found.as_ref()))?;
+    let warning =
+        (exit_code == PASS).then(|| briefly(context, SPARE_NS, further.warning)).flatten();
     if context.is_human() {
-        let warning = if exit_code == PASS { (further.warning)() } else { None };
         let warning = warning.map_or_else(String::new, |words| format!("  {words}\n\n"));
         context.print(&(warning + &case.end_text()))?;
     } else {
-        context.print_record(&case.record(&verdict, exit_code, found.as_ref()))?;
+        let mut record = case.record(&verdict, exit_code, found.as_ref());
+        record.assumed.extend(warning.map(str::to_owned));
+        context.print_record(&record)?;
     }
     Ok(exit_code)
 }
@@ -187,12 +231,11 @@ impl<M: Model> Case<'_, M> {
 
     fn describe(&self, index: usize) -> OperationRecord {
         let operation = &self.history.operations()[index];
-        let time = |time| self.recording.time(time);
         OperationRecord {
             line: line(operation.id),
             process: self.recording.process(operation.process),
-            call: time(operation.call),
-            returned: operation.completion.as_ref().map(|completion| time(completion.at)),
+            call: operation.call,
+            returned: operation.completion.as_ref().map(|completion| completion.at),
             words: self.model.describe(&operation.input, operation.output()),
         }
     }

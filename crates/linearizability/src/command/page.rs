@@ -55,7 +55,7 @@ pub(super) struct PageOperation {
 
 impl Page {
     pub(super) fn new(name: &str, recording: &Recording, operations: Vec<PageOperation>) -> Self {
-        let fault = |fault: &crate::read::Fault| (recording.time(fault.at), fault.words.clone());
+        let fault = |fault: &crate::read::Fault| (fault.at, fault.words.clone());
         Self {
             name: name.to_owned(),
             start: String::new(),

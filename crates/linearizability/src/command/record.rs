@@ -36,6 +36,18 @@ pub struct CheckRecord {
     pub(super) levels: Vec<LevelRecord>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) anomaly: Option<AnomalyRecord>,
+    /// With `--all`, the other anomalies.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "schema", schemars(default))]
+    pub(super) further: Vec<AnomalyRecord>,
+    /// What is wrong with a set, a counter, ids, logs or watches.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "schema", schemars(default))]
+    pub(super) findings: Vec<String>,
+    /// How many anomalies or findings of each kind were found.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "schema", schemars(default))]
+    pub(super) counts: Vec<CountRecord>,
 }
 
 impl CheckRecord {
@@ -123,6 +135,34 @@ pub(super) struct AnomalyRecord {
     pub(super) name: String,
     pub(super) meaning: &'static str,
     pub(super) transactions: Vec<OperationRecord>,
-    /// Why each transaction comes before the next one. `T1` is the first one.
+    /// The lines of the proof. `T1` is the first transaction, and the lines of a case are indented.
     pub(super) reasons: Vec<String>,
+}
+
+/// The number of anomalies or findings of one kind.
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub(super) struct CountRecord {
+    pub(super) name: String,
+    pub(super) count: usize,
+}
+
+impl CountRecord {
+    /// Counts equal names, in the order in which they first occur.
+    pub(super) fn of(names: impl Iterator<Item = String>) -> Vec<Self> {
+        let mut counts: Vec<Self> = Vec::new();
+        for name in names {
+            match counts.iter_mut().find(|it| it.name == name) {
+                Some(known) => known.count += 1,
+                None => counts.push(Self { name, count: 1 }),
+            }
+        }
+        counts
+    }
+
+    /// A line for each one, and an empty line.
+    pub(super) fn table(counts: &[Self]) -> String {
+        let lines = counts.iter().map(|Self { name, count }| format!("  {count:>7}  {name}\n"));
+        lines.chain(["\n".to_owned()]).collect()
+    }
 }

@@ -9,6 +9,7 @@ mod prefix;
 mod queue;
 mod register;
 mod set;
+mod stack;
 mod symptoms;
 
 pub use bag::{Bag, BagInput};
@@ -21,3 +22,4 @@ pub use register::{
     CasRegister, CasRegisterInput, CasRegisterOutput, Register, RegisterInput, RegisterOutput,
 };
 pub use set::{Set, SetInput, SetOutput};
+pub use stack::{Stack, StackInput};

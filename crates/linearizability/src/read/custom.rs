@@ -1,8 +1,9 @@
 //! Reads the operations of any model.
 
 use super::calls::{Calls, End};
+use super::source::{Source, load};
 use super::tape::{Node, Tape, Value};
-use super::{ReadError, ReadErrorKind, ReadOptions, Source, load, shorten};
+use super::{ReadError, ReadErrorKind, ReadOptions, read_bytes, shorten};
 use crate::{Completion, History, Operation};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value as Json};
@@ -23,7 +24,7 @@ where
     I: DeserializeOwned,
     O: DeserializeOwned,
 {
-    let (tape, source) = load(reader, options)?;
+    let (tape, source) = load(&[&read_bytes(reader, options)?], options, &|| false)?;
     let Source::Calls(calls, _) = source else {
         let remedy = "Use `read` for transactions.";
         let kind = ReadErrorKind::invalid("the file has sessions of transactions", remedy);

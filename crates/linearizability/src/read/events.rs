@@ -1,26 +1,19 @@
 //! Calls and returns of a file, in the order of its lines.
 
-use super::ReadErrorKind;
 use super::fields::{Field, Record};
+use super::outcome::{Kind, Outcomes};
 use super::parser::{Language, Parser};
+use super::records::Root;
 use super::tape::{Node, Parts, Scalar, Tape, Value};
 use super::time::{self, Billionths};
-
-/// What an event says about its operation.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
-    Invoke,
-    Ok,
-    /// It had no effect.
-    Fail,
-    /// The result is unknown.
-    Info,
-}
+use super::transactions::is_transaction;
+use super::{ReadError, ReadErrorKind, Stop};
 
 /// A call, a return, or something that the nemesis did.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Event {
     pub(super) line: u64,
+    pub(super) file: usize,
     pub(super) process: Option<Scalar>,
     pub(super) kind: Kind,
     pub(super) function: Option<Scalar>,
@@ -30,17 +23,8 @@ pub(super) struct Event {
     pub(super) server: Option<Node>,
     pub(super) id: Option<Scalar>,
     pub(super) time: Option<Billionths>,
-}
-
-/// The kind with this name. Letters may be capitals.
-pub(super) fn kind(name: &str) -> Option<Kind> {
-    Some(match &*name.to_ascii_lowercase() {
-        "invoke" | "invocation" | "call" | "start" | "begin" | "request" => Kind::Invoke,
-        "ok" | "success" | "complete" | "completed" | "return" | "response" | "end" => Kind::Ok,
-        "fail" | "failed" | "failure" | "abort" | "aborted" => Kind::Fail,
-        "info" | "unknown" | "timeout" | "indeterminate" => Kind::Info,
-        _ => return None,
-    })
+    pub(super) revision: Option<Node>,
+    pub(super) is_final: bool,
 }
 
 /// The scalar at a position, or `None` for other values.
@@ -65,10 +49,25 @@ pub(super) fn field(tape: &Tape, object: Option<Node>, names: &[&str]) -> Option
 }
 
 /// Reads an event from a map.
-pub(super) fn of_map(tape: &Tape, line: u64, map: Parts) -> Result<Event, ReadErrorKind> {
-    let record = Record::new(tape, map)?;
+pub(super) fn of_map(
+    tape: &Tape,
+    Root { line, file, .. }: Root,
+    map: Parts,
+    outcomes: &mut Outcomes<'_>,
+) -> Result<Event, ReadErrorKind> {
+    let mut record = Record::new(tape, map)?;
+    let process = scalar(tape, record.get(Field::Process));
+    let kind = match is_nemesis(tape, process) {
+        true => Some(Kind::Info),
+        false => outcomes.of(map, record.take_status(tape))?,
+    };
+    // A transaction may be one record without times.
     let name = scalar(tape, record.get(Field::Kind)).map(|name| tape.text(name));
-    let Some(kind) = name.as_deref().and_then(kind) else {
+    let is_whole = || {
+        name.as_deref().is_none_or(|name| matches!(name, "txn" | "transaction"))
+            && record.get(Field::Value).is_some_and(|value| is_transaction(tape, value))
+    };
+    let Some(kind) = kind.or_else(|| is_whole().then_some(Kind::Ok)) else {
         let found = name.map_or_else(|| "missing".to_owned(), |name| format!("{name:?}"));
         return Err(ReadErrorKind::invalid(
             format!("the type of the event is {found}"),
@@ -78,7 +77,8 @@ pub(super) fn of_map(tape: &Tape, line: u64, map: Parts) -> Result<Event, ReadEr
     let output = (kind != Kind::Invoke).then(|| record.get(Field::Output)).flatten();
     Ok(Event {
         line,
-        process: scalar(tape, record.get(Field::Process)),
+        file,
+        process,
         kind,
         function: scalar(tape, record.get(Field::Function)),
         key: record.get(Field::Key),
@@ -87,6 +87,8 @@ pub(super) fn of_map(tape: &Tape, line: u64, map: Parts) -> Result<Event, ReadEr
         server: record.get(Field::Server),
         id: scalar(tape, record.get(Field::Id)),
         time: time_of(tape, record.get(Field::Time))?,
+        revision: record.revision(),
+        is_final: record.is_final(tape),
     })
 }
 
@@ -107,12 +109,22 @@ pub(super) fn time_of(
 
 /// Reads events from lines such as `2 :ok :cas [3 4]`, with tabs or spaces. Such a line may follow
 /// other text or be in brackets, and a log has other lines.
-pub(super) fn of_lines(text: &[u8], tape: &mut Tape) -> Result<Vec<Event>, (u64, ReadErrorKind)> {
+///
+/// `offset` lines of other files come before this one.
+pub(super) fn of_lines(
+    text: &[u8],
+    (file, offset): (usize, u64),
+    tape: &mut Tape,
+    stop: Stop<'_>,
+) -> Result<Vec<Event>, ReadError> {
     let mut events = Vec::new();
-    for (line, text) in (1..).zip(text.split(|byte| *byte == b'\n')) {
+    for (line, text) in (offset + 1..).zip(text.split(|byte| *byte == b'\n')) {
+        if line % 1024 == 0 && stop() {
+            return Err(ReadError { line, kind: ReadErrorKind::Stopped });
+        }
         if let Some((process, kind, rest)) = find_event(without_brackets(text)) {
             let event = of_line(tape, line, (process, kind), rest);
-            events.push(event.map_err(|kind| (line, kind))?);
+            events.push(Event { file, ..event.map_err(|kind| ReadError { line, kind })? });
         }
     }
     Ok(events)
@@ -186,6 +198,7 @@ fn of_line(
     }
     Ok(Event {
         line,
+        file: 0,
         process: Some(process),
         kind,
         function: Some(function),
@@ -195,12 +208,15 @@ fn of_line(
         server: None,
         id: None,
         time: None,
+        revision: None,
+        is_final: false,
     })
 }
 
 /// Whether a process injects faults.
 pub(super) fn is_nemesis(tape: &Tape, process: Option<Scalar>) -> bool {
-    process.is_some_and(|process| tape.text(process).eq_ignore_ascii_case("nemesis"))
+    let name = process.filter(|process| tape.known(*process).is_some());
+    name.is_some_and(|name| tape.text(name).eq_ignore_ascii_case("nemesis"))
 }
 
 #[cfg(test)]
@@ -216,7 +232,7 @@ mod tests {
             1\t:fail\t:cas\t[3 4]\t:connection refused\n\
             [1 :ok :cas [3 4]]\n";
         let mut tape = Tape::default();
-        let events = of_lines(log, &mut tape).unwrap();
+        let events = of_lines(log, (0, 0), &mut tape, &|| false).unwrap();
         let lines: Vec<u64> = events.iter().map(|event| event.line).collect();
         assert_eq!(lines, [1, 2, 4, 5, 6]);
         assert_eq!(events[1].kind, Kind::Ok);

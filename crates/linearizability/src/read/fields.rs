@@ -2,6 +2,7 @@
 
 use super::ReadErrorKind;
 use super::tape::{Node, Parts, Scalar, Tape, Value};
+use super::transactions::is_transaction;
 
 /// The meaning of a field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,12 +22,16 @@ pub(super) enum Field {
     Error,
     Server,
     Version,
+    /// The place of a write in the order of the store.
+    Revision,
+    /// Whether the system has had time to converge.
+    Final,
 }
 
-const FIELD_COUNT: usize = 14;
+const FIELD_COUNT: usize = 16;
 
 /// All known names. If a record has several names of a field, the first one counts.
-pub(super) const NAMES: [(&str, Field); 79] = [
+pub(super) const NAMES: [(&str, Field); 89] = [
     ("process", Field::Process),
     ("client", Field::Process),
     ("client_id", Field::Process),
@@ -56,6 +61,8 @@ pub(super) const NAMES: [(&str, Field); 79] = [
     ("arg", Field::Value),
     ("args", Field::Value),
     ("txn", Field::Value),
+    ("ops", Field::Value),
+    ("mops", Field::Value),
     ("input", Field::Input),
     ("Input", Field::Input),
     ("output", Field::Output),
@@ -106,6 +113,14 @@ pub(super) const NAMES: [(&str, Field); 79] = [
     ("host", Field::Server),
     ("version", Field::Version),
     ("Version", Field::Version),
+    ("revision", Field::Revision),
+    ("commit_version", Field::Revision),
+    ("commit-version", Field::Revision),
+    ("commitVersion", Field::Revision),
+    ("commit_ts", Field::Revision),
+    ("offset", Field::Revision),
+    ("final?", Field::Final),
+    ("final", Field::Final),
 ];
 
 /// The names whose near misses are errors: a misspelt `return` would make an operation pending.
@@ -164,6 +179,25 @@ impl Record {
         if are_times && name(Field::Return).is_none() {
             self.fields[Field::Return as usize] = self.fields[Field::Output as usize].take();
         }
+    }
+
+    /// The field that says how a transaction ended in the place of its results, such as
+    /// `"result": "aborted"`. It is no output then.
+    pub(super) fn take_status(&mut self, tape: &Tape) -> Option<Node> {
+        let output = self.get(Field::Output)?;
+        let value = self.get(Field::Value).or_else(|| self.get(Field::Input))?;
+        let is_word = matches!(tape.value(output), Value::Scalar(_) | Value::Bool(_));
+        let is_status = is_word && is_transaction(tape, value);
+        is_status.then(|| self.fields[Field::Output as usize].take())?.map(|field| field.1)
+    }
+
+    /// The version that the store reported.
+    pub(super) fn revision(&self) -> Option<Node> {
+        self.get(Field::Revision).or_else(|| self.get(Field::Version))
+    }
+
+    pub(super) fn is_final(&self, tape: &Tape) -> bool {
+        self.get(Field::Final).is_some_and(|it| tape.value(it) == Value::Bool(true))
     }
 
     /// The value of a field.

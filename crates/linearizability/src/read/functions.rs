@@ -8,7 +8,7 @@ use super::{ReadError, ReadErrorKind, porcupine, shorten};
 use std::collections::BTreeMap;
 
 /// The usual name of each function comes first.
-const NAMES: [(Verb, &[&str]); 17] = [
+const NAMES: [(Verb, &[&str]); 25] = [
     (Verb::Read, &["read", "get", "r", "load", "read-balance", "balance"]),
     (Verb::Write, &["write", "put", "set", "w", "store", "update"]),
     (
@@ -19,9 +19,17 @@ const NAMES: [(Verb, &[&str]); 17] = [
     (Verb::Delete, &["delete", "del"]),
     (Verb::Increase, &["increment", "incr", "inc", "credit", "deposit"]),
     (Verb::Decrease, &["decrement", "decr", "dec", "debit", "withdraw"]),
-    (Verb::Enqueue, &["enqueue", "push", "offer", "send"]),
-    (Verb::Dequeue, &["dequeue", "pop", "poll", "receive"]),
+    (Verb::Enqueue, &["enqueue", "offer"]),
+    (Verb::Dequeue, &["dequeue", "receive"]),
     (Verb::Drain, &["drain"]),
+    (Verb::Push, &["push"]),
+    (Verb::Pop, &["pop"]),
+    (Verb::Send, &["send", "produce"]),
+    (Verb::Poll, &["poll", "consume"]),
+    (Verb::Assign, &["assign", "subscribe", "seek", "crash"]),
+    (Verb::Watch, &["watch"]),
+    (Verb::Broadcast, &["broadcast"]),
+    (Verb::Generate, &["generate"]),
     (Verb::Acquire, &["acquire", "lock"]),
     (Verb::Release, &["release", "unlock"]),
     (Verb::Add, &["add", "insert"]),
@@ -77,12 +85,11 @@ pub(super) fn verbs(
 }
 
 fn unknown(name: &str) -> ReadErrorKind {
-    let names: Vec<&str> = NAMES.iter().map(|(_, names)| names[0]).collect();
     let name = shorten(name);
     ReadErrorKind::UnknownFunction {
         remedy: format!(
-            "If it means one of {}, say so: --function {name}=write.",
-            names.join(", ")
+            "If it means a known one, such as read, write, cas, add or enqueue, say so: \
+             --function {name}=write."
         ),
         name,
     }

@@ -1,6 +1,7 @@
 //! Finds the first value of each key. Few files state it, and a store may hold data of an earlier
 //! run.
 
+use super::Stop;
 use super::store::Access;
 use super::store_reader::FailedWrite;
 use crate::engine::{Meter, Outcome};
@@ -17,6 +18,20 @@ const STEPS_MAX: u64 = 1_000_000;
 /// The number of possible values before appends.
 const CANDIDATES_MAX: usize = 16;
 
+/// The number of keys that a note names.
+const KEYS_NAMED: usize = 5;
+
+/// The note about the keys that are assumed to have had a value, if there are any.
+pub(super) fn note(found: impl ExactSizeIterator<Item = String>) -> Option<String> {
+    let more = match found.len() {
+        0 => return None,
+        1..=KEYS_NAMED => String::new(),
+        count => format!(" and {} more", count - KEYS_NAMED),
+    };
+    let shown = found.take(KEYS_NAMED).collect::<Vec<_>>().join(", ");
+    Some(format!("the first reads show what was there before: {shown}{more}"))
+}
+
 /// Sets the initial state of each key to one that explains the first reads, if there is one.
 /// Returns the keys that had a value.
 ///
@@ -26,6 +41,7 @@ pub(super) fn assume(
     model: &mut KeyValue,
     history: &History<KeyValueInput, KeyValueOutput>,
     failed: &[FailedWrite],
+    stop: Stop<'_>,
 ) -> Vec<(Symbol, Symbol)> {
     let mut keys: BTreeMap<Symbol, Vec<&Access>> = BTreeMap::new();
     for operation in history.operations() {
@@ -55,8 +71,9 @@ pub(super) fn assume(
             [] if operations.iter().any(appends) => KeyValueState::Absent(Some(0)),
             [] => KeyValueState::Unseen,
             [only] => only.clone(),
+            [first, ..] if stop() => first.clone(),
             [first, ..] => {
-                let budget = Budget { steps: STEPS_MAX, ..Budget::default() };
+                let budget = Budget { steps: STEPS_MAX, stop: Some(stop), ..Budget::default() };
                 let mut meter = Meter::new(&budget);
                 let mut explains = |state: &&KeyValueState| {
                     model.set_initial(key, (*state).clone());

@@ -3,7 +3,7 @@
 
 use super::Text;
 use crate::{
-    Bag, Bank, Counter, Lock, Model, Operation, Queue, QueueStep, RegisterView, Set, SetStep,
+    Bag, Bank, Counter, Lock, Model, Operation, Queue, QueueStep, RegisterView, Set, SetStep, Stack,
 };
 
 /// Defines a model that is one of several models.
@@ -185,6 +185,7 @@ const MIXED: &str = "a history has one model";
 
 one_of! {
     Queue(Queue<Text>),
+    Stack(Stack<Text>),
     Bag(Bag<Text>),
     Lock(Lock<Text>),
     Set(Set<Text>),

@@ -8,11 +8,11 @@ use super::object::{Action, Object, ObjectOperation, ObjectOutput};
 use super::store::are_keyed;
 use super::tape::{Node, Scalar, Tape, Value};
 use super::verb::Verb;
-use super::{ModelName, ReadError, ReadErrorKind, Text};
+use super::{Initial, ModelName, ReadError, ReadErrorKind, Text};
 use crate::hash::Map;
 use crate::{
     Bag, BagInput, Bank, BankInput, Completion, Counter, CounterInput, History, Lock, LockInput,
-    Operation, Queue, QueueInput, Set, SetInput, SetOutput,
+    Operation, Queue, QueueInput, Set, SetInput, SetOutput, Stack, StackInput,
 };
 use std::collections::BTreeMap;
 
@@ -21,20 +21,20 @@ pub type Objects = History<(Text, Action), ObjectOutput>;
 
 /// Converts the operations of objects.
 pub(super) struct Reader<'a> {
-    tape: &'a Tape,
-    calls: &'a Calls,
-    verbs: &'a [Verb],
+    pub(super) tape: &'a Tape,
+    pub(super) calls: &'a Calls,
+    pub(super) verbs: &'a [Verb],
     has_keys: bool,
     texts: Map<Scalar, Text>,
 }
 
 /// An operation without its name: the values of the call, and of the return if there is one.
 #[derive(Debug, Clone, Copy)]
-struct Plain {
+pub(super) struct Plain {
     verb: Verb,
     process: u64,
-    input: Option<Node>,
-    output: Option<Option<Node>>,
+    pub(super) input: Option<Node>,
+    pub(super) output: Option<Option<Node>>,
 }
 
 /// The operation, or its parts. An operation without a useful result has none.
@@ -46,7 +46,7 @@ impl<'a> Reader<'a> {
         Self { tape, calls, verbs, has_keys, texts: Map::default() }
     }
 
-    fn text(&mut self, node: Node) -> Text {
+    pub(super) fn text(&mut self, node: Node) -> Text {
         let Some(scalar) = scalar(self.tape, Some(node)) else {
             return Text::from(&*self.tape.show(node));
         };
@@ -55,7 +55,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The value that a call or a return must have.
-    fn value(&mut self, node: Option<Node>) -> Result<Text, ReadErrorKind> {
+    pub(super) fn value(&mut self, node: Option<Node>) -> Result<Text, ReadErrorKind> {
         let missing = || {
             let remedy = "Add the value of the operation.";
             ReadErrorKind::invalid("missing field `value`", remedy)
@@ -64,7 +64,7 @@ impl<'a> Reader<'a> {
         Ok(self.text(node.ok_or_else(missing)?))
     }
 
-    fn number(&mut self, node: Option<Node>) -> Result<i64, ReadErrorKind> {
+    pub(super) fn number(&mut self, node: Option<Node>) -> Result<i64, ReadErrorKind> {
         let text = self.value(node)?;
         let problem = || {
             let remedy = "Counters and accounts have 64-bit integers.";
@@ -74,7 +74,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The parts of a list or set.
-    fn elements(&mut self, node: Option<Node>) -> Result<Vec<Text>, ReadErrorKind> {
+    pub(super) fn elements(&mut self, node: Option<Node>) -> Result<Vec<Text>, ReadErrorKind> {
         match node.map(|node| self.tape.value(node)) {
             Some(Value::List(parts) | Value::Set(parts)) => {
                 Ok(self.tape.parts(parts).map(|node| self.text(node)).collect())
@@ -133,7 +133,12 @@ impl<'a> Reader<'a> {
         })
     }
 
-    fn split(&mut self, call: &Call, verb: Verb, output: Option<Option<Node>>) -> (Text, Plain) {
+    pub(super) fn split(
+        &mut self,
+        call: &Call,
+        verb: Verb,
+        output: Option<Option<Node>>,
+    ) -> (Text, Plain) {
         let mut plain = Plain { verb, process: call.process, input: call.input, output };
         if !self.has_keys {
             let key = call.key.map_or_else(Text::default, |key| self.text(key));
@@ -150,14 +155,17 @@ impl<'a> Reader<'a> {
         (key, plain)
     }
 
-    /// The operations of an object, with the words for its model. `None` for registers and
-    /// transactions.
+    /// The operations of an object, with the words for its model. `None` for registers,
+    /// transactions and workloads.
     pub(super) fn object(
         mut self,
         model: ModelName,
+        initial: &Initial,
+        notes: &mut Vec<String>,
     ) -> Result<Option<(&'static str, Object, Objects)>, ReadError> {
         Ok(Some(match model {
             ModelName::Queue => ("a queue", Object::Queue(Queue::default()), self.queue()?),
+            ModelName::Stack => ("a stack", Object::Stack(Stack::default()), self.stack()?),
             ModelName::Bag => {
                 ("a queue without an order", Object::Bag(Bag::default()), self.bag()?)
             }
@@ -170,21 +178,26 @@ impl<'a> Reader<'a> {
                 ("a set", Object::Set(model), history)
             }
             ModelName::Counter => {
-                ("a counter", Object::Counter(Counter::default()), self.counter()?)
+                let history = self.counter()?;
+                let initial = first_total(&history, initial, notes)?;
+                ("a counter", Object::Counter(Counter { initial }), history)
             }
-            ModelName::Bank => ("bank accounts", Object::Bank(Bank::default()), self.bank()?),
-            ModelName::Store | ModelName::Transactions => return Ok(None),
+            ModelName::Bank => {
+                notes.push("the first read shows what was in the accounts".to_owned());
+                ("bank accounts", Object::Bank(Bank::default()), self.bank()?)
+            }
+            _ => return Ok(None),
         }))
     }
 
     fn queue(&mut self) -> Result<Objects, ReadError> {
         self.convert(&|reader, plain| {
             Ok(match plain.verb {
-                Verb::Enqueue => {
+                Verb::Enqueue | Verb::Push | Verb::Send => {
                     let input = QueueInput::Enqueue(reader.value(plain.input)?);
                     vec![queue(input, plain.output.map(|_| None))]
                 }
-                Verb::Dequeue => {
+                Verb::Dequeue | Verb::Pop | Verb::Poll => {
                     let value = |output: Option<Node>| {
                         let output = output.filter(|it| reader.tape.value(*it) != Value::Nil);
                         output.map(|output| reader.text(output))
@@ -196,11 +209,27 @@ impl<'a> Reader<'a> {
         })
     }
 
+    fn stack(&mut self) -> Result<Objects, ReadError> {
+        self.convert(&|reader, plain| {
+            let input = match plain.verb {
+                Verb::Push => StackInput::Push(reader.value(plain.input)?),
+                Verb::Pop => StackInput::Pop,
+                verb => return Err(foreign(verb, "a stack has push and pop")),
+            };
+            let is_popped = |it: &Node| input == StackInput::Pop && !reader.tape.is_nil(Some(*it));
+            let output = plain.output.map(|output| output.filter(is_popped));
+            let output = output.map(|it| ObjectOutput::Stack(it.map(|it| reader.text(it))));
+            Ok(vec![(Action::Stack(input), output)])
+        })
+    }
+
     /// A queue that was drained. Its workloads allow any order.
     fn bag(&mut self) -> Result<Objects, ReadError> {
         let mut values = Vec::new();
         for (call, verb) in self.calls.calls.iter().zip(self.verbs) {
-            if let (Verb::Enqueue, Some(input)) = (verb, self.split(call, *verb, None).1.input) {
+            if let (Verb::Enqueue | Verb::Push | Verb::Send, Some(input)) =
+                (verb, self.split(call, *verb, None).1.input)
+            {
                 values.push(self.text(input));
             }
         }
@@ -211,9 +240,13 @@ impl<'a> Reader<'a> {
             let done = plain.output.map(|_| ObjectOutput::Bag(()));
             let bag = |input| (Action::Bag(input), done.clone());
             Ok(match plain.verb {
-                Verb::Enqueue => vec![bag(BagInput::Enqueue(reader.value(plain.input)?))],
-                Verb::Dequeue if reader.tape.is_nil(output) => Vec::new(),
-                Verb::Dequeue => vec![bag(BagInput::Dequeue(reader.value(output)?))],
+                Verb::Enqueue | Verb::Push | Verb::Send => {
+                    vec![bag(BagInput::Enqueue(reader.value(plain.input)?))]
+                }
+                Verb::Dequeue | Verb::Pop | Verb::Poll if reader.tape.is_nil(output) => Vec::new(),
+                Verb::Dequeue | Verb::Pop | Verb::Poll => {
+                    vec![bag(BagInput::Dequeue(reader.value(output)?))]
+                }
                 Verb::Drain if plain.output.is_none() => Vec::new(),
                 Verb::Drain => {
                     let removed = reader.elements(output)?;
@@ -256,7 +289,9 @@ impl<'a> Reader<'a> {
     fn set(&mut self) -> Result<Objects, ReadError> {
         self.convert(&|reader, plain| {
             let input = match plain.verb {
-                Verb::Add | Verb::Write => SetInput::Add(reader.value(plain.input)?),
+                Verb::Add | Verb::Write | Verb::Broadcast => {
+                    SetInput::Add(reader.value(plain.input)?)
+                }
                 Verb::Remove | Verb::Delete => SetInput::Remove(reader.value(plain.input)?),
                 Verb::Contains => SetInput::Contains(reader.value(plain.input)?),
                 Verb::Read => {
@@ -339,7 +374,46 @@ impl<'a> Reader<'a> {
     }
 }
 
-fn foreign(verb: Verb, known: &str) -> ReadErrorKind {
+/// The first total that the caller states.
+pub(super) fn stated_total(initial: &Initial) -> Result<Option<i64>, ReadError> {
+    let remedy = "The first value of a counter is an integer.";
+    let wrong = |_| ReadErrorKind::invalid("--initial is no integer", remedy);
+    match initial {
+        Initial::Unknown => Ok(None),
+        Initial::Absent => Ok(Some(0)),
+        Initial::Value(value) => {
+            value.parse().map(Some).map_err(wrong).map_err(|kind| ReadError { line: 1, kind })
+        }
+    }
+}
+
+/// The first total of the counters. It is 0, unless the file shows each total from the beginning.
+/// Otherwise any first total would explain a lost change.
+fn first_total(
+    history: &Objects,
+    initial: &Initial,
+    notes: &mut Vec<String>,
+) -> Result<Option<i64>, ReadError> {
+    if let Some(total) = stated_total(initial)? {
+        return Ok(Some(total));
+    }
+    let total = |it: &ObjectOperation| match it.output() {
+        Some(ObjectOutput::Counter(total)) => *total,
+        _ => None,
+    };
+    let is_read = |it: &&ObjectOperation| it.input.1 == Action::Counter(CounterInput::Read);
+    let (reads, changes): (Vec<_>, Vec<_>) = history.operations().iter().partition(is_read);
+    let first = changes.iter().map(|it| it.call).min().unwrap_or(i64::MAX);
+    let is_shown = changes.iter().any(|it| total(it).is_some())
+        || reads.iter().any(|it| it.returned() <= first && total(it).is_some_and(|it| it != 0));
+    notes.push(match is_shown {
+        true => "the first total that was seen shows what the counter was before".to_owned(),
+        false => "the counter is 0 at first. If it is not, use --initial".to_owned(),
+    });
+    Ok((!is_shown).then_some(0))
+}
+
+pub(super) fn foreign(verb: Verb, known: &str) -> ReadErrorKind {
     let remedy = format!("Here, {known}. Use --model to select another model.");
     let name = format!("{verb:?}").to_lowercase();
     ReadErrorKind::invalid(format!("`{name}` does not belong to the model"), remedy)

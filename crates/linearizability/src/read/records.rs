@@ -15,6 +15,8 @@ pub(super) enum Format {
     Plume,
     /// Lines such as `w 1 2`. Other lines separate transactions and sessions.
     Sessions,
+    /// dbcop's binary files.
+    Bincode,
 }
 
 /// A value of the file, or a part of the list that is the file.
@@ -22,10 +24,15 @@ pub(super) enum Format {
 pub(super) struct Root {
     pub(super) line: u64,
     pub(super) node: Node,
+    /// The number of its file.
+    pub(super) file: usize,
 }
 
 /// Recognizes the format from the beginning of a text.
 pub(super) fn recognize(text: &[u8]) -> Format {
+    if super::bincode::is_bincode(text) {
+        return Format::Bincode;
+    }
     let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text).trim_ascii_start();
     let mut rest = text;
     while rest.first() == Some(&b';') {
@@ -83,7 +90,7 @@ pub(super) fn values(
     text: &[u8],
     language: Language,
     tape: &mut Tape,
-    check: impl Fn(&Tape) -> Result<(), ReadErrorKind>,
+    mut check: impl FnMut(&Tape) -> Result<(), ReadErrorKind>,
 ) -> Result<Vec<Root>, ReadError> {
     let skipped = if text.starts_with(b"\xef\xbb\xbf") { 3 } else { 0 };
     let mut parser = Parser::new(text, language);
@@ -120,7 +127,7 @@ pub(super) fn values(
         let line = lines.at(text, parser.at);
         let node = parser.value(tape).map_err(fail)?;
         check(tape).map_err(|kind| ReadError { line, kind })?;
-        roots.push(Root { line, node });
+        roots.push(Root { line, node, file: 0 });
     }
     if closing.is_some() {
         let problem = "the file ends inside the list of operations".to_owned();
@@ -145,8 +152,8 @@ const WRAPPERS: [&str; 5] = ["history", "operations", "events", "ops", "data"];
 
 /// If the only value is a list of lists, or an object with a list of records, its parts.
 fn unwrap(tape: &Tape, roots: Vec<Root>) -> Vec<Root> {
-    let [Root { line, node }] = roots[..] else { return roots };
-    let roots_of = |list| tape.parts(list).map(|node| Root { line, node }).collect();
+    let [root @ Root { node, .. }] = roots[..] else { return roots };
+    let roots_of = |list| tape.parts(list).map(|node| Root { node, ..root }).collect();
     if let Some(list) = tape.list(node)
         && tape.parts(list).all(|part| tape.list(part).is_some())
     {
@@ -157,6 +164,7 @@ fn unwrap(tape: &Tape, roots: Vec<Root>) -> Vec<Root> {
     while let (Some(name), Some(value)) = (parts.next(), parts.next()) {
         if let (Value::Scalar(name), Value::List(list)) = (tape.value(name), tape.value(value))
             && WRAPPERS.contains(&&*tape.text(name))
+            && !super::transactions::is_transaction(tape, value)
         {
             return roots_of(list);
         }

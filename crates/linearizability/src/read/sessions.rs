@@ -4,21 +4,41 @@
 use super::tape::{Node, Tape, Value};
 use super::{ReadError, ReadErrorKind, events};
 use crate::hash::Map;
-use crate::transactions::{Access, History, Outcome, Transaction};
+use crate::transactions::{Access, Outcome, Transaction};
 
 /// The end of a transaction without times. All transactions are concurrent.
-const NO_TIME: Outcome = Outcome::Committed(i64::MAX - 1);
+pub(super) const NO_TIME: Outcome = Outcome::Committed(i64::MAX - 1);
+
+/// Transactions in the order of each session.
+#[derive(Debug)]
+pub(super) struct Sessions {
+    pub(super) transactions: Vec<Transaction>,
+    /// Whether the format says that each key is 0 at first.
+    pub(super) starts_at_zero: bool,
+    pub(super) notes: Vec<String>,
+}
+
+/// The texts of files, each with the number of lines before it.
+type Files<'a> = &'a [(&'a [u8], u64)];
+
+/// The lines of a file that are not empty, with their numbers.
+fn lines<'a>(&(text, offset): &(&'a [u8], u64)) -> impl Iterator<Item = (u64, &'a [u8])> + use<'a> {
+    let lines = text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
+    (offset + 1..).zip(lines).filter(|it| !it.1.is_empty())
+}
+
+/// The number of the scalar for an integer.
+pub(super) fn scalar(tape: &mut Tape, integer: i128) -> Result<u64, ReadErrorKind> {
+    let full = |_| ReadErrorKind::invalid("there are too many values before this line", "");
+    tape.integer(integer).map(super::tape::Scalar::number).map_err(full)
+}
 
 /// Reads Plume's lines, such as `w(1,2,0,5)`: the key, the value, the session and the transaction.
 /// The initial value is 0, and the transaction -1 aborted.
-pub(super) fn of_plume(text: &[u8], tape: &mut Tape) -> Result<History, ReadError> {
+pub(super) fn of_plume(files: Files<'_>, tape: &mut Tape) -> Result<Sessions, ReadError> {
     let mut transactions: Vec<Transaction> = Vec::new();
-    let mut places: Map<i64, usize> = Map::default();
-    for (line, text) in (1..).zip(text.split(|byte| *byte == b'\n')) {
-        let text = text.trim_ascii();
-        if text.is_empty() {
-            continue;
-        }
+    let mut places: Map<(i64, i64), usize> = Map::default();
+    for (line, text) in files.iter().flat_map(lines) {
         let Some((is_write, [key, value, session, transaction])) = plume_event(text) else {
             let problem = "expected `r(key,value,session,transaction)` or `w(..)`";
             return Err(ReadError {
@@ -26,18 +46,10 @@ pub(super) fn of_plume(text: &[u8], tape: &mut Tape) -> Result<History, ReadErro
                 kind: ReadErrorKind::malformed(problem.to_owned(), false),
             });
         };
-        let mut scalar = |number: i64| {
-            let full = |_| ReadErrorKind::invalid("there are too many values before this line", "");
-            let scalar = tape.scalar(number.to_string().as_bytes()).map_err(full);
-            scalar.map(super::tape::Scalar::number).map_err(|kind| ReadError { line, kind })
-        };
-        let (key, number) = (scalar(key)?, scalar(value)?);
-        let access = match (is_write, value) {
-            (true, _) => Access::Write(number),
-            (false, 0) => Access::Read(None),
-            (false, _) => Access::Read(Some(number)),
-        };
-        let place = *places.entry(transaction).or_insert(transactions.len());
+        let mut scalar = |it: i64| scalar(tape, it.into()).map_err(|kind| ReadError { line, kind });
+        let (key, value) = (scalar(key)?, scalar(value)?);
+        let access = if is_write { Access::Write(value) } else { Access::Read(Some(value)) };
+        let place = *places.entry((session, transaction)).or_insert(transactions.len());
         if place == transactions.len() {
             let outcome = if transaction < 0 { Outcome::Aborted } else { NO_TIME };
             let process = session.unsigned_abs();
@@ -46,7 +58,7 @@ pub(super) fn of_plume(text: &[u8], tape: &mut Tape) -> Result<History, ReadErro
         }
         transactions[place].accesses.push((key, access));
     }
-    history(transactions)
+    Ok(Sessions { transactions, starts_at_zero: true, notes: Vec::new() })
 }
 
 fn plume_event(text: &[u8]) -> Option<(bool, [i64; 4])> {
@@ -59,21 +71,17 @@ fn plume_event(text: &[u8]) -> Option<(bool, [i64; 4])> {
 
 /// Reads AWDIT's lines, such as `w 1 2`. A line of `-` ends a transaction, and a line of `=` ends a
 /// session.
-pub(super) fn of_lines(text: &[u8], tape: &mut Tape) -> Result<History, ReadError> {
+pub(super) fn of_lines(files: Files<'_>, tape: &mut Tape) -> Result<Sessions, ReadError> {
     let mut transactions: Vec<Transaction> = Vec::new();
     let (mut process, mut is_new) = (0, true);
-    for (line, text) in (1..).zip(text.split(|byte| *byte == b'\n')) {
-        let text = text.trim_ascii();
-        if text.is_empty() {
-            continue;
-        }
+    for (line, text) in files.iter().flat_map(|file| lines(file).chain([(0, &b"="[..])])) {
         if text.iter().all(|byte| b"-=".contains(byte)) {
             process += u64::from(text[0] == b'=');
             is_new = true;
             continue;
         }
         let mut words = text.split(u8::is_ascii_whitespace);
-        let (Some(name), Some(key), Some(value), None) =
+        let (Some(name @ (b"r" | b"w")), Some(key), Some(value), None) =
             (words.next(), words.next(), words.next(), words.next())
         else {
             let problem = "expected `r KEY VALUE`, `w KEY VALUE`, `-----` or `=====`";
@@ -95,19 +103,7 @@ pub(super) fn of_lines(text: &[u8], tape: &mut Tape) -> Result<History, ReadErro
         let access = if name == b"w" { Access::Write(value) } else { Access::Read(Some(value)) };
         transactions.last_mut().expect("the first line begins one").accesses.push((key, access));
     }
-    history(transactions)
-}
-
-fn history(transactions: Vec<Transaction>) -> Result<History, ReadError> {
-    let mut history = History::new();
-    for transaction in transactions {
-        let line = transaction.id;
-        history.add(transaction).map_err(|error| ReadError {
-            line,
-            kind: ReadErrorKind::invalid(error.to_string(), ""),
-        })?;
-    }
-    Ok(history)
+    Ok(Sessions { transactions, starts_at_zero: false, notes: Vec::new() })
 }
 
 /// Whether a value is one of the sessions of `dbcop`.
@@ -127,7 +123,7 @@ fn field(tape: &Tape, object: Node, name: &str) -> Option<Node> {
 }
 
 /// Reads the sessions of `dbcop`: lists of transactions with `events` and `committed`.
-pub(super) fn of_dbcop(tape: &Tape, sessions: &[Node]) -> Result<History, ReadError> {
+pub(super) fn of_dbcop(tape: &Tape, sessions: &[Node]) -> Result<Sessions, ReadError> {
     let mut transactions = Vec::new();
     for (process, session) in (0..).zip(sessions) {
         let Value::List(parts) = tape.value(*session) else { continue };
@@ -163,5 +159,6 @@ pub(super) fn of_dbcop(tape: &Tape, sessions: &[Node]) -> Result<History, ReadEr
             transactions.push(Transaction { id, process, call: 0, outcome, accesses });
         }
     }
-    history(transactions)
+    let notes = vec!["line numbers count the transactions of the file".to_owned()];
+    Ok(Sessions { transactions, starts_at_zero: false, notes })
 }

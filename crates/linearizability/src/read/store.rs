@@ -72,7 +72,8 @@ pub(super) fn are_keyed(tape: &Tape, calls: &[Call], verbs: &[Verb]) -> bool {
             return false;
         };
         let parts: Vec<Value> = tape.parts(parts).map(|part| tape.value(part)).collect();
-        let is_read = matches!(verb, Verb::Read | Verb::Dequeue | Verb::Drain);
+        let is_read =
+            matches!(verb, Verb::Read | Verb::Dequeue | Verb::Pop | Verb::Poll | Verb::Drain);
         has_read |= is_read;
         // A return repeats the key.
         if let (true, End::Ok(Some(output))) = (is_read, call.end)

@@ -2,6 +2,7 @@
 
 use super::calls::{Call, End};
 use super::events::scalar;
+use super::outcome::is_not_found;
 use super::tape::{Node, Scalar, Tape, Value};
 use super::verb::Verb;
 use super::{Nil, ReadErrorKind};
@@ -84,11 +85,26 @@ impl Reader<'_> {
             End::Unknown => return Ok(Some((input, None))),
             End::Failed => {
                 self.fail(call, input);
-                return Ok(None);
+                return Ok(self.not_found(call, asked).map(|output| (input, Some(output))));
             }
         };
         let output = self.output(call, asked, output)?;
         Ok(output.map(|output| (input, Some(output))))
+    }
+
+    /// The output of an operation that failed because the key had no value. That is a read of nil.
+    fn not_found(&mut self, call: &Call, asked: KeyValueCall) -> Option<KeyValueOutput> {
+        let output = match asked {
+            KeyValueCall::Get => KeyValueOutput::Absent,
+            KeyValueCall::Cas { expected: Some(_), .. } => KeyValueOutput::Was(None),
+            KeyValueCall::Cas { .. }
+            | KeyValueCall::Put(_)
+            | KeyValueCall::Append(_)
+            | KeyValueCall::Delete => return None,
+        };
+        call.error.filter(|it| call.returned < i64::MAX && is_not_found(&self.tape.show(*it)))?;
+        self.nil_reads += 1;
+        (self.nil == Nil::Absent).then_some(output)
     }
 
     /// Keeps a failed write for explanations. A swap that failed may have found another value, but
@@ -148,6 +164,14 @@ impl Reader<'_> {
             | Verb::Enqueue
             | Verb::Dequeue
             | Verb::Drain
+            | Verb::Push
+            | Verb::Pop
+            | Verb::Send
+            | Verb::Poll
+            | Verb::Assign
+            | Verb::Watch
+            | Verb::Broadcast
+            | Verb::Generate
             | Verb::Acquire
             | Verb::Release
             | Verb::Add

@@ -116,6 +116,14 @@ impl Tape {
         if number > NUMBER_MAX { Err(Full) } else { Ok(Scalar(TEXT << KIND_BITS | number)) }
     }
 
+    /// The scalar with this value.
+    pub(super) fn integer(&mut self, integer: i128) -> Result<Scalar, Full> {
+        match u32::try_from(integer) {
+            Ok(small @ ..100_000_000) => Ok(Scalar(small)),
+            Ok(_) | Err(_) => self.scalar(integer.to_string().as_bytes()),
+        }
+    }
+
     /// Adds the value that [`Tape::close`] ends.
     pub(super) fn open(&mut self) -> Result<Node, Full> {
         let node = self.next()?;
@@ -190,6 +198,12 @@ impl Tape {
     /// The number of a text that [`Tape::new`] got.
     pub(super) fn known(&self, scalar: Scalar) -> Option<usize> {
         (scalar.0 >> KIND_BITS == TEXT).then_some((scalar.0 & NUMBER_MAX) as usize)
+    }
+
+    /// Whether a scalar is this word.
+    pub(super) fn is(&self, scalar: Scalar, word: &str) -> bool {
+        let symbol = crate::Symbol(scalar.0 & NUMBER_MAX);
+        self.known(scalar).is_some() && self.texts.bytes(symbol) == word.as_bytes()
     }
 
     /// The text of a scalar.

@@ -88,6 +88,15 @@ pub(super) fn scale(times: &[Billionths]) -> (Vec<i64>, i64) {
     (Vec::new(), 1)
 }
 
+/// A result of [`scale`] in the unit of the file.
+pub(super) fn show(time: i64, scale: i64) -> String {
+    let digits = scale.ilog10() as usize;
+    let (sign, time, scale) =
+        (if time < 0 { "-" } else { "" }, time.unsigned_abs(), scale.unsigned_abs());
+    let text = format!("{sign}{}.{:0digits$}", time / scale, time % scale);
+    text.trim_end_matches('0').trim_end_matches('.').to_owned()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -112,6 +121,7 @@ mod tests {
     fn the_unit_keeps_fractions() {
         assert_eq!(scale(&[3 * BILLION, 5 * BILLION]), (vec![3, 5], 1));
         assert_eq!(scale(&[BILLION / 2, 5 * BILLION]), (vec![500, 5_000], 1_000));
+        assert_eq!([show(-50, 1_000), show(100, 1), show(0, 1_000)], ["-0.05", "100", "0"]);
         let late = 1_700_000_000_000_000_000 * BILLION;
         assert_eq!(scale(&[late + 1]), (vec![1_700_000_000_000_000_000], 1));
     }

@@ -4,31 +4,39 @@
 //! it reads at its start and writes at its commit. Further nodes stand for sets of transactions, so
 //! that the graph stays linear in the history.
 
+use super::facts::NONE;
 use super::history::number;
-use super::versions::NONE;
+use super::work::Work;
 use std::collections::VecDeque;
 
-/// Marks a constraint whose opposite leads to another cycle.
-pub(super) const REFUTED: u32 = u32::MAX - 1;
-
 /// Why one transaction comes before another one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     /// The second one overwrites the first one.
-    WriteWrite,
+    WriteWrite(Ground),
     /// The second one reads what the first one wrote.
     WriteRead,
     /// The second one overwrites what the first one read.
-    ReadWrite,
-    /// The first one appended to the list that it read, and the second one appended later. It does
-    /// not hold for read committed.
-    Update,
+    ReadWrite(Ground),
     /// They belong to one process.
     Session,
     /// The first one returned before the second one was called.
     RealTime,
-    /// The reader of the first one had seen the second one.
+}
+
+/// How the order of two versions is known.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Ground {
+    /// A list shows it, or the first one is the initial version.
+    Shown,
+    /// The writer of the second one read the first one.
+    Update,
+    /// The store reported it.
+    Versions,
+    /// A reader of the second one had seen the writer of the first one.
     Seen,
+    /// It is assumed.
+    Case,
 }
 
 /// A constraint between two nodes.
@@ -37,15 +45,13 @@ pub(super) struct Edge {
     pub(super) from: u32,
     pub(super) to: u32,
     pub(super) kind: Kind,
-    /// The key, or the reader for [`Kind::Seen`]. [`NONE`] for the order of time.
+    /// The index of the read that it follows from. If it has none, the key or [`NONE`].
     pub(super) about: u32,
-    /// The guess that the constraint depends on, [`REFUTED`], or [`NONE`].
-    pub(super) guess: u32,
 }
 
 impl Edge {
     pub(super) const fn new(from: u32, to: u32, kind: Kind, about: u32) -> Self {
-        Self { from, to, kind, about, guess: NONE }
+        Self { from, to, kind, about }
     }
 }
 
@@ -104,20 +110,34 @@ impl Graph {
     }
 
     /// Moves an edge between transactions to their nodes.
-    fn place(&self, edge: Edge) -> Edge {
-        if self.moments == Moments::One {
-            return edge;
+    pub(super) fn place(&self, edge: Edge) -> Edge {
+        match edge.kind {
+            Kind::ReadWrite(_) => {
+                Edge { from: self.start(edge.from), to: self.commit(edge.to), ..edge }
+            }
+            Kind::WriteWrite(_) | Kind::WriteRead | Kind::Session | Kind::RealTime => {
+                Edge { from: self.commit(edge.from), to: self.start(edge.to), ..edge }
+            }
         }
-        let is_late = edge.kind == Kind::ReadWrite;
-        let node = |it: u32, is_commit: bool| match it.checked_sub(self.transactions) {
-            Some(set) => 2 * self.transactions + set,
-            None => 2 * it + u32::from(is_commit),
-        };
-        Edge { from: node(edge.from, !is_late), to: node(edge.to, is_late), ..edge }
+    }
+
+    /// The node at which a transaction reads, or that of a set.
+    pub(super) fn start(&self, it: u32) -> u32 {
+        if self.moments == Moments::One { it } else { it + it.min(self.transactions) }
+    }
+
+    /// The node at which a transaction writes, or that of a set.
+    pub(super) fn commit(&self, it: u32) -> u32 {
+        self.start(it) + u32::from(self.moments == Moments::Two && it < self.transactions)
+    }
+
+    /// Whether two transactions may overlap.
+    pub(super) fn has_snapshots(&self) -> bool {
+        self.moments == Moments::Two
     }
 
     /// The transaction of a node, unless it is a set.
-    fn transaction(&self, node: u32) -> Option<u32> {
+    pub(super) fn transaction(&self, node: u32) -> Option<u32> {
         let it = if self.moments == Moments::Two { node / 2 } else { node };
         (it < self.transactions).then_some(it)
     }
@@ -133,34 +153,9 @@ impl Graph {
         &self.edges[self.starts[node] as usize..self.starts[node + 1] as usize]
     }
 
-    /// The transactions in an order that all edges allow, the earliest by `rank` first. `None` if
-    /// there is a cycle.
-    pub(super) fn order(&self, rank: impl Fn(u32) -> i64) -> Option<Vec<u32>> {
-        let mut missing = vec![0_u32; self.nodes()];
-        for edge in &self.edges {
-            missing[edge.to as usize] += 1;
-        }
-        // Sets need no turn of their own.
-        let rank = |node| self.transaction(node).map_or(i64::MIN, &rank);
-        let all = (0..).take(self.nodes());
-        let free = all.filter(|node| missing[*node as usize] == 0);
-        let mut free: std::collections::BinaryHeap<_> =
-            free.map(|node| std::cmp::Reverse((rank(node), node))).collect();
-        let mut order = Vec::with_capacity(self.transactions as usize);
-        let mut placed = 0;
-        while let Some(std::cmp::Reverse((_, node))) = free.pop() {
-            placed += 1;
-            let is_last = self.moments == Moments::One || node % 2 == 1;
-            order.extend(self.transaction(node).filter(|_| is_last));
-            for edge in self.edges(node) {
-                let missing = &mut missing[edge.to as usize];
-                *missing -= 1;
-                if *missing == 0 {
-                    free.push(std::cmp::Reverse((rank(edge.to), edge.to)));
-                }
-            }
-        }
-        (placed == self.nodes()).then_some(order)
+    /// All edges.
+    pub(super) fn all_edges(&self) -> &[Edge] {
+        &self.edges
     }
 
     /// All nodes in an order that all edges allow. `None` if there is a cycle.
@@ -186,7 +181,7 @@ impl Graph {
     }
 
     /// The strongly connected components with a cycle. Each one is a list of nodes.
-    pub(super) fn components(&self) -> Vec<Vec<u32>> {
+    fn components(&self) -> Vec<Vec<u32>> {
         const OPEN: u32 = 1 << 31;
         // Tarjan's algorithm. A node has its number while it is open, and `OPEN` when it is closed.
         let mut low = vec![0_u32; self.nodes()];
@@ -231,32 +226,69 @@ impl Graph {
         found
     }
 
-    /// The shortest cycle through one of `nodes`, which are a component. It has the fewest
-    /// transactions. Long searches end early with the best cycle so far.
-    pub(super) fn shortest_cycle(&self, nodes: &[u32]) -> Vec<Edge> {
-        let mut search = Search::new(self, nodes.iter().copied());
-        let mut best: Vec<Edge> = Vec::new();
-        for &start in nodes.iter().filter(|node| self.transaction(**node).is_some()) {
-            let limit = if best.is_empty() { u32::MAX } else { number(best.len()) };
-            if let Some(cycle) = search.cycle(start, limit) {
-                best = self.contract(&cycle);
-            }
-            if search.steps > STEPS_MAX && !best.is_empty() {
-                break;
-            }
+    /// For each node, the number of its component with a cycle, or [`NONE`].
+    fn groups(&self, components: &[Vec<u32>]) -> Vec<u32> {
+        let mut groups = vec![NONE; self.nodes()];
+        for (group, nodes) in (0..).zip(components) {
+            nodes.iter().for_each(|&node| groups[node as usize] = group);
         }
-        best
+        groups
     }
 
-    /// The edges between transactions. Paths through sets become one edge.
-    fn contract(&self, cycle: &[Edge]) -> Vec<Edge> {
+    /// Removes the anti-dependencies that are part of cycles.
+    pub(super) fn break_cycles(&mut self) {
+        let groups = self.groups(&self.components());
+        self.edges.retain(|edge| {
+            let [from, to] = [edge.from, edge.to].map(|node| groups[node as usize]);
+            from == NONE || from != to || !matches!(edge.kind, Kind::ReadWrite(_))
+        });
+        for (node, start) in (0..).zip(&mut self.starts) {
+            *start = number(self.edges.partition_point(|edge| edge.from < node));
+        }
+    }
+
+    /// Cycles that share no transaction, the short ones first. There is one unless the graph has
+    /// none. The search for further ones gets the spare work.
+    pub(super) fn cycles(&self, work: &mut Work<'_>) -> Vec<Vec<Edge>> {
+        let components = self.components();
+        let Some(smallest) = components.iter().min_by_key(|nodes| nodes.len()) else {
+            return Vec::new();
+        };
+        let mut search = Search { groups: self.groups(&components), ..Search::new(self) };
+        let is_transaction = |node: &&u32| self.transaction(**node).is_some();
+        let mut found = Vec::new();
+        work.spare(|work| {
+            for limit in [3, 4, 6, 12, u32::MAX] {
+                for &start in components.iter().flatten().filter(is_transaction) {
+                    if search.groups[start as usize] == NONE {
+                        continue;
+                    }
+                    if let Some(cycle) = search.path(start, start, limit, work) {
+                        let nodes =
+                            cycle.iter().flat_map(|it| [self.start(it.to), self.commit(it.to)]);
+                        nodes.for_each(|node| search.groups[node as usize] = NONE);
+                        found.push(cycle);
+                    }
+                    work.check()?;
+                }
+            }
+            Ok(())
+        });
+        if found.is_empty() {
+            let start = *smallest.iter().find(is_transaction).expect("sets have no cycle");
+            found.extend(search.path(start, start, u32::MAX, work));
+        }
+        found
+    }
+
+    /// The edges between transactions of a path that begins at one. A path through sets becomes one
+    /// edge.
+    pub(super) fn contract(&self, path: impl IntoIterator<Item = Edge>) -> Vec<Edge> {
         let mut edges: Vec<Edge> = Vec::new();
         let mut through: Option<Edge> = None;
-        for edge in cycle {
-            let mut edge = *edge;
+        for mut edge in path {
             if let Some(first) = through.take() {
-                edge.from = first.from;
-                edge.guess = edge.guess.min(first.guess);
+                (edge.from, edge.about) = (first.from, edge.about.min(first.about));
             }
             let Some(to) = self.transaction(edge.to) else {
                 through = Some(edge);
@@ -269,92 +301,70 @@ impl Graph {
         }
         edges
     }
-}
 
-/// The number of edges that a search of the shortest cycle may follow.
-const STEPS_MAX: u64 = 4_000_000;
+    /// Whether an edge between nodes enters another transaction.
+    pub(super) fn enters(&self, from: u32, to: u32) -> bool {
+        self.transaction(to).is_some_and(|to| Some(to) != self.transaction(from))
+    }
+}
 
 /// Repeated breadth-first searches.
 pub(super) struct Search<'a> {
     graph: &'a Graph,
+    /// A search stays among the nodes of one group.
+    groups: Vec<u32>,
     reached: Vec<Reached>,
     round: u32,
-    steps: u64,
 }
 
 /// How a search reached a node.
-#[derive(Debug, Clone, Copy)]
-struct Reached {
-    round: u32,
-    /// The number of transactions before it.
-    distance: u32,
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Reached {
+    pub(super) round: u32,
+    pub(super) distance: u32,
     /// The last edge.
-    edge: u32,
+    pub(super) edge: u32,
 }
 
 impl<'a> Search<'a> {
-    /// Searches that stay among `nodes`.
-    pub(super) fn new(graph: &'a Graph, nodes: impl IntoIterator<Item = u32>) -> Self {
-        // Nodes outside of the component are never entered.
-        let outside = Reached { round: u32::MAX, distance: 0, edge: 0 };
-        let mut reached = vec![outside; graph.nodes()];
-        for node in nodes {
-            reached[node as usize].round = 0;
-        }
-        Self { graph, reached, round: 0, steps: 0 }
+    pub(super) fn new(graph: &'a Graph) -> Self {
+        let nodes = graph.nodes();
+        Self { graph, groups: vec![0; nodes], reached: vec![Reached::default(); nodes], round: 0 }
     }
 
-    /// Whether a path leads from one node to the other, if it is among the first `nodes_max` nodes.
-    pub(super) fn reaches(&mut self, from: u32, to: u32, nodes_max: usize) -> bool {
+    /// The path with the fewest transactions, if it enters fewer than `limit`. It has an edge.
+    pub(super) fn path(
+        &mut self,
+        from: u32,
+        to: u32,
+        limit: u32,
+        work: &mut Work<'_>,
+    ) -> Option<Vec<Edge>> {
         self.round += 1;
-        let mut queue = VecDeque::from([from]);
-        let mut left = nodes_max;
-        while let Some(node) = queue.pop_front() {
-            if node == to {
-                return true;
-            }
-            for edge in self.graph.edges(node) {
-                let reached = &mut self.reached[edge.to as usize];
-                if reached.round < self.round && left > 0 {
-                    reached.round = self.round;
-                    left -= 1;
-                    queue.push_back(edge.to);
-                }
-            }
-        }
-        false
-    }
-
-    /// The shortest cycle through `start` with fewer than `limit` transactions.
-    fn cycle(&mut self, start: u32, limit: u32) -> Option<Vec<Edge>> {
-        self.round += 1;
-        let mut queue = VecDeque::from([(start, 0)]);
+        let mut queue = VecDeque::from([(from, 0)]);
         let mut is_first = true;
         while let Some((node, distance)) = queue.pop_front() {
-            if distance >= limit {
-                return None;
+            if !std::mem::take(&mut is_first) {
+                if node == to {
+                    return Some(self.trace(from, to));
+                }
+                if self.reached[node as usize].distance < distance {
+                    continue;
+                }
             }
-            let is_start = std::mem::take(&mut is_first);
-            if node == start && !is_start {
-                return Some(self.path(start));
-            }
-            if !is_start && self.reached[node as usize].distance < distance {
-                continue;
-            }
-            let first = self.graph.starts[node as usize];
-            for (place, edge) in (first..).zip(self.graph.edges(node)) {
-                self.steps += 1;
-                let to = self.graph.transaction(edge.to);
-                let is_free = to.is_none() || to == self.graph.transaction(node);
+            work.add(4 * self.graph.edges(node).len() + 1);
+            for (edge, next) in (self.graph.starts[node as usize]..).zip(self.graph.edges(node)) {
+                let is_free = !self.graph.enters(node, next.to);
                 let distance = distance + u32::from(!is_free);
-                let reached = &mut self.reached[edge.to as usize];
-                let is_better = reached.round < self.round
-                    || reached.round == self.round && distance < reached.distance;
-                if is_better {
-                    *reached = Reached { round: self.round, distance, edge: place };
+                let reached = &mut self.reached[next.to as usize];
+                if self.groups[next.to as usize] == self.groups[from as usize]
+                    && distance < limit
+                    && (reached.round < self.round || distance < reached.distance)
+                {
+                    *reached = Reached { round: self.round, distance, edge };
                     match is_free {
-                        true => queue.push_front((edge.to, distance)),
-                        false => queue.push_back((edge.to, distance)),
+                        true => queue.push_front((next.to, distance)),
+                        false => queue.push_back((next.to, distance)),
                     }
                 }
             }
@@ -362,17 +372,11 @@ impl<'a> Search<'a> {
         None
     }
 
-    fn path(&self, start: u32) -> Vec<Edge> {
-        let mut path = Vec::new();
-        let mut node = start;
-        loop {
-            let edge = self.graph.edges[self.reached[node as usize].edge as usize];
-            path.push(edge);
-            node = edge.from;
-            if node == start {
-                path.reverse();
-                return path;
-            }
-        }
+    fn trace(&self, from: u32, to: u32) -> Vec<Edge> {
+        let entry = |node: u32| self.graph.edges[self.reached[node as usize].edge as usize];
+        let before = |edge: &Edge| (edge.from != from).then(|| entry(edge.from));
+        let mut path: Vec<Edge> = std::iter::successors(Some(entry(to)), before).collect();
+        path.reverse();
+        self.graph.contract(path)
     }
 }

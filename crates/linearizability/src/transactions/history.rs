@@ -1,7 +1,8 @@
-//! Transactions as they are recorded. Reads are reduced to the version that they saw, so that long
-//! lists take no memory.
+//! Transactions as they are recorded. Reads of a list share its elements, so that long lists take
+//! no memory.
 
 use crate::hash::Map;
+use std::ops::Range;
 
 /// An access to one key. Keys and values are numbers that the caller chooses.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -10,9 +11,9 @@ pub enum Access {
     Append(u64),
     /// Reads a list.
     List(Vec<u64>),
-    /// Writes a register. No other write to this register may have the same value.
+    /// Writes a register. Checks are faster and proofs shorter if each write has its own value.
     Write(u64),
-    /// Reads a register. `None` means that it was never written.
+    /// Reads a register. `None` means that it has no value.
     Read(Option<u64>),
 }
 
@@ -85,10 +86,11 @@ pub(super) struct Recorded {
     pub(super) id: u64,
     pub(super) process: u64,
     pub(super) call: i64,
-    /// `i64::MAX` if the end is unknown.
+    /// `i64::MAX` unless it committed.
     pub(super) returned: i64,
     pub(super) status: Status,
-    /// The end of its accesses. They begin at the end of its predecessor.
+    pub(super) version: Option<i64>,
+    /// The end of its steps. They begin at the end of its predecessor.
     end: u32,
 }
 
@@ -99,24 +101,27 @@ pub(super) enum Status {
     Unknown,
 }
 
-/// What a read of another transaction's data saw.
+/// An access. All steps of a history are numbered, and so are its keys and transactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Seen {
-    /// The first elements of the list: this many.
-    Prefix(u32),
-    /// The value of the register.
-    Value(u64),
-    /// A register that was never written.
-    Nothing,
+pub(super) struct Step {
+    pub(super) transaction: u32,
+    pub(super) key: u32,
+    pub(super) action: Action,
 }
 
-/// An access without what the transaction can know from its own writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Step {
-    /// A read of a committed transaction.
-    Read { key: u32, seen: Seen },
+pub(super) enum Action {
     /// A write or an append.
-    Write { key: u32, value: u64 },
+    Write(u64),
+    /// A read of a register.
+    Read(Option<u64>),
+    /// A read of the first elements of one of [`History::lists`], followed by all that the
+    /// transaction has appended so far.
+    List { list: u32, length: u32 },
+    /// A read of one of [`History::lists`], which does not end with what the transaction appended.
+    Stray { list: u32 },
+    /// A read of a transaction that did not commit. Its result does not count.
+    Ignored,
 }
 
 /// A key.
@@ -125,19 +130,14 @@ pub(super) struct Key {
     /// The name that the caller uses.
     pub(super) name: u64,
     pub(super) is_list: bool,
-    /// The longest list that was read, and the transaction that read it.
-    pub(super) longest: Vec<u64>,
-    pub(super) longest_reader: u32,
+    /// The elements or the value before the history.
+    pub(super) initial: Vec<u64>,
+    /// The lists that all reads are prefixes of. A correct store needs only one.
+    pub(super) lists: Vec<u32>,
 }
 
-/// A read that is wrong whatever other transactions did, or that contradicts another read.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum BadRead {
-    /// The transaction does not see its own writes.
-    Internal { transaction: u32, key: u32, found: Vec<u64>, own: Vec<u64> },
-    /// Two reads of a list differ at a position that both have.
-    IncompatibleOrder { transactions: [u32; 2], key: u32, lists: [Vec<u64>; 2] },
-}
+/// The number of lists of a key that a read is compared with.
+const LISTS_COMPARED: usize = 4;
 
 /// Recorded transactions.
 ///
@@ -145,10 +145,10 @@ pub(super) enum BadRead {
 /// use linearizability::transactions::{Access, History, Level, Outcome, Transaction, check};
 ///
 /// let mut history = History::new();
-/// let accesses = vec![(0, Access::Append(1))];
-/// history.add(Transaction { id: 0, process: 0, call: 0, outcome: Outcome::Committed(1), accesses })?;
-/// let accesses = vec![(0, Access::List(vec![]))];
-/// history.add(Transaction { id: 1, process: 1, call: 2, outcome: Outcome::Committed(3), accesses })?;
+/// let (outcome, accesses) = (Outcome::Committed(1), vec![(0, Access::Append(1))]);
+/// history.add(Transaction { id: 0, process: 0, call: 0, outcome, accesses })?;
+/// let (outcome, accesses) = (Outcome::Committed(3), vec![(0, Access::List(vec![]))]);
+/// history.add(Transaction { id: 1, process: 1, call: 2, outcome, accesses })?;
 /// assert!(check(&history, Level::Serializable).holds());
 /// assert!(!check(&history, Level::StrictSerializable).holds());
 /// # Ok::<(), linearizability::transactions::TransactionError>(())
@@ -156,10 +156,11 @@ pub(super) enum BadRead {
 #[derive(Debug, Clone, Default)]
 pub struct History {
     pub(super) transactions: Vec<Recorded>,
-    steps: Vec<Step>,
+    pub(super) steps: Vec<Step>,
     pub(super) keys: Vec<Key>,
-    pub(super) bad_reads: Vec<BadRead>,
+    pub(super) lists: Vec<Vec<u64>>,
     numbers: Map<u64, u32>,
+    lacks_times: bool,
 }
 
 /// An index in a history.
@@ -168,9 +169,20 @@ pub(super) fn number(index: usize) -> u32 {
 }
 
 impl History {
-    /// A history without transactions.
+    /// A history without transactions. At first, registers have no value and lists are empty.
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// Like [`History::new`], if only the order within each process is known. The times of its
+    /// transactions don't count, so it can't show the levels that are about time.
+    pub fn without_times() -> Self {
+        Self { lacks_times: true, ..Self::default() }
+    }
+
+    /// Whether the times of the transactions count.
+    pub const fn has_times(&self) -> bool {
+        !self.lacks_times
     }
 
     /// The number of transactions.
@@ -189,6 +201,16 @@ impl History {
         self.transactions.iter().filter(is_committed).count()
     }
 
+    /// The name of a transaction, as in [`Transaction::id`].
+    pub fn id(&self, transaction: usize) -> u64 {
+        self.transactions[transaction].id
+    }
+
+    /// The process of a transaction.
+    pub fn process(&self, transaction: usize) -> u64 {
+        self.transactions[transaction].process
+    }
+
     /// The times of the call and of the return of a transaction. The latter is `None` if it did not
     /// commit, or if the client does not know.
     pub fn times(&self, transaction: usize) -> (i64, Option<i64>) {
@@ -202,6 +224,20 @@ impl History {
     ///
     /// [`TransactionError`]. The history is unchanged then.
     pub fn add(&mut self, transaction: Transaction) -> Result<(), TransactionError> {
+        self.add_with_version(transaction, None)
+    }
+
+    /// Adds a transaction with the version that the store reported for its commit, such as a
+    /// revision or a timestamp. Of two writes to a key, the one with the lower version is first.
+    ///
+    /// # Errors
+    ///
+    /// As for [`History::add`].
+    pub fn add_with_version(
+        &mut self,
+        transaction: Transaction,
+        version: Option<i64>,
+    ) -> Result<(), TransactionError> {
         let Transaction { id, process, call, outcome, accesses } = transaction;
         let (status, returned) = match outcome {
             Outcome::Committed(at) if at < call => {
@@ -214,119 +250,139 @@ impl History {
         if self.steps.len() + self.len() + accesses.len() >= TransactionError::ACCESSES_MAX {
             return Err(TransactionError::TooLong);
         }
-        let mut fresh: Map<u64, bool> = Map::default();
-        for (key, access) in &accesses {
-            let is_list = access.is_list();
-            let known = match self.numbers.get(key) {
-                Some(&number) => self.keys[number as usize].is_list,
-                None => *fresh.entry(*key).or_insert(is_list),
-            };
-            if known != is_list {
-                return Err(TransactionError::MixedKey { id, key: *key });
-            }
-        }
-        let mut own: Map<u32, Vec<u64>> = Map::default();
-        for (name, access) in accesses {
-            let key = self.key(name, access.is_list());
-            match access {
-                Access::Append(value) | Access::Write(value) => {
-                    self.steps.push(Step::Write { key, value });
+        let keys = self.number_keys(id, &accesses)?;
+        let (transaction, mut own) = (number(self.len()), Map::<u32, Vec<u64>>::default());
+        for (key, (_, access)) in keys.into_iter().zip(accesses) {
+            let action = match access {
+                Access::Write(value) => Action::Write(value),
+                Access::Append(value) => {
                     own.entry(key).or_default().push(value);
+                    Action::Write(value)
                 }
-                Access::List(list) if status == Status::Committed => {
-                    self.read_list(key, &list, own.get(&key).map_or(&[], |own| own));
-                }
-                Access::Read(value) if status == Status::Committed => {
-                    self.read_register(key, value, own.get(&key).and_then(|own| own.last()));
-                }
-                Access::List(_) | Access::Read(_) => {}
-            }
+                Access::Read(_) | Access::List(_) if status != Status::Committed => Action::Ignored,
+                Access::Read(value) => Action::Read(value),
+                Access::List(list) => self.share(key, list, own.get(&key).map_or(&[], |own| own)),
+            };
+            self.steps.push(Step { transaction, key, action });
         }
-        let end = number(self.steps.len());
-        self.transactions.push(Recorded { id, process, call, returned, status, end });
+        let (end, version) =
+            (number(self.steps.len()), version.filter(|_| status == Status::Committed));
+        self.transactions.push(Recorded { id, process, call, returned, status, version, end });
         Ok(())
     }
 
-    fn key(&mut self, name: u64, is_list: bool) -> u32 {
-        let fresh = number(self.keys.len());
-        let key = *self.numbers.entry(name).or_insert(fresh);
-        if key == fresh {
-            self.keys.push(Key { name, is_list, ..Key::default() });
-        }
-        key
+    /// States the value that all registers so far had before the history.
+    pub fn set_initial(&mut self, value: u64) {
+        self.keys.iter_mut().filter(|key| !key.is_list).for_each(|key| key.initial = vec![value]);
     }
 
-    /// Adds a read of the next transaction, which has written `own` to the key before.
-    fn read_list(&mut self, key: u32, list: &[u64], own: &[u64]) {
-        let transaction = number(self.len());
-        let Some(list) = list.strip_suffix(own) else {
-            let (found, own) = (list.to_vec(), own.to_vec());
-            self.bad_reads.push(BadRead::Internal { transaction, key, found, own });
-            return;
-        };
-        let known = &mut self.keys[key as usize];
-        let shared = list.len().min(known.longest.len());
-        if list[..shared] != known.longest[..shared] {
-            self.bad_reads.push(BadRead::IncompatibleOrder {
-                transactions: [known.longest_reader, transaction],
-                key,
-                lists: [known.longest.clone(), list.to_vec()],
-            });
-            return;
+    /// States the value that one register had before the history.
+    #[cfg(feature = "cli")]
+    pub(crate) fn set_initial_of(&mut self, key: u64, value: u64) {
+        if let Some(&key) = self.numbers.get(&key) {
+            self.keys[key as usize].initial = vec![value];
         }
-        if list.len() > shared {
-            known.longest.extend_from_slice(&list[shared..]);
-            known.longest_reader = transaction;
-        }
-        self.steps.push(Step::Read { key, seen: Seen::Prefix(number(list.len())) });
     }
 
-    fn read_register(&mut self, key: u32, value: Option<u64>, own: Option<&u64>) {
-        match own {
-            Some(own) if value == Some(*own) => {}
-            Some(&own) => {
-                let (own, found) = (vec![own], value.into_iter().collect());
-                let transaction = number(self.len());
-                self.bad_reads.push(BadRead::Internal { transaction, key, found, own });
+    fn number_keys(
+        &mut self,
+        id: u64,
+        accesses: &[(u64, Access)],
+    ) -> Result<Vec<u32>, TransactionError> {
+        let (known, mut keys) = (self.keys.len(), Vec::with_capacity(accesses.len()));
+        for &(name, ref access) in accesses {
+            let (fresh, is_list) = (number(self.keys.len()), access.is_list());
+            let key = *self.numbers.entry(name).or_insert(fresh);
+            if key == fresh {
+                self.keys.push(Key { name, is_list, ..Key::default() });
+            } else if self.keys[key as usize].is_list != is_list {
+                for key in self.keys.drain(known..) {
+                    self.numbers.remove(&key.name);
+                }
+                return Err(TransactionError::MixedKey { id, key: name });
             }
-            None => {
-                let seen = value.map_or(Seen::Nothing, Seen::Value);
-                self.steps.push(Step::Read { key, seen });
+            keys.push(key);
+        }
+        Ok(keys)
+    }
+
+    /// Keeps a read of a transaction that has appended `own` to the key.
+    fn share(&mut self, key: u32, mut read: Vec<u64>, own: &[u64]) -> Action {
+        let fresh = number(self.lists.len());
+        if !read.ends_with(own) {
+            self.lists.push(read);
+            return Action::Stray { list: fresh };
+        }
+        read.truncate(read.len() - own.len());
+        let (length, lists) = (number(read.len()), &mut self.keys[key as usize].lists);
+        for &list in lists.iter().rev().take(LISTS_COMPARED) {
+            let known = &mut self.lists[list as usize];
+            let shared = read.len().min(known.len());
+            if read[..shared] == known[..shared] {
+                known.extend_from_slice(&read[shared..]);
+                return Action::List { list, length };
             }
         }
+        lists.push(fresh);
+        self.lists.push(read);
+        Action::List { list: fresh, length }
+    }
+
+    pub(super) fn step(&self, step: u32) -> Step {
+        self.steps[step as usize]
+    }
+
+    pub(super) fn recorded(&self, transaction: u32) -> &Recorded {
+        &self.transactions[transaction as usize]
     }
 
     /// The steps of a transaction.
-    pub(super) fn steps(&self, transaction: u32) -> &[Step] {
-        let end = |index: usize| self.transactions[index].end as usize;
-        let index = transaction as usize;
-        &self.steps[index.checked_sub(1).map_or(0, end)..end(index)]
+    pub(super) fn steps_of(&self, transaction: u32) -> Range<u32> {
+        let end = |it: u32| self.recorded(it).end;
+        transaction.checked_sub(1).map_or(0, end)..end(transaction)
     }
 
-    /// The reads of a transaction: keys, and what was seen.
-    pub(super) fn reads(
-        &self,
-        transaction: u32,
-    ) -> impl DoubleEndedIterator<Item = (u32, Seen)> + Clone {
-        self.steps(transaction).iter().filter_map(|step| match *step {
-            Step::Read { key, seen } => Some((key, seen)),
-            Step::Write { .. } => None,
-        })
-    }
-
-    /// The writes of a transaction: keys and values.
+    /// The steps in which a transaction writes a key.
     pub(super) fn writes(
         &self,
         transaction: u32,
-    ) -> impl DoubleEndedIterator<Item = (u32, u64)> + Clone {
-        self.steps(transaction).iter().filter_map(|step| match *step {
-            Step::Write { key, value } => Some((key, value)),
-            Step::Read { .. } => None,
+        key: u32,
+    ) -> impl DoubleEndedIterator<Item = u32> + Clone {
+        self.steps_of(transaction).filter(move |&step| {
+            let step = self.step(step);
+            step.key == key && matches!(step.action, Action::Write(_))
         })
     }
 
+    /// The value of a write.
+    pub(super) fn written(&self, step: u32) -> u64 {
+        let Action::Write(value) = self.step(step).action else { panic!("step {step} is a read") };
+        value
+    }
+
+    /// The elements or the value that a read returned, as they were recorded.
+    pub(super) fn result(&self, read: u32) -> Vec<u64> {
+        let Step { transaction, key, action } = self.step(read);
+        match action {
+            Action::Read(value) => value.into_iter().collect(),
+            Action::Stray { list } => self.lists[list as usize].clone(),
+            Action::List { list, length } => {
+                let own = self.writes(transaction, key).take_while(|&write| write < read);
+                let others = self.lists[list as usize][..length as usize].iter().copied();
+                others.chain(own.map(|write| self.written(write))).collect()
+            }
+            Action::Write(_) | Action::Ignored => Vec::new(),
+        }
+    }
+
+    /// Whether the first transaction committed, and its process began the second one later.
+    pub(super) fn follows(&self, first: u32, second: u32) -> bool {
+        let [one, two] = [first, second].map(|it| self.recorded(it));
+        one.status == Status::Committed && one.process == two.process && first < second
+    }
+
     /// The indices of all transactions.
-    pub(super) fn indices(&self) -> std::ops::Range<u32> {
+    pub(super) fn indices(&self) -> Range<u32> {
         0..number(self.len())
     }
 }
@@ -342,20 +398,15 @@ mod tests {
     }
 
     #[test]
-    fn own_writes_are_not_reads_of_others() {
+    fn reads_share_their_elements_and_stay_as_they_were() {
         let mut history = History::new();
         let list = |list: &[u64]| (7, Access::List(list.to_vec()));
         add(&mut history, vec![list(&[1]), (7, Access::Append(2)), list(&[1, 2])]).unwrap();
-        let seen: Vec<Seen> = history.reads(0).map(|(_, seen)| seen).collect();
-        assert_eq!(seen, [Seen::Prefix(1), Seen::Prefix(1)]);
-        assert_eq!(history.bad_reads, []);
-        add(&mut history, vec![(7, Access::Append(3)), list(&[1, 2])]).unwrap();
-        assert!(matches!(history.bad_reads[..], [BadRead::Internal { transaction: 1, .. }]));
-        add(&mut history, vec![list(&[2])]).unwrap();
-        let BadRead::IncompatibleOrder { transactions, .. } = &history.bad_reads[1] else {
-            panic!("the lists begin with 1 and 2");
-        };
-        assert_eq!(*transactions, [0, 2]);
+        add(&mut history, vec![list(&[1, 2, 4])]).unwrap();
+        assert_eq!(history.lists, [[1, 2, 4]]);
+        add(&mut history, vec![list(&[2]), (7, Access::Append(3)), list(&[1, 2])]).unwrap();
+        let results = [0, 2, 3, 4, 6].map(|read| history.result(read));
+        assert_eq!(results, [&[1][..], &[1, 2], &[1, 2, 4], &[2], &[1, 2]]);
     }
 
     #[test]

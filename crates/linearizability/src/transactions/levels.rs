@@ -1,37 +1,41 @@
-//! Isolation levels, and whether a history satisfies them.
+//! Isolation levels.
 
-use super::anomaly::Anomaly;
-use super::causal;
-use super::constraints::{self, Constraints};
-use super::graph::{Edge, Graph, Kind, Moments};
-use super::history::{History, number};
-use super::order::{Found, Orders};
-use super::replay::{Replay, replay};
-use super::versions::{Ambiguous, Facts, Next, analyze};
-use std::cell::OnceCell;
+use super::graph::Moments;
+use super::proof::Scope;
 use std::fmt;
 
-/// A guarantee of a database, from the weakest one to the strongest one.
+/// A guarantee of a database. No level comes after one that implies it.
 ///
-/// The definitions are those of Adya. Serializable, repeatable read and snapshot isolation say
-/// nothing about the order of time or of processes.
+/// The levels of Adya say nothing about the order of time or of processes, unless their names do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Level {
+    /// PL-1: all keys agree on the order of their writers. A transaction that reads a key and
+    /// writes it comes after the writer of what it read.
+    ReadUncommitted,
     /// PL-2: transactions read only what others committed, and their order has no cycle.
     ReadCommitted,
+    /// A transaction that sees a write of another one sees all its writes (Bailis et al., 2014). It
+    /// says nothing about processes.
+    ReadAtomic,
     /// A transaction that sees an effect of another one also sees all that the other one saw or
     /// did. Transactions of a process see their predecessors.
     Causal,
     /// PL-SI: a transaction reads from a snapshot. Of two concurrent ones that write the same key,
     /// one aborts.
     SnapshotIsolation,
+    /// Each snapshot has the earlier transactions of its process (Daudjee and Salem, 2006). This is
+    /// what dbcop and `PolySI` call snapshot isolation.
+    StrongSessionSnapshotIsolation,
+    /// Each snapshot has all transactions that returned before the call.
+    StrongSnapshotIsolation,
     /// PL-2.99. It differs from serializable only in reads by predicate, which histories don't
     /// have.
     RepeatableRead,
     /// PL-3: transactions take effect one after the other.
     Serializable,
-    /// Serializable, in an order that keeps the transactions of each process in order.
+    /// Serializable, in an order that keeps the transactions of each process in order. This is what
+    /// dbcop and `VeriStrong` call serializable.
     Sequential,
     /// Serializable, in an order that agrees with time. With one access in each transaction, this
     /// is linearizability.
@@ -40,10 +44,14 @@ pub enum Level {
 
 impl Level {
     /// All levels, from the weakest one.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 11] = [
+        Self::ReadUncommitted,
         Self::ReadCommitted,
+        Self::ReadAtomic,
         Self::Causal,
         Self::SnapshotIsolation,
+        Self::StrongSessionSnapshotIsolation,
+        Self::StrongSnapshotIsolation,
         Self::RepeatableRead,
         Self::Serializable,
         Self::Sequential,
@@ -53,9 +61,13 @@ impl Level {
     /// The usual name.
     pub const fn name(self) -> &'static str {
         match self {
+            Self::ReadUncommitted => "read uncommitted",
             Self::ReadCommitted => "read committed",
+            Self::ReadAtomic => "read atomic",
             Self::Causal => "causally consistent",
             Self::SnapshotIsolation => "snapshot isolation",
+            Self::StrongSessionSnapshotIsolation => "strong session snapshot isolation",
+            Self::StrongSnapshotIsolation => "strong snapshot isolation",
             Self::RepeatableRead => "repeatable read",
             Self::Serializable => "serializable",
             Self::Sequential => "sequentially consistent",
@@ -65,14 +77,48 @@ impl Level {
 
     /// Whether each history with this level also has the other one.
     pub fn implies(self, other: Self) -> bool {
+        let is_same = (self, other) == (Self::RepeatableRead, Self::Serializable);
+        is_same || other <= self && other.scope() <= self.scope()
+    }
+
+    /// Whether only a history with times can show it.
+    pub fn needs_times(self) -> bool {
+        self.scope() == Scope::Time
+    }
+
+    /// The orders that it keeps.
+    pub(super) const fn scope(self) -> Scope {
         match self {
-            Self::ReadCommitted | Self::Causal | Self::SnapshotIsolation => {
-                other == self || other == Self::ReadCommitted
+            Self::ReadUncommitted
+            | Self::ReadCommitted
+            | Self::ReadAtomic
+            | Self::SnapshotIsolation
+            | Self::RepeatableRead
+            | Self::Serializable => Scope::Data,
+            Self::Causal | Self::StrongSessionSnapshotIsolation | Self::Sequential => {
+                Scope::Sessions
             }
-            Self::RepeatableRead | Self::Serializable => {
-                other <= Self::Serializable && other != Self::Causal
+            Self::StrongSnapshotIsolation | Self::StrictSerializable => Scope::Time,
+        }
+    }
+
+    /// The moments of a transaction. `None` if its reads may see different states.
+    pub(super) fn moments(self) -> Option<Moments> {
+        let moments = if self >= Self::RepeatableRead { Moments::One } else { Moments::Two };
+        (self >= Self::SnapshotIsolation).then_some(moments)
+    }
+
+    /// The next level that implies it. It leaves less open, so that a search is shorter.
+    pub(super) const fn stronger(self) -> Option<Self> {
+        match self {
+            Self::ReadUncommitted | Self::ReadCommitted | Self::ReadAtomic => {
+                Some(Self::SnapshotIsolation)
             }
-            Self::Sequential | Self::StrictSerializable => other <= self,
+            Self::Causal | Self::SnapshotIsolation => Some(Self::StrongSessionSnapshotIsolation),
+            Self::StrongSessionSnapshotIsolation => Some(Self::StrongSnapshotIsolation),
+            Self::RepeatableRead | Self::Serializable => Some(Self::Sequential),
+            Self::Sequential => Some(Self::StrictSerializable),
+            Self::StrongSnapshotIsolation | Self::StrictSerializable => None,
         }
     }
 }
@@ -81,168 +127,4 @@ impl fmt::Display for Level {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(self.name())
     }
-}
-
-/// Whether a history satisfies a level.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[must_use]
-pub enum Verdict {
-    /// It does.
-    Holds,
-    /// It does not, because of this anomaly.
-    Violated(Box<Anomaly>),
-    /// It is not known, for this reason. This is not a pass.
-    Unknown(String),
-}
-
-impl Verdict {
-    /// Whether the history satisfies the level.
-    pub const fn holds(&self) -> bool {
-        matches!(self, Self::Holds)
-    }
-}
-
-/// Checks one level. See [`Checker`] for several.
-pub fn check(history: &History, level: Level) -> Verdict {
-    Checker::new(history).check(level)
-}
-
-/// Checks levels of one history.
-#[derive(Debug)]
-pub struct Checker<'a> {
-    history: &'a History,
-    facts: Facts,
-    data: Constraints,
-    /// The result of the search for histories with repeated values.
-    replay: OnceCell<Replay>,
-}
-
-impl<'a> Checker<'a> {
-    /// Finds the dependencies between the transactions.
-    pub fn new(history: &'a History) -> Self {
-        let facts = analyze(history);
-        let data = constraints::of_data(history, &facts);
-        Self { history, facts, data, replay: OnceCell::new() }
-    }
-
-    /// Checks one level.
-    pub fn check(&self, level: Level) -> Verdict {
-        if let Some(phenomenon) = self.facts.phenomena.first() {
-            return violated(Anomaly::of_read(phenomenon.clone()));
-        }
-        let Some(known) = self.constraints(level) else {
-            return Verdict::Unknown("there are too many processes for this level".to_owned());
-        };
-        let moments = match level {
-            Level::SnapshotIsolation => Moments::Two,
-            Level::ReadCommitted
-            | Level::Causal
-            | Level::RepeatableRead
-            | Level::Serializable
-            | Level::Sequential
-            | Level::StrictSerializable => Moments::One,
-        };
-        let count = number(self.history.len());
-        let graph = Graph::new(moments, count, known.sets, known.edges.iter().copied());
-        let components = graph.components();
-        if !components.is_empty() {
-            let cycles = components.iter().map(|component| graph.shortest_cycle(component));
-            let cycle = cycles.min_by_key(|cycle| (cycle.len(), reads_before_writes(cycle)));
-            return violated(Anomaly::of_cycle(cycle.unwrap_or_default()));
-        }
-        if let Some(ambiguous) = self.facts.ambiguous.first() {
-            return self.replay(level, *ambiguous);
-        }
-        if !self.needs_order(level) {
-            return Verdict::Holds;
-        }
-        let (history, facts) = (self.history, &self.facts);
-        let mut orders = Orders { history, facts, moments, known: &known, rounds: 0, edges: 0 };
-        match orders.search(Vec::new()) {
-            Found::Order => Verdict::Holds,
-            Found::Cycle(cycle) => violated(Anomaly::of_cycle(cycle)),
-            Found::Unknown => Verdict::Unknown("no read shows the order of many writes".to_owned()),
-        }
-    }
-
-    /// Decides a history in which two transactions wrote the same value.
-    fn replay(&self, level: Level, ambiguous: Ambiguous) -> Verdict {
-        match *self.replay.get_or_init(|| replay(self.history)) {
-            // An order that agrees with time satisfies all levels.
-            Replay::Order => Verdict::Holds,
-            Replay::Impossible(transaction) if level == Level::StrictSerializable => {
-                violated(Anomaly::of_search(transaction))
-            }
-            Replay::Impossible(_) | Replay::Unknown => {
-                let id = |it: u32| self.history.transactions[it as usize].id;
-                let [first, second] = ambiguous.writers.map(id);
-                Verdict::Unknown(format!(
-                    "transactions {first} and {second} write the same value to a key, so that reads \
-                     don't show which of them they saw. Give each write its own value"
-                ))
-            }
-        }
-    }
-
-    /// The constraints of a level.
-    fn constraints(&self, level: Level) -> Option<Constraints> {
-        let only = |kinds: &[Kind]| Constraints {
-            edges: self.data.edges.iter().filter(|it| kinds.contains(&it.kind)).copied().collect(),
-            sets: self.data.sets,
-        };
-        let mut known = match level {
-            Level::ReadCommitted => only(&[Kind::WriteWrite, Kind::WriteRead]),
-            Level::Causal => only(&[Kind::WriteWrite]),
-            Level::SnapshotIsolation
-            | Level::RepeatableRead
-            | Level::Serializable
-            | Level::Sequential
-            | Level::StrictSerializable => self.data.clone(),
-        };
-        match level {
-            Level::Causal => {
-                constraints::of_sessions(self.history, &self.facts, &mut known);
-                return causal::constraints(self.history, &self.facts, known);
-            }
-            Level::Sequential => {
-                constraints::of_sessions(self.history, &self.facts, &mut known);
-            }
-            Level::StrictSerializable => {
-                constraints::of_sessions(self.history, &self.facts, &mut known);
-                constraints::of_time(self.history, &self.facts, &mut known);
-            }
-            Level::ReadCommitted
-            | Level::SnapshotIsolation
-            | Level::RepeatableRead
-            | Level::Serializable => {}
-        }
-        Some(known)
-    }
-
-    /// Whether the level depends on an order of writes that no read shows.
-    ///
-    /// If only lists have such writes, no later transaction reads them. So any order of one moment
-    /// for each transaction can place them.
-    fn needs_order(&self, level: Level) -> bool {
-        let has_choice = self.facts.versions.iter().any(|versions| versions.unordered.len() > 1);
-        match level {
-            Level::ReadCommitted | Level::Causal => false,
-            Level::SnapshotIsolation => has_choice,
-            Level::RepeatableRead
-            | Level::Serializable
-            | Level::Sequential
-            | Level::StrictSerializable => {
-                has_choice && self.facts.dependencies.iter().any(|it| it.next == Next::Unknown)
-            }
-        }
-    }
-}
-
-fn violated(anomaly: Anomaly) -> Verdict {
-    Verdict::Violated(Box::new(anomaly))
-}
-
-/// The number of anti-dependencies in a cycle. Fewer are a worse anomaly.
-fn reads_before_writes(cycle: &[Edge]) -> usize {
-    cycle.iter().filter(|edge| edge.kind == Kind::ReadWrite).count()
 }

@@ -1,177 +1,212 @@
-//! Searches an order of the writes that no read shows.
+//! An order of the nodes of a graph that stays valid while edges are added and removed.
 //!
-//! The search guesses the order of all writes to a key. Cycles show which guesses are wrong. If a
-//! cycle depends on a single guess, the opposite is certain. Otherwise all cases are tried.
+//! An edge against the order moves only nodes between its ends (Marchetti-Spaccamela, Nanni and
+//! Rohnert, 1996). So a search costs little if the order is nearly right.
 
-use super::constraints::Constraints;
-use super::graph::{Edge, Graph, Kind, Moments, REFUTED, Search};
-use super::history::{History, number};
-use super::versions::{Facts, NONE, Next};
-use crate::hash::Map;
+use super::graph::{Graph, Reached};
+use super::history::number;
+use super::work::Work;
+use std::cmp::Reverse;
+use std::collections::{BinaryHeap, VecDeque};
 
-/// The result of a search.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Found {
-    /// There is an order.
-    Order,
-    /// There is none. Constraints that depend on a guess are certain by now: the opposite leads to
-    /// another cycle.
-    Cycle(Vec<Edge>),
-    /// The search took too long.
-    Unknown,
+/// Edges are numbered: first those of the graph, and then those that were added.
+#[derive(Debug)]
+pub(super) struct Order<'a> {
+    pub(super) graph: &'a Graph,
+    /// The successors and the predecessors of each node, each with the number of the edge.
+    neighbours: [Vec<Vec<(u32, u32)>>; 2],
+    /// The ends of the added edges.
+    added: Vec<(u32, u32)>,
+    nodes: Vec<u32>,
+    positions: Vec<u32>,
+    /// The nodes that have passed others. The caller empties this.
+    pub(super) moved: Vec<u32>,
+    reached: Vec<Reached>,
+    round: u32,
+    queue: VecDeque<(u32, u32)>,
 }
 
-/// The number of graphs that a search may build.
-const ROUNDS_MAX: u32 = 400;
+const LATER: usize = 0;
+const EARLIER: usize = 1;
 
-/// The number of constraints in all these graphs.
-const EDGES_MAX: usize = 50_000_000;
-
-/// The number of edges that the search for a wrong guess follows.
-const DETOUR_MAX: usize = 2_000;
-
-pub(super) struct Orders<'a> {
-    pub(super) history: &'a History,
-    pub(super) facts: &'a Facts,
-    pub(super) moments: Moments,
-    pub(super) known: &'a Constraints,
-    pub(super) rounds: u32,
-    /// The number of constraints in all graphs so far.
-    pub(super) edges: usize,
-}
-
-/// The write of `before` comes first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Guess {
-    key: u32,
-    before: u32,
-    after: u32,
-}
-
-impl Guess {
-    /// The opposite, as a constraint.
-    fn reversed(self) -> Edge {
-        let edge = Edge::new(self.after, self.before, Kind::WriteWrite, self.key);
-        Edge { guess: REFUTED, ..edge }
-    }
-}
-
-impl Orders<'_> {
-    /// Searches an order with these certain constraints.
-    pub(super) fn search(&mut self, mut certain: Vec<Edge>) -> Found {
-        loop {
-            self.rounds += 1;
-            self.edges += self.known.edges.len() + certain.len();
-            if self.rounds > ROUNDS_MAX || self.edges > EDGES_MAX {
-                return Found::Unknown;
-            }
-            let known = self.graph(&certain, &[]);
-            let rank = |it: u32| self.history.transactions[it as usize].returned;
-            let Some(order) = known.order(rank) else {
-                return Found::Cycle(shortest(&known, &known.components()));
-            };
-            let (guesses, edges) = self.guess(&order);
-            let guessed = self.graph(&certain, &edges);
-            let components = guessed.components();
-            if components.is_empty() {
-                return Found::Order;
-            }
-            let wrong = self.refute(&known, &guessed, &components, &guesses);
-            if wrong.is_empty() {
-                let cycle = shortest(&guessed, &components);
-                return self.branch(&certain, &cycle, &guesses);
-            }
-            certain.extend(wrong);
+impl<'a> Order<'a> {
+    /// The order of a graph without cycles that is closest to the ranks of its nodes.
+    pub(super) fn new(graph: &'a Graph, rank: impl Fn(u32) -> i64) -> Self {
+        let count = graph.nodes();
+        let mut missing = vec![0_usize; count];
+        graph.all_edges().iter().for_each(|edge| missing[edge.to as usize] += 1);
+        let all = 0..number(count);
+        let mut neighbours: [Vec<Vec<(u32, u32)>>; 2] = [
+            all.clone().map(|node| Vec::with_capacity(graph.edges(node).len() + 2)).collect(),
+            missing.iter().map(|&edges| Vec::with_capacity(edges + 2)).collect(),
+        ];
+        for (index, edge) in (0..).zip(graph.all_edges()) {
+            neighbours[LATER][edge.from as usize].push((edge.to, index));
+            neighbours[EARLIER][edge.to as usize].push((edge.from, index));
         }
-    }
-
-    fn graph(&self, certain: &[Edge], guessed: &[Edge]) -> Graph {
-        let edges = self.known.edges.iter().chain(certain).chain(guessed).copied();
-        Graph::new(self.moments, number(self.history.len()), self.known.sets, edges)
-    }
-
-    /// Orders the writes of each key like the transactions in `order`.
-    fn guess(&self, order: &[u32]) -> (Vec<Guess>, Vec<Edge>) {
-        let mut places = vec![0_u32; self.history.len()];
-        for (place, &it) in (0..).zip(order) {
-            places[it as usize] = place;
-        }
-        let (mut guesses, mut edges) = (Vec::new(), Vec::new());
-        let mut add = |from: u32, kind, guess: Guess| {
-            let number = number(guesses.len());
-            guesses.push(guess);
-            edges.push(Edge { guess: number, ..Edge::new(from, guess.after, kind, guess.key) });
-        };
-        let mut next: Map<(u32, u32), [u32; 2]> = Map::default();
-        for (key, versions) in (0_u32..).zip(&self.facts.versions) {
-            let mut writers = versions.unordered.clone();
-            writers.sort_unstable_by_key(|&it| places[it as usize]);
-            let is_list = self.history.keys[key as usize].is_list;
-            for (place, pair) in writers.windows(2).enumerate() {
-                let guess = Guess { key, before: pair[0], after: pair[1] };
-                add(pair[0], Kind::WriteWrite, guess);
-                if !is_list {
-                    let third = writers.get(place + 2).copied().unwrap_or(NONE);
-                    next.insert((key, pair[0]), [pair[1], third]);
+        let free = all.filter(|node| missing[*node as usize] == 0);
+        let mut free: BinaryHeap<_> = free.map(|node| Reverse((rank(node), node))).collect();
+        let (mut nodes, mut positions) = (Vec::with_capacity(count), vec![0; count]);
+        while let Some(Reverse((_, node))) = free.pop() {
+            positions[node as usize] = number(nodes.len());
+            nodes.push(node);
+            for edge in graph.edges(node) {
+                missing[edge.to as usize] -= 1;
+                if missing[edge.to as usize] == 0 {
+                    free.push(Reverse((rank(edge.to), edge.to)));
                 }
             }
         }
-        for dependency in &self.facts.dependencies {
-            if dependency.next != Next::Unknown {
-                continue;
-            }
-            let (key, before) = (dependency.key, dependency.writer);
-            let Some(&[first, second]) = next.get(&(key, before)) else { continue };
-            // The reader may write the next version itself.
-            let after = if first == dependency.reader { second } else { first };
-            if after != NONE {
-                add(dependency.reader, Kind::ReadWrite, Guess { key, before, after });
-            }
-        }
-        (guesses, edges)
+        assert_eq!(nodes.len(), count, "the graph has no cycle");
+        let (added, moved, queue) = Default::default();
+        let reached = vec![Reached::default(); count];
+        Self { graph, neighbours, added, nodes, positions, moved, reached, round: 0, queue }
     }
 
-    /// The opposites of the guesses that contradict what is known.
-    fn refute(
-        &self,
-        known: &Graph,
-        guessed: &Graph,
-        components: &[Vec<u32>],
-        guesses: &[Guess],
-    ) -> Vec<Edge> {
-        let mut wrong = Vec::new();
-        let mut search = Search::new(known, (0..).take(known.nodes()));
-        for edge in components.iter().flatten().flat_map(|&node| guessed.edges(node)) {
-            if let Some(guess) = guesses.get(edge.guess as usize)
-                && search.reaches(edge.to, edge.from, DETOUR_MAX)
+    pub(super) fn position(&self, node: u32) -> u32 {
+        self.positions[node as usize]
+    }
+
+    /// The number of added edges.
+    pub(super) const fn added(&self) -> usize {
+        self.added.len()
+    }
+
+    /// The place of an edge among the added ones, unless it belongs to the graph.
+    pub(super) fn place(&self, edge: u32) -> Option<usize> {
+        (edge as usize).checked_sub(self.graph.all_edges().len())
+    }
+
+    /// Removes all added edges but the first `count`. The order stays as it is.
+    pub(super) fn truncate(&mut self, count: usize) {
+        for (from, to) in self.added.drain(count..).rev() {
+            self.neighbours[LATER][from as usize].pop();
+            self.neighbours[EARLIER][to as usize].pop();
+        }
+    }
+
+    /// Adds an edge, unless it would close a cycle.
+    pub(super) fn add(&mut self, from: u32, to: u32, work: &mut Work<'_>) -> bool {
+        let (low, high) = (self.position(to), self.position(from));
+        if low < high {
+            let later = self.reach(to, LATER, (low, high), usize::MAX, work);
+            if self.reached[from as usize].round == self.round {
+                return false;
+            }
+            // Of the two ends, the one with fewer ties was probably misplaced.
+            let earlier = self.reach(from, EARLIER, (low, high), later.len(), work);
+            let is_earlier = earlier.len() < later.len();
+            self.shift(if is_earlier { earlier } else { later }, is_earlier, (low, high));
+            work.add((high - low) as usize);
+        }
+        let edge = number(self.graph.all_edges().len() + self.added.len());
+        self.neighbours[LATER][from as usize].push((to, edge));
+        self.neighbours[EARLIER][to as usize].push((from, edge));
+        self.added.push((from, to));
+        true
+    }
+
+    /// The nodes that `start` reaches between two positions. It may end when it has `enough`.
+    fn reach(
+        &mut self,
+        start: u32,
+        direction: usize,
+        (low, high): (u32, u32),
+        enough: usize,
+        work: &mut Work<'_>,
+    ) -> Vec<u32> {
+        self.round += 1;
+        self.reached[start as usize].round = self.round;
+        let (mut found, mut next) = (vec![start], 0);
+        while next < found.len() && found.len() < enough {
+            let neighbours = &self.neighbours[direction][found[next] as usize];
+            work.add(neighbours.len() + 1);
+            next += 1;
+            for &(node, _) in neighbours {
+                if (low..=high).contains(&self.positions[node as usize])
+                    && self.reached[node as usize].round != self.round
+                {
+                    self.reached[node as usize].round = self.round;
+                    found.push(node);
+                }
+            }
+        }
+        found
+    }
+
+    /// Moves nodes to the beginning or the end of a range of positions.
+    fn shift(&mut self, mut moving: Vec<u32>, is_earlier: bool, (low, high): (u32, u32)) {
+        self.round += 1;
+        moving.sort_unstable_by_key(|&node| self.position(node));
+        moving.iter().for_each(|&node| self.reached[node as usize].round = self.round);
+        let range = &mut self.nodes[low as usize..=high as usize];
+        let mut kept = 0;
+        for place in 0..range.len() {
+            if self.reached[range[place] as usize].round != self.round {
+                range[kept] = range[place];
+                kept += 1;
+            }
+        }
+        range[kept..].copy_from_slice(&moving);
+        if is_earlier {
+            range.rotate_left(kept);
+        }
+        (low..).zip(range).for_each(|(place, node)| self.positions[*node as usize] = place);
+        self.moved.extend(moving);
+    }
+
+    /// The edges of the path with the fewest costly ones, if there is a path. `is_costly` gets the
+    /// number of an edge and its ends.
+    pub(super) fn path(
+        &mut self,
+        (from, to): (u32, u32),
+        is_costly: impl Fn(u32, u32, u32) -> bool,
+        work: &mut Work<'_>,
+    ) -> Option<Vec<u32>> {
+        let high = self.position(to);
+        self.round += 1;
+        self.queue.clear();
+        self.queue.push_back((from, 0));
+        self.reached[from as usize].distance = 0;
+        while let Some((node, distance)) = self.queue.pop_front() {
+            let end = self.reached[to as usize];
+            if end.round == self.round && end.distance <= distance {
+                return Some(self.trace(from, to));
+            }
+            if self.reached[node as usize].distance < distance {
+                continue;
+            }
+            let neighbours = &self.neighbours[LATER][node as usize];
+            work.add(neighbours.len() + 2);
+            for &(next, edge) in
+                neighbours.iter().filter(|it| self.positions[it.0 as usize] <= high)
             {
-                wrong.push(guess.reversed());
+                let is_costly = is_costly(edge, node, next);
+                let distance = distance + u32::from(is_costly);
+                let reached = &mut self.reached[next as usize];
+                if reached.round != self.round || distance < reached.distance {
+                    *reached = Reached { round: self.round, distance, edge };
+                    match is_costly {
+                        true => self.queue.push_back((next, distance)),
+                        false => self.queue.push_front((next, distance)),
+                    }
+                }
             }
         }
-        wrong
+        None
     }
 
-    /// Tries the opposite of each guess in the cycle. One of them must be wrong.
-    fn branch(&mut self, certain: &[Edge], cycle: &[Edge], guesses: &[Guess]) -> Found {
-        let mut last = Found::Cycle(cycle.to_vec());
-        let mut tried: Vec<Guess> = Vec::new();
-        for guess in cycle.iter().filter_map(|edge| guesses.get(edge.guess as usize)) {
-            if tried.contains(guess) {
-                continue;
-            }
-            tried.push(*guess);
-            let mut certain = certain.to_vec();
-            certain.push(guess.reversed());
-            last = self.search(certain);
-            if !matches!(last, Found::Cycle(_)) {
-                return last;
-            }
+    fn trace(&self, from: u32, mut to: u32) -> Vec<u32> {
+        let mut path = Vec::new();
+        while to != from {
+            let edge = self.reached[to as usize].edge;
+            path.push(edge);
+            to = match self.place(edge) {
+                Some(place) => self.added[place].0,
+                None => self.graph.all_edges()[edge as usize].from,
+            };
         }
-        last
+        path.reverse();
+        path
     }
-}
-
-fn shortest(graph: &Graph, components: &[Vec<u32>]) -> Vec<Edge> {
-    let cycles = components.iter().map(|component| graph.shortest_cycle(component));
-    cycles.min_by_key(Vec::len).expect("there is a cycle")
 }

@@ -1,7 +1,8 @@
-//! Searches an order of transactions on registers whose values repeat, so that reads don't show the
-//! writer of a value. It is the search for linearizability, with all registers as one object.
+//! Searches an order of transactions on registers that have few values, so that reads say little
+//! about their writers. It is the search for linearizability, with all registers as one object.
 
-use super::history::{History, Seen, Status, Step};
+use super::history::{Action, History, Status, Step};
+use super::work::Work;
 use crate::{Budget, Completion, Model, Operation, Verdict};
 use std::collections::BTreeMap;
 
@@ -25,8 +26,8 @@ struct Registers<'a> {
 }
 
 impl Model for Registers<'_> {
-    /// The known values. A register without one may have had any value at first.
-    type State = BTreeMap<u32, Option<u64>>;
+    /// The values that were written.
+    type State = BTreeMap<u32, u64>;
     type Input = u32;
     type Output = ();
     type Key = ();
@@ -39,17 +40,15 @@ impl Model for Registers<'_> {
 
     fn step(&self, state: &Self::State, it: &u32, _: Option<&()>, next: &mut Vec<Self::State>) {
         let mut after = state.clone();
-        for step in self.history.steps(*it) {
-            match *step {
-                Step::Write { key, value } => {
-                    after.insert(key, Some(value));
+        for step in self.history.steps_of(*it) {
+            let Step { key, action, .. } = self.history.step(step);
+            let initial = self.history.keys[key as usize].initial.first();
+            match action {
+                Action::Write(value) => {
+                    after.insert(key, value);
                 }
-                Step::Read { key, seen } => {
-                    let value = if let Seen::Value(value) = seen { Some(value) } else { None };
-                    if *after.entry(key).or_insert(value) != value {
-                        return;
-                    }
-                }
+                Action::Read(value) if after.get(&key).or(initial) != value.as_ref() => return,
+                Action::Read(_) | Action::List { .. } | Action::Stray { .. } | Action::Ignored => {}
             }
         }
         next.push(after);
@@ -60,9 +59,10 @@ impl Model for Registers<'_> {
     }
 }
 
-/// Searches an order. It says nothing about lists.
-pub(super) fn replay(history: &History) -> Replay {
-    if history.keys.iter().any(|key| key.is_list) {
+/// Searches an order. It needs times, and knows neither lists nor versions.
+pub(super) fn replay(history: &History, work: &Work<'_>) -> Replay {
+    let has_versions = history.transactions.iter().any(|it| it.version.is_some());
+    if !history.has_times() || has_versions || history.keys.iter().any(|key| key.is_list) {
         return Replay::Unknown;
     }
     let operation = |it: u32| {
@@ -72,15 +72,17 @@ pub(super) fn replay(history: &History) -> Replay {
             Status::Unknown => None,
             Status::Aborted => return None,
         };
-        // The transactions of a process are in order of time anyway.
-        let (id, process) = (u64::from(it), u64::from(it));
+        // One that is pending does not hold up its process.
+        let id = u64::from(it);
+        let process = if completion.is_some() { transaction.process } else { u64::MAX - id };
         Some(Operation { id, process, call: transaction.call, input: it, completion })
     };
     let operations = history.indices().filter_map(operation).collect();
     let Ok(operations) = crate::History::from_operations(operations) else {
         return Replay::Unknown;
     };
-    let budget = Budget { steps: STEPS_MAX, bytes: BYTES_MAX, stop: None };
+    let (steps, bytes) = (work.steps_left().min(STEPS_MAX), work.budget.bytes.min(BYTES_MAX));
+    let budget = Budget { steps, bytes, ..work.budget };
     match crate::check(&Registers { history }, &operations, &budget) {
         Verdict::Linearizable(_) => Replay::Order,
         Verdict::Unknown(_) => Replay::Unknown,

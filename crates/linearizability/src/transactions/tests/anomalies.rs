@@ -1,9 +1,13 @@
 //! Each anomaly is found, with its name and the fewest transactions.
 
-use super::history;
-use crate::transactions::{Access, Checker, Level, Outcome, Transaction, Verdict};
+use super::verifier::{Record, verify};
+use crate::transactions::{Access, Checker, History, Level, Outcome, Transaction, Verdict};
 
-/// Transactions of different processes, one after the other. Times overlap unless `times` has them.
+fn history(transactions: &[Transaction]) -> History {
+    Record::of(transactions.to_vec()).add_to(History::new())
+}
+
+/// Concurrent transactions of different processes.
 fn transactions(all: &[&[(u64, Access)]]) -> Vec<Transaction> {
     let transaction = |(accesses, id): (&&[(u64, Access)], u64)| Transaction {
         id,
@@ -15,13 +19,12 @@ fn transactions(all: &[&[(u64, Access)]]) -> Vec<Transaction> {
     all.iter().zip(0..).map(transaction).collect()
 }
 
-/// The name of the anomaly, what it means, and the strongest level below it.
+/// The name of the anomaly, what it means, and the number of its transactions.
 fn anomaly(transactions: &[Transaction], level: Level) -> (String, &'static str, usize) {
     let history = history(transactions);
     match Checker::new(&history).check(level) {
         Verdict::Violated(anomaly) => {
-            let reasons = anomaly.reasons(&history, &());
-            assert!(reasons.iter().all(|reason| !reason.is_empty()));
+            verify(&Record::of(transactions.to_vec()), &anomaly, level);
             (anomaly.name(), anomaly.meaning(&history), anomaly.transactions().len())
         }
         other @ (Verdict::Holds | Verdict::Unknown(_)) => panic!("{other:?}"),
@@ -51,7 +54,7 @@ fn cycles_have_the_names_of_the_papers() {
             Level::ReadCommitted,
             "G0",
             "dirty write",
-            2,
+            3,
         ),
         (
             &[&[append(1, 1), list(2, &[1])], &[append(2, 1), list(1, &[1])]],
@@ -72,7 +75,7 @@ fn cycles_have_the_names_of_the_papers() {
             Level::SnapshotIsolation,
             "G-single",
             "lost update",
-            2,
+            3,
         ),
         (
             &[&[list(1, &[]), append(2, 1)], &[list(2, &[]), append(1, 1)]],
@@ -111,7 +114,7 @@ fn cycles_have_the_names_of_the_papers() {
 }
 
 #[test]
-fn wrong_reads_violate_every_level() {
+fn wrong_reads_violate_read_committed() {
     let mut aborted = transactions(&[&[append(1, 1)], &[list(1, &[1])]]);
     aborted[0].outcome = Outcome::Aborted;
     let cases = [
@@ -127,7 +130,7 @@ fn wrong_reads_violate_every_level() {
         ),
     ];
     for (transactions, name) in cases {
-        for level in Level::ALL {
+        for level in Level::ALL.into_iter().skip(1) {
             assert_eq!(anomaly(&transactions, level).0, name, "{level}");
         }
     }
@@ -147,18 +150,75 @@ fn stale_reads_are_serializable() {
 }
 
 #[test]
-fn repeated_values_need_a_search() {
-    let write = |value| (1, Access::Write(value));
-    let read = |value| (1, Access::Read(Some(value)));
-    let mut repeated = transactions(&[&[write(1)], &[write(1)], &[read(1)]]);
-    assert!(Checker::new(&history(&repeated)).check(Level::Serializable).holds());
-    repeated[2].accesses = vec![read(1), read(2)];
-    assert_eq!(anomaly(&repeated, Level::StrictSerializable).0, "no-order");
+fn a_proof_has_a_case_for_each_writer_of_a_value() {
+    let write = |key, value| (key, Access::Write(value));
+    let read = |key, value| (key, Access::Read(value));
+    let repeated = transactions(&[
+        &[write(1, 5), write(2, 1)],
+        &[write(1, 5), write(3, 1)],
+        &[read(1, Some(5)), read(2, None), read(3, None)],
+    ]);
+    assert_eq!(anomaly(&repeated, Level::Serializable), ("G-single".to_owned(), "read skew", 3));
     let history = history(&repeated);
-    let Verdict::Unknown(reason) = Checker::new(&history).check(Level::Serializable) else {
-        panic!("only an order that agrees with time was searched");
+    let Verdict::Violated(found) = Checker::new(&history).check(Level::Serializable) else {
+        panic!()
     };
-    assert!(reason.contains("transactions 0 and 1"), "{reason}");
+    let lines = found.reasons(&history, &());
+    assert_eq!(
+        (&*lines[0], &*lines[4]),
+        ("Either T1 read 1 = 5 from T3:", "Or T1 read 1 = 5 from T2:")
+    );
+}
+
+/// With few values, the search for linearizability is faster.
+#[test]
+fn many_writers_of_one_value_are_decided_by_time() {
+    let access = |time: u64| match time % 2 {
+        0 => (1, Access::Write(time / 2 % 2)),
+        _ => (1, Access::Read(Some(time / 2 % 2))),
+    };
+    let transaction = |id: u64| {
+        let (call, accesses) = (2 * id.cast_signed(), vec![access(id)]);
+        Transaction { id, process: id % 3, call, outcome: Outcome::Committed(call + 1), accesses }
+    };
+    let mut all: Vec<Transaction> = (0..100).map(transaction).collect();
+    assert!(Checker::new(&history(&all)).check(Level::StrictSerializable).holds());
+    all[51].accesses = vec![access(53)];
+    assert_eq!(anomaly(&all, Level::StrictSerializable).0, "G-single-realtime");
+}
+
+#[test]
+fn appends_around_those_of_others_are_a_dirty_write() {
+    let around = transactions(&[
+        &[append(1, 1), append(1, 4)],
+        &[append(1, 2)],
+        &[append(1, 3)],
+        &[list(1, &[1, 2, 3, 4])],
+    ]);
+    for first in 0..3 {
+        let mut around = around.clone();
+        around.swap(0, first);
+        assert_eq!(anomaly(&around, Level::ReadUncommitted).0, "G0");
+    }
+}
+
+#[test]
+fn anomalies_are_counted() {
+    let skew = |key| [[list(key, &[]), append(key + 1, 1)], [list(key + 1, &[]), append(key, 1)]];
+    let all = [skew(0), skew(2), skew(4)].concat();
+    let history = history(&transactions(&all.iter().map(|it| &it[..]).collect::<Vec<_>>()));
+    let survey = Checker::new(&history).survey(Level::Serializable);
+    assert_eq!((survey.anomalies.len(), survey.is_complete), (3, true));
+}
+
+#[test]
+#[should_panic = "not snapshot isolation?"]
+fn the_verifier_rejects_evidence_for_another_level() {
+    let skew = transactions(&[&[list(1, &[]), append(2, 1)], &[list(2, &[]), append(1, 1)]]);
+    let Verdict::Violated(found) = Checker::new(&history(&skew)).check(Level::Serializable) else {
+        return;
+    };
+    verify(&Record::of(skew), &found, Level::SnapshotIsolation);
 }
 
 /// The transaction that appended 1 is unknown to its client. A read proves that it committed.

@@ -1,0 +1,262 @@
+//! The options of the command.
+
+use crate::read::{Ending, Initial, ModelName, Nil, Order, ReadOptions};
+use crate::transactions::Level;
+use clap::{Args, ValueEnum};
+use std::path::PathBuf;
+
+/// The history and what is known about it.
+#[derive(Debug, Args)]
+pub struct CheckArgs {
+    /// The history; `-` reads from stdin. Several files are merged by their times.
+    #[arg(value_name = "FILE", required = true)]
+    pub(super) files: Vec<PathBuf>,
+    /// What the system is. By default, the functions in the file decide.
+    #[arg(long, value_name = "MODEL")]
+    model: Option<ModelArg>,
+    /// The guarantee of transactions. By default, the strongest one that the file can show.
+    #[arg(long, value_name = "LEVEL")]
+    pub(super) level: Option<LevelArg>,
+    /// The first value of every key, or `absent` if there is none. By default, the reads show it.
+    #[arg(long, value_name = "VALUE")]
+    pub(super) initial: Option<String>,
+    /// What a read of nil means: an unknown value, or a missing one.
+    #[arg(long, value_name = "MEANING", default_value = "unknown")]
+    nil: NilArg,
+    /// The usual name of a function in the file, such as `save=write`. May be repeated.
+    #[arg(long, value_name = "NAME=KNOWN", value_parser = parse_function)]
+    function: Vec<(String, String)>,
+    /// What a field says about an operation, such as `status:500=unknown` or `error=fail`: ok,
+    /// fail, unknown or ignore. May be repeated.
+    #[arg(long, value_name = "FIELD[:VALUE]=MEANING", value_parser = parse_outcome)]
+    outcome: Vec<(String, Ending)>,
+    /// What shows the order of events, if their times and their lines contradict each other.
+    #[arg(long, value_name = "ORDER")]
+    order: Option<OrderArg>,
+    /// Show every anomaly. The search for them, and for weaker levels, gets the whole budget.
+    #[arg(long)]
+    pub(super) all: bool,
+    /// A budget, may be repeated: steps for each key (1000000), time (60s, 5m), or memory (512MiB).
+    #[arg(long, value_name = "AMOUNT", value_parser = parse_amount)]
+    pub(super) budget: Vec<Amount>,
+    /// The number of threads. The result does not depend on it. The default is all cores.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
+    pub(super) jobs: Option<u16>,
+    /// Write a report of the history for a browser: one file that needs no other.
+    #[arg(long, value_name = "FILE")]
+    pub(super) report: Option<PathBuf>,
+    /// The output format.
+    #[arg(long, value_name = "FORMAT", default_value = "human")]
+    pub(super) format: Output,
+    /// Earlier versions needed it. The format is recognized now.
+    #[arg(long, hide = true)]
+    input_format: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum ModelArg {
+    /// Registers, or a key-value store: read, write, cas, append, delete.
+    #[value(name = "kv", alias = "register", alias = "cas-register")]
+    Store,
+    /// A first-in-first-out queue: enqueue, dequeue.
+    Queue,
+    /// A last-in-first-out stack: push, pop.
+    Stack,
+    /// A queue without an order: enqueue, dequeue, drain.
+    Bag,
+    /// A lock: acquire, release.
+    #[value(alias = "mutex")]
+    Lock,
+    /// A set: add, remove, contains, read.
+    #[value(alias = "set-full")]
+    Set,
+    /// A counter or a balance: increment, decrement, read.
+    Counter,
+    /// Accounts: transfer, read.
+    Bank,
+    /// Transactions: lists of reads, writes and appends.
+    #[value(alias = "list-append", alias = "rw-register", alias = "txn")]
+    Transactions,
+    /// A set that converges, or a broadcast: add or broadcast, read.
+    #[value(alias = "g-set", alias = "broadcast")]
+    EventualSet,
+    /// A counter that converges: add, read.
+    #[value(alias = "g-counter", alias = "pn-counter")]
+    EventualCounter,
+    /// A generator of ids: generate.
+    UniqueIds,
+    /// Logs with offsets: send, poll, assign.
+    #[value(alias = "kafka")]
+    Log,
+    /// Watches of a store with revisions: write, cas, delete, watch.
+    Watch,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum LevelArg {
+    /// PL-1 of Adya.
+    ReadUncommitted,
+    /// PL-2 of Adya.
+    ReadCommitted,
+    /// Transactions see all writes of another one, or none.
+    ReadAtomic,
+    /// Transactions see what their predecessors saw.
+    Causal,
+    /// PL-SI of Adya.
+    SnapshotIsolation,
+    /// Snapshot isolation, with the order of each process, as in dbcop.
+    #[value(alias = "session-snapshot-isolation")]
+    StrongSessionSnapshotIsolation,
+    /// Snapshot isolation, with the order of time.
+    StrongSnapshotIsolation,
+    /// PL-2.99 of Adya.
+    RepeatableRead,
+    /// PL-3 of Adya.
+    Serializable,
+    /// Serializable, with the order of each process.
+    #[value(alias = "strong-session-serializable")]
+    Sequential,
+    /// Serializable, with the order of time.
+    StrictSerializable,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum NilArg {
+    /// The client does not know the value.
+    Unknown,
+    /// There is no value.
+    Absent,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum OrderArg {
+    /// The times are right.
+    Times,
+    /// The lines are in the order of time.
+    Lines,
+}
+
+/// The output format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum Output {
+    /// Text.
+    Human,
+    /// One JSON object.
+    Json,
+}
+
+/// One limit of the budget.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Amount {
+    Steps(u64),
+    Seconds(u64),
+    Bytes(usize),
+}
+
+fn parse_amount(text: &str) -> Result<Amount, String> {
+    let words = "an amount is steps (1000000), time (60s, 5m, 1h) or memory (512MiB, 2GiB)";
+    let end = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
+    let number: u64 = text[..end].parse().map_err(|_| words.to_owned())?;
+    let scaled = |scale: u64| number.checked_mul(scale).ok_or_else(|| words.to_owned());
+    let bytes =
+        |scale| scaled(scale).and_then(|n| usize::try_from(n).map_err(|_| words.to_owned()));
+    Ok(match &text[end..] {
+        "" => Amount::Steps(number),
+        "s" => Amount::Seconds(number),
+        "m" => Amount::Seconds(scaled(60)?),
+        "h" => Amount::Seconds(scaled(3_600)?),
+        "MiB" => Amount::Bytes(bytes(1 << 20)?),
+        "GiB" => Amount::Bytes(bytes(1 << 30)?),
+        _ => return Err(words.to_owned()),
+    })
+}
+
+fn parse_function(text: &str) -> Result<(String, String), String> {
+    let (name, known) = text.split_once('=').ok_or("expected NAME=KNOWN, such as save=write")?;
+    Ok((name.to_owned(), known.to_owned()))
+}
+
+fn parse_outcome(text: &str) -> Result<(String, Ending), String> {
+    let ending = |(field, meaning): (&str, &str)| match meaning {
+        "ok" => Some((field.to_owned(), Ending::Ok)),
+        "fail" => Some((field.to_owned(), Ending::Failed)),
+        "unknown" | "info" => Some((field.to_owned(), Ending::Unknown)),
+        "ignore" => Some((field.to_owned(), Ending::Ignored)),
+        _ => None,
+    };
+    let words = "expected FIELD or FIELD:VALUE, and then =ok, =fail, =unknown or =ignore";
+    text.rsplit_once('=').and_then(ending).ok_or_else(|| words.to_owned())
+}
+
+/// The options of the reader.
+pub(super) fn options(args: &CheckArgs, bytes_max: usize) -> ReadOptions {
+    ReadOptions {
+        model: args.model.map(|model| match model {
+            ModelArg::Store => ModelName::Store,
+            ModelArg::Queue => ModelName::Queue,
+            ModelArg::Stack => ModelName::Stack,
+            ModelArg::Bag => ModelName::Bag,
+            ModelArg::Lock => ModelName::Lock,
+            ModelArg::Set => ModelName::Set,
+            ModelArg::Counter => ModelName::Counter,
+            ModelArg::Bank => ModelName::Bank,
+            ModelArg::Transactions => ModelName::Transactions,
+            ModelArg::EventualSet => ModelName::EventualSet,
+            ModelArg::EventualCounter => ModelName::EventualCounter,
+            ModelArg::UniqueIds => ModelName::UniqueIds,
+            ModelArg::Log => ModelName::Log,
+            ModelArg::Watch => ModelName::Watches,
+        }),
+        initial: match args.initial.as_deref() {
+            None => Initial::Unknown,
+            Some("absent") => Initial::Absent,
+            Some(value) => Initial::Value(value.to_owned()),
+        },
+        nil: match args.nil {
+            NilArg::Unknown => Nil::Unknown,
+            NilArg::Absent => Nil::Absent,
+        },
+        functions: args.function.clone(),
+        outcomes: args.outcome.clone(),
+        order: args.order.map(|order| match order {
+            OrderArg::Times => Order::Times,
+            OrderArg::Lines => Order::Lines,
+        }),
+        bytes_max,
+    }
+}
+
+impl From<LevelArg> for Level {
+    fn from(level: LevelArg) -> Self {
+        match level {
+            LevelArg::ReadCommitted => Self::ReadCommitted,
+            LevelArg::ReadUncommitted => Self::ReadUncommitted,
+            LevelArg::ReadAtomic => Self::ReadAtomic,
+            LevelArg::StrongSessionSnapshotIsolation => Self::StrongSessionSnapshotIsolation,
+            LevelArg::StrongSnapshotIsolation => Self::StrongSnapshotIsolation,
+            LevelArg::Causal => Self::Causal,
+            LevelArg::SnapshotIsolation => Self::SnapshotIsolation,
+            LevelArg::RepeatableRead => Self::RepeatableRead,
+            LevelArg::Serializable => Self::Serializable,
+            LevelArg::Sequential => Self::Sequential,
+            LevelArg::StrictSerializable => Self::StrictSerializable,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_budget_has_units() {
+        assert_eq!(parse_amount("1000"), Ok(Amount::Steps(1_000)));
+        assert_eq!(parse_amount("60s"), Ok(Amount::Seconds(60)));
+        assert_eq!(parse_amount("5m"), Ok(Amount::Seconds(300)));
+        assert_eq!(parse_amount("2GiB"), Ok(Amount::Bytes(2 << 30)));
+        for text in ["", "s", "-1", "1.5s", "60 s", "99999999999999999999", "18446744073709551615h"]
+        {
+            assert!(parse_amount(text).is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,60 @@
+//! Checks sets and counters that converge, ids, logs and watches.
+
+use super::page::Page;
+use super::record::{CheckRecord, CountRecord};
+use super::{CommandError, Context, PASS, VIOLATION, counted, end_text, give_up};
+use crate::read::Recording;
+use crate::workloads::Workload;
+use std::fmt::Write as _;
+
+/// The number of findings of each kind that are shown.
+const SHOWN: usize = 3;
+
+pub(super) fn judge(
+    context: &Context<'_>,
+    recording: &Recording,
+    workload: &Workload,
+) -> Result<u8, CommandError> {
+    let findings = match workload.check(&|| context.must_stop()) {
+        Ok(findings) => findings,
+        Err(reason) => return give_up(context, reason, None),
+    };
+    let (exit_code, title, words) = match findings.is_empty() {
+        true => (PASS, "PASS", workload.guarantee().to_owned()),
+        false => (VIOLATION, "FAIL", format!("not {}", workload.guarantee())),
+    };
+    let counts = CountRecord::of(findings.iter().map(|it| it.name.to_owned()));
+    let limit = if context.args.all { usize::MAX } else { SHOWN };
+    let of_kind = |count: &CountRecord| {
+        let findings = findings.iter().filter(|it| it.name == count.name).take(limit);
+        findings.map(|it| format!("{}: {}", it.name, it.reason)).collect::<Vec<_>>()
+    };
+    let reasons: Vec<String> = counts.iter().flat_map(of_kind).collect();
+    context.report(|| {
+        let mut page = Page::new(context.name, recording, Vec::new());
+        (page.verdict, page.reasons) = (words.clone(), reasons.clone());
+        page.html()
+    })?;
+    if !context.is_human() {
+        context.print_record(&CheckRecord {
+            input: recording.format.clone(),
+            assumed: recording.notes.clone(),
+            operations: workload.operations(),
+            partitions: 1,
+            findings: reasons,
+            counts,
+            ..CheckRecord::new(words.replace(' ', "-"), exit_code, context.elapsed())
+        })?;
+        return Ok(exit_code);
+    }
+    let mut text = format!("{title}  {words}  {}\n\n", context.name);
+    if !reasons.is_empty() {
+        writeln!(text, "  {}\n", reasons.join("\n  ")).ok();
+    }
+    if findings.len() > reasons.len() {
+        write!(text, "  Findings. --all shows each one\n{}", CountRecord::table(&counts)).ok();
+    }
+    let size = counted(workload.operations(), "operation");
+    context.print(&(text + &end_text(context, recording, &size)))?;
+    Ok(exit_code)
+}
