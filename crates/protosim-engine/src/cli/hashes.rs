@@ -62,10 +62,11 @@ impl OtherProcess {
     /// Starts to run the first of these seeds.
     pub(super) fn start(system: &System, seeds: &Range<u64>, settings: Settings) -> Self {
         let Range { start, end } = *seeds;
-        let seeds = format!(
-            "{start}..{}",
-            end.min(start.saturating_add(COMPARED.div_ceil(system.run_cost())))
-        );
+        let end = end.min(start.saturating_add(COMPARED / system.run_cost()));
+        if start == end {
+            return Self(None);
+        }
+        let seeds = format!("{start}..{end}");
         let child = std::env::current_exe().and_then(|program| {
             Command::new(program)
                 .args(system.options())

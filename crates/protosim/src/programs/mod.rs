@@ -28,5 +28,5 @@ mod system;
 mod workers;
 
 pub(crate) use capture::Capture;
-pub(crate) use project::Project;
+pub(crate) use project::{Flags, Project};
 pub(crate) use system::Programs;

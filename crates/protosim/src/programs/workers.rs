@@ -2,7 +2,7 @@
 //!
 //! Real processes belong to the thread that has started them, and a boot can take seconds. The
 //! engine makes many runners on short-lived threads. So each run borrows a worker with its
-//! snapshots, and there are only as many workers as runs at a time.
+//! snapshots, and there are only as many workers as runs at a time, and at most `--jobs`.
 
 #![expect(
     clippy::disallowed_types,
@@ -10,7 +10,7 @@
     reason = "workers are outside of all simulations"
 )]
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::mpsc::{Sender, channel};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -33,8 +33,8 @@ use super::system::Programs;
 
 type Task = Box<dyn FnOnce(&mut Worker) + Send>;
 
-/// The workers without a run. They take turns, so a run that is repeated tests another boot too.
-static IDLE: Mutex<VecDeque<Sender<Task>>> = Mutex::new(VecDeque::new());
+/// The queue of each worker, and the number of its runs that have not ended.
+static WORKERS: Mutex<Vec<(Sender<Task>, usize)>> = Mutex::new(Vec::new());
 
 /// The processor, and the hash of each program that any worker has loaded.
 static ENVIRONMENT: Mutex<BTreeMap<String, String>> = Mutex::new(BTreeMap::new());
@@ -121,7 +121,7 @@ impl Worker {
     ) -> (Outcome, Watch<Programs>) {
         let (host, project) = (&self.host, Project::get());
         let goal = if scenario.cluster.boot { Goal::Installed } else { Goal::Running };
-        let booted = if project.is_cold || tap.is_some() {
+        let booted = if project.flags.is_cold || tap.is_some() {
             boot::boot(host, goal, &mut tap)
         } else {
             let boot = || boot::boot(host, goal, &mut None).map(Booted::snapshot);
@@ -138,6 +138,19 @@ impl Worker {
     }
 }
 
+/// Gives a task to the worker with the least work. Returns its position.
+fn submit(task: Task) -> usize {
+    let mut workers = lock(&WORKERS);
+    if workers.len() < Project::get().flags.jobs && workers.iter().all(|(_, runs)| *runs > 0) {
+        workers.push((Worker::spawn(), 0));
+    }
+    let least = workers.iter_mut().enumerate().min_by_key(|(_, (_, runs))| *runs);
+    let (place, (queue, runs)) = least.expect("there is at least one job");
+    *runs += 1;
+    queue.send(task).ok();
+    place
+}
+
 /// Runs scenarios on workers.
 #[derive(Debug, Default)]
 pub(crate) struct Runner(Controls);
@@ -148,18 +161,16 @@ impl Runner {
         scenario: &Scenario<Programs>,
         observers: (Watch<Programs>, Option<Tap>),
     ) -> (Outcome, Watch<Programs>) {
-        let idle = lock(&IDLE).pop_front();
-        let worker = idle.unwrap_or_else(Worker::spawn);
         let (sender, result) = channel();
         let (scenario, mut controls) = (scenario.clone(), std::mem::take(&mut self.0));
         let task = move |worker: &mut Worker| {
             let finished = worker.run(&scenario, &mut controls, observers);
             sender.send((finished, controls)).ok();
         };
-        worker.send(Box::new(task)).ok();
+        let place = submit(Box::new(task));
         let finished;
         (finished, self.0) = result.recv().expect("the worker has panicked");
-        lock(&IDLE).push_back(worker);
+        lock(&WORKERS)[place].1 -= 1;
         finished
     }
 }

@@ -41,10 +41,22 @@ pub(crate) struct Project {
     pub(super) recovery: Span,
     pub(super) faults: Vec<FaultKind>,
     pub(super) host: Options,
-    /// Whether each run boots the cluster again.
-    pub(super) is_cold: bool,
+    pub(super) flags: Flags,
     /// A hash of the file, and the names in its directory, for the record of a failure.
     pub(super) sources: Vec<(String, String)>,
+}
+
+/// The settings of the command line.
+#[derive(Debug, Default)]
+pub(crate) struct Flags {
+    /// Values that replace those of the file's parameters.
+    pub(crate) parameters: Vec<(String, String)>,
+    /// Paths that this command may create. Machines do not find them when they list a directory.
+    pub(crate) outputs: Vec<PathBuf>,
+    /// Whether each run boots the cluster again.
+    pub(crate) is_cold: bool,
+    /// The most runs at a time.
+    pub(crate) jobs: usize,
 }
 
 /// What one machine runs.
@@ -159,27 +171,21 @@ impl Mistake {
 }
 
 impl Project {
-    /// Reads the file, with `parameters` in the place of its own values, and makes it the project
-    /// of this process. Machines do not find `outputs` when they list a directory.
-    pub(crate) fn load(
-        path: &Path,
-        parameters: &[(String, String)],
-        outputs: &[PathBuf],
-        is_cold: bool,
-    ) -> Result<(), String> {
+    /// Reads the file, and makes it the project of this process.
+    pub(crate) fn load(path: &Path, flags: Flags) -> Result<(), String> {
         let unreadable =
             |error| format!("cannot read {}: {error}. `protosim init` writes one", path.display());
         let text = std::fs::read_to_string(path).map_err(unreadable)?;
         let file = std::fs::canonicalize(path).map_err(unreadable)?;
         let directory = file.parent().unwrap_or(&file);
         let mut manifest = manifest::parse(&text).map_err(|it| it.render(path, &text))?;
-        for (name, value) in parameters {
+        for (name, value) in &flags.parameters {
             let missing = || format!("--set: {} has no parameter `{name}`", path.display());
             value.clone_into(manifest.parameters.get_mut(name).ok_or_else(missing)?);
         }
         let mut project =
             resolve::project(&manifest, directory).map_err(|it| it.render(path, &text))?;
-        project.host.unlisted = outputs.iter().flat_map(std::path::absolute).collect();
+        project.host.unlisted = flags.outputs.iter().flat_map(std::path::absolute).collect();
         Host::new(project.host.clone())?;
         let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
         let entries = entries.filter(|entry| !project.host.unlisted.contains(&entry.path()));
@@ -189,7 +195,7 @@ impl Project {
             ("protosim.toml".to_owned(), format!("{:016x}", identity_of_text(&text))),
             ("its directory".to_owned(), names.join(" ")),
         ];
-        let project = PROJECT.get_or_init(|| Self { is_cold, sources, ..project });
+        let project = PROJECT.get_or_init(|| Self { flags, sources, ..project });
         format::name_servers(project.servers().iter().map(|plan| plan.name.clone()).collect());
         Ok(())
     }

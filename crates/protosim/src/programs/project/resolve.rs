@@ -16,7 +16,7 @@ use toml::Spanned;
 use super::lookup::Lookup;
 use super::manifest::{self, Kind, Manifest, ModelName, OneOrMany, Table, Text};
 use super::placeholders::{Values, fill};
-use super::{FaultKind, Function, Load, MACHINES_MAX, Mistake, Mix, Model};
+use super::{FaultKind, Flags, Function, Load, MACHINES_MAX, Mistake, Mix, Model};
 use super::{Plan, Program, Project, Readiness, Workload};
 
 type Result<T> = std::result::Result<T, Mistake>;
@@ -87,7 +87,7 @@ pub(super) fn project(manifest: &Manifest, directory: &Path) -> Result<Project> 
         recovery: within(&manifest.recovery, SPANS, recovery)?,
         faults: manifest.faults.clone().unwrap_or_else(|| FaultKind::ALL.into()),
         host: Options { root, shared, ..Options::default() },
-        is_cold: false,
+        flags: Flags::default(),
         sources: Vec::new(),
     })
 }
