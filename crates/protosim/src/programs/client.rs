@@ -160,7 +160,8 @@ impl Client {
             Some(request) => request.clone(),
             None => self.draw(),
         };
-        request.server.get_or_insert(workload.servers[self.server % workload.servers.len()]);
+        let usual = self.server.checked_rem(workload.servers.len()).map(|it| workload.servers[it]);
+        request.server = request.server.or(usual);
         let number = (!is_final).then_some(self.work.next);
         self.work.next += u32::from(!is_final);
         let repeats = self.settings.mutation == Some(Mutation::ExecutedTwice);
@@ -173,7 +174,7 @@ impl Client {
     fn draw(&mut self) -> Request {
         let stream = &mut self.seed().stream("operation");
         if stream.chance_ppm(OTHER_SERVER_PPM) {
-            self.server = stream.place(Project::get().workload.servers.len());
+            self.server = stream.place(Project::get().workload.servers.len().max(1));
         }
         let clients = i64::from(Project::get().clients());
         let place = i64::from(self.work.next) * clients + i64::from(self.index) + 1;

@@ -19,6 +19,8 @@ use super::operation::{Answer, Request};
 use super::project::Project;
 use super::system::Programs;
 
+const LEADER_CHANGE: &str = "leader-change";
+
 /// What the boot of a cluster passes on to each run.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Notes {
@@ -55,7 +57,9 @@ pub(crate) struct Monitor {
 }
 
 impl Monitor {
-    pub(super) fn new(blueprint: &Blueprint, notes: Notes, tap: Option<Tap>) -> Self {
+    pub(super) fn new(blueprint: &Blueprint, mut notes: Notes, tap: Option<Tap>) -> Self {
+        // The first election belongs to the boot.
+        notes.marks.entry(LEADER_CHANGE).and_modify(|count| *count = 0);
         Self {
             notes,
             history: Vec::new(),
@@ -173,8 +177,8 @@ impl Observer<Node> for Monitor {
                 self.next_process(node);
             }
             Event::Leads => {
-                let has_changed = self.notes.leader.replace(node).is_some_and(|old| old != node);
-                *self.notes.marks.entry("leader-change").or_default() += u64::from(has_changed);
+                let has_changed = self.notes.leader.replace(node) != Some(node);
+                *self.notes.marks.entry(LEADER_CHANGE).or_default() += u64::from(has_changed);
             }
             Event::Mark { name, is_reached } => {
                 *self.notes.marks.entry(intern(name)).or_default() += u64::from(*is_reached);

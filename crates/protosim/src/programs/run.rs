@@ -8,7 +8,7 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use protosim_engine::engine::{Mutation, NodeIndex, NodeSet, Span, World};
+use protosim_engine::engine::{Mutation, NodeIndex, NodeSet, Span, Time, World};
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::run::{self, ClientEvent, Controls, Driver, Ended, Finding, FindingKind};
 use protosim_engine::run::{Monitor as _, Outcome, Verdict, Watch};
@@ -81,7 +81,9 @@ type Run<'a> = Driver<'a, Programs>;
 
 fn phases(run: &mut Run<'_>) -> Result<(), Ended> {
     run.boot()?;
-    while run.has_faults_left() {
+    // Without clients, only time makes the programs work.
+    let end = Time::ZERO.plus(run.scenario.duration);
+    while run.has_faults_left() || run.scenario.cluster.clients == 0 && run.world.now() < end {
         boot::start_machines(run.world, Goal::Running);
         run.run_faults()?;
     }

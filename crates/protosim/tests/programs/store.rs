@@ -117,3 +117,27 @@ fn mutate_shows_that_the_test_notices_lost_disks() {
     let line = done.1.lines().find(|line| line.contains("loses the whole disk"));
     assert!(line.expect(&done.1).contains("noticed"), "{}", done.1);
 }
+
+#[test]
+fn server_may_stop_after_an_error_of_its_disk() {
+    let script = "while echo 1 > data && sync data; do sleep 0.1; done";
+    let project = Project::new("disk", &format!("[machines.db]\nrun = '{script}'"));
+    let steps = r#"{"at": "1s", "do": {"write-error": {"node": "db"}}, "for": "1s"}"#;
+    let expected = ["fails with EIO", "exits with code 0", "db is ready"];
+    project.run_steps(steps, "--trace grid").has(0, &expected);
+}
+
+#[test]
+#[ignore = "a program for the simulated machines"]
+fn aborts() {
+    if std::env::var("STORE_SYNC").is_ok() {
+        std::process::abort();
+    }
+}
+
+#[test]
+fn crash_has_a_backtrace() {
+    let project = store("crash");
+    project.write("protosim.toml", project.read("protosim.toml").replace("::server", "::aborts"));
+    project.run("run --seed 0").has(13, &["dies of SIGABRT", "The stack of", "aborts"]);
+}

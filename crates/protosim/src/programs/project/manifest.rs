@@ -80,7 +80,7 @@ pub(super) struct Workload {
     pub(super) client: Option<Text>,
     pub(super) command: Option<Text>,
     pub(super) clients: Option<Spanned<u8>>,
-    pub(super) servers: Option<Text>,
+    pub(super) servers: Option<Vec<Text>>,
     pub(super) model: Option<Spanned<ModelName>>,
     pub(super) isolation: Option<Text>,
     pub(super) operations: Option<Spanned<Vec<Function>>>,

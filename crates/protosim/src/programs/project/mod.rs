@@ -102,7 +102,7 @@ pub(super) struct Readiness {
 #[derive(Debug)]
 pub(super) struct Workload {
     pub(super) load: Load,
-    /// The servers to which clients are sent.
+    /// The servers to which clients are sent. Empty if they find one themselves.
     pub(super) servers: Vec<u8>,
     /// The most requests of a drawn run.
     pub(super) requests: u32,

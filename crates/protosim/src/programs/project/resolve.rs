@@ -322,7 +322,8 @@ impl Resolver<'_> {
             (Some(_), None) => Load::Commands(commands),
         };
         if let Some(servers) = &table.servers {
-            workload.servers = self.select(servers)?;
+            let lists: Result<Vec<_>> = servers.iter().map(|word| self.select(word)).collect();
+            workload.servers = lists?.concat();
         }
         workload.requests = within(&table.requests, 1..=100_000, workload.requests)?;
         workload.duration = within(&table.duration, SPANS, workload.duration)?;
