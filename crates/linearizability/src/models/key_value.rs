@@ -311,7 +311,7 @@ impl Model for KeyValue {
                 format!("can't read {value} from {now}")
             }
             (Call::Get, Output::Absent | Output::AbsentSince(_)) => {
-                format!("can't find {} absent", contrast(None).1)
+                format!("{object} is {}", self.describe_state(state))
             }
             (Call::Cas { expected, .. }, Output::Swapped) => {
                 let (expected, now) = contrast(expected);
