@@ -17,9 +17,10 @@ pub(crate) type Outcome<T = u64> = Result<T, Stop>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stop {
     Failed(Errno),
-    /// The thread sleeps. Its handler runs again from the top, with the same [`Attempt`], at `until`
-    /// and whenever something has changed: another call has finished or advanced, a packet has
-    /// arrived, or a timer has fired. So a handler must be repeatable up to the point where it blocks.
+    /// The thread sleeps. Its handler runs again from the top, with the same [`Attempt`], at
+    /// `until` and whenever something has changed: another call has finished or advanced, a packet
+    /// has arrived, or a timer has fired. So a handler must be repeatable up to the point where it
+    /// blocks.
     Blocked {
         until: Option<Nanos>,
         on_signal: OnSignal,
@@ -61,8 +62,8 @@ pub(crate) struct Attempt {
     pub(crate) reads: Vec<(u64, Vec<u8>)>,
     /// The open file that the first argument names, once the handler has looked it up.
     pub(crate) file: Option<FileId>,
-    /// Whether the call has a reference to `file`. As on Linux, a blocked call goes on with its file
-    /// even if another thread closes the descriptor.
+    /// Whether the call has a reference to `file`. As on Linux, a blocked call goes on with its
+    /// file even if another thread closes the descriptor.
     pub(crate) holds_file: bool,
 }
 

@@ -65,15 +65,15 @@ impl Machine {
         self.kernel.seed = Seed(seed);
     }
 
-    /// The machine's own time. Calls take time, so after [`run`](Self::run) it is up to 250 µs later
-    /// than the one that was set.
+    /// The machine's own time. Calls take time, so after [`run`](Self::run) it is up to 250 µs
+    /// later than the one that was set.
     #[must_use]
     pub const fn clocks(&self) -> Clocks {
         self.kernel.clocks
     }
 
-    /// Lets time pass. If the machine's own time is later already, only the distance between the two
-    /// clocks changes.
+    /// Lets time pass. If the machine's own time is later already, only the distance between the
+    /// two clocks changes.
     pub fn set_clocks(&mut self, mut clocks: Clocks) {
         clocks.advance(self.kernel.now().saturating_sub(clocks.monotonic));
         self.kernel.clocks = clocks;
@@ -131,8 +131,8 @@ impl Machine {
         }
     }
 
-    /// Ends all processes of a job with `SIGKILL`. The kernel closes their sockets, and keeps the data
-    /// that they have not synced.
+    /// Ends all processes of a job with `SIGKILL`. The kernel closes their sockets, and keeps the
+    /// data that they have not synced.
     pub fn kill(&mut self, job: Job) {
         for (pid, _) in self.kernel.tasks.of_job(job) {
             exit::end_process(
@@ -144,14 +144,15 @@ impl Machine {
         }
     }
 
-    /// Holds the thread that makes a certain later call. It replaces a hold that has not struck yet.
+    /// Holds the thread that makes a certain later call. It replaces a hold that has not struck
+    /// yet.
     pub const fn hold(&mut self, hold: Hold) {
         self.kernel.scheduler.hold = Some(hold);
     }
 
     /// Cuts the power: all jobs and sockets vanish without an event or a packet, and `seed` decides
-    /// which unsynced changes reach the disk. Afterwards the machine is on again, without programs and
-    /// with its monotonic clock at zero. Returns what was lost, in phrases for a report.
+    /// which unsynced changes reach the disk. Afterwards the machine is on again, without programs
+    /// and with its monotonic clock at zero. Returns what was lost, in phrases for a report.
     pub fn lose_power(&mut self, seed: u64) -> Vec<String> {
         self.kernel.tasks.spaces().for_each(|space| self.platform.destroy(space));
         let lost = fs::lose_power(&mut self.kernel, &mut *self.platform, Seed(seed));
@@ -198,7 +199,8 @@ impl Machine {
         self.kernel.scheduler.is_tracing = is_on;
     }
 
-    /// A hash of all calls so far: thread, time, number, arguments, result and place in the program.
+    /// A hash of all calls so far: thread, time, number, arguments, result and place in the
+    /// program.
     #[must_use]
     pub const fn hash(&self) -> u64 {
         self.kernel.scheduler.hash

@@ -137,7 +137,8 @@ pub enum HostFile {
 /// Executes the programs of one machine.
 ///
 /// Most methods return nothing, so that a platform can queue them. If one fails, the next
-/// [`run`](Self::run) returns [`Trap::Failed`]. The kernel passes only addresses that it has mapped.
+/// [`run`](Self::run) returns [`Trap::Failed`]. The kernel passes only addresses that it has
+/// mapped.
 pub trait Platform: Debug {
     /// Makes an empty address space.
     fn create(&mut self) -> Space;

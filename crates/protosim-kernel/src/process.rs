@@ -100,7 +100,8 @@ pub(crate) struct Thread {
     clear_tid: u64,
     robust_list: u64,
     waiter: Option<Waiter>,
-    /// Whether its blocked call waits only for time, signals and futexes, and so not for any change.
+    /// Whether its blocked call waits only for time, signals and futexes, and so not for any
+    /// change.
     is_asleep: bool,
     /// How often in a row it has polled in vain.
     polls: u32,

@@ -1,8 +1,8 @@
 //! Runs unmodified Linux programs on the simulated kernel of `protosim-kernel`.
 //!
 //! Each simulated process is one real process with one real thread. A seccomp filter turns all its
-//! system calls into signals, and a small stub passes them on to the simulator. This needs Linux 5.9
-//! or later on x86-64, and no privileges.
+//! system calls into signals, and a small stub passes them on to the simulator. This needs Linux
+//! 5.9 or later on x86-64, and no privileges.
 //!
 //! A program cannot change the host's files or use its network by accident. This is no sandbox for
 //! hostile code, though. This crate makes no promise of stability.
@@ -65,8 +65,8 @@ pub struct SpinLoop {
 
 /// The real computer. It and its machines belong to the thread that made it.
 ///
-/// While a machine exists, that thread stays on one processor together with the machine's processes.
-/// Threads and processes that it starts meanwhile inherit this restriction.
+/// While a machine exists, that thread stays on one processor together with the machine's
+/// processes. Threads and processes that it starts meanwhile inherit this restriction.
 #[derive(Debug)]
 pub struct Host(native::Host);
 
@@ -91,8 +91,9 @@ impl Host {
 
     /// The spin loops that are known, in the order in which they became so.
     ///
-    /// A real timer finds each loop, so a run during which this list has grown may not be repeatable.
-    /// Run it again, with its boot: from then on, a breakpoint stops the loop at an exact point.
+    /// A real timer finds each loop, so a run during which this list has grown may not be
+    /// repeatable. Run it again, with its boot: from then on, a breakpoint stops the loop at an
+    /// exact point.
     #[must_use]
     pub fn spin_loops(&self) -> Vec<SpinLoop> {
         self.0.spin_loops().clone()

@@ -60,8 +60,8 @@ extern "C" fn time(result: Option<&mut u64>) -> u64 {
     seconds
 }
 
-/// Executes `rdtsc` or `rdtscp` for a counter of 2 GHz. Returns false for any other instruction, and
-/// when the turn has no clock reads left.
+/// Executes `rdtsc` or `rdtscp` for a counter of 2 GHz. Returns false for any other instruction,
+/// and when the turn has no clock reads left.
 pub fn emulate_rdtsc(registers: &mut [u64; 18]) -> bool {
     let mut code = [0u8; 3];
     unsafe { crate::copy(code.as_mut_ptr() as u64, registers[RIP], 3) };

@@ -77,6 +77,7 @@ pub fn hash_state(context: &Context) -> u64 {
     let mut stack = [0u64; 32];
     unsafe { copy(stack.as_mut_ptr() as u64, context.registers[RSP], 256) };
     let sse: [u64; 32] = words(context.vectors + 160);
-    let mix = |hash: u64, word: &u64| (hash ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29);
+    let mix =
+        |hash: u64, word: &u64| (hash ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29);
     stack.iter().chain(&sse).fold(0, mix)
 }

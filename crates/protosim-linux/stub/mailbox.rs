@@ -1,7 +1,7 @@
 //! The memory in which the simulator and one stub talk. Both sides compile this file.
 //!
-//! The two take turns. The simulator fills in [`Request`]s and rings the stub's bell. The stub carries
-//! them out, lets the program run if it was asked to, and rings the simulator's bell.
+//! The two take turns. The simulator fills in [`Request`]s and rings the stub's bell. The stub
+//! carries them out, lets the program run if it was asked to, and rings the simulator's bell.
 
 use core::sync::atomic::{AtomicU32, Ordering};
 

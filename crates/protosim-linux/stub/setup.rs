@@ -5,7 +5,9 @@ use core::sync::atomic::{AtomicI64, Ordering};
 
 use crate::mailbox::{MAILBOX, MAILBOX_SIZE, STUB};
 use crate::{AUDIT_ARCH_X86_64, CLONE_FLAGS, SIGALRM, SIGSEGV, SIGSYS, SIGTRAP};
-use crate::{after_gate, call, clock, end_turn, exit, letter, map_mailbox, on_signal, restore, sys};
+use crate::{
+    after_gate, call, clock, end_turn, exit, letter, map_mailbox, on_signal, restore, sys,
+};
 
 #[repr(align(64))]
 pub struct Stack<const SIZE: usize>([u8; SIZE]);
@@ -67,7 +69,9 @@ fn catch_signals() {
     // SA_SIGINFO, SA_RESTORER, SA_ONSTACK and SA_NODEFER. No signal is ever blocked.
     let (flags, mask) = (0x4c00_0004, 0);
     let action = [on_signal as *const () as u64, flags, restore as *const () as u64, mask];
-    for signal in [4 /* ILL */, SIGTRAP, 7 /* BUS */, 8 /* FPE */, SIGSEGV, SIGALRM, SIGSYS] {
+    for signal in
+        [4 /* ILL */, SIGTRAP, 7 /* BUS */, 8 /* FPE */, SIGSEGV, SIGALRM, SIGSYS]
+    {
         require(call(sys::SIGACTION, [signal as u64, action.as_ptr() as u64, 0, 8]));
     }
     require(call(sys::SIGPROCMASK, [2 /* set */, [0u64].as_ptr() as u64, 0, 8]));

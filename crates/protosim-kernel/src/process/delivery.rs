@@ -127,7 +127,8 @@ impl Call<'_> {
         exit::end_process(self.kernel, self.platform, self.pid, Exit::Signal(signal));
     }
 
-    /// Builds Linux's `rt_sigframe`. Returns false if the stack has no room, which ends the process.
+    /// Builds Linux's `rt_sigframe`. Returns false if the stack has no room, which ends the
+    /// process.
     fn enter_handler(&mut self, info: Info, exception: [u64; 2]) -> bool {
         let action = self.process().action(info.signal);
         let vector_size = self.platform.vector_size();

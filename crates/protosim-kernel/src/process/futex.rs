@@ -70,8 +70,10 @@ pub(crate) fn futex(call: &mut Call<'_>) -> Outcome {
             wait(call, first, ALL_BITS, until)
         }
         9 /* WAIT_BITSET */ => {
-            let clock = if operation & CLOCK_REALTIME == 0 { ClockId::Monotonic } else { ClockId::Realtime };
-            let until = call.read_timespec(timeout)?.map(|at| call.kernel.clocks.deadline(clock, at));
+            let is_realtime = operation & CLOCK_REALTIME != 0;
+            let clock = if is_realtime { ClockId::Realtime } else { ClockId::Monotonic };
+            let reading = call.read_timespec(timeout)?;
+            let until = reading.map(|reading| call.kernel.clocks.deadline(clock, reading));
             wait(call, first, third, until)
         }
         1 /* WAKE */ => Ok(wake(call, first, ALL_BITS, most, None)),
@@ -86,7 +88,8 @@ pub(crate) fn futex(call: &mut Call<'_>) -> Outcome {
             let second = key(call, other, operation)?;
             let holds = modify(call, other, third)?;
             let woken = wake(call, first, ALL_BITS, most, None);
-            Ok(woken + if holds { wake(call, second, ALL_BITS, (timeout as u32).max(1), None) } else { 0 })
+            let most = if holds { (timeout as u32).max(1) } else { 0 };
+            Ok(woken + wake(call, second, ALL_BITS, most, None))
         }
         command => Err(call.unsupported(format_args!("operation {command}"), Errno::ENOSYS)),
     }

@@ -17,8 +17,8 @@ pub(super) const NOFILE: usize = 7;
 pub(crate) struct Limits(pub(super) [[u64; 2]; 16]);
 
 impl Default for Limits {
-    /// The limits that systemd gives a service, except for the hard limit of open files. Some programs
-    /// raise the soft limit to it, and then allocate or close that many descriptors.
+    /// The limits that systemd gives a service, except for the hard limit of open files. Some
+    /// programs raise the soft limit to it, and then allocate or close that many descriptors.
     fn default() -> Self {
         let mut limits = [[UNLIMITED; 2]; 16];
         limits[STACK][0] = 8 << 20;

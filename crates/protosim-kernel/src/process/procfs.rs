@@ -44,8 +44,8 @@ pub(crate) fn proc_file(kernel: &Kernel, tid: Pid, name: &str) -> Option<Vec<u8>
                 + &row(["Max open files", &soft, &hard, "files"])
         }
         "stat" => format!(
-            "{tid} ({comm}) R {parent} {group} {session} 0 -1 0 0 0 0 0 {} 0 0 0 20 0 {threads} 0 {} \
-             {size} {} {UNLIMITED} 0 0 {}{}\n",
+            "{tid} ({comm}) R {parent} {group} {session} 0 -1 0 0 0 0 0 {} 0 0 0 20 0 \
+             {threads} 0 {} {size} {} {UNLIMITED} 0 0 {}{}\n",
             process.cpu_time / CLOCK_TICK,
             process.started / CLOCK_TICK,
             RESIDENT / PAGE,

@@ -1,7 +1,7 @@
 //! Decides which thread runs, and carries it through its calls.
 //!
-//! One thread runs at a time, and threads change only at calls and reads of clocks. Computing takes no
-//! time, but each call does.
+//! One thread runs at a time, and threads change only at calls and reads of clocks. Computing takes
+//! no time, but each call does.
 
 use syscalls::Errno;
 use syscalls::x86_64::Sysno;
@@ -26,15 +26,15 @@ const CLOCK_READS_PER_TURN: u32 = 128;
 /// Choices are keyed by periods, so that a run returns to its course after a small difference.
 const PERIOD: Nanos = 10 * MILLISECOND;
 
-/// A thread that polls in vain more often than this rests in between, each time twice as long. A busy
-/// loop would otherwise cost ten real seconds for each simulated one.
+/// A thread that polls in vain more often than this rests in between, each time twice as long. A
+/// busy loop would otherwise cost ten real seconds for each simulated one.
 const POLLS_WITHOUT_REST: u32 = 16;
 const LONGEST_REST: Nanos = 4 * MILLISECOND;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Scheduler {
-    /// The thread whose slice has begun, with the steps that are left. A call is two steps, so a slice
-    /// can end before it or after it.
+    /// The thread whose slice has begun, with the steps that are left. A call is two steps, so a
+    /// slice can end before it or after it.
     current: Option<(Pid, u64)>,
     period: u64,
     choices: u64,

@@ -98,7 +98,7 @@ pub(crate) fn shmctl(call: &mut Call<'_>, id: u64, command: u32, result: u64) ->
             memory::free_region(call.kernel, call.platform, segment.region);
         }
         2 /* IPC_STAT */ => {
-            let owners = (0..4).fold(Record::default().u32(segment.key), |record, _| record.u32(USER));
+            let owners = Record::default().u32(segment.key).bytes(&USER.to_le_bytes().repeat(4));
             let sized = owners.u32(segment.mode).padded(48).u64(segment.size).padded(80);
             let attached = memory::users_of_region(call.kernel, segment.region) as u64;
             call.write(result, &sized.u32(segment.creator).u32(0).u64(attached).padded(112).0)?;

@@ -162,8 +162,8 @@ pub(super) fn first_pending(thread: &Thread, process: &Process, set: SignalSet) 
     first(&thread.pending).or_else(|| first(&process.pending))
 }
 
-/// Makes a signal pending for a process, or for one of its threads. It takes effect when the scheduler
-/// next looks at a thread that does not block it.
+/// Makes a signal pending for a process, or for one of its threads. It takes effect when the
+/// scheduler next looks at a thread that does not block it.
 pub(super) fn send(kernel: &mut Kernel, pid: Pid, tid: Option<Pid>, info: Info) {
     const QUEUE_MAX: usize = 4096;
     let signal = info.signal;

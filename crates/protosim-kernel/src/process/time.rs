@@ -9,7 +9,8 @@ use crate::call::{Call, OnSignal, Outcome, Stop};
 use crate::clock::{ClockId, MICROSECOND, MILLISECOND, Nanos, SECOND};
 use crate::kernel::Kernel;
 
-/// Linux wakes a sleeping thread up to this much later, so that it can serve several timers at once.
+/// Linux wakes a sleeping thread up to this much later, so that it can serve several timers at
+/// once.
 const TIMER_SLACK: Nanos = 50 * MICROSECOND;
 const TIMER_ABSTIME: u64 = 1;
 

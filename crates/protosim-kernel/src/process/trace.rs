@@ -8,8 +8,8 @@ use crate::call::Call;
 /// The most bytes of a buffer that a line shows.
 const SHOWN: usize = 48;
 
-/// A letter for each argument: a `p`ath, a buffer that the call `r`eads or `w`rites, a `d`ecimal or a
-/// he`x`adecimal number.
+/// A letter for each argument: a `p`ath, a buffer that the call `r`eads or `w`rites, a `d`ecimal or
+/// a he`x`adecimal number.
 #[expect(clippy::wildcard_enum_match_arm, reason = "most calls are rare")]
 #[expect(clippy::match_same_arms, reason = "related calls share a line")]
 const fn signature(number: Sysno) -> &'static str {
@@ -58,7 +58,8 @@ fn quoted(bytes: &[u8], most: usize) -> String {
     format!("\"{}\"{rest}", bytes[..bytes.len().min(most)].escape_ascii())
 }
 
-/// Describes a finished call. It reads only what the call has read or written, so the run stays the same.
+/// Describes a finished call. It reads only what the call has read or written, so the run stays the
+/// same.
 pub(super) fn describe(call: &mut Call<'_>, result: Result<u64, Errno>) -> String {
     let read_at = |call: &Call<'_>, address| {
         call.attempt.reads.iter().find(|read| read.0 == address).map(|read| read.1.clone())

@@ -1,7 +1,7 @@
 //! Keeps a thread and its stubs on one processor.
 //!
-//! They never run at the same time, and waking a process on an idle processor costs several times as
-//! much as a switch on the same one.
+//! They never run at the same time, and waking a process on an idle processor costs several times
+//! as much as a switch on the same one.
 
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
@@ -20,7 +20,8 @@ static ALLOWED: OnceLock<Option<CpuSet>> = OnceLock::new();
 /// Restricts the current thread until it is dropped. If Linux refuses, runs are only slower.
 #[derive(Debug)]
 pub(super) struct Affinity {
-    /// An abstract name shows other simulators which processor is taken. It vanishes with its owner.
+    /// An abstract name shows other simulators which processor is taken. It vanishes with its
+    /// owner.
     _claim: Option<UnixDatagram>,
     _faulting: CpuidFaulting,
 }

@@ -31,7 +31,8 @@ const EXTENDED_ECX: &[(&str, u32)] = &[("lahf", 0), ("lzcnt", 5)];
 /// `rep movsb` is fast. This is only a hint, which no host needs to have.
 const ERMS: u32 = 1 << 9;
 
-/// The real answers that the model needs. In a virtual machine, each `cpuid` takes many microseconds.
+/// The real answers that the model needs. In a virtual machine, each `cpuid` takes many
+/// microseconds.
 struct Real {
     features: [(&'static [(&'static str, u32)], u32); 3],
     /// The layout of `xsave`, which must be the real one.

@@ -1,7 +1,8 @@
 //! Lets `cpuid` fault in the simulator's thread too, and then executes it for real.
 //!
-//! Linux writes a model-specific register whenever it switches between a thread in which `cpuid` faults
-//! and one in which it does not. In a virtual machine, that doubles the cost of a simulated call.
+//! Linux writes a model-specific register whenever it switches between a thread in which `cpuid`
+//! faults and one in which it does not. In a virtual machine, that doubles the cost of a simulated
+//! call.
 
 use std::arch::x86_64::__cpuid_count;
 use std::ffi::{c_int, c_void};

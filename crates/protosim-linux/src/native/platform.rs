@@ -24,8 +24,8 @@ use crate::SpinLoop;
 
 const READ_WRITE: u32 = (libc::PROT_READ | libc::PROT_WRITE) as u32;
 
-/// The size of the vector registers with AVX-512, rounded up. Smaller ones are padded, so that signal
-/// frames have the same addresses on all hosts.
+/// The size of the vector registers with AVX-512, rounded up. Smaller ones are padded, so that
+/// signal frames have the same addresses on all hosts.
 const VECTOR_SIZE: u64 = 3072;
 
 #[derive(Debug)]
@@ -35,8 +35,8 @@ pub(super) struct Processes {
     loops: Rc<RefCell<Vec<SpinLoop>>>,
     /// A process without a program.
     empty: Rc<RefCell<Stub>>,
-    /// Equal address spaces share one process. It forks when one of them is used, so a run pays nothing
-    /// for the processes of its snapshot that never wake up.
+    /// Equal address spaces share one process. It forks when one of them is used, so a run pays
+    /// nothing for the processes of its snapshot that never wake up.
     spaces: BTreeMap<Space, Rc<RefCell<Stub>>>,
     last_space: u32,
     /// The only space that can have waiting requests. So their effects on shared memory keep their
@@ -296,7 +296,8 @@ impl Platform for Processes {
             "the previous copy of a snapshot must be dropped first"
         );
         self.flush();
-        // The processes of the previous copy sleep, but their memory should be free before the next.
+        // The processes of the previous copy sleep, but their memory should be free before the
+        // next.
         self.family.reap(None);
         let result = match &self.image {
             Some(image) => self.family.shared.restore(image),

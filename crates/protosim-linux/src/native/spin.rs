@@ -1,10 +1,10 @@
 //! Finds loops in which a thread waits for another one without a call.
 //!
-//! Such a thread would never give up its turn. A real timer notices it, at an instruction that differs
-//! from run to run. So the thread goes on in single steps until its state repeats, and then stops at a
-//! place of that cycle that depends on the cycle and the simulated time alone. If the loop changes no
-//! memory, the number of its rounds leaves no trace. Some loops count, though. So a loop in a file gets
-//! a [breakpoint](super::breakpoints), with which all later runs are exact.
+//! Such a thread would never give up its turn. A real timer notices it, at an instruction that
+//! differs from run to run. So the thread goes on in single steps until its state repeats, and then
+//! stops at a place of that cycle that depends on the cycle and the simulated time alone. If the
+//! loop changes no memory, the number of its rounds leaves no trace. Some loops count, though. So a
+//! loop in a file gets a [breakpoint](super::breakpoints), with which all later runs are exact.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -20,8 +20,8 @@ const STEPS_AGAIN: usize = 4096;
 pub(super) enum Verdict {
     /// Execute one more instruction.
     Continue,
-    /// The thread spins, and this is the place to stop it. `head` is the first instruction of the loop
-    /// in its outermost function.
+    /// The thread spins, and this is the place to stop it. `head` is the first instruction of the
+    /// loop in its outermost function.
     Stop { head: u64 },
     /// No cycle has shown. The steps have changed nothing.
     GiveUp,
@@ -85,7 +85,8 @@ impl CycleFinder {
 pub(super) struct Passes(BTreeMap<u64, u8>);
 
 impl Passes {
-    /// Takes the state at a breakpoint. If the thread spins, returns the steps until it should stop.
+    /// Takes the state at a breakpoint. If the thread spins, returns the steps until it should
+    /// stop.
     pub(super) fn add(&mut self, registers: &Registers, rest: u64, clocks: Clocks) -> Option<u64> {
         let count = self.0.entry(hashes(registers, rest, clocks).1).or_default();
         *count += 1;

@@ -32,7 +32,8 @@ pub(super) struct Stub {
     pub(super) family: Rc<Family>,
     pid: Pid,
     slot: ManuallyDrop<Slot>,
-    /// The waiting requests. The program can overwrite the mailbox, so this is the simulator's copy.
+    /// The waiting requests. The program can overwrite the mailbox, so this is the simulator's
+    /// copy.
     requests: Vec<Request>,
     /// The end of their bytes in [`Letter::data`].
     data_end: usize,
@@ -63,16 +64,16 @@ impl Stub {
         };
         let (pid, slot) = start().map_err(|error| {
             format!(
-                "cannot start a process from memory: {error}. /proc must be mounted, and the sysctl \
-                 vm.memfd_noexec must be 0"
+                "cannot start a process from memory: {error}. /proc must be mounted, and the \
+                 sysctl vm.memfd_noexec must be 0"
             )
         })?;
         let mut stub = Self::new(family, pid, slot, Breakpoints::default());
         stub.wait(&mut |_| Ok(()))?;
         if stub.letter().result < 0 {
             return Err(format!(
-                "this kernel cannot intercept system calls: {}. It needs CONFIG_SECCOMP_FILTER, and \
-                 a container must allow the calls seccomp and prctl",
+                "this kernel cannot intercept system calls: {}. It needs CONFIG_SECCOMP_FILTER, \
+                 and a container must allow the calls seccomp and prctl",
                 errno(stub.letter().result)
             ));
         }
@@ -111,8 +112,8 @@ impl Stub {
 
     pub(super) fn letter(&mut self) -> &mut Letter {
         assert!(!self.is_away, "the mailbox belongs to the process");
-        // SAFETY: the process sleeps until its bell rings, which takes `&mut self`. Any bytes are valid
-        // for the fields that the simulator reads; it only writes `requests`.
+        // SAFETY: the process sleeps until its bell rings, which takes `&mut self`. Any bytes are
+        // valid for the fields that the simulator reads; it only writes `requests`.
         unsafe { &mut (*self.slot.mailbox.as_ptr()).letter }
     }
 

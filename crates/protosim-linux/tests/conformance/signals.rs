@@ -225,8 +225,8 @@ fn handler_keeps_vector_registers() {
     handle(SIGUSR1, 0, clobber);
     let mut value = 1.25f64;
     unsafe {
-        std::arch::asm!("syscall", inout("rax") SYS_kill => _, in("rdi") getpid(), in("rsi") SIGUSR1,
-            inout("xmm9") value, out("rcx") _, out("r11") _);
+        std::arch::asm!("syscall", inout("rax") SYS_kill => _, in("rdi") getpid(),
+            in("rsi") SIGUSR1, inout("xmm9") value, out("rcx") _, out("r11") _);
     }
     println!("{value}");
 }

@@ -1,4 +1,5 @@
-//! Nothing escapes: each test tries one way out with harmless input, and looks at the host afterwards.
+//! Nothing escapes: each test tries one way out with harmless input, and looks at the host
+//! afterwards.
 
 use std::io::{BufRead as _, BufReader, ErrorKind};
 use std::net::{TcpListener, TcpStream, UdpSocket};
@@ -256,7 +257,8 @@ const CALLS: &[c_long] = &[
     SYS_write,
 ];
 
-/// A real simulator without privileges that may make only [`CALLS`], except for the one that is named.
+/// A real simulator without privileges that may make only [`CALLS`], except for the one that is
+/// named.
 fn filtered(arguments: &[String]) {
     let step = |code: u32, jf, k| sock_filter { code: code as u16, jt: 0, jf, k };
     let answer = |number: c_long, action| {
