@@ -23,8 +23,11 @@ impl Evidence<'_> {
         let turn = || (0..edges.len()).find(is_turn).map(|place| (place + 1) % edges.len());
         let first = edges.iter().position(is_anti_dependency).or_else(turn);
         edges.rotate_left(first.unwrap_or(0));
+        // Anti-dependencies must not become neighbours, which snapshot isolation would allow.
+        let is_single = edges.iter().filter(|edge| is_anti_dependency(edge)).count() == 1;
         edges.dedup_by(|next, edge| {
-            let joins = edge.from != next.to && self.joins(edge, next);
+            let may_grow = is_single || !is_anti_dependency(edge);
+            let joins = may_grow && edge.from != next.to && self.joins(edge, next);
             edge.to = if joins { next.to } else { edge.to };
             joins
         });

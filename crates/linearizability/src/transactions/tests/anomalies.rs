@@ -202,6 +202,19 @@ fn appends_around_those_of_others_are_a_dirty_write() {
     }
 }
 
+/// Without the second transaction, two anti-dependencies would be neighbours.
+#[test]
+fn a_proof_keeps_the_writer_between_two_anti_dependencies() {
+    let fork = transactions(&[
+        &[list(1, &[]), append(2, 1)],
+        &[append(1, 1)],
+        &[append(1, 2), list(3, &[])],
+        &[append(3, 1), append(2, 2)],
+        &[list(1, &[1, 2]), list(2, &[2, 1]), list(3, &[1])],
+    ]);
+    assert_eq!(anomaly(&fork, Level::SnapshotIsolation).0, "G-nonadjacent");
+}
+
 #[test]
 fn anomalies_are_counted() {
     let skew = |key| [[list(key, &[]), append(key + 1, 1)], [list(key + 1, &[]), append(key, 1)]];
