@@ -86,6 +86,8 @@ pub(super) fn boot(host: &Rc<Host>, goal: Goal, tap: &mut Option<Tap>) -> Result
         tap.take().into_iter().for_each(|tap| tap.finish(&mut computers));
         return Err(verdict);
     }
+    // A real cluster has run for long enough to write its first files back.
+    computers.iter_mut().for_each(|computer| computer.machine.sync());
     for packet in in_flight {
         computers[packet.name.from.index()].in_flight.push((packet.name.to, packet.message));
     }
