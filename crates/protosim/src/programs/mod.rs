@@ -3,7 +3,7 @@
 //! | module | role |
 //! |---|---|
 //! | `project` | reads `protosim.toml` |
-//! | `node`, `supervisor`, `client` | one machine: its clocks and packets, its programs, its requests |
+//! | `node`, `supervisor`, `client` | one machine: its packets, programs and requests |
 //! | `operation`, `history`, `assertions` | what clients request, and how results are judged |
 //! | `draw`, `cluster`, `system` | scenarios, and the vocabulary for the engine |
 //! | `boot`, `run`, `workers` | snapshots, the phases of a run, and the threads that own machines |
