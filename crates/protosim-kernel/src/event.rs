@@ -59,6 +59,8 @@ pub enum Event {
         /// One line for each frame, innermost first.
         backtrace: Vec<String>,
     },
+    /// A thread has begun to wait until the file or directory with this path is durable.
+    Syncing(String),
     /// A program has asked for something that is not simulated, such as `ioctl 0x5413`, and got an
     /// error. Each is reported once.
     Unsupported(String),

@@ -12,6 +12,7 @@ use super::{Node, S_IFDIR, S_IFMT, S_IFREG, Vfs, disk, handle, is_assertions, no
 use crate::call::{Call, OnSignal, Outcome, Stop};
 use crate::clock::{Nanos, SECOND};
 use crate::descriptors::FileId;
+use crate::event::Event;
 use crate::kernel::Kernel;
 use crate::platform::Platform;
 use crate::process::Pid;
@@ -150,6 +151,11 @@ pub(super) fn wait(call: &mut Call<'_>, scope: Scope, result: u64) -> Outcome {
         let (started, sequence) = (call.attempt.started, call.kernel.fs.tree.sequence);
         let until = started + disk::latency(call.kernel, ino);
         call.kernel.fs.syncs.waits.insert(call.tid, Wait { started, until, sequence, result });
+        let path = match scope {
+            Scope::Data(id) | Scope::Node(id) => super::path_of(call.kernel, id),
+            Scope::Everything(_) => "/".to_owned(),
+        };
+        call.kernel.events.push(Event::Syncing(path));
     }
     let Wait { until, sequence, .. } = call.kernel.fs.syncs.waits[&call.tid];
     if call.kernel.fs.disk.has(DiskFault::Hang) {

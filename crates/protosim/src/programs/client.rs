@@ -51,7 +51,7 @@ pub(super) struct Client {
     mix: &'static Mix,
     settings: Settings,
     work: Work,
-    /// The final reads that have not succeeded yet.
+    /// The final operations that have not succeeded yet.
     finals: VecDeque<Operation>,
     open: Option<Open>,
     /// When the next request begins, or when the open one is given up.
@@ -106,8 +106,11 @@ impl Client {
         self.plan(now);
     }
 
+    /// Repeats each read until it is `ok`, and then a change: a system that only reads has not
+    /// recovered.
     pub(super) fn finish(&mut self, now: u64, reads: Vec<Operation>) {
         (self.finals, self.failures) = (reads.into(), 0);
+        self.finals.extend(Operation::last_change(self.mix, 0));
         self.plan(now);
     }
 
@@ -152,7 +155,9 @@ impl Client {
         self.deadline.take_if(|deadline| *deadline <= now)?;
         let workload = &Project::get().workload;
         if self.open.is_some() {
-            return Some(self.end(now, Err(format!("no reply within {}", workload.give_up))));
+            let reason =
+                format!("no flushed line of JSON with an outcome within {}", workload.give_up);
+            return Some(self.end(now, Err(reason)));
         }
         let is_final = self.work.next >= self.work.until;
         let mut request = match self.listed() {
@@ -224,6 +229,11 @@ impl Client {
             self.learn(&request.operation, output);
         } else {
             (self.failures, self.server) = (self.failures + 1, self.server + 1);
+            if is_final
+                && Operation::last_change(self.mix, self.failures - 1) == Some(request.operation)
+            {
+                self.finals = Operation::last_change(self.mix, self.failures).into_iter().collect();
+            }
         }
         self.plan(now);
         outcome.map_or_else(Event::GaveUp, Event::Returned)

@@ -225,6 +225,35 @@ impl Plan {
         if self.stream.chance_ppm(EVEN_PPM) {
             self.upgrade();
         }
+        if self.stream.chance_ppm(PATTERN_PPM) {
+            let node = self.server();
+            self.crash_in_sync(
+                node,
+                Gate::Start,
+                self.requests.into(),
+                "power fails during a sync",
+            );
+        }
+        if self.stream.chance_ppm(PATTERN_PPM) {
+            self.interrupted_recovery();
+        }
+    }
+
+    /// A server stops, and loses its power during one of the first syncs of its next start.
+    fn interrupted_recovery(&mut self) {
+        let (node, duration) = (self.server(), self.duration.as_ns());
+        let at = Time::from_ns(self.stream.within(duration / 8, duration * 3 / 4));
+        let step = Step::at(at, self.stop(node.clone()));
+        self.push_for(step, 2, 50, "a server stops");
+        self.crash_in_sync(node, Gate::After(Span::ZERO), 8, "power fails during its recovery");
+    }
+
+    /// A server loses its power when it begins one of its first `syncs` syncs after `gate`.
+    fn crash_in_sync(&mut self, node: Selector, gate: Gate, syncs: u64, why: &str) {
+        let nth = small(self.stream.magnitude(1, syncs.max(1)));
+        let first = Trigger::first(WorldEventName::Event, "Syncing");
+        let on = Trigger { nth, node: Some(node.clone()), ..first };
+        self.push_for(Step { gate, ..Step::on(on, Fault::Crash { node }) }, 2, 200, why);
     }
 
     /// One thread stands still while a server works on a request. The server may stop meanwhile.

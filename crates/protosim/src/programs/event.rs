@@ -9,11 +9,11 @@ use super::output;
 
 /// The names of the kinds of [`Event`], for the triggers of a scenario.
 pub(super) const KINDS: &[&str] =
-    &["Invoked", "Returned", "GaveUp", "Leads", "Started", "Ready", "Logged", "Other"];
+    &["Invoked", "Returned", "GaveUp", "Leads", "Started", "Ready", "Logged", "Syncing", "Other"];
 
 #[derive(Clone, Debug)]
 pub(crate) enum Event {
-    /// A client begins its operation with this number, or a final read.
+    /// A client begins its operation with this number, or a final one.
     Invoked(Option<u32>, Request),
     Returned(Answer),
     /// The outcome of the operation is unknown, for this reason.
@@ -24,6 +24,8 @@ pub(crate) enum Event {
     Started(String),
     Ready,
     Logged(String),
+    /// A sync of this path has begun.
+    Syncing(String),
     /// Any other change of the machine.
     Noted(String),
     /// A coverage mark exists, or has been reached.
@@ -71,6 +73,7 @@ impl Event {
             Self::Started(name) => format!("starts {name}"),
             Self::Ready => "is ready".to_owned(),
             Self::Logged(line) => format!("logs {line}"),
+            Self::Syncing(path) => format!("begins to sync {path}"),
             Self::Noted(text) | Self::Aborted(text) => text.clone(),
             Self::Mark { name, is_reached: true } => format!("reaches {name}"),
             Self::Mark { name, is_reached: false } => format!("declares {name}"),
@@ -85,9 +88,11 @@ impl Event {
             }
             Self::Leads | Self::Started(_) | Self::Noted(_) | Self::Violated(_) => Relevance::Turn,
             Self::Logged(line) if output::is_error(line) => Relevance::Hint,
-            Self::Logged(_) | Self::Ready | Self::Mark { .. } | Self::Aborted(_) => {
-                Relevance::Routine
-            }
+            Self::Logged(_)
+            | Self::Syncing(_)
+            | Self::Ready
+            | Self::Mark { .. }
+            | Self::Aborted(_) => Relevance::Routine,
         }
     }
 }
@@ -102,7 +107,8 @@ impl process::Event for Event {
             Self::Started(_) => 4,
             Self::Ready => 5,
             Self::Logged(_) => 6,
-            Self::Noted(_) | Self::Mark { .. } | Self::Violated(_) | Self::Aborted(_) => 7,
+            Self::Syncing(_) => 7,
+            Self::Noted(_) | Self::Mark { .. } | Self::Violated(_) | Self::Aborted(_) => 8,
         };
         (kind, identity_of_text(&self.text()))
     }

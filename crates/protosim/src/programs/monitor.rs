@@ -171,6 +171,8 @@ impl Observer<Node> for Monitor {
                 self.tap.iter_mut().for_each(|tap| tap.line(now, node, line));
                 return;
             }
+            // An idle server may sync for ever.
+            Event::Syncing(_) => return,
             Event::Invoked(..) | Event::Returned(_) => self.on_client_event(now, node, event),
             Event::GaveUp(_) => {
                 self.on_client_event(now, node, event);

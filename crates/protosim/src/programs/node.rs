@@ -200,6 +200,7 @@ impl Node {
                 let name = format!("{NOT_SIMULATED}{what}");
                 supervisor.events.push(Event::Mark { name, is_reached: true });
             }
+            kernel::Event::Syncing(path) => supervisor.events.push(Event::Syncing(path)),
             kernel::Event::Call(call) => self.calls.get_mut().push(call),
             kernel::Event::Failed(reason) => {
                 supervisor

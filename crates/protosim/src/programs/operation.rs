@@ -141,6 +141,18 @@ impl Operation {
         }
     }
 
+    /// An operation that changes the data, unless the workload has none. No drawn operation and no
+    /// other `attempt` has its value.
+    pub(super) fn last_change(mix: &Mix, attempt: usize) -> Option<Self> {
+        let (key, value) = (Key(0), 1_000_005 + 10 * i64::try_from(attempt).ok()?);
+        mix.functions.iter().find_map(|function| match function {
+            Function::Read | Function::Cas => None,
+            Function::Write => Some(Self::Write(key, value)),
+            Function::Add => Some(Self::Add(value)),
+            Function::Txn => Some(Self::Transaction(vec![(key, Some(value))])),
+        })
+    }
+
     /// The fields `f`, `key` and `value`, as in Jepsen. The reads of a transaction have the values
     /// in `lists`, or `null`.
     pub(super) fn fields(&self, lists: &[Vec<i64>]) -> Map<String, Value> {

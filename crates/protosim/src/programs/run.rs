@@ -1,8 +1,8 @@
 //! The phases of a run.
 //!
 //! First, clients work while faults happen. Then all faults stop, and each machine must become
-//! ready. One client reads all data, and the commands of the key `check` run. Finally, the history
-//! is judged.
+//! ready. One client reads all data and changes it, and the commands of the key `check` run.
+//! Finally, the history is judged.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;

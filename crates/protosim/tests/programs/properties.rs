@@ -101,5 +101,5 @@ fn client_must_keep_to_the_protocol() {
     client(r#"echo '{"outcome": "done"}'"#).has(13, &["`outcome` must be `ok`, `fail` or"]);
     client(r#"echo '{"outcome": "ok", "value": 0}'"#).has(11, &["no order explains"]);
     client(r#"echo '{"outcome": "fail", "error": "full"}'"#).has(12, &["`read`: full"]);
-    client("sleep 1000").has(12, &["no reply within 1s"]);
+    client("sleep 1000").has(12, &["no flushed line of JSON with an outcome within 1s"]);
 }

@@ -19,6 +19,13 @@ const TIMEOUT: Option<Duration> = Some(Duration::from_secs(1));
 #[ignore = "a program for the simulated machines"]
 fn server() {
     let Ok(sync) = std::env::var("STORE_SYNC") else { return };
+    let is_restarted = File::create_new("started").is_err();
+    if sync == "rewrite" {
+        for key in ["k0", "k1"] {
+            let Ok(value) = fs::read(key) else { continue };
+            fs::write(key, value).and_then(|()| File::open(key)?.sync_all()).unwrap();
+        }
+    }
     let serve = |mut stream: TcpStream| -> io::Result<()> {
         stream.set_read_timeout(TIMEOUT)?;
         let mut line = String::new();
@@ -26,14 +33,18 @@ fn server() {
         let request: Value = serde_json::from_str(&line)?;
         let key = request["key"].as_str().unwrap();
         if request["f"] == "write" {
+            if sync == "until-restart" && is_restarted {
+                return Ok(());
+            }
             fs::write("new", request["value"].to_string())?;
             File::open("new")?.sync_all()?;
             fs::rename("new", key)?;
         }
-        if sync == "yes" {
+        if sync != "no" {
             File::open(".")?.sync_all()?;
         }
-        writeln!(stream, "{}", fs::read_to_string(key).unwrap_or_else(|_| "null".to_owned()))
+        let value = fs::read_to_string(key).ok().and_then(|value| value.parse::<i64>().ok());
+        writeln!(stream, "{}", json!(value))
     };
     for stream in TcpListener::bind("0.0.0.0:7000").unwrap().incoming() {
         stream.and_then(serve).ok();
@@ -89,6 +100,18 @@ fn sweep_finds_a_missing_sync_and_its_regression_passes_with_the_fix() {
     project.run(&format!("check {}", history.display())).has(11, &[]);
     project.write("protosim.toml", project.read("protosim.toml") + "# edited");
     project.run("replay latest").has(11, &["changed     protosim.toml"]);
+}
+
+#[test]
+fn sweep_finds_a_loss_during_recovery() {
+    let found = store("recovery").run("--set sync=rewrite sweep --seeds 0..40 --max-failures 1");
+    found.has(11, &["store crashes (power loss)"]);
+}
+
+#[test]
+fn store_that_only_reads_after_a_restart_has_not_recovered() {
+    let arguments = "--set sync=until-restart sweep --seeds 0..40 --max-failures 1 --shrink 0s";
+    store("read-only").run(arguments).has(12, &["c0 has no result of `write k0 "]);
 }
 
 #[test]
