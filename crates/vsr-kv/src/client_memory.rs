@@ -61,9 +61,12 @@ impl Share<'_> {
             return;
         }
         let mut shares = self.memory.shares.lock().unwrap_or_else(PoisonError::into_inner);
-        if shares.by_size.remove(&(before, self.id)).is_some() {
-            shares.total -= before;
+        if before > 0 && shares.by_size.remove(&(before, self.id)).is_none() {
+            // An evicted connection runs on until its next wait. It must not count again.
+            self.size = before;
+            return;
         }
+        shares.total -= before;
         if size > 0 {
             shares.by_size.insert((size, self.id), Arc::clone(&self.evicted));
             shares.total += size;
@@ -83,5 +86,19 @@ impl Share<'_> {
 impl Drop for Share<'_> {
     fn drop(&mut self) {
         self.set(0);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn evicted_connection_does_not_count_again() {
+        let memory = ClientMemory::new(4 * UNIT);
+        let (mut share, _) = memory.share(1);
+        share.set(5 * UNIT);
+        share.set(2 * UNIT);
+        assert_eq!(memory.shares.lock().unwrap().total, 0);
     }
 }
