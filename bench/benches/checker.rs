@@ -8,7 +8,7 @@ use criterion::{BatchSize, Criterion, criterion_group, criterion_main};
 use linearizability::read::{ReadOptions, read};
 use linearizability::{
     CasRegister, History, KeyValue, KeyValueInput, KeyValueOutput, Model, Options, Register,
-    RegisterInput, RegisterOutput, Verdict, check_plainly, check_with,
+    RegisterInput, RegisterOutput, Verdict, check_with, decide,
 };
 use protosim_bench::histories::{Shape, key_value, read_write, register};
 use stateright::semantics::register::{Register as StaterightRegister, RegisterOp, RegisterRet};
