@@ -1,7 +1,7 @@
 //! The file system: a simulated disk at the root, with read-only views of the host and of `/proc`.
 //!
-//! Contents ([`file`]) and names ([`journal`]) each exist twice, in the cache and on the disk, with
-//! a log of the changes between the two. Programs see the cache. [`sync`] moves changes to the
+//! Contents (`file`) and names (`journal`) each exist twice, in the cache and on the disk, with
+//! a log of the changes between the two. Programs see the cache. `sync` moves changes to the
 //! disk, and [`power`] decides about those that are left. `docs/linux.md` has the rules and their
 //! sources.
 

@@ -1,7 +1,7 @@
 //! Deterministic simulation testing for ordinary async services on tokio, without a change.
 //!
 //! Give [`test()`] the `main` of a server and what a client does. The rest is a test of
-//! [`protosim`]:
+//! `protosim`:
 //!
 //! ```
 //! use protosim_tokio::{Machine, Server};
