@@ -67,7 +67,7 @@ fn etcd_logs(criterion: &mut Criterion) {
     let options = Options::default();
     let time = |model: &KeyValue, history: &KeyValueHistory| {
         let start = std::time::Instant::now();
-        black_box(check_with(model, history, &options));
+        black_box(known(&check_with(model, history, &options)));
         start.elapsed()
     };
     if let Some((name, model, history)) =
