@@ -373,7 +373,6 @@ fn asking() -> impl FnMut(u8, u64) -> Vec<ClientEffect> {
             from: ReplicaIndex::new(from),
             view: ViewNumber::new(4),
             client: ME,
-            members: ReplicaSet::first(3),
         })))
     }
 }
