@@ -292,7 +292,6 @@ const UNMET: &[(Ignored, &str)] = &[
         Ignored::BrokenChain,
         "within a view there is one log, so that no honest replica contradicts it",
     ),
-    (Ignored::Forked, "no replica trusts an old copy of its disk"),
     (Ignored::OtherConfiguration, "all disks of a run are formatted alike"),
     (Ignored::TooLarge, "a client takes no operation that replicas would not"),
 ];
@@ -328,7 +327,7 @@ fn reasons() -> Vec<Ignored> {
         I::OtherConfiguration,
         I::OtherCluster,
         I::OtherDisk,
-        I::Forked,
+        I::OldDisk,
         I::Needed,
     ];
     for reason in &all {
@@ -360,7 +359,7 @@ fn reasons() -> Vec<Ignored> {
             | I::OtherConfiguration
             | I::OtherCluster
             | I::OtherDisk
-            | I::Forked
+            | I::OldDisk
             | I::Needed => {}
             _ => unreachable!("Clippy demands an arm for each variant"),
         }

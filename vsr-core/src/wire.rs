@@ -11,10 +11,17 @@
 //! 28  agreement  4   see `Configuration::agreement`; zero in messages of and to clients
 //! 32  cluster    8   of the sender
 //! 40  view       8   of the sender
-//! 48  disk       8   of the sender, only between replicas
-//! 56  clock      8   of the sender, only between replicas
+//! 48  disk       8   of the sender  \
+//! 56  start      8   of the sender   \ only between replicas: see `Message`
+//! 64  history   16   of the sender   /
+//! 80  durable    8   at the sender   |
+//! 88  found     16   at its start   /
+//! 104 clock      8   of the sender: only in version 9, and never 0
 //!     ...            the fields of this kind of message
 //! ```
+//!
+//! A message with a [clock](Message::clock) has version 9, and all other frames have version 8.
+//! Release 0.1.0 reads only the latter.
 //!
 //! Every message has exactly one encoding: [`encode`] reproduces whatever [`decode`] accepts.
 //! Decoding checks the form, such as checksums, bounds and counts. The receiver checks the meaning.
@@ -27,10 +34,12 @@ use crate::checksum::Checksum;
 use crate::message::{
     CheckpointId, CheckpointPiece, ClientMessage, Command, Commit, CommitOk, DoViewChange,
     Eviction, GetCheckpoint, GetHeaders, GetPrepare, GetState, GetView, Introduction, Join,
-    Message, NewState, NewView, Prepare, PrepareOk, RecoveryResponse, Refusal, RefusalReason,
-    Removal, Request, StartView,
+    Message, NewState, NewView, PeerState, Prepare, PrepareOk, Refusal, RefusalReason, Removal,
+    Request, StartView,
 };
-use crate::number::{ClientId, ClusterId, Nonce, ReplicaIndex, Session, ViewNumber};
+use crate::number::{
+    ClientId, ClusterId, Nonce, ReplicaIndex, Session, StartHistory, StartId, ViewNumber,
+};
 use crate::quorum::ReplicaSet;
 use crate::time::Instant;
 
@@ -49,7 +58,8 @@ pub const PREFIX_SIZE: usize = 48;
 const SIZE_KNOWN_AFTER: usize = 28;
 
 const MAGIC: [u8; 4] = *b"VSRw";
-const VERSION: u16 = 9;
+const VERSION: u16 = 8;
+const VERSION_WITH_CLOCK: u16 = 9;
 
 /// The sender field in messages of clients.
 const FROM_CLIENT: u8 = 255;
@@ -112,7 +122,10 @@ impl fmt::Display for DecodeError {
             Self::Short => write!(formatter, "a frame has at least {PREFIX_SIZE} bytes"),
             Self::Magic => write!(formatter, "the bytes do not start with a frame"),
             Self::Version(version) => {
-                write!(formatter, "frame version {version}: only version {VERSION} is supported")
+                write!(
+                    formatter,
+                    "frame version {version}: only {VERSION} and {VERSION_WITH_CLOCK} are supported"
+                )
             }
             Self::Size { stated, actual } => {
                 write!(formatter, "the frame states a size of {stated} bytes, but has {actual}")
@@ -150,7 +163,7 @@ pub fn frame_size(bytes: &[u8]) -> Result<Option<u32>, DecodeError> {
         return Err(DecodeError::Magic);
     }
     let version = u16::from_le_bytes(reader.array()?);
-    if version != VERSION {
+    if version != VERSION && version != VERSION_WITH_CLOCK {
         return Err(DecodeError::Version(version));
     }
     let [_kind, _from] = reader.array()?;
@@ -177,13 +190,14 @@ pub fn size(frame: &Frame) -> u32 {
 pub fn encode(frame: &Frame, bytes: &mut Vec<u8>) {
     let start = bytes.len();
     let (kind, from, cluster, view) = envelope(frame);
-    let agreement = match frame {
-        Frame::Message(message) => message.agreement,
-        Frame::Request(_) | Frame::ClientMessage(_) => 0,
+    let (agreement, clock) = match frame {
+        Frame::Message(message) => (message.agreement, message.clock),
+        Frame::Request(_) | Frame::ClientMessage(_) => (0, 0),
     };
+    let version = if clock == 0 { VERSION } else { VERSION_WITH_CLOCK };
     bytes.extend_from_slice(&[0; 16]);
     bytes.extend_from_slice(&MAGIC);
-    bytes.extend_from_slice(&VERSION.to_le_bytes());
+    bytes.extend_from_slice(&version.to_le_bytes());
     bytes.extend_from_slice(&[kind as u8, from]);
     bytes.extend_from_slice(&[0; 4]);
     bytes.extend_from_slice(&agreement.to_le_bytes());
@@ -219,6 +233,7 @@ pub fn decode(bytes: &[u8]) -> Result<Frame, DecodeError> {
     let agreement = reader.word()?;
     let envelope = Envelope {
         agreement,
+        has_clock: bytes[20..22] == VERSION_WITH_CLOCK.to_le_bytes(),
         kind: Kind::from_code(bytes[22]).ok_or(DecodeError::Kind(bytes[22]))?,
         from: bytes[23],
         cluster: ClusterId::new(reader.long()?),
@@ -234,7 +249,7 @@ pub fn decode(bytes: &[u8]) -> Result<Frame, DecodeError> {
             | Kind::NewView
             | Kind::Introduction
     );
-    if is_of_client && envelope.agreement != 0 {
+    if is_of_client && (envelope.agreement != 0 || envelope.has_clock) {
         return Err(DecodeError::Padding);
     }
     let frame = frame_of(&envelope, &mut reader)?;
@@ -283,8 +298,7 @@ kinds! {
     Join = 18,
     Joined = 19,
     Remove = 20,
-    Recovery = 22,
-    RecoveryResponse = 23,
+    Outdated = 21,
     Request = 32,
     Reply = 33,
     Eviction = 34,
@@ -297,6 +311,7 @@ kinds! {
 /// The fields of the prefix that the receiver needs.
 struct Envelope {
     agreement: u32,
+    has_clock: bool,
     kind: Kind,
     from: u8,
     cluster: ClusterId,
@@ -319,8 +334,7 @@ fn envelope(frame: &Frame) -> (Kind, u8, ClusterId, ViewNumber) {
                 Command::CommitOk(_) => Kind::CommitOk,
                 Command::Join(_) => Kind::Join,
                 Command::Joined(_) => Kind::Joined,
-                Command::Recovery(_) => Kind::Recovery,
-                Command::RecoveryResponse(_) => Kind::RecoveryResponse,
+                Command::Outdated(_) => Kind::Outdated,
                 Command::Remove(_) => Kind::Remove,
                 Command::StartViewChange => Kind::StartViewChange,
                 Command::DoViewChange(_) => Kind::DoViewChange,
@@ -387,20 +401,43 @@ fn frame_of(envelope: &Envelope, reader: &mut Reader<'_>) -> Result<Frame, Decod
             from: envelope.replica()?,
             view,
             client: ClientId::new(reader.wide()?),
+            members: {
+                let [bits] = reader.array()?;
+                ReplicaSet::from_bits(bits).ok_or(DecodeError::Padding)?
+            },
         }),
         _ => {
             return Ok(Frame::Message(Message {
                 cluster,
                 from: envelope.replica()?,
                 disk: reader.disk()?,
+                start: StartId::new(reader.long()?),
+                history: history_of(reader)?,
                 view,
+                durable: reader.op()?,
+                found: (ViewNumber::new(reader.long()?), reader.op()?),
                 agreement,
-                clock: reader.long()?,
+                clock: clock_of(envelope, reader)?,
                 command: command_of(kind, reader)?,
             }));
         }
     };
     Ok(Frame::ClientMessage(message))
+}
+
+fn clock_of(envelope: &Envelope, reader: &mut Reader<'_>) -> Result<u64, DecodeError> {
+    if !envelope.has_clock {
+        return Ok(0);
+    }
+    Some(reader.long()?).filter(|clock| *clock != 0).ok_or(DecodeError::Padding)
+}
+
+fn history_of(reader: &mut Reader<'_>) -> Result<StartHistory, DecodeError> {
+    let mut tags = [0; StartHistory::LENGTH];
+    for tag in &mut tags {
+        *tag = u16::from_le_bytes(reader.array()?);
+    }
+    Ok(StartHistory::new(tags))
 }
 
 fn commit_of(reader: &mut Reader<'_>) -> Result<Commit, DecodeError> {
@@ -409,6 +446,12 @@ fn commit_of(reader: &mut Reader<'_>) -> Result<Commit, DecodeError> {
         checksum: reader.checksum()?,
         sent_at: Instant::from_ns(reader.long()?),
         checkpoint: checkpoint_id_of(reader)?,
+        peer: PeerState {
+            replica: reader.replica()?,
+            disk: reader.disk()?,
+            start: StartId::new(reader.long()?),
+            durable: reader.op()?,
+        },
     })
 }
 
@@ -440,14 +483,19 @@ fn command_of(kind: Kind, reader: &mut Reader<'_>) -> Result<Command, DecodeErro
         Kind::CommitOk => Command::CommitOk(commit_ok_of(reader)?),
         Kind::Join => Command::Join(Join { replaces: reader.disk()?, op: reader.op()? }),
         Kind::Joined => Command::Joined(Arc::new(reader.header()?)),
-        Kind::Recovery => Command::Recovery(Nonce::new(reader.long()?)),
-        Kind::RecoveryResponse => Command::RecoveryResponse(recovery_response_of(reader)?),
+        Kind::Outdated => Command::Outdated(StartId::new(reader.long()?)),
         Kind::Remove => {
             Command::Remove(Removal { replica: reader.replica()?, disk: reader.disk()? })
         }
         Kind::StartViewChange => Command::StartViewChange,
         Kind::DoViewChange => Command::DoViewChange(Arc::new(do_view_change_of(reader)?)),
-        Kind::StartView => Command::StartView(Arc::new(start_view_of(reader)?)),
+        Kind::StartView => Command::StartView(Arc::new(StartView {
+            root: reader.header()?,
+            op: reader.op()?,
+            commit: reader.op()?,
+            nonce: reader.nonce()?,
+            headers: reader.headers()?.into(),
+        })),
         Kind::GetView => {
             Command::GetView(GetView { view: reader.view()?, nonce: Nonce::new(reader.long()?) })
         }
@@ -488,25 +536,6 @@ fn command_of(kind: Kind, reader: &mut Reader<'_>) -> Result<Command, DecodeErro
     })
 }
 
-fn recovery_response_of(reader: &mut Reader<'_>) -> Result<RecoveryResponse, DecodeError> {
-    let (nonce, [members]) = (Nonce::new(reader.long()?), reader.array()?);
-    Ok(RecoveryResponse {
-        nonce,
-        members: ReplicaSet::from_bits(members).ok_or(DecodeError::Padding)?,
-    })
-}
-
-fn start_view_of(reader: &mut Reader<'_>) -> Result<StartView, DecodeError> {
-    Ok(StartView {
-        root: reader.header()?,
-        op: reader.op()?,
-        commit: reader.op()?,
-        nonce: reader.nonce()?,
-        timelines: reader.timelines()?,
-        headers: reader.headers()?.into(),
-    })
-}
-
 fn checkpoint_id_of(reader: &mut Reader<'_>) -> Result<CheckpointId, DecodeError> {
     Ok(CheckpointId { op: reader.op()?, checksum: reader.checksum()?, history: reader.checksum()? })
 }
@@ -521,7 +550,6 @@ fn do_view_change_of(reader: &mut Reader<'_>) -> Result<DoViewChange, DecodeErro
         reach: reader.op()?,
         disk: reader.disk()?,
         root: reader.header()?,
-        timelines: reader.timelines()?,
         headers: reader.headers()?.into(),
     })
 }

@@ -59,10 +59,6 @@ pub(crate) struct Serve {
     passwords: PasswordFiles,
     #[command(flatten)]
     tls: TlsFiles,
-    /// The directory may be an old copy, such as the snapshot of a virtual machine. The node votes
-    /// only after a majority of the other nodes has accepted it again
-    #[arg(long)]
-    distrust_disk: bool,
     /// Stop when the standard input ends
     #[arg(long, hide = true)]
     pub(crate) follow_stdin: bool,
@@ -130,8 +126,6 @@ impl Serve {
     ) -> Result<(), Failed> {
         let (mut configuration, me) = self.identity.configuration()?;
         configuration.clients_max = self.limits.sessions(configuration.replica_count)?;
-        configuration.distrusts_disk = self.distrust_disk;
-        configuration.validate().map_err(|error| Failed::Input(error.to_string()))?;
         self.sentinel.check(configuration.replica_count)?;
         let (passwords, tls) = (self.passwords.read()?, self.tls.read(&self.identity)?);
         if !passwords.is_empty() && tls.is_none() {

@@ -373,6 +373,7 @@ fn asking() -> impl FnMut(u8, u64) -> Vec<ClientEffect> {
             from: ReplicaIndex::new(from),
             view: ViewNumber::new(4),
             client: ME,
+            members: ReplicaSet::first(3),
         })))
     }
 }

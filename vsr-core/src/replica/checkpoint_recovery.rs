@@ -1,5 +1,4 @@
-//! Reads the checkpoint on disk: first the index, and then the pages. A replica does so at its
-//! start, and again while parts of it seem to be corrupt.
+//! Reads the checkpoint after a start: first the index, and then the pages.
 
 use alloc::vec::Vec;
 
@@ -16,9 +15,8 @@ use crate::token::Subject;
 const READS_MAX: u32 = 16;
 
 /// The progress of reading the checkpoint that the superblock names.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct CheckpointRecovery {
-    record: CheckpointRecord,
     /// The bytes of the index that were read.
     index: Vec<u8>,
     /// The checkpoint, when its index was read.
@@ -31,24 +29,10 @@ pub(super) struct CheckpointRecovery {
 }
 
 impl<S: StateMachine> Replica<S> {
-    /// Starts to read the checkpoint of `record`.
-    pub(super) fn read_checkpoint(&mut self, record: CheckpointRecord, effects: &mut Effects) {
-        let (index, places) = (Vec::new(), Vec::new());
-        self.checkpoint_recovery = Some(CheckpointRecovery {
-            record,
-            index,
-            checkpoint: None,
-            places,
-            next: 0,
-            active: 0,
-        });
-        self.read(Subject::CheckpointIndex, effects);
-    }
-
     fn checkpoint_recovery(&mut self) -> (&mut CheckpointRecovery, CheckpointRecord) {
-        let recovery = self.checkpoint_recovery.as_mut().expect("the checkpoint is being read");
-        let record = recovery.record;
-        (recovery, record)
+        let recovery = self.recovery.as_mut().expect("recovery is in progress");
+        let record = recovery.found.as_ref().and_then(|found| found.checkpoint);
+        (&mut recovery.checkpoint, record.expect("the superblock names a checkpoint"))
     }
 
     /// The offset and size of the next piece of the index.
@@ -79,9 +63,7 @@ impl<S: StateMachine> Replica<S> {
             (*checkpoint.header() == record.header).then_some((checkpoint, places))
         });
         match found {
-            Some((mut checkpoint, places)) => {
-                checkpoint.reuse(self.checkpoints.pages().cloned());
-                let (recovery, _) = self.checkpoint_recovery();
+            Some((checkpoint, places)) => {
                 (recovery.checkpoint, recovery.places) = (Some(checkpoint), places);
                 self.read_pages(effects);
             }
@@ -92,10 +74,11 @@ impl<S: StateMachine> Replica<S> {
     fn read_pages(&mut self, effects: &mut Effects) {
         loop {
             let (recovery, _) = self.checkpoint_recovery();
-            let missing =
-                recovery.checkpoint.as_ref().and_then(|it| it.next_missing(recovery.next));
-            let Some(page) = missing.filter(|_| recovery.active < READS_MAX) else { break };
-            recovery.next = page + 1;
+            let page = recovery.next;
+            if page as usize == recovery.places.len() || recovery.active == READS_MAX {
+                break;
+            }
+            recovery.next += 1;
             recovery.active += 1;
             self.read(Subject::CheckpointPage(page), effects);
         }
@@ -121,12 +104,8 @@ impl<S: StateMachine> Replica<S> {
     /// Restores the state, and the log starts after the checkpoint. If parts of the checkpoint are
     /// corrupt, the log starts there too, and a peer must supply them.
     fn on_checkpoint_read(&mut self, found: Option<Incomplete>, effects: &mut Effects) {
-        let CheckpointRecovery { record, places: pages, .. } =
-            self.checkpoint_recovery.take().expect("the checkpoint is being read");
-        if self.recovery.is_none() {
-            self.on_checkpoint_reread(found, effects);
-            return;
-        }
+        let (recovery, record) = self.checkpoint_recovery();
+        let pages = core::mem::take(&mut recovery.places);
         self.journal.begin_at(&record.header, OpNumber::ZERO);
         if found.as_ref().is_some_and(Incomplete::is_complete) {
             let checkpoint = found.and_then(Incomplete::finish).expect("it is complete");
@@ -136,17 +115,5 @@ impl<S: StateMachine> Replica<S> {
             self.start_without_checkpoint(&record, found, effects);
         }
         self.read(Subject::HeaderRing, effects);
-    }
-
-    /// Keeps what another reading has found. A whole checkpoint is used like a fetched one.
-    fn on_checkpoint_reread(&mut self, found: Option<Incomplete>, effects: &mut Effects) {
-        let is_useful = self.checkpoints.is_corrupt() && !self.checkpoints.is_writing_fetched();
-        let Some(found) = found.filter(|_| is_useful) else { return };
-        self.checkpoints.remains = Some(found.clone());
-        if let Some(whole) = found.finish().filter(|it| self.may_need_checkpoint(it.header())) {
-            self.transfer = None;
-            self.keep_written(&whole);
-            self.use_fetched(effects);
-        }
     }
 }

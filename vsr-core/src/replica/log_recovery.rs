@@ -73,13 +73,8 @@ fn is_blank(bytes: &[u8]) -> bool {
     bytes.chunks(ZEROS.len()).all(|block| *block == ZEROS[..block.len()])
 }
 
-/// The size of an entry in whole sectors.
-fn size_on_disk(header: &Header) -> Option<u32> {
-    u32::try_from((HEADER_SIZE as u64 + u64::from(header.size)).next_multiple_of(SECTOR_SIZE)).ok()
-}
-
 /// Decodes an entry. `None` unless header and body are intact and belong together.
-pub(super) fn decode_entry(bytes: &[u8]) -> Option<Entry> {
+fn decode_entry(bytes: &[u8]) -> Option<Entry> {
     let header = Header::decode(bytes)?;
     let end = HEADER_SIZE.checked_add(usize::try_from(header.size).ok()?)?;
     Entry::new(header, bytes.get(HEADER_SIZE..end)?)
@@ -151,14 +146,8 @@ impl<S: StateMachine> Replica<S> {
 
     /// The number of bytes to read of a slot in the ring of prepares.
     pub(super) fn size_to_read(&self, slot: u32) -> u32 {
-        let part = match &self.recovery {
-            Some(recovery) => recovery.log.parts.get(&slot).copied(),
-            None => {
-                let op = self.journal.wanted().find(|(op, _)| self.slot_of(*op) == slot as usize);
-                op.and_then(|(op, _)| self.journal.header(op)).and_then(size_on_disk)
-            }
-        };
-        part.unwrap_or_else(|| self.slot_size())
+        let recovery = self.recovery.as_ref().expect("recovery is in progress");
+        recovery.log.parts.get(&slot).copied().unwrap_or_else(|| self.slot_size())
     }
 
     /// The size to read next after this result. An entry may not use all sectors of its slot, and
@@ -169,7 +158,10 @@ impl<S: StateMachine> Replica<S> {
         let log = &self.recovery.as_ref()?.log;
         let size = match (log.parts.get(&slot), bytes) {
             (None, None) => sector,
-            (Some(part), Some(bytes)) if *part == sector => size_on_disk(&Header::decode(bytes)?)?,
+            (Some(part), Some(bytes)) if *part == sector => {
+                let header = Header::decode(bytes)?;
+                header.size.checked_add(u32::try_from(HEADER_SIZE).ok()?)?.next_multiple_of(sector)
+            }
             (None | Some(_), _) => return None,
         };
         let is_new = log.parts.get(&slot) != Some(&size);
@@ -364,7 +356,7 @@ impl<S: StateMachine> Replica<S> {
         SlotContent::from_header(ours, op.get() % slots, slots)
     }
 
-    pub(super) fn slot_of(&self, op: OpNumber) -> usize {
+    fn slot_of(&self, op: OpNumber) -> usize {
         let slot = op.get() % u64::from(self.configuration.slots);
         usize::try_from(slot).expect("a slot")
     }

@@ -1,17 +1,17 @@
 //! The start of a replica: it reads its disk and decides how to continue.
 //!
 //! Deviation: in the paper, a replica loses its state in a crash and recovers it from others (VR
-//! Revisited 4.3). Here the state is durable, so all replicas may restart at once. A start that
-//! does not trust its disk continues in [`distrust`](super::distrust).
+//! Revisited 4.3). Here the state is durable, so all replicas may restart at once.
 
 use alloc::vec::Vec;
 
 use super::Replica;
+use super::checkpoint_recovery::CheckpointRecovery;
 use super::disk_reads::FailedReads;
 use super::log_recovery::LogRecovery;
 use super::log_selection::committed_by_change;
 use crate::io::{Effects, Event, Halt, Status};
-use crate::number::{Incarnation, OpNumber};
+use crate::number::{Incarnation, OpNumber, StartId};
 use crate::state_machine::StateMachine;
 use crate::superblock::{COPIES, SUPERBLOCK_FORMAT, Superblock, SuperblockWriter};
 use crate::timeout::Timeout;
@@ -27,6 +27,7 @@ pub(super) struct Recovery {
     foreign_format: Option<u16>,
     /// The superblock that was found. The log must match it.
     pub(super) found: Option<Superblock>,
+    pub(super) checkpoint: CheckpointRecovery,
     pub(super) log: LogRecovery,
     pub(super) failed_reads: FailedReads,
 }
@@ -83,16 +84,20 @@ impl<S: StateMachine> Replica<S> {
             return;
         }
         self.journal.set_root(&found.root);
+        self.peers = found.peers;
         // The new incarnation must be durable before the replica participates. This write also
         // spreads the selected version to all four copies.
         let incarnation = found.incarnation.next();
-        let next = Superblock { incarnation, ..found.clone() };
+        let half = u32::try_from(self.drawn >> 32).expect("the upper half");
+        self.start = StartId::of(incarnation, half);
+        let history = found.history.after(self.start);
+        let next = Superblock { incarnation, history, ..found.clone() };
         recovery.found = Some(found.clone());
         let mut writer = SuperblockWriter::new(&self.configuration, found);
         writer.write(next, &mut self.tokens, effects);
         self.superblock = Some(writer);
         match checkpoint {
-            Some(record) => self.read_checkpoint(record, effects),
+            Some(_) => self.read(Subject::CheckpointIndex, effects),
             None => self.read(Subject::HeaderRing, effects),
         }
     }
@@ -150,15 +155,14 @@ impl<S: StateMachine> Replica<S> {
         if self.uncertain_head.is_none() {
             self.clear_corrupt_headers(effects);
         }
+        self.found = (view, self.end_in_view(self.journal.durable_once()));
         self.commit_max = known.max(self.journal.base());
-        self.follow_timelines();
         self.views.transition_from_recovering(view, log_view, is_new);
         effects.event(Event::Started { incarnation, op: self.journal.op() });
         self.status_changed(effects);
-        let may_have_run = incarnation > Incarnation::new(1) || self.distrust.is_some();
         match self.status() {
             Status::ViewChange => self.resume_view_change(effects),
-            Status::Normal if self.is_primary() && may_have_run => {
+            Status::Normal if self.is_primary() && incarnation > Incarnation::new(1) => {
                 // It may have sent entries that its disk has lost, so it must not lead this view
                 // again.
                 self.transition_to_view_change(self.view_after(view), effects);

@@ -368,7 +368,6 @@ impl<S: StateMachine> Replica<S> {
             timestamp: self.next_timestamp(),
             size: u32::try_from(body.len()).expect("the size was checked before"),
             clients_max: self.configuration.clients_max,
-            begins_timeline: head.op == self.primary.first_op,
             ..header
         };
         header.seal();
@@ -405,6 +404,7 @@ impl<S: StateMachine> Replica<S> {
             from: self.me,
             view: self.views.view_durable(),
             client,
+            members: self.members(),
         };
         let message = ClientMessage::Introduction(introduction);
         effects.push(Effect::Reply { to: client, message });

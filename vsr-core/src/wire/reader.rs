@@ -10,7 +10,6 @@ use crate::message::{Reply, Request};
 use crate::number::{
     ClientId, ClusterId, DiskId, Nonce, OpNumber, ReplicaIndex, RequestNumber, Session, ViewNumber,
 };
-use crate::timeline::{Timeline, Timelines};
 
 /// The remaining bytes.
 #[derive(Debug)]
@@ -107,12 +106,6 @@ impl<'a> Reader<'a> {
             entries.push(self.entry()?);
         }
         Ok(entries.into())
-    }
-
-    pub(super) fn timelines(&mut self) -> Result<Timelines, DecodeError> {
-        let (end, count) = (self.op()?, self.long()?);
-        let list = (0..count).map(|_| Ok(Timeline { first: self.op()?, id: self.long()? }));
-        Ok(Timelines { list: list.collect::<Result<_, _>>()?, end })
     }
 
     pub(super) fn nonce(&mut self) -> Result<Option<Nonce>, DecodeError> {

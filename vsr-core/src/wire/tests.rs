@@ -5,8 +5,7 @@ use super::*;
 use crate::header::{Entry, Header, Operation};
 use crate::jitter::Jitter;
 use crate::message::Reply;
-use crate::number::{DiskId, OpNumber, RequestNumber};
-use crate::timeline::{Timeline, Timelines};
+use crate::number::{DiskId, OpNumber, RequestNumber, StartHistory};
 
 fn entry(op: u64, view: u64, body: &[u8]) -> Arc<Entry> {
     let mut header = Header::root(ClusterId::new(3));
@@ -54,15 +53,15 @@ fn reply(result: &[u8]) -> Reply {
     }
 }
 
-fn timelines() -> Timelines {
-    let list = vec![Timeline { first: OpNumber::new(3), id: u64::MAX }];
-    Timelines { list, end: OpNumber::new(9) }
+fn peer() -> PeerState {
+    let (replica, durable) = (ReplicaIndex::new(2), OpNumber::new(12));
+    PeerState { replica, disk: DiskId::new(8), start: StartId::new(9), durable }
 }
 
 /// A message without headers and without a nonce.
 fn first_view(root: Header) -> StartView {
     let (op, commit) = (OpNumber::ZERO, OpNumber::ZERO);
-    StartView { root, op, commit, headers: [].into(), nonce: None, timelines: Timelines::default() }
+    StartView { root, op, commit, headers: [].into(), nonce: None }
 }
 
 /// Every command in the order of its variants, in each form with another length.
@@ -79,6 +78,7 @@ fn commands() -> Vec<Command> {
             checksum,
             sent_at: Instant::from_ns(5),
             checkpoint: CheckpointId { op: OpNumber::new(4), checksum, history: checksum },
+            peer: peer(),
         }),
         Command::CommitOk(CommitOk {
             sent_at: Instant::from_ns(u64::MAX),
@@ -89,11 +89,7 @@ fn commands() -> Vec<Command> {
         Command::StartViewChange,
         Command::Join(Join { replaces: DiskId::new(u64::MAX), op }),
         Command::Joined(Arc::new(headers[0])),
-        Command::Recovery(Nonce::new(7 << 32)),
-        Command::RecoveryResponse(RecoveryResponse {
-            nonce: Nonce::new(7),
-            members: ReplicaSet::first(3),
-        }),
+        Command::Outdated(StartId::new(7 << 32)),
         Command::Remove(Removal { replica: ReplicaIndex::new(4), disk: DiskId::new(6) }),
         Command::DoViewChange(Arc::new(DoViewChange {
             log_view: ViewNumber::new(4),
@@ -105,7 +101,6 @@ fn commands() -> Vec<Command> {
             headers: headers.clone().into(),
             disk: DiskId::new(4),
             root: headers[0],
-            timelines: timelines(),
         })),
         Command::StartView(Arc::new(StartView {
             root: headers[0],
@@ -113,7 +108,6 @@ fn commands() -> Vec<Command> {
             commit: op,
             headers: headers.clone().into(),
             nonce: Some(Nonce::ZERO),
-            timelines: timelines(),
         })),
         Command::StartView(Arc::new(first_view(headers[0]))),
         Command::GetView(GetView { view: ViewNumber::new(9), nonce: Nonce::new(1) }),
@@ -149,7 +143,11 @@ fn frames() -> Vec<Frame> {
                 cluster: ClusterId::new(3),
                 from: ReplicaIndex::new(6),
                 disk: DiskId::new(1 << 50),
+                start: StartId::new(3 << 32 | 5),
+                history: StartHistory::new([5, 6, 7, 8, 9, 10, 11, 12]),
                 view: ViewNumber::new(1 << 40),
+                durable: OpNumber::new(11),
+                found: (ViewNumber::new(1 << 39), OpNumber::new(10)),
                 agreement: 0x0102_0304,
                 clock: if matches!(command, Command::Commit(_)) { 1 << 60 } else { 0 },
                 command,
@@ -188,6 +186,7 @@ fn frames() -> Vec<Frame> {
         from: ReplicaIndex::new(0),
         view: ViewNumber::new(8),
         client: ClientId::new(1),
+        members: ReplicaSet::first(3),
     })));
     frames
 }
@@ -329,7 +328,7 @@ fn each_invalid_field_has_its_own_error() {
     assert_eq!(error_after(prepare.clone(), 16, 0), DecodeError::Magic);
     assert_eq!(error_after(prepare, 20, 99), DecodeError::Version(99));
     let is = |wanted: u8| frames().iter().position(|frame| encoded(frame)[22] == wanted).unwrap();
-    assert_eq!(error_after(first(is(7)), PREFIX_SIZE + 16 + 256 + 16, 2), DecodeError::Padding);
+    assert_eq!(error_after(first(is(7)), PREFIX_SIZE + 56 + 256 + 16, 2), DecodeError::Padding);
     let client = first(is(32));
     assert_eq!(error_after(client.clone(), 28, 1), DecodeError::Padding);
     assert_eq!(error_after(client.clone(), 23, 0), DecodeError::From(0));
@@ -340,6 +339,6 @@ fn each_invalid_field_has_its_own_error() {
     assert_eq!(decode(&first(is(5))[..47]), Err(DecodeError::Short));
     let mut two = first(is(5));
     two.extend_from_within(..);
-    assert_eq!(decode(&two), Err(DecodeError::Size { stated: 64, actual: 128 }));
+    assert_eq!(decode(&two), Err(DecodeError::Size { stated: 104, actual: 208 }));
     // A later assertion would stop the receiver because of an invalid message.
 }

@@ -423,8 +423,7 @@ fn size_of(command: &Command) -> usize {
         | Command::GetCheckpoint(_)
         | Command::Join(_)
         | Command::Joined(_)
-        | Command::Recovery(_)
-        | Command::RecoveryResponse(_)
+        | Command::Outdated(_)
         | Command::Remove(_) => 0,
     };
     64 + body

@@ -253,11 +253,7 @@ impl ClientNode {
                     context.event(Event::Client(ClientEvent::Evicted));
                 }
                 ClientEffect::Busy => context.event(Event::Client(ClientEvent::Busy)),
-                ClientEffect::OtherCluster { .. } => {
-                    // The client may be right, and the replica foreign.
-                    is_other_cluster =
-                        !self.cluster.is_none() && self.client.cluster() != self.cluster;
-                }
+                ClientEffect::OtherCluster { .. } => is_other_cluster = !self.cluster.is_none(),
                 ClientEffect::Ignored(reason) => {
                     context.event(Event::Client(ClientEvent::Ignored(reason)));
                 }

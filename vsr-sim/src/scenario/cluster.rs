@@ -8,11 +8,9 @@ use protosim_engine::sut;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use vsr_core::configuration::{Configuration, ConfigurationError, Timeouts};
-use vsr_core::quorum::ReplicaSet;
 use vsr_core::time::Duration;
 
 use super::upgrade::Upgrade;
-use crate::cluster::distrust::Distrust;
 use crate::cluster::removal::Removal;
 use crate::cluster::wrong_state::WrongState;
 
@@ -52,14 +50,6 @@ pub struct Cluster {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     #[serde(alias = "founding")]
     pub bootstrap: bool,
-    /// The replicas that do not trust their disks when they restart. Only their disks may be
-    /// restored from old copies.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub distrust: Option<Distrust>,
-    /// The replica whose address belongs to another cluster, which was restored from a backup and
-    /// has a single member.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub foreign: Option<u8>,
     /// The configuration changes of replicas that restart.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub upgrade: Option<Upgrade>,
@@ -86,8 +76,6 @@ impl Default for Cluster {
             fetch_window: configuration.fetch_window,
             timeouts: TimeoutSpans::of(&configuration.timeouts),
             bootstrap: false,
-            distrust: None,
-            foreign: None,
             upgrade: None,
             removal: None,
             wrong_state: None,
@@ -120,18 +108,6 @@ impl Cluster {
     #[must_use]
     pub fn configuration_after_restart(&self) -> Configuration {
         self.upgrade.unwrap_or_default().apply(self.configuration())
-    }
-
-    /// The replicas that do not trust their disks when they restart.
-    pub(super) fn distrusted(&self) -> ReplicaSet {
-        self.distrust.map_or(ReplicaSet::EMPTY, |distrust| distrust.replicas(self.replicas))
-    }
-
-    /// Whether the others work without one replica that belongs to another cluster.
-    pub(super) const fn has_room_for_foreign(&self) -> bool {
-        let is_plain =
-            self.removal.is_none() && self.distrust.is_none() && self.wrong_state.is_none();
-        self.replicas >= 3 && !self.bootstrap && is_plain
     }
 
     /// The number of operations between two checkpoints.
@@ -270,9 +246,7 @@ impl sut::Cluster for Cluster {
                 ConfigurationError::ZeroTimeout
                 | ConfigurationError::SlowHeartbeat
                 | ConfigurationError::ShortVotes => "timeouts",
-                ConfigurationError::BodySize(_) | ConfigurationError::TooFewToDistrust => {
-                    unreachable!("scenarios don't set it")
-                }
+                ConfigurationError::BodySize(_) => unreachable!("scenarios don't set it"),
                 _ => unreachable!("Clippy demands an arm for each variant"),
             };
             let path = path.field(field);
@@ -303,15 +277,6 @@ impl sut::Cluster for Cluster {
             let error = "a wrong state needs one of at least 3 replicas, and `after` from 1 on";
             validation.refuse(&path.field("wrong_state"), error.to_owned());
         }
-        if self.distrust.is_some() && (replicas < 3 || self.distrusted() == ReplicaSet::EMPTY) {
-            let error = "distrust needs at least 3 replicas, and must name one of them";
-            validation.refuse(&path.field("distrust"), error.to_owned());
-        }
-        if self.foreign.is_some_and(|replica| replica >= replicas || !self.has_room_for_foreign()) {
-            let error = "a foreign replica must be one of at least 3, in a cluster without \
-                         `bootstrap`, `removal`, `distrust` and `wrong_state`";
-            validation.refuse(&path.field("foreign"), error.to_owned());
-        }
         for (name, span) in timeouts.iter() {
             validation.wait(&path.field("timeouts").field(name), span);
         }
@@ -321,8 +286,6 @@ impl sut::Cluster for Cluster {
         let default = Self::default();
         let plainer = [
             Self { bootstrap: false, ..*self },
-            Self { distrust: None, ..*self },
-            Self { foreign: None, ..*self },
             Self { removal: None, ..*self },
             Self { wrong_state: None, ..*self },
             Self { timeouts: default.timeouts, ..*self },

@@ -6,7 +6,7 @@ use protosim_engine::faults::{Fault, Selector, Step, StepDuration, Trigger, Worl
 
 use super::{Action, Scenario};
 
-/// The share of these runs among those with faults, in parts per million.
+/// The share of these runs among those whose disks lose nothing, in parts per million.
 const BOOTSTRAP_PPM: u32 = 200_000;
 
 /// The moments of a bootstrap.
@@ -21,7 +21,10 @@ const MOMENTS: [(WorldEventName, &str); 5] = [
 /// Changes a drawn run, if the seed has such a run.
 pub(super) fn apply(mut scenario: Scenario) -> Scenario {
     let stream = &mut scenario.seed.stream("founding");
-    if scenario.steps.is_empty() || !stream.chance_ppm(BOOTSTRAP_PPM) {
+    if !scenario.budget.is_by_hand()
+        || scenario.steps.is_empty()
+        || !stream.chance_ppm(BOOTSTRAP_PPM)
+    {
         return scenario;
     }
     scenario.cluster.bootstrap = true;

@@ -223,8 +223,6 @@ mod tests {
             harsh.steps.clone_from(&swarm.steps);
             (harsh.budget, harsh.disk) = (swarm.budget, swarm.disk);
             (harsh.workload, harsh.cluster.bootstrap) = (swarm.workload, swarm.cluster.bootstrap);
-            // The budget decides whether a replica can be foreign.
-            harsh.cluster.foreign = swarm.cluster.foreign;
             assert_eq!(harsh, swarm);
         }
         assert!((200..360).contains(&compared) && alone > 30, "{compared} {alone}");

@@ -1,20 +1,19 @@
 //! Runs scenarios one after the other, and reuses their memory.
 
 use crate::Vsr;
-use vsr_core::Inherited;
 use vsr_core::io::{Effect, Effects};
 
 use super::cost::comparison::{self, Comparison, Cost};
 use super::cost::efficiency;
 use super::phases::Run;
 use super::{Scenario, Watched};
-use crate::cluster::bootstrap::{self, FIRST_DISKS, new_disk};
+use crate::cluster::bootstrap::FIRST_DISKS;
 use crate::cluster::budget;
 use crate::cluster::monitor::Monitor;
 use crate::cluster::node::{Blueprint, node_of};
 use crate::cluster::replica::zone_of;
 use crate::cluster::service::AnyService;
-use protosim_engine::engine::{Incarnation, World};
+use protosim_engine::engine::World;
 use protosim_engine::run::panics::{self, RunGuard};
 use protosim_engine::run::watchdog::Watchdog;
 use protosim_engine::run::{Controls, Outcome, Verdict, Watch, prepare, setup};
@@ -161,7 +160,6 @@ impl Runner {
             configuration,
             configuration_after_restart: scenario.cluster.configuration_after_restart(),
             bootstraps: scenario.cluster.bootstrap,
-            distrusted: scenario.cluster.distrusted(),
             removal: scenario.cluster.removal,
             wrong_state: scenario.cluster.wrong_state,
             service: self.service.clone(),
@@ -191,9 +189,8 @@ impl Runner {
         if let Some(kept) = operations_kept {
             world.observer_mut().0.prune(kept);
         }
-        self.format_disks(&mut world, scenario.cluster.foreign);
+        self.format_disks(&mut world);
         budget::mark(world.disk_mut(), scenario.budget, &configuration, scenario.seed);
-        world.observer_mut().0.checkers_mut().distrust(scenario.cluster.distrusted());
         if !scenario.budget.is_within() {
             world.observer_mut().0.checkers_mut().allow_losses();
         }
@@ -203,18 +200,11 @@ impl Runner {
         world
     }
 
-    fn format_disks(&mut self, world: &mut Watched, foreign: Option<u8>) {
+    fn format_disks(&mut self, world: &mut Watched) {
         let Blueprint { configuration, bootstraps, .. } = *world.blueprint();
         for replica in configuration.replicas() {
             let (disk, effects) = (FIRST_DISKS[replica.index()], &mut self.effects);
-            let is_foreign = foreign == Some(replica.get());
-            let formatted = if is_foreign {
-                world.observer_mut().0.ignore(node_of(replica));
-                let (service, last) = (&mut self.service.machine(), bootstrap::root());
-                let state = Inherited { service, last, replaces: false };
-                let disk = new_disk(world.seed(), node_of(replica), Incarnation::FIRST);
-                vsr_core::format_restored(&configuration, (replica, disk), state, &[], &[], effects)
-            } else if bootstraps {
+            let formatted = if bootstraps {
                 vsr_core::format(&configuration, replica, disk, &[], &[], effects)
             } else {
                 vsr_core::format_together(&configuration, replica, &FIRST_DISKS, &[], &[], effects)
@@ -225,9 +215,7 @@ impl Runner {
                 if let Effect::Write { zone, offset, bytes: range, .. } = effect {
                     let bytes = &bytes[range];
                     world.disk_mut().overwrite(node_of(replica), zone_of(zone), offset, bytes);
-                    if !is_foreign {
-                        world.observer_mut().0.formatted(replica, zone, offset, bytes);
-                    }
+                    world.observer_mut().0.formatted(replica, zone, offset, bytes);
                 }
             }
         }

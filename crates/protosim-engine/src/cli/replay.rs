@@ -252,8 +252,7 @@ impl Replayed<'_> {
                 exit_code_of_run(verdict)
             }
             Verdict::Pass | Verdict::Fail(_) | Verdict::Unknown(_) => {
-                let unmet =
-                    regressions::unmet(self.system, self.path, self.scenario, &self.outcome);
+                let unmet = regressions::unmet(self.system, self.path, self.scenario, verdict);
                 unmet.map_or(0, |unmet| unmet.exit_code)
             }
         }
@@ -287,8 +286,7 @@ impl Replayed<'_> {
         let difference =
             self.comparison.as_ref().and_then(|comparison| comparison.difference.as_ref());
         ReplayFields {
-            expected: regressions::unmet(self.system, self.path, self.scenario, &self.outcome)
-                .is_none(),
+            expected: self.scenario.expect.is_met(&self.outcome.verdict),
             exact: self.comparison.as_ref().map(|_| !self.differs()),
             diverged_at_event: difference.map(|difference| difference.event),
             diverged_at_ns: difference.and_then(|difference| difference.at).map(Time::as_ns),
@@ -328,7 +326,7 @@ impl Replayed<'_> {
                 line("full run", format!("{} replay {full}", self.system.names().command));
             }
         } else {
-            match regressions::unmet(self.system, self.path, self.scenario, &self.outcome) {
+            match regressions::unmet(self.system, self.path, self.scenario, &self.outcome.verdict) {
                 None => line("as expected", self.scenario.expect.to_string()),
                 Some(unmet) => {
                     line("expected", unmet.expected);

@@ -34,8 +34,6 @@ pub struct RunRecord {
     requests: u64,
     virtual_ns: u64,
     wall_ns: u64,
-    /// What the run has left out, and how often.
-    caveats: BTreeMap<String, u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     property: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -174,10 +172,6 @@ pub struct SweepRecord {
     kind: &'static str,
     seeds: u64,
     passed: u64,
-    /// The passed seeds that left out a step or a property.
-    with_caveats: u64,
-    /// How many seeds passed with each caveat.
-    caveats: BTreeMap<String, u64>,
     failed: u64,
     unknown: u64,
     exit_code: u8,
@@ -324,7 +318,6 @@ impl RunRecord {
             events: outcome.counters.events,
             messages: outcome.counters.sent,
             requests: outcome.requests,
-            caveats: outcome.caveats(),
             virtual_ns: outcome.virtual_time.as_ns(),
             wall_ns,
             property: finding.map(|finding| finding.property),
@@ -383,8 +376,6 @@ impl SweepRecord {
             kind,
             seeds: summary.seeds,
             passed: summary.passed,
-            with_caveats: summary.with_caveats,
-            caveats: summary.caveats.clone(),
             failed: summary.failed,
             unknown: summary.unknown,
             exit_code: ending.exit_code,

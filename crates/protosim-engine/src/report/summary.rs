@@ -84,12 +84,6 @@ pub struct Summary {
     pub seeds: u64,
     /// Seeds that passed.
     pub passed: u64,
-    /// Those of them that passed with a caveat: see [`Outcome::caveats`].
-    #[serde(default)]
-    pub with_caveats: u64,
-    /// How many seeds passed with each caveat.
-    #[serde(default)]
-    pub caveats: BTreeMap<String, u64>,
     /// Seeds that failed.
     pub failed: u64,
     /// Seeds without a verdict.
@@ -149,12 +143,7 @@ impl Summary {
         self.slowest.insert((wall_ns, outcome.seed));
         self.trim_slowest();
         match &outcome.verdict {
-            Verdict::Pass => {
-                let caveats = outcome.caveats();
-                self.passed += 1;
-                self.with_caveats += u64::from(!caveats.is_empty());
-                caveats.into_keys().for_each(|what| *self.caveats.entry(what).or_default() += 1);
-            }
+            Verdict::Pass => self.passed += 1,
             Verdict::Unknown(what) => {
                 self.unknown += 1;
                 self.unknowns.insert(outcome.seed, what.clone());
@@ -219,10 +208,6 @@ impl Summary {
     pub fn merge(&mut self, other: Self) {
         self.seeds += other.seeds;
         self.passed += other.passed;
-        self.with_caveats += other.with_caveats;
-        for (what, seeds) in other.caveats {
-            *self.caveats.entry(what).or_default() += seeds;
-        }
         self.failed += other.failed;
         self.unknown += other.unknown;
         self.events += other.events;

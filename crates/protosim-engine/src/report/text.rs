@@ -40,10 +40,8 @@ fn passed(system: &System, outcome: &Outcome, wall_ns: u64) -> String {
         text.push_str(&line);
         text.push('\n');
     };
-    let caveats = outcome.caveats();
-    let but = if caveats.is_empty() { "" } else { ", with caveats" };
     line(format!(
-        "PASS  seed {}  after {} of virtual time, {} events, in {}{but}",
+        "PASS  seed {}  after {} of virtual time, {} events, in {}",
         outcome.seed.number(),
         seconds(outcome.virtual_time),
         count(counters.events),
@@ -69,10 +67,6 @@ fn passed(system: &System, outcome: &Outcome, wall_ns: u64) -> String {
     }
     if outcome.view_changes > 0 {
         line(format!("  views      {} view changes", count(outcome.view_changes)));
-    }
-    for (what, times) in caveats {
-        let times = if times > 1 { format!(" ({times} times)") } else { String::new() };
-        line(format!("  caveat     {what}{times}"));
     }
     line(format!("  trace      {:032x}", outcome.trace_hash));
     text + &not_simulated(outcome)
@@ -315,12 +309,6 @@ pub fn sweep(summary: &Summary, context: &SweepContext<'_>) -> String {
             count(summary.unknown)
         ),
     );
-    if summary.with_caveats > 0 {
-        line("caveats", format!("{} of the passed seeds", count(summary.with_caveats)));
-    }
-    for (what, seeds) in &summary.caveats {
-        line("", format!("{} {what}", count(*seeds)));
-    }
     for (label, value) in reached(summary, is_verbose) {
         line(label, value);
     }

@@ -1,6 +1,5 @@
 //! The outcome of a run: the verdict, and what reports need.
 
-use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 
 use super::{Coverage, Finding};
@@ -53,14 +52,6 @@ pub struct Unfired {
     pub skipped: Option<Skipped>,
 }
 
-impl Unfired {
-    /// Why the step did nothing.
-    #[must_use]
-    pub fn reason(&self) -> &'static str {
-        self.skipped.map_or("its trigger did not happen", Skipped::text)
-    }
-}
-
 /// The outcome of a run.
 #[derive(Clone, Debug)]
 pub struct Outcome {
@@ -82,9 +73,6 @@ pub struct Outcome {
     pub faults: FaultCounts,
     /// The steps that did nothing.
     pub unfired: Vec<Unfired>,
-    /// The properties that were not checked, each with the reason: see
-    /// [`Driver::waive`](super::Driver::waive).
-    pub waived: Vec<&'static str>,
     /// The coverage marks that the run reached.
     pub coverage: Coverage,
     /// The number of servers.
@@ -103,17 +91,6 @@ impl Outcome {
             (mine, theirs) => mine == theirs,
         };
         is_judged_alike && self.trace_hash == other.trace_hash && self.coverage == other.coverage
-    }
-
-    /// What the run has left out, and how often. A pass with caveats says less than a plain one.
-    #[must_use]
-    pub fn caveats(&self) -> BTreeMap<String, u64> {
-        let mut steps = BTreeMap::new();
-        for unfired in &self.unfired {
-            *steps.entry(unfired.reason()).or_default() += 1;
-        }
-        let steps = steps.into_iter().map(|(why, count)| (format!("skipped a step: {why}"), count));
-        steps.chain(self.waived.iter().map(|what| (format!("did not check {what}"), 1))).collect()
     }
 
     /// The finding, if the run failed.

@@ -75,7 +75,6 @@ impl Cluster {
                 child: None,
                 is_suspended: false,
                 has_vote: true,
-                is_restored: false,
                 disk_errors: DiskErrors::default(),
                 is_disk_full: false,
             })
@@ -265,7 +264,6 @@ impl Cluster {
     /// When the files cannot be copied.
     pub fn restore_disk(&mut self, node: usize, in_place: bool) -> io::Result<()> {
         self.nodes[node].has_vote = false;
-        self.nodes[node].is_restored = true;
         self.changed(&format!("restore the disk of r{node}, in place: {in_place}"));
         let (folder, copy) = (self.folder(node), self.nodes[node].file("copy"));
         // The copy of a new disk may have a lower level, and so other names.
@@ -454,9 +452,7 @@ impl Cluster {
         });
         result?;
         if has_recovered {
-            self.nodes
-                .iter_mut()
-                .for_each(|node| (node.has_vote, node.is_restored) = (true, false));
+            self.nodes.iter_mut().for_each(|node| node.has_vote = true);
             self.changed("all nodes have recovered");
             return Ok(());
         }

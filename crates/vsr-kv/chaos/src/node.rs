@@ -45,8 +45,6 @@ pub(crate) struct Node {
     pub(crate) is_suspended: bool,
     /// Whether the disk has everything that the node has acknowledged.
     pub(crate) has_vote: bool,
-    /// Whether the disk was restored from a copy, and has not joined again yet.
-    pub(crate) is_restored: bool,
     pub(crate) disk_errors: DiskErrors,
     /// Whether checkpoints have no space.
     pub(crate) is_disk_full: bool,
@@ -96,7 +94,6 @@ impl Node {
         command.args(["--memory-max", "16"]);
         command.args(["--listen", &format!("127.0.0.1:{}", self.port)]);
         command.args(["--metrics", &format!("127.0.0.1:{}", self.metrics)]);
-        command.args(self.is_restored.then_some("--distrust-disk"));
         command.env(ERRORS_PATH, self.file("errors")).env("NO_COLOR", "1").stderr(log);
         if Path::new(FAKETIME).exists() {
             let clock = self.file("clock");

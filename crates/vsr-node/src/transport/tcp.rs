@@ -26,7 +26,7 @@ use vsr_core::wire::{self, Frame};
 
 use super::{Inbox, ReplyPath, Transport};
 use crate::client::{ClientTransport, Replies};
-use greeting::{GREETING_SIZE, Greeting, Refusal, TLS_HANDSHAKE, answer};
+use greeting::{GREETING_SIZE, Greeting, READS_CLOCKS, Refusal, TLS_HANDSHAKE, answer};
 pub use options::{Handshake, Secured, Stream, TcpOptions};
 use stream::{Outbox, frame_size_max, outbox};
 
@@ -130,8 +130,12 @@ impl Transport for Tcp {
         Ok(())
     }
 
-    fn send(&mut self, to: ReplicaIndex, message: Message) {
-        wire::encode(&Frame::Message(message), &mut self.peers[to.index()].frames);
+    fn send(&mut self, to: ReplicaIndex, mut message: Message) {
+        let peer = &mut self.peers[to.index()];
+        if !peer.outbox.reads_clocks() {
+            message.clock = 0;
+        }
+        wire::encode(&Frame::Message(message), &mut peer.frames);
     }
 
     fn flush(&mut self) {
@@ -263,7 +267,9 @@ impl Host {
             .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "an unknown protocol"))?;
         let ours = self.inbox.cluster();
         let refusal = self.admit(&greeting, ours)?;
-        stream.write_all(&answer(refusal, ours)).await?;
+        stream
+            .write_all(&answer(refusal, if refusal.is_some() { ours } else { READS_CLOCKS }))
+            .await?;
         stream.flush().await?;
         if refusal == Some(Refusal::NotUpgraded) && greeting.from.is_none() {
             // The client has asked `knows_level`, or it is ahead of the upgrade by a moment.

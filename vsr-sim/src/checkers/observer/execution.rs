@@ -209,7 +209,7 @@ impl<S: StateMachine> Checkers<S> {
             return;
         }
         let root = bootstrap::root();
-        let checkpoint = Checkpoint::take(&root, &[], &ClientTable::default(), &mut self.reference);
+        let checkpoint = Checkpoint::take(&root, &ClientTable::default(), &mut self.reference);
         self.facts.log.get_mut(op).checkpoint.state = Some(Checksum::of(checkpoint.parts().1));
     }
 

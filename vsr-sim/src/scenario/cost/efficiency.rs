@@ -30,8 +30,8 @@ impl Run<'_> {
         if retries > 0 && crashes == 0 && is_handover_fast(self.driver.scenario) {
             let message = format!(
                 "Clients had to wait for timeouts without a reason.\n\n{retries} requests were sent \
-                 again after a timeout\n{}",
-                self.harmless_faults()
+                 again after a timeout\nno fault was injected, except planned restarts of a primary \
+                 that knew of them in advance: {handovers}"
             );
             return self.broken(FindingKind::Cost, "timely-replies", message);
         }
@@ -51,23 +51,10 @@ impl Run<'_> {
             return Ok(());
         }
         let message = format!(
-            "The cluster left its view without a reason.\n\nneedless view changes: {changes}\n{}",
-            self.harmless_faults()
+            "The cluster left its view without a reason.\n\nview changes: {changes}\nno fault was \
+             injected, and all packets and writes arrived in time"
         );
         self.broken(FindingKind::Cost, "stable-view", message)
-    }
-
-    /// Names the faults of a healthy cluster, and says why they are no excuse.
-    fn harmless_faults(&self) -> String {
-        let faults = self.driver.scenario.steps.iter().filter_map(|step| step.action.fault());
-        let names: Vec<&str> = faults.map(Fault::name).collect();
-        if names.is_empty() {
-            return "no fault was injected, and all packets and writes arrived in time".to_owned();
-        }
-        format!(
-            "faults: {}\nnone of them kept a primary that stayed from reaching a quorum in time",
-            names.join(", ")
-        )
     }
 
     /// An idle core sends heartbeats and little else. `sent` packets came from the core since
@@ -164,8 +151,6 @@ fn crashes_if_healthy(scenario: &Scenario) -> Option<u64> {
     };
     let is_healthy = is_tolerated
         && cluster.wrong_state.is_none()
-        && cluster.distrust.is_none()
-        && cluster.foreign.is_none()
         && scenario.packet_faults.is_empty()
         && network.loss_ppm == 0
         && network.tail_ppm == 0

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use socket2::SockRef;
@@ -38,6 +38,7 @@ pub(super) fn frame_size_max(configuration: &Configuration) -> u32 {
 pub(super) struct Outbox {
     chunks: UnboundedSender<Vec<u8>>,
     queued: Arc<AtomicUsize>,
+    reads_clocks: Arc<AtomicBool>,
 }
 
 /// The queue of a connection.
@@ -45,12 +46,18 @@ pub(super) struct Outbox {
 pub(super) struct Outgoing {
     chunks: UnboundedReceiver<Vec<u8>>,
     queued: Arc<AtomicUsize>,
+    reads_clocks: Arc<AtomicBool>,
 }
 
 pub(super) fn outbox() -> (Outbox, Outgoing) {
     let (sender, receiver) = unbounded_channel();
-    let queued = Arc::new(AtomicUsize::new(0));
-    (Outbox { chunks: sender, queued: Arc::clone(&queued) }, Outgoing { chunks: receiver, queued })
+    let (queued, reads_clocks) = (Arc::default(), Arc::new(AtomicBool::new(true)));
+    let outbox = Outbox {
+        chunks: sender,
+        queued: Arc::clone(&queued),
+        reads_clocks: Arc::clone(&reads_clocks),
+    };
+    (outbox, Outgoing { chunks: receiver, queued, reads_clocks })
 }
 
 impl Outbox {
@@ -64,12 +71,23 @@ impl Outbox {
         }
     }
 
+    /// Whether the receiver reads frames with a clock.
+    pub(super) fn reads_clocks(&self) -> bool {
+        self.reads_clocks.load(Ordering::Relaxed)
+    }
+
     pub(super) fn is_closed(&self) -> bool {
         self.chunks.is_closed()
     }
 }
 
 impl Outgoing {
+    /// Notes what the receiver has said in its answer. If it has just changed, a frame that is
+    /// being encoded may still have a clock, and break the connection once.
+    pub(super) fn set_reads_clocks(&self, reads_clocks: bool) {
+        self.reads_clocks.store(reads_clocks, Ordering::Relaxed);
+    }
+
     /// Forgets everything that waits.
     pub(super) fn clear(&mut self) {
         while let Ok(chunk) = self.chunks.try_recv() {
