@@ -211,7 +211,7 @@ impl Tree {
         entries
     }
 
-    /// Frees what nobody can reach any more: first the space of a node, and then the node.
+    /// Frees what is no longer reachable: first the space of a node, and then the node.
     pub(super) fn collect(&mut self, ino: Ino) {
         let mut candidates = vec![ino];
         while let Some(ino) = candidates.pop() {

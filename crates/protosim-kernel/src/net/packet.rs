@@ -24,7 +24,7 @@ pub(super) enum Body {
     Datagram(Vec<u8>),
     /// The answer to a datagram that no socket has taken.
     PortUnreachable,
-    /// What a machine tells itself if nobody has the address to which it sent a SYN with this tag.
+    /// The error that a machine gives itself if no host has the address of its SYN with this tag.
     HostUnreachable {
         tag: u32,
     },
