@@ -87,6 +87,13 @@ impl Packet {
     /// The nanoseconds after which Linux gives up asking its network who has an address.
     pub const UNANSWERED_AFTER: u64 = 3_000_000_000;
 
+    /// A datagram from port 0 to port 0, which no socket can send. It carries a message that the
+    /// simulator itself passes on.
+    #[must_use]
+    pub const fn datagram(from: Ipv4Addr, to: Ipv4Addr, data: Vec<u8>) -> Self {
+        Self { from, to, ports: (0, 0), body: Body::Datagram(data) }
+    }
+
     /// An index into [`Self::KINDS`].
     #[must_use]
     pub fn kind(&self) -> u8 {
