@@ -112,6 +112,7 @@ pub fn fault(fault: &Fault, struck: NodeSet, servers: u8) -> String {
         | Fault::Kill { .. }
         | Fault::Terminate { .. }
         | Fault::Upgrade { .. }
+        | Fault::Decay { .. }
         | Fault::FailFlush { .. }
         | Fault::WriteError { .. }
         | Fault::ReadError { .. }

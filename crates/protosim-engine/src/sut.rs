@@ -123,8 +123,8 @@ pub trait SystemUnderTest: Copy + Debug + Default + Eq + Send + Sync + 'static {
     /// Whether the engine's mistakes are tried too. They concern messages and disks.
     const HAS_ENGINE_MUTATIONS: bool = true;
 
-    /// Roughly how many times more a run costs than one of a state machine. It divides the runs that
-    /// the shrinker and the search for nondeterminism can afford in any case.
+    /// Roughly how many times more a run costs than one of a state machine. It divides the runs
+    /// that the shrinker and the search for nondeterminism can afford in any case.
     const RUN_COST: u64 = 1;
 
     /// What explanations say about a step for a deadline, and about one for a command.
@@ -297,6 +297,12 @@ pub trait SystemUnderTest: Copy + Debug + Default + Eq + Send + Sync + 'static {
 
     /// The line, if the event is a line in the log of a service.
     fn log_line(event: &<Self::Node as Process>::Event) -> Option<&str> {
+        let _ = event;
+        None
+    }
+
+    /// The words of the event, if it is a [crash point](crate::faults::plan::CRASH_POINT).
+    fn crash_point(event: &<Self::Node as Process>::Event) -> Option<&str> {
         let _ = event;
         None
     }

@@ -61,6 +61,10 @@ pub enum Event {
     },
     /// A thread has begun to wait until the file or directory with this path is durable.
     Syncing(String),
+    /// A power loss can leave other states now than before, as ``after `rename` of /data/log``.
+    /// There is one right after each call that changes a file or a name on the disk, and one at the
+    /// last moment of each sync, when the program may have replied too early. It ends the step.
+    CrashPoint(String),
     /// A program has asked for something that is not simulated, such as `ioctl 0x5413`, and got an
     /// error. Each is reported once.
     Unsupported(String),

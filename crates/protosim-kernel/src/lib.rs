@@ -34,7 +34,7 @@ mod syscalls;
 pub use clock::Clocks;
 pub use config::{Command, Config};
 pub use event::{Event, Exit, Job, Stream};
-pub use fs::{DiskFault, STRICT_ONLY};
+pub use fs::{DiskFault, Keeps, STRICT_ONLY};
 pub use machine::{Hold, Machine, Snapshot};
 pub use net::Packet;
 pub use platform::Platform;

@@ -5,12 +5,12 @@ mod disk;
 use crate::clock::Clocks;
 use crate::config::{Command, Config};
 use crate::event::{Event, Exit, Job};
-use crate::fs;
 use crate::kernel::Kernel;
 use crate::net::{self, Packet};
 use crate::platform::Platform;
 use crate::process::{self, Signal, exec, exit, scheduler};
 use crate::random::Seed;
+use crate::{console, fs};
 
 /// A fault that stops one thread just before a call, while all others go on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,7 +79,8 @@ impl Machine {
         self.kernel.clocks = clocks;
     }
 
-    /// Runs threads until none can go on, or for 250 µs. Returns all events since the last call.
+    /// Runs threads until none can go on, until an [`Event::CrashPoint`], or for 250 µs. Returns
+    /// all events since the last call.
     pub fn run(&mut self) -> Vec<Event> {
         scheduler::run(&mut self.kernel, &mut *self.platform);
         std::mem::take(&mut self.kernel.events)
@@ -122,6 +123,11 @@ impl Machine {
         self.kernel.consoles.feed(job, None);
     }
 
+    /// Ends the lines that jobs have begun, so that the next [`run`](Self::run) reports them.
+    pub fn end_lines(&mut self) {
+        (1..=self.jobs).for_each(|job| console::flush(&mut self.kernel, Job(job)));
+    }
+
     /// Sends a signal to the first process of a job.
     pub fn signal(&mut self, job: Job, signal: Signal) {
         if let Some((pid, _)) =
@@ -154,6 +160,7 @@ impl Machine {
     /// which unsynced changes reach the disk. Afterwards the machine is on again, without programs
     /// and with its monotonic clock at zero. Returns what was lost, in phrases for a report.
     pub fn lose_power(&mut self, seed: u64) -> Vec<String> {
+        self.end_lines();
         self.kernel.tasks.spaces().for_each(|space| self.platform.destroy(space));
         let lost = fs::lose_power(&mut self.kernel, &mut *self.platform, Seed(seed));
         self.platform.clear_shared(self.kernel.used_regions());

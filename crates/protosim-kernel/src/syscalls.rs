@@ -15,7 +15,6 @@ use crate::{descriptors, io};
 
 /// Serves one attempt of a call.
 pub(crate) fn dispatch(call: &mut Call<'_>) -> Outcome {
-    call.kernel.fs.check_running()?;
     let [a, b, c, d, ..] = call.args;
     match call.number {
         Sysno::read => io::read(call, a, &Buffers::new([(b, c)])?, None),

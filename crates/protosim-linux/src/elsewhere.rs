@@ -29,6 +29,10 @@ impl Host {
         match *self {}
     }
 
+    pub(crate) fn hash(&self, _: &str) -> u64 {
+        match *self {}
+    }
+
     pub(crate) fn programs(&self) -> Vec<(String, u64)> {
         match *self {}
     }

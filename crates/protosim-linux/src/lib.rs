@@ -112,6 +112,12 @@ impl Host {
         self.0.processor()
     }
 
+    /// The hash that [`programs`](Self::programs) would list for the file at this path.
+    #[must_use]
+    pub fn hash(&self, path: &str) -> u64 {
+        self.0.hash(path)
+    }
+
     /// The paths and hashes of all executables and libraries that machines have mapped so far.
     #[must_use]
     pub fn programs(&self) -> Vec<(String, u64)> {

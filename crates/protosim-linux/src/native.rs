@@ -89,6 +89,10 @@ impl Host {
         cpuid::describe(self.traps_cpuid)
     }
 
+    pub(crate) fn hash(&self, path: &str) -> u64 {
+        self.files.borrow().hash(path)
+    }
+
     pub(crate) fn programs(&self) -> Vec<(String, u64)> {
         self.files.borrow_mut().programs()
     }

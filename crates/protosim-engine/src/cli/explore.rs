@@ -26,7 +26,7 @@ use crate::run::{Outcome, Verdict};
 use crate::scenario::file::{self, write_atomically};
 use crate::scenario::{Overrides, Scenario};
 use crate::search::artefacts::{self, Directory, Evidence, SUMMARY};
-use crate::search::explore::{ExplorePlan, Explored, base, drawn_bases, explore, stages};
+use crate::search::explore::{ExplorePlan, Explored, base, drawn_bases, explore};
 use crate::search::moments::Places;
 use crate::search::shards::build_of;
 use crate::system::System;
@@ -43,6 +43,10 @@ pub(super) struct ExploreArgs {
     /// The largest number of faults in one run.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=8))]
     faults: u32,
+    /// Only cut the power of machines: after each call that changes a file, with each of several
+    /// states of the files. With `--faults 2`, again at each such call of the recovery.
+    #[arg(long, conflicts_with = "everywhere")]
+    durability: bool,
     /// Start from these scenarios, without their random faults. Otherwise start from runs without
     /// faults that are drawn from seeds.
     #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with_all = ["seeds", "replicas", "clients", "requests"])]
@@ -122,17 +126,11 @@ pub(super) struct ExploreRecord<'a> {
 /// Runs the command. Returns its exit code.
 pub(super) fn run(args: &ExploreArgs, system: &System) -> Result<u8, CliError> {
     let bases = bases_of(args, system)?;
-    let identity = identity_of(args, &bases, &build_of(system));
-    let begun = args.out.as_ref().map(|out| out.join(PROGRESS)).filter(|path| path.exists());
-    let progress = match begun {
-        Some(path) if args.resume => read_progress(&path, identity)?,
-        Some(path) => {
-            let path = text::path(&path);
-            let message = format!("{path} exists: add --resume, or choose a new directory");
-            return Err(CliError::Usage(message));
-        }
-        None => Progress { identity, ..Progress::default() },
-    };
+    if args.durability && bases.iter().any(|base| base.cluster.crash_states().is_empty()) {
+        let message = "--durability is for programs: without it, servers crash during each write";
+        return Err(CliError::Usage(message.to_owned()));
+    }
+    let progress = progress_of(args, identity_of(args, &bases, &build_of(system)))?;
     let known = known::read(args.known.as_deref())?;
     interrupt::listen()?;
     let mut directory = Directory::create(system, args.out.as_deref(), &date(), "explore")?;
@@ -140,6 +138,7 @@ pub(super) fn run(args: &ExploreArgs, system: &System) -> Result<u8, CliError> {
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let plan = ExplorePlan {
         faults_max: args.faults,
+        is_about_durability: args.durability,
         places: if args.everywhere { Places::Everywhere } else { Places::Inputs },
         jobs: args.jobs.map_or(cores, usize::from),
         done: progress.done,
@@ -162,6 +161,10 @@ pub(super) fn run(args: &ExploreArgs, system: &System) -> Result<u8, CliError> {
     let is_complete = explore(system, &bases, &plan, &watch);
     let wall_ns = clock();
     let mut explorer = explorer.into_inner().expect("all threads have ended");
+    if args.durability && is_complete && explorer.progress.done == 0 {
+        let message = "no server changes a file outside of /tmp: add a workload that writes";
+        return Err(CliError::Usage(message.to_owned()));
+    }
     explorer.save();
     let progress = &explorer.progress;
     let exit_code = match progress.exit_code {
@@ -183,12 +186,26 @@ pub(super) fn run(args: &ExploreArgs, system: &System) -> Result<u8, CliError> {
     directory.write_record(SUMMARY, &record)?;
     match args.format {
         Format::Json => print_record(&record)?,
-        Format::Human => print(&text_of(&record, args.known.is_some()))?,
+        Format::Human => print(&text_of(&record, &plan, args.known.is_some()))?,
     }
     if let Some(error) = explorer.error {
         say(&format!("warning: some files of this exploration were not written: {error}"));
     }
     Ok(exit_code)
+}
+
+/// Where an earlier exploration has stopped, or the beginning.
+fn progress_of(args: &ExploreArgs, identity: u64) -> Result<Progress, CliError> {
+    let begun = args.out.as_ref().map(|out| out.join(PROGRESS)).filter(|path| path.exists());
+    match begun {
+        Some(path) if args.resume => read_progress(&path, identity),
+        Some(path) => {
+            let path = text::path(&path);
+            let message = format!("{path} exists: add --resume, or choose a new directory");
+            Err(CliError::Usage(message))
+        }
+        None => Ok(Progress { identity, ..Progress::default() }),
+    }
 }
 
 /// The runs from which the exploration starts.
@@ -302,7 +319,7 @@ impl Explorer<'_> {
 
 /// A hash of everything that decides the list of schedules.
 fn identity_of(args: &ExploreArgs, bases: &[Scenario], build: &str) -> u64 {
-    let mut text = format!("{build} {} {}\n", args.faults, args.everywhere);
+    let mut text = format!("{build} {} {} {}\n", args.faults, args.everywhere, args.durability);
     for scenario in bases {
         text.push_str(&file::text_of(scenario));
     }
@@ -322,7 +339,7 @@ fn read_progress(path: &Path, identity: u64) -> Result<Progress, CliError> {
     Ok(progress)
 }
 
-fn text_of(record: &ExploreRecord<'_>, ignores_known: bool) -> String {
+fn text_of(record: &ExploreRecord<'_>, plan: &ExplorePlan, ignores_known: bool) -> String {
     let runs: u64 = record.runs.iter().sum();
     let verdict = match (record.failures.is_empty(), record.unknown) {
         (false, _) => "FAIL",
@@ -335,7 +352,7 @@ fn text_of(record: &ExploreRecord<'_>, ignores_known: bool) -> String {
         counted(record.bases as u64, "base run"),
         wall(record.wall_ns)
     );
-    for (place, (runs, stage)) in record.runs.iter().zip(stages(record.faults)).enumerate() {
+    for (place, (runs, stage)) in record.runs.iter().zip(plan.stages()).enumerate() {
         let is_last = place + 1 == record.runs.len();
         let extent = if is_last && !record.complete { "not all" } else { "all" };
         writeln!(text, "  {:<42}{:>10} runs, {extent} of them", stage.to_string(), count(*runs))

@@ -62,7 +62,14 @@ impl OtherProcess {
     /// Starts to run the first of these seeds.
     pub(super) fn start(system: &System, seeds: &Range<u64>, settings: Settings) -> Self {
         let Range { start, end } = *seeds;
-        let end = end.min(start.saturating_add(COMPARED / system.run_cost()));
+        Self::of(
+            system,
+            start..end.min(start.saturating_add(COMPARED / system.run_cost())),
+            settings,
+        )
+    }
+
+    fn of(system: &System, Range { start, end }: Range<u64>, settings: Settings) -> Self {
         if start == end {
             return Self(None);
         }
@@ -101,6 +108,8 @@ pub(super) struct Compared {
     pub(super) drawn: Drawn,
     /// The lines of the other process.
     pub(super) others: BTreeMap<u64, String>,
+    /// The first seed of the sweep.
+    pub(super) start: u64,
 }
 
 impl Subject for Compared {
@@ -111,7 +120,14 @@ impl Subject for Compared {
     }
 
     fn run(&self, runner: &mut Self::Runner, seed: Seed) -> Outcome {
-        compare(self.drawn.run(runner, seed), self.others.get(&seed.number()))
+        let (Drawn { system, settings }, number) = (&self.drawn, seed.number());
+        let outcome = self.drawn.run(runner, seed);
+        // Where another process is costly, only a sweep of some length pays for it.
+        if system.run_cost() > COMPARED && number - self.start == system.run_cost() - 1 {
+            let other = OtherProcess::of(system, number..number + 1, *settings).finish();
+            return compare(outcome, other.get(&number));
+        }
+        compare(outcome, self.others.get(&number))
     }
 }
 

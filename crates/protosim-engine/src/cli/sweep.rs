@@ -237,7 +237,7 @@ impl<C: Fn() -> u64 + Sync> Sweeping<'_, C> {
     fn sweep(self, writer: FailureWriter) -> (Begun, FailureWriter) {
         let Self { args, system, mut plan, clock, mut begun, others } = self;
         let drawn = Drawn { system: system.clone(), settings: args.settings(system) };
-        let subject = Compared { drawn, others };
+        let subject = Compared { drawn, others, start: plan.seeds.start };
         let shard = begun.shard.clone();
         plan.seeds.start = shard.done().end;
         let finished = Finished::after(shard.seeds.start, shard.summary.clone());

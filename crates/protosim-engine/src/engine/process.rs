@@ -81,6 +81,11 @@ pub enum Intervention {
     },
     /// The next write to its disk fails.
     FailFlush,
+    /// A sector of one of its files becomes corrupt.
+    Decay {
+        /// Decides which sector it is, and what it holds afterwards.
+        seed: u32,
+    },
 }
 
 /// The process of a node.

@@ -259,6 +259,14 @@ pub enum Fault {
         /// How long the thread stands still.
         span: Span,
     },
+    /// One sector of a file that the programs of a machine have written becomes corrupt. Instant.
+    Decay {
+        /// The machine.
+        node: Selector,
+        /// Decides which sector it is, and what it holds afterwards.
+        #[serde(default)]
+        seed: u32,
+    },
 }
 
 /// The selectors of a fault, shared or mutable, as the fault is borrowed.
@@ -294,6 +302,7 @@ macro_rules! selectors {
             | Fault::Terminate { node }
             | Fault::Upgrade { node }
             | Fault::Stall { node, .. }
+            | Fault::Decay { node, .. }
             | Fault::RestoreDisk { node } => vec![node],
             Fault::Partition { sides } => sides.$iter().flatten().collect(),
             Fault::Cut { from, to }
@@ -307,7 +316,7 @@ macro_rules! selectors {
 
 impl Fault {
     /// The names of all faults, in the order of [`Self::index`].
-    pub const NAMES: [&'static str; 37] = [
+    pub const NAMES: [&'static str; 38] = [
         "crash",
         "restart",
         "power-loss",
@@ -345,6 +354,7 @@ impl Fault {
         "terminate",
         "upgrade",
         "stall",
+        "decay",
     ];
 
     /// The index of the kind of fault in [`Self::NAMES`].
@@ -388,6 +398,7 @@ impl Fault {
             Self::Terminate { .. } => 34,
             Self::Upgrade { .. } => 35,
             Self::Stall { .. } => 36,
+            Self::Decay { .. } => 37,
         }
     }
 
@@ -437,6 +448,7 @@ impl Fault {
             | Self::Terminate { .. }
             | Self::Upgrade { .. }
             | Self::Stall { .. }
+            | Self::Decay { .. }
             | Self::Rot { .. }
             | Self::LoseWrite { .. }
             | Self::MisdirectWrite { .. }
@@ -457,7 +469,11 @@ impl Fault {
     pub const fn needs_programs(&self) -> bool {
         matches!(
             self,
-            Self::Kill { .. } | Self::Terminate { .. } | Self::Upgrade { .. } | Self::Stall { .. }
+            Self::Kill { .. }
+                | Self::Terminate { .. }
+                | Self::Upgrade { .. }
+                | Self::Stall { .. }
+                | Self::Decay { .. }
         )
     }
 
@@ -498,6 +514,7 @@ impl Fault {
             | Self::Terminate { .. }
             | Self::Upgrade { .. }
             | Self::Stall { .. }
+            | Self::Decay { .. }
             | Self::FailFlush { .. }
             | Self::WriteError { .. }
             | Self::ReadError { .. }

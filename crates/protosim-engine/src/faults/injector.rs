@@ -189,7 +189,8 @@ impl<P: Process, O: Observer<P>, R: Resolver<P, O>> Injection<'_, P, O, R> {
         let nodes = self.select(node)?;
         let nodes: NodeSet =
             nodes.iter().filter(|node| self.world.intervene(*node, what)).collect();
-        let undo = (!matches!(what, Intervention::Stall { .. })).then_some(Undo::Stopped(nodes));
+        let is_instant = matches!(what, Intervention::Stall { .. } | Intervention::Decay { .. });
+        let undo = (!is_instant).then_some(Undo::Stopped(nodes));
         if nodes.is_empty() { Err(Skipped::NoEffect) } else { Ok((undo, nodes)) }
     }
 
@@ -275,6 +276,7 @@ impl<P: Process, O: Observer<P>, R: Resolver<P, O>> Injection<'_, P, O, R> {
             | Fault::Terminate { .. }
             | Fault::Upgrade { .. }
             | Fault::Stall { .. }
+            | Fault::Decay { .. }
             | Fault::Sleep { .. } => unreachable!("faults of disks alone come here"),
         }
     }
@@ -399,6 +401,9 @@ impl Injector {
             Fault::Upgrade { node } => injection.intervene(node, Intervention::Upgrade)?,
             Fault::Stall { node, after, span } => {
                 injection.intervene(node, Intervention::Stall { after: *after, span: *span })?
+            }
+            Fault::Decay { node, seed } => {
+                injection.intervene(node, Intervention::Decay { seed: *seed })?
             }
             Fault::Rot { .. }
             | Fault::LoseWrite { .. }

@@ -121,6 +121,10 @@ impl StepDuration {
 /// The kind of an event whose words a protocol chooses.
 pub const REPORTED: &str = "Reported";
 
+/// The kind of an event at which a power loss can leave other states of a machine's files than
+/// before. Its words name the call, such as ``after `rename` of /data/log``.
+pub const CRASH_POINT: &str = "CrashPoint";
+
 /// An event to wait for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -130,7 +134,8 @@ pub struct Trigger {
     /// The kind of message, process event or zone. Boots and crashes have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
-    /// The words of an event that a protocol reports. Any, if they are missing.
+    /// The words of an event that a protocol reports, or of a crash point. Any, if they are
+    /// missing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
     /// The node to which it happens: the sender for `sent`, the receiver for `delivered`. Any node,

@@ -41,6 +41,9 @@ pub trait EventView {
     /// The line, if the event is a line in the log of a service.
     fn log_line(&self) -> Option<&str>;
 
+    /// See [`SystemUnderTest::crash_point`](crate::sut::SystemUnderTest::crash_point).
+    fn crash_point(&self) -> Option<&str>;
+
     /// Whether a trace leaves the event out unless it shows everything.
     fn is_minor(&self) -> bool;
 

@@ -126,6 +126,10 @@ impl<G: SystemUnderTest> EventView for View<'_, G, <G::Node as Process>::Event> 
         G::log_line(self.1)
     }
 
+    fn crash_point(&self) -> Option<&str> {
+        G::crash_point(self.1)
+    }
+
     fn is_minor(&self) -> bool {
         G::is_minor(self.1)
     }

@@ -58,6 +58,16 @@ pub trait Cluster: Section + Default {
     fn smaller(&self) -> Vec<Self> {
         Vec::new()
     }
+
+    /// Clusters that differ in what a power loss leaves of their files. An exploration tries each
+    /// of them at each [crash point](crate::faults::plan::CRASH_POINT).
+    fn crash_states(&self) -> Vec<Self> {
+        Vec::new()
+    }
+
+    /// Adds what the runs so far have found out, and what another process needs to repeat them.
+    /// The scenario of a failure has it.
+    fn record(&mut self) {}
 }
 
 /// The section `workload` of a scenario: the requests of clients that no step lists.

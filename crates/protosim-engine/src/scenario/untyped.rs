@@ -170,6 +170,10 @@ pub trait AnyCluster: AnySection + HasNodes {
     fn any_plainer(&self) -> Vec<Arc<dyn AnyCluster>>;
     /// See [`Cluster::smaller`].
     fn any_smaller(&self) -> Vec<Arc<dyn AnyCluster>>;
+    /// See [`Cluster::crash_states`].
+    fn any_crash_states(&self) -> Vec<Arc<dyn AnyCluster>>;
+    /// See [`Cluster::record`].
+    fn recorded(&self) -> Arc<dyn AnyCluster>;
 }
 
 /// A [`Workload`] as an object.
@@ -249,6 +253,16 @@ impl<C: Cluster> AnyCluster for C {
 
     fn any_smaller(&self) -> Vec<Arc<dyn AnyCluster>> {
         self.smaller().into_iter().map(|it| -> Arc<dyn AnyCluster> { Arc::new(it) }).collect()
+    }
+
+    fn any_crash_states(&self) -> Vec<Arc<dyn AnyCluster>> {
+        self.crash_states().into_iter().map(|it| -> Arc<dyn AnyCluster> { Arc::new(it) }).collect()
+    }
+
+    fn recorded(&self) -> Arc<dyn AnyCluster> {
+        let mut changed = self.clone();
+        changed.record();
+        Arc::new(changed)
     }
 }
 
@@ -396,6 +410,17 @@ impl Opaque<dyn AnyCluster> {
     #[must_use]
     pub fn clients(&self) -> u8 {
         self.names().clients
+    }
+
+    /// See [`Cluster::crash_states`].
+    #[must_use]
+    pub fn crash_states(&self) -> Vec<Self> {
+        self.0.any_crash_states().into_iter().map(Self).collect()
+    }
+
+    /// See [`Cluster::record`].
+    pub fn record(&mut self) {
+        self.0 = self.0.recorded();
     }
 
     /// Changes the number of servers.

@@ -318,7 +318,9 @@ impl Evidence {
             let recording = self.recorder.finish(self.outcome.trace_hash);
             write(EVENTS, &recording.text())?;
         }
-        write(SCENARIO, &text_of(scenario))
+        let mut scenario = scenario.clone();
+        scenario.cluster.record();
+        write(SCENARIO, &text_of(&scenario))
     }
 }
 

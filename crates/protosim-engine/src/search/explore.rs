@@ -7,6 +7,10 @@
 //!
 //! The number of schedules grows quickly with the number of faults. So a [`Stage`] with several
 //! faults has fewer places and fewer kinds of faults.
+//!
+//! An exploration of durability has only power losses: one at each crash point of each machine, for
+//! each of several states of its files. A further one strikes at each later crash point of that
+//! machine, and so during its recovery. ALICE (Pillai et al., OSDI 2014) finds bugs this way.
 
 #![expect(clippy::disallowed_types, reason = "the threads take schedules from one list")]
 
@@ -16,9 +20,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, mpsc};
 use std::thread;
 
-use super::moments::{Moments, Places};
-use crate::engine::{Kinds, NodeIndex, NodeSet, PacketFault, PacketName, Seed, Span, Time};
-use crate::faults::{Fault, Gate, Selector, Step, StepDuration};
+use super::moments::{CrashPoint, Moments, Places};
+use crate::engine::{NodeIndex, NodeSet, PacketFault, PacketName, Seed, Span, Time};
+use crate::faults::plan::CRASH_POINT;
+use crate::faults::{Fault, Gate, Selector, Step, StepDuration, Trigger, WorldEventName};
 use crate::run::{Listener, Outcome, Verdict};
 use crate::scenario::{Action, Expect, NamedPacketFault, Overrides, Profile, Scenario};
 use crate::system::{Runner, System};
@@ -30,11 +35,14 @@ const OVERTAKEN_MAX: usize = 6;
 /// leaders.
 const DELAYS: [u64; 2] = [2, 8];
 
+/// How long a recovery may take, in failure detection timeouts.
+const RECOVERY_TIMEOUTS: u64 = 30;
+
 /// How many schedules a thread takes at once.
 const BATCH: usize = 16;
 
 /// One fault of a schedule.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Deviation {
     /// The time of the fault, or of the packet that it hits.
     at: Time,
@@ -46,15 +54,24 @@ impl Deviation {
     const fn writes(&self) -> Option<Writes> {
         match self.change {
             Change::Node { what: NodeFault::Crash(writes), .. } => writes,
-            Change::Node { .. } | Change::Packet(..) => None,
+            Change::Node { .. } | Change::Packet(..) | Change::PowerLoss { .. } => None,
         }
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Change {
+    /// `state` is an index into the crash states of the cluster.
+    PowerLoss {
+        point: CrashPoint,
+        state: usize,
+    },
     Packet(PacketName, PacketFault),
-    Node { node: NodeIndex, what: NodeFault, lasts: Span },
+    Node {
+        node: NodeIndex,
+        what: NodeFault,
+        lasts: Span,
+    },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -81,6 +98,8 @@ enum Writes {
 pub struct ExplorePlan {
     /// The largest number of faults in a run.
     pub faults_max: u32,
+    /// Whether the faults are power losses at crash points, and nothing else.
+    pub is_about_durability: bool,
     /// Where faults may happen in runs with one fault.
     pub places: Places,
     /// The number of threads.
@@ -94,7 +113,7 @@ pub struct ExplorePlan {
 pub struct Explored<'a> {
     /// The number of this schedule, from 0. All schedules before it have begun.
     pub number: u64,
-    /// The index of the stage in [`stages`].
+    /// The index of the stage in [`ExplorePlan::stages`].
     pub stage: usize,
     /// The schedule that was run, with its faults.
     pub scenario: &'a Scenario,
@@ -107,26 +126,47 @@ pub struct Explored<'a> {
 pub struct Stage {
     /// The number of faults.
     pub faults: u32,
-    /// Whether at least one fault hits a packet. Otherwise all faults hit servers.
-    pub has_packets: bool,
+    /// What they hit.
+    pub target: Target,
 }
 
-/// The stages of an exploration with at most `faults_max` faults, in order. The first stage has
-/// every single fault.
-#[must_use]
-pub fn stages(faults_max: u32) -> Vec<Stage> {
-    let servers = (1..=faults_max).map(|faults| Stage { faults, has_packets: false });
-    let packets = (1..=faults_max.min(2)).map(|faults| Stage { faults, has_packets: true });
-    servers.chain(packets).collect()
+/// What the faults of a stage hit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Target {
+    /// All faults hit servers.
+    Servers,
+    /// At least one fault hits a packet.
+    Packets,
+    /// All faults are power losses of one machine at its crash points.
+    CrashPoints,
+}
+
+impl ExplorePlan {
+    /// The stages, in order.
+    #[must_use]
+    pub fn stages(&self) -> Vec<Stage> {
+        let up_to = |most, target| (1..=most).map(move |faults| Stage { faults, target });
+        if self.is_about_durability {
+            return up_to(self.faults_max, Target::CrashPoints).collect();
+        }
+        let packets = up_to(self.faults_max.min(2), Target::Packets);
+        up_to(self.faults_max, Target::Servers).chain(packets).collect()
+    }
 }
 
 impl fmt::Display for Stage {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match (self.faults, self.has_packets) {
-            (1, false) => formatter.write_str("1 fault of a server"),
-            (1, true) => formatter.write_str("1 fault of a packet"),
-            (faults, false) => write!(formatter, "{faults} faults of servers"),
-            (faults, true) => write!(formatter, "{faults} faults, at least one of a packet"),
+        match (self.faults, self.target) {
+            (1, Target::Servers) => formatter.write_str("1 fault of a server"),
+            (1, Target::Packets) => formatter.write_str("1 fault of a packet"),
+            (1, Target::CrashPoints) => formatter.write_str("1 power loss"),
+            (faults, Target::Servers) => write!(formatter, "{faults} faults of servers"),
+            (faults, Target::Packets) => {
+                write!(formatter, "{faults} faults, at least one of a packet")
+            }
+            (faults, Target::CrashPoints) => {
+                write!(formatter, "{faults} power losses of a machine")
+            }
         }
     }
 }
@@ -193,7 +233,6 @@ pub fn explore(
     plan: &ExplorePlan,
     watch: &(dyn Fn(&Explored<'_>) -> bool + Sync),
 ) -> bool {
-    let kinds = system.names().kinds;
     let is_stopped = AtomicBool::new(false);
     let jobs = plan.jobs.max(1);
     let (sender, receiver) = mpsc::sync_channel::<Vec<Schedule>>(2 * jobs);
@@ -206,7 +245,7 @@ pub fn explore(
                 if is_stopped.load(Ordering::Relaxed) {
                     break;
                 }
-                let scenario = with_faults(&bases[base], &faults, kinds);
+                let scenario = with_faults(system, &bases[base], &faults);
                 let outcome = runner.run(&scenario);
                 let explored = Explored { number, stage, scenario: &scenario, outcome: &outcome };
                 if !watch(&explored) {
@@ -263,7 +302,7 @@ impl<'a> Schedules<'a> {
             bases,
             plan,
             runner,
-            stages: stages(plan.faults_max),
+            stages: plan.stages(),
             stage: 0,
             base: 0,
             prefix: Vec::new(),
@@ -284,7 +323,7 @@ impl<'a> Schedules<'a> {
 
     /// Runs the prefix, and lists the faults that may follow it.
     fn successors(&mut self) -> std::vec::IntoIter<Deviation> {
-        let scenario = with_faults(&self.bases[self.base], &self.prefix, self.system.names().kinds);
+        let scenario = with_faults(self.system, &self.bases[self.base], &self.prefix);
         let stage = self.stages[self.stage];
         let places = if stage.faults == 1 { self.plan.places } else { Places::Changes };
         let moments = Moments::new(&scenario, places);
@@ -292,19 +331,22 @@ impl<'a> Schedules<'a> {
         if outcome.finding().is_some() {
             return Vec::new().into_iter();
         }
-        let last = self.prefix.last().copied();
+        let last = self.prefix.last();
+        if stage.target == Target::CrashPoints {
+            return power_losses(&moments, scenario.cluster.crash_states().len(), last).into_iter();
+        }
         let timeout = self.system.suspicion(&scenario);
         // A scenario has one result for all its crashes.
         let writes = self.prefix.iter().find_map(Deviation::writes);
         let mut deviations = server_faults(&moments, stage, timeout);
-        if stage.has_packets {
+        if stage.target == Target::Packets {
             deviations.extend(packet_faults(&moments, timeout));
         }
         deviations.sort_unstable();
         deviations.retain(|deviation| {
             let is_compatible =
                 writes.is_none() || deviation.writes().is_none_or(|it| Some(it) == writes);
-            is_compatible && last.is_none_or(|last| *deviation > last)
+            is_compatible && last.is_none_or(|last| deviation > last)
         });
         deviations.into_iter()
     }
@@ -329,7 +371,7 @@ impl Iterator for Schedules<'_> {
                 continue;
             };
             self.prefix.push(deviation);
-            let Stage { faults, has_packets } = self.stages[self.stage];
+            let Stage { faults, target } = self.stages[self.stage];
             if self.prefix.len() < faults as usize {
                 let choices = self.successors();
                 self.choices.push(choices);
@@ -338,7 +380,7 @@ impl Iterator for Schedules<'_> {
             let faults = self.prefix.clone();
             self.prefix.pop();
             let hits_packet = |fault: &Deviation| matches!(fault.change, Change::Packet(..));
-            if has_packets && !faults.iter().any(hits_packet) {
+            if target == Target::Packets && !faults.iter().any(hits_packet) {
                 // An earlier stage has run it.
                 continue;
             }
@@ -348,6 +390,24 @@ impl Iterator for Schedules<'_> {
         }
         None
     }
+}
+
+/// All power losses in a run, or those that may follow `last`. A scenario has one state for all.
+fn power_losses(moments: &Moments, states: usize, last: Option<&Deviation>) -> Vec<Deviation> {
+    let follows = |point: &CrashPoint, state| match last.map(|last| &last.change) {
+        Some(Change::PowerLoss { point: last, state: kept }) => {
+            (point.node, state) == (last.node, *kept) && point.at > last.at
+        }
+        _ => true,
+    };
+    let all =
+        moments.crash_points().iter().flat_map(|it| (0..states).map(move |state| (it, state)));
+    all.filter(|(point, state)| follows(point, *state))
+        .map(|(point, state)| Deviation {
+            at: point.at,
+            change: Change::PowerLoss { point: point.clone(), state },
+        })
+        .collect()
 }
 
 /// All faults of packets in a run.
@@ -401,13 +461,22 @@ fn server_faults(moments: &Moments, stage: Stage, timeout: Span) -> Vec<Deviatio
 }
 
 /// The base run with these faults.
-fn with_faults(base: &Scenario, faults: &[Deviation], kinds: Kinds) -> Scenario {
+fn with_faults(system: &System, base: &Scenario, faults: &[Deviation]) -> Scenario {
     let mut scenario = base.clone();
-    let names = scenario.names();
+    let (names, kinds) = (scenario.names(), system.names().kinds);
     for Deviation { at, change } in faults {
         let (node, what, lasts) = match change {
             Change::Packet(name, fault) => {
                 scenario.packet_faults.push(NamedPacketFault::of(names, kinds, name, *fault));
+                continue;
+            }
+            Change::PowerLoss { point, state } => {
+                let timeout = system.suspicion(base);
+                scenario.cluster = base.cluster.crash_states().swap_remove(*state);
+                // The next power loss needs time to come.
+                scenario.duration = scenario.duration.plus(timeout.times(RECOVERY_TIMEOUTS));
+                let step = power_loss(point, names.name(point.node), timeout.percent(20));
+                scenario.steps.push(step.map(Action::Fault));
                 continue;
             }
             Change::Node { node, what, lasts } => (names.name(*node), what, lasts),
@@ -437,4 +506,12 @@ fn with_faults(base: &Scenario, faults: &[Deviation], kinds: Kinds) -> Scenario 
         });
     }
     scenario
+}
+
+fn power_loss(point: &CrashPoint, node: Selector, lasts: Span) -> Step {
+    let (text, nth) = (Some(point.words.to_string()), point.nth);
+    let first = Trigger::first(WorldEventName::Event, CRASH_POINT);
+    let on = Trigger { text, nth, node: Some(node.clone()), ..first };
+    let why = format!("power fails {}", point.words);
+    Step { lasts: StepDuration::For(lasts), why, ..Step::on(on, Fault::Crash { node }) }
 }

@@ -1,9 +1,10 @@
 //! Records the moments of a run at which a fault can make a difference.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use crate::engine::{Incarnation, NodeIndex, PacketName, Resolution, Time, Write};
-use crate::run::{Listener, NodeView, PacketView};
+use crate::run::{EventView, Listener, NodeView, PacketView};
 use crate::scenario::Scenario;
 
 /// Where faults may happen.
@@ -37,12 +38,23 @@ pub(super) struct Place {
     pub(super) is_writing: bool,
 }
 
+/// A moment at which a power loss can leave other files than before.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct CrashPoint {
+    pub(super) at: Time,
+    pub(super) node: NodeIndex,
+    pub(super) words: Arc<str>,
+    /// The number of the node's crash points with these words, up to this one.
+    pub(super) nth: u32,
+}
+
 /// A server during the run.
 #[derive(Debug, Default)]
 struct Server {
     writes: u32,
     state: Option<String>,
     inputs: Vec<Time>,
+    crash_points: BTreeMap<Arc<str>, u32>,
 }
 
 /// Records the packets and the inputs until the faults stop.
@@ -54,6 +66,7 @@ pub(super) struct Moments {
     /// The indexes of `packets`.
     by_name: BTreeMap<PacketName, usize>,
     places: Vec<Place>,
+    crash_points: Vec<CrashPoint>,
     is_over: bool,
 }
 
@@ -65,6 +78,10 @@ impl Moments {
 
     pub(super) fn packets(&self) -> &[SentPacket] {
         &self.packets
+    }
+
+    pub(super) fn crash_points(&self) -> &[CrashPoint] {
+        &self.crash_points
     }
 
     /// The times of the inputs of a server that follow `time`.
@@ -125,6 +142,16 @@ impl Listener for Moments {
 
     fn node_booted(&mut self, _: Time, node: NodeIndex, _: Incarnation) {
         self.server(node).into_iter().for_each(|server| server.writes = 0);
+    }
+
+    fn event(&mut self, now: Time, node: NodeIndex, event: &dyn EventView) {
+        let words = event.crash_point().filter(|_| !self.is_over).map(Arc::<str>::from);
+        if let (Some(words), Some(server)) = (words, self.server(node)) {
+            let nth = server.crash_points.entry(Arc::clone(&words)).or_default();
+            *nth += 1;
+            let point = CrashPoint { at: now, node, words, nth: *nth };
+            self.crash_points.push(point);
+        }
     }
 
     fn after_step(&mut self, now: Time, node: NodeIndex, process: &dyn NodeView) {

@@ -175,8 +175,13 @@ impl Sweep {
         let seeds = self.seeds.start..self.seeds.end.min(self.seeds.start + EXPLORED_BASES);
         let bases = drawn_bases(&self.system, seeds, overrides)
             .map_err(|_| Failed::because("a run without faults does not pass".to_owned()))?;
-        let plan =
-            ExplorePlan { faults_max: faults, places: Places::default(), jobs: self.jobs, done: 0 };
+        let plan = ExplorePlan {
+            faults_max: faults,
+            is_about_durability: false,
+            places: Places::default(),
+            jobs: self.jobs,
+            done: 0,
+        };
         let runs = AtomicU64::new(0);
         let failed = std::sync::Mutex::new(None::<(u64, Scenario, Outcome)>);
         explore(&self.system, &bases, &plan, &|explored| {

@@ -8,10 +8,12 @@ use syscalls::Errno;
 use super::FileSystem;
 use super::file::File;
 use super::image::{SECTOR, pieces};
+use super::power::Keeps;
 use super::tree::{Ino, Volume};
 use crate::abi::PAGE;
 use crate::call::{Call, OnSignal, Stop};
 use crate::clock::{MICROSECOND, MILLISECOND, Nanos};
+use crate::event::Event;
 use crate::kernel::Kernel;
 use crate::random::Seed;
 
@@ -43,6 +45,7 @@ pub enum DiskFault {
 pub(crate) struct Disk {
     /// Whether a power loss may do all that POSIX allows.
     pub(crate) is_strict: bool,
+    pub(crate) keeps: Keeps,
     /// The time that a sync takes, in percent of the usual one.
     pub(crate) latency: u32,
     faults: BTreeSet<DiskFault>,
@@ -52,26 +55,21 @@ pub(crate) struct Disk {
     pub(crate) errors: BTreeSet<String>,
     /// Counts the power losses.
     pub(super) boots: u64,
-    /// Counts the crash points that the machine has reached.
-    pub(crate) crash_points: u64,
-    /// The count at which the machine stops.
-    pub(crate) stop_at: Option<u64>,
-    /// The crash point at which it has stopped.
-    pub(crate) stopped: Option<String>,
+    /// Whether a call has just reached a crash point, which ends the machine's step.
+    pub(crate) is_at_crash_point: bool,
 }
 
 impl Default for Disk {
     fn default() -> Self {
         Self {
             is_strict: false,
+            keeps: Keeps::Some,
             latency: 100,
             faults: BTreeSet::new(),
             limit: CAPACITY,
             errors: BTreeSet::new(),
             boots: 0,
-            crash_points: 0,
-            stop_at: None,
-            stopped: None,
+            is_at_crash_point: false,
         }
     }
 }
@@ -87,11 +85,6 @@ impl FileSystem {
     pub(super) fn room(&self, ino: Ino) -> u64 {
         let is_full = self.disk.has(DiskFault::Full) && self.tree[ino].volume == Volume::Disk;
         (if is_full { self.disk.limit } else { CAPACITY }).saturating_sub(self.tree.used)
-    }
-
-    /// Holds all calls of a machine that has stopped at a crash point.
-    pub(crate) const fn check_running(&self) -> Result<(), Stop> {
-        if self.disk.stopped.is_some() { Err(HANGING) } else { Ok(()) }
     }
 }
 
@@ -116,10 +109,9 @@ pub(super) fn fail(call: &mut Call<'_>, ino: Ino, error: Errno) -> Errno {
 /// Marks a moment at which a power loss can leave other states than at the one before.
 pub(super) fn crash_point(call: &mut Call<'_>, when: &str, ino: Ino) {
     let FileSystem { disk, tree, .. } = &mut call.kernel.fs;
-    disk.crash_points += 1;
-    if disk.stop_at == Some(disk.crash_points) {
-        disk.stopped = Some(format!("{when} `{}` of {}", call.number.name(), tree.display(ino)));
-    }
+    disk.is_at_crash_point = true;
+    let place = format!("{when} `{}` of {}", call.number.name(), tree.display(ino));
+    call.kernel.events.push(Event::CrashPoint(place));
 }
 
 /// The subject of the next draw about a node.

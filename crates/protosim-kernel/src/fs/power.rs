@@ -24,6 +24,37 @@ pub const STRICT_ONLY: &str = " (only with the strict setting)";
 
 const PHRASES_MAX: usize = 12;
 
+/// Which unsynced changes survive a power loss. Real file systems can show each of these.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Keeps {
+    /// Those that the seed of the power loss draws.
+    Some,
+    /// No change.
+    Nothing,
+    /// Changes of directories, but none of files.
+    Names,
+    /// Also the sizes of files, but none of their bytes.
+    Sizes,
+    /// Changes of files, but none of directories.
+    Contents,
+    /// All changes.
+    Everything,
+}
+
+impl Keeps {
+    /// Whether names, sizes and bytes survive, unless that is drawn.
+    const fn parts(self) -> Option<[bool; 3]> {
+        match self {
+            Self::Some => None,
+            Self::Nothing => Some([false, false, false]),
+            Self::Names => Some([true, false, false]),
+            Self::Sizes => Some([true, true, false]),
+            Self::Contents => Some([false, true, true]),
+            Self::Everything => Some([true, true, true]),
+        }
+    }
+}
+
 /// A number from 0 to `count`. Each of the two ends has a third of the chances.
 fn cut(seed: Seed, count: usize, purpose: &str, subject: &[u64]) -> usize {
     let (draw, choices) = (seed.draw(purpose, subject), count as u64 + 1);
@@ -50,11 +81,18 @@ struct Draws {
     unit: u64,
     size: usize,
     tear: Option<Tear>,
+    /// Whether the last append that survives may end early.
+    is_short: bool,
 }
 
 impl Draws {
-    fn new(seed: Seed, file: &File, is_strict: bool) -> Self {
+    fn new(seed: Seed, file: &File, keeps: Keeps, is_strict: bool) -> Self {
         let count = file.changes.len();
+        if let Some([_, size, bytes]) = keeps.parts() {
+            let [size, bytes] = [size, bytes].map(|is_kept| if is_kept { count } else { 0 });
+            let (common, tear) = (Some(bytes), None);
+            return Self { seed, count, common, unit: PAGE, size, tear, is_short: false };
+        }
         let point = cut(seed, count, "cut of file", &[]);
         let size = cut(seed, count, "cut of size", &[0]).max(cut(seed, count, "cut of size", &[1]));
         let (common, unit, size) = match seed.below(8, "order of sectors", &[]) {
@@ -76,7 +114,9 @@ impl Draws {
             has_start,
         });
         let size = tear.map_or(size, |_| size.max(change + 1));
-        Self { seed, count, common: common.map(|it| tear.map_or(it, |_| change)), unit, size, tear }
+        let common = common.map(|it| tear.map_or(it, |_| change));
+        let is_short = seed.below(3, "short append", &[]) == 0;
+        Self { seed, count, common, unit, size, tear, is_short }
     }
 
     /// Splits a range into parts that each have one cut.
@@ -102,7 +142,7 @@ impl Draws {
         };
         let before = earlier.iter().fold(file.disk.size, |size, it| it.edit.size_after(size));
         let after = last.edit.size_after(before);
-        if !matches!(last.edit, Edit::Write(..)) || self.seed.below(3, "short append", &[]) > 0 {
+        if !matches!(last.edit, Edit::Write(..)) || !self.is_short {
             return after;
         }
         let ends = (before.max(last.edit.range().start) / PAGE + 1)..after.div_ceil(PAGE);
@@ -116,8 +156,7 @@ impl Draws {
 
 /// What the disk has of a file with unsynced changes, and a phrase about the rest without a
 /// subject.
-fn recover(seed: Seed, file: &File, is_strict: bool) -> (Image, Option<String>) {
-    let draws = Draws::new(seed, file, is_strict);
+fn recover(file: &File, draws: &Draws) -> (Image, Option<String>) {
     let (mut image, size) = (file.disk.clone(), draws.final_size(file));
     // Beyond this, a truncation that is lost has freed the blocks, and later bytes went to others.
     let mut freed = SIZE_MAX;
@@ -185,8 +224,12 @@ fn describe(tree: &Tree, operation: &Operation) -> String {
 }
 
 /// Decides about the journal, and describes what it loses.
-fn recover_names(tree: &mut Tree, seed: Seed, is_strict: bool) -> Vec<String> {
-    let point = cut(seed, tree.journal.len(), "cut of journal", &[]);
+fn recover_names(tree: &mut Tree, seed: Seed, keeps: Keeps, is_strict: bool) -> Vec<String> {
+    let point = match keeps.parts() {
+        Some([true, ..]) => tree.journal.len(),
+        Some([false, ..]) => 0,
+        None => cut(seed, tree.journal.len(), "cut of journal", &[]),
+    };
     let kept = tree.closure(|index, operation| {
         let link = &operation.links[operation.links.len() - 1];
         let directory = tree.get(link.directory).map_or(0, |it| it.key);
@@ -254,7 +297,8 @@ pub(crate) fn lose_power(
     let dirty = Vfs::new(kernel, platform).dirty_files(Nanos::MAX);
     let (tree, disk) = (&mut kernel.fs.tree, &mut kernel.fs.disk);
     // Half of the losses stay within the default, so that many failures need no more than that.
-    let is_strict = disk.is_strict && seed.below(2, "strict", &[]) == 0;
+    let is_strict =
+        disk.is_strict && disk.keeps == Keeps::Some && seed.below(2, "strict", &[]) == 0;
     let mut losses: Vec<(Ino, String)> = Vec::new();
     for ino in dirty {
         let (file, seed) = (tree.file(ino), Seed(seed.draw("file", &[tree[ino].key])));
@@ -265,12 +309,12 @@ pub(crate) fn lose_power(
             ));
         }
         if !file.changes.is_empty() {
-            let (image, phrase) = recover(seed, file, is_strict);
+            let (image, phrase) = recover(file, &Draws::new(seed, file, disk.keeps, is_strict));
             tree.update(ino, |file| file.disk = image);
             losses.extend(phrase.map(|phrase| (ino, phrase)));
         }
     }
-    let mut phrases = recover_names(tree, seed, is_strict);
+    let mut phrases = recover_names(tree, seed, disk.keeps, is_strict);
     mount(tree);
     losses.retain(|(ino, _)| tree.get(*ino).is_some());
     phrases
@@ -280,7 +324,7 @@ pub(crate) fn lose_power(
         let more = phrases.drain(PHRASES_MAX - 1..).count();
         phrases.push(format!("{more} more unsynced changes are lost"));
     }
-    (disk.boots, disk.stopped) = (disk.boots + 1, None);
+    disk.boots += 1;
     (kernel.fs.syncs, kernel.fs.locks, kernel.fs.watchers) = Default::default();
     phrases
 }

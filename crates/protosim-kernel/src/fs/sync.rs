@@ -44,6 +44,8 @@ struct Wait {
     /// The last change that it covers. What others write in the meantime stays at risk.
     sequence: u64,
     result: u64,
+    /// Whether it has reached its last moment.
+    is_ending: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -150,21 +152,25 @@ pub(super) fn wait(call: &mut Call<'_>, scope: Scope, result: u64) -> Outcome {
         }
         let (started, sequence) = (call.attempt.started, call.kernel.fs.tree.sequence);
         let until = started + disk::latency(call.kernel, ino);
-        call.kernel.fs.syncs.waits.insert(call.tid, Wait { started, until, sequence, result });
+        let wait = Wait { started, until, sequence, result, is_ending: false };
+        call.kernel.fs.syncs.waits.insert(call.tid, wait);
         let path = match scope {
             Scope::Data(id) | Scope::Node(id) => super::path_of(call.kernel, id),
             Scope::Everything(_) => "/".to_owned(),
         };
         call.kernel.events.push(Event::Syncing(path));
     }
-    let Wait { until, sequence, .. } = call.kernel.fs.syncs.waits[&call.tid];
+    let wait @ Wait { until, sequence, .. } = call.kernel.fs.syncs.waits[&call.tid];
+    let waiting = Err(Stop::Blocked { until: Some(until), on_signal: OnSignal::Wait });
     if call.kernel.fs.disk.has(DiskFault::Hang) {
         return Err(disk::HANGING);
     } else if call.kernel.now() < until {
-        return Err(Stop::Blocked { until: Some(until), on_signal: OnSignal::Wait });
+        return waiting;
+    } else if !wait.is_ending {
+        call.kernel.fs.syncs.waits.insert(call.tid, Wait { is_ending: true, ..wait });
+        disk::crash_point(call, "during", ino);
+        return waiting;
     }
-    disk::crash_point(call, "during", ino);
-    call.kernel.fs.check_running()?;
     call.kernel.fs.syncs.waits.remove(&call.tid);
     let mut vfs = Vfs::of(call);
     let is_good = match scope {
@@ -226,7 +232,7 @@ pub(crate) fn sync_all(kernel: &mut Kernel, platform: &mut dyn Platform) {
 /// When [`expire`] has work.
 pub(crate) fn deadline(kernel: &Kernel) -> Option<Nanos> {
     let disk = &kernel.fs.disk;
-    kernel.fs.syncs.next_write_back.filter(|_| !disk.has(DiskFault::Hang) && disk.stopped.is_none())
+    kernel.fs.syncs.next_write_back.filter(|_| !disk.has(DiskFault::Hang))
 }
 
 /// Writes back what has been dirty for long. Pages that a failure has left behind leave the cache.

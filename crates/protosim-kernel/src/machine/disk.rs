@@ -1,7 +1,7 @@
 //! The faults of a machine's disk.
 
 use super::Machine;
-use crate::fs::{self, DiskFault};
+use crate::fs::{self, DiskFault, Keeps};
 use crate::random::Seed;
 
 impl Machine {
@@ -10,6 +10,11 @@ impl Machine {
     /// needs this setting ends with [`STRICT_ONLY`](crate::STRICT_ONLY).
     pub const fn set_strict(&mut self, is_strict: bool) {
         self.kernel.fs.disk.is_strict = is_strict;
+    }
+
+    /// Sets what power losses keep of the unsynced changes.
+    pub const fn set_keeps(&mut self, keeps: Keeps) {
+        self.kernel.fs.disk.keeps = keeps;
     }
 
     /// Starts or ends a fault of the disk.
@@ -35,28 +40,5 @@ impl Machine {
     /// Programs see it at once, unless the page is dirty or mapped. A write of the page repairs it.
     pub fn decay(&mut self, directory: &str, seed: u64) -> Option<String> {
         fs::decay(&mut self.kernel, directory, Seed(seed))
-    }
-
-    /// The number of crash points that the machine has reached, also before earlier power losses.
-    ///
-    /// There is one right after each call that changes a file or a name on the disk, and one at the
-    /// last moment of each sync, when the program may have replied too early.
-    #[must_use]
-    pub const fn crash_points(&self) -> u64 {
-        self.kernel.fs.disk.crash_points
-    }
-
-    /// Stops the machine when [`crash_points`](Self::crash_points) reaches `count`. From then on,
-    /// no call returns until [`lose_power`](Self::lose_power), or until this is called again.
-    pub fn stop_at(&mut self, count: Option<u64>) {
-        let disk = &mut self.kernel.fs.disk;
-        self.kernel.changes += u64::from(disk.stopped.take().is_some());
-        disk.stop_at = count;
-    }
-
-    /// Where the machine has stopped, such as ``after `rename` of /data/log``.
-    #[must_use]
-    pub fn stopped(&self) -> Option<&str> {
-        self.kernel.fs.disk.stopped.as_deref()
     }
 }

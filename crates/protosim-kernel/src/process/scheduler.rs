@@ -142,7 +142,7 @@ fn choose(kernel: &mut Kernel) -> Option<(Pid, u64)> {
     Some((tid, 1 + (draw >> 8) % (1 << (draw % 256 % 10))))
 }
 
-/// Runs threads until none can go on, or until the quantum is over.
+/// Runs threads until none can go on, until the quantum is over, or until a crash point.
 pub(crate) fn run(kernel: &mut Kernel, platform: &mut dyn Platform) {
     let end = kernel.now() + QUANTUM;
     fire_timers(kernel, platform);
@@ -158,6 +158,9 @@ pub(crate) fn run(kernel: &mut Kernel, platform: &mut dyn Platform) {
         kernel.scheduler.current = current.map(|(tid, steps)| (tid, steps - 1));
         let Some((tid, _)) = current else { return };
         step(&mut Call::idle(kernel, platform, tid));
+        if std::mem::take(&mut kernel.fs.disk.is_at_crash_point) {
+            return;
+        }
     }
 }
 

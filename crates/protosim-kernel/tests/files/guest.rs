@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use protosim_kernel::platform::{Change, HostFile, Registers, Space, Trap, Turn};
-use protosim_kernel::{Clocks, Command, Config, Job, Machine, Platform};
+use protosim_kernel::{Clocks, Command, Config, Event, Job, Machine, Platform};
 use syscalls::Errno;
 use syscalls::x86_64::Sysno;
 
@@ -172,6 +172,10 @@ pub(crate) struct Guest {
     pub(crate) machine: Machine,
     state: Rc<RefCell<State>>,
     job: Job,
+    /// The words of all crash points so far.
+    pub(crate) crash_points: Vec<String>,
+    /// Calls make no progress once there are this many.
+    pub(crate) stops_at: usize,
 }
 
 impl Guest {
@@ -179,7 +183,8 @@ impl Guest {
         let (state, config) = (Rc::default(), Config::new("host", Ipv4Addr::new(10, 0, 0, 1)));
         let mut machine = Machine::new(config, seed, Box::new(Puppet(Rc::clone(&state))));
         machine.install("/bin/puppet", Some(&program()), 0o755).unwrap();
-        let mut guest = Self { machine, state, job: Job(0) };
+        let mut guest =
+            Self { machine, state, job: Job(0), crash_points: Vec::new(), stops_at: usize::MAX };
         guest.start();
         guest
     }
@@ -207,13 +212,17 @@ impl Guest {
     pub(crate) fn wait(&mut self, span: u64) -> Option<Result<u64, Errno>> {
         let end = self.machine.clocks().monotonic + span;
         loop {
-            self.machine.run();
+            for event in self.machine.run() {
+                if let Event::CrashPoint(words) = event {
+                    self.crash_points.push(words);
+                }
+            }
             if let Some(result) = self.state.borrow_mut().result.take() {
                 let error = i32::try_from(result.wrapping_neg()).ok().filter(|code| *code > 0);
                 return Some(error.map_or(Ok(result), |code| Err(Errno::new(code))));
             }
             let Clocks { monotonic: now, realtime } = self.machine.clocks();
-            if now >= end {
+            if now >= end || self.crash_points.len() == self.stops_at {
                 return None;
             }
             let monotonic = self.machine.deadline().unwrap_or(end).clamp(now, end);

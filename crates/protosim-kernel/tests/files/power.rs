@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protosim_kernel::STRICT_ONLY;
+use protosim_kernel::{Keeps, STRICT_ONLY};
 use syscalls::x86_64::Sysno;
 
 use crate::guest::{Guest, O_DIRECT, O_SYNC, O_TRUNC, SECOND, describe};
@@ -185,36 +185,52 @@ fn memory_is_empty_after_a_power_loss() {
     assert!(!has_file(&mut guest));
 }
 
+/// Replaces the file `a`, up to a crash point, and cuts the power there.
+fn replace(stops_at: usize, keeps: Keeps) -> (Vec<String>, Vec<(String, Vec<u8>)>) {
+    let mut guest = Guest::new(0);
+    guest.machine.set_keeps(keeps);
+    guest.stops_at = stops_at;
+    let (old, new, bytes) = (guest.place(0, b"t"), guest.place(1, b"a"), guest.place(2, b"xy"));
+    let calls = [
+        (Sysno::open, [old, 0o102, 0o644]),
+        (Sysno::write, [3, bytes, 2]),
+        (Sysno::rename, [old, new, 0]),
+        (Sysno::fsync, [3, 0, 0]),
+        (Sysno::unlink, [new, 0, 0]),
+    ];
+    for (number, arguments) in &calls[..stops_at] {
+        guest.begin(*number, arguments);
+        guest.wait(60 * SECOND);
+    }
+    guest.machine.lose_power(0);
+    let files = guest.machine.files().into_iter().filter(|(path, _)| path.starts_with("/data"));
+    (guest.crash_points, files.collect())
+}
+
 #[test]
-fn a_machine_stops_at_each_crash_point() {
+fn a_step_ends_at_each_crash_point() {
     let expected = [
         "after `open` of /data/t",
-        "after `truncate` of /data/t",
-        "during `fsync` of /data/t",
+        "after `write` of /data/t",
         "after `rename` of /data/t",
+        "during `fsync` of /data/a",
     ];
-    for (count, expected) in (1..).zip(expected) {
-        let mut guest = Guest::new(0);
-        guest.machine.stop_at(Some(count));
-        let (old, new) = (guest.place(0, b"t"), guest.place(1, b"a"));
-        let calls = [
-            (Sysno::open, [old, 0o102, 0o644]),
-            (Sysno::truncate, [old, 9, 0]),
-            (Sysno::fsync, [3, 0, 0]),
-            (Sysno::rename, [old, new, 0]),
-            (Sysno::unlink, [new, 0, 0]),
-        ];
-        let returns = |(number, arguments): &&(Sysno, [u64; 3])| {
-            guest.begin(*number, arguments);
-            guest.wait(60 * SECOND).is_some()
-        };
-        let returned = calls.iter().take_while(returns).count() as u64;
-        assert_eq!(returned, count - u64::from(expected.starts_with("during")));
-        assert_eq!(
-            (guest.machine.stopped(), guest.machine.crash_points()),
-            (Some(expected), count)
-        );
-        guest.lose_power(0);
-        guest.open("b", 0);
+    for count in 1..=expected.len() {
+        assert_eq!(replace(count, Keeps::Some).0, expected[..count]);
+    }
+    assert_eq!(replace(1, Keeps::Everything).1, [("/data/t".to_owned(), Vec::new())]);
+}
+
+#[test]
+fn a_power_loss_at_the_end_of_a_sync_keeps_what_it_is_told() {
+    let file = |bytes: &[u8]| vec![("/data/a".to_owned(), bytes.to_vec())];
+    for (keeps, expected) in [
+        (Keeps::Nothing, Vec::new()),
+        (Keeps::Names, file(b"")),
+        (Keeps::Sizes, file(b"\0\0")),
+        (Keeps::Contents, Vec::new()),
+        (Keeps::Everything, file(b"xy")),
+    ] {
+        assert_eq!(replace(4, keeps).1, expected, "{keeps:?}");
     }
 }

@@ -18,6 +18,10 @@ struct Run {
     promised: Vec<String>,
     /// An entry after those, which may be there or not.
     pending: Option<String>,
+    /// The number of crash points until the next fault.
+    crash_points: u64,
+    /// The crash point at which that fault strikes.
+    stopped: Option<String>,
     /// The faults and their effects so far.
     report: Vec<String>,
 }
@@ -40,10 +44,14 @@ impl Run {
                     }
                     Event::Exited { job: ended, .. } if ended == job => return None,
                     Event::Failed(_) | Event::Crashed { .. } => panic!("{event:?}"),
+                    Event::CrashPoint(words) => {
+                        self.crash_points -= 1;
+                        self.stopped = (self.crash_points == 0).then_some(words);
+                    }
                     _ => {}
                 }
             }
-            if self.machine.stopped().is_some() {
+            if self.stopped.is_some() {
                 return None;
             }
             let (now, monotonic) =
@@ -91,14 +99,13 @@ impl Run {
             DiskFault::ReadError,
         ];
         let fault = faults.get(self.below(12) as usize).copied();
-        let (crash_point, requests) =
-            (self.machine.crash_points() + 1 + self.below(20), self.below(6));
-        self.machine.stop_at(Some(crash_point));
+        self.crash_points = 1 + self.below(20);
+        let requests = self.below(6);
         fault.inspect(|fault| self.machine.set_disk_fault(*fault, true));
         let job = self.live(requests)?;
         fault.inspect(|fault| self.machine.set_disk_fault(*fault, false));
         self.report.extend(self.machine.disk_errors());
-        let moment = self.machine.stopped().unwrap_or("at rest").to_owned();
+        let moment = self.stopped.take().unwrap_or_else(|| "at rest".to_owned());
         if self.below(2) == 0 {
             self.report.push(format!("kill {moment}"));
             self.machine.kill(job);
@@ -107,7 +114,7 @@ impl Run {
             let seed = self.below(u64::MAX);
             self.report.extend(self.machine.lose_power(seed));
         }
-        self.machine.stop_at(None);
+        self.crash_points = u64::MAX;
         Ok(())
     }
 }
@@ -121,8 +128,18 @@ fn run(host: &Host, mistake: Option<Mistake>, is_strict: bool, seed: u64) -> Res
     machine.set_strict(is_strict);
     let arguments = vec![program, "serve".into(), format!("{mistake:?}")];
     let command = Command { arguments, directory: "/data".into(), ..Command::default() };
-    let (promised, pending, report) = Default::default();
-    let mut run = Run { machine, command, seed, draws: 0, promised, pending, report };
+    let (promised, pending, stopped, report) = Default::default();
+    let mut run = Run {
+        machine,
+        command,
+        seed,
+        draws: 0,
+        promised,
+        pending,
+        crash_points: u64::MAX,
+        stopped,
+        report,
+    };
     (1..STARTS).try_for_each(|_| run.live_and_die())?;
     let job = run.machine.start(&run.command)?;
     let shown = run.reply(job).ok_or("the program does not start on a healthy disk")?;

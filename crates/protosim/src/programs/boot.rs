@@ -69,6 +69,7 @@ pub(super) fn boot(host: &Rc<Host>, goal: Goal, tap: &mut Option<Tap>) -> Result
         age: Span::ZERO,
         clients: client::Settings { seed: SEED, round: Span::ZERO, mutation: None },
         is_traced: tap.as_ref().is_some_and(Tap::has_calls),
+        draw: 0,
         off: Rc::default(),
     };
     let setup = Setup::of(project.servers + project.clients());
@@ -144,7 +145,8 @@ pub(super) fn start_machines(world: &mut Watched<Programs>, goal: Goal) -> Vec<N
         };
         let supervisor = |node| world.process(node).map(|it| &it.computer.supervisor);
         let has_reached = supervisor(node).is_some_and(|it| {
-            if goal == Goal::Running { it.is_ready() } else { it.is_installed() }
+            it.has_given_up()
+                || if goal == Goal::Running { it.is_ready() } else { it.is_installed() }
         });
         let may_start = supervisor(node).is_some_and(|it| it.goal < goal)
             && plan.after.iter().all(|other| supervisor(*other).is_some_and(|it| it.was_ready));

@@ -15,6 +15,7 @@ use super::monitor::Monitor;
 use super::node::Node;
 use super::project::Project;
 use super::system::Programs;
+use super::workers;
 
 /// The machines of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -32,6 +33,71 @@ pub(crate) struct Cluster {
     /// Whether a power loss may do all that POSIX allows, and not only what ext4, xfs or btrfs do.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) strict: bool,
+    /// Which unsynced changes survive a power loss.
+    #[serde(default, skip_serializing_if = "Keeps::is_default")]
+    pub(super) keeps: Keeps,
+    /// The loops that wait without a system call. The simulator finds them, and adds them here.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) spin_loops: Vec<SpinLoop>,
+}
+
+/// What survives a power loss, apart from what was synced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Keeps {
+    /// Random changes. Each number is another draw.
+    Drawn(u32),
+    /// No change.
+    Nothing,
+    /// Changes of directories, but none of files.
+    Names,
+    /// Also the sizes of files, but none of their bytes.
+    Sizes,
+    /// Changes of files, but none of directories.
+    Contents,
+    /// All changes.
+    Everything,
+}
+
+impl Default for Keeps {
+    fn default() -> Self {
+        Self::Drawn(0)
+    }
+}
+
+impl Keeps {
+    fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+
+    pub(super) const fn draw(self) -> u32 {
+        if let Self::Drawn(number) = self { number } else { 0 }
+    }
+}
+
+impl From<Keeps> for protosim_kernel::Keeps {
+    fn from(keeps: Keeps) -> Self {
+        match keeps {
+            Keeps::Drawn(_) => Self::Some,
+            Keeps::Nothing => Self::Nothing,
+            Keeps::Names => Self::Names,
+            Keeps::Sizes => Self::Sizes,
+            Keeps::Contents => Self::Contents,
+            Keeps::Everything => Self::Everything,
+        }
+    }
+}
+
+/// A loop in which a thread waits for another one.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct SpinLoop {
+    /// The executable or library.
+    pub(super) path: String,
+    /// The hash of that file. In another file, the loop is searched for again.
+    pub(super) hash: String,
+    /// The place of the loop in the file, in bytes.
+    pub(super) offset: u64,
 }
 
 fn server_names() -> Vec<String> {
@@ -44,7 +110,14 @@ fn client_count() -> u8 {
 
 impl Default for Cluster {
     fn default() -> Self {
-        Self { machines: server_names(), clients: client_count(), boot: false, strict: false }
+        Self {
+            machines: server_names(),
+            clients: client_count(),
+            boot: false,
+            strict: false,
+            keeps: Keeps::default(),
+            spin_loops: Vec::new(),
+        }
     }
 }
 
@@ -68,6 +141,17 @@ impl sut::Cluster for Cluster {
 
     fn set_clients(&mut self, count: u8) {
         self.clients = count;
+    }
+
+    fn crash_states(&self) -> Vec<Self> {
+        let fixed =
+            [Keeps::Nothing, Keeps::Names, Keeps::Sizes, Keeps::Contents, Keeps::Everything];
+        let all = fixed.into_iter().chain([0, 1].map(Keeps::Drawn));
+        all.map(|keeps| Self { keeps, ..self.clone() }).collect()
+    }
+
+    fn record(&mut self) {
+        self.spin_loops = workers::spin_loops();
     }
 
     fn validate(&self, validation: &mut Validation<'_>, path: &Path) {

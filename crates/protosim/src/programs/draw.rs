@@ -21,6 +21,9 @@ const LOSSY_PPM: u32 = 300_000;
 const PATTERN_PPM: u32 = 400_000;
 const EVEN_PPM: u32 = 500_000;
 
+/// The share of runs with a harsh disk in which a sector decays. They check fewer properties.
+const DECAY_PPM: u32 = 200_000;
+
 /// The slowest disk. Its longest syncs take four seconds.
 const SLOW_DISK_PERCENT: u32 = 20_000;
 
@@ -43,6 +46,7 @@ pub(super) fn scenario(seed: Seed, overrides: &Overrides) -> Scenario<Programs> 
     let strict = overrides.profile == Profile::HarshDisk;
     if strict {
         plan.disk_errors();
+        plan.decay();
     }
     if is_calm || !project.faults.contains(&FaultKind::Packets) || !stream.chance_ppm(LOSSY_PPM) {
         network = network.without_faults();
@@ -85,6 +89,7 @@ pub(super) const fn kind_of(fault: &Fault) -> Option<FaultKind> {
         | Fault::WriteError { .. }
         | Fault::ReadError { .. }
         | Fault::FullDisk { .. } => FaultKind::Disk,
+        Fault::Decay { .. } => FaultKind::Decay,
         Fault::Restart { .. }
         | Fault::Heal {}
         | Fault::Drain { .. }
@@ -309,6 +314,25 @@ impl Plan {
                 let gap = Span::from_ns(self.stream.below(self.duration.as_ns() - at));
                 self.push_for(Step::after(gap, Fault::Crash { node }), 2, 200, "its power fails");
             }
+        }
+    }
+
+    /// One sector of one server becomes corrupt. A restart makes its programs read their files.
+    fn decay(&mut self) {
+        if !self.stream.chance_ppm(DECAY_PPM) {
+            return;
+        }
+        let (node, duration) = (self.server(), self.duration.as_ns());
+        let (at, seed) =
+            (self.stream.within(duration / 8, duration * 3 / 4), self.stream.below(1000));
+        let fault = Fault::Decay { node: node.clone(), seed: small(seed) };
+        if self.allowed(&fault).contains(&node) {
+            self.push(Step {
+                why: "a sector decays".to_owned(),
+                ..Step::at(Time::from_ns(at), fault)
+            });
+            let step = Step::after(Span::from_ms(1), self.stop(node));
+            self.push_for(step, 2, 50, "its server stops");
         }
     }
 

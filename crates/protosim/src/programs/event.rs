@@ -1,6 +1,7 @@
 //! What a machine reports about itself.
 
 use protosim_engine::engine::process::{self, identity_of_text};
+use protosim_engine::faults::plan::CRASH_POINT;
 use protosim_engine::format;
 use protosim_engine::run::{FindingKind, Relevance};
 
@@ -8,8 +9,18 @@ use super::operation::{Answer, Request};
 use super::output;
 
 /// The names of the kinds of [`Event`], for the triggers of a scenario.
-pub(super) const KINDS: &[&str] =
-    &["Invoked", "Returned", "GaveUp", "Leads", "Started", "Ready", "Logged", "Syncing", "Other"];
+pub(super) const KINDS: &[&str] = &[
+    "Invoked",
+    "Returned",
+    "GaveUp",
+    "Leads",
+    "Started",
+    "Ready",
+    "Logged",
+    "Syncing",
+    "Other",
+    CRASH_POINT,
+];
 
 #[derive(Clone, Debug)]
 pub(crate) enum Event {
@@ -26,6 +37,8 @@ pub(crate) enum Event {
     Logged(String),
     /// A sync of this path has begun.
     Syncing(String),
+    /// A power loss can leave other files now than before. The words name the call.
+    CrashPoint(String),
     /// Any other change of the machine.
     Noted(String),
     /// A coverage mark exists, or has been reached.
@@ -74,6 +87,7 @@ impl Event {
             Self::Ready => "is ready".to_owned(),
             Self::Logged(line) => format!("logs {line}"),
             Self::Syncing(path) => format!("begins to sync {path}"),
+            Self::CrashPoint(words) => format!("is at the moment {words}"),
             Self::Noted(text) | Self::Aborted(text) => text.clone(),
             Self::Mark { name, is_reached: true } => format!("reaches {name}"),
             Self::Mark { name, is_reached: false } => format!("declares {name}"),
@@ -93,6 +107,7 @@ impl Event {
             | Self::Ready
             | Self::Mark { .. }
             | Self::Aborted(_) => Relevance::Routine,
+            Self::CrashPoint(_) => Relevance::Transport,
         }
     }
 }
@@ -109,7 +124,12 @@ impl process::Event for Event {
             Self::Logged(_) => 6,
             Self::Syncing(_) => 7,
             Self::Noted(_) | Self::Mark { .. } | Self::Violated(_) | Self::Aborted(_) => 8,
+            Self::CrashPoint(_) => 9,
         };
         (kind, identity_of_text(&self.text()))
+    }
+
+    fn identity(&self) -> Option<u64> {
+        if let Self::CrashPoint(words) = self { Some(identity_of_text(words)) } else { None }
     }
 }

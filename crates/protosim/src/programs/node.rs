@@ -70,6 +70,8 @@ pub(crate) struct Blueprint {
     pub(super) age: Span,
     pub(super) clients: client::Settings,
     pub(super) is_traced: bool,
+    /// Which of the draws decides about power losses.
+    pub(super) draw: u32,
     /// The machines without power. The monitor keeps it up to date.
     pub(super) off: Rc<Cell<NodeSet>>,
 }
@@ -90,6 +92,7 @@ pub(crate) enum Order {
     Work(Work),
     /// Request each of these until it is `ok`.
     Finish(Vec<Operation>),
+    /// The run ends: report unfinished lines, and start the command in the key `check`.
     Check,
 }
 
@@ -101,6 +104,8 @@ pub(crate) struct Node {
     command: Option<&'static Program>,
     /// The calls that no observer has taken yet.
     pub(super) calls: RefCell<Vec<String>>,
+    /// The words of the crash point at which the last step has ended.
+    pub(super) crash_point: Option<String>,
     nodes: u8,
     off: Rc<Cell<NodeSet>>,
     age: Span,
@@ -137,7 +142,10 @@ impl Node {
             (Input::Command(Order::Work(work)), Some(client)) => client.assign(elapsed, work),
             (Input::Command(Order::Finish(reads)), Some(client)) => client.finish(elapsed, reads),
             (Input::Command(Order::Check), _) => {
-                if let Some(check) = &supervisor.plan.check {
+                machine.end_lines();
+                if let Some(check) =
+                    supervisor.plan.check.as_ref().filter(|_| !supervisor.has_decayed)
+                {
                     supervisor.start(machine, Purpose::Check, check);
                 }
             }
@@ -201,6 +209,10 @@ impl Node {
                 supervisor.events.push(Event::Mark { name, is_reached: true });
             }
             kernel::Event::Syncing(path) => supervisor.events.push(Event::Syncing(path)),
+            kernel::Event::CrashPoint(words) => {
+                self.crash_point = Some(words.clone());
+                supervisor.events.push(Event::CrashPoint(words));
+            }
             kernel::Event::Call(call) => self.calls.get_mut().push(call),
             kernel::Event::Failed(reason) => {
                 supervisor
@@ -278,6 +290,7 @@ impl Process for Node {
             client,
             command,
             calls: RefCell::default(),
+            crash_point: None,
             nodes: u8::try_from(computers.len()).expect("a cluster has few machines"),
             off: Rc::clone(&blueprint.off),
             age: blueprint.age,
@@ -290,7 +303,8 @@ impl Process for Node {
     /// The engine calls this after a crash, which is a power loss of the machine.
     fn reboot(&mut self, blueprint: &Blueprint, boot: &Boot) {
         let Computer { machine, supervisor, .. } = &mut self.computer;
-        supervisor.lose_power(machine, boot.seed.derive("power loss", 0).number());
+        supervisor
+            .lose_power(machine, boot.seed.derive("power loss", blueprint.draw.into()).number());
         if blueprint.clients.mutation == Some(Mutation::DiskLost) {
             match Computer::new(&blueprint.host, supervisor.plan, boot.seed) {
                 Ok(new) => *machine = new.machine,
@@ -314,6 +328,7 @@ impl Process for Node {
         let realtime = context.wall().plus(self.age).as_ns().min(WALL_MAX);
         self.computer.machine.set_clocks(Clocks { monotonic, realtime });
         let times = (monotonic, now.since(self.began).as_ns());
+        self.crash_point = None;
         let mut cause = self.take(input, times);
         self.feed(times, &mut cause);
         loop {
@@ -326,7 +341,8 @@ impl Process for Node {
             }
             let has_work = self.feed(times, &mut cause);
             self.computer.supervisor.events.drain(..).for_each(|event| context.event(event));
-            if !has_work {
+            // A fault that waits for a crash point must find the machine there.
+            if !has_work || self.crash_point.is_some() {
                 break;
             }
         }

@@ -20,7 +20,7 @@ use super::boot::{self, Booted};
 use super::capture::Tap;
 use super::client;
 use super::monitor::{Monitor, Notes};
-use super::node::{Blueprint, Node, Order};
+use super::node::{Blueprint, Computer, Node, Order};
 use super::operation::{Key, Operation};
 use super::project::Project;
 use super::supervisor::{Goal, Purpose};
@@ -45,7 +45,10 @@ pub(super) fn run(
     let none = || Booted { computers: Vec::new(), age: Span::ZERO, notes: Notes::default() };
     let (Booted { mut computers, age, notes }, failure) =
         booted.map_or_else(|verdict| (none(), Some(verdict)), |booted| (booted, None));
-    computers.iter_mut().for_each(|it| it.machine.set_strict(scenario.cluster.strict));
+    for Computer { machine, .. } in &mut computers {
+        machine.set_strict(scenario.cluster.strict);
+        machine.set_keeps(scenario.cluster.keeps.into());
+    }
     let round = scenario.workload.map_or(Span::ZERO, |workload| workload.think_max);
     let blueprint = Blueprint {
         host: Rc::clone(host),
@@ -53,6 +56,7 @@ pub(super) fn run(
         age,
         clients: client::Settings { seed: scenario.seed, round, mutation: controls.mutation },
         is_traced: tap.as_ref().is_some_and(Tap::has_calls),
+        draw: scenario.cluster.keeps.draw(),
         off: Rc::default(),
     };
     watch.run_begins(&());
@@ -83,7 +87,8 @@ fn phases(run: &mut Run<'_>) -> Result<(), Ended> {
     run.boot()?;
     // Without clients, only time makes the programs work.
     let end = Time::ZERO.plus(run.scenario.duration);
-    while run.has_faults_left() || run.scenario.cluster.clients == 0 && run.world.now() < end {
+    let has_work = |run: &Run<'_>| run.scenario.cluster.clients == 0 || is_recovering(run);
+    while run.has_faults_left() || run.world.now() < end && has_work(run) {
         boot::start_machines(run.world, Goal::Running);
         run.run_faults()?;
     }
@@ -105,6 +110,14 @@ fn phases(run: &mut Run<'_>) -> Result<(), Ended> {
     check(run)
 }
 
+/// Whether a server is off, or not ready yet. Faults may wait for its recovery.
+fn is_recovering(run: &Run<'_>) -> bool {
+    NodeIndex::first(Project::get().servers).any(|node| {
+        let supervisor = run.world.process(node).map(|it| &it.computer.supervisor);
+        supervisor.is_none_or(|it| !it.is_ready() && !it.has_given_up())
+    })
+}
+
 /// Runs until `problem` finds none. A problem that outlasts the time for recovery ends the run.
 fn wait(run: &mut Run<'_>, problem: impl Fn(&mut Run<'_>) -> Option<Finding>) -> Result<(), Ended> {
     let project = Project::get();
@@ -114,6 +127,10 @@ fn wait(run: &mut Run<'_>, problem: impl Fn(&mut Run<'_>) -> Option<Finding>) ->
     let mut look = project.timeout.percent(1);
     while let Some(finding) = problem(run) {
         if run.world.now() >= end {
+            // Nobody has promised to make progress with a corrupt file.
+            if has_decayed(run) {
+                return Ok(());
+            }
             run.world.observer_mut().0.report(finding);
             return Err(Ended::Violation);
         }
@@ -122,6 +139,10 @@ fn wait(run: &mut Run<'_>, problem: impl Fn(&mut Run<'_>) -> Option<Finding>) ->
         look = look.times(2).min(project.timeout.percent(20));
     }
     Ok(())
+}
+
+fn has_decayed(run: &Run<'_>) -> bool {
+    run.world.nodes().any(|node| run.world.view().latest(node).computer.supervisor.has_decayed)
 }
 
 /// The finding about a client that has work left, if there is one.
@@ -166,10 +187,8 @@ fn final_reads(run: &Run<'_>) -> Option<Vec<Operation>> {
 
 fn check(run: &mut Run<'_>) -> Result<(), Ended> {
     let project = Project::get();
-    for (node, plan) in run.world.nodes().zip(&project.machines) {
-        if plan.check.is_some() {
-            run.world.command(node, Order::Check);
-        }
+    for node in run.world.nodes() {
+        run.world.command(node, Order::Check);
     }
     wait(run, |run| {
         let is_checking = |node: &&Node| node.computer.supervisor.job(Purpose::Check).is_some();

@@ -66,6 +66,8 @@ pub(super) struct Supervisor {
     pub(super) goal: Goal,
     /// Whether the machine has ever been ready.
     pub(super) was_ready: bool,
+    /// Whether a file has become corrupt. The programs may then complain, and refuse to work.
+    pub(super) has_decayed: bool,
     steps_done: usize,
     stage: Stage,
     services: &'static [Program],
@@ -87,6 +89,7 @@ impl Supervisor {
             plan,
             goal: Goal::Idle,
             was_ready: false,
+            has_decayed: false,
             steps_done: 0,
             stage: Stage::Stopped,
             services: &plan.run,
@@ -105,6 +108,11 @@ impl Supervisor {
 
     pub(super) fn is_ready(&self) -> bool {
         self.stage == Stage::Ready
+    }
+
+    /// Whether a program has ended after a file became corrupt. The machine waits for its repair.
+    pub(super) const fn has_given_up(&self) -> bool {
+        self.has_decayed && self.last_exit.is_some() && matches!(self.stage, Stage::Stopped)
     }
 
     pub(super) const fn state(&self) -> &'static str {
@@ -147,7 +155,7 @@ impl Supervisor {
         if let Some(step) = self.plan.setup.get(self.steps_done) {
             return self.start(machine, Purpose::Setup, step);
         }
-        if self.goal < Goal::Running || self.stops > 0 {
+        if self.goal < Goal::Running || self.stops > 0 || self.has_given_up() {
             return false;
         }
         if self.stage == Stage::Stopped && self.wait_until.is_none() {
@@ -192,7 +200,7 @@ impl Supervisor {
                 if self.plan.kind != "client" || purpose != Purpose::Service(0) {
                     machine.close_input(job);
                 }
-                let may_exit = self.plan.restarts;
+                let may_exit = self.plan.restarts || self.has_decayed;
                 self.tasks.insert(job, Task { purpose, program, tail: Tail::default(), may_exit });
                 if purpose != Purpose::Probe {
                     self.events.push(Event::Started(program.name.clone()));
@@ -235,6 +243,12 @@ impl Supervisor {
             Intervention::Stall { after, span } => machine.hold(Hold { after, span: span.as_ns() }),
             Intervention::Disk { percent, failure } => set_disk(machine, percent, failure),
             Intervention::FailFlush => machine.set_disk_fault(DiskFault::OneWriteError, true),
+            Intervention::Decay { seed } => {
+                let Some(damage) = machine.decay("/data", seed.into()) else { return };
+                (self.has_decayed, self.last_exit) = (true, None);
+                self.tasks.values_mut().for_each(|task| task.may_exit = true);
+                self.events.push(Event::Noted(format!("finds that {damage}")));
+            }
         }
     }
 
@@ -277,7 +291,8 @@ impl Supervisor {
             self.stage = Stage::Logged;
         }
         let leads = (is_service && has(&plan.leader)).then_some(Event::Leads);
-        let violation = plan.forbidden.iter().find(|it| it.is_match(&line)).map(|pattern| {
+        let forbidden = plan.forbidden.iter().find(|it| !self.has_decayed && it.is_match(&line));
+        let violation = forbidden.map(|pattern| {
             let message =
                 format!("{} logs a line that matches `{pattern}`:\n\n    {line}", plan.name);
             let place = format!("`{pattern}` on {}", plan.kind);

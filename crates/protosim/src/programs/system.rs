@@ -150,16 +150,21 @@ impl SystemUnderTest for Programs {
         if let Event::Logged(line) = event { Some(line) } else { None }
     }
 
+    fn crash_point(event: &Event) -> Option<&str> {
+        if let Event::CrashPoint(words) = event { Some(words) } else { None }
+    }
+
     fn is_minor(event: &Event) -> bool {
-        matches!(event, Event::Mark { .. })
+        matches!(event, Event::Mark { .. } | Event::CrashPoint(_))
     }
 
     fn state_text(node: &Node) -> Option<String> {
         node.client.is_none().then(|| node.computer.supervisor.state().to_owned())
     }
 
-    fn role_text(_: &Node) -> String {
-        " (power loss)".to_owned()
+    fn role_text(node: &Node) -> String {
+        let moment = node.crash_point.as_ref().map(|words| format!(" {words}"));
+        format!(" (power loss{})", moment.unwrap_or_default())
     }
 
     fn client_event(event: &Event) -> Option<ClientEvent<Request, Answer>> {

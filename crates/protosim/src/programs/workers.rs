@@ -27,9 +27,9 @@ use protosim_linux::{Host, SpinLoop};
 use super::boot::{self, Booted};
 use super::capture::Tap;
 use super::project::Project;
-use super::run;
 use super::supervisor::Goal;
 use super::system::Programs;
+use super::{cluster, run};
 
 type Task = Box<dyn FnOnce(&mut Worker) + Send>;
 
@@ -52,6 +52,16 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// What runs depend on, apart from their scenarios.
 pub(super) fn environment() -> Vec<(String, String)> {
     lock(&ENVIRONMENT).clone().into_iter().chain(Project::get().sources.clone()).collect()
+}
+
+/// The spin loops that are known, for a scenario.
+pub(super) fn spin_loops() -> Vec<cluster::SpinLoop> {
+    let loops: BTreeSet<SpinLoop> = lock(&SPIN_LOOPS).iter().cloned().collect();
+    let hashes = lock(&ENVIRONMENT);
+    let with_hash = |SpinLoop { path, offset }| {
+        Some(cluster::SpinLoop { hash: hashes.get(&path)?.clone(), path, offset })
+    };
+    loops.into_iter().filter_map(with_hash).collect()
 }
 
 struct Worker {
@@ -83,6 +93,7 @@ impl Worker {
         controls: &mut Controls,
         (mut watch, mut tap): (Watch<Programs>, Option<Tap>),
     ) -> (Outcome, Watch<Programs>) {
+        self.learn_spin_loops(scenario);
         let key = identity_of_text(&format!("{scenario:?} {:?}", controls.mutation));
         let is_observed = tap.is_some() || !watch.is_repeatable();
         if is_observed && !lock(&REHEARSED).contains(&key) {
@@ -95,6 +106,17 @@ impl Worker {
             if !self.share_spin_loops() || is_observed {
                 lock(&REHEARSED).insert(key);
                 return (outcome, watch);
+            }
+        }
+    }
+
+    /// A breakpoint at the same place of another file would damage its code.
+    fn learn_spin_loops(&self, scenario: &Scenario<Programs>) {
+        for cluster::SpinLoop { path, hash, offset } in &scenario.cluster.spin_loops {
+            let (mut all, new) =
+                (lock(&SPIN_LOOPS), SpinLoop { path: path.clone(), offset: *offset });
+            if !all.contains(&new) && *hash == format!("{:016x}", self.host.hash(path)) {
+                all.push(new);
             }
         }
     }

@@ -78,6 +78,7 @@ fn logs_assertions_checks_and_workloads_can_fail() {
         format!("echo '{}' > $ANTITHESIS_SDK_LOCAL_OUTPUT", assertion.replace('\n', ""));
     for (script, keys, code, expected) in [
         ("echo CORRUPT 7", "forbid = ['CORRUPT [0-9]']", 10, "forbidden-log"),
+        ("printf CORRUPT", "forbid = ['CORRUPT']", 10, "forbidden-log"),
         (&*assertion, "", 10, "balance is positive"),
         ("touch data", "check = 'test -e data'", 0, "PASS"),
         ("true", "check = 'test -e data'", 10, "test on db exits with code 1"),

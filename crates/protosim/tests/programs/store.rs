@@ -6,6 +6,7 @@
 use std::fs::{self, File};
 use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::net::{TcpListener, TcpStream};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -37,8 +38,10 @@ fn server() {
                 return Ok(());
             }
             fs::write("new", request["value"].to_string())?;
-            File::open("new")?.sync_all()?;
+            let (file, is_late) = (File::open("new")?, sync == "after-rename");
+            (!is_late).then(|| file.sync_all()).transpose()?;
             fs::rename("new", key)?;
+            is_late.then(|| file.sync_all()).transpose()?;
         }
         if sync != "no" {
             File::open(".")?.sync_all()?;
@@ -87,7 +90,7 @@ fn store(name: &str) -> Project {
 fn sweep_finds_a_missing_sync_and_its_regression_passes_with_the_fix() {
     let project = store("sweep");
     let found = project.run("sweep --seeds 0..60 --max-failures 1 --jobs 1");
-    found.has(11, &["store crashes (power loss)", "no order explains"]);
+    found.has(11, &["store crashes (power loss", "no order explains"]);
     let shrunk = project.run("shrink latest --to kept.json --format json").record();
     assert_eq!(shrunk["faults"], 1, "{shrunk}");
     assert!(shrunk["requests"].as_u64() <= Some(3), "{shrunk}");
@@ -105,7 +108,49 @@ fn sweep_finds_a_missing_sync_and_its_regression_passes_with_the_fix() {
 #[test]
 fn sweep_finds_a_loss_during_recovery() {
     let found = store("recovery").run("--set sync=rewrite sweep --seeds 0..40 --max-failures 1");
-    found.has(11, &["store crashes (power loss)"]);
+    found.has(11, &["store crashes (power loss"]);
+}
+
+#[test]
+fn explore_cuts_the_power_after_each_call_and_during_the_recovery() {
+    let project = store("explore");
+    let write = |at, value| {
+        let request =
+            format!(r#"{{"request": {{"from": "c0", "operation": "write k0 {value}"}}}}"#);
+        format!(r#"{{"at": "{at}", "do": {request}}}"#)
+    };
+    let steps = format!("{}, {}", write("1ms", 1), write("100ms", 2));
+    let workload = r#""workload": {"requests": 0}"#;
+    project.write("base.json", format!(r#"{{"format": 1, {workload}, "steps": [{steps}]}}"#));
+    let explore = |sync, faults| {
+        let flags = "--durability --base base.json --max-failures 1 --jobs 1";
+        project.run(&format!("--set sync={sync} explore {flags} --faults {faults}"))
+    };
+    explore("yes", 1).has(0, &["1 power loss", "all of them"]);
+    explore("after-rename", 1).has(11, &["(power loss after `rename` of /data/new)"]);
+    explore("rewrite", 1).has(0, &[]);
+    explore("rewrite", 2).has(11, &["(power loss after `openat` of /data/k0)"]);
+}
+
+#[test]
+fn decay_must_not_change_an_answer() {
+    let request = |at, operation| {
+        format!(
+            r#"{{"at": "{at}", "do": {{"request": {{"from": "c0", "operation": "{operation}"}}}}}}"#
+        )
+    };
+    let decay = r#"{"at": "1s", "do": {"decay": {"node": "store"}}}"#;
+    let steps = format!("{}, {decay}, {}", request("1ms", "write k0 7"), request("2s", "read k0"));
+    store("decay").run_steps(&steps, "--set sync=yes").has(11, &["finds that /data/k0 has"]);
+}
+
+#[test]
+fn server_may_refuse_to_work_after_decay() {
+    let script = "test -e data || echo 1 > data; sync; while cmp -s data good; do sleep 0.1; done";
+    let file = format!("[machines.db]\nrun = '{script}'\nfiles = {{ good = \"1\\n\" }}");
+    let steps = r#"{"at": "1s", "do": {"decay": {"node": "db"}}}"#;
+    let expected = ["db finds that /data/data has", "exits with code 0"];
+    Project::new("refusal", &file).run_steps(steps, "--trace grid").has(0, &expected);
 }
 
 #[test]
@@ -163,4 +208,36 @@ fn crash_has_a_backtrace() {
     let project = store("crash");
     project.write("protosim.toml", project.read("protosim.toml").replace("::server", "::aborts"));
     project.run("run --seed 0").has(13, &["dies of SIGABRT", "The stack of", "aborts"]);
+}
+
+#[test]
+#[ignore = "a program for the simulated machines"]
+fn spins() {
+    static IS_SET: AtomicBool = AtomicBool::new(false);
+    if std::env::var("STORE_SYNC").is_ok() {
+        std::thread::spawn(|| {
+            std::thread::sleep(Duration::from_millis(1));
+            IS_SET.store(true, Ordering::Relaxed);
+        });
+        while !IS_SET.load(Ordering::Relaxed) {
+            std::hint::spin_loop();
+        }
+    }
+}
+
+#[test]
+fn failure_records_its_spin_loops() {
+    let project = store("spin");
+    project.write("protosim.toml", project.read("protosim.toml").replace("::server", "::spins"));
+    project.run("run --seed 0").has(13, &["exits with code 0"]);
+    project.run("shrink latest --to kept.json").has(13, &[]);
+    let kept = project.read("kept.json");
+    assert!(kept.contains("spin_loops"), "{kept}");
+    project.run("replay latest --exact").has(13, &["as recorded"]);
+    // The loop of another file would be in the middle of an instruction.
+    let mut other: Value = serde_json::from_str(&kept).unwrap();
+    let known = &mut other["cluster"]["spin_loops"][0];
+    (known["hash"], known["offset"]) = (json!("0"), json!(known["offset"].as_u64().unwrap() + 1));
+    project.write("other.json", other.to_string());
+    project.run("replay other.json").has(13, &["exits with code 0"]);
 }

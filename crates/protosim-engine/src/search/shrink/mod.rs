@@ -126,6 +126,7 @@ fn reduce(
     search.reduce(&last_passes());
     let mut best = search.best().clone();
     best.shrunk_from.get_or_insert(scenario.seed);
+    best.cluster.record();
     let outcome = confirm(system, &best, finding)?;
     describe(system, &mut best, &outcome);
     Ok(Shrunk {

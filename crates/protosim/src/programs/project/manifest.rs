@@ -130,12 +130,13 @@ pub(crate) enum FaultKind {
     Stall,
     Clock,
     Disk,
+    Decay,
     Partition,
     Packets,
 }
 
 impl FaultKind {
-    pub(super) const ALL: [Self; 10] = [
+    pub(super) const ALL: [Self; 11] = [
         Self::Kill,
         Self::Terminate,
         Self::PowerLoss,
@@ -144,6 +145,7 @@ impl FaultKind {
         Self::Stall,
         Self::Clock,
         Self::Disk,
+        Self::Decay,
         Self::Partition,
         Self::Packets,
     ];
