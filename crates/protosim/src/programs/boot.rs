@@ -33,9 +33,10 @@ pub(super) struct Booted<M = protosim_kernel::Machine> {
 
 impl Booted {
     pub(super) fn snapshot(self) -> Booted<Snapshot> {
-        let stop = |Computer { machine, supervisor, in_flight, errors }: Computer| Computer {
+        let stop = |Computer { machine, supervisor, peer, in_flight, errors }: Computer| Computer {
             machine: machine.snapshot(),
             supervisor,
+            peer,
             in_flight,
             errors,
         };
@@ -50,6 +51,7 @@ impl Booted<Snapshot> {
         let resume = |computer: &mut Computer<Snapshot>| Computer {
             machine: computer.machine.resume(),
             supervisor: computer.supervisor.clone(),
+            peer: computer.peer.clone(),
             in_flight: computer.in_flight.clone(),
             errors: computer.errors.clone(),
         };
@@ -124,9 +126,10 @@ fn advance(world: &mut Watched<Programs>, span: Span) -> Result<(), Verdict> {
 }
 
 fn failed(finding: Finding) -> Verdict {
+    let command = Project::get().maelstrom().map_or("run", |_| "maelstrom ...");
     let message = format!(
         "{}\n\nThis happens in the boot, before any fault. To see more: \
-         protosim run --seed 0 --logs - --strace calls.txt",
+         protosim {command} --seed 0 --logs - --strace calls.txt",
         finding.message
     );
     Verdict::Fail(Box::new(Finding { message, at: Time::ZERO, ..finding }))

@@ -14,6 +14,7 @@ use protosim_engine::engine::{NodeIndex, Span, Time};
 use protosim_engine::format;
 use protosim_kernel::Packet;
 
+use super::maelstrom;
 use super::node::Computer;
 use super::project::Project;
 
@@ -128,6 +129,10 @@ impl Tap {
     }
 
     pub(super) fn packet(&mut self, now: Time, packet: &Packet) {
+        // A message of Maelstrom can be longer than any packet of IPv4.
+        if maelstrom::is_message(packet) && packet.data().len() > 65_000 {
+            return;
+        }
         let time = EPOCH.plus(self.age.unwrap_or_default()).as_ns() + now.as_ns();
         let bytes = packet.to_ipv4();
         let header =

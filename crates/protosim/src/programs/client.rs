@@ -19,7 +19,7 @@ const ROUND_PPM: u32 = 333_000;
 const OTHER_SERVER_PPM: u32 = 500_000;
 
 /// The operations of a client from number `next` up to `until`.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Work {
     pub(super) next: u32,
     pub(super) until: u32,

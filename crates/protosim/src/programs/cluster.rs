@@ -11,6 +11,7 @@ use protosim_engine::sut;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::maelstrom;
 use super::monitor::Monitor;
 use super::node::Node;
 use super::project::Project;
@@ -190,6 +191,9 @@ impl Resolver<Node, (Monitor, Watch<Programs>)> for Roles {
             "leader" => leader.map_or(servers, NodeSet::only),
             "follower" => servers.iter().filter(|it| Some(*it) != leader).filter(is_up).collect(),
             "replica" => servers,
+            maelstrom::NODES if Project::get().maelstrom().is_some() => {
+                return Some(NodeSet::first(self.0.servers - 1));
+            }
             "client" => self.0.party(Party::Client),
             _ if self.0.fixed(word).is_some() => return self.0.fixed(word),
             _ => {

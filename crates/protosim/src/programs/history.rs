@@ -74,7 +74,7 @@ fn register(
         Operation::Cas { key, from, to } => {
             (symbol(key), KeyValueCall::Cas { expected: Some(symbol(from)), new: symbol(to) })
         }
-        Operation::ReadAll | Operation::Add(_) | Operation::Transaction(_) => {
+        Operation::ReadAll | Operation::Add(_) | Operation::Transaction(_) | Operation::Call(_) => {
             (symbol(&""), KeyValueCall::Get)
         }
     };
@@ -83,9 +83,11 @@ fn register(
         Output::Register(None) => KeyValueOutput::Absent,
         Output::Swapped(true) => KeyValueOutput::Swapped,
         Output::Swapped(false) => KeyValueOutput::NotSwapped,
-        Output::Done | Output::Total(_) | Output::Elements(_) | Output::Lists(_) => {
-            KeyValueOutput::Done
-        }
+        Output::Done
+        | Output::Total(_)
+        | Output::Elements(_)
+        | Output::Lists(_)
+        | Output::Reply(_) => KeyValueOutput::Done,
     });
     (KeyValueInput { key, call }, output)
 }

@@ -8,6 +8,7 @@
 //! | `draw`, `cluster`, `system` | scenarios, and the vocabulary for the engine |
 //! | `boot`, `run`, `workers` | snapshots, the phases of a run, and the threads that own machines |
 //! | `monitor`, `capture` | observers of a run |
+//! | `maelstrom` | the clients, services and faults of `protosim maelstrom` |
 
 mod assertions;
 mod boot;
@@ -17,6 +18,7 @@ mod cluster;
 mod draw;
 mod event;
 mod history;
+mod maelstrom;
 mod monitor;
 mod node;
 mod operation;
@@ -28,5 +30,6 @@ mod system;
 mod workers;
 
 pub(crate) use capture::Capture;
+pub(crate) use maelstrom::{Invocation, statistics};
 pub(crate) use project::{Flags, Project};
 pub(crate) use system::Programs;

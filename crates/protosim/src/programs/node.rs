@@ -16,6 +16,7 @@ use protosim_linux::Host;
 use super::assertions;
 use super::client::{self, Client, Work};
 use super::event::{self, Event};
+use super::maelstrom::{self, Finals, Peer};
 use super::operation::{Operation, Reply};
 use super::project::{Load, Plan, Program, Project};
 use super::supervisor::{Goal, Purpose, Supervisor};
@@ -34,6 +35,7 @@ const HEADERS: usize = 40;
 pub(super) struct Computer<M = Machine> {
     pub(super) machine: M,
     pub(super) supervisor: Supervisor,
+    pub(super) peer: Option<Peer>,
     /// Its packets that were under way at the end of the boot. The run sends them again.
     pub(super) in_flight: Vec<(NodeIndex, Message)>,
     /// The errors for packets to addresses without a running machine, and when they are due.
@@ -54,6 +56,7 @@ impl Computer {
         Ok(Self {
             machine,
             supervisor: Supervisor::new(plan),
+            peer: Peer::new(plan),
             in_flight: Vec::new(),
             errors: VecDeque::new(),
         })
@@ -92,6 +95,8 @@ pub(crate) enum Order {
     Work(Work),
     /// Request each of these until it is `ok`.
     Finish(Vec<Operation>),
+    /// The same for a client of Maelstrom.
+    Conclude(Finals),
     /// The run ends: report unfinished lines, and start the command in the key `check`.
     Check,
 }
@@ -120,19 +125,23 @@ impl Node {
     /// Whether the client has work left.
     pub(super) fn is_busy(&self) -> bool {
         self.client.as_ref().is_some_and(Client::is_busy)
+            || self.computer.peer.as_ref().is_some_and(Peer::is_busy)
             || self.command.is_some()
             || self.computer.supervisor.job(Purpose::Workload).is_some()
     }
 
     /// Returns a name for the input.
     fn take(&mut self, input: Input<'_, Self>, (uptime, elapsed): (u64, u64)) -> u64 {
-        let Computer { machine, supervisor, errors, .. } = &mut self.computer;
+        let Computer { machine, supervisor, peer, errors, .. } = &mut self.computer;
         while let Some((_, error)) = errors.pop_front_if(|(due, _)| *due <= uptime) {
             machine.receive(error);
         }
         match (input, &mut self.client) {
             (Input::Message { message, .. }, _) => {
-                machine.receive(message.packet);
+                match peer.as_mut().filter(|_| maelstrom::is_message(&message.packet)) {
+                    Some(peer) => supervisor.events.extend(peer.receive(elapsed, &message.packet)),
+                    None => machine.receive(message.packet),
+                }
                 return message.identity;
             }
             (Input::Command(Order::Reach(goal)), _) => supervisor.goal = supervisor.goal.max(goal),
@@ -149,6 +158,11 @@ impl Node {
                     supervisor.start(machine, Purpose::Check, check);
                 }
             }
+            (Input::Command(order), _) => {
+                if let Some(peer) = peer {
+                    peer.obey(elapsed, order);
+                }
+            }
             _ => {}
         }
         uptime
@@ -156,8 +170,9 @@ impl Node {
 
     /// Gives the programs what is due. Returns whether they have new work.
     fn feed(&mut self, (uptime, elapsed): (u64, u64), cause: &mut u64) -> bool {
-        let Computer { machine, supervisor, .. } = &mut self.computer;
+        let Computer { machine, supervisor, peer, .. } = &mut self.computer;
         let mut has_work = supervisor.advance(machine, uptime);
+        has_work |= peer.as_mut().is_some_and(|it| it.poll(elapsed, cause, machine, supervisor));
         if !supervisor.is_ready() {
             return has_work;
         }
@@ -184,13 +199,16 @@ impl Node {
 
     /// Takes an event of the machine. Returns it if it is a packet.
     fn on_event(&mut self, event: kernel::Event, (uptime, elapsed): (u64, u64)) -> Option<Packet> {
-        let Computer { machine, supervisor, .. } = &mut self.computer;
+        let Computer { machine, supervisor, peer, .. } = &mut self.computer;
         match event {
             kernel::Event::Packet(packet) => return Some(packet),
             kernel::Event::Line { stream: Stream::Assertions, text, .. } => {
                 supervisor.events.extend(assertions::read(&supervisor.plan.name, &text));
             }
             kernel::Event::Line { job, stream, text } => {
+                if peer.as_mut().is_some_and(|it| it.on_line((job, stream), &text, supervisor)) {
+                    return None;
+                }
                 let is_client = supervisor.job(Purpose::Service(0)) == Some(job);
                 let client = self.client.as_mut().filter(|_| is_client && stream == Stream::Stdout);
                 match client.and_then(|it| Some((it, serde_json::from_str::<Reply>(&text).ok()?))) {
@@ -234,7 +252,7 @@ impl Node {
         let is_for_all = packet.to.is_multicast() || packet.to.octets()[3] == 255;
         let mut is_heard = is_for_all;
         for (node, plan) in NodeIndex::first(self.nodes).zip(&Project::get().machines) {
-            if node != me && (is_for_all || plan.address == packet.to) {
+            if is_for_all && node != me || plan.address == packet.to {
                 context.send(node, Message { packet: packet.clone(), identity });
                 is_heard |= !self.off.get().contains(node);
             }
@@ -273,6 +291,7 @@ impl Process for Node {
         let mut computer = computers[boot.node.index()].take().expect("a node boots once");
         computer.machine.reseed(boot.seed.number());
         computer.machine.trace(blueprint.is_traced);
+        computer.peer.iter_mut().for_each(|peer| peer.begin(boot, blueprint.clients));
         let project = Project::get();
         let (mut client, mut command) = (None, None);
         match (boot.node.number().checked_sub(project.servers), &project.workload.load) {
@@ -341,6 +360,9 @@ impl Process for Node {
             }
             let has_work = self.feed(times, &mut cause);
             self.computer.supervisor.events.drain(..).for_each(|event| context.event(event));
+            for packet in self.computer.peer.as_mut().map(Peer::sent).unwrap_or_default() {
+                self.send(&packet, (monotonic, cause), context);
+            }
             // A fault that waits for a crash point must find the machine there.
             if !has_work || self.crash_point.is_some() {
                 break;
@@ -357,6 +379,8 @@ impl Process for Node {
         let own = own.map(|time| booted.plus(Span::from_ns(time.saturating_sub(uptime))));
         let client =
             self.client.as_ref().filter(|_| supervisor.is_ready()).and_then(Client::deadline);
+        let peer = self.computer.peer.as_ref().filter(|_| supervisor.is_ready());
+        let client = client.or_else(|| peer?.deadline());
         own.chain(client.map(|elapsed| self.began.plus(Span::from_ns(elapsed)))).min()
     }
 }

@@ -7,6 +7,7 @@ use protosim_engine::names::split_server;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
+use super::maelstrom;
 use super::project::{Function, Mix, Model, Project};
 
 /// An operation, and the server that the client should ask.
@@ -32,6 +33,8 @@ pub(crate) enum Operation {
     Add(i64),
     /// Each access appends to a list, or reads it.
     Transaction(Vec<(Key, Option<i64>)>),
+    /// A request of Maelstrom.
+    Call(maelstrom::Call),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,6 +59,8 @@ pub(crate) enum Output {
     Elements(Vec<i64>),
     /// The result of each read of a transaction.
     Lists(Vec<Vec<i64>>),
+    /// The result of an [`Operation::Call`].
+    Reply(maelstrom::Reply),
 }
 
 /// The line with which a client ends an operation.
@@ -128,7 +133,7 @@ impl Operation {
             Self::Transaction(accesses) => {
                 accesses.iter().filter(|(_, value)| value.is_some()).map(|(key, _)| *key).collect()
             }
-            Self::Read(_) | Self::ReadAll | Self::Add(_) => Vec::new(),
+            Self::Read(_) | Self::ReadAll | Self::Add(_) | Self::Call(_) => Vec::new(),
         }
     }
 
@@ -160,6 +165,7 @@ impl Operation {
             Self::Read(key) => ("read", Some(key), None),
             Self::Write(key, value) => ("write", Some(key), Some(json!(value))),
             Self::Cas { key, from, to } => ("cas", Some(key), Some(json!([from, to]))),
+            Self::Call(call) => return call.fields(None),
             Self::ReadAll => ("read", None, None),
             Self::Add(value) => ("add", None, Some(json!(value))),
             Self::Transaction(accesses) => {
@@ -180,7 +186,7 @@ impl Operation {
     fn output(&self, value: &Value) -> Result<Output, String> {
         let is_counter = || Project::get().mix().is_some_and(|mix| mix.model == Model::Counter);
         let (output, expected) = match self {
-            Self::Write(..) | Self::Add(_) => return Ok(Output::Done),
+            Self::Write(..) | Self::Add(_) | Self::Call(_) => return Ok(Output::Done),
             Self::Read(_) => return Ok(Output::Register(text_of(value))),
             Self::Cas { .. } => (value.as_bool().map(Output::Swapped), "`true` or `false`"),
             Self::ReadAll if is_counter() => (number(value).map(Output::Total), "an integer"),
@@ -232,11 +238,15 @@ impl Operation {
 impl Request {
     /// Reads a request of a scenario, such as `write k0 7 from r1`.
     pub(super) fn parse(text: &str, project: &Project) -> Result<Self, String> {
-        let model = project.mix().ok_or("only a workload with a `client` has requests")?.model;
         let (words, server) = split_server(text).map_or((text, None), |it| (it.0, Some(it.1)));
-        if server.is_some_and(|server| server >= project.servers) {
-            return Err(format!("the servers are r0 to r{}", project.servers - 1));
+        let servers = project.servers - u8::from(project.maelstrom().is_some());
+        if server.is_some_and(|server| server >= servers) {
+            return Err(format!("the servers are r0 to r{}", servers - 1));
         }
+        if project.maelstrom().is_some() {
+            return Ok(Self { operation: Operation::Call(maelstrom::Call::parse(words)?), server });
+        }
+        let model = project.mix().ok_or("only a workload with a `client` has requests")?.model;
         let examples = match model {
             Model::Register => "`read k0`, `write k0 7` or `cas k0 7 to 8`",
             Model::Set | Model::Counter => "`read` or `add 7`",
@@ -261,6 +271,7 @@ impl fmt::Display for Operation {
             Self::Read(key) => write!(formatter, "read {key}"),
             Self::Write(key, value) => write!(formatter, "write {key} {value}"),
             Self::Cas { key, from, to } => write!(formatter, "cas {key} {from} to {to}"),
+            Self::Call(call) => call.fmt(formatter),
             Self::ReadAll => formatter.write_str("read"),
             Self::Add(value) => write!(formatter, "add {value}"),
             Self::Transaction(accesses) => {
@@ -286,6 +297,7 @@ impl fmt::Display for Answer {
             Self::Ok(Output::Swapped(is_swapped)) => write!(formatter, "{is_swapped}"),
             Self::Ok(Output::Total(total)) => write!(formatter, "{total}"),
             Self::Ok(Output::Elements(elements)) => write!(formatter, "{elements:?}"),
+            Self::Ok(Output::Reply(reply)) => reply.fmt(formatter),
             Self::Ok(Output::Lists(lists)) => write!(formatter, "{lists:?}"),
         }
     }

@@ -19,6 +19,7 @@ use protosim_linux::Host;
 use super::boot::{self, Booted};
 use super::capture::Tap;
 use super::client;
+use super::maelstrom::{self, Finals, Peer};
 use super::monitor::{Monitor, Notes};
 use super::node::{Blueprint, Computer, Node, Order};
 use super::operation::{Key, Operation};
@@ -75,6 +76,7 @@ pub(super) fn run(
     let (outcome, watch) = driver.finish(verdict, controls);
     // The engine's own marks are about its disks and clocks, which machines do not use.
     let outcome = Outcome { coverage: world.observer().0.totals().coverage, ..outcome };
+    maelstrom::record(&world, &outcome);
     if let Some(tap) = world.observer_mut().0.tap.take() {
         tap.finish(&mut world.into_processes().map(|node| node.computer).collect::<Vec<_>>());
     }
@@ -84,6 +86,7 @@ pub(super) fn run(
 type Run<'a> = Driver<'a, Programs>;
 
 fn phases(run: &mut Run<'_>) -> Result<(), Ended> {
+    maelstrom::place_clients(run.world);
     run.boot()?;
     // Without clients, only time makes the programs work.
     let end = Time::ZERO.plus(run.scenario.duration);
@@ -94,6 +97,7 @@ fn phases(run: &mut Run<'_>) -> Result<(), Ended> {
     }
     run.refuse_unfired()?;
     run.stop_faults(NodeSet::first(run.world.setup().nodes));
+    maelstrom::place_clients(run.world);
     let now = run.world.now();
     run.world.observer_mut().1.listener().phase_begins(now, "the faults stop");
     run.assign_late(0);
@@ -103,8 +107,8 @@ fn phases(run: &mut Run<'_>) -> Result<(), Ended> {
     })?;
     wait(run, stuck)?;
     run.run_until(run.world.now().plus(Project::get().workload.settle))?;
-    if let Some(reads) = final_reads(run) {
-        run.world.command(NodeIndex::new(Project::get().servers), Order::Finish(reads));
+    if let Some(order) = final_reads(run).map(Order::Finish).or_else(|| finals_of_maelstrom(run)) {
+        run.world.command(NodeIndex::new(Project::get().servers), order);
         wait(run, stuck)?;
     }
     check(run)
@@ -158,6 +162,8 @@ fn stuck(run: &mut Run<'_>) -> Option<Finding> {
             let error = &world.observer().0.clients[usize::from(index)].error;
             message += &format!("\n    c{index} has no result of `{operation}`: {error}");
         }
+        let peer = world.process(node).and_then(|node| node.computer.peer.as_ref());
+        message.extend(peer.and_then(Peer::problem).map(|problem| format!("\n    {problem}")));
     }
     for node in world.nodes().filter_map(|node| world.process(node)) {
         if node.client.is_none() || node.is_busy() {
@@ -183,6 +189,11 @@ fn final_reads(run: &Run<'_>) -> Option<Vec<Operation>> {
         keys.insert(Key(0));
     }
     Some(Operation::reads(mix.model, keys.into_iter()))
+}
+
+fn finals_of_maelstrom(run: &Run<'_>) -> Option<Order> {
+    Project::get().maelstrom().and(run.scenario.workload)?;
+    Some(Order::Conclude(Finals::after(&run.world.observer().0.history)))
 }
 
 fn check(run: &mut Run<'_>) -> Result<(), Ended> {

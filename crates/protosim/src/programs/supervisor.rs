@@ -174,7 +174,8 @@ impl Supervisor {
     /// Returns whether it has started a probe.
     fn test_readiness(&mut self, machine: &mut Machine) -> bool {
         let ready = &self.plan.ready;
-        let least = if ready.log.is_some() { Stage::Logged } else { Stage::Started };
+        let must_speak = ready.log.is_some() || ready.is_introduced;
+        let least = if must_speak { Stage::Logged } else { Stage::Started };
         if self.stage < least || !ready.ports.iter().all(|port| machine.is_listening(*port)) {
             return false;
         }
@@ -196,8 +197,9 @@ impl Supervisor {
     ) -> bool {
         match machine.start(&program.command) {
             Ok(job) => {
-                // A client reads operations. All others would wait for input in vain.
-                if self.plan.kind != "client" || purpose != Purpose::Service(0) {
+                // Clients and Maelstrom's nodes read lines. Others would wait for input in vain.
+                let reads = self.plan.kind == "client" || self.plan.ready.is_introduced;
+                if !reads || purpose != Purpose::Service(0) {
                     machine.close_input(job);
                 }
                 let may_exit = self.plan.restarts || self.has_decayed;
@@ -302,6 +304,11 @@ impl Supervisor {
         self.events.extend(leads.into_iter().chain(violation));
     }
 
+    /// A node of Maelstrom has replied to its first messages.
+    pub(super) fn on_introduced(&mut self) {
+        self.stage = Stage::Logged;
+    }
+
     pub(super) fn on_exit(&mut self, machine: &mut Machine, now: u64, job: Job, exit: Exit) {
         let Some(task) = self.tasks.remove(&job) else { return };
         let (how, is_success) = (exit_text(exit), exit == Exit::Code(0));
@@ -335,7 +342,7 @@ impl Supervisor {
             Purpose::Service(_) => {
                 let hint =
                     "\n\nA program must stay in the foreground. If it may exit, set `restart`.";
-                let hint = if is_success { hint } else { "" };
+                let hint = if is_success && !self.plan.ready.is_introduced { hint } else { "" };
                 self.fail(FindingKind::Panic, "no-crash", &task, &how, hint);
             }
         }
@@ -398,6 +405,9 @@ impl Supervisor {
             (Stage::Stopped, ..) => "its programs do not keep running".to_owned(),
             (_, Some(port), _) => format!("nothing listens on port {port}"),
             (Stage::Started, _, Some(pattern)) => format!("no line matches `{pattern}`"),
+            _ if ready.is_introduced => {
+                "it has not flushed a reply to `init`, or to `topology`".to_owned()
+            }
             _ => "the command in `ready` does not succeed".to_owned(),
         }
     }

@@ -10,6 +10,7 @@ use protosim_engine::model::HistoryVerdict;
 use protosim_engine::names::{NodeNames, Party, with_server};
 use protosim_engine::protocol::{Expectation, Workload};
 use protosim_engine::run::{self, Driven, Finding, FindingKind, Outcome, Watched};
+use protosim_engine::scenario::validate::Validation;
 use protosim_engine::scenario::{Overrides, Profile, Scenario};
 use protosim_engine::sut::{ClientEvent, Relevance, Seen, Subject, SystemUnderTest};
 use serde_json::{Map, Value, json};
@@ -19,9 +20,9 @@ use super::cluster::{Cluster, Roles};
 use super::event::Event;
 use super::monitor::Monitor;
 use super::node::{Message, Node, Order};
-use super::operation::{Answer, Output, Request};
+use super::operation::{Answer, Operation, Output, Request};
 use super::project::{Load, Mix, Model, Project};
-use super::{draw, history, workers};
+use super::{draw, history, maelstrom, workers};
 
 /// The cluster of [`Project::get`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -53,11 +54,18 @@ impl SystemUnderTest for Programs {
     type Runner = workers::Runner;
 
     fn draw((): &(), seed: Seed, overrides: &Overrides) -> Scenario<Self> {
-        draw::scenario(seed, overrides)
+        match Project::get().maelstrom() {
+            Some(_) => maelstrom::scenario(seed, overrides),
+            None => draw::scenario(seed, overrides),
+        }
     }
 
     fn check_overrides((): &(), overrides: &Overrides) -> Result<(), String> {
         let project = Project::get();
+        let is_other = overrides.replicas.is_some() || overrides.clients > Some(project.clients());
+        if is_other && project.maelstrom().is_some() {
+            return Err("use --node-count and --concurrency for the size of the cluster".to_owned());
+        }
         if overrides.replicas.is_some() {
             return Err("--replicas does not apply: set `count` in protosim.toml".to_owned());
         }
@@ -79,6 +87,7 @@ impl SystemUnderTest for Programs {
         let clients = counted(outcome.clients.into(), "client");
         let workload = match &project.workload.load {
             Load::None => "none: only the programs themselves were checked".to_owned(),
+            Load::Maelstrom(_) => maelstrom::guarantee(),
             Load::Commands(commands) => format!("{} has succeeded on {clients}", commands[0].name),
             Load::Operations(Mix { model: Model::ListAppend(level), .. }) => {
                 format!("{answered} transactions of {clients} committed, history {level}")
@@ -87,7 +96,8 @@ impl SystemUnderTest for Programs {
                 format!("{answered} requests of {clients} ok, history linearizable")
             }
         };
-        vec![("machines", names.join(", ")), ("workload", workload)]
+        let lines = vec![("machines", names.join(", ")), ("workload", workload)];
+        [lines, maelstrom::statistics()].concat()
     }
 
     fn has_fault(fault: &Fault) -> bool {
@@ -96,6 +106,10 @@ impl SystemUnderTest for Programs {
 
     fn environment((): &()) -> Vec<(String, String)> {
         workers::environment()
+    }
+
+    fn validate(scenario: &Scenario<Self>, validation: &mut Validation<'_>) {
+        maelstrom::validate(scenario, validation);
     }
 
     fn parse_operation((): &(), _: &Cluster, text: &str) -> Result<Request, String> {
@@ -107,7 +121,13 @@ impl SystemUnderTest for Programs {
     }
 
     fn operation_source((): &(), request: &Request) -> Option<String> {
-        Some(with_server(request.operation.to_string(), request.server))
+        let operation = &request.operation;
+        let text = if let Operation::Call(call) = operation {
+            call.source()
+        } else {
+            operation.to_string()
+        };
+        Some(with_server(text, request.server))
     }
 
     fn answer_text((): &(), answer: &Answer) -> String {
@@ -115,8 +135,13 @@ impl SystemUnderTest for Programs {
     }
 
     fn history_fields((): &(), request: &Request, answer: Option<&Answer>) -> Map<String, Value> {
+        if let Operation::Call(call) = &request.operation {
+            return call.fields(answer);
+        }
         let (name, value) = match answer {
-            None | Some(Answer::Ok(Output::Done)) => return request.operation.fields(&[]),
+            None | Some(Answer::Ok(Output::Done | Output::Reply(_))) => {
+                return request.operation.fields(&[]);
+            }
             Some(Answer::Ok(Output::Lists(lists))) => return request.operation.fields(lists),
             Some(Answer::Failed(_)) => ("type", json!("fail")),
             Some(Answer::Ok(Output::Register(text))) => (
@@ -131,7 +156,7 @@ impl SystemUnderTest for Programs {
     }
 
     fn message_text((): &(), message: &Message) -> String {
-        message.packet.to_string()
+        maelstrom::text(&message.packet).unwrap_or_else(|| message.packet.to_string())
     }
 
     fn message_relevance(message: &Message) -> Relevance {
@@ -178,6 +203,9 @@ impl SystemUnderTest for Programs {
     }
 
     fn judge((): &(), history: &[Seen<Request, Answer>], steps: u64) -> HistoryVerdict {
+        if Project::get().maelstrom().is_some() {
+            return maelstrom::judge(history, steps);
+        }
         let mix = Project::get().mix();
         mix.map_or(HistoryVerdict::Holds, |mix| history::judge(mix.model, history, steps))
     }
@@ -197,7 +225,8 @@ impl SystemUnderTest for Programs {
 
     fn fixed((): &()) -> Overrides {
         let project = Project::get();
-        let clients = project.mix().is_none().then(|| project.clients());
+        let has_requests = project.mix().is_some() || project.maelstrom().is_some();
+        let clients = (!has_requests).then(|| project.clients());
         Overrides { replicas: Some(project.servers), clients, ..Overrides::default() }
     }
 

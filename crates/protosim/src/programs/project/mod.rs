@@ -2,6 +2,7 @@
 
 mod lookup;
 mod manifest;
+mod nodes;
 mod placeholders;
 mod resolve;
 
@@ -18,6 +19,7 @@ use protosim_linux::{Host, Options};
 use regex::Regex;
 
 pub(super) use self::manifest::{FaultKind, Function};
+use super::maelstrom::Test;
 
 /// The most machines of a cluster, with those of clients.
 const MACHINES_MAX: usize = protosim_engine::names::MACHINE_COUNT_MAX as usize;
@@ -96,6 +98,8 @@ pub(super) struct Readiness {
     pub(super) ports: Vec<u16>,
     pub(super) log: Option<Regex>,
     pub(super) probe: Option<Program>,
+    /// Whether the program must reply to the first messages of Maelstrom on its stdin.
+    pub(super) is_introduced: bool,
 }
 
 /// The work of the clients.
@@ -125,6 +129,8 @@ pub(super) enum Load {
     Operations(Mix),
     /// Each client runs its command once, which must exit with 0.
     Commands(Vec<Program>),
+    /// The clients are those of Maelstrom, and need no program.
+    Maelstrom(Box<Test>),
 }
 
 /// The operations that clients request.
@@ -183,18 +189,32 @@ impl Project {
             let missing = || format!("--set: {} has no parameter `{name}`", path.display());
             value.clone_into(manifest.parameters.get_mut(name).ok_or_else(missing)?);
         }
-        let mut project =
+        let project =
             resolve::project(&manifest, directory).map_err(|it| it.render(path, &text))?;
+        let source = ("protosim.toml".to_owned(), format!("{:016x}", identity_of_text(&text)));
+        Self::install(project, source, directory, flags)
+    }
+
+    /// Makes a test of Maelstrom's nodes the project of this process. `words` have described it.
+    pub(crate) fn load_maelstrom(test: Test, words: &[String], flags: Flags) -> Result<(), String> {
+        let program = std::path::absolute(&test.options.bin).map_err(|error| error.to_string())?;
+        let source = ("the options".to_owned(), words.join(" "));
+        Self::install(nodes::project(test)?, source, program.parent().unwrap_or(&program), flags)
+    }
+
+    fn install(
+        mut project: Self,
+        source: (String, String),
+        directory: &Path,
+        flags: Flags,
+    ) -> Result<(), String> {
         project.host.unlisted = flags.outputs.iter().flat_map(std::path::absolute).collect();
         Host::new(project.host.clone())?;
         let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
         let entries = entries.filter(|entry| !project.host.unlisted.contains(&entry.path()));
         let mut names: Vec<_> = entries.map(|it| it.file_name().display().to_string()).collect();
         names.sort();
-        let sources = vec![
-            ("protosim.toml".to_owned(), format!("{:016x}", identity_of_text(&text))),
-            ("its directory".to_owned(), names.join(" ")),
-        ];
+        let sources = vec![source, ("its directory".to_owned(), names.join(" "))];
         let project = PROJECT.get_or_init(|| Self { flags, sources, ..project });
         format::name_servers(project.servers().iter().map(|plan| plan.name.clone()).collect());
         Ok(())
@@ -222,8 +242,13 @@ impl Project {
     pub(super) const fn mix(&self) -> Option<&Mix> {
         match &self.workload.load {
             Load::Operations(mix) => Some(mix),
-            Load::None | Load::Commands(_) => None,
+            Load::None | Load::Commands(_) | Load::Maelstrom(_) => None,
         }
+    }
+
+    /// The options of `protosim maelstrom`, if that is the command.
+    pub(super) fn maelstrom(&self) -> Option<&Test> {
+        if let Load::Maelstrom(test) = &self.workload.load { Some(test) } else { None }
     }
 
     /// Whether the programs of `node` must run so that all setup steps can.

@@ -22,7 +22,7 @@ use super::{Plan, Program, Project, Readiness, Workload};
 type Result<T> = std::result::Result<T, Mistake>;
 
 /// The environment of all programs, unless the file replaces a variable.
-const ENVIRONMENT: [(&str, &str); 4] = [
+pub(super) const ENVIRONMENT: [(&str, &str); 4] = [
     ("ANTITHESIS_SDK_LOCAL_OUTPUT", "/dev/assertions"),
     ("HOME", "/home/user"),
     ("LANG", "C.UTF-8"),
@@ -117,11 +117,11 @@ fn within<T: Copy + Display + Ord>(
     }
 }
 
-fn small(count: usize) -> u8 {
+pub(super) fn small(count: usize) -> u8 {
     u8::try_from(count).expect("a cluster has few machines")
 }
 
-fn address(place: usize) -> Ipv4Addr {
+pub(super) fn address(place: usize) -> Ipv4Addr {
     Ipv4Addr::new(10, 0, 0, small(place + 1))
 }
 
@@ -276,6 +276,7 @@ impl Resolver<'_> {
                 ports: table.ready.port.iter().flat_map(|ports| ports.0.clone()).collect(),
                 log: table.ready.log.as_ref().map(|text| self.pattern(text)).transpose()?,
                 probe: self.program(table.ready.command.as_ref())?,
+                is_introduced: false,
             },
             check: self.program(table.check.as_ref())?,
             restarts: table.restart,
