@@ -65,6 +65,15 @@ pub enum Event {
     /// There is one right after each call that changes a file or a name on the disk, and one at the
     /// last moment of each sync, when the program may have replied too early. It ends the step.
     CrashPoint(String),
+    /// A fault has stopped a thread just before a call.
+    Held {
+        /// The number of the thread.
+        thread: u32,
+        /// The name of the call.
+        call: &'static str,
+        /// How long the thread stands still, in nanoseconds.
+        span: u64,
+    },
     /// A program has asked for something that is not simulated, such as `ioctl 0x5413`, and got an
     /// error. Each is reported once.
     Unsupported(String),

@@ -11,6 +11,7 @@ use crate::event::Event;
 use crate::fs::FileSystem;
 use crate::net::Network;
 use crate::process::Tasks;
+use crate::process::holds::Holds;
 use crate::process::scheduler::Scheduler;
 use crate::random::Seed;
 
@@ -62,7 +63,7 @@ impl Kernel {
         self.net = Network::default();
         self.clocks.monotonic = 0;
         (self.tasks, self.files, self.consoles, self.alarms) = Default::default();
-        self.scheduler.hold = None;
+        self.scheduler.holds = Holds::default();
     }
 
     /// All shared memory that has ever been in use.

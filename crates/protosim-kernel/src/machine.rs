@@ -8,6 +8,7 @@ use crate::event::{Event, Exit, Job};
 use crate::kernel::Kernel;
 use crate::net::{self, Packet};
 use crate::platform::Platform;
+use crate::process::holds::Holds;
 use crate::process::{self, Signal, exec, exit, scheduler};
 use crate::random::Seed;
 use crate::{console, fs};
@@ -153,7 +154,18 @@ impl Machine {
     /// Holds the thread that makes a certain later call. It replaces a hold that has not struck
     /// yet.
     pub const fn hold(&mut self, hold: Hold) {
-        self.kernel.scheduler.hold = Some(hold);
+        self.kernel.scheduler.holds.once = Some(hold);
+    }
+
+    /// Holds threads for `span` nanoseconds at one of 16 groups of the places at which they make
+    /// calls. The rarer a place is, the more of its visits are held.
+    pub fn hold_at_places(&mut self, group: u8, span: u64) {
+        self.kernel.scheduler.holds.add_places(group, span);
+    }
+
+    /// Holds no further thread. A power loss has the same effect.
+    pub fn end_holds(&mut self) {
+        self.kernel.scheduler.holds = Holds::default();
     }
 
     /// Cuts the power: all jobs and sockets vanish without an event or a packet, and `seed` decides

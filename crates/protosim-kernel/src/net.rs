@@ -11,6 +11,7 @@ mod ip;
 mod netlink;
 pub(crate) mod options;
 mod packet;
+mod payload;
 pub(crate) mod pipe;
 mod socket;
 mod table;

@@ -7,6 +7,7 @@ pub(crate) mod exec;
 pub(crate) mod exit;
 pub(crate) mod fork;
 pub(crate) mod futex;
+pub(crate) mod holds;
 pub(crate) mod identity;
 pub(crate) mod limits;
 pub(crate) mod memory;

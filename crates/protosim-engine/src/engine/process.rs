@@ -71,6 +71,8 @@ pub enum Intervention {
         after: u32,
         /// How long the thread stands still.
         span: Span,
+        /// The group of places at which threads stand still again and again.
+        places: Option<u8>,
     },
     /// The faults of its disk change.
     Disk {

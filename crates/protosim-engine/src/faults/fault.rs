@@ -258,6 +258,11 @@ pub enum Fault {
         after: u32,
         /// How long the thread stands still.
         span: Span,
+        /// The places at which programs make calls fall into the groups 0 to 15. With a group,
+        /// threads stand still at its places until the faults stop, and `after` has no effect. The
+        /// rarer a place is, the more of its visits are held.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        places: Option<u8>,
     },
     /// One sector of a file that the programs of a machine have written becomes corrupt. Instant.
     Decay {

@@ -399,8 +399,8 @@ impl Injector {
             Fault::Kill { node } => injection.intervene(node, Intervention::Kill)?,
             Fault::Terminate { node } => injection.intervene(node, Intervention::Terminate)?,
             Fault::Upgrade { node } => injection.intervene(node, Intervention::Upgrade)?,
-            Fault::Stall { node, after, span } => {
-                injection.intervene(node, Intervention::Stall { after: *after, span: *span })?
+            &Fault::Stall { ref node, after, span, places } => {
+                injection.intervene(node, Intervention::Stall { after, span, places })?
             }
             Fault::Decay { node, seed } => {
                 injection.intervene(node, Intervention::Decay { seed: *seed })?

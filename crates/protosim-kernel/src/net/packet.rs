@@ -172,7 +172,7 @@ impl Display for Packet {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let (from, to) = self.ports;
         write!(f, "{} {from} > {to}", Self::KINDS[usize::from(self.kind())])?;
-        write_data(f, self.data())?;
+        super::payload::write(f, self.data())?;
         match self.body {
             Body::Segment(Segment { control: Control::Fin, ref data, .. }) if !data.is_empty() => {
                 f.write_str(", then the end")
@@ -182,34 +182,4 @@ impl Display for Packet {
             Body::Segment(_) | Body::Datagram(_) | Body::PortUnreachable => Ok(()),
         }
     }
-}
-
-/// Quotes the start of a text. Of other data it gives the size and the words, as `strings` would,
-/// or else the first bytes.
-fn write_data(f: &mut Formatter<'_>, data: &[u8]) -> fmt::Result {
-    const SHOWN: usize = 96;
-    const SEARCHED: usize = 1024;
-    let is_printable = |byte: &u8| matches!(byte, b' '..=b'~');
-    let start = &data[..data.len().min(SHOWN)];
-    let size = if data.len() == 1 { "1 byte".to_owned() } else { format!("{} bytes", data.len()) };
-    if data.is_empty() {
-        return Ok(());
-    }
-    if start.iter().all(|byte| is_printable(byte) || byte.is_ascii_whitespace()) {
-        write!(f, " {:?}", String::from_utf8_lossy(start))?;
-        return if data.len() > SHOWN { write!(f, "... ({size})") } else { Ok(()) };
-    }
-    let is_word = |run: &&[u8]| {
-        let letters = run.iter().filter(|byte| byte.is_ascii_alphanumeric()).count();
-        run.len() >= 4 && 2 * letters > run.len()
-    };
-    let runs = data[..data.len().min(SEARCHED)].split(|byte| !is_printable(byte));
-    let words = runs.filter(is_word).collect::<Vec<_>>().join(&b' ');
-    if words.is_empty() {
-        write!(f, " {size}:")?;
-        data.iter().take(12).try_for_each(|byte| write!(f, " {byte:02x}"))?;
-        return f.write_str(if data.len() > 12 { " ..." } else { "" });
-    }
-    write!(f, " {size} with {:?}", String::from_utf8_lossy(&words[..words.len().min(SHOWN)]))?;
-    f.write_str(if words.len() > SHOWN { "..." } else { "" })
 }

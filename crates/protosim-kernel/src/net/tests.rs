@@ -244,10 +244,12 @@ fn datagram(bytes: &[u8]) -> Packet {
 #[test]
 fn packets_quote_text_and_summarize_other_data() {
     let shown = |bytes: &[u8]| datagram(bytes).to_string().replace("Datagram 40000 > 53 ", "");
-    assert_eq!(shown(b"*1\r\n$4\r\nPING\r\n"), r#""*1\r\n$4\r\nPING\r\n""#);
-    assert_eq!(shown(&[b'a'; 200]), format!("\"{}\"... (200 bytes)", "a".repeat(96)));
+    assert_eq!(shown(b"PING\r\n"), r#""PING\r\n""#);
+    assert_eq!(shown(&[b'a'; 200]), format!("\"{}\"... (200 bytes)", "a".repeat(72)));
+    assert_eq!(shown(b"*2\r\n$3\r\nGET\r\n$2\r\nk0\r\n"), r#""GET k0""#);
+    assert_eq!(shown(b"PUT /k0 HTTP/1.1\r\nHost: db\r\n\r\n7"), r#""PUT /k0 7""#);
     assert_eq!(shown(b"Q\0\0\0\x0dSELECT 1\0"), r#"14 bytes with "SELECT 1""#);
-    assert_eq!(shown(b"\x01\xff$%&("), "6 bytes: 01 ff 24 25 26 28");
+    assert_eq!(shown(b"\x01\xff$%&("), "(6 bytes)");
 }
 
 /// tcpdump 4.99 decodes these bytes as they are meant, and finds their checksums correct.

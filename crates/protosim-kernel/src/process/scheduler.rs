@@ -8,13 +8,13 @@ use syscalls::x86_64::Sysno;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::delivery::{Fate, SA_RESTART};
+use super::holds::{self, Holds};
 use super::signal::{self, Info};
 use super::{Blocked, Pid, Signal, State, Thread, time, trace};
 use crate::call::{Attempt, Call, OnSignal, Stop};
 use crate::clock::{MICROSECOND, MILLISECOND, Nanos};
 use crate::event::Event;
 use crate::kernel::Kernel;
-use crate::machine::Hold;
 use crate::platform::{Platform, Registers, Trap, Turn};
 use crate::{fs, net, poll, syscalls as table};
 
@@ -38,7 +38,7 @@ pub(crate) struct Scheduler {
     current: Option<(Pid, u64)>,
     period: u64,
     choices: u64,
-    pub(crate) hold: Option<Hold>,
+    pub(crate) holds: Holds,
     pub(crate) is_tracing: bool,
     pub(crate) hash: u64,
     has_failed: bool,
@@ -202,7 +202,10 @@ fn execute(call: &mut Call<'_>) {
     charge(call, CALL_TIME + u64::from(reads) * Turn::CLOCK_READ);
     let now = call.kernel.now();
     match trap {
-        Trap::Call => call.thread().state = State::Entering { from: now + hold(call) },
+        Trap::Call => {
+            let held = number(call.thread()).map_or(0, |number| holds::span(call, number));
+            call.thread().state = State::Entering { from: now + held };
+        }
         Trap::Fault { signal, code, address, exception } => {
             call.fault(Info { signal: Signal(signal), code, fields: [address, 0] }, exception);
         }
@@ -226,18 +229,6 @@ fn execute(call: &mut Call<'_>) {
 
 fn number(thread: &Thread) -> Option<Sysno> {
     Sysno::new(thread.registers.0[Registers::RAX] as u32 as usize)
-}
-
-/// How long a fault holds the call that the thread has just made.
-fn hold(call: &mut Call<'_>) -> Nanos {
-    let counts = |number| number == Sysno::futex || !table::is_local(number);
-    if call.kernel.scheduler.hold.is_none() || !number(call.thread()).is_some_and(counts) {
-        return 0;
-    }
-    let hold = &mut call.kernel.scheduler.hold;
-    let struck = hold.take_if(|hold| hold.after == 0);
-    *hold = hold.map(|hold| Hold { after: hold.after - 1, ..hold });
-    struck.map_or(0, |hold| hold.span)
 }
 
 fn enter(call: &mut Call<'_>) {

@@ -266,7 +266,7 @@ impl Plan {
         let timeout = Project::get().timeout.as_ns();
         let ((node, on), after) = (self.request(), small(self.stream.magnitude(1, 20) - 1));
         let span = self.stream.magnitude(timeout / 100, timeout * 3);
-        let fault = Fault::Stall { node: node.clone(), after, span: Span::from_ns(span) };
+        let fault = Fault::Stall { node: node.clone(), after, span: Span::from_ns(span), places: None };
         self.push(Step { why: "a thread stands still".to_owned(), ..Step::on(on, fault) });
         if self.stream.chance_ppm(EVEN_PPM) {
             let gap = Span::from_ns(self.stream.below(span)).min(self.duration);

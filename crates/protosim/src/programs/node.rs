@@ -9,6 +9,7 @@ use protosim_engine::engine::random::Keyed;
 use protosim_engine::engine::{
     Boot, Intervention, LocalTime, Mutation, NodeIndex, NodeSet, Seed, Span,
 };
+use protosim_engine::format;
 use protosim_engine::run::NOT_SIMULATED;
 use protosim_kernel::{self as kernel, Clocks, Config, Machine, Packet, Stream};
 use protosim_linux::Host;
@@ -230,6 +231,11 @@ impl Node {
             kernel::Event::CrashPoint(words) => {
                 self.crash_point = Some(words.clone());
                 supervisor.events.push(Event::CrashPoint(words));
+            }
+            kernel::Event::Held { thread, call, span } => {
+                let span = format::seconds(Span::from_ns(span));
+                let text = format!("holds thread {thread} for {span} before `{call}`");
+                supervisor.events.push(Event::Noted(text));
             }
             kernel::Event::Call(call) => self.calls.get_mut().push(call),
             kernel::Event::Failed(reason) => {

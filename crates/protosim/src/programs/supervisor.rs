@@ -242,7 +242,12 @@ impl Supervisor {
                 self.stops -= 1;
                 self.kill_services(machine, now);
             }
-            Intervention::Stall { after, span } => machine.hold(Hold { after, span: span.as_ns() }),
+            Intervention::Stall { span, places: Some(group), .. } => {
+                machine.hold_at_places(group, span.as_ns());
+            }
+            Intervention::Stall { after, span, places: None } => {
+                machine.hold(Hold { after, span: span.as_ns() });
+            }
             Intervention::Disk { percent, failure } => set_disk(machine, percent, failure),
             Intervention::FailFlush => machine.set_disk_fault(DiskFault::OneWriteError, true),
             Intervention::Decay { seed } => {

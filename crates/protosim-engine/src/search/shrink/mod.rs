@@ -329,6 +329,8 @@ fn reduce_service(system: &System, search: &mut Search<'_, SameFailure>) {
         simplify("faults, other servers", shortcuts::other_servers),
         clients(),
         simplify("plain workload", simplify::plain_workload),
+        simplify("sides by name", simplify::named_sides),
+        simplify("smaller cluster", simplify::smaller_cluster),
     ];
     let run_cost = system.run_cost();
     let costly = vec![

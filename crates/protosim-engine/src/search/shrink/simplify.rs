@@ -230,6 +230,23 @@ fn narrower_step(scenario: &Scenario, place: usize) -> Vec<Scenario> {
     narrower
 }
 
+/// Names in the place of a role, in each partition between one server and all others.
+pub(super) fn named_sides(scenario: &Scenario) -> Candidates<'_, Scenario> {
+    let has_role = |place: &usize| {
+        matches!(scenario.steps[*place].action.fault(), Some(Fault::Partition { sides })
+            if sides.len() == 2 && sides[1] == [Selector::new("replicas")])
+    };
+    let servers = || NodeIndex::first(scenario.cluster.servers());
+    Box::new((0..scenario.steps.len()).filter(has_role).flat_map(move |place| {
+        servers().map(move |one| {
+            let name = |node| scenario.names().name(node);
+            let others = servers().filter(|other| *other != one).map(name).collect();
+            let action = Action::Fault(Fault::Partition { sides: vec![vec![name(one)], others] });
+            with(scenario, |scenario| scenario.steps[place].action = action)
+        })
+    }))
+}
+
 fn narrower_sides(scenario: &Scenario, place: usize, sides: &[Vec<Selector>]) -> Vec<Scenario> {
     let mut narrower = Vec::new();
     for (side, words) in sides.iter().enumerate() {
