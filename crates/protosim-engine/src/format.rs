@@ -89,7 +89,10 @@ pub fn fault(fault: &Fault, struck: NodeSet, servers: u8) -> String {
         Fault::Isolate { .. } => format!("isolate {struck}"),
         Fault::Sleep { .. } => format!("sleep {struck}, whose monotonic clock stands still"),
         Fault::Stall { span, places: Some(group), .. } => {
-            format!("stall threads of {struck} for {} at rare places, group {group}", seconds(*span))
+            format!(
+                "stall threads of {struck} for {} at rare places, group {group}",
+                seconds(*span)
+            )
         }
         Fault::Stall { after, span, .. } => {
             format!("stall a thread of {struck} for {}, after {after} calls", seconds(*span))

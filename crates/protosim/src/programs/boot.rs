@@ -12,7 +12,7 @@ use super::capture::Tap;
 use super::client;
 use super::monitor::{Monitor, Notes};
 use super::node::{Blueprint, Computer, Order};
-use super::project::Project;
+use super::project::{Project, Settings};
 use super::supervisor::Goal;
 use super::system::Programs;
 
@@ -62,14 +62,18 @@ impl Booted<Snapshot> {
 
 /// Boots the cluster until all machines are ready, or until only their setup is done if `goal` is
 /// [`Goal::Installed`]. If that fails, each run has the returned verdict.
-pub(super) fn boot(host: &Rc<Host>, goal: Goal, tap: &mut Option<Tap>) -> Result<Booted, Verdict> {
-    let project = Project::get();
+pub(super) fn boot(
+    host: &Rc<Host>,
+    (goal, settings): &(Goal, Settings),
+    tap: &mut Option<Tap>,
+) -> Result<Booted, Verdict> {
+    let project = Project::get().with(settings).map_err(Verdict::Unknown)?;
     let computers = project.machines.iter().map(|plan| Computer::new(host, plan, SEED).map(Some));
     let blueprint = Blueprint {
         host: Rc::clone(host),
         computers: RefCell::new(computers.collect::<Result<_, _>>().map_err(Verdict::Unknown)?),
         age: Span::ZERO,
-        clients: client::Settings { seed: SEED, round: Span::ZERO, mutation: None },
+        clients: client::Settings { seed: SEED, round: Span::ZERO, size: 0, mutation: None },
         is_traced: tap.as_ref().is_some_and(Tap::has_calls),
         draw: 0,
         off: Rc::default(),
@@ -77,11 +81,12 @@ pub(super) fn boot(host: &Rc<Host>, goal: Goal, tap: &mut Option<Tap>) -> Result
     let setup = Setup::of(project.servers + project.clients());
     let observers = (Monitor::new(&blueprint, Notes::default(), tap.take()), Watch::default());
     let mut world = World::new(blueprint, setup, SEED, observers);
-    let result = run(&mut world, goal);
+    let result = run(&mut world, *goal);
     let age = world.now().since(Time::ZERO);
     let mut in_flight: Vec<_> = world.network().in_flight().cloned().collect();
     in_flight.sort_by_key(|packet| (packet.sent, packet.name));
     let monitor = &mut world.observer_mut().0;
+    monitor.notes.transcript.end_boot();
     let notes = monitor.notes.clone();
     *tap = monitor.tap.take();
     let mut computers: Vec<_> = world.into_processes().map(|node| node.computer).collect();
@@ -89,8 +94,6 @@ pub(super) fn boot(host: &Rc<Host>, goal: Goal, tap: &mut Option<Tap>) -> Result
         tap.take().into_iter().for_each(|tap| tap.finish(&mut computers));
         return Err(verdict);
     }
-    // A real cluster has run for long enough to write its first files back.
-    computers.iter_mut().for_each(|computer| computer.machine.sync());
     for packet in in_flight {
         computers[packet.name.from.index()].in_flight.push((packet.name.to, packet.message));
     }

@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use protosim_engine::engine::process::identity_of_text;
 use protosim_engine::engine::{Mutation, Seed, Span};
 use protosim_engine::run::FindingKind;
 use serde_json::Value;
 
 use super::event::Event;
+use super::load::{self, Shape};
 use super::operation::{Answer, Key, Operation, Output, Reply, Request};
 use super::project::{Mix, Project};
 
@@ -14,8 +16,7 @@ use super::project::{Mix, Project};
 /// the timeout. Otherwise a server that is down would use up the workload at once.
 const BACKOFF_PERCENTS: [u64; 5] = [0, 2, 10, 30, 100];
 
-/// How often a client waits for the next round, and how often it turns to any server.
-const ROUND_PPM: u32 = 333_000;
+/// How often a client turns to any server.
 const OTHER_SERVER_PPM: u32 = 500_000;
 
 /// The operations of a client from number `next` up to `until`.
@@ -33,6 +34,8 @@ pub(super) struct Settings {
     pub(super) seed: Seed,
     /// Clients work in rounds of this length. So their requests meet, and yet last for the run.
     pub(super) round: Span,
+    /// The size of values in bytes, or 0.
+    pub(super) size: u32,
     pub(super) mutation: Option<Mutation>,
 }
 
@@ -50,6 +53,7 @@ pub(super) struct Client {
     index: u8,
     mix: &'static Mix,
     settings: Settings,
+    shape: Shape,
     work: Work,
     /// The final operations that have not succeeded yet.
     finals: VecDeque<Operation>,
@@ -75,6 +79,12 @@ impl Client {
             index,
             mix,
             settings,
+            shape: Shape::draw(
+                settings.seed,
+                mix,
+                load::burst(settings.seed, Project::get()),
+                settings.round,
+            ),
             work: Work::default(),
             finals: VecDeque::new(),
             open: None,
@@ -142,10 +152,12 @@ impl Client {
         } else if self.listed().is_some() {
             Some(now)
         } else {
-            let (stream, round) = (&mut self.seed().stream("pause"), self.settings.round.as_ns());
-            let begins_round = round > 0 && stream.chance_ppm(ROUND_PPM);
-            let earliest = if begins_round { (now + 1).next_multiple_of(round) } else { now };
-            Some(earliest.max(now + backoff) + stream.within(1, (round / 200).max(1)))
+            Some(self.shape.begin(
+                &mut self.seed().stream("pause"),
+                self.work.next,
+                now,
+                now + backoff,
+            ))
         };
     }
 
@@ -181,21 +193,34 @@ impl Client {
         if stream.chance_ppm(OTHER_SERVER_PPM) {
             self.server = stream.place(Project::get().workload.servers.len().max(1));
         }
-        let clients = i64::from(Project::get().clients());
-        let place = i64::from(self.work.next) * clients + i64::from(self.index) + 1;
-        let operation =
-            Operation::draw(self.mix, stream, place * 10, |key| self.known.get(&key).copied());
+        let place = self.work.next * u32::from(Project::get().clients()) + u32::from(self.index);
+        let known = |key| self.known.get(&key).copied();
+        let operation = self.shape.operation(stream, (self.index, place), known);
         Request { operation, server: None }
     }
 
     fn send(&mut self, request: &Request) {
+        if let Operation::Script(_) = request.operation {
+            return;
+        }
         self.lines += 1;
         let mut line = request.operation.fields(&[]);
         let server =
             request.server.map(|server| &*Project::get().machines[usize::from(server)].name);
         line.insert("server".to_owned(), server.into());
         line.insert("id".to_owned(), (self.lines * 100 + u64::from(self.index)).into());
+        let name = identity_of_text(&request.operation.to_string());
+        let seed = self.settings.seed.derive("client", name).number() >> 40;
+        line.insert("seed".to_owned(), seed.into());
+        if self.settings.size > 0 {
+            line.insert("size".to_owned(), self.settings.size.into());
+        }
         self.input = Some(format!("{}\n", Value::Object(line)));
+    }
+
+    /// Whether it waits for the outcome of an operator's work.
+    pub(super) fn has_chore(&self) -> bool {
+        self.open.as_ref().is_some_and(|open| open.request.operation.is_chore())
     }
 
     /// Takes the reply in `line`.
@@ -218,6 +243,12 @@ impl Client {
                 Event::violated(FindingKind::Panic, "client-protocol", String::new(), message)
             }
         })
+    }
+
+    /// The script of the open request has ended.
+    pub(super) fn on_script(&mut self, now: u64, is_success: bool) -> Option<Event> {
+        let outcome = is_success.then_some(Answer::Ok(Output::Done));
+        self.open.is_some().then(|| self.end(now, outcome.ok_or_else(|| "it failed".to_owned())))
     }
 
     /// Ends the open request with an answer, or with the reason why there is none.

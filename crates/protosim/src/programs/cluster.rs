@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::maelstrom;
 use super::monitor::Monitor;
 use super::node::Node;
-use super::project::Project;
+use super::project::{Project, SIZE_MAX, Settings};
 use super::system::Programs;
 use super::workers;
 
@@ -31,6 +31,15 @@ pub(crate) struct Cluster {
     /// Whether the run begins before the programs start, so that faults can meet their first boot.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) boot: bool,
+    /// Whether the run begins before the disks have what the programs wrote during their boot.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) fresh: bool,
+    /// Values for the parameters of `protosim.toml` that have several. The default is the first.
+    #[serde(default, skip_serializing_if = "Settings::is_empty")]
+    pub(super) settings: Settings,
+    /// The size in bytes to which clients pad their values.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(super) size: u32,
     /// Whether a power loss may do all that POSIX allows, and not only what ext4, xfs or btrfs do.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) strict: bool,
@@ -101,6 +110,11 @@ pub(super) struct SpinLoop {
     pub(super) offset: u64,
 }
 
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "the signature that serde calls")]
+const fn is_zero(size: &u32) -> bool {
+    *size == 0
+}
+
 fn server_names() -> Vec<String> {
     Project::get().servers().iter().map(|plan| plan.name.clone()).collect()
 }
@@ -115,6 +129,9 @@ impl Default for Cluster {
             machines: server_names(),
             clients: client_count(),
             boot: false,
+            fresh: false,
+            settings: Settings::new(),
+            size: 0,
             strict: false,
             keeps: Keeps::default(),
             spin_loops: Vec::new(),
@@ -155,7 +172,32 @@ impl sut::Cluster for Cluster {
         self.spin_loops = workers::spin_loops();
     }
 
+    /// A boot is expensive, so all first values are tried together before each one alone.
+    fn smaller(&self) -> Vec<Self> {
+        let first = Project::get().complete(&Settings::new());
+        let reset = |(name, value): (&String, &String)| {
+            let mut settings = self.settings.clone();
+            settings.insert(name.clone(), value.clone());
+            settings
+        };
+        let settings = std::iter::once(first.clone()).chain(first.iter().map(reset));
+        let mut all = vec![Self { size: 0, ..self.clone() }, Self { fresh: false, ..self.clone() }];
+        all.extend(settings.map(|settings| Self { settings, ..self.clone() }));
+        all.retain(|other| other != self);
+        all
+    }
+
     fn validate(&self, validation: &mut Validation<'_>, path: &Path) {
+        let project = Project::get();
+        if let Some(name) = self.settings.keys().find(|name| !project.has_parameter(name)) {
+            let message = format!("protosim.toml has no parameter `{name}`");
+            validation.refuse(&path.field("settings"), message);
+        } else if let Err(error) = project.with(&self.settings) {
+            validation.refuse(&path.field("settings"), error);
+        }
+        if self.size > SIZE_MAX {
+            validation.refuse(&path.field("size"), format!("expected at most {SIZE_MAX}"));
+        }
         if self.machines != server_names() {
             let message =
                 format!("protosim.toml has other machines: {}", server_names().join(", "));

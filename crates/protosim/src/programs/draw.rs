@@ -1,7 +1,9 @@
 //! Draws the scenario of a seed.
 //!
 //! Real programs are slow to simulate, so runs are short, with few requests and few faults. The
-//! faults are those of the engine's swarm, adapted to programs and to what the file allows.
+//! faults are patterns that meet work, and those of the engine's swarm, as far as the file allows.
+
+mod patterns;
 
 use protosim_engine::engine::{LinkRates, NodeIndex, Seed, Span, Stream, Time};
 use protosim_engine::faults::{self, Fault, Gate, Selector, Step, StepDuration, SwarmConfig};
@@ -10,15 +12,16 @@ use protosim_engine::names::NodeNames;
 use protosim_engine::protocol::Workload;
 use protosim_engine::scenario::{Action, Overrides, Profile, Scenario};
 
+use self::patterns::{THEMES, Theme};
 use super::cluster::Cluster;
+use super::load;
 use super::project::{FaultKind, Project};
 use super::system::Programs;
 
-/// The shares of runs that begin before the programs start, that have random faults of packets, and
-/// that have each of the further patterns.
-const BOOT_PPM: u32 = 50_000;
-const LOSSY_PPM: u32 = 300_000;
-const PATTERN_PPM: u32 = 400_000;
+/// The shares of runs that begin before the programs start, and before their files are synced. The
+/// first ones cost as much as twenty others.
+const BOOT_PPM: u32 = 25_000;
+const FRESH_PPM: u32 = 250_000;
 const EVEN_PPM: u32 = 500_000;
 
 /// The share of runs with a harsh disk in which a sector decays. They check fewer properties.
@@ -36,28 +39,40 @@ pub(super) fn scenario(seed: Seed, overrides: &Overrides) -> Scenario<Programs> 
     let duration = project.workload.duration.percent(stream.within(50, 100));
     let clients = overrides.clients.unwrap_or(u8::MAX).min(project.clients());
     let is_calm = overrides.profile == Profile::Calm;
-    let has_boot = NodeIndex::first(project.servers).any(|node| !project.serves_setup(node));
-    let boot = stream.chance_ppm(BOOT_PPM) && has_boot && !is_calm;
+    let may_stop = |node: NodeIndex| {
+        let stops = [FaultKind::Kill, FaultKind::Terminate, FaultKind::PowerLoss];
+        stops.iter().any(|kind| project.machines[node.index()].faults.contains(kind))
+    };
+    let has_boot =
+        NodeIndex::first(project.servers).any(|it| may_stop(it) && !project.serves_setup(it));
+    let boot = stream.chance_ppm(BOOT_PPM) && has_boot && project.boot_faults && !is_calm;
     let names = NodeNames { servers: project.servers, clients, roles: &project.roles };
+    // Clients need two rounds to be idle in between.
+    let rounds = requests.div_ceil(u32::from(clients.max(1)) * load::burst(seed, project)).max(2);
+    let think_max = Span::from_us(duration.as_ns() / u64::from(rounds) / 1_000);
     let mut plan =
         Plan { stream: seed.stream("programs"), names, requests, duration, steps: Vec::new() };
     let mut network = plan.swarm(seed);
-    plan.further(boot);
+    let has_races = project.servers().iter().any(|plan| plan.faults.contains(&FaultKind::Stall));
+    let theme = *stream.pick_weighted(&THEMES[usize::from(!has_races)..]);
+    plan.patterns(theme, boot);
     let strict = overrides.profile == Profile::HarshDisk;
     if strict {
         plan.disk_errors();
         plan.decay();
     }
-    if is_calm || !project.faults.contains(&FaultKind::Packets) || !stream.chance_ppm(LOSSY_PPM) {
+    let is_lossy = theme == Theme::Storm && stream.chance_ppm(EVEN_PPM);
+    if is_calm || !project.faults.contains(&FaultKind::Packets) || !is_lossy {
         network = network.without_faults();
     }
-    // A third of a client's requests wait for the next round.
-    let rounds = u64::from(requests / u32::from(clients.max(1)) / 3).max(1);
-    let think_max = Span::from_us(duration.as_ns() / rounds / 1_000);
+    let fresh = stream.chance_ppm(FRESH_PPM) && !is_calm && !boot;
+    let sizes = project.mix().map(|mix| &mix.sizes).filter(|sizes| !sizes.is_empty());
+    let size = sizes.map_or(0, |sizes| *stream.pick(sizes));
+    let settings = project.draw_settings(seed);
     let requests = if project.mix().is_some() { requests } else { 0 };
     let steps = plan.steps.into_iter().filter(|_| !is_calm);
     Scenario {
-        cluster: Cluster { clients, boot, strict, ..Cluster::default() },
+        cluster: Cluster { clients, boot, fresh, settings, size, strict, ..Cluster::default() },
         network,
         workload: (clients > 0).then_some(Workload { requests, think_max }),
         duration,
@@ -200,103 +215,6 @@ impl Plan {
         } else {
             trigger.nth *= small(self.stream.magnitude(1, 10));
         }
-    }
-
-    /// Adds the patterns that the swarm lacks.
-    fn further(&mut self, boot: bool) {
-        let timeout = Project::get().timeout;
-        if boot {
-            let at = Time::from_ns(
-                self.stream.magnitude(100_000, timeout.as_ns().min(self.duration.as_ns())),
-            );
-            let node = self.server();
-            let step = Step::at(at, self.stop(node));
-            self.push_for(step, 2, 200, "a server stops during its first start");
-        }
-        if self.names.servers > 1 && self.stream.chance_ppm(PATTERN_PPM) {
-            let one = self.server();
-            let others = NodeIndex::first(self.names.servers).map(|node| self.names.name(node));
-            let others = others.filter(|other| *other != one).collect();
-            let at = Time::from_ns(self.stream.below(self.duration.as_ns() / 3));
-            let step = Step::at(at, Fault::Partition { sides: vec![vec![one], others] });
-            self.push_for(step, 300, 800, "a server loses its peers, but not its clients");
-        }
-        if self.names.clients > 0 && self.stream.chance_ppm(PATTERN_PPM) {
-            self.stall();
-        }
-        if self.names.clients > 0 && self.stream.chance_ppm(PATTERN_PPM) {
-            self.lost_reply();
-        }
-        if self.stream.chance_ppm(EVEN_PPM) {
-            self.upgrade();
-        }
-        if self.stream.chance_ppm(PATTERN_PPM) {
-            let node = self.server();
-            self.crash_in_sync(
-                node,
-                Gate::Start,
-                self.requests.into(),
-                "power fails during a sync",
-            );
-        }
-        if self.stream.chance_ppm(PATTERN_PPM) {
-            self.interrupted_recovery();
-        }
-    }
-
-    /// A server stops, and loses its power during one of the first syncs of its next start.
-    fn interrupted_recovery(&mut self) {
-        let (node, duration) = (self.server(), self.duration.as_ns());
-        let at = Time::from_ns(self.stream.within(duration / 8, duration * 3 / 4));
-        let step = Step::at(at, self.stop(node.clone()));
-        self.push_for(step, 2, 50, "a server stops");
-        self.crash_in_sync(node, Gate::After(Span::ZERO), 8, "power fails during its recovery");
-    }
-
-    /// A server loses its power when it begins one of its first `syncs` syncs after `gate`.
-    fn crash_in_sync(&mut self, node: Selector, gate: Gate, syncs: u64, why: &str) {
-        let nth = small(self.stream.magnitude(1, syncs.max(1)));
-        let first = Trigger::first(WorldEventName::Event, "Syncing");
-        let on = Trigger { nth, node: Some(node.clone()), ..first };
-        self.push_for(Step { gate, ..Step::on(on, Fault::Crash { node }) }, 2, 200, why);
-    }
-
-    /// One thread stands still while a server works on a request. The server may stop meanwhile.
-    fn stall(&mut self) {
-        let timeout = Project::get().timeout.as_ns();
-        let ((node, on), after) = (self.request(), small(self.stream.magnitude(1, 20) - 1));
-        let span = self.stream.magnitude(timeout / 100, timeout * 3);
-        let fault = Fault::Stall { node: node.clone(), after, span: Span::from_ns(span), places: None };
-        self.push(Step { why: "a thread stands still".to_owned(), ..Step::on(on, fault) });
-        if self.stream.chance_ppm(EVEN_PPM) {
-            let gap = Span::from_ns(self.stream.below(span)).min(self.duration);
-            let step = Step::after(gap, self.stop(node));
-            self.push_for(step, 2, 200, "its server stops");
-        }
-    }
-
-    /// A server gets a request, but its reply is lost. So the sender cannot know what has happened.
-    fn lost_reply(&mut self) {
-        let (node, on) = self.request();
-        let step = Step::on(on, Fault::Cut { from: node.clone(), to: Selector::all() });
-        if self.stream.chance_ppm(EVEN_PPM) {
-            return self.push_for(step, 100, 500, "a reply is lost");
-        }
-        self.push_for(step, 10, 50, "a reply is lost");
-        let gap = Span::from_us(self.stream.magnitude(100, 50_000)).min(self.duration);
-        let step = Step::after(gap, self.stop(node));
-        self.push_for(step, 2, 200, "its server stops");
-    }
-
-    /// A server, and the moment at which it gets one of the first requests of a client or a peer.
-    fn request(&mut self) -> (Selector, Trigger) {
-        let node = self.server();
-        let is_direct = |it: &u8| self.names.name(NodeIndex::new(*it)) == node;
-        let peer =
-            Project::get().workload.servers.iter().any(is_direct).then(|| Selector::new("clients"));
-        let nth = small(self.stream.within(1, u64::from(self.requests.div_ceil(3))));
-        let on = Trigger::first(WorldEventName::Delivered, "Data");
-        (node.clone(), Trigger { nth, node: Some(node), peer, ..on })
     }
 
     /// Disks fail for a while. A power loss often follows, and shows what the errors have cost.

@@ -20,6 +20,7 @@ pub(super) const KINDS: &[&str] = &[
     "Syncing",
     "Other",
     CRASH_POINT,
+    "Commanded",
 ];
 
 #[derive(Clone, Debug)]
@@ -29,6 +30,10 @@ pub(crate) enum Event {
     Returned(Answer),
     /// The outcome of the operation is unknown, for this reason.
     GaveUp(String),
+    /// A command or a script of an operator has succeeded.
+    Commanded,
+    /// What a client has sent for its operation, in the language of the system.
+    Sent(String),
     /// A log line shows that the machine has become the leader.
     Leads,
     /// A program with this name has started.
@@ -82,6 +87,8 @@ impl Event {
             Self::Returned(answer) => format!("has the answer {answer}"),
             Self::GaveUp(reason) if reason.is_empty() => "does not know the outcome".to_owned(),
             Self::GaveUp(reason) => format!("does not know the outcome ({reason})"),
+            Self::Commanded => "has done the work of an operator".to_owned(),
+            Self::Sent(commands) => format!("has sent {commands}"),
             Self::Leads => "becomes leader".to_owned(),
             Self::Started(name) => format!("starts {name}"),
             Self::Ready => "is ready".to_owned(),
@@ -104,6 +111,8 @@ impl Event {
             Self::Logged(line) if output::is_error(line) => Relevance::Hint,
             Self::Logged(_)
             | Self::Syncing(_)
+            | Self::Commanded
+            | Self::Sent(_)
             | Self::Ready
             | Self::Mark { .. }
             | Self::Aborted(_) => Relevance::Routine,
@@ -123,8 +132,13 @@ impl process::Event for Event {
             Self::Ready => 5,
             Self::Logged(_) => 6,
             Self::Syncing(_) => 7,
-            Self::Noted(_) | Self::Mark { .. } | Self::Violated(_) | Self::Aborted(_) => 8,
+            Self::Sent(_)
+            | Self::Noted(_)
+            | Self::Mark { .. }
+            | Self::Violated(_)
+            | Self::Aborted(_) => 8,
             Self::CrashPoint(_) => 9,
+            Self::Commanded => 10,
         };
         (kind, identity_of_text(&self.text()))
     }

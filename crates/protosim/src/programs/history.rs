@@ -1,19 +1,26 @@
 //! Judges what clients have seen against the model of the workload.
 
+mod durability;
+mod watch;
+
 use linearizability::transactions::Access;
 use linearizability::{Counter, CounterInput, History, Recorder, Set, SetInput, SetOutput};
+use linearizability::{Evidence, Lock, LockInput};
 use linearizability::{KeyValue, KeyValueCall, KeyValueInput, KeyValueOutput, Symbols};
+use protosim_engine::engine::Time;
+use protosim_engine::format;
 use protosim_engine::model::{self, HistoryVerdict};
 use protosim_engine::protocol::transactions;
+use protosim_engine::run::{Finding, FindingKind};
 use protosim_engine::sut::{ClientEvent, Seen};
 
+pub(super) use self::durability::Outages;
 use super::operation::{Answer, Operation, Output, Request};
-use super::project::Model;
+use super::project::{Durability, Model};
 
 type Entry = linearizability::Operation<Operation, Answer>;
 
-/// Judges the history with at most `steps` steps for each key.
-pub(super) fn judge(model: Model, seen: &[Seen<Request, Answer>], steps: u64) -> HistoryVerdict {
+fn entries(seen: &[Seen<Request, Answer>]) -> Vec<Entry> {
     let mut recorder = Recorder::new();
     for Seen { process, at, event } in seen {
         let at = at.as_ns().cast_signed();
@@ -26,7 +33,21 @@ pub(super) fn judge(model: Model, seen: &[Seen<Request, Answer>], steps: u64) ->
         };
         recorded.expect("a client has one open request at a time");
     }
-    let entries = recorder.finish().into_operations();
+    recorder.finish().into_operations()
+}
+
+/// Judges the history of a set whose servers may lose their latest changes.
+pub(super) fn judge_durability(
+    promise: &Durability,
+    outages: &Outages,
+    seen: &[Seen<Request, Answer>],
+) -> HistoryVerdict {
+    durability::judge(promise, outages, &entries(seen))
+}
+
+/// Judges the history with at most `steps` steps for each key.
+pub(super) fn judge(model: Model, seen: &[Seen<Request, Answer>], steps: u64) -> HistoryVerdict {
+    let entries = entries(seen);
     match model {
         Model::Register => {
             let mut symbols = Symbols::new();
@@ -37,20 +58,60 @@ pub(super) fn judge(model: Model, seen: &[Seen<Request, Answer>], steps: u64) ->
         Model::Counter => {
             model::judge(&Counter { initial: Some(0) }, &convert(&entries, counter), steps)
         }
+        Model::Lock => model::judge(&Lock::default(), &convert(&entries, lock), steps),
+        Model::Watch => watch::judge(&entries),
         Model::ListAppend(level) => transactions::judge(&entries, level, accesses),
     }
 }
 
+/// The verdict that these operations violate a property. The message counts them from 1.
+fn violation(
+    entries: &[Entry],
+    (property, place): (&'static str, &str),
+    reason: &str,
+    mut operations: Vec<usize>,
+) -> HistoryVerdict {
+    operations.sort_unstable();
+    operations.dedup();
+    let time = |at: i64| Time::from_ns(at.unsigned_abs());
+    let (mut message, mut at) = (format!("{reason}\n"), Time::ZERO);
+    for index in &operations {
+        let Entry { process, call, input, completion, .. } = &entries[*index];
+        let (end, answer) = completion.as_ref().map_or_else(
+            || ("never".to_owned(), "unknown".to_owned()),
+            |it| (format::time(time(it.at)), it.output.to_string()),
+        );
+        let ([client, ..], begin, number) = (process.to_le_bytes(), time(*call), index + 1);
+        at = at.max(completion.as_ref().map_or(begin, |it| time(it.at)));
+        let begin = format::time(begin);
+        message += &format!("\n    {begin} .. {end}  c{client}  #{number}: {input} -> {answer}");
+    }
+    let evidence = Evidence {
+        unplaced: operations.last().copied().unwrap_or(0),
+        reason: reason.to_owned(),
+        operations,
+        is_sufficient: true,
+        attempts: Vec::new(),
+        is_complete: true,
+        concurrent: Vec::new(),
+        longest: Vec::new(),
+    };
+    let (kind, place) = (FindingKind::NotLinearizable, place.to_owned());
+    let finding = Finding { kind, property, place, message, at };
+    HistoryVerdict::NotLinearizable(Box::new(evidence), Box::new(finding))
+}
+
 /// The history in the types of a model.
 ///
-/// The evidence refers to operations by their position. So one that failed keeps its position, as
-/// a read that never returns.
+/// The evidence refers to operations by their position. So one that failed, or one of an operator,
+/// keeps its position, as a read that never returns.
 fn convert<I, O>(
     entries: &[Entry],
     mut convert: impl FnMut(&Operation, Option<&Output>) -> (I, Option<O>),
 ) -> History<I, O> {
     let operation = |entry: &Entry| {
         let (process, (input, output)) = match entry.output() {
+            _ if entry.input.is_chore() => (!entry.id, convert(&Operation::ReadAll, None)),
             Some(Answer::Ok(output)) => (entry.process, convert(&entry.input, Some(output))),
             Some(Answer::Failed(_)) => (!entry.id, convert(&Operation::ReadAll, None)),
             None => (entry.process, convert(&entry.input, None)),
@@ -62,6 +123,7 @@ fn convert<I, O>(
     History::from_operations(entries.iter().map(operation).collect()).expect("it was recorded")
 }
 
+#[expect(clippy::wildcard_enum_match_arm, reason = "the others belong to other models")]
 fn register(
     symbols: &mut Symbols,
     operation: &Operation,
@@ -74,20 +136,14 @@ fn register(
         Operation::Cas { key, from, to } => {
             (symbol(key), KeyValueCall::Cas { expected: Some(symbol(from)), new: symbol(to) })
         }
-        Operation::ReadAll | Operation::Add(_) | Operation::Transaction(_) | Operation::Call(_) => {
-            (symbol(&""), KeyValueCall::Get)
-        }
+        _ => (symbol(&""), KeyValueCall::Get),
     };
     let output = output.map(|output| match output {
         Output::Register(Some(text)) => KeyValueOutput::Value(symbol(text)),
         Output::Register(None) => KeyValueOutput::Absent,
         Output::Swapped(true) => KeyValueOutput::Swapped,
         Output::Swapped(false) => KeyValueOutput::NotSwapped,
-        Output::Done
-        | Output::Total(_)
-        | Output::Elements(_)
-        | Output::Lists(_)
-        | Output::Reply(_) => KeyValueOutput::Done,
+        _ => KeyValueOutput::Done,
     });
     (KeyValueInput { key, call }, output)
 }
@@ -114,6 +170,16 @@ fn counter(operation: &Operation, output: Option<&Output>) -> (CounterInput, Opt
     )
 }
 
+/// A lock has no reads. A release for a holder that does not exist has no effect either.
+fn lock(operation: &Operation, output: Option<&Output>) -> (LockInput<i64>, Option<Option<bool>>) {
+    let input = if let Operation::Acquire(holder) = operation {
+        LockInput::Acquire(*holder)
+    } else {
+        LockInput::Release(if let Operation::Release(holder) = operation { *holder } else { -1 })
+    };
+    (input, output.map(|output| Some(*output != Output::Swapped(false))))
+}
+
 fn accesses(operation: &Operation, answer: Option<&Answer>) -> transactions::Accesses {
     let Operation::Transaction(accesses) = operation else { return Ok(Vec::new()) };
     let lists = if let Some(Answer::Ok(Output::Lists(lists))) = answer { &lists[..] } else { &[] };
@@ -132,21 +198,40 @@ fn accesses(operation: &Operation, answer: Option<&Answer>) -> transactions::Acc
 #[cfg(test)]
 mod tests {
     use linearizability::transactions::Level;
-    use protosim_engine::engine::Time;
 
     use super::super::operation::Key;
     use super::*;
 
-    /// Judges operations that follow each other. `None` is an unknown outcome.
-    fn holds(model: Model, operations: [(Operation, Option<Answer>); 2]) -> bool {
+    /// Operations that follow each other. `None` is an unknown outcome.
+    fn events(
+        operations: impl IntoIterator<Item = (Operation, Option<Answer>)>,
+    ) -> Vec<Seen<Request, Answer>> {
         let mut seen = Vec::new();
         for (process, (operation, answer)) in (0..).zip(operations) {
             let invoked = ClientEvent::Invoked(Request { operation, server: None });
             for event in [invoked, answer.map_or(ClientEvent::Restarted, ClientEvent::Returned)] {
-                seen.push(Seen { process, at: Time::from_ns(seen.len() as u64), event });
+                seen.push(Seen { process, at: Time::from_ns(5 * seen.len() as u64), event });
             }
         }
-        !matches!(judge(model, &seen, 1_000), HistoryVerdict::NotLinearizable(..))
+        seen
+    }
+
+    pub(super) fn in_turn<const N: usize>(all: [(Operation, Option<Answer>); N]) -> Vec<Entry> {
+        entries(&events(all))
+    }
+
+    /// The place of the violation, if there is one.
+    pub(super) fn place(verdict: HistoryVerdict) -> Option<String> {
+        match verdict {
+            HistoryVerdict::NotLinearizable(_, finding) => Some(finding.place),
+            HistoryVerdict::Holds | HistoryVerdict::Linearizable(_) => None,
+            HistoryVerdict::Unknown(reason) => panic!("{reason}"),
+        }
+    }
+
+    fn holds(model: Model, operations: [(Operation, Option<Answer>); 2]) -> bool {
+        let chore = (Operation::Command("SAVE".to_owned()), Some(Answer::Ok(Output::Done)));
+        place(judge(model, &events(operations.into_iter().chain([chore])), 1_000)).is_none()
     }
 
     #[test]
@@ -176,6 +261,13 @@ mod tests {
                 Operation::ReadAll,
                 Output::Total(0),
                 Output::Total(7),
+            ),
+            (
+                Model::Lock,
+                Operation::Acquire(7),
+                Operation::Release(7),
+                Output::Swapped(false),
+                Output::Swapped(true),
             ),
             (lists, transaction(Some(7)), transaction(None), list(vec![]), list(vec![7])),
         ] {

@@ -4,10 +4,10 @@
 //! |---|---|
 //! | `project` | reads `protosim.toml` |
 //! | `node`, `supervisor`, `client` | one machine: its packets, programs and requests |
-//! | `operation`, `history`, `assertions` | what clients request, and how results are judged |
+//! | `load`, `operation`, `history`, `assertions` | what clients request, and how it is judged |
 //! | `draw`, `cluster`, `system` | scenarios, and the vocabulary for the engine |
 //! | `boot`, `run`, `workers` | snapshots, the phases of a run, and the threads that own machines |
-//! | `monitor`, `capture` | observers of a run |
+//! | `monitor`, `capture`, `transcript` | observers of a run |
 //! | `maelstrom` | the clients, services and faults of `protosim maelstrom` |
 
 mod assertions;
@@ -18,6 +18,7 @@ mod cluster;
 mod draw;
 mod event;
 mod history;
+mod load;
 mod maelstrom;
 mod monitor;
 mod node;
@@ -27,9 +28,10 @@ mod project;
 mod run;
 mod supervisor;
 mod system;
+mod transcript;
 mod workers;
 
 pub(crate) use capture::Capture;
 pub(crate) use maelstrom::{Invocation, statistics};
-pub(crate) use project::{Flags, Project};
+pub(crate) use project::{FaultKind, Flags, Project};
 pub(crate) use system::Programs;

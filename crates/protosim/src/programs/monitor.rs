@@ -8,16 +8,20 @@ use std::rc::Rc;
 use std::sync::{Mutex, PoisonError};
 
 use protosim_engine::engine::{Incarnation, NodeIndex, NodeSet, Nodes, Observer, Packet, Time};
-use protosim_engine::model::process_of;
+use protosim_engine::faults::Fault;
+use protosim_engine::model::{HistoryVerdict, process_of};
 use protosim_engine::run::{self, Coverage, Finding, Totals};
 use protosim_engine::sut::{Seen, SystemUnderTest as _};
 
 use super::capture::Tap;
+use super::draw::kind_of;
 use super::event::{Event, Violation};
+use super::history::{self, Outages};
 use super::node::{Blueprint, Message, Node};
 use super::operation::{Answer, Request};
-use super::project::Project;
+use super::project::{FaultKind, Project};
 use super::system::Programs;
+use super::transcript::Transcript;
 
 const LEADER_CHANGE: &str = "leader-change";
 
@@ -26,7 +30,10 @@ const LEADER_CHANGE: &str = "leader-change";
 pub(super) struct Notes {
     /// The server that has last logged that it leads, or else has last answered a request.
     pub(super) leader: Option<NodeIndex>,
+    /// Whether any server has logged that it leads.
+    is_elected: bool,
     marks: BTreeMap<&'static str, u64>,
+    pub(super) transcript: Transcript,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -51,6 +58,7 @@ pub(crate) struct Monitor {
     /// Why the simulation could not go on.
     pub(super) aborted: Option<String>,
     pub(super) tap: Option<Tap>,
+    outages: Outages,
     off: Rc<Cell<NodeSet>>,
     processes: u64,
     changed: Time,
@@ -67,9 +75,18 @@ impl Monitor {
             finding: None,
             aborted: None,
             tap,
+            outages: Outages::default(),
             off: Rc::clone(&blueprint.off),
             processes: 0,
             changed: Time::ZERO,
+        }
+    }
+
+    /// Judges what clients have seen so far, with at most `steps` steps for each key.
+    pub(super) fn judge(&self, steps: u64) -> HistoryVerdict {
+        match Project::get().mix().and_then(|mix| mix.durability.as_ref()) {
+            Some(promise) => history::judge_durability(promise, &self.outages, &self.history),
+            None => Programs::judge(&(), &self.history, steps),
         }
     }
 
@@ -95,7 +112,7 @@ impl Monitor {
             client.error.clone_from(error);
         } else if let Event::Returned(answer) = event {
             (client.answered, client.answer) = (client.answered + 1, Some(answer.clone()));
-            if Project::get().machines.iter().all(|plan| plan.leader.is_none()) {
+            if !self.notes.is_elected {
                 self.notes.leader = heard;
             }
         }
@@ -130,6 +147,16 @@ impl run::Monitor<Programs> for Monitor {
 
     fn changed(&self) -> Time {
         self.changed
+    }
+
+    fn fault_begins(&mut self, now: Time, fault: &Fault) {
+        use FaultKind::{Clock, Decay, Disk, Kill, Packets, Partition, Pause, PowerLoss};
+        use FaultKind::{Stall, Terminate, Upgrade};
+        match kind_of(fault) {
+            Some(Kill | Terminate | PowerLoss | Upgrade) => self.outages.stops.push(now),
+            Some(Pause | Stall | Clock | Disk) => drop(self.outages.delayed.get_or_insert(now)),
+            Some(Partition | Packets | Decay) | None => {}
+        }
     }
 
     fn totals(&self) -> Totals {
@@ -169,8 +196,9 @@ impl Observer<Node> for Monitor {
         match event {
             Event::Logged(line) => {
                 self.tap.iter_mut().for_each(|tap| tap.line(now, node, line));
-                return;
+                return self.notes.transcript.push(now, node, line, false);
             }
+            Event::Sent(commands) => self.notes.transcript.push(now, node, commands, true),
             // An idle server may sync for ever.
             Event::Syncing(_) | Event::CrashPoint(_) => return,
             Event::Invoked(..) | Event::Returned(_) => self.on_client_event(now, node, event),
@@ -179,6 +207,7 @@ impl Observer<Node> for Monitor {
                 self.next_process(node);
             }
             Event::Leads => {
+                self.notes.is_elected = true;
                 let has_changed = self.notes.leader.replace(node) != Some(node);
                 *self.notes.marks.entry(LEADER_CHANGE).or_default() += u64::from(has_changed);
             }
@@ -190,7 +219,10 @@ impl Observer<Node> for Monitor {
                 self.finding.get_or_insert(Finding { kind, property, place, message, at: now });
             }
             Event::Aborted(reason) => drop(self.aborted.get_or_insert_with(|| reason.clone())),
-            Event::Started(_) | Event::Ready | Event::Noted(_) => {}
+            Event::Started(_) if node.number() < Project::get().servers => {
+                self.outages.stops.push(now);
+            }
+            Event::Started(_) | Event::Commanded | Event::Ready | Event::Noted(_) => {}
         }
         self.changed = now;
     }

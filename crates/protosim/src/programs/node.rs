@@ -11,14 +11,14 @@ use protosim_engine::engine::{
 };
 use protosim_engine::format;
 use protosim_engine::run::NOT_SIMULATED;
-use protosim_kernel::{self as kernel, Clocks, Config, Machine, Packet, Stream};
+use protosim_kernel::{self as kernel, Clocks, Config, Exit, Machine, Packet, Stream};
 use protosim_linux::Host;
 
 use super::assertions;
 use super::client::{self, Client, Work};
 use super::event::{self, Event};
 use super::maelstrom::{self, Finals, Peer};
-use super::operation::{Operation, Reply};
+use super::operation::{Answer, Operation, Reply};
 use super::project::{Load, Plan, Program, Project};
 use super::supervisor::{Goal, Purpose, Supervisor};
 
@@ -93,6 +93,8 @@ pub(crate) struct Message {
 pub(crate) enum Order {
     Reach(Goal),
     Intervene(Intervention),
+    /// The faults stop, so no further thread is held.
+    EndHolds,
     Work(Work),
     /// Request each of these until it is `ok`.
     Finish(Vec<Operation>),
@@ -149,6 +151,7 @@ impl Node {
             (Input::Command(Order::Intervene(what)), _) => {
                 supervisor.intervene(machine, uptime, what);
             }
+            (Input::Command(Order::EndHolds), _) => machine.end_holds(),
             (Input::Command(Order::Work(work)), Some(client)) => client.assign(elapsed, work),
             (Input::Command(Order::Finish(reads)), Some(client)) => client.finish(elapsed, reads),
             (Input::Command(Order::Check), _) => {
@@ -189,7 +192,12 @@ impl Node {
         if let Some(Event::Invoked(_, request)) = &event {
             *cause = identity_of_text(&request.operation.to_string());
         }
+        let script = match client.pending() {
+            Some(Operation::Script(name)) if event.is_some() => supervisor.plan.scripts.get(name),
+            _ => None,
+        };
         supervisor.events.extend(event);
+        has_work |= script.is_some_and(|it| supervisor.start(machine, Purpose::Script, it));
         if let (Some(line), Some(job)) = (client.input.take(), supervisor.job(Purpose::Service(0)))
         {
             machine.write_input(job, line.as_bytes());
@@ -214,12 +222,22 @@ impl Node {
                 let client = self.client.as_mut().filter(|_| is_client && stream == Stream::Stdout);
                 match client.and_then(|it| Some((it, serde_json::from_str::<Reply>(&text).ok()?))) {
                     Some((client, reply)) => {
-                        supervisor.events.extend(client.on_reply(elapsed, &reply, &text));
+                        let had_chore = client.has_chore();
+                        supervisor.events.extend(reply.commands.clone().map(Event::Sent));
+                        supervisor
+                            .events
+                            .extend(ends(had_chore, client.on_reply(elapsed, &reply, &text)));
                     }
                     None => supervisor.on_line(job, text),
                 }
             }
-            kernel::Event::Exited { job, exit } => supervisor.on_exit(machine, uptime, job, exit),
+            kernel::Event::Exited { job, exit } => {
+                let is_script = supervisor.job(Purpose::Script) == Some(job);
+                supervisor.on_exit(machine, uptime, job, exit);
+                let client = self.client.as_mut().filter(|_| is_script);
+                let end = client.and_then(|it| it.on_script(elapsed, exit == Exit::Code(0)));
+                supervisor.events.extend(ends(true, end));
+            }
             kernel::Event::Crashed { job, program, signal, backtrace } => {
                 supervisor.on_crash(job, &program, signal, &backtrace);
             }
@@ -268,6 +286,12 @@ impl Node {
     }
 }
 
+/// The events with which a request ends.
+fn ends(is_chore: bool, end: Option<Event>) -> impl Iterator<Item = Event> {
+    let has_commanded = is_chore && matches!(end, Some(Event::Returned(Answer::Ok(_))));
+    end.into_iter().chain(has_commanded.then_some(Event::Commanded))
+}
+
 impl Process for Node {
     type Message = Message;
     type Event = Event;
@@ -305,8 +329,8 @@ impl Process for Node {
                 client = Some(Client::new(index, mix, blueprint.clients));
             }
             // The boot of the cluster has no age, and no workload.
-            (Some(index), Load::Commands(commands)) if blueprint.age > Span::ZERO => {
-                command = commands.get(usize::from(index));
+            (Some(_), Load::Commands) if blueprint.age > Span::ZERO => {
+                command = computer.supervisor.plan.workload.as_ref();
             }
             _ => {}
         }

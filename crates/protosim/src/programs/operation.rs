@@ -2,7 +2,6 @@
 
 use std::fmt;
 
-use protosim_engine::engine::Stream;
 use protosim_engine::names::split_server;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -35,6 +34,16 @@ pub(crate) enum Operation {
     Transaction(Vec<(Key, Option<i64>)>),
     /// A request of Maelstrom.
     Call(maelstrom::Call),
+    Delete(Key),
+    /// Watches all keys, from this many of the latest revisions on.
+    Watch(i64),
+    /// Takes the lock for this holder, if it is free.
+    Acquire(i64),
+    Release(i64),
+    /// A command of an operator, which the client passes on.
+    Command(String),
+    /// The machine of the client runs the script with this name.
+    Script(String),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -54,6 +63,7 @@ pub(crate) enum Output {
     Done,
     /// The text of a register, if it has one.
     Register(Option<String>),
+    /// Whether a `cas`, an `acquire` or a `release` has changed anything.
     Swapped(bool),
     Total(i64),
     Elements(Vec<i64>),
@@ -61,6 +71,42 @@ pub(crate) enum Output {
     Lists(Vec<Vec<i64>>),
     /// The result of an [`Operation::Call`].
     Reply(maelstrom::Reply),
+    /// The revision of a change. `None` if there was nothing to delete.
+    Revision(Option<i64>),
+    /// The first revision of a watch, and the revision, the key and the value of each event.
+    Changes {
+        from: i64,
+        events: Vec<(i64, String, Option<String>)>,
+    },
+}
+
+impl Output {
+    /// Its fields in a history file. Those of a transaction are part of its operation.
+    pub(super) fn fields(&self) -> Vec<(&'static str, Value)> {
+        let typed = |text: &Option<String>| {
+            text.as_deref().and_then(|it| it.parse().ok()).unwrap_or_else(|| json!(text))
+        };
+        let output = match self {
+            Self::Done | Self::Lists(_) | Self::Reply(_) => return Vec::new(),
+            Self::Revision(Some(revision)) => return vec![("revision", json!(revision))],
+            Self::Changes { from, events } => {
+                let events = events.iter().map(|(at, key, value)| json!([at, key, typed(value)]));
+                return vec![("value", json!(from)), ("output", events.collect())];
+            }
+            Self::Revision(None) => json!(false),
+            Self::Register(text) => typed(text),
+            Self::Swapped(is_swapped) => json!(is_swapped),
+            Self::Total(total) => json!(total),
+            Self::Elements(elements) => json!(elements),
+        };
+        vec![("output", output)]
+    }
+
+    fn changes(value: &Value) -> Option<Self> {
+        let event = |it: &Value| Some((number(&it[0])?, text_of(&it[1])?, text_of(&it[2])));
+        let events = value["events"].as_array()?.iter().map(event).collect::<Option<_>>()?;
+        Some(Self::Changes { from: number(&value["from"])?, events })
+    }
 }
 
 /// The line with which a client ends an operation.
@@ -71,6 +117,8 @@ pub(super) struct Reply {
     value: Value,
     #[serde(default)]
     error: Value,
+    /// What the client has sent, in the language of the system.
+    pub(super) commands: Option<String>,
 }
 
 impl Reply {
@@ -101,39 +149,27 @@ fn numbers(value: &Value) -> Option<Vec<i64>> {
 }
 
 impl Operation {
-    /// Draws an operation. No other one has the values from `unique` to `unique + 3`. A `cas`
-    /// expects the value that `known` returns.
-    pub(super) fn draw(
-        mix: &Mix,
-        stream: &mut Stream,
-        unique: i64,
-        known: impl Fn(Key) -> Option<i64>,
-    ) -> Self {
-        let any_key = |stream: &mut Stream| Key(stream.below(mix.keys.into()).to_le_bytes()[0]);
-        let key = any_key(stream);
-        match (*stream.pick(&mix.functions), mix.model) {
-            (Function::Read, Model::Register) => Self::Read(key),
-            (Function::Read, _) => Self::ReadAll,
-            (Function::Write, _) => Self::Write(key, unique),
-            (Function::Cas, _) => Self::Cas { key, from: known(key).unwrap_or(0), to: unique },
-            (Function::Add, Model::Counter) => Self::Add(stream.within(1, 9).cast_signed()),
-            (Function::Add, _) => Self::Add(unique),
-            (Function::Txn, _) => {
-                let values = unique..unique + stream.within(1, 4).cast_signed();
-                let access = |value| (any_key(stream), stream.chance_ppm(500_000).then_some(value));
-                Self::Transaction(values.map(access).collect())
-            }
-        }
+    /// Whether an operator does it. No model knows it then.
+    pub(super) const fn is_chore(&self) -> bool {
+        matches!(self, Self::Command(_) | Self::Script(_))
     }
 
     /// The keys that it may change.
     pub(super) fn written(&self) -> Vec<Key> {
         match self {
-            Self::Write(key, _) | Self::Cas { key, .. } => vec![*key],
+            Self::Write(key, _) | Self::Cas { key, .. } | Self::Delete(key) => vec![*key],
             Self::Transaction(accesses) => {
                 accesses.iter().filter(|(_, value)| value.is_some()).map(|(key, _)| *key).collect()
             }
-            Self::Read(_) | Self::ReadAll | Self::Add(_) | Self::Call(_) => Vec::new(),
+            Self::Read(_)
+            | Self::ReadAll
+            | Self::Add(_)
+            | Self::Watch(_)
+            | Self::Acquire(_)
+            | Self::Release(_)
+            | Self::Command(_)
+            | Self::Script(_)
+            | Self::Call(_) => Vec::new(),
         }
     }
 
@@ -142,6 +178,7 @@ impl Operation {
         match model {
             Model::Register => keys.map(Self::Read).collect(),
             Model::Set | Model::Counter => vec![Self::ReadAll],
+            Model::Lock | Model::Watch => Vec::new(),
             Model::ListAppend(_) => vec![Self::Transaction(keys.map(|key| (key, None)).collect())],
         }
     }
@@ -151,7 +188,12 @@ impl Operation {
     pub(super) fn last_change(mix: &Mix, attempt: usize) -> Option<Self> {
         let (key, value) = (Key(0), 1_000_005 + 10 * i64::try_from(attempt).ok()?);
         mix.functions.iter().find_map(|function| match function {
-            Function::Read | Function::Cas => None,
+            Function::Read
+            | Function::Cas
+            | Function::Delete
+            | Function::Watch
+            | Function::Release => None,
+            Function::Acquire => Some(Self::Acquire(value)),
             Function::Write => Some(Self::Write(key, value)),
             Function::Add => Some(Self::Add(value)),
             Function::Txn => Some(Self::Transaction(vec![(key, Some(value))])),
@@ -168,6 +210,12 @@ impl Operation {
             Self::Call(call) => return call.fields(None),
             Self::ReadAll => ("read", None, None),
             Self::Add(value) => ("add", None, Some(json!(value))),
+            Self::Delete(key) => ("delete", Some(key), None),
+            Self::Watch(count) => ("watch", None, Some(json!(count))),
+            Self::Acquire(holder) => ("acquire", None, Some(json!(holder))),
+            Self::Release(holder) => ("release", None, Some(json!(holder))),
+            Self::Command(text) => ("command", None, Some(json!(text))),
+            Self::Script(name) => ("script", None, Some(json!(name))),
             Self::Transaction(accesses) => {
                 let mut lists = lists.iter();
                 let access = |(key, value): &(Key, Option<i64>)| match value {
@@ -184,12 +232,26 @@ impl Operation {
 
     /// Reads the `value` of a reply. The error says which values are valid.
     fn output(&self, value: &Value) -> Result<Output, String> {
-        let is_counter = || Project::get().mix().is_some_and(|mix| mix.model == Model::Counter);
+        let is = |model| Project::get().mix().is_some_and(|mix| mix.model == model);
         let (output, expected) = match self {
-            Self::Write(..) | Self::Add(_) | Self::Call(_) => return Ok(Output::Done),
+            Self::Delete(_) if value.is_null() => return Ok(Output::Revision(None)),
+            Self::Write(..) | Self::Delete(_) if is(Model::Watch) => {
+                (number(value).map(|it| Output::Revision(Some(it))), "its revision")
+            }
+            Self::Write(..)
+            | Self::Delete(_)
+            | Self::Add(_)
+            | Self::Command(_)
+            | Self::Script(_)
+            | Self::Call(_) => {
+                return Ok(Output::Done);
+            }
+            Self::Watch(_) => (Output::changes(value), "an object with `from` and `events`"),
             Self::Read(_) => return Ok(Output::Register(text_of(value))),
-            Self::Cas { .. } => (value.as_bool().map(Output::Swapped), "`true` or `false`"),
-            Self::ReadAll if is_counter() => (number(value).map(Output::Total), "an integer"),
+            Self::Cas { .. } | Self::Acquire(_) | Self::Release(_) => {
+                (value.as_bool().map(Output::Swapped), "`true` or `false`")
+            }
+            Self::ReadAll if is(Model::Counter) => (number(value).map(Output::Total), "an integer"),
             Self::ReadAll => {
                 let sorted = |mut elements: Vec<i64>| {
                     elements.sort_unstable();
@@ -210,16 +272,22 @@ impl Operation {
     }
 
     /// The opposite of `Display`.
-    fn parse(text: &str, model: Model) -> Option<Self> {
+    pub(super) fn parse(text: &str, mix: &Mix) -> Option<Self> {
+        if let Some(command) = text.strip_prefix("command ") {
+            return Some(Self::Command(command.to_owned()));
+        }
+        if let Some(name) = text.strip_prefix("script ") {
+            return mix.scripts.iter().find(|it| *it == name).cloned().map(Self::Script);
+        }
         let key = |word: &str| Some(Key(word.strip_prefix('k')?.parse().ok()?));
         let access = |text: &str| match text.split_whitespace().collect::<Vec<_>>()[..] {
             ["read", name] => Some((key(name)?, None)),
             ["append", name, value] => Some((key(name)?, Some(value.parse().ok()?))),
             _ => None,
         };
-        Some(match (model, &text.split_whitespace().collect::<Vec<_>>()[..]) {
+        Some(match (mix.model, &text.split_whitespace().collect::<Vec<_>>()[..]) {
             (Model::Register, ["read", name]) => Self::Read(key(name)?),
-            (Model::Register, ["write", name, value]) => {
+            (Model::Register | Model::Watch, ["write", name, value]) => {
                 Self::Write(key(name)?, value.parse().ok()?)
             }
             (Model::Register, ["cas", name, from, "to", to]) => {
@@ -227,6 +295,10 @@ impl Operation {
             }
             (Model::Set | Model::Counter, ["read"]) => Self::ReadAll,
             (Model::Set | Model::Counter, ["add", value]) => Self::Add(value.parse().ok()?),
+            (Model::Watch, ["delete", name]) => Self::Delete(key(name)?),
+            (Model::Watch, ["watch", "last", count]) => Self::Watch(count.parse().ok()?),
+            (Model::Lock, ["acquire", holder]) => Self::Acquire(holder.parse().ok()?),
+            (Model::Lock, ["release", holder]) => Self::Release(holder.parse().ok()?),
             (Model::ListAppend(_), _) => {
                 Self::Transaction(text.split(',').map(access).collect::<Option<_>>()?)
             }
@@ -246,13 +318,15 @@ impl Request {
         if project.maelstrom().is_some() {
             return Ok(Self { operation: Operation::Call(maelstrom::Call::parse(words)?), server });
         }
-        let model = project.mix().ok_or("only a workload with a `client` has requests")?.model;
-        let examples = match model {
+        let mix = project.mix().ok_or("only a `driver` or a `client` has requests")?;
+        let examples = match mix.model {
+            Model::Lock => "`acquire 7` or `release 7`",
+            Model::Watch => "`write k0 7`, `delete k0` or `watch last 3`",
             Model::Register => "`read k0`, `write k0 7` or `cas k0 7 to 8`",
             Model::Set | Model::Counter => "`read` or `add 7`",
             Model::ListAppend(_) => "`read k0, append k1 7`",
         };
-        let operation = Operation::parse(words, model);
+        let operation = Operation::parse(words, mix);
         let operation =
             operation.ok_or_else(|| format!("expected an operation such as {examples}"))?;
         Ok(Self { operation, server })
@@ -274,6 +348,12 @@ impl fmt::Display for Operation {
             Self::Call(call) => call.fmt(formatter),
             Self::ReadAll => formatter.write_str("read"),
             Self::Add(value) => write!(formatter, "add {value}"),
+            Self::Delete(key) => write!(formatter, "delete {key}"),
+            Self::Watch(count) => write!(formatter, "watch last {count}"),
+            Self::Acquire(holder) => write!(formatter, "acquire {holder}"),
+            Self::Release(holder) => write!(formatter, "release {holder}"),
+            Self::Command(text) => write!(formatter, "command {text}"),
+            Self::Script(name) => write!(formatter, "script {name}"),
             Self::Transaction(accesses) => {
                 let access = |(key, value): &(Key, Option<i64>)| match value {
                     Some(value) => format!("append {key} {value}"),
@@ -299,34 +379,22 @@ impl fmt::Display for Answer {
             Self::Ok(Output::Elements(elements)) => write!(formatter, "{elements:?}"),
             Self::Ok(Output::Reply(reply)) => reply.fmt(formatter),
             Self::Ok(Output::Lists(lists)) => write!(formatter, "{lists:?}"),
+            Self::Ok(Output::Revision(Some(revision))) => write!(formatter, "revision {revision}"),
+            Self::Ok(Output::Revision(None)) => formatter.write_str("absent"),
+            Self::Ok(Output::Changes { from, events }) => {
+                let event = |(at, key, value): &(i64, String, Option<String>)| {
+                    format!("{at}: {key} = {}", value.as_deref().unwrap_or("null"))
+                };
+                let events = events.iter().map(event).collect::<Vec<_>>().join(", ");
+                write!(formatter, "[{events}] from revision {from}")
+            }
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use linearizability::transactions::Level;
-    use protosim_engine::engine::Seed;
-
     use super::*;
-
-    #[test]
-    fn drawn_operations_are_read_back_from_their_text() {
-        use Function::{Add, Cas, Read, Txn, Write};
-        let stream = &mut Seed::new(0).stream("test");
-        for (model, functions) in [
-            (Model::Register, vec![Read, Write, Cas]),
-            (Model::Set, vec![Read, Add]),
-            (Model::Counter, vec![Read, Add]),
-            (Model::ListAppend(Level::Serializable), vec![Txn]),
-        ] {
-            let mix = Mix { model, functions, keys: 3 };
-            for unique in 0..50 {
-                let operation = Operation::draw(&mix, stream, unique, |_| Some(5));
-                assert_eq!(Operation::parse(&operation.to_string(), model), Some(operation));
-            }
-        }
-    }
 
     #[test]
     fn transaction_returns_the_lists_of_its_reads() {

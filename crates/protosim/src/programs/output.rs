@@ -82,7 +82,7 @@ fn is_frame(line: &str) -> bool {
 }
 
 /// A line without the words that contain digits, such as times, addresses and identifiers.
-fn constant(line: &str) -> String {
+pub(super) fn constant(line: &str) -> String {
     let words = line.split(|it: char| it.is_whitespace() || ",\"{}".contains(it));
     let words = words.filter(|word| word.contains(char::is_alphabetic));
     let words: Vec<&str> =

@@ -9,11 +9,11 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use protosim_engine::engine::{Mutation, NodeIndex, NodeSet, Span, Time, World};
+use protosim_engine::faults::{Fault, Gate};
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::run::{self, ClientEvent, Controls, Driver, Ended, Finding, FindingKind};
 use protosim_engine::run::{Monitor as _, Outcome, Verdict, Watch};
 use protosim_engine::scenario::Scenario;
-use protosim_engine::sut::SystemUnderTest as _;
 use protosim_linux::Host;
 
 use super::boot::{self, Booted};
@@ -26,12 +26,14 @@ use super::operation::{Key, Operation};
 use super::project::Project;
 use super::supervisor::{Goal, Purpose};
 use super::system::Programs;
+use super::transcript;
 
 /// A run with more events has no verdict.
 const EVENTS_MAX: u64 = 5_000_000;
 
-/// How many steps the checker may take for each key.
+/// How many steps the checker may take for each key: at the end, and while the run goes on.
 const CHECK_STEPS: u64 = 5_000_000;
+const EARLY_STEPS: u64 = 20_000;
 
 /// Runs `scenario` on a cluster, or gives it the verdict of a boot that has failed.
 pub(super) fn run(
@@ -49,13 +51,22 @@ pub(super) fn run(
     for Computer { machine, .. } in &mut computers {
         machine.set_strict(scenario.cluster.strict);
         machine.set_keeps(scenario.cluster.keeps.into());
+        // A real cluster has mostly run for long enough to write its first files back.
+        if !scenario.cluster.fresh {
+            machine.sync();
+        }
     }
     let round = scenario.workload.map_or(Span::ZERO, |workload| workload.think_max);
     let blueprint = Blueprint {
         host: Rc::clone(host),
         computers: RefCell::new(computers.into_iter().take(setup.nodes.into()).map(Some).collect()),
         age,
-        clients: client::Settings { seed: scenario.seed, round, mutation: controls.mutation },
+        clients: client::Settings {
+            seed: scenario.seed,
+            round,
+            size: scenario.cluster.size,
+            mutation: controls.mutation,
+        },
         is_traced: tap.as_ref().is_some_and(Tap::has_calls),
         draw: scenario.cluster.keeps.draw(),
         off: Rc::default(),
@@ -65,7 +76,7 @@ pub(super) fn run(
     let mut world = World::new(blueprint, setup, scenario.seed, (monitor, watch));
     run::prepare(scenario, &mut world, controls);
     let mut driver = Driver::new(scenario, &(), &mut world, u32::MAX, controls.until);
-    let verdict = failure.unwrap_or_else(|| {
+    let mut verdict = failure.unwrap_or_else(|| {
         let ended = phases(&mut driver);
         verdict(
             &mut driver,
@@ -73,6 +84,10 @@ pub(super) fn run(
             controls.check_steps.map_or(CHECK_STEPS, |it| it.min(CHECK_STEPS)),
         )
     });
+    if let Verdict::Fail(finding) = &mut verdict {
+        finding.message += &transcript::settings(&scenario.cluster);
+        finding.message += &driver.world.observer().0.notes.transcript.paragraph(finding.at);
+    }
     let (outcome, watch) = driver.finish(verdict, controls);
     // The engine's own marks are about its disks and clocks, which machines do not use.
     let outcome = Outcome { coverage: world.observer().0.totals().coverage, ..outcome };
@@ -90,14 +105,21 @@ fn phases(run: &mut Run<'_>) -> Result<(), Ended> {
     run.boot()?;
     // Without clients, only time makes the programs work.
     let end = Time::ZERO.plus(run.scenario.duration);
-    let has_work = |run: &Run<'_>| run.scenario.cluster.clients == 0 || is_recovering(run);
+    let has_work = |run: &Run<'_>| {
+        run.scenario.cluster.clients == 0 || is_recovering(run) || awaits_fault(run)
+    };
+    let mut judged = (Time::ZERO, 0);
     while run.has_faults_left() || run.world.now() < end && has_work(run) {
         boot::start_machines(run.world, Goal::Running);
         run.run_faults()?;
+        judge_early(run, &mut judged)?;
     }
     run.refuse_unfired()?;
     run.stop_faults(NodeSet::first(run.world.setup().nodes));
     maelstrom::place_clients(run.world);
+    if run.scenario.steps.iter().any(|it| matches!(it.action.fault(), Some(Fault::Stall { .. }))) {
+        run.world.nodes().for_each(|node| run.world.command(node, Order::EndHolds));
+    }
     let now = run.world.now();
     run.world.observer_mut().1.listener().phase_begins(now, "the faults stop");
     run.assign_late(0);
@@ -112,6 +134,35 @@ fn phases(run: &mut Run<'_>) -> Result<(), Ended> {
         wait(run, stuck)?;
     }
     check(run)
+}
+
+/// Ends a run whose history is wrong already. `judged` has the time and the length of the last look.
+fn judge_early(run: &Run<'_>, judged: &mut (Time, usize)) -> Result<(), Ended> {
+    let (now, monitor) = (run.world.now(), &run.world.observer().0);
+    // The history must grow by a part of itself, so that all looks cost no more than a few.
+    let has_grown = monitor.history.len() > judged.1 + judged.1 / 8;
+    // Some of Maelstrom's guarantees hold only for a whole history.
+    if has_grown
+        && Project::get().mix().is_some()
+        && now.since(judged.0) >= Project::get().timeout.percent(20)
+    {
+        *judged = (now, monitor.history.len());
+        if let HistoryVerdict::NotLinearizable(..) = monitor.judge(EARLY_STEPS) {
+            return Err(Ended::Violation);
+        }
+    }
+    Ok(())
+}
+
+/// Whether a fault waits for a time that is still to come. It then meets an idle cluster.
+fn awaits_fault(run: &Run<'_>) -> bool {
+    let (now, history) = (run.world.now(), &run.world.observer().0.history);
+    let idle = now.since(history.last().map_or(now, |seen| seen.at));
+    run.scenario.steps.iter().filter(|step| step.on.is_none()).any(|step| match step.gate {
+        Gate::At(time) => now < time,
+        Gate::After(gap) => idle < gap,
+        Gate::Start | Gate::Settled(_) => false,
+    })
 }
 
 /// Whether a server is off, or not ready yet. Faults may wait for its recovery.
@@ -223,7 +274,7 @@ fn verdict(run: &mut Run<'_>, ended: Result<(), Ended>, check_steps: u64) -> Ver
     }
     let fail = |finding| Verdict::Fail(Box::new(finding));
     // A wrong answer comes before whatever has ended the run.
-    match (Programs::judge(&(), &monitor.history, check_steps), &monitor.finding, ended) {
+    match (monitor.judge(check_steps), &monitor.finding, ended) {
         (HistoryVerdict::NotLinearizable(_, finding), ..) => Verdict::Fail(finding),
         (_, Some(finding), _) => fail(finding.clone()),
         (HistoryVerdict::Unknown(budget), ..) | (.., Err(Ended::Budget(budget))) => {

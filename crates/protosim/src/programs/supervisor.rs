@@ -35,6 +35,8 @@ pub(super) enum Purpose {
     Stopping,
     Probe,
     Workload,
+    /// The script of an operator. Faults may make it fail.
+    Script,
     Check,
 }
 
@@ -262,8 +264,10 @@ impl Supervisor {
     /// Kills the services. They start again at once, unless a fault keeps them stopped.
     pub(super) fn kill_services(&mut self, machine: &mut Machine, now: u64) {
         self.tasks.retain(|job, task| {
-            let ends =
-                matches!(task.purpose, Purpose::Service(_) | Purpose::Stopping | Purpose::Probe);
+            let ends = matches!(
+                task.purpose,
+                Purpose::Service(_) | Purpose::Stopping | Purpose::Probe | Purpose::Script
+            );
             if ends {
                 machine.kill(*job);
             }
@@ -339,7 +343,7 @@ impl Supervisor {
                 (self.stage, self.wait_until) = (Stage::Stopped, Some(now + timeout.as_ns()));
                 self.last_exit = Some((task, exit));
             }
-            Purpose::Stopping => {}
+            Purpose::Stopping | Purpose::Script => {}
             Purpose::Workload | Purpose::Check if is_success => {}
             Purpose::Setup => self.fail(FindingKind::Panic, "setup", &task, &how, ""),
             Purpose::Workload => self.fail(FindingKind::Safety, "workload", &task, &how, ""),

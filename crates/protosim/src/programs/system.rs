@@ -88,7 +88,16 @@ impl SystemUnderTest for Programs {
         let workload = match &project.workload.load {
             Load::None => "none: only the programs themselves were checked".to_owned(),
             Load::Maelstrom(_) => maelstrom::guarantee(),
-            Load::Commands(commands) => format!("{} has succeeded on {clients}", commands[0].name),
+            Load::Commands => {
+                let command = project.machines.iter().find_map(|plan| plan.workload.as_ref());
+                format!("{} has succeeded on {clients}", command.map_or("", |it| &it.name))
+            }
+            Load::Operations(Mix { durability: Some(_), .. }) => {
+                format!("{answered} requests of {clients} ok, durable as promised")
+            }
+            Load::Operations(Mix { model: Model::Watch, .. }) => {
+                format!("{answered} requests of {clients} ok, changes in order")
+            }
             Load::Operations(Mix { model: Model::ListAppend(level), .. }) => {
                 format!("{answered} transactions of {clients} committed, history {level}")
             }
@@ -138,21 +147,16 @@ impl SystemUnderTest for Programs {
         if let Operation::Call(call) = &request.operation {
             return call.fields(answer);
         }
-        let (name, value) = match answer {
-            None | Some(Answer::Ok(Output::Done | Output::Reply(_))) => {
-                return request.operation.fields(&[]);
-            }
-            Some(Answer::Ok(Output::Lists(lists))) => return request.operation.fields(lists),
-            Some(Answer::Failed(_)) => ("type", json!("fail")),
-            Some(Answer::Ok(Output::Register(text))) => (
-                "output",
-                text.as_deref().and_then(|it| it.parse().ok()).unwrap_or_else(|| json!(text)),
-            ),
-            Some(Answer::Ok(Output::Swapped(is_swapped))) => ("output", json!(is_swapped)),
-            Some(Answer::Ok(Output::Total(total))) => ("output", json!(total)),
-            Some(Answer::Ok(Output::Elements(elements))) => ("output", json!(elements)),
+        let (lists, outcome) = match answer {
+            // Checkers of Jepsen's histories skip this process.
+            _ if request.operation.is_chore() => (&[][..], vec![("process", json!("nemesis"))]),
+            None => (&[][..], Vec::new()),
+            Some(Answer::Ok(Output::Lists(lists))) => (&lists[..], Vec::new()),
+            Some(Answer::Ok(output)) => (&[][..], output.fields()),
+            Some(Answer::Failed(_)) => (&[][..], vec![("type", json!("fail"))]),
         };
-        request.operation.fields(&[]).into_iter().chain([(name.to_owned(), value)]).collect()
+        let outcome = outcome.into_iter().map(|(name, value)| (name.to_owned(), value));
+        request.operation.fields(lists).into_iter().chain(outcome).collect()
     }
 
     fn message_text((): &(), message: &Message) -> String {
@@ -180,7 +184,7 @@ impl SystemUnderTest for Programs {
     }
 
     fn is_minor(event: &Event) -> bool {
-        matches!(event, Event::Mark { .. } | Event::CrashPoint(_))
+        matches!(event, Event::Mark { .. } | Event::CrashPoint(_) | Event::Commanded)
     }
 
     fn state_text(node: &Node) -> Option<String> {
@@ -206,7 +210,8 @@ impl SystemUnderTest for Programs {
         if Project::get().maelstrom().is_some() {
             return maelstrom::judge(history, steps);
         }
-        let mix = Project::get().mix();
+        // Durability depends on the faults too, so the monitor judges it.
+        let mix = Project::get().mix().filter(|mix| mix.durability.is_none());
         mix.map_or(HistoryVerdict::Holds, |mix| history::judge(mix.model, history, steps))
     }
 
@@ -216,7 +221,7 @@ impl SystemUnderTest for Programs {
     }
 
     fn emitter_of(kind: u8) -> Party {
-        if kind < 3 { Party::Client } else { Party::Any }
+        if kind < 3 || kind == 10 { Party::Client } else { Party::Any }
     }
 
     fn event_subject(_: u8) -> Option<Subject> {

@@ -26,10 +26,16 @@ use protosim_linux::{Host, SpinLoop};
 
 use super::boot::{self, Booted};
 use super::capture::Tap;
-use super::project::Project;
+use super::project::{Project, Settings};
 use super::supervisor::Goal;
 use super::system::Programs;
 use super::{cluster, run};
+
+/// All that a boot depends on.
+type Start = (Goal, Settings);
+
+/// The most snapshots of a worker. The shrinker needs those of its best and its next scenario.
+const SNAPSHOTS: usize = 3;
 
 type Task = Box<dyn FnOnce(&mut Worker) + Send>;
 
@@ -65,8 +71,8 @@ pub(super) fn spin_loops() -> Vec<cluster::SpinLoop> {
 }
 
 struct Worker {
-    /// The cluster at each goal that a run has started from.
-    snapshots: BTreeMap<Goal, Result<Booted<Snapshot>, Verdict>>,
+    /// The clusters that the last runs have started from, the latest one last.
+    snapshots: Vec<(Start, Result<Booted<Snapshot>, Verdict>)>,
     host: Rc<Host>,
     /// The number of spin loops that were known when the snapshots were taken.
     spin_loops: usize,
@@ -78,8 +84,7 @@ impl Worker {
         thread::spawn(move || {
             let host = Host::new(Project::get().host.clone()).expect("loading has tested the host");
             lock(&ENVIRONMENT).insert("processor".to_owned(), host.processor().join(" "));
-            let mut worker =
-                Self { snapshots: BTreeMap::new(), host: Rc::new(host), spin_loops: 0 };
+            let mut worker = Self { snapshots: Vec::new(), host: Rc::new(host), spin_loops: 0 };
             tasks.into_iter().for_each(|task| task(&mut worker));
         });
         sender
@@ -143,12 +148,19 @@ impl Worker {
     ) -> (Outcome, Watch<Programs>) {
         let (host, project) = (&self.host, Project::get());
         let goal = if scenario.cluster.boot { Goal::Installed } else { Goal::Running };
+        let start = (goal, project.complete(&scenario.cluster.settings));
         let booted = if project.flags.is_cold || tap.is_some() {
-            boot::boot(host, goal, &mut tap)
+            boot::boot(host, &start, &mut tap)
         } else {
-            let boot = || boot::boot(host, goal, &mut None).map(Booted::snapshot);
+            if let Some(place) = self.snapshots.iter().position(|it| it.0 == start) {
+                self.snapshots[place..].rotate_left(1);
+            } else {
+                self.snapshots.drain(..self.snapshots.len().saturating_sub(SNAPSHOTS - 1));
+                let booted = boot::boot(host, &start, &mut None).map(Booted::snapshot);
+                self.snapshots.push((start, booted));
+            }
             let count = usize::from(project.servers + scenario.cluster.clients);
-            match self.snapshots.entry(goal).or_insert_with(boot) {
+            match &mut self.snapshots.last_mut().expect("it was just put there").1 {
                 Ok(snapshot) => Ok(snapshot.resume(count)),
                 Err(verdict) => Err(verdict.clone()),
             }

@@ -20,6 +20,16 @@ fn mistakes_in_the_file_have_a_place_and_a_remedy() {
         ("run = 'sh'\nafter = ['db']", "3:10: a machine can only wait for those above it"),
         ("run = 'sh'\nfaults = ['kil']", "did you mean `kill`?"),
         ("run = 'sh'\n[workload]\nclient = 'sh'", "a client needs a `model`"),
+        ("run = 'sh'\n[workload]\ndriver = 'mysql'", "4:10: unknown driver. Use one of: etcd"),
+        (
+            "run = 'sh'\n[workload]\ndriver = 'redis'\nenvironment = { PYTHONHOME = '/none' }",
+            "4:10: this driver needs `python3` with the module `redis`. Run `apt-get",
+        ),
+        ("run = '{x}'\n[parameters]\nx = ['sh', 'no-such-program']", "2:7: cannot find"),
+        (
+            "run = 'sh'\n[workload]\nclient = 'sh'\nmodel = '{x}'\n[parameters]\nx = ['set', 'lock']",
+            "7:5: the model, its operations and `root` must be equal for all seeds",
+        ),
     ] {
         project.write("protosim.toml", format!("[machines.db]\n{keys}\n"));
         project.run("sweep").has(2, &[expected]);

@@ -6,6 +6,7 @@
 mod file;
 mod maelstrom;
 mod properties;
+mod settings;
 mod store;
 
 use std::fs;

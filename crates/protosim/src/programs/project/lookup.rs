@@ -103,22 +103,30 @@ impl Lookup {
         Ok((name(&words), words))
     }
 
+    fn has(&self, path: &Path) -> bool {
+        let path = self.on_host(path);
+        // A link in an image may point to a path that only makes sense in there.
+        path.is_file() || self.root.is_some() && path.is_symlink()
+    }
+
+    /// All programs with this name, the preferred one first.
+    pub(super) fn candidates(&self, program: &str) -> Vec<PathBuf> {
+        let of_host = std::env::var_os("PATH").filter(|_| self.root.is_none());
+        let of_host: Vec<_> = of_host.iter().flat_map(std::env::split_paths).collect();
+        let directories = self.path.iter().cloned().chain(SYSTEM_PATH.map(PathBuf::from));
+        let paths = directories.chain(of_host).map(|directory| directory.join(program));
+        paths.filter(|path| path.is_absolute() && self.has(path)).collect()
+    }
+
     /// Finds a program, and makes it visible.
     fn find(&mut self, program: &str) -> Result<PathBuf, String> {
-        let is_there = |path: &PathBuf| {
-            let path = self.on_host(path);
-            // A link in an image may point to a path that only makes sense in there.
-            path.is_file() || self.root.is_some() && path.is_symlink()
-        };
         let found = if program.contains('/') {
             let path: PathBuf = self.directory.join(program).components().collect();
-            Some(path).filter(is_there).ok_or_else(|| format!("there is no program {program}"))?
+            Some(path)
+                .filter(|it| self.has(it))
+                .ok_or_else(|| format!("there is no program {program}"))?
         } else {
-            let of_host = std::env::var_os("PATH").filter(|_| self.root.is_none());
-            let of_host: Vec<_> = of_host.iter().flat_map(std::env::split_paths).collect();
-            let directories = self.path.iter().cloned().chain(SYSTEM_PATH.map(PathBuf::from));
-            let mut paths = directories.chain(of_host).map(|directory| directory.join(program));
-            paths.find(|path| path.is_absolute() && is_there(path)).ok_or_else(|| {
+            self.candidates(program).into_iter().next().ok_or_else(|| {
                 format!("cannot find `{program}`. Install it, or add its directory to `path`")
             })?
         };

@@ -26,6 +26,7 @@ pub(super) struct Manifest {
     pub(super) timeout: Option<Spanned<Span>>,
     pub(super) recovery: Option<Spanned<Span>>,
     pub(super) faults: Option<Vec<FaultKind>>,
+    pub(super) boot_faults: Option<bool>,
     #[serde(default)]
     pub(super) forbid: Vec<Text>,
     pub(super) root: Option<Text>,
@@ -34,7 +35,8 @@ pub(super) struct Manifest {
     #[serde(default)]
     pub(super) visible: Vec<Text>,
     #[serde(default)]
-    pub(super) parameters: BTreeMap<String, String>,
+    pub(super) parameters: BTreeMap<String, Spanned<OneOrMany<Word>>>,
+    pub(super) seeds_per_boot: Option<Spanned<u32>>,
     #[serde(default)]
     pub(super) environment: Table,
     pub(super) machines: BTreeMap<Text, Kind>,
@@ -77,14 +79,22 @@ pub(super) struct Ready {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Workload {
+    pub(super) driver: Option<Text>,
     pub(super) client: Option<Text>,
     pub(super) command: Option<Text>,
     pub(super) clients: Option<Spanned<u8>>,
     pub(super) servers: Option<Vec<Text>>,
-    pub(super) model: Option<Spanned<ModelName>>,
+    pub(super) model: Option<Text>,
     pub(super) isolation: Option<Text>,
     pub(super) operations: Option<Spanned<Vec<Function>>>,
     pub(super) keys: Option<Spanned<u8>>,
+    #[serde(default)]
+    pub(super) sizes: Vec<Spanned<u32>>,
+    #[serde(default)]
+    pub(super) commands: Vec<Text>,
+    #[serde(default)]
+    pub(super) scripts: Table,
+    pub(super) durable_after: Several<String>,
     pub(super) requests: Option<Spanned<u32>>,
     pub(super) duration: Option<Spanned<Span>>,
     pub(super) warmup: Option<Spanned<Span>>,
@@ -98,12 +108,13 @@ pub(super) struct Workload {
     pub(super) check: Option<Text>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ModelName {
     Register,
     Set,
     Counter,
+    Lock,
+    Watch,
     ListAppend,
 }
 
@@ -114,12 +125,16 @@ pub(crate) enum Function {
     Read,
     Write,
     Cas,
+    Delete,
+    Watch,
     Add,
+    Acquire,
+    Release,
     Txn,
 }
 
 /// A group of faults that seeds may draw.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum FaultKind {
     Kill,
@@ -149,6 +164,25 @@ impl FaultKind {
         Self::Partition,
         Self::Packets,
     ];
+}
+
+/// The value of a parameter: a string or an integer.
+#[derive(Debug)]
+pub(super) struct Word(pub(super) String);
+
+impl<'de> Deserialize<'de> for Word {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        #[derive(Deserialize)]
+        #[serde(untagged, expecting = "expected a string or an integer")]
+        enum Written {
+            Text(String),
+            Number(i64),
+        }
+        Ok(Self(match Written::deserialize(deserializer)? {
+            Written::Text(text) => text,
+            Written::Number(number) => number.to_string(),
+        }))
+    }
 }
 
 #[derive(Debug)]

@@ -1,11 +1,15 @@
 //! The cluster that `protosim.toml` describes, checked and with all placeholders filled in.
 
+mod drivers;
 mod lookup;
 mod manifest;
+mod mix;
 mod nodes;
 mod placeholders;
 mod resolve;
+mod settings;
 
+use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -18,7 +22,12 @@ use protosim_kernel::Command;
 use protosim_linux::{Host, Options};
 use regex::Regex;
 
-pub(super) use self::manifest::{FaultKind, Function};
+pub(crate) use self::manifest::FaultKind;
+pub(super) use self::manifest::Function;
+use self::manifest::{ModelName, Word};
+pub(super) use self::mix::{Durability, Mix, Model, SIZE_MAX};
+pub(super) use self::settings::Settings;
+use self::settings::Source;
 use super::maelstrom::Test;
 
 /// The most machines of a cluster, with those of clients.
@@ -42,10 +51,16 @@ pub(crate) struct Project {
     /// How long the system may take to become ready, or to answer, when there are no faults.
     pub(super) recovery: Span,
     pub(super) faults: Vec<FaultKind>,
+    /// Whether seeds may stop servers during their very first start.
+    pub(super) boot_faults: bool,
     pub(super) host: Options,
     pub(super) flags: Flags,
     /// A hash of the file, and the names in its directory, for the record of a failure.
     pub(super) sources: Vec<(String, String)>,
+    /// How many consecutive seeds share their settings.
+    seeds_per_boot: u32,
+    /// Only the project with the first settings has it.
+    source: Option<Source>,
 }
 
 /// The settings of the command line.
@@ -53,6 +68,8 @@ pub(crate) struct Project {
 pub(crate) struct Flags {
     /// Values that replace those of the file's parameters.
     pub(crate) parameters: Vec<(String, String)>,
+    /// If there are any, seeds draw only these of the file's faults.
+    pub(crate) faults: Vec<FaultKind>,
     /// Paths that this command may create. Machines do not find them when they list a directory.
     pub(crate) outputs: Vec<PathBuf>,
     /// Whether each run boots the cluster again.
@@ -77,6 +94,10 @@ pub(super) struct Plan {
     pub(super) upgrade: Vec<Program>,
     pub(super) ready: Readiness,
     pub(super) check: Option<Program>,
+    /// The command that is the workload of a client.
+    pub(super) workload: Option<Program>,
+    /// The scripts of operators that a client may run, by name.
+    pub(super) scripts: BTreeMap<String, Program>,
     /// Whether programs that exit are started again.
     pub(super) restarts: bool,
     pub(super) leader: Option<Regex>,
@@ -128,26 +149,9 @@ pub(super) enum Load {
     /// The engine draws operations, and judges their history.
     Operations(Mix),
     /// Each client runs its command once, which must exit with 0.
-    Commands(Vec<Program>),
+    Commands,
     /// The clients are those of Maelstrom, and need no program.
     Maelstrom(Box<Test>),
-}
-
-/// The operations that clients request.
-#[derive(Debug)]
-pub(super) struct Mix {
-    pub(super) model: Model,
-    pub(super) functions: Vec<Function>,
-    pub(super) keys: u8,
-}
-
-/// The object that a history is judged against.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Model {
-    Register,
-    Set,
-    Counter,
-    ListAppend(linearizability::transactions::Level),
 }
 
 /// A mistake in the file.
@@ -187,12 +191,13 @@ impl Project {
         let mut manifest = manifest::parse(&text).map_err(|it| it.render(path, &text))?;
         for (name, value) in &flags.parameters {
             let missing = || format!("--set: {} has no parameter `{name}`", path.display());
-            value.clone_into(manifest.parameters.get_mut(name).ok_or_else(missing)?);
+            let values = manifest.parameters.get_mut(name).ok_or_else(missing)?;
+            values.get_mut().0 = vec![Word(value.clone())];
         }
-        let project =
-            resolve::project(&manifest, directory).map_err(|it| it.render(path, &text))?;
-        let source = ("protosim.toml".to_owned(), format!("{:016x}", identity_of_text(&text)));
-        Self::install(project, source, directory, flags)
+        let hash = ("protosim.toml".to_owned(), format!("{:016x}", identity_of_text(&text)));
+        let source = Source { manifest, path: path.into(), text, directory: directory.into() };
+        let project = source.project()?;
+        Self::install(Self { source: Some(source), ..project }, hash, directory, flags)
     }
 
     /// Makes a test of Maelstrom's nodes the project of this process. `words` have described it.
@@ -208,6 +213,7 @@ impl Project {
         directory: &Path,
         flags: Flags,
     ) -> Result<(), String> {
+        project.limit_faults(&flags.faults);
         project.host.unlisted = flags.outputs.iter().flat_map(std::path::absolute).collect();
         Host::new(project.host.clone())?;
         let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
@@ -218,6 +224,13 @@ impl Project {
         let project = PROJECT.get_or_init(|| Self { flags, sources, ..project });
         format::name_servers(project.servers().iter().map(|plan| plan.name.clone()).collect());
         Ok(())
+    }
+
+    fn limit_faults(&mut self, kinds: &[FaultKind]) {
+        let lists = self.machines.iter_mut().map(|plan| &mut plan.faults);
+        for faults in lists.chain([&mut self.faults]).filter(|_| !kinds.is_empty()) {
+            faults.retain(|kind| kinds.contains(kind));
+        }
     }
 
     /// The project of this process.
@@ -242,7 +255,7 @@ impl Project {
     pub(super) const fn mix(&self) -> Option<&Mix> {
         match &self.workload.load {
             Load::Operations(mix) => Some(mix),
-            Load::None | Load::Commands(_) | Load::Maelstrom(_) => None,
+            Load::None | Load::Commands | Load::Maelstrom(_) => None,
         }
     }
 

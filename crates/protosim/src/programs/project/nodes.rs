@@ -1,5 +1,6 @@
 //! The cluster that the options of `protosim maelstrom` describe.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::path::Path;
@@ -52,6 +53,9 @@ pub(super) fn project(test: Test) -> Result<Project, String> {
         host: Options { shared: lookup.visible(), ..Options::default() },
         flags: Flags::default(),
         sources: Vec::new(),
+        boot_faults: true,
+        seeds_per_boot: 1,
+        source: None,
     })
 }
 
@@ -68,6 +72,8 @@ fn plan(name: &str, kind: &str, place: usize) -> Plan {
         upgrade: Vec::new(),
         ready: Readiness::default(),
         check: None,
+        workload: None,
+        scripts: BTreeMap::new(),
         restarts: false,
         leader: None,
         forbidden: Vec::new(),

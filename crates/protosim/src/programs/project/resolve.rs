@@ -6,20 +6,21 @@ use std::net::Ipv4Addr;
 use std::ops::{Range, RangeInclusive};
 use std::path::Path;
 
-use linearizability::transactions::Level;
 use protosim_engine::engine::{NodeIndex, Span};
 use protosim_kernel::Command;
 use protosim_linux::Options;
 use regex::Regex;
 use toml::Spanned;
 
+use super::drivers::Driver;
 use super::lookup::Lookup;
 use super::manifest::{self, Kind, Manifest, ModelName, OneOrMany, Table, Text};
+use super::mix::level_word;
 use super::placeholders::{Values, fill};
-use super::{FaultKind, Flags, Function, Load, MACHINES_MAX, Mistake, Mix, Model};
-use super::{Plan, Program, Project, Readiness, Workload};
+use super::{FaultKind, Flags, Load, MACHINES_MAX, Mistake, Mix, Model};
+use super::{Plan, Program, Project, Readiness, Settings, Workload};
 
-type Result<T> = std::result::Result<T, Mistake>;
+pub(super) type Result<T> = std::result::Result<T, Mistake>;
 
 /// The environment of all programs, unless the file replaces a variable.
 pub(super) const ENVIRONMENT: [(&str, &str); 4] = [
@@ -49,11 +50,18 @@ struct Resolver<'a> {
     values: Values,
     environment: BTreeMap<String, String>,
     files: Vec<(String, String)>,
+    /// The built-in client, and the start of its command.
+    driver: Option<(&'static Driver, String)>,
 }
 
-pub(super) fn project(manifest: &Manifest, directory: &Path) -> Result<Project> {
+pub(super) fn project(
+    manifest: &Manifest,
+    directory: &Path,
+    settings: &Settings,
+) -> Result<Project> {
     let servers = servers(manifest)?;
-    let values = common_values(manifest, &servers, directory);
+    let mut values = common_values(manifest, &servers, directory)?;
+    values.extend(settings.clone());
     let root = manifest.root.as_ref().map(|root| {
         let path = directory.join(at(root, fill(root.get_ref(), &values))?);
         let missing = |error| format!("cannot read the image {}: {error}", path.display());
@@ -68,7 +76,9 @@ pub(super) fn project(manifest: &Manifest, directory: &Path) -> Result<Project> 
         at(text, fill(text.get_ref(), &values).and_then(|it| lookup.search(&it)))?;
     }
     let (environment, files) = (BTreeMap::new(), Vec::new());
-    let mut resolver = Resolver { manifest, servers, lookup, values, environment, files };
+    let mut resolver =
+        Resolver { manifest, servers, lookup, values, environment, files, driver: None };
+    resolver.find_driver()?;
     let timeout = within(&manifest.timeout, SPANS, Span::from_secs(1))?;
     let recovery = timeout.times(30).max(Span::from_secs(30));
     let mut machines: Vec<Plan> =
@@ -86,24 +96,27 @@ pub(super) fn project(manifest: &Manifest, directory: &Path) -> Result<Project> 
         timeout,
         recovery: within(&manifest.recovery, SPANS, recovery)?,
         faults: manifest.faults.clone().unwrap_or_else(|| FaultKind::ALL.into()),
+        boot_faults: manifest.boot_faults.unwrap_or(true),
         host: Options { root, shared, ..Options::default() },
         flags: Flags::default(),
         sources: Vec::new(),
+        seeds_per_boot: within(&manifest.seeds_per_boot, 1..=1_000_000, 16)?,
+        source: None,
     })
 }
 
 /// Gives an error its place.
-fn at<T, V>(value: &Spanned<V>, result: std::result::Result<T, String>) -> Result<T> {
+pub(super) fn at<T, V>(value: &Spanned<V>, result: std::result::Result<T, String>) -> Result<T> {
     result.map_err(|message| Mistake::new(value.span(), message))
 }
 
-fn refuse<T, V>(value: &Spanned<V>, message: impl Into<String>) -> Result<T> {
+pub(super) fn refuse<T, V>(value: &Spanned<V>, message: impl Into<String>) -> Result<T> {
     at(value, Err(message.into()))
 }
 
 /// The value of an optional key with a limited range.
 #[expect(clippy::ref_option, reason = "each caller passes a field of the file")]
-fn within<T: Copy + Display + Ord>(
+pub(super) fn within<T: Copy + Display + Ord>(
     value: &Option<Spanned<T>>,
     range: RangeInclusive<T>,
     default: T,
@@ -157,8 +170,12 @@ fn servers(manifest: &Manifest) -> Result<Vec<Server<'_>>> {
 }
 
 /// The placeholders that are equal on all machines.
-fn common_values(manifest: &Manifest, servers: &[Server<'_>], directory: &Path) -> Values {
-    let mut values = manifest.parameters.clone();
+fn common_values(manifest: &Manifest, servers: &[Server<'_>], directory: &Path) -> Result<Values> {
+    let mut values = Values::new();
+    for (name, list) in &manifest.parameters {
+        let Some(first) = list.get_ref().0.first() else { return refuse(list, "expected a value") };
+        values.insert(name.clone(), first.0.clone());
+    }
     values.insert("dir".to_owned(), directory.display().to_string());
     for (place, server) in servers.iter().enumerate() {
         let address = address(place).to_string();
@@ -168,7 +185,7 @@ fn common_values(manifest: &Manifest, servers: &[Server<'_>], directory: &Path) 
         }
         values.insert(format!("address.{}", server.name), address);
     }
-    values
+    Ok(values)
 }
 
 impl Resolver<'_> {
@@ -182,7 +199,7 @@ impl Resolver<'_> {
         for (name, value) in self.manifest.environment.iter().chain(environment) {
             self.environment.insert(name.get_ref().clone(), self.text(value)?);
         }
-        self.files.clear();
+        self.files = self.driver.iter().flat_map(|(driver, _)| driver.files()).collect();
         for (path, contents) in files {
             let absolute = Path::new("/data").join(self.text(path)?).display().to_string();
             self.files.push((absolute, self.text(contents)?));
@@ -279,6 +296,8 @@ impl Resolver<'_> {
                 is_introduced: false,
             },
             check: self.program(table.check.as_ref())?,
+            workload: None,
+            scripts: BTreeMap::new(),
             restarts: table.restart,
             leader: table.leader.as_ref().map(|text| self.pattern(text)).transpose()?,
             faults,
@@ -299,32 +318,32 @@ impl Resolver<'_> {
         };
         let Some(spanned) = &self.manifest.workload else { return Ok(workload) };
         let table = spanned.get_ref();
-        if table.client.is_some() == table.command.is_some() {
-            return refuse(spanned, "a workload has either a `client` or a `command`");
+        let programs = [&table.driver, &table.client, &table.command];
+        if programs.into_iter().flatten().count() != 1 {
+            return refuse(spanned, "a workload has one of `driver`, `client` and `command`");
         }
-        let count = within(&table.clients, 1..=31, if table.client.is_some() { 3 } else { 1 })?;
+        let count = within(&table.clients, 1..=31, if table.command.is_some() { 1 } else { 3 })?;
         if machines.len() + usize::from(count) > MACHINES_MAX {
             let message =
                 format!("a cluster has at most {MACHINES_MAX} machines, with its clients");
             return refuse(spanned, message);
         }
-        let mut commands = Vec::new();
-        for index in 0..count {
-            machines.push(self.client(table, index)?);
-            commands.extend(self.program(table.command.as_ref())?);
-        }
         workload.load = match (&table.command, &table.model) {
-            (None, Some(model)) => Load::Operations(self.mix(table, model)?),
-            (None, None) => {
-                let models = "`register`, `set`, `counter` or `list-append`";
-                return refuse(spanned, format!("a client needs a `model`: {models}"));
+            (None, None) if table.client.is_some() => {
+                return refuse(spanned, format!("a client needs a `model`: {}", ModelName::list()));
             }
-            (Some(_), Some(model)) => return refuse(model, "only a `client` has a model"),
-            (Some(_), None) => Load::Commands(commands),
+            (None, _) => Load::Operations(Mix::resolve(table, &self.values)?),
+            (Some(_), Some(model)) => return refuse(model, "a `command` has no model"),
+            (Some(_), None) => Load::Commands,
         };
         if let Some(servers) = &table.servers {
             let lists: Result<Vec<_>> = servers.iter().map(|word| self.select(word)).collect();
             workload.servers = lists?.concat();
+        }
+        for index in 0..count {
+            let mut plan = self.client(table, index)?;
+            self.drive(table, (&workload, timeout), &mut plan)?;
+            machines.push(plan);
         }
         workload.requests = within(&table.requests, 1..=100_000, workload.requests)?;
         workload.duration = within(&table.duration, SPANS, workload.duration)?;
@@ -339,6 +358,10 @@ impl Resolver<'_> {
         let (servers, name) = (small(self.servers.len()), format!("c{index}"));
         let place = usize::from(servers + index);
         self.enter(place, &name, index, [&table.environment, &table.files])?;
+        let mut scripts = BTreeMap::new();
+        for (name, text) in &table.scripts {
+            scripts.insert(name.get_ref().clone(), self.program_at(text.get_ref(), text.span())?);
+        }
         Ok(Plan {
             name,
             kind: "client".to_owned(),
@@ -349,6 +372,8 @@ impl Resolver<'_> {
             upgrade: Vec::new(),
             ready: Readiness::default(),
             check: self.program(table.check.as_ref().filter(|_| index == 0))?,
+            workload: self.program(table.command.as_ref())?,
+            scripts,
             restarts: false,
             leader: None,
             forbidden: self
@@ -362,37 +387,52 @@ impl Resolver<'_> {
         })
     }
 
-    fn mix(&self, table: &manifest::Workload, name: &Spanned<ModelName>) -> Result<Mix> {
-        use Function::{Add, Cas, Read, Txn, Write};
-        let (model, known, usual): (_, &[_], _) = match (name.get_ref(), &table.isolation) {
-            (ModelName::ListAppend, level) => {
-                let level = level.as_ref().map(|level| self.level(level)).transpose()?;
-                (Model::ListAppend(level.unwrap_or(Level::Serializable)), &[Txn], 1)
-            }
-            (_, Some(level)) => return refuse(level, "only `list-append` has an isolation level"),
-            (ModelName::Register, None) => (Model::Register, &[Read, Write, Cas], 2),
-            (ModelName::Set, None) => (Model::Set, &[Read, Add], 2),
-            (ModelName::Counter, None) => (Model::Counter, &[Read, Add], 2),
+    /// Finds the Python of the built-in client, if the workload has one.
+    fn find_driver(&mut self) -> Result<()> {
+        let Some(table) = self.manifest.workload.as_ref().map(Spanned::get_ref) else {
+            return Ok(());
         };
-        let functions = match &table.operations {
-            None => known[..usual].to_vec(),
-            Some(own)
-                if !own.get_ref().is_empty()
-                    && own.get_ref().iter().all(|it| known.contains(it)) =>
-            {
-                own.get_ref().clone()
-            }
-            Some(own) => return refuse(own, format!("this model has {known:?}").to_lowercase()),
+        let Some(text) = &table.driver else { return Ok(()) };
+        let driver = at(text, Driver::named(text.get_ref()))?;
+        self.enter(self.servers.len(), "c0", 0, [&table.environment, &table.files])?;
+        // The programs of an image cannot be asked.
+        let python = match self.manifest.root {
+            Some(_) => "python3".into(),
+            None => at(text, driver.python(&self.lookup.candidates("python3"), &self.environment))?,
         };
-        Ok(Mix { model, functions, keys: within(&table.keys, 1..=100, 2)? })
+        let (client, server) = driver.commands(&python);
+        self.values.extend(server.map(|command| (driver.name.to_owned(), command)));
+        self.driver = Some((driver, client));
+        Ok(())
     }
 
-    fn level(&self, text: &Text) -> Result<Level> {
-        let word = |level: &Level| level.name().replace(' ', "-");
-        let written = self.text(text)?;
-        Level::ALL.into_iter().find(|level| word(level) == written).ok_or_else(|| {
-            let known: Vec<String> = Level::ALL.iter().map(word).collect();
-            Mistake::new(text.span(), format!("unknown level. Use one of: {}", known.join(", ")))
-        })
+    /// Makes a client run the built-in driver. The options of the file come last, and so they win.
+    fn drive(
+        &mut self,
+        table: &manifest::Workload,
+        (workload, timeout): (&Workload, Span),
+        plan: &mut Plan,
+    ) -> Result<()> {
+        let (Some((driver, command)), Some(text)) = (self.driver.clone(), &table.driver) else {
+            return Ok(());
+        };
+        let model = ModelName::of(table, &self.values)?;
+        if !driver.has(model) {
+            return refuse(text, format!("this driver lacks the model `{}`", model.word()));
+        }
+        let name = |place: &u8| &*self.servers[usize::from(*place)].name;
+        let servers = workload.servers.iter().map(name).collect::<Vec<_>>().join(",");
+        let (model, millis) = (model.word(), timeout.percent(50).as_ns() / 1_000_000);
+        let mut command =
+            format!("{command} --model={model} --servers={servers} --timeout={millis}e-3");
+        if let Load::Operations(Mix { model: Model::ListAppend(level), .. }) = workload.load {
+            command += &format!(" --isolation={}", level_word(level));
+        }
+        command += &text.get_ref().trim_start()[driver.name.len()..];
+        plan.run.push(self.program_at(&command, text.span())?);
+        if driver.has_setup && plan.name == "c0" {
+            plan.setup.push(self.program_at(&format!("{command} --setup"), text.span())?);
+        }
+        Ok(())
     }
 }

@@ -1,0 +1,260 @@
+//! Patterns of faults that meet work: they wait for a reply, a change of a file, an election or the
+//! command of an operator.
+
+use protosim_engine::engine::{Span, Time};
+use protosim_engine::faults::plan::CRASH_POINT;
+use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration, Trigger, WorldEventName};
+
+use super::super::project::{Mix, Project};
+use super::{EVEN_PPM, Plan, small};
+
+/// How much goes wrong in a run. Many faults at once find what nobody has thought of. But they cost
+/// restarts, keep clients from working, and hide what one fault has done.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Theme {
+    /// No server stops, so the load is dense.
+    Races,
+    /// One or two patterns.
+    Focus,
+    /// The swarm, and two patterns.
+    Storm,
+}
+
+/// The first one needs the fault `stall`.
+pub(super) const THEMES: [(u32, Theme); 3] =
+    [(3, Theme::Races), (11, Theme::Focus), (6, Theme::Storm)];
+
+type Pattern = fn(&mut Plan);
+
+const PATTERNS: [(u32, Pattern); 10] = [
+    (4, Plan::cut_off),
+    (2, Plan::handovers),
+    (1, Plan::stall),
+    (2, Plan::rare_places),
+    (2, Plan::lost_reply),
+    (2, Plan::after_reply),
+    (3, Plan::after_command),
+    (2, Plan::at_crash_points),
+    (2, Plan::interrupted_recovery),
+    (2, Plan::at_any_time),
+];
+
+/// How many patterns are tried for one that fits the cluster and its file.
+const ATTEMPTS: usize = 16;
+
+fn event(kind: &str, nth: u64, node: Option<Selector>) -> Trigger {
+    Trigger { nth: small(nth), node, ..Trigger::first(WorldEventName::Event, kind) }
+}
+
+/// The fault that separates a server from the others, but not from its clients.
+fn apart(node: Selector) -> Fault {
+    Fault::Partition { sides: vec![vec![node], vec![Selector::new("replicas")]] }
+}
+
+impl Plan {
+    pub(super) fn patterns(&mut self, theme: Theme, boot: bool) {
+        if theme != Theme::Storm {
+            self.steps.clear();
+        }
+        if boot {
+            let latest = Project::get().timeout.min(self.duration).as_ns();
+            let (at, node) = (self.stream.magnitude(100_000, latest), self.server());
+            let step = Step::at(Time::from_ns(at), self.stop(node));
+            self.push_for(step, 2, 200, "a server stops during its first start");
+        }
+        if theme == Theme::Races {
+            return self.rare_places();
+        }
+        for _ in 0..if theme == Theme::Storm { 2 } else { *self.stream.pick(&[1, 1, 2]) } {
+            let before = self.steps.len();
+            for _ in 0..ATTEMPTS {
+                self.stream.pick_weighted(&PATTERNS)(self);
+                if self.steps[before..].iter().any(|it| super::kind_of(&it.action).is_some()) {
+                    break;
+                }
+                self.steps.truncate(before);
+            }
+        }
+        if self.stream.chance_ppm(EVEN_PPM) {
+            self.upgrade();
+        }
+    }
+
+    /// A server loses its peers for longer than they wait. It may also stand still meanwhile, and
+    /// so wake up in the belief that it leads.
+    fn cut_off(&mut self) {
+        if self.names.servers == 1 {
+            return;
+        }
+        let (node, duration) = (self.leader_or_any(), self.duration.as_ns());
+        let at = Time::from_ns(self.stream.within(duration / 50, duration / 4));
+        let percent = self.stream.within(200, 700);
+        let why = "a server loses its peers, but not its clients";
+        self.push_for(Step::at(at, apart(node.clone())), percent, percent, why);
+        if self.stream.chance_ppm(EVEN_PPM) {
+            let step = Step::at(at, Fault::Pause { node });
+            self.push_for(step, percent / 2, percent, "it stands still");
+        }
+    }
+
+    /// Leader after leader loses its peers, each one after its first few packets, and returns when
+    /// another one is elected. So the unfinished work of several terms meets.
+    fn handovers(&mut self) {
+        let project = Project::get();
+        if self.names.servers < 3 || project.servers().iter().all(|plan| plan.leader.is_none()) {
+            return;
+        }
+        let (leader, elected) = (Selector::new("leader"), event("Leads", 1, None));
+        let lasts = StepDuration::UntilOrFor(elected.clone(), project.timeout.times(7));
+        let at = Time::from_ns(self.stream.below(self.duration.as_ns() / 4));
+        let mut step = Step::at(at, apart(leader.clone()));
+        for round in (0..self.stream.within(2, 5)).rev() {
+            let why = "the leader loses its peers".to_owned();
+            self.push(Step { lasts: lasts.clone(), why, ..step });
+            step = Step::after(Span::ZERO, apart(leader.clone()));
+            step.on = Some(elected.clone());
+            if round > 0 && self.stream.chance_ppm(EVEN_PPM) {
+                self.wait_for(Gate::After(Span::ZERO), elected.clone());
+                let (nth, node) = (small(self.stream.magnitude(1, 31)), Some(leader.clone()));
+                let sent = Trigger::first(WorldEventName::Sent, "Data");
+                step.on = Some(Trigger { nth, node, ..sent });
+            }
+        }
+    }
+
+    /// One thread stands still while a server works on a request. The server may stop meanwhile.
+    fn stall(&mut self) {
+        let (timeout, Some((node, on))) = (Project::get().timeout.as_ns(), self.request()) else {
+            return;
+        };
+        let after = small(self.stream.magnitude(1, 20) - 1);
+        let span = Span::from_ns(self.stream.magnitude(timeout / 100, timeout * 3));
+        let (why, before) = ("a thread stands still".to_owned(), self.steps.len());
+        let fault = Fault::Stall { node: node.clone(), after, span, places: None };
+        self.push(Step { why, ..Step::on(on, fault) });
+        if self.steps.len() > before && self.stream.chance_ppm(EVEN_PPM) {
+            let gap = Span::from_ns(self.stream.below(span.as_ns())).min(self.duration);
+            let step = Step::after(gap, self.stop(node));
+            self.push_for(step, 2, 200, "its server stops");
+        }
+    }
+
+    /// Threads stand still at a few groups of places, for too short a time to be suspected.
+    fn rare_places(&mut self) {
+        let (node, timeout) = (self.leader_or_any(), Project::get().timeout.as_ns());
+        let at = Time::from_ns(self.stream.below(self.duration.as_ns() / 8));
+        for _ in 0..self.stream.within(1, 8) {
+            let span = Span::from_ns(self.stream.magnitude(timeout / 500, timeout / 8));
+            let places = Some(self.stream.below(16).to_le_bytes()[0]);
+            let fault = Fault::Stall { node: node.clone(), after: 0, span, places };
+            self.push(Step { why: "threads stand still".to_owned(), ..Step::at(at, fault) });
+        }
+    }
+
+    /// A server gets a request, but its reply is lost. So the sender cannot know what has happened.
+    fn lost_reply(&mut self) {
+        let (before, Some((node, on))) = (self.steps.len(), self.request()) else { return };
+        let step = Step::on(on, Fault::Cut { from: node.clone(), to: Selector::all() });
+        if self.stream.chance_ppm(EVEN_PPM) {
+            return self.push_for(step, 100, 500, "a reply is lost");
+        }
+        self.push_for(step, 10, 50, "a reply is lost");
+        if self.steps.len() > before {
+            let gap = Span::from_us(self.stream.magnitude(100, 50_000)).min(self.duration);
+            let step = Step::after(gap, self.stop(node));
+            self.push_for(step, 2, 200, "its server stops");
+        }
+    }
+
+    /// A server stops at the moment at which a reply has left it.
+    fn after_reply(&mut self) {
+        for _ in 0..self.stream.within(1, 3) {
+            let Some((node, on)) = self.request() else { return };
+            let step = Step::on(Trigger { moment: WorldEventName::Sent, ..on }, self.stop(node));
+            self.push_for(step, 2, 50, "a server stops just after a reply");
+        }
+    }
+
+    /// A server stops soon after the command of an operator, whose work may go on in the
+    /// background.
+    fn after_command(&mut self) {
+        if !Project::get().mix().is_some_and(Mix::has_operators) {
+            return;
+        }
+        let mut gate = Gate::Start;
+        for _ in 0..self.stream.within(1, 3) {
+            let (nth, node) = (self.stream.magnitude(1, 3), self.leader_or_any());
+            self.wait_for(gate, event("Commanded", nth, None));
+            let mut step = Step::after(Span::ZERO, self.stop(node.clone()));
+            if self.stream.chance_ppm(EVEN_PPM) {
+                step.on = Some(event(CRASH_POINT, self.stream.magnitude(1, 31), Some(node)));
+            } else {
+                let latest = self.duration.as_ns() / 2;
+                let gap = self.stream.magnitude((latest / 1_000).max(1), latest.max(1));
+                step.gate = Gate::After(Span::from_ns(gap));
+            }
+            self.push_for(step, 2, 50, "a server stops after the command of an operator");
+            gate = Gate::After(Span::ZERO);
+        }
+    }
+
+    /// Servers stop right after a write or a rename, or in the middle of a sync.
+    fn at_crash_points(&mut self) {
+        for _ in 0..self.stream.within(1, 3) {
+            let (node, at) = (self.server(), self.stream.below(self.duration.as_ns() * 3 / 4));
+            let on = event(CRASH_POINT, self.stream.magnitude(1, 63), Some(node.clone()));
+            let step = Step { on: Some(on), ..Step::at(Time::from_ns(at), self.stop(node)) };
+            self.push_for(step, 2, 100, "a server stops while it changes a file");
+        }
+    }
+
+    /// A server stops, and stops again at one of the first changes of each next start.
+    fn interrupted_recovery(&mut self) {
+        let (node, duration) = (self.server(), self.duration.as_ns());
+        let at = Time::from_ns(self.stream.within(duration / 8, duration * 3 / 4));
+        let step = Step::at(at, self.stop(node.clone()));
+        self.push_for(step, 2, 50, "a server stops");
+        for _ in 0..self.stream.within(1, 2) {
+            self.wait_for(Gate::After(Span::ZERO), event("Started", 1, Some(node.clone())));
+            let on = event(CRASH_POINT, self.stream.magnitude(1, 15), Some(node.clone()));
+            let step = Step { on: Some(on), ..Step::after(Span::ZERO, self.stop(node.clone())) };
+            self.push_for(step, 2, 50, "it stops again during its recovery");
+        }
+    }
+
+    /// One server stops, or all do. That is mostly while the clients are idle.
+    fn at_any_time(&mut self) {
+        let at = Time::from_ns(self.stream.below(self.duration.as_ns()));
+        let is_all = self.stream.chance_ppm(EVEN_PPM);
+        let node = if is_all { Selector::new("replicas") } else { self.leader_or_any() };
+        let mut fault = self.stop(node);
+        if let Fault::Crash { node: nodes } = fault {
+            fault = Fault::PowerLoss { nodes };
+        }
+        self.push_for(Step::at(at, fault), 2, 200, "servers stop");
+    }
+
+    /// Adds a step that only waits for an event, so that the next one can count from there. It
+    /// starts a machine that is on, which does nothing.
+    fn wait_for(&mut self, gate: Gate, on: Trigger) {
+        let step = Step::on(on, Fault::Restart { node: Selector::subject() });
+        self.steps.push(Step { gate, why: "the next step counts from here".to_owned(), ..step });
+    }
+
+    fn leader_or_any(&mut self) -> Selector {
+        let is_any = self.names.servers == 1 || self.stream.below(4) == 0;
+        if is_any { self.server() } else { Selector::new("leader") }
+    }
+
+    /// A server, and the moment at which it gets one of the first requests of a client or a peer.
+    fn request(&mut self) -> Option<(Selector, Trigger)> {
+        let node = self.server();
+        let place = self.names.node(&node).filter(|_| self.names.clients > 0)?.number();
+        let servers = &Project::get().workload.servers;
+        let peer = servers.contains(&place).then(|| Selector::new("clients"));
+        let share = self.requests.div_ceil(small(servers.len().max(1) as u64));
+        let nth = small(self.stream.within(1, share.max(1).into()));
+        let on = Trigger::first(WorldEventName::Delivered, "Data");
+        Some((node.clone(), Trigger { nth, node: Some(node), peer, ..on }))
+    }
+}

@@ -1,0 +1,40 @@
+//! What the seed draws apart from faults: settings, and the work of operators.
+
+use crate::Project;
+
+#[test]
+fn seed_draws_settings_and_the_shrinker_keeps_those_that_matter() {
+    let project = Project::new(
+        "drawn",
+        "seeds_per_boot = 1\nfaults = []\n[parameters]\ncache = [100, 1]\nmode = ['a', 'b', 'c']\n\
+         [machines.db]\nrun = 'sleep 1000'\ncheck = 'test {cache}{mode} = 100{mode}'",
+    );
+    project.run("run --seed 0").has(0, &[]);
+    project.run("sweep --seeds 0..12 --jobs 1").has(10, &["Settings: cache=1, mode=a"]);
+    project.run("replay latest").has(10, &["Settings: cache=1, mode=a"]);
+    project.run("replay latest --set cache=100").has(30, &["PASS"]);
+    let hashes = project.run("hashes --seeds 0..8");
+    assert_eq!(hashes.has(0, &[]).1, project.run("hashes --seeds 0..8 --cold").1);
+}
+
+#[test]
+fn seed_schedules_operators_and_the_shrinker_keeps_those_that_matter() {
+    let project = Project::new(
+        "operators",
+        "faults = []\nforbid = ['backup of nothing']\n[machines.db]\nrun = 'sleep 1000'\n\
+         [workload]\nclient = 'sh {dir}/client'\nmodel = 'watch'\noperations = ['delete']\n\
+         clients = 1\nrequests = 30\ncommands = ['flush', 'compact']\n\
+         scripts = { backup = 'test ! -e flushed || echo backup of nothing' }",
+    );
+    project.write(
+        "client",
+        r#"while read line; do
+            case $line in *flush*) : > flushed;; esac
+            echo '{"outcome": "ok"}'
+        done"#,
+    );
+    let steps = r#"{"at": "1ms", "do": {"request": {"from": "c0", "operation": "script backup"}}}"#;
+    project.run_steps(steps, "--trace grid").has(0, &["exits with code 0", "has the answer ok"]);
+    project.run("sweep --seeds 0..40 --max-failures 1 --jobs 1").has(10, &["and 2 requests"]);
+    project.run("replay latest --trace grid").has(10, &["command flush", "script backup"]);
+}
