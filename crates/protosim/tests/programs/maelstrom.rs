@@ -250,6 +250,7 @@ fn bad_options_are_refused() {
         ("-w echo", "--bin <FILE>"),
         ("--bin missing", "--bin: cannot read missing"),
         ("--bin steps.json", "is neither an ELF executable nor a script"),
+        ("--bin missing –-nemesis partition", "`–-nemesis` has a long dash"),
         ("--bin node -w queue", "possible values: echo, unique-ids"),
         ("--bin node --concurrency 30n", "expected 1 to 96 clients"),
         ("--bin node --rate 1e3", "expected a number such as"),

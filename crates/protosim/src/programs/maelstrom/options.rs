@@ -181,6 +181,11 @@ impl Invocation {
             let remedy = "`--seed N --logs - --trace full` shows the logs and messages of a run";
             writeln!(io::stderr(), "note: the options --log-* have no effect. {remedy}").ok();
         }
+        // Many scripts have copied `–-nemesis` from a web page, and so never inject a fault.
+        if let Some(word) = options.arguments.iter().find(|word| word.starts_with(['–', '—'])) {
+            let effect = "so it is an argument of the node. An option begins with `--`";
+            writeln!(io::stderr(), "warning: `{word}` has a long dash, {effect}").ok();
+        }
         let has = |command: &[String], flags: [&str; 2]| {
             command.iter().any(|word| word.split('=').next().is_some_and(|it| flags.contains(&it)))
         };
