@@ -41,6 +41,6 @@ fuzz_target!(|input: &[u8]| {
         let mut clients = ClientTable::default();
         let mut service = Bytes(Vec::new());
         checkpoint.restore(&mut clients, &mut service);
-        assert_eq!(Checkpoint::take(checkpoint.header(), &clients, &mut service), checkpoint);
+        assert_eq!(Checkpoint::take(checkpoint.header(), &[], &clients, &mut service), checkpoint);
     }
 });

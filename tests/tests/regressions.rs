@@ -15,7 +15,7 @@ fn replay(name: &str) {
     let system = vsr_sim::system(AnyService::default());
     let scenario = file::read(&path, &system).unwrap_or_else(|error| panic!("{error}"));
     let outcome = system.runner().run(&scenario);
-    if let Some(unmet) = regressions::unmet(&system, &path, &scenario, &outcome.verdict) {
+    if let Some(unmet) = regressions::unmet(&system, &path, &scenario, &outcome) {
         panic!(
             "{}\nexpected {}\nfound    {}\n{:#?}",
             unmet.path, unmet.expected, unmet.found, outcome.verdict

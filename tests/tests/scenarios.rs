@@ -292,6 +292,7 @@ const UNMET: &[(Ignored, &str)] = &[
         Ignored::BrokenChain,
         "within a view there is one log, so that no honest replica contradicts it",
     ),
+    (Ignored::Forked, "no replica trusts an old copy of its disk"),
     (Ignored::OtherConfiguration, "all disks of a run are formatted alike"),
     (Ignored::TooLarge, "a client takes no operation that replicas would not"),
 ];
@@ -327,7 +328,7 @@ fn reasons() -> Vec<Ignored> {
         I::OtherConfiguration,
         I::OtherCluster,
         I::OtherDisk,
-        I::OldDisk,
+        I::Forked,
         I::Needed,
     ];
     for reason in &all {
@@ -359,7 +360,7 @@ fn reasons() -> Vec<Ignored> {
             | I::OtherConfiguration
             | I::OtherCluster
             | I::OtherDisk
-            | I::OldDisk
+            | I::Forked
             | I::Needed => {}
             _ => unreachable!("Clippy demands an arm for each variant"),
         }

@@ -14,7 +14,9 @@
 //!   8  sessions  4    number of sessions
 //!  12  pages     4    number of pages
 //!  16  header    256  of the last operation in the state
-//! 272  ...            the sessions, ordered by client: see `ClientTable::encode`
+//! 272  timelines 4    their number. Version 2 has no timelines, and lacks this field
+//!      ...       16   for each timeline: its first operation and its id
+//!      ...            the sessions, ordered by client: see `ClientTable::encode`
 //!      ...       20   for each page: its size, 4 bytes, and its checksum
 //!      ...            the snapshot of the service, up to the end
 //! ```
@@ -33,6 +35,7 @@ use crate::number::OpNumber;
 use crate::paged_map::{Page, PagedMap};
 use crate::state_machine::StateMachine;
 use crate::superblock::CheckpointRecord;
+use crate::timeline::{Timeline, Timelines};
 
 /// The maximum size of a read or write of a checkpoint, except for a page that is larger.
 pub const CHUNK_SIZE: u32 = 1 << 16;
@@ -41,7 +44,13 @@ pub const CHUNK_SIZE: u32 = 1 << 16;
 pub const PAGES_MOST: u32 = 1 << 21;
 
 const MAGIC: [u8; 4] = *b"VSRc";
-const VERSION: u16 = 2;
+const VERSION: u16 = 3;
+
+/// The version of a checkpoint without timelines.
+const VERSION_PLAIN: u16 = 2;
+
+/// The size of the index for each timeline.
+const TIMELINE_SIZE: usize = 16;
 
 /// The size of the fields before the header.
 const PREFIX_SIZE: usize = 16;
@@ -87,34 +96,48 @@ impl Checkpoint {
     ///
     /// When the service implements only one of the two methods that return its map.
     #[must_use]
-    pub fn take(header: &Header, clients: &ClientTable, service: &mut impl StateMachine) -> Self {
+    pub fn take(
+        header: &Header,
+        timelines: &[Timeline],
+        clients: &ClientTable,
+        service: &mut impl StateMachine,
+    ) -> Self {
         let is_paged = service.paged().is_some();
         let pages = service.paged_mut().map(PagedMap::share);
         assert_eq!(pages.is_some(), is_paged, "`paged` and `paged_mut` return the same map");
-        Self::with_pages(header, clients, service, pages.unwrap_or_default())
+        Self::with_pages(header, timelines, clients, service, pages.unwrap_or_default())
     }
 
     /// A copy of the current state without sessions. The next checkpoint does not depend on it.
     #[must_use]
     pub fn copy(header: &Header, service: &impl StateMachine) -> Self {
         let pages = service.paged().map(|map| map.clone().share()).unwrap_or_default();
-        Self::with_pages(header, &ClientTable::default(), service, pages)
+        Self::with_pages(header, &[], &ClientTable::default(), service, pages)
     }
 
     fn with_pages(
         header: &Header,
+        timelines: &[Timeline],
         clients: &ClientTable,
         service: &impl StateMachine,
         pages: Arc<[Page]>,
     ) -> Self {
         let mut index = Vec::with_capacity(INITIAL_CAPACITY + pages.len() * PAGE_ID_SIZE);
         index.extend_from_slice(&MAGIC);
-        index.extend_from_slice(&VERSION.to_le_bytes());
+        let version = if timelines.is_empty() { VERSION_PLAIN } else { VERSION };
+        index.extend_from_slice(&version.to_le_bytes());
         index.extend_from_slice(&[0; 2]);
         index.extend_from_slice(&clients.len().to_le_bytes());
         let page_count = u32::try_from(pages.len()).expect("the state fits in memory");
         index.extend_from_slice(&page_count.to_le_bytes());
         index.extend_from_slice(&header.encode());
+        if version == VERSION {
+            let count = u32::try_from(timelines.len()).expect("the timelines fit in memory");
+            index.extend_from_slice(&count.to_le_bytes());
+            for Timeline { first, id } in timelines {
+                index.extend([first.get(), *id].map(u64::to_le_bytes).as_flattened());
+            }
+        }
         clients.encode(&mut index);
         for page in pages.iter() {
             let size = u32::try_from(page.size()).expect("a page is below 4 GiB");
@@ -152,6 +175,18 @@ impl Checkpoint {
     #[must_use]
     pub const fn op(&self) -> OpNumber {
         self.header.op
+    }
+
+    /// The timelines of the log up to this state.
+    #[must_use]
+    pub fn timelines(&self) -> Timelines {
+        let (bytes, _) = split_timelines(&self.index).expect("the constructor has validated it");
+        let longs = bytes.as_chunks().0.as_chunks().0.iter();
+        let list = longs.map(|longs: &[_; 2]| {
+            let [first, id] = longs.map(u64::from_le_bytes);
+            Timeline { first: OpNumber::new(first), id }
+        });
+        Timelines { list: list.collect(), end: self.op() }
     }
 
     /// The checksum of the index.
@@ -212,13 +247,13 @@ impl Checkpoint {
     pub fn parts(&self) -> (&[u8], &[u8]) {
         let contents = contents(&self.index).expect("the constructor has validated the index");
         let state = contents.page_list.len() + contents.snapshot.len();
-        let rest = &self.index[FIXED_SIZE..];
+        let (_, rest) = split_timelines(&self.index).expect("as before");
         rest.split_at(rest.len() - state)
     }
 }
 
 /// A checkpoint whose pages are read or fetched one by one.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Incomplete {
     header: Header,
     checksum: Checksum,
@@ -348,14 +383,28 @@ fn page_count(index: &[u8]) -> Option<u32> {
     Some(u32::from_le_bytes(index.get(12..PREFIX_SIZE)?.try_into().ok()?))
 }
 
+/// The encoded timelines of an index, and the bytes after them.
+fn split_timelines(index: &[u8]) -> Option<(&[u8], &[u8])> {
+    let rest = index.get(FIXED_SIZE..)?;
+    match u16::from_le_bytes([index[4], index[5]]) {
+        VERSION_PLAIN => Some((&[], rest)),
+        VERSION => {
+            let (count, rest) = rest.split_first_chunk()?;
+            let size = (u32::from_le_bytes(*count) as usize).checked_mul(TIMELINE_SIZE)?;
+            rest.split_at_checked(size).filter(|_| size > 0)
+        }
+        _ => None,
+    }
+}
+
 fn contents(index: &[u8]) -> Option<Contents<'_>> {
     let prefix = index.get(..PREFIX_SIZE)?;
     let sessions = u32::from_le_bytes(prefix[8..12].try_into().ok()?);
-    if prefix[..4] != MAGIC || prefix[4..6] != VERSION.to_le_bytes() || prefix[6..8] != [0; 2] {
+    if prefix[..4] != MAGIC || prefix[6..8] != [0; 2] {
         return None;
     }
     let header = Header::decode(&index[PREFIX_SIZE..])?;
-    let mut rest = index.get(FIXED_SIZE..)?;
+    let (_, mut rest) = split_timelines(index)?;
     let sessions = ClientTable::decode(sessions, &mut rest)?;
     let (page_list, snapshot) =
         rest.split_at_checked(page_count(index)? as usize * PAGE_ID_SIZE)?;
@@ -421,7 +470,7 @@ mod tests {
         let mut header = Header::root(ClusterId::new(3));
         header.op = OpNumber::new(64);
         header.seal();
-        Checkpoint::take(&header, &clients, &mut Texts::of(b"the state", b"abcdefgh"))
+        Checkpoint::take(&header, &[], &clients, &mut Texts::of(b"the state", b"abcdefgh"))
     }
 
     /// Supplies the pages of a checkpoint to one that has only the index.
@@ -451,7 +500,7 @@ mod tests {
         assert_eq!(clients.get(ClientId::new(5)), None);
         assert_eq!(clients.get(ClientId::new(9)), Some(&record(4, b"a long answer")));
         assert_eq!(service, Texts::of(b"the state", b"abcdefgh"));
-        assert_eq!(Checkpoint::take(checkpoint.header(), &clients, &mut service), checkpoint);
+        assert_eq!(Checkpoint::take(checkpoint.header(), &[], &clients, &mut service), checkpoint);
         // Merging the states would give a state that no other replica has.
     }
 
@@ -459,7 +508,7 @@ mod tests {
     fn only_changed_pages_are_transferred_and_written() {
         let mut service = Texts::of(b"", b"abcdefghijklmnopqrstuvwxyz");
         let (clients, header) = (ClientTable::default(), *example().header());
-        let take = |service: &mut Texts| Checkpoint::take(&header, &clients, service);
+        let take = |service: &mut Texts| Checkpoint::take(&header, &[], &clients, service);
         let first = take(&mut service);
         let (places, new) = Places::choose(&first, None, 0);
         assert_eq!(new.len(), first.pages().len());

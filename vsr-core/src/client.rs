@@ -25,7 +25,7 @@ use crate::number::{
     ClientId, ClusterId, OpNumber, REPLICA_COUNT_MAX, ReplicaIndex, RequestNumber, Session,
     ViewNumber,
 };
-use crate::quorum::{Quorums, ReplicaSet};
+use crate::quorum::ReplicaSet;
 use crate::time::{Duration, Instant};
 
 #[cfg(test)]
@@ -447,14 +447,15 @@ impl Client {
     }
 
     /// Handles the cluster of a replica. If the client did not know its cluster, it registers when
-    /// a majority of the members has named the same one.
+    /// a majority of its addresses has named the same one. The members of that cluster do not
+    /// matter: a foreign one may have a single member.
     fn on_introduction(
         &mut self,
         now: Instant,
         introduction: &Introduction,
         effects: &mut ClientEffects,
     ) {
-        let Introduction { cluster, from, view, client, members } = *introduction;
+        let Introduction { cluster, from, view, client, .. } = *introduction;
         if let Some(reason) = self.ignores_envelope(self.cluster, from, client) {
             effects.push(ClientEffect::Ignored(reason));
             return;
@@ -471,7 +472,7 @@ impl Client {
         self.introduced[from.index()] = cluster;
         let same = ReplicaSet::of(|replica| self.introduced[replica.index()] == cluster);
         let State::Registering { flight, .. } = &mut self.state else { return };
-        if Quorums::among(members).is_replication_quorum(same) {
+        if self.configuration.quorums().is_replication_quorum(same) {
             (self.cluster, self.view) = (cluster, view);
             let request = Arc::make_mut(&mut flight.request);
             (request.cluster, request.view) = (cluster, view);

@@ -64,6 +64,18 @@ pub struct Configuration {
     /// The default of 1 MiB allows 200 MB/s with round trips of 5 ms. On a link of 10 MB/s, it
     /// delays heartbeats by a tenth of a second.
     pub fetch_window: u32,
+    /// Whether the disk may be an old copy at this start, such as the snapshot of a virtual
+    /// machine. The replica then votes only after a quorum of the *other* replicas has accepted it
+    /// again, so old copies lose no acknowledged operation.
+    ///
+    /// This costs availability. While only a minority votes, the cluster waits until enough
+    /// replicas start without this setting. So the first start of a new cluster must not have it.
+    pub distrusts_disk: bool,
+    /// Whether the disk and the log stay readable for release 0.1.0, during a rolling upgrade. Logs
+    /// that fork in this time are not protected by [timelines](crate::timeline).
+    ///
+    /// Turn it off when all replicas run this release. That is final for a disk.
+    pub keeps_old_formats: bool,
     /// All timeouts.
     pub timeouts: Timeouts,
 }
@@ -145,6 +157,8 @@ pub enum ConfigurationError {
         /// The number of sessions that fit.
         most: u32,
     },
+    /// The disk is distrusted, but the other replicas can never be a quorum.
+    TooFewToDistrust,
     /// A timeout is 0.
     ZeroTimeout,
     /// A healthy primary sends heartbeats too rarely for the timeouts that wait for them. An idle
@@ -186,6 +200,10 @@ impl fmt::Display for ConfigurationError {
                     "{clients_max} sessions: a checkpoint of this size has room for 1 to {most}"
                 )
             }
+            Self::TooFewToDistrust => write!(
+                formatter,
+                "a distrusted disk needs at least 3 replicas: a majority of others must accept it"
+            ),
             Self::ZeroTimeout => write!(formatter, "a timeout of 0: must be at least 1 ns"),
             Self::SlowHeartbeat => write!(
                 formatter,
@@ -214,6 +232,8 @@ impl Configuration {
             clients_max: 64,
             queue_max: 64,
             fetch_window: 1 << 20,
+            distrusts_disk: false,
+            keeps_old_formats: false,
             timeouts: Timeouts::default(),
         }
     }
@@ -247,6 +267,9 @@ impl Configuration {
         let most = checkpoint::sessions_most(self.snapshot_size_max);
         if !(1..=most).contains(&self.clients_max) {
             return Err(ConfigurationError::Clients { clients_max: self.clients_max, most });
+        }
+        if self.distrusts_disk && self.quorums().tolerated() == 0 {
+            return Err(ConfigurationError::TooFewToDistrust);
         }
         self.timeouts.validate()
     }

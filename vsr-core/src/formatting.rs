@@ -157,7 +157,7 @@ pub fn format_restored(
         ..root
     };
     header.seal();
-    let checkpoint = Checkpoint::take(&header, &ClientTable::default(), service);
+    let checkpoint = Checkpoint::take(&header, &[], &ClientTable::default(), service);
     effects.begin();
     let mut tokens = Tokens::default();
     let mut writer = CheckpointWriter::new(checkpoint, None, 0);

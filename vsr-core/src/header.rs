@@ -106,6 +106,9 @@ pub struct Header {
     pub size: u32,
     /// The effect of the entry.
     pub operation: Operation,
+    /// Whether this is the first entry that its primary has prepared in `view`: see
+    /// [`timeline`](crate::timeline).
+    pub begins_timeline: bool,
     /// The maximum number of sessions after this entry is executed: the primary's
     /// [`Configuration::clients_max`](crate::configuration::Configuration::clients_max). It is in
     /// the log because all replicas must evict the same sessions.
@@ -121,8 +124,8 @@ pub struct Header {
 }
 
 impl Header {
-    /// The root of the log of a new cluster that begins in `view` with these disks. A replica
-    /// without a disk can join later.
+    /// The root of the log of a new cluster that begins in `view` with these disks. The disks
+    /// of the other founders are added later.
     ///
     /// Disks are drawn at random, so no other cluster has the same identity.
     #[must_use]
@@ -161,6 +164,7 @@ impl Header {
             epoch: 0,
             size: 0,
             operation: Operation::Root,
+            begins_timeline: false,
             clients_max: 0,
             disks: [DiskId::NONE; REPLICA_COUNT_MAX as usize],
             removed: ReplicaSet::EMPTY,
@@ -185,11 +189,12 @@ impl Header {
         self.removed.bits() != self.removed_before.bits()
     }
 
-    /// Whether votes of `replica` with this disk count after the entry. Before a cluster is
-    /// founded, every disk counts.
+    /// Whether votes of `replica` with this disk count after the entry. If it names no disk, the
+    /// replica can only vote with its first one: later disks join before they vote.
     #[must_use]
     pub fn names(&self, replica: ReplicaIndex, disk: DiskId) -> bool {
-        self.cluster.is_none() || self.disks[replica.index()] == disk
+        let named = self.disks[replica.index()];
+        named == disk || named.is_none()
     }
 
     /// Whether `replica` decides neither on this entry nor on later ones.
@@ -222,7 +227,7 @@ impl Header {
         put(&mut rest, self.epoch.to_le_bytes());
         put(&mut rest, self.size.to_le_bytes());
         put(&mut rest, HEADER_FORMAT.to_le_bytes());
-        put(&mut rest, [self.operation.code(), 0]);
+        put(&mut rest, [self.operation.code(), self.begins_timeline.into()]);
         put(&mut rest, self.clients_max.to_le_bytes());
         for disk in self.disks {
             put(&mut rest, disk.get().to_le_bytes());
@@ -259,7 +264,7 @@ impl Header {
             return None;
         }
         // Each header has exactly one encoding, so equal fields have equal checksums.
-        if bytes[139] != 0 || bytes[FIELDS_END..] != [0; HEADER_SIZE - FIELDS_END] {
+        if bytes[139] > 1 || bytes[FIELDS_END..] != [0; HEADER_SIZE - FIELDS_END] {
             return None;
         }
         Some(Self {
@@ -277,6 +282,7 @@ impl Header {
             epoch: word(128),
             size: word(132),
             operation: Operation::from_code(bytes[138]).filter(|it| *it != Operation::Read)?,
+            begins_timeline: bytes[139] == 1,
             clients_max: word(140),
             disks: core::array::from_fn(|replica| DiskId::new(long(DISKS_AT + 8 * replica))),
             removed: ReplicaSet::from_bits(bytes[REMOVED_AT])?,

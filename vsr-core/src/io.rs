@@ -209,12 +209,9 @@ pub enum Event {
         /// The view that the backup leads.
         view: ViewNumber,
     },
-    /// Another replica remembers more of the disk of this one than it has. This replica no longer
-    /// votes, and joins again: see [`LastSeen`](crate::superblock::LastSeen).
-    Outdated {
-        /// The other replica.
-        from: ReplicaIndex,
-    },
+    /// This start does not trust its disk, and the others have a quorum without it. The disk gets a
+    /// new identity, with which the replica joins.
+    Rejoining,
     /// The log names the new disk of this replica, which votes from now on.
     Joined {
         /// An operation after which the disk is known to be a member.
@@ -249,7 +246,7 @@ pub enum Event {
         /// The operation.
         op: OpNumber,
     },
-    /// An intact copy of a corrupt entry has arrived from a peer.
+    /// An intact copy of a corrupt entry has come from a peer, or from another read.
     CorruptionRepaired {
         /// The operation.
         op: OpNumber,
@@ -327,9 +324,9 @@ pub enum Halt {
     /// of this replica. If that one was lost, see
     /// [`format_replacement`](crate::format_replacement).
     UnknownDisk,
-    /// The others continue without operations that were committed here. They have lost them,
-    /// because a disk went back in time. This replica has written nothing, so its disk may have the
-    /// last copy of these operations.
+    /// The others continue without operations that were committed here, because a disk went back in
+    /// time and was trusted. Both sides may have operations that the other one lacks. This replica
+    /// has overwritten none of its own, and its disk may have their last copy.
     Forked,
     /// The replica was removed from the cluster. It can join again with a new disk: see
     /// [`format_replacement`](crate::format_replacement).
@@ -365,8 +362,8 @@ pub enum Ignored {
     Misdirected,
     /// The sender belongs to another cluster, or has none yet.
     OtherCluster,
-    /// The disk of the sender had more before: see [`Event::Outdated`].
-    OldDisk,
+    /// The sender and this replica have committed different operations: see [`Halt::Forked`].
+    Forked,
     /// The replica is reading its disk, or has halted.
     Recovering,
     /// The message belongs to an earlier view.

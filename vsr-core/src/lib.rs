@@ -31,6 +31,7 @@ pub mod replica;
 pub mod state_machine;
 pub mod superblock;
 pub mod time;
+pub mod timeline;
 pub mod wire;
 
 // Only the simulator and the fuzzers look at these modules. They may change in any release.

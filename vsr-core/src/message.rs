@@ -7,11 +7,11 @@ use alloc::sync::Arc;
 use crate::checksum::Checksum;
 use crate::header::{Entry, Header, Operation};
 use crate::number::{
-    ClientId, ClusterId, DiskId, Nonce, OpNumber, ReplicaIndex, RequestNumber, Session,
-    StartHistory, StartId, ViewNumber,
+    ClientId, ClusterId, DiskId, Nonce, OpNumber, ReplicaIndex, RequestNumber, Session, ViewNumber,
 };
 use crate::quorum::ReplicaSet;
 use crate::time::Instant;
+use crate::timeline::Timelines;
 
 /// A message between replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,32 +23,15 @@ pub struct Message {
     pub from: ReplicaIndex,
     /// The disk of the sender.
     pub disk: DiskId,
-    /// The current start of the sender.
-    pub start: StartId,
-    /// This start and the ones before.
-    pub history: StartHistory,
     /// The view of the sender. It is durable there, so the sender never returns to an older one.
     pub view: ViewNumber,
-    /// The log that is durable at the sender ends here or later. 0 if it does not belong to `view`,
-    /// and [`LOG_END_UNKNOWN`] if the disk has lost the end of the log.
-    ///
-    /// Together with `view`, this never decreases. So the others notice a disk that went back in
-    /// time: see [`LastSeen`](crate::superblock::LastSeen).
-    pub durable: OpNumber,
-    /// `view` and `durable` as they were when this start began. A disk that went back in time may
-    /// catch up before another replica hears of the start, so those alone would not show it.
-    pub found: (ViewNumber, OpNumber),
     /// The sender's [`Configuration::agreement`](crate::configuration::Configuration::agreement).
     pub agreement: u32,
-    /// The wall clock of the sender in nanoseconds, or 0 for none. A transport sets it to 0 for a
-    /// receiver of release 0.1.0: see [`wire`](crate::wire).
+    /// The wall clock of the sender in nanoseconds, or 0 from release 0.1.0.
     pub clock: u64,
     /// The content.
     pub command: Command,
 }
-
-/// See [`Message::durable`].
-pub const LOG_END_UNKNOWN: OpNumber = OpNumber::new(u64::MAX);
 
 /// The content of a message between replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,10 +50,10 @@ pub enum Command {
     /// executed entry that names it. A replica that was removed gets the header of an entry that
     /// says so.
     Joined(Arc<Header>),
-    /// The reply to a message of this start, whose disk had more before: it was restored from an
-    /// old copy, or has lost writes. The receiver must not vote before the cluster has accepted its
-    /// disk again.
-    Outdated(StartId),
+    /// A replica that does not trust its disk asks which others work (4.3, step 1).
+    Recovery(Nonce),
+    /// The reply to [`Command::Recovery`], from a replica that votes (4.3, step 2).
+    RecoveryResponse(RecoveryResponse),
     /// Asks the primary to remove a replica.
     Remove(Removal),
     /// A vote to leave the view of the envelope (4.2, step 1).
@@ -146,21 +129,15 @@ pub struct Commit {
     pub sent_at: Instant,
     /// The newest checkpoint that the primary has in common with a majority.
     pub checkpoint: CheckpointId,
-    /// What the primary knows of one replica.
-    pub peer: PeerState,
 }
 
-/// What a primary knows of a replica. See [`LastSeen`](crate::superblock::LastSeen).
+/// The reply to a replica that does not trust its disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct PeerState {
-    /// The replica.
-    pub replica: ReplicaIndex,
-    /// Its disk. `NONE` if the primary knows nothing.
-    pub disk: DiskId,
-    /// Its last start.
-    pub start: StartId,
-    /// The operation up to which it has the log of this view durably.
-    pub durable: OpNumber,
+pub struct RecoveryResponse {
+    /// The nonce of the request.
+    pub nonce: Nonce,
+    /// The members of the cluster. An old copy may know others.
+    pub members: ReplicaSet,
 }
 
 /// The reply to a heartbeat.
@@ -220,6 +197,8 @@ pub struct DoViewChange {
     pub disk: DiskId,
     /// The root of the sender's log. Without a cluster, the sender has none yet.
     pub root: Header,
+    /// The last timelines of what the sender knows to be committed.
+    pub timelines: Timelines,
 }
 
 /// The log of a view, from a replica in normal operation.
@@ -235,6 +214,8 @@ pub struct StartView {
     pub headers: Box<[Header]>,
     /// The nonce of the request that this replies to, if any.
     pub nonce: Option<Nonce>,
+    /// The last timelines of what the sender knows to be committed.
+    pub timelines: Timelines,
 }
 
 /// A request for the log of a view.
@@ -519,7 +500,7 @@ pub struct Introduction {
     pub view: ViewNumber,
     /// The receiver.
     pub client: ClientId,
-    /// The members of the cluster.
+    /// The members of the cluster. Only clients of release 0.1.0 rely on them.
     pub members: ReplicaSet,
 }
 

@@ -155,103 +155,6 @@ identity!(
     DiskId
 );
 
-/// One start of a replica: its number, and a random part.
-///
-/// Two starts with the same number show that the disk went back in time: see
-/// [`LastSeen`](crate::superblock::LastSeen).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct StartId(u64);
-
-impl StartId {
-    /// The start number `incarnation`, with the random number `drawn`.
-    #[inline]
-    #[must_use]
-    pub const fn of(incarnation: Incarnation, drawn: u32) -> Self {
-        Self(incarnation.get() << 32 | drawn as u64)
-    }
-
-    /// A start that was read from a file or a message.
-    #[inline]
-    #[must_use]
-    pub const fn new(number: u64) -> Self {
-        Self(number)
-    }
-
-    /// The start as an integer.
-    #[inline]
-    #[must_use]
-    pub const fn get(self) -> u64 {
-        self.0
-    }
-
-    /// The number of the start: the last 32 bits of its [`Incarnation`].
-    #[inline]
-    #[must_use]
-    pub const fn number(self) -> u64 {
-        self.0 >> 32
-    }
-
-    /// The random part.
-    #[inline]
-    #[must_use]
-    pub const fn drawn(self) -> u64 {
-        self.0 & u32::MAX as u64
-    }
-
-    /// The part for a [`StartHistory`].
-    const fn tag(self) -> u16 {
-        let [low, high, ..] = self.0.to_le_bytes();
-        u16::from_le_bytes([low, high])
-    }
-}
-
-/// The last starts of a disk: a part of the random number of each, the newest first.
-///
-/// An old copy of a disk has another history than the original. So a replica that remembers a start
-/// notices the copy, even if that one has restarted a few times since.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct StartHistory([u16; Self::LENGTH]);
-
-impl StartHistory {
-    /// The number of starts.
-    pub const LENGTH: usize = 8;
-
-    /// A history that was read from a file or a message.
-    #[inline]
-    #[must_use]
-    pub const fn new(tags: [u16; Self::LENGTH]) -> Self {
-        Self(tags)
-    }
-
-    /// The history as integers.
-    #[inline]
-    #[must_use]
-    pub const fn get(self) -> [u16; Self::LENGTH] {
-        self.0
-    }
-
-    /// The history after `start`.
-    #[must_use]
-    pub fn after(mut self, start: StartId) -> Self {
-        self.0.rotate_right(1);
-        self.0[0] = start.tag();
-        self
-    }
-
-    /// Whether `earlier` may be one of these starts, of which `newest` is the last. It may if it is
-    /// older than the history.
-    #[must_use]
-    pub fn may_contain(&self, newest: StartId, earlier: StartId) -> bool {
-        let age = newest.number().checked_sub(earlier.number());
-        match age.map(usize::try_from) {
-            None => false,
-            Some(Ok(0)) => newest == earlier,
-            Some(Ok(age)) => self.0.get(age).is_none_or(|tag| *tag == earlier.tag()),
-            Some(Err(_)) => true,
-        }
-    }
-}
-
 /// The position of a replica in the configuration (i), below [`REPLICA_COUNT_MAX`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReplicaIndex(u8);
@@ -326,25 +229,5 @@ impl ClientId {
 impl fmt::Display for ClientId {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "c{:x}", self.0)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn history_shows_whether_a_start_belongs_to_the_disk() {
-        let start = |number, drawn| StartId::of(Incarnation::new(number), drawn);
-        let begun = (1..=20).fold(StartHistory::default(), |history, number| {
-            history.after(start(number, 100 + u32::try_from(number).expect("small")))
-        });
-        let newest = start(20, 120);
-        assert!(begun.may_contain(newest, newest));
-        assert!(!begun.may_contain(newest, start(20, 7)), "another start with this number");
-        assert!(begun.may_contain(newest, start(14, 114)));
-        assert!(!begun.may_contain(newest, start(14, 7)), "another start, long ago");
-        assert!(!begun.may_contain(newest, start(21, 121)), "a later start");
-        assert!(begun.may_contain(newest, start(12, 7)), "older than the history");
     }
 }

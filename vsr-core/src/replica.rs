@@ -8,8 +8,10 @@ mod clocks;
 mod comparison;
 mod corruption;
 mod disk_reads;
+mod distrust;
 mod execution;
 mod fetched;
+mod fork;
 mod handover;
 mod identity;
 mod log_install;
@@ -40,16 +42,18 @@ use crate::io::{Effect, Effects, Event, Halt, Ignored, Input, ReadError, Status}
 use crate::jitter::Jitter;
 use crate::journal::Journal;
 use crate::message::{Command, Message, Prepare};
-use crate::number::{DiskId, OpNumber, REPLICA_COUNT_MAX, ReplicaIndex, StartId, ViewNumber};
+use crate::number::{DiskId, OpNumber, REPLICA_COUNT_MAX, ReplicaIndex, ViewNumber};
 use crate::quorum::ReplicaSet;
 use crate::state_machine::StateMachine;
-use crate::superblock::{Peers, Superblock, SuperblockWriter};
+use crate::superblock::{Superblock, SuperblockWriter};
 use crate::time::Instant;
+use crate::timeline::Timelines;
 use crate::timeout::{Timeout, Timers};
 use crate::token::{Subject, Tokens};
 use crate::view_state::ViewState;
 
 use checkpoint::Checkpoints;
+use checkpoint_recovery::CheckpointRecovery;
 use clocks::Clocks;
 use comparison::Comparison;
 use corruption::UncertainHead;
@@ -77,16 +81,10 @@ pub struct Replica<S> {
     agreement: u32,
     /// The position of this replica (i).
     me: ReplicaIndex,
-    /// This start.
-    start: StartId,
-    /// A random number.
+    /// A random number that identifies this start.
     drawn: u64,
-    /// See [`Message::found`].
-    found: (ViewNumber, OpNumber),
-    /// Whether this start has given the disk a new identity.
-    is_disk_renewed: bool,
-    /// What this replica remembers of the others.
-    peers: Peers,
+    /// Set while this start does not trust its disk: the replicas that have replied to `Recovery`.
+    distrust: Option<ReplicaSet>,
     /// The time of the last step. It never decreases.
     now: Instant,
     /// The status, the view (v) and the log view (v').
@@ -108,10 +106,14 @@ pub struct Replica<S> {
     /// The last operation that is known to be committed in the log of `log_view` (k). It may exceed
     /// the head.
     commit_max: OpNumber,
+    /// The timelines of the log, as far as it is known to be committed.
+    timelines: Timelines,
     client_table: ClientTable,
     state_machine: S,
     /// The newest checkpoint, and the one that is being written.
     checkpoints: Checkpoints,
+    /// The progress of reading the checkpoint on disk.
+    checkpoint_recovery: Option<CheckpointRecovery>,
     /// Compares the checkpoints of this replica with those of others.
     comparison: Comparison,
     /// The checkpoint that is being fetched from a peer.
@@ -170,8 +172,6 @@ struct Primary {
     acked_heartbeat: [Instant; REPLICA_COUNT_MAX as usize],
     /// For each replica: the end of its durable log, according to its last reply to a heartbeat.
     durable: [OpNumber; REPLICA_COUNT_MAX as usize],
-    /// The replica that the last heartbeat was about: see [`Commit::peer`](crate::message::Commit).
-    last_peer: u8,
     /// Until this time, the backups need not have replied to a heartbeat.
     replies_expected_at: Instant,
     /// The head of the log when the view began.
@@ -233,11 +233,8 @@ impl<S: StateMachine> Replica<S> {
         Self {
             agreement: configuration.agreement(),
             me,
-            start: StartId::default(),
             drawn: Jitter::new(!seed).next(),
-            found: Default::default(),
-            is_disk_renewed: false,
-            peers: Peers::default(),
+            distrust: configuration.distrusts_disk.then_some(ReplicaSet::EMPTY),
             now: Instant::ZERO,
             views: ViewState::unknown(),
             halted: None,
@@ -247,9 +244,11 @@ impl<S: StateMachine> Replica<S> {
             uncertain_head: None,
             commit_min: OpNumber::ZERO,
             commit_max: OpNumber::ZERO,
+            timelines: Timelines::default(),
             client_table: ClientTable::default(),
             state_machine,
             checkpoints: Checkpoints::default(),
+            checkpoint_recovery: None,
             comparison: Comparison::default(),
             transfer: None,
             log_source: None,
@@ -357,7 +356,7 @@ impl<S: StateMachine> Replica<S> {
                 match result {
                     Ok(bytes) => self.on_read(subject, Some(bytes), effects),
                     Err(ReadError::Unreadable) => self.on_read(subject, None, effects),
-                    Err(ReadError::Failed) => self.on_read_failed(subject),
+                    Err(ReadError::Failed) => self.on_read_failed(subject, effects),
                 }
             }
             Input::ClockSample(wall) => self.wall_clock = (wall, now),
@@ -460,8 +459,8 @@ impl<S: StateMachine> Replica<S> {
             return;
         }
         self.read_clock(from, message.clock);
-        if self.is_outdated(&message, effects) {
-            ignore(from, Ignored::OldDisk, effects);
+        if self.refuses_fork(&message, effects) {
+            ignore(from, Ignored::Forked, effects);
             return;
         }
         self.notice_newer_view(&message, effects);
@@ -472,10 +471,14 @@ impl<S: StateMachine> Replica<S> {
             }
             Command::PrepareOk(prepare_ok) => self.on_prepare_ok(from, view, prepare_ok, effects),
             Command::Commit(commit) => self.on_commit(from, view, commit, effects),
-            Command::CommitOk(commit_ok) => self.on_commit_ok(from, view, commit_ok, effects),
+            Command::CommitOk(commit_ok) => {
+                self.on_commit_ok(from, view, commit_ok, effects);
+                self.name_founder(from, disk, effects);
+            }
             Command::Join(join) => self.on_join((from, disk), view, join, effects),
             Command::Joined(header) => self.on_joined(&header, effects),
-            Command::Outdated(start) => self.on_outdated(from, start, effects),
+            Command::Recovery(nonce) => self.on_recovery((from, disk), nonce, effects),
+            Command::RecoveryResponse(reply) => self.on_recovery_response(from, reply, effects),
             Command::Remove(removal) => self.on_removal(from, view, removal, effects),
             Command::StartViewChange => self.on_start_view_change(from, view, effects),
             Command::DoViewChange(promise) => self.on_do_view_change(from, view, promise, effects),
@@ -555,6 +558,9 @@ impl<S: StateMachine> Replica<S> {
         match subject {
             Subject::SuperblockCopy(copy) => self.on_superblock_read(copy, bytes, effects),
             Subject::HeaderRing => self.on_header_ring_read(bytes, effects),
+            Subject::Prepare(slot) if self.recovery.is_none() => {
+                self.on_entry_reread(slot, bytes, effects);
+            }
             Subject::Prepare(slot) => self.on_prepare_read(slot, bytes, effects),
             Subject::CheckpointIndex => self.on_index_read(bytes, effects),
             Subject::CheckpointPage(page) => self.on_page_read(page, bytes, effects),
@@ -582,11 +588,7 @@ impl<S: StateMachine> Replica<S> {
             cluster: self.cluster_for(&command),
             from: self.me,
             disk: durable.disk,
-            start: self.start,
-            history: durable.history,
             view: self.views.view_durable(),
-            durable: self.end_in_view(self.journal.durable()),
-            found: self.found,
             agreement: self.agreement,
             command,
         };
@@ -629,7 +631,6 @@ impl<S: StateMachine> Replica<S> {
     fn write_version(&mut self, change: impl FnOnce(&mut Superblock), effects: &mut Effects) {
         let mut version = self.superblock_newest().clone();
         change(&mut version);
-        version.peers = self.peers;
         let writer = self.superblock.as_mut().expect("the superblock was read");
         writer.write(version, &mut self.tokens, effects);
     }

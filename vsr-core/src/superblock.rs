@@ -23,16 +23,19 @@ use crate::checksum::Checksum;
 use crate::configuration::{Configuration, SECTOR_SIZE};
 use crate::header::{HEADER_SIZE, Header};
 use crate::io::Halt;
-use crate::number::{
-    ClusterId, DiskId, Incarnation, OpNumber, REPLICA_COUNT_MAX, ReplicaIndex, StartHistory,
-    StartId, ViewNumber,
-};
+use crate::number::{ClusterId, DiskId, Incarnation, OpNumber, ReplicaIndex, ViewNumber};
 
 /// The number of copies.
 pub const COPIES: u32 = 4;
 
 /// The version of the format.
-pub const SUPERBLOCK_FORMAT: u16 = 7;
+pub const SUPERBLOCK_FORMAT: u16 = 8;
+
+/// The format of release 0.1.0. It has the same fields, and a log without timelines.
+const OLD_FORMAT: u16 = 7;
+
+/// The formats that can be read.
+const KNOWN_FORMATS: [u16; 2] = [OLD_FORMAT, SUPERBLOCK_FORMAT];
 
 /// The size of the fields before the headers.
 const FIXED_SIZE: usize = 1024;
@@ -61,12 +64,6 @@ const IS_JOINING_AT: usize = 248;
 /// The offset of the root.
 const ROOT_AT: usize = 512;
 
-/// The offset of what the replica remembers of others.
-const PEERS_AT: usize = 768;
-
-/// The offset of the last starts.
-const HISTORY_AT: usize = 992;
-
 /// The description of a checkpoint on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CheckpointRecord {
@@ -91,24 +88,6 @@ impl CheckpointRecord {
         places::offset_of(self.index)
     }
 }
-
-/// What a replica remembers of another one, so that it notices when that replica comes back with
-/// less than it had: from an old copy of its disk, or from a disk that has lost writes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct LastSeen {
-    /// The disk of the other replica.
-    pub disk: DiskId,
-    /// Its last start.
-    pub start: StartId,
-    /// The last view that it has promised.
-    pub view: ViewNumber,
-    /// The last operation that it had durably in that view: see
-    /// [`Message::durable`](crate::message::Message::durable).
-    pub op: OpNumber,
-}
-
-/// What a replica remembers of all others.
-pub type Peers = [LastSeen; REPLICA_COUNT_MAX as usize];
 
 /// The content: the identity of the replica, its promise, and the log of the promise.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -143,12 +122,10 @@ pub struct Superblock {
     pub is_joining: bool,
     /// An entry that names the disk. Earlier ones may name the disk before it.
     pub joined: OpNumber,
-    /// What this replica remembers of the others.
-    pub peers: Peers,
+    /// Whether release 0.1.0 can use the disk: see [`Configuration::keeps_old_formats`].
+    pub is_old_format: bool,
     /// The number of starts.
     pub incarnation: Incarnation,
-    /// The last of these starts.
-    pub history: StartHistory,
     /// The promised view.
     pub view: ViewNumber,
     /// The log view: the last view in normal operation. At most `view`.
@@ -187,9 +164,8 @@ impl Superblock {
             is_new: true,
             is_joining: false,
             joined: OpNumber::ZERO,
-            peers: Peers::default(),
+            is_old_format: configuration.keeps_old_formats,
             incarnation: Incarnation::ZERO,
-            history: StartHistory::default(),
             view: ViewNumber::ZERO,
             log_view: ViewNumber::ZERO,
             op: OpNumber::ZERO,
@@ -253,7 +229,8 @@ impl Superblock {
         for word in [self.slots, self.body_size_max, self.pipeline_max, header_count] {
             bytes.extend_from_slice(&word.to_le_bytes());
         }
-        bytes.extend_from_slice(&SUPERBLOCK_FORMAT.to_le_bytes());
+        let format = if self.is_old_format { OLD_FORMAT } else { SUPERBLOCK_FORMAT };
+        bytes.extend_from_slice(&format.to_le_bytes());
         bytes.extend_from_slice(&[self.replica.get(), self.replica_count]);
         bytes.extend_from_slice(&self.checkpoint_interval.to_le_bytes());
         bytes.resize(start + CHECKPOINT_AT, 0);
@@ -273,14 +250,6 @@ impl Superblock {
         }
         bytes.resize(start + ROOT_AT, 0);
         bytes.extend_from_slice(&self.root.encode());
-        for LastSeen { disk, start, view, op } in self.peers {
-            for long in [disk.get(), start.get(), view.get(), op.get()] {
-                bytes.extend_from_slice(&long.to_le_bytes());
-            }
-        }
-        for tag in self.history.get() {
-            bytes.extend_from_slice(&tag.to_le_bytes());
-        }
         bytes.resize(start + FIXED_SIZE, 0);
         for header in &self.headers {
             bytes.extend_from_slice(&header.encode());
@@ -299,13 +268,13 @@ impl Superblock {
         Some((version, u64::from_le_bytes(copy)))
     }
 
-    /// The version of the format, if these bytes are an intact copy in another format than the
-    /// current one. The number of the copy does not matter.
+    /// The version of the format, if these bytes are an intact copy in a format that this code
+    /// cannot read. The number of the copy does not matter.
     #[must_use]
     pub fn foreign_format(bytes: &[u8]) -> Option<u16> {
         let format = format_of(bytes.get(..FIXED_SIZE_BEFORE)?);
         // The format is checked first, because a checksum takes longer.
-        (format != SUPERBLOCK_FORMAT && whole(bytes).is_some()).then_some(format)
+        (!KNOWN_FORMATS.contains(&format) && whole(bytes).is_some()).then_some(format)
     }
 
     /// Decodes copy number `copy`. `None` if the bytes are invalid or another copy. Later bytes are
@@ -318,7 +287,7 @@ impl Superblock {
         let word = |at: usize| Some(u32::from_le_bytes(fixed.get(at..at + 4)?.try_into().ok()?));
         let (_, found) = Self::split(bytes)?;
         let whole = whole(bytes)?;
-        if format_of(whole) != SUPERBLOCK_FORMAT || found != u64::from(copy) {
+        if !KNOWN_FORMATS.contains(&format_of(whole)) || found != u64::from(copy) {
             return None;
         }
         let mut headers = Vec::with_capacity((whole.len() - FIXED_SIZE) / HEADER_SIZE);
@@ -329,8 +298,8 @@ impl Superblock {
             parent: Checksum::new(wide(16)?),
             sequence: long(32)?,
             root: Header::decode(&fixed[ROOT_AT..])?,
+            is_old_format: format_of(whole) == OLD_FORMAT,
             incarnation: Incarnation::new(long(48)?),
-            history: history_in(fixed),
             view: ViewNumber::new(long(56)?),
             log_view: ViewNumber::new(long(64)?),
             op: OpNumber::new(long(72)?),
@@ -347,7 +316,6 @@ impl Superblock {
             is_joining: fixed[IS_JOINING_AT] != 0,
             is_new: fixed[IS_JOINING_AT + 1] != 0,
             joined: OpNumber::new(long(40)?),
-            peers: peers_in(fixed)?,
             headers,
         };
         superblock.is_consistent().then_some(superblock)
@@ -431,28 +399,6 @@ fn checkpoint_in(fixed: &[u8]) -> Option<Option<CheckpointRecord>> {
         index: word(28)?,
         end: word(32)?,
     }))
-}
-
-fn peers_in(fixed: &[u8]) -> Option<Peers> {
-    let mut peers = Peers::default();
-    for (peer, bytes) in peers.iter_mut().zip(fixed[PEERS_AT..].chunks_exact(32)) {
-        let long = |at: usize| Some(u64::from_le_bytes(bytes[at..at + 8].try_into().ok()?));
-        *peer = LastSeen {
-            disk: DiskId::new(long(0)?),
-            start: StartId::new(long(8)?),
-            view: ViewNumber::new(long(16)?),
-            op: OpNumber::new(long(24)?),
-        };
-    }
-    Some(peers)
-}
-
-fn history_in(fixed: &[u8]) -> StartHistory {
-    let mut tags = [0; StartHistory::LENGTH];
-    for (tag, bytes) in tags.iter_mut().zip(fixed[HISTORY_AT..].chunks_exact(2)) {
-        *tag = u16::from_le_bytes([bytes[0], bytes[1]]);
-    }
-    StartHistory::new(tags)
 }
 
 /// Whether each header is the parent of the next one.

@@ -11,19 +11,15 @@
 //! 28  agreement  4   see `Configuration::agreement`; zero in messages of and to clients
 //! 32  cluster    8   of the sender
 //! 40  view       8   of the sender
-//! 48  disk       8   of the sender  \
-//! 56  start      8   of the sender   \ only between replicas: see `Message`
-//! 64  history   16   of the sender   /
-//! 80  durable    8   at the sender   |
-//! 88  found     16   at its start   /
-//! 104 clock      8   of the sender: only in version 9, and never 0
+//! 48  disk       8   of the sender, only between replicas
+//! 56  clock      8   of the sender, only between replicas
 //!     ...            the fields of this kind of message
 //! ```
 //!
-//! A message with a [clock](Message::clock) has version 9, and all other frames have version 8.
-//! Release 0.1.0 reads only the latter.
+//! Messages between replicas have version 9, and those of and to clients have version 8. Each has
+//! exactly one encoding in its version. [`decode`] also reads the messages of release 0.1.0, which
+//! [`encode_old`] writes.
 //!
-//! Every message has exactly one encoding: [`encode`] reproduces whatever [`decode`] accepts.
 //! Decoding checks the form, such as checksums, bounds and counts. The receiver checks the meaning.
 
 use alloc::sync::Arc;
@@ -34,20 +30,21 @@ use crate::checksum::Checksum;
 use crate::message::{
     CheckpointId, CheckpointPiece, ClientMessage, Command, Commit, CommitOk, DoViewChange,
     Eviction, GetCheckpoint, GetHeaders, GetPrepare, GetState, GetView, Introduction, Join,
-    Message, NewState, NewView, PeerState, Prepare, PrepareOk, Refusal, RefusalReason, Removal,
-    Request, StartView,
+    Message, NewState, NewView, Prepare, PrepareOk, RecoveryResponse, Refusal, RefusalReason,
+    Removal, Request, StartView,
 };
-use crate::number::{
-    ClientId, ClusterId, Nonce, ReplicaIndex, Session, StartHistory, StartId, ViewNumber,
-};
-use crate::quorum::ReplicaSet;
+use crate::number::{ClientId, ClusterId, Nonce, ReplicaIndex, Session, ViewNumber};
 use crate::time::Instant;
 
+mod old;
 mod output;
 mod reader;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use old::STARTS_COMPARED;
+pub use old::encode_old;
+use old::old_command_of;
 use output::{Size, put_frame, put_long};
 use reader::Reader;
 
@@ -58,8 +55,10 @@ pub const PREFIX_SIZE: usize = 48;
 const SIZE_KNOWN_AFTER: usize = 28;
 
 const MAGIC: [u8; 4] = *b"VSRw";
-const VERSION: u16 = 8;
-const VERSION_WITH_CLOCK: u16 = 9;
+const VERSION: u16 = 9;
+
+/// The version of release 0.1.0. Clients still use it.
+const VERSION_OLD: u16 = 8;
 
 /// The sender field in messages of clients.
 const FROM_CLIENT: u8 = 255;
@@ -124,7 +123,7 @@ impl fmt::Display for DecodeError {
             Self::Version(version) => {
                 write!(
                     formatter,
-                    "frame version {version}: only {VERSION} and {VERSION_WITH_CLOCK} are supported"
+                    "frame version {version}: only {VERSION_OLD} and {VERSION} are known"
                 )
             }
             Self::Size { stated, actual } => {
@@ -163,7 +162,7 @@ pub fn frame_size(bytes: &[u8]) -> Result<Option<u32>, DecodeError> {
         return Err(DecodeError::Magic);
     }
     let version = u16::from_le_bytes(reader.array()?);
-    if version != VERSION && version != VERSION_WITH_CLOCK {
+    if version != VERSION && version != VERSION_OLD {
         return Err(DecodeError::Version(version));
     }
     let [_kind, _from] = reader.array()?;
@@ -188,13 +187,18 @@ pub fn size(frame: &Frame) -> u32 {
 ///
 /// When the frame has 4 GiB or more.
 pub fn encode(frame: &Frame, bytes: &mut Vec<u8>) {
+    let version = if matches!(frame, Frame::Message(_)) { VERSION } else { VERSION_OLD };
+    encode_with(version, frame, bytes, |bytes| put_frame(bytes, frame));
+}
+
+/// Appends the prefix of `frame`, and the fields that `put` appends.
+fn encode_with(version: u16, frame: &Frame, bytes: &mut Vec<u8>, put: impl FnOnce(&mut Vec<u8>)) {
     let start = bytes.len();
     let (kind, from, cluster, view) = envelope(frame);
-    let (agreement, clock) = match frame {
-        Frame::Message(message) => (message.agreement, message.clock),
-        Frame::Request(_) | Frame::ClientMessage(_) => (0, 0),
+    let agreement = match frame {
+        Frame::Message(message) => message.agreement,
+        Frame::Request(_) | Frame::ClientMessage(_) => 0,
     };
-    let version = if clock == 0 { VERSION } else { VERSION_WITH_CLOCK };
     bytes.extend_from_slice(&[0; 16]);
     bytes.extend_from_slice(&MAGIC);
     bytes.extend_from_slice(&version.to_le_bytes());
@@ -203,7 +207,7 @@ pub fn encode(frame: &Frame, bytes: &mut Vec<u8>) {
     bytes.extend_from_slice(&agreement.to_le_bytes());
     put_long(bytes, cluster.get());
     put_long(bytes, view.get());
-    put_frame(bytes, frame);
+    put(bytes);
     let size = u32::try_from(bytes.len() - start).expect("a frame is smaller than 4 GiB");
     bytes[start + 24..start + 28].copy_from_slice(&size.to_le_bytes());
     let checksum = Checksum::of(&bytes[start + 16..]);
@@ -233,7 +237,7 @@ pub fn decode(bytes: &[u8]) -> Result<Frame, DecodeError> {
     let agreement = reader.word()?;
     let envelope = Envelope {
         agreement,
-        has_clock: bytes[20..22] == VERSION_WITH_CLOCK.to_le_bytes(),
+        is_old: bytes[20..22] == VERSION_OLD.to_le_bytes(),
         kind: Kind::from_code(bytes[22]).ok_or(DecodeError::Kind(bytes[22]))?,
         from: bytes[23],
         cluster: ClusterId::new(reader.long()?),
@@ -249,7 +253,10 @@ pub fn decode(bytes: &[u8]) -> Result<Frame, DecodeError> {
             | Kind::NewView
             | Kind::Introduction
     );
-    if is_of_client && (envelope.agreement != 0 || envelope.has_clock) {
+    if is_of_client && !envelope.is_old {
+        return Err(DecodeError::Version(VERSION));
+    }
+    if is_of_client && envelope.agreement != 0 {
         return Err(DecodeError::Padding);
     }
     let frame = frame_of(&envelope, &mut reader)?;
@@ -298,7 +305,8 @@ kinds! {
     Join = 18,
     Joined = 19,
     Remove = 20,
-    Outdated = 21,
+    Recovery = 22,
+    RecoveryResponse = 23,
     Request = 32,
     Reply = 33,
     Eviction = 34,
@@ -311,7 +319,7 @@ kinds! {
 /// The fields of the prefix that the receiver needs.
 struct Envelope {
     agreement: u32,
-    has_clock: bool,
+    is_old: bool,
     kind: Kind,
     from: u8,
     cluster: ClusterId,
@@ -334,7 +342,8 @@ fn envelope(frame: &Frame) -> (Kind, u8, ClusterId, ViewNumber) {
                 Command::CommitOk(_) => Kind::CommitOk,
                 Command::Join(_) => Kind::Join,
                 Command::Joined(_) => Kind::Joined,
-                Command::Outdated(_) => Kind::Outdated,
+                Command::Recovery(_) => Kind::Recovery,
+                Command::RecoveryResponse(_) => Kind::RecoveryResponse,
                 Command::Remove(_) => Kind::Remove,
                 Command::StartViewChange => Kind::StartViewChange,
                 Command::DoViewChange(_) => Kind::DoViewChange,
@@ -401,43 +410,27 @@ fn frame_of(envelope: &Envelope, reader: &mut Reader<'_>) -> Result<Frame, Decod
             from: envelope.replica()?,
             view,
             client: ClientId::new(reader.wide()?),
-            members: {
-                let [bits] = reader.array()?;
-                ReplicaSet::from_bits(bits).ok_or(DecodeError::Padding)?
-            },
+            members: reader.replicas()?,
         }),
         _ => {
+            let (from, disk) = (envelope.replica()?, reader.disk()?);
+            let (clock, command) = if envelope.is_old {
+                (0, old_command_of(kind, reader)?)
+            } else {
+                (reader.long()?, command_of(kind, reader)?)
+            };
             return Ok(Frame::Message(Message {
                 cluster,
-                from: envelope.replica()?,
-                disk: reader.disk()?,
-                start: StartId::new(reader.long()?),
-                history: history_of(reader)?,
+                from,
+                disk,
                 view,
-                durable: reader.op()?,
-                found: (ViewNumber::new(reader.long()?), reader.op()?),
                 agreement,
-                clock: clock_of(envelope, reader)?,
-                command: command_of(kind, reader)?,
+                clock,
+                command,
             }));
         }
     };
     Ok(Frame::ClientMessage(message))
-}
-
-fn clock_of(envelope: &Envelope, reader: &mut Reader<'_>) -> Result<u64, DecodeError> {
-    if !envelope.has_clock {
-        return Ok(0);
-    }
-    Some(reader.long()?).filter(|clock| *clock != 0).ok_or(DecodeError::Padding)
-}
-
-fn history_of(reader: &mut Reader<'_>) -> Result<StartHistory, DecodeError> {
-    let mut tags = [0; StartHistory::LENGTH];
-    for tag in &mut tags {
-        *tag = u16::from_le_bytes(reader.array()?);
-    }
-    Ok(StartHistory::new(tags))
 }
 
 fn commit_of(reader: &mut Reader<'_>) -> Result<Commit, DecodeError> {
@@ -446,12 +439,6 @@ fn commit_of(reader: &mut Reader<'_>) -> Result<Commit, DecodeError> {
         checksum: reader.checksum()?,
         sent_at: Instant::from_ns(reader.long()?),
         checkpoint: checkpoint_id_of(reader)?,
-        peer: PeerState {
-            replica: reader.replica()?,
-            disk: reader.disk()?,
-            start: StartId::new(reader.long()?),
-            durable: reader.op()?,
-        },
     })
 }
 
@@ -483,19 +470,14 @@ fn command_of(kind: Kind, reader: &mut Reader<'_>) -> Result<Command, DecodeErro
         Kind::CommitOk => Command::CommitOk(commit_ok_of(reader)?),
         Kind::Join => Command::Join(Join { replaces: reader.disk()?, op: reader.op()? }),
         Kind::Joined => Command::Joined(Arc::new(reader.header()?)),
-        Kind::Outdated => Command::Outdated(StartId::new(reader.long()?)),
+        Kind::Recovery => Command::Recovery(Nonce::new(reader.long()?)),
+        Kind::RecoveryResponse => Command::RecoveryResponse(recovery_response_of(reader)?),
         Kind::Remove => {
             Command::Remove(Removal { replica: reader.replica()?, disk: reader.disk()? })
         }
         Kind::StartViewChange => Command::StartViewChange,
         Kind::DoViewChange => Command::DoViewChange(Arc::new(do_view_change_of(reader)?)),
-        Kind::StartView => Command::StartView(Arc::new(StartView {
-            root: reader.header()?,
-            op: reader.op()?,
-            commit: reader.op()?,
-            nonce: reader.nonce()?,
-            headers: reader.headers()?.into(),
-        })),
+        Kind::StartView => Command::StartView(Arc::new(start_view_of(reader)?)),
         Kind::GetView => {
             Command::GetView(GetView { view: reader.view()?, nonce: Nonce::new(reader.long()?) })
         }
@@ -536,6 +518,21 @@ fn command_of(kind: Kind, reader: &mut Reader<'_>) -> Result<Command, DecodeErro
     })
 }
 
+fn recovery_response_of(reader: &mut Reader<'_>) -> Result<RecoveryResponse, DecodeError> {
+    Ok(RecoveryResponse { nonce: Nonce::new(reader.long()?), members: reader.replicas()? })
+}
+
+fn start_view_of(reader: &mut Reader<'_>) -> Result<StartView, DecodeError> {
+    Ok(StartView {
+        root: reader.header()?,
+        op: reader.op()?,
+        commit: reader.op()?,
+        nonce: reader.nonce()?,
+        timelines: reader.timelines()?,
+        headers: reader.headers()?.into(),
+    })
+}
+
 fn checkpoint_id_of(reader: &mut Reader<'_>) -> Result<CheckpointId, DecodeError> {
     Ok(CheckpointId { op: reader.op()?, checksum: reader.checksum()?, history: reader.checksum()? })
 }
@@ -550,6 +547,7 @@ fn do_view_change_of(reader: &mut Reader<'_>) -> Result<DoViewChange, DecodeErro
         reach: reader.op()?,
         disk: reader.disk()?,
         root: reader.header()?,
+        timelines: reader.timelines()?,
         headers: reader.headers()?.into(),
     })
 }

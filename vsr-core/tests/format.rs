@@ -13,13 +13,14 @@ use vsr_core::io::{Effect, Effects, Halt, Input, Zone};
 use vsr_core::message::{Command, Message, PrepareOk};
 use vsr_core::number::{
     ClientId, ClusterId, DiskId, Incarnation, OpNumber, ReplicaIndex, RequestNumber, Session,
-    StartHistory, StartId, ViewNumber,
+    ViewNumber,
 };
 use vsr_core::paged_map::PagedMap;
 use vsr_core::quorum::ReplicaSet;
 use vsr_core::state_machine::StateMachine;
-use vsr_core::superblock::{COPIES, CheckpointRecord, LastSeen, SUPERBLOCK_FORMAT, Superblock};
+use vsr_core::superblock::{COPIES, CheckpointRecord, SUPERBLOCK_FORMAT, Superblock};
 use vsr_core::time::Instant;
+use vsr_core::timeline::Timeline;
 use vsr_core::wire::{self, DecodeError, Frame};
 use vsr_core::{Replica, format};
 
@@ -81,6 +82,7 @@ fn header(op: u64, parent: Checksum) -> Header {
         epoch: 0,
         size: 4,
         operation: Operation::Apply,
+        begins_timeline: false,
         clients_max: 0x7172_7374,
         disks: [0, 0, 0x6162_6364_6566_6768, 0, 0, 0, 0].map(DiskId::new),
         removed: ReplicaSet::from_bits(0b11_0000).expect("r4 and r5"),
@@ -91,6 +93,10 @@ fn header(op: u64, parent: Checksum) -> Header {
 }
 
 fn checkpoint() -> Checkpoint {
+    checkpoint_with(&[])
+}
+
+fn checkpoint_with(timelines: &[Timeline]) -> Checkpoint {
     let mut clients = ClientTable::default();
     let record = SessionRecord {
         session: Session::new(0x3132),
@@ -105,7 +111,7 @@ fn checkpoint() -> Checkpoint {
     for key in [b"key 1", b"key 2"] {
         service.1.insert(key, b"value");
     }
-    Checkpoint::take(&header(64, Checksum::of(b"before")), &clients, &mut service)
+    Checkpoint::take(&header(64, Checksum::of(b"before")), timelines, &clients, &mut service)
 }
 
 fn superblock() -> Superblock {
@@ -120,18 +126,11 @@ fn superblock() -> Superblock {
         index: 0xa1a2,
         end: 0xa3a4,
     };
-    let peer = LastSeen {
-        disk: DiskId::new(0xc1c2),
-        start: StartId::of(Incarnation::new(0xc3), 0xc4),
-        view: ViewNumber::new(0xc5),
-        op: OpNumber::new(0xc6),
-    };
     Superblock {
         parent: Checksum::of(b"the version before"),
         sequence: 9,
         checkpoint: Some(record),
         incarnation: Incarnation::new(3),
-        history: StartHistory::new([0xd1d2; 8]),
         view: ViewNumber::new(0x2124),
         log_view: ViewNumber::new(0x2122),
         op: OpNumber::new(72),
@@ -140,7 +139,6 @@ fn superblock() -> Superblock {
         headers: vec![first, second],
         root: Header::found(ViewNumber::new(2), [3, 4, 0, 0, 0, 0, 0].map(DiskId::new)),
         joined: OpNumber::new(0x7172),
-        peers: [peer; 7],
         ..Superblock::first(&Configuration::of(3), ReplicaIndex::new(1), DiskId::new(0xb1b2))
     }
 }
@@ -155,11 +153,7 @@ fn frame() -> Frame {
         cluster: ClusterId::new(0x1112_1314_1516_1718),
         from: ReplicaIndex::new(2),
         disk: DiskId::new(0x9192_9394_9596_9798),
-        start: StartId::new(0xa1a2),
-        history: StartHistory::new([0xa3a4; 8]),
         view: ViewNumber::new(0x2122),
-        durable: OpNumber::new(72),
-        found: (ViewNumber::new(0x2120), OpNumber::new(70)),
         agreement: 0x8182_8384,
         clock: 0,
         command,
@@ -185,11 +179,30 @@ fn encodings_match_the_golden_files() {
     assert!((0..2).all(|page| read.supply(page, taken.pages()[page as usize].bytes())));
     assert_eq!(read.finish(), Some(taken));
 
+    let timelines = [Timeline { first: OpNumber::new(0xc1), id: 0xc2c3 }];
+    let taken = checkpoint_with(&timelines);
+    assert_golden("timelines", include_str!("golden/timelines.txt"), taken.index());
+    assert_eq!((&*taken.timelines().list, taken.parts()), (&timelines[..], checkpoint().parts()));
+
     let mut bytes = Vec::new();
     wire::encode(&frame(), &mut bytes);
     assert_golden("a frame", include_str!("golden/frame.txt"), &bytes);
     assert_eq!(wire::decode(&bytes), Ok(frame()));
     // If a field moves, existing disks become unreadable. The version must change then.
+}
+
+#[test]
+fn reads_the_superblock_of_format_seven() {
+    let mut bytes = Vec::new();
+    superblock().encode(0, &mut bytes);
+    // It remembered other replicas there.
+    bytes[768..1008].fill(0xc1);
+    bytes[112] = 6;
+    let size = bytes.len() - 8;
+    with_later_version(&mut bytes[..size], 112);
+    assert_eq!(Superblock::foreign_format(&bytes), None);
+    let old = Superblock { is_old_format: true, ..superblock() };
+    assert_eq!(Superblock::decode(0, &bytes), Some(old));
 }
 
 /// Increases the version at `at` in bytes that start with their own checksum.
@@ -217,7 +230,7 @@ fn rejects_records_of_later_formats() {
     assert_eq!(Superblock::foreign_format(&bytes), None, "it is corrupt");
 
     let mut bytes = checkpoint().index().to_vec();
-    bytes[4] += 1;
+    bytes[4] = 4;
     assert!(Incomplete::read(Checksum::of(&bytes), &bytes).is_none());
 
     let mut bytes = Vec::new();

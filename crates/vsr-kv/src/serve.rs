@@ -2,17 +2,17 @@
 
 use std::io::{self, Read as _};
 use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use vsr_core::configuration::Configuration;
 use vsr_node::storage::{self, Files, IsCopy, Storage};
 use vsr_node::transport::{Tcp, TcpClient, TcpOptions};
-use vsr_node::{Client, Node};
+use vsr_node::{Client, Node, State};
 
 use crate::backup::{Access, Source};
 use crate::batch::Batcher;
@@ -32,7 +32,7 @@ use crate::usage::Usage;
 
 /// What to do if the files of a node are a copy.
 const IS_COPY: &str = ". If the original has not run since the copy was made, use `accept-copy`. \
-    Otherwise create another folder with `replace`, and keep this one until that node has joined";
+    Otherwise start with `--distrust-disk`, or with another folder of `replace`";
 
 /// What to do if a node has no files.
 const NO_FILES: &str = ". Use `format` for a new cluster, or `replace` if the disk was lost";
@@ -59,6 +59,10 @@ pub(crate) struct Serve {
     passwords: PasswordFiles,
     #[command(flatten)]
     tls: TlsFiles,
+    /// The directory may be an old copy, such as the snapshot of a virtual machine. The node votes
+    /// only after a majority of the cluster, without it, has accepted it again
+    #[arg(long)]
+    distrust_disk: bool,
     /// Stop when the standard input ends
     #[arg(long, hide = true)]
     pub(crate) follow_stdin: bool,
@@ -94,6 +98,14 @@ pub(crate) fn accept_copy(folder: &Path) -> Result<(), Failed> {
         .map_err(|error| Failed::Other(format!("{}: {error}", folder.display())))
 }
 
+/// Lets later starts trust a copied folder, once the cluster has accepted it.
+async fn accept_when_joined(mut state: watch::Receiver<State>, folder: PathBuf) {
+    let has_joined = state.wait_for(|state| state.votes).await.is_ok();
+    if has_joined && let Err(error) = storage::accept_copy(&folder) {
+        tracing::warn!(%error, "the next start may need `--distrust-disk` again");
+    }
+}
+
 /// Opens the files of a node. An error names its remedy.
 fn open(folder: &Path, configuration: &Configuration) -> Result<Files, Failed> {
     Files::open(folder, configuration).map_err(|error| {
@@ -126,6 +138,8 @@ impl Serve {
     ) -> Result<(), Failed> {
         let (mut configuration, me) = self.identity.configuration()?;
         configuration.clients_max = self.limits.sessions(configuration.replica_count)?;
+        configuration.distrusts_disk = self.distrust_disk;
+        configuration.validate().map_err(|error| Failed::Input(error.to_string()))?;
         self.sentinel.check(configuration.replica_count)?;
         let (passwords, tls) = (self.passwords.read()?, self.tls.read(&self.identity)?);
         if !passwords.is_empty() && tls.is_none() {
@@ -133,6 +147,7 @@ impl Serve {
         }
         let files = open(&self.identity.folder, &configuration)?;
         let level = files.level(LEVEL).map_err(Failed::other)?;
+        configuration.keeps_old_formats = level.get() == 1;
         warn_if_readable(&self.identity.folder);
         // Metrics are recorded from here on.
         let pages = match &self.metrics {
@@ -151,6 +166,10 @@ impl Serve {
         let (store, observer) = (Store::default(), Arc::clone(&usage).observer());
         let node = Node::start_observed(configuration, me, store, storage(files), tcp, observer)
             .map_err(Failed::other)?;
+
+        if self.distrust_disk {
+            tokio::spawn(accept_when_joined(node.watch(), self.identity.folder.clone()));
+        }
 
         let network = || {
             let network = TcpClient::new(configuration, nodes).map_err(Failed::other)?;

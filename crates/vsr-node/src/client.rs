@@ -63,8 +63,8 @@ struct Call {
 impl Client {
     /// A client with up to `sessions` open requests. It needs a tokio runtime.
     ///
-    /// It belongs to the cluster that a majority of the replicas names. See [`Client::of_node`] for
-    /// a process that runs one of them.
+    /// It belongs to the cluster that a majority of the addresses names, also if replicas were
+    /// removed or have not joined yet. See [`Client::of_node`] for a process that runs a replica.
     ///
     /// The cluster has space for [`clients_max`](Configuration::clients_max) sessions.
     ///

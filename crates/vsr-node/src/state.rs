@@ -76,7 +76,9 @@ const fn explain(halt: Halt) -> &'static str {
             "the cluster has another disk for this replica. If it was lost, format a replacement"
         }
         Halt::Forked => {
-            "the others have lost operations that this replica has. Keep its disk: it may be the last copy"
+            "an old copy of a disk was trusted, and the others went on without operations that \
+             this replica has. Both sides may have writes that the other one lacks. Keep this \
+             disk: it may be their last copy"
         }
         Halt::Removed => "an operator has removed the replica. It can join again with a new disk",
         Halt::Diverged => {

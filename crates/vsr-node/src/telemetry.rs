@@ -173,6 +173,7 @@ impl Telemetry {
             | Event::StateTransferBegun { .. }
             | Event::StateRestored { .. }
             | Event::CorruptionRepaired { .. }
+            | Event::Rejoining
             | Event::HeadCertain { .. }
             | Event::Truncated { .. } => {
                 tracing::info!(replica, ?event);
@@ -185,14 +186,6 @@ impl Telemetry {
             | Event::CheckpointCorrupt { .. }
             | Event::CheckpointDiffers { .. } => {
                 tracing::warn!(replica, ?event);
-                self.count("vsr_events_total", "event", name(&event));
-            }
-            Event::Outdated { from } => {
-                tracing::error!(
-                    replica,
-                    "{from} remembers more of this disk than it has: it is an old copy, or has lost \
-                     writes. This replica will vote again when the others have accepted it"
-                );
                 self.count("vsr_events_total", "event", name(&event));
             }
             Event::Halted(_) => tracing::error!(replica, ?event),
@@ -231,7 +224,8 @@ const fn kind(command: &Command) -> usize {
         | Command::CommitOk(_)
         | Command::Join(_)
         | Command::Joined(_)
-        | Command::Outdated(_)
+        | Command::Recovery(_)
+        | Command::RecoveryResponse(_)
         | Command::Remove(_) => 2,
         Command::StartViewChange
         | Command::DoViewChange(_)

@@ -309,7 +309,7 @@ async fn replica_with_an_abandoned_root_joins_the_cluster_of_the_others() -> Tes
 
 /// Release 0.1.0 answers a greeting with its cluster, and ends a connection at a newer frame.
 #[tokio::test(flavor = "multi_thread")]
-async fn only_a_peer_that_reads_clocks_gets_frames_of_version_9() -> Tested {
+async fn only_a_peer_that_announces_version_9_gets_its_frames() -> Tested {
     let cluster = Cluster::format()?;
     let peers = [1, 2].map(|it| TcpListener::bind(&cluster.addresses[it]));
     let _node = cluster.node(ReplicaIndex::new(0)).await?;

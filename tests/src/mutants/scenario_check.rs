@@ -37,7 +37,7 @@ const SCENARIO_MUTANTS: &[(&str, &[&str])] = &[
     ("membership/later-member-supplies-an-old-checkpoint", &["G-27"]),
     ("membership/new-member-has-time-to-reply", &["G-28"]),
     ("membership/removal-needs-members-that-can-store", &["G-29"]),
-    ("membership/old-copy-does-not-catch-up-unnoticed", &["G-31", "G-35"]),
+    ("membership/old-copy-does-not-catch-up-unnoticed", &["G-31"]),
     ("membership/removed-replica-gets-no-turn", &["V-49"]),
     ("normal/commits-in-log-order", &["N-02"]),
     ("normal/primary-without-replies-steps-down", &["P-10"]),

@@ -373,7 +373,8 @@ fn asking() -> impl FnMut(u8, u64) -> Vec<ClientEffect> {
             from: ReplicaIndex::new(from),
             view: ViewNumber::new(4),
             client: ME,
-            members: ReplicaSet::first(3),
+            // A cluster that was restored from a backup has a single member.
+            members: ReplicaSet::of(|it| it.get() == from),
         })))
     }
 }

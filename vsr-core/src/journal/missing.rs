@@ -123,6 +123,26 @@ impl Journal {
         }
     }
 
+    /// As [`Journal::repair`], for an entry that was read from its own slot. Only its redundant
+    /// header is written: a crash could tear what may be the last intact copy.
+    pub fn repair_in_place(
+        &mut self,
+        entry: Arc<Entry>,
+        tokens: &mut Tokens,
+        effects: &mut Effects,
+    ) {
+        assert!(self.wants(&entry));
+        let mut next = Some(entry);
+        while let Some(entry) = next {
+            let header = *entry.header();
+            self.missing.insert(header.op, Missing::without_header(header));
+            let index = self.slot_of(header.op);
+            self.slots[index].entry = Some(entry);
+            self.write_header(index, &header, tokens, effects);
+            next = self.learn_checksum(header.op.minus(1), header.parent);
+        }
+    }
+
     /// Stores the checksum of the missing entry at `op`. Returns the entry found on disk if it
     /// matches.
     fn learn_checksum(&mut self, op: OpNumber, checksum: Checksum) -> Option<Arc<Entry>> {

@@ -30,7 +30,7 @@ pub(super) struct Checkpoints {
     /// Whether the checkpoint on disk was corrupt at the start. Execution waits for another one.
     is_corrupt: bool,
     /// The intact parts of the corrupt checkpoint, if its index is one of them.
-    remains: Option<Incomplete>,
+    pub(super) remains: Option<Incomplete>,
     writing: Option<Writing>,
     /// The checkpoint that another replica is fetching.
     pinned: Option<PinnedCheckpoint>,
@@ -124,7 +124,9 @@ impl<S: StateMachine> Replica<S> {
             return;
         }
         let header = self.journal.header(op).expect("the operation was just executed");
-        let checkpoint = Checkpoint::take(header, &self.client_table, &mut self.state_machine);
+        let timelines = self.timelines.up_to(op);
+        let checkpoint =
+            Checkpoint::take(header, timelines, &self.client_table, &mut self.state_machine);
         self.write_checkpoint(checkpoint, Origin::Taken, effects);
     }
 
@@ -228,6 +230,8 @@ impl<S: StateMachine> Replica<S> {
         checkpoint.restore(&mut self.client_table, &mut self.state_machine);
         self.commit_min = op;
         self.commit_max = self.commit_max.max(op);
+        self.timelines = checkpoint.timelines();
+        self.follow_timelines();
         effects.event(Event::StateRestored { op });
         self.learn_membership(checkpoint.header(), effects);
     }
@@ -254,6 +258,7 @@ impl<S: StateMachine> Replica<S> {
         effects: &mut Effects,
     ) {
         let op = record.header.op;
+        self.timelines.end = op;
         self.checkpoints.is_corrupt = true;
         self.checkpoints.remains = remains;
         self.journal.release(op);

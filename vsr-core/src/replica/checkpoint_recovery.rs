@@ -1,4 +1,5 @@
-//! Reads the checkpoint after a start: first the index, and then the pages.
+//! Reads the checkpoint on disk: first the index, and then the pages. A replica does so at its
+//! start, and again while parts of it seem to be corrupt.
 
 use alloc::vec::Vec;
 
@@ -15,8 +16,9 @@ use crate::token::Subject;
 const READS_MAX: u32 = 16;
 
 /// The progress of reading the checkpoint that the superblock names.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct CheckpointRecovery {
+    record: CheckpointRecord,
     /// The bytes of the index that were read.
     index: Vec<u8>,
     /// The checkpoint, when its index was read.
@@ -29,10 +31,24 @@ pub(super) struct CheckpointRecovery {
 }
 
 impl<S: StateMachine> Replica<S> {
+    /// Starts to read the checkpoint of `record`.
+    pub(super) fn read_checkpoint(&mut self, record: CheckpointRecord, effects: &mut Effects) {
+        let (index, places) = (Vec::new(), Vec::new());
+        self.checkpoint_recovery = Some(CheckpointRecovery {
+            record,
+            index,
+            checkpoint: None,
+            places,
+            next: 0,
+            active: 0,
+        });
+        self.read(Subject::CheckpointIndex, effects);
+    }
+
     fn checkpoint_recovery(&mut self) -> (&mut CheckpointRecovery, CheckpointRecord) {
-        let recovery = self.recovery.as_mut().expect("recovery is in progress");
-        let record = recovery.found.as_ref().and_then(|found| found.checkpoint);
-        (&mut recovery.checkpoint, record.expect("the superblock names a checkpoint"))
+        let recovery = self.checkpoint_recovery.as_mut().expect("the checkpoint is being read");
+        let record = recovery.record;
+        (recovery, record)
     }
 
     /// The offset and size of the next piece of the index.
@@ -63,7 +79,9 @@ impl<S: StateMachine> Replica<S> {
             (*checkpoint.header() == record.header).then_some((checkpoint, places))
         });
         match found {
-            Some((checkpoint, places)) => {
+            Some((mut checkpoint, places)) => {
+                checkpoint.reuse(self.checkpoints.pages().cloned());
+                let (recovery, _) = self.checkpoint_recovery();
                 (recovery.checkpoint, recovery.places) = (Some(checkpoint), places);
                 self.read_pages(effects);
             }
@@ -74,11 +92,10 @@ impl<S: StateMachine> Replica<S> {
     fn read_pages(&mut self, effects: &mut Effects) {
         loop {
             let (recovery, _) = self.checkpoint_recovery();
-            let page = recovery.next;
-            if page as usize == recovery.places.len() || recovery.active == READS_MAX {
-                break;
-            }
-            recovery.next += 1;
+            let missing =
+                recovery.checkpoint.as_ref().and_then(|it| it.next_missing(recovery.next));
+            let Some(page) = missing.filter(|_| recovery.active < READS_MAX) else { break };
+            recovery.next = page + 1;
             recovery.active += 1;
             self.read(Subject::CheckpointPage(page), effects);
         }
@@ -104,8 +121,12 @@ impl<S: StateMachine> Replica<S> {
     /// Restores the state, and the log starts after the checkpoint. If parts of the checkpoint are
     /// corrupt, the log starts there too, and a peer must supply them.
     fn on_checkpoint_read(&mut self, found: Option<Incomplete>, effects: &mut Effects) {
-        let (recovery, record) = self.checkpoint_recovery();
-        let pages = core::mem::take(&mut recovery.places);
+        let CheckpointRecovery { record, places: pages, .. } =
+            self.checkpoint_recovery.take().expect("the checkpoint is being read");
+        if self.recovery.is_none() {
+            self.on_checkpoint_reread(found, effects);
+            return;
+        }
         self.journal.begin_at(&record.header, OpNumber::ZERO);
         if found.as_ref().is_some_and(Incomplete::is_complete) {
             let checkpoint = found.and_then(Incomplete::finish).expect("it is complete");
@@ -115,5 +136,17 @@ impl<S: StateMachine> Replica<S> {
             self.start_without_checkpoint(&record, found, effects);
         }
         self.read(Subject::HeaderRing, effects);
+    }
+
+    /// Keeps what another reading has found. A whole checkpoint is used like a fetched one.
+    fn on_checkpoint_reread(&mut self, found: Option<Incomplete>, effects: &mut Effects) {
+        let is_useful = self.checkpoints.is_corrupt() && !self.checkpoints.is_writing_fetched();
+        let Some(found) = found.filter(|_| is_useful) else { return };
+        self.checkpoints.remains = Some(found.clone());
+        if let Some(whole) = found.finish().filter(|it| self.may_need_checkpoint(it.header())) {
+            self.transfer = None;
+            self.keep_written(&whole);
+            self.use_fetched(effects);
+        }
     }
 }

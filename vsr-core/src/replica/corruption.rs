@@ -20,7 +20,7 @@ use crate::state_machine::StateMachine;
 use crate::timeout::Timeout;
 
 /// The number of entries in one round of requests.
-const REQUESTED_MAX: usize = 16;
+pub(super) const REQUESTED_MAX: usize = 16;
 
 /// The uncertain end of the log after a start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,7 +87,7 @@ impl<S: StateMachine> Replica<S> {
     /// arrive.
     pub(super) fn next_nonce(&mut self) -> Nonce {
         self.nonce_count = self.nonce_count.wrapping_add(1);
-        Nonce::new(self.start.drawn() << 32 | u64::from(self.nonce_count))
+        Nonce::new(self.drawn >> 32 << 32 | u64::from(self.nonce_count))
     }
 
     /// Whether this is the reply to the request for the end of the log: from the primary of this
@@ -101,7 +101,7 @@ impl<S: StateMachine> Replica<S> {
         self.must_request_head()
             && view == self.view()
             && from == self.configuration.primary(view)
-            && start.nonce.is_some_and(|nonce| nonce.get() >> 32 == self.start.drawn())
+            && start.nonce.is_some_and(|nonce| nonce.get() >> 32 == self.drawn >> 32)
     }
 
     /// Handles the reply of the primary. Its log contains every entry that was acknowledged here.

@@ -1,15 +1,21 @@
-//! The reads of a start.
+//! The reads of a start, and their repetition.
 //!
 //! A failed read does not show whether the bytes on the disk are intact. If the replica took them
 //! for corrupt, it would promise a log without them, and a majority of such replicas would lose the
 //! log. So the replica repeats the read, and takes part in nothing until all reads have ended.
+//!
+//! A read may also succeed with the bytes of another sector, which looks like corruption. So while
+//! no peer supplies a corrupt entry or page, the replica asks its own disk again too.
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::Replica;
+use super::corruption::REQUESTED_MAX;
+use super::log_recovery::decode_entry;
 use crate::configuration::SECTOR_SIZE;
 use crate::header::HEADER_SIZE;
-use crate::io::{Effect, Effects, Halt, Zone};
+use crate::io::{Effect, Effects, Event, Halt, Zone};
 use crate::journal::HEADERS_PER_SECTOR;
 use crate::state_machine::StateMachine;
 use crate::superblock::Superblock;
@@ -62,11 +68,45 @@ impl<S: StateMachine> Replica<S> {
 
     /// Handles a failed read. The replica repeats it after a pause.
     #[cold]
-    pub(super) fn on_read_failed(&mut self, subject: Subject) {
-        // A replica that takes part already has read everything that it needs.
-        if let Some(recovery) = self.recovery.as_mut().filter(|_| self.halted.is_none()) {
-            recovery.failed_reads.subjects.push(subject);
-            self.timers.ensure(Timeout::Repair, self.now);
+    pub(super) fn on_read_failed(&mut self, subject: Subject, effects: &mut Effects) {
+        match &mut self.recovery {
+            Some(recovery) if self.halted.is_none() => {
+                recovery.failed_reads.subjects.push(subject);
+                self.timers.ensure(Timeout::Repair, self.now);
+            }
+            // The bytes count as corrupt already, so they will be read again.
+            Some(_) | None => self.on_read(subject, None, effects),
+        }
+    }
+
+    /// Reads corrupt entries and the corrupt parts of the checkpoint again, unless the disk is
+    /// busy.
+    pub(super) fn reread_corrupt(&mut self, effects: &mut Effects) {
+        if self.recovery.is_some() || !self.tokens.is_idle() {
+            return;
+        }
+        let wanted = self.journal.wanted().take(REQUESTED_MAX);
+        for slot in wanted.map(|(op, _)| self.slot_of(op)).collect::<Vec<_>>() {
+            self.read(Subject::Prepare(u32::try_from(slot).expect("a slot")), effects);
+        }
+        let named = self.superblock_newest().checkpoint;
+        if let Some(record) = named.filter(|_| self.checkpoints.is_corrupt()) {
+            self.read_checkpoint(record, effects);
+        }
+    }
+
+    /// Takes an entry that has turned out to be intact.
+    pub(super) fn on_entry_reread(
+        &mut self,
+        slot: u32,
+        bytes: Option<&[u8]>,
+        effects: &mut Effects,
+    ) {
+        let entry = bytes.and_then(decode_entry).filter(|entry| self.journal.wants(entry));
+        if let Some(entry) = entry.filter(|it| self.slot_of(it.header().op) == slot as usize) {
+            effects.event(Event::CorruptionRepaired { op: entry.header().op });
+            self.note_install_progress();
+            self.journal.repair_in_place(Arc::new(entry), &mut self.tokens, effects);
         }
     }
 

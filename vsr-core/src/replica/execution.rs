@@ -15,6 +15,7 @@ use crate::timeout::Timeout;
 impl<S: StateMachine> Replica<S> {
     /// Executes all operations that are committed and durable here.
     pub(super) fn execute_committed(&mut self, effects: &mut Effects) {
+        self.follow_timelines();
         let before = self.commit_min;
         while self.commit_min < self.commit_max && self.commit_min < self.journal.durable() {
             let op = self.commit_min.next();

@@ -12,13 +12,10 @@ use crate::number::ReplicaIndex;
 use crate::state_machine::StateMachine;
 
 impl<S: StateMachine> Replica<S> {
-    /// Begins the handover. Any replica stores what it remembers of the others.
+    /// Begins the handover.
     #[cold]
     pub(super) fn on_drain(&mut self, effects: &mut Effects) {
         self.will_stop = true;
-        if self.recovery.is_none() && self.halted.is_none() {
-            self.write_version(|_| {}, effects);
-        }
         let can_hand_over = self.is_primary()
             && !self.primary.has_stepped_down
             && self.halted.is_none()

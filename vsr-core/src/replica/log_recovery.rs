@@ -5,6 +5,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::Replica;
+use crate::checksum::Checksum;
 use crate::configuration::SECTOR_SIZE;
 use crate::header::{Entry, HEADER_SIZE, Header};
 use crate::io::{Effects, Event, Halt};
@@ -21,11 +22,16 @@ use crate::token::Subject;
 /// The number of entries that are read in parallel.
 const READ_AHEAD: u64 = 16;
 
+/// How often the ring of headers is read again if all readings differ.
+const REREADS_MAX: usize = 8;
+
 /// The progress of reading the log.
 #[derive(Debug, Default)]
 pub(super) struct LogRecovery {
     /// The number of unread sectors in the ring of headers, if they are read separately.
     sectors_left: u32,
+    /// The checksums of the readings of the ring of headers that had a corrupt header.
+    doubtful_rings: Vec<Checksum>,
     /// The slots of the ring of prepares, starting after the head of the journal. `None` while a
     /// read is active.
     slots: VecDeque<Option<Slot>>,
@@ -73,8 +79,13 @@ fn is_blank(bytes: &[u8]) -> bool {
     bytes.chunks(ZEROS.len()).all(|block| *block == ZEROS[..block.len()])
 }
 
+/// The size of an entry in whole sectors.
+fn size_on_disk(header: &Header) -> Option<u32> {
+    u32::try_from((HEADER_SIZE as u64 + u64::from(header.size)).next_multiple_of(SECTOR_SIZE)).ok()
+}
+
 /// Decodes an entry. `None` unless header and body are intact and belong together.
-fn decode_entry(bytes: &[u8]) -> Option<Entry> {
+pub(super) fn decode_entry(bytes: &[u8]) -> Option<Entry> {
     let header = Header::decode(bytes)?;
     let end = HEADER_SIZE.checked_add(usize::try_from(header.size).ok()?)?;
     Entry::new(header, bytes.get(HEADER_SIZE..end)?)
@@ -87,7 +98,7 @@ impl<S: StateMachine> Replica<S> {
         let slots = self.configuration.slots;
         if let Some(bytes) = bytes {
             self.journal.load_headers(0, bytes);
-            self.read_entries(effects);
+            self.on_ring_loaded(effects);
             return;
         }
         // Unreadable sectors keep these invalid headers.
@@ -113,8 +124,25 @@ impl<S: StateMachine> Replica<S> {
         let log = &mut self.recovery.as_mut().expect("recovery is in progress").log;
         log.sectors_left -= 1;
         if log.sectors_left == 0 {
-            self.read_entries(effects);
+            self.on_ring_loaded(effects);
         }
+    }
+
+    /// Continues when the ring of headers looks intact, or two readings agree. The replica writes
+    /// the ring back, so a misread header would become corrupt on the disk.
+    fn on_ring_loaded(&mut self, effects: &mut Effects) {
+        let ops = || (0..self.configuration.slots).map(|slot| OpNumber::new(slot.into()));
+        if ops().any(|op| self.redundant_header_at(op) == SlotContent::Corrupt) {
+            let headers = ops().flat_map(|op| self.journal.redundant_header(self.slot_of(op)));
+            let reading = Checksum::of(&headers.copied().collect::<Vec<u8>>());
+            let log = &mut self.recovery.as_mut().expect("recovery is in progress").log;
+            if !log.doubtful_rings.contains(&reading) && log.doubtful_rings.len() < REREADS_MAX {
+                log.doubtful_rings.push(reading);
+                self.read(Subject::HeaderRing, effects);
+                return;
+            }
+        }
+        self.read_entries(effects);
     }
 
     /// Reads the entries after the checkpoint, oldest first.
@@ -146,8 +174,14 @@ impl<S: StateMachine> Replica<S> {
 
     /// The number of bytes to read of a slot in the ring of prepares.
     pub(super) fn size_to_read(&self, slot: u32) -> u32 {
-        let recovery = self.recovery.as_ref().expect("recovery is in progress");
-        recovery.log.parts.get(&slot).copied().unwrap_or_else(|| self.slot_size())
+        let part = match &self.recovery {
+            Some(recovery) => recovery.log.parts.get(&slot).copied(),
+            None => {
+                let op = self.journal.wanted().find(|(op, _)| self.slot_of(*op) == slot as usize);
+                op.and_then(|(op, _)| self.journal.header(op)).and_then(size_on_disk)
+            }
+        };
+        part.unwrap_or_else(|| self.slot_size())
     }
 
     /// The size to read next after this result. An entry may not use all sectors of its slot, and
@@ -158,10 +192,7 @@ impl<S: StateMachine> Replica<S> {
         let log = &self.recovery.as_ref()?.log;
         let size = match (log.parts.get(&slot), bytes) {
             (None, None) => sector,
-            (Some(part), Some(bytes)) if *part == sector => {
-                let header = Header::decode(bytes)?;
-                header.size.checked_add(u32::try_from(HEADER_SIZE).ok()?)?.next_multiple_of(sector)
-            }
+            (Some(part), Some(bytes)) if *part == sector => size_on_disk(&Header::decode(bytes)?)?,
             (None | Some(_), _) => return None,
         };
         let is_new = log.parts.get(&slot) != Some(&size);
@@ -356,7 +387,7 @@ impl<S: StateMachine> Replica<S> {
         SlotContent::from_header(ours, op.get() % slots, slots)
     }
 
-    fn slot_of(&self, op: OpNumber) -> usize {
+    pub(super) fn slot_of(&self, op: OpNumber) -> usize {
         let slot = op.get() % u64::from(self.configuration.slots);
         usize::try_from(slot).expect("a slot")
     }

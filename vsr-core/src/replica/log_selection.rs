@@ -240,6 +240,7 @@ mod tests {
         let first = (op + 1).saturating_sub(PIPELINE as usize).max(1);
         let bits = spoiled.iter().map(|op| 1 << (op - first));
         Some(Arc::new(DoViewChange {
+            timelines: crate::timeline::Timelines::default(),
             log_view: ViewNumber::new(log_view),
             op: OpNumber::new(op as u64),
             commit: OpNumber::ZERO,

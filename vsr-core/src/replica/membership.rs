@@ -56,7 +56,7 @@ impl<S: StateMachine> Replica<S> {
     }
 
     /// Whether the votes and acknowledgements of this replica count. They do not before it has read
-    /// its disk and found its cluster, and while its disk has not joined the cluster.
+    /// its disk and found its cluster, and while its disk is distrusted or has not joined.
     #[must_use]
     pub fn votes(&self) -> bool {
         let has_cluster = self.status() != Status::Recovering && !self.cluster().is_none();
@@ -88,7 +88,8 @@ impl<S: StateMachine> Replica<S> {
     pub(super) fn is_member(&self) -> bool {
         let is_joining =
             |writer: &SuperblockWriter| writer.durable().is_joining || writer.newest().is_joining;
-        self.superblock.as_ref().is_some_and(|writer| !is_joining(writer))
+        self.distrust.is_none()
+            && self.superblock.as_ref().is_some_and(|writer| !is_joining(writer))
     }
 
     /// Whether votes of `from` with this disk count.
@@ -99,6 +100,14 @@ impl<S: StateMachine> Replica<S> {
     /// Asks the primary to accept the disk of this replica, once its identity is durable.
     pub(super) fn ask_to_join(&self, primary: ReplicaIndex, effects: &mut Effects) {
         let writer = self.superblock.as_ref().expect("the superblock was read");
+        if self.distrust.is_some() {
+            // Between a new identity and the join, the cluster survives one lost disk less. So the
+            // replica catches up first.
+            if self.journal.durable() >= self.known_committed(self.backup.primary_commit) {
+                self.send_recovery(effects);
+            }
+            return;
+        }
         if writer.newest().disk != writer.durable().disk {
             return;
         }
@@ -110,8 +119,12 @@ impl<S: StateMachine> Replica<S> {
     /// Asks all others after silence of the primary, which may need this replica for its quorum.
     #[cold]
     pub(super) fn ask_all_to_join(&mut self, effects: &mut Effects) {
-        let others = self.configuration.replicas().filter(|replica| *replica != self.me);
-        others.for_each(|replica| self.ask_to_join(replica, effects));
+        if self.distrust.is_some() {
+            self.send_recovery(effects);
+        } else {
+            let others = self.configuration.replicas().filter(|replica| *replica != self.me);
+            others.for_each(|replica| self.ask_to_join(replica, effects));
+        }
         if self.status() == Status::Normal {
             self.timers.start(Timeout::SuspectPrimary, self.now);
         }
@@ -132,8 +145,8 @@ impl<S: StateMachine> Replica<S> {
             self.send(from, Command::Joined(Arc::new(*header)), effects);
             return;
         }
-        if view > self.view() && self.is_primary() && self.is_member() {
-            // The sender lost its vote during a view change, which no other may have joined. It
+        if view > self.view() && self.is_primary() {
+            // The sender has restarted in a view change, which no other may have joined. It
             // cannot return to this view, so the cluster follows it.
             self.transition_to_view_change(self.view_after(view), effects);
             return;
@@ -144,6 +157,20 @@ impl<S: StateMachine> Replica<S> {
         }
         self.primary.joining = Some((from, disk));
         self.prepare_queued(effects);
+    }
+
+    /// Adds the disk of a founder to the log if the root lacks it: that of a backup that has just
+    /// replied, or the own one. From then on, no other disk can pass for it.
+    pub(super) fn name_founder(&mut self, from: ReplicaIndex, disk: DiskId, effects: &mut Effects) {
+        let head = self.journal.head();
+        let is_unnamed = |(replica, _): &(ReplicaIndex, DiskId)| {
+            head.disks[replica.index()].is_none() && !head.removed.contains(*replica)
+        };
+        let founder = [(from, disk), (self.me, self.disk())].into_iter().find(is_unnamed);
+        if founder.is_some() && self.is_primary() {
+            self.primary.joining = founder;
+            self.prepare_queued(effects);
+        }
     }
 
     /// Handles the header of a committed entry that names the disk of this replica, or removes it.
@@ -248,7 +275,7 @@ impl<S: StateMachine> Replica<S> {
     /// Whether the log names `replica` as removed, with this disk.
     pub(super) fn was_removed(&self, replica: ReplicaIndex, disk: DiskId) -> bool {
         let head = self.journal.head();
-        head.excludes(replica) && disk == head.disks[replica.index()]
+        head.excludes(replica) && head.names(replica, disk)
     }
 
     /// Tells a replica that it was removed. It may be in a later view, where it can't learn this
@@ -308,9 +335,14 @@ impl<S: StateMachine> Replica<S> {
         let named = committed.disks[self.me.index()];
         let own = self.superblock_newest();
         let is_later = committed.op > own.joined;
-        if named != own.disk && !own.is_joining && is_later {
+        let is_founder = named.is_none() && !own.is_joining && is_later;
+        if !committed.names(self.me, own.disk)
+            && !own.is_joining
+            && self.distrust.is_none()
+            && is_later
+        {
             self.halt(Halt::Replaced, effects);
-        } else if named == own.disk && committed.excludes(self.me) {
+        } else if (named == own.disk || is_founder) && committed.excludes(self.me) {
             self.halt(Halt::Removed, effects);
         } else if named == own.disk && own.is_joining {
             let joined = committed.op;

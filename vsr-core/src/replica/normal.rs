@@ -258,7 +258,6 @@ impl<S: StateMachine> Replica<S> {
             checksum: self.journal.checksum(self.commit_max).expect("at most the head"),
             sent_at,
             checkpoint: self.agreed_checkpoint(),
-            peer: self.next_peer(),
         };
         self.broadcast(&Command::Commit(commit), effects);
         self.timers.start(Timeout::SendCommit, self.now);
@@ -284,7 +283,6 @@ impl<S: StateMachine> Replica<S> {
         if self.halt_if_diverged(commit.checkpoint, effects) {
             return;
         }
-        self.learn_peer(commit.peer, effects);
         self.backup.heartbeat = Some(commit.sent_at);
         self.backup.primary_commit = self.backup.primary_commit.max(commit.commit);
         self.on_progress();
@@ -386,7 +384,7 @@ impl<S: StateMachine> Replica<S> {
     }
 
     /// Leads no longer, and waits for a view change.
-    pub(super) fn step_down(&mut self) {
+    fn step_down(&mut self) {
         self.primary.has_stepped_down = true;
         for timeout in [Timeout::CheckQuorum, Timeout::SendCommit, Timeout::ResendPrepare] {
             self.timers.stop(timeout);

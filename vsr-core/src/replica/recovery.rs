@@ -1,21 +1,22 @@
 //! The start of a replica: it reads its disk and decides how to continue.
 //!
 //! Deviation: in the paper, a replica loses its state in a crash and recovers it from others (VR
-//! Revisited 4.3). Here the state is durable, so all replicas may restart at once.
+//! Revisited 4.3). Here the state is durable, so all replicas may restart at once. A start that
+//! does not trust its disk continues in [`distrust`](super::distrust).
 
 use alloc::vec::Vec;
 
 use super::Replica;
-use super::checkpoint_recovery::CheckpointRecovery;
 use super::disk_reads::FailedReads;
 use super::log_recovery::LogRecovery;
 use super::log_selection::committed_by_change;
 use crate::io::{Effects, Event, Halt, Status};
-use crate::number::{Incarnation, OpNumber, StartId};
+use crate::number::{Incarnation, OpNumber};
 use crate::state_machine::StateMachine;
 use crate::superblock::{COPIES, SUPERBLOCK_FORMAT, Superblock, SuperblockWriter};
 use crate::timeout::Timeout;
 use crate::token::Subject;
+use crate::wire::STARTS_COMPARED;
 
 /// The progress of a start.
 #[derive(Debug, Default)]
@@ -27,7 +28,6 @@ pub(super) struct Recovery {
     foreign_format: Option<u16>,
     /// The superblock that was found. The log must match it.
     pub(super) found: Option<Superblock>,
-    pub(super) checkpoint: CheckpointRecovery,
     pub(super) log: LogRecovery,
     pub(super) failed_reads: FailedReads,
 }
@@ -84,20 +84,19 @@ impl<S: StateMachine> Replica<S> {
             return;
         }
         self.journal.set_root(&found.root);
-        self.peers = found.peers;
         // The new incarnation must be durable before the replica participates. This write also
         // spreads the selected version to all four copies.
-        let incarnation = found.incarnation.next();
-        let half = u32::try_from(self.drawn >> 32).expect("the upper half");
-        self.start = StartId::of(incarnation, half);
-        let history = found.history.after(self.start);
-        let next = Superblock { incarnation, history, ..found.clone() };
+        let is_old_format = found.is_old_format && self.configuration.keeps_old_formats;
+        // Release 0.1.0 would look for the starts that it remembers among the last ones.
+        let starts = if is_old_format { STARTS_COMPARED } else { 1 };
+        let incarnation = found.incarnation.plus(starts);
+        let next = Superblock { is_old_format, incarnation, ..found.clone() };
         recovery.found = Some(found.clone());
         let mut writer = SuperblockWriter::new(&self.configuration, found);
         writer.write(next, &mut self.tokens, effects);
         self.superblock = Some(writer);
         match checkpoint {
-            Some(_) => self.read(Subject::CheckpointIndex, effects),
+            Some(record) => self.read_checkpoint(record, effects),
             None => self.read(Subject::HeaderRing, effects),
         }
     }
@@ -155,14 +154,15 @@ impl<S: StateMachine> Replica<S> {
         if self.uncertain_head.is_none() {
             self.clear_corrupt_headers(effects);
         }
-        self.found = (view, self.end_in_view(self.journal.durable_once()));
         self.commit_max = known.max(self.journal.base());
+        self.follow_timelines();
         self.views.transition_from_recovering(view, log_view, is_new);
         effects.event(Event::Started { incarnation, op: self.journal.op() });
         self.status_changed(effects);
+        let may_have_run = incarnation > Incarnation::new(1) || self.distrust.is_some();
         match self.status() {
             Status::ViewChange => self.resume_view_change(effects),
-            Status::Normal if self.is_primary() && incarnation > Incarnation::new(1) => {
+            Status::Normal if self.is_primary() && may_have_run => {
                 // It may have sent entries that its disk has lost, so it must not lead this view
                 // again.
                 self.transition_to_view_change(self.view_after(view), effects);

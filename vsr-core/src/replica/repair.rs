@@ -94,6 +94,7 @@ impl<S: StateMachine> Replica<S> {
 
     /// Requests missing entries. During a start, repeats failed reads.
     pub(super) fn on_repair_timeout(&mut self, effects: &mut Effects) {
+        self.reread_corrupt(effects);
         match self.status() {
             Status::Recovering => self.repeat_failed_reads(effects),
             Status::ViewChange => self.on_install_repair_timeout(effects),
@@ -137,7 +138,7 @@ impl<S: StateMachine> Replica<S> {
     }
 
     /// Whether this backup has received nothing from its primary for too long.
-    fn suspects_primary(&self) -> bool {
+    pub(super) fn suspects_primary(&self) -> bool {
         self.timers.is_running(Timeout::ResendStartViewChange)
     }
 

@@ -403,7 +403,7 @@ impl<S: StateMachine> Replica<S> {
     }
 
     /// Whether the checkpoint is needed, or may be needed when the log of the next view is known.
-    fn may_need_checkpoint(&self, header: &Header) -> bool {
+    pub(super) fn may_need_checkpoint(&self, header: &Header) -> bool {
         let is_undecided = self.status() == Status::ViewChange
             && !self.install.as_ref().is_some_and(Install::is_fetching);
         self.needs_checkpoint(header) || is_undecided && header.op >= self.least_useful_checkpoint()
@@ -443,7 +443,10 @@ impl<S: StateMachine> Replica<S> {
         if transfer.source != self.me {
             self.log_source = Some(LogSource::new(transfer.source));
         }
-        if let Some(checkpoint) = transfer.checkpoint.and_then(Incomplete::finish) {
+        let Some(checkpoint) = transfer.checkpoint.and_then(Incomplete::finish) else { return };
+        if self.timelines.contradicts(&checkpoint.timelines()) {
+            self.halt(Halt::Forked, effects);
+        } else {
             self.write_checkpoint(checkpoint, Origin::Fetched, effects);
         }
     }

@@ -212,6 +212,7 @@ impl<S: StateMachine> Replica<S> {
     fn begin_view_change(&mut self) {
         self.view_change_began = self.now;
         self.committed_before = self.commit_max.min(self.journal.op());
+        self.follow_timelines();
         self.votes.clear();
         self.promises.clear();
         self.install = None;
@@ -270,6 +271,7 @@ impl<S: StateMachine> Replica<S> {
             headers: headers.into_boxed_slice(),
             disk: self.disk(),
             root: *self.journal.root(),
+            timelines: self.last_timelines(),
         })
     }
 
@@ -280,7 +282,9 @@ impl<S: StateMachine> Replica<S> {
         }
         self.broadcast(&Command::DoViewChange(self.own_promise()), effects);
         self.timers.back_off(Timeout::ResendDoViewChange, self.now);
-        if self.views.is_new() && self.configuration.primary(self.view()) == self.me {
+        self.reread_corrupt(effects);
+        if self.configuration.primary(self.view()) == self.me {
+            // Its own promise may have become complete.
             self.select_log(effects);
         }
     }
@@ -358,7 +362,7 @@ impl<S: StateMachine> Replica<S> {
         if !self.is_member() {
             return Some(Ignored::NewerView);
         }
-        // The cluster was founded without the sender, which has to join first.
+        // The sender was formatted for a new cluster, and this one knows another disk.
         let is_stranger =
             promise.root.cluster != self.cluster() && !self.has_vote(from, promise.disk);
         if is_stranger && !self.is_log_empty() {
@@ -404,9 +408,6 @@ impl<S: StateMachine> Replica<S> {
                 let disk = |of: &Option<Arc<DoViewChange>>| of.as_ref().map(|promise| promise.disk);
                 let disks = promises.each_ref().map(|of| disk(of).unwrap_or_default());
                 let is_founded = !root.cluster.is_none();
-                if !is_founded && self.awaits_first_disks(&disks) {
-                    return;
-                }
                 let root = if is_founded { root } else { Header::found(self.view(), disks) };
                 effects.event(Event::LogChosen { view: self.view(), from, op });
                 self.begin_install(from, (op, commit), &headers, &root, effects);
@@ -436,11 +437,11 @@ impl<S: StateMachine> Replica<S> {
         if let Some(reason) = self.ignores_start_view(view, start) {
             ignore(from, reason, effects);
             if reason == Ignored::OlderView {
-                self.learn_root(start, effects);
+                self.halt_if_unknown(start, effects);
             }
             return;
         }
-        if !self.meets_cluster(start, effects) {
+        if self.halt_if_unknown(start, effects) {
             return;
         }
         if view > self.view() {
@@ -498,14 +499,10 @@ impl<S: StateMachine> Replica<S> {
             let may_change_root = self.is_log_empty() && !self.is_alone();
             self.primary.founded_at = may_change_root.then_some(self.now);
             self.primary.checkpoints = checkpoints;
-            if self.is_member() {
-                for to in self.configuration.replicas().filter(|to| *to != self.me) {
-                    self.send_start_view(to, None, effects);
-                }
-                self.commit_acknowledged(effects);
-            } else {
-                self.wait_for_next_primary();
+            for to in self.configuration.replicas().filter(|to| *to != self.me) {
+                self.send_start_view(to, None, effects);
             }
+            self.commit_acknowledged(effects);
         } else {
             self.become_backup();
             self.backup.primary_commit = install.commit();
@@ -528,13 +525,12 @@ impl<S: StateMachine> Replica<S> {
     }
 
     /// Sends the log of this view, if the replica is in normal operation.
-    ///
-    /// A primary whose disk went back in time does not: its own promise counted when it selected
-    /// the log, so operations may be missing.
-    fn send_start_view(&self, to: ReplicaIndex, nonce: Option<Nonce>, effects: &mut Effects) {
-        if self.is_primary() && !self.is_member() {
-            return;
-        }
+    pub(super) fn send_start_view(
+        &self,
+        to: ReplicaIndex,
+        nonce: Option<Nonce>,
+        effects: &mut Effects,
+    ) {
         let mut op = self.journal.durable();
         // A log with missing entries is shorter than the log of the view.
         if self.status() != Status::Normal || op < self.journal.base() || self.journal.has_missing()
@@ -552,6 +548,7 @@ impl<S: StateMachine> Replica<S> {
             commit: self.commit_max.min(op),
             headers: headers.into_boxed_slice(),
             nonce,
+            timelines: self.last_timelines(),
         };
         self.send(to, Command::StartView(Arc::new(start)), effects);
     }

@@ -9,9 +9,13 @@ use crate::message::{
     GetCheckpoint, Refusal, Reply, Request,
 };
 use crate::number::Nonce;
+use crate::timeline::Timelines;
 
 /// Receives the encoding of a frame.
 pub(super) trait Output {
+    /// Whether the frame is one for release 0.1.0.
+    const LACKS_TIMELINES: bool = false;
+
     fn put(&mut self, bytes: &[u8]);
 
     fn put_header(&mut self, header: &Header) {
@@ -43,14 +47,7 @@ pub(super) fn put_frame(bytes: &mut impl Output, frame: &Frame) {
     match frame {
         Frame::Message(message) => {
             put_long(bytes, message.disk.get());
-            put_long(bytes, message.start.get());
-            message.history.get().iter().for_each(|tag| bytes.put(&tag.to_le_bytes()));
-            put_long(bytes, message.durable.get());
-            put_long(bytes, message.found.0.get());
-            put_long(bytes, message.found.1.get());
-            if message.clock != 0 {
-                put_long(bytes, message.clock);
-            }
+            put_long(bytes, message.clock);
             put_command(bytes, &message.command);
         }
         Frame::Request(request) => put_request(bytes, request),
@@ -81,6 +78,18 @@ fn put_headers(bytes: &mut impl Output, headers: &[Header]) {
     }
 }
 
+fn put_timelines<O: Output>(bytes: &mut O, timelines: &Timelines) {
+    if O::LACKS_TIMELINES {
+        return;
+    }
+    put_long(bytes, timelines.end.get());
+    put_long(bytes, timelines.list.len() as u64);
+    for timeline in &timelines.list {
+        put_long(bytes, timeline.first.get());
+        put_long(bytes, timeline.id);
+    }
+}
+
 fn put_entry(bytes: &mut impl Output, entry: &Entry) {
     bytes.put_header(entry.header());
     bytes.put(entry.body());
@@ -95,10 +104,11 @@ fn put_do_view_change(bytes: &mut impl Output, promise: &DoViewChange) {
     put_long(bytes, promise.reach.get());
     put_long(bytes, promise.disk.get());
     bytes.put_header(&promise.root);
+    put_timelines(bytes, &promise.timelines);
     put_headers(bytes, &promise.headers);
 }
 
-fn put_command(bytes: &mut impl Output, command: &Command) {
+pub(super) fn put_command(bytes: &mut impl Output, command: &Command) {
     match command {
         Command::Prepare(prepare) => {
             put_long(bytes, prepare.commit.get());
@@ -121,7 +131,11 @@ fn put_command(bytes: &mut impl Output, command: &Command) {
             put_long(bytes, join.op.get());
         }
         Command::Joined(header) => bytes.put_header(header),
-        Command::Outdated(start) => put_long(bytes, start.get()),
+        Command::Recovery(nonce) => put_long(bytes, nonce.get()),
+        Command::RecoveryResponse(response) => {
+            put_long(bytes, response.nonce.get());
+            bytes.put(&[response.members.bits()]);
+        }
         Command::Remove(removal) => {
             put_long(bytes, removal.replica.get().into());
             put_long(bytes, removal.disk.get());
@@ -134,6 +148,7 @@ fn put_command(bytes: &mut impl Output, command: &Command) {
             put_long(bytes, start.commit.get());
             put_long(bytes, u64::from(start.nonce.is_some()));
             put_long(bytes, start.nonce.unwrap_or(Nonce::ZERO).get());
+            put_timelines(bytes, &start.timelines);
             put_headers(bytes, &start.headers);
         }
         Command::GetView(get) => {
@@ -171,10 +186,6 @@ fn put_commit(bytes: &mut impl Output, commit: &Commit) {
     put_wide(bytes, commit.checksum.get());
     put_long(bytes, commit.sent_at.as_ns());
     put_checkpoint_id(bytes, commit.checkpoint);
-    put_long(bytes, commit.peer.replica.get().into());
-    put_long(bytes, commit.peer.disk.get());
-    put_long(bytes, commit.peer.start.get());
-    put_long(bytes, commit.peer.durable.get());
 }
 
 fn put_checkpoint_id(bytes: &mut impl Output, checkpoint: CheckpointId) {

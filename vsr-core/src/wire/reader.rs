@@ -10,29 +10,35 @@ use crate::message::{Reply, Request};
 use crate::number::{
     ClientId, ClusterId, DiskId, Nonce, OpNumber, ReplicaIndex, RequestNumber, Session, ViewNumber,
 };
+use crate::quorum::ReplicaSet;
+use crate::timeline::{Timeline, Timelines};
 
 /// The remaining bytes.
 #[derive(Debug)]
-pub(super) struct Reader<'a>(&'a [u8]);
+pub(super) struct Reader<'a> {
+    rest: &'a [u8],
+    /// Whether the frame is one of release 0.1.0.
+    pub(super) lacks_timelines: bool,
+}
 
 impl<'a> Reader<'a> {
     pub(super) const fn new(bytes: &'a [u8]) -> Self {
-        Self(bytes)
+        Self { rest: bytes, lacks_timelines: false }
     }
 
     /// Rejects remaining bytes.
     pub(super) const fn end(&self) -> Result<(), DecodeError> {
-        if self.0.is_empty() { Ok(()) } else { Err(DecodeError::Length) }
+        if self.rest.is_empty() { Ok(()) } else { Err(DecodeError::Length) }
     }
 
-    fn take(&mut self, size: usize) -> Result<&'a [u8], DecodeError> {
-        let (taken, rest) = self.0.split_at_checked(size).ok_or(DecodeError::Length)?;
-        self.0 = rest;
+    pub(super) fn take(&mut self, size: usize) -> Result<&'a [u8], DecodeError> {
+        let (taken, rest) = self.rest.split_at_checked(size).ok_or(DecodeError::Length)?;
+        self.rest = rest;
         Ok(taken)
     }
 
     pub(super) fn rest(&mut self) -> &'a [u8] {
-        core::mem::take(&mut self.0)
+        core::mem::take(&mut self.rest)
     }
 
     pub(super) fn array<const SIZE: usize>(&mut self) -> Result<[u8; SIZE], DecodeError> {
@@ -86,8 +92,8 @@ impl<'a> Reader<'a> {
 
     /// The remaining bytes as headers.
     pub(super) fn headers(&mut self) -> Result<Vec<Header>, DecodeError> {
-        let mut headers = Vec::with_capacity(self.0.len() / HEADER_SIZE);
-        while !self.0.is_empty() {
+        let mut headers = Vec::with_capacity(self.rest.len() / HEADER_SIZE);
+        while !self.rest.is_empty() {
             headers.push(self.header()?);
         }
         Ok(headers)
@@ -101,11 +107,25 @@ impl<'a> Reader<'a> {
 
     /// The remaining bytes as entries.
     pub(super) fn entries(&mut self) -> Result<Arc<[Arc<Entry>]>, DecodeError> {
-        let mut entries = Vec::with_capacity(self.0.len() / HEADER_SIZE);
-        while !self.0.is_empty() {
+        let mut entries = Vec::with_capacity(self.rest.len() / HEADER_SIZE);
+        while !self.rest.is_empty() {
             entries.push(self.entry()?);
         }
         Ok(entries.into())
+    }
+
+    pub(super) fn replicas(&mut self) -> Result<ReplicaSet, DecodeError> {
+        let [bits] = self.array()?;
+        ReplicaSet::from_bits(bits).ok_or(DecodeError::Padding)
+    }
+
+    pub(super) fn timelines(&mut self) -> Result<Timelines, DecodeError> {
+        if self.lacks_timelines {
+            return Ok(Timelines::default());
+        }
+        let (end, count) = (self.op()?, self.long()?);
+        let list = (0..count).map(|_| Ok(Timeline { first: self.op()?, id: self.long()? }));
+        Ok(Timelines { list: list.collect::<Result<_, _>>()?, end })
     }
 
     pub(super) fn nonce(&mut self) -> Result<Option<Nonce>, DecodeError> {

@@ -5,7 +5,9 @@ use super::*;
 use crate::header::{Entry, Header, Operation};
 use crate::jitter::Jitter;
 use crate::message::Reply;
-use crate::number::{DiskId, OpNumber, RequestNumber, StartHistory};
+use crate::number::{DiskId, Incarnation, OpNumber, RequestNumber};
+use crate::quorum::ReplicaSet;
+use crate::timeline::{Timeline, Timelines};
 
 fn entry(op: u64, view: u64, body: &[u8]) -> Arc<Entry> {
     let mut header = Header::root(ClusterId::new(3));
@@ -53,20 +55,20 @@ fn reply(result: &[u8]) -> Reply {
     }
 }
 
-fn peer() -> PeerState {
-    let (replica, durable) = (ReplicaIndex::new(2), OpNumber::new(12));
-    PeerState { replica, disk: DiskId::new(8), start: StartId::new(9), durable }
+fn timelines() -> Timelines {
+    let list = vec![Timeline { first: OpNumber::new(3), id: u64::MAX }];
+    Timelines { list, end: OpNumber::new(9) }
 }
 
 /// A message without headers and without a nonce.
 fn first_view(root: Header) -> StartView {
     let (op, commit) = (OpNumber::ZERO, OpNumber::ZERO);
-    StartView { root, op, commit, headers: [].into(), nonce: None }
+    StartView { root, op, commit, headers: [].into(), nonce: None, timelines: Timelines::default() }
 }
 
 /// Every command in the order of its variants, in each form with another length.
 fn commands() -> Vec<Command> {
-    let op = OpNumber::new(12);
+    let (op, members) = (OpNumber::new(12), ReplicaSet::first(3));
     let checksum = Checksum::of(b"some header");
     let headers: Vec<Header> = (10..13).map(|op| *entry(op, 2, b"").header()).collect();
     vec![
@@ -78,7 +80,6 @@ fn commands() -> Vec<Command> {
             checksum,
             sent_at: Instant::from_ns(5),
             checkpoint: CheckpointId { op: OpNumber::new(4), checksum, history: checksum },
-            peer: peer(),
         }),
         Command::CommitOk(CommitOk {
             sent_at: Instant::from_ns(u64::MAX),
@@ -89,7 +90,8 @@ fn commands() -> Vec<Command> {
         Command::StartViewChange,
         Command::Join(Join { replaces: DiskId::new(u64::MAX), op }),
         Command::Joined(Arc::new(headers[0])),
-        Command::Outdated(StartId::new(7 << 32)),
+        Command::Recovery(Nonce::new(7 << 32)),
+        Command::RecoveryResponse(RecoveryResponse { nonce: Nonce::new(7), members }),
         Command::Remove(Removal { replica: ReplicaIndex::new(4), disk: DiskId::new(6) }),
         Command::DoViewChange(Arc::new(DoViewChange {
             log_view: ViewNumber::new(4),
@@ -101,6 +103,7 @@ fn commands() -> Vec<Command> {
             headers: headers.clone().into(),
             disk: DiskId::new(4),
             root: headers[0],
+            timelines: timelines(),
         })),
         Command::StartView(Arc::new(StartView {
             root: headers[0],
@@ -108,6 +111,7 @@ fn commands() -> Vec<Command> {
             commit: op,
             headers: headers.clone().into(),
             nonce: Some(Nonce::ZERO),
+            timelines: timelines(),
         })),
         Command::StartView(Arc::new(first_view(headers[0]))),
         Command::GetView(GetView { view: ViewNumber::new(9), nonce: Nonce::new(1) }),
@@ -143,11 +147,7 @@ fn frames() -> Vec<Frame> {
                 cluster: ClusterId::new(3),
                 from: ReplicaIndex::new(6),
                 disk: DiskId::new(1 << 50),
-                start: StartId::new(3 << 32 | 5),
-                history: StartHistory::new([5, 6, 7, 8, 9, 10, 11, 12]),
                 view: ViewNumber::new(1 << 40),
-                durable: OpNumber::new(11),
-                found: (ViewNumber::new(1 << 39), OpNumber::new(10)),
                 agreement: 0x0102_0304,
                 clock: if matches!(command, Command::Commit(_)) { 1 << 60 } else { 0 },
                 command,
@@ -283,7 +283,9 @@ fn accepted_frame_has_exactly_one_encoding() {
             bytes[at] = byte;
         }
         let bytes = sealed(bytes);
-        if let Ok(frame) = decode(&bytes) {
+        // The messages of release 0.1.0 have fields that are skipped.
+        let is_old = |frame: &Frame| matches!(frame, Frame::Message(_)) && bytes[20] == 8;
+        if let Some(frame) = decode(&bytes).ok().filter(|frame| !is_old(frame)) {
             assert_eq!(encoded(&frame), bytes);
             accepted += 1;
         }
@@ -328,7 +330,7 @@ fn each_invalid_field_has_its_own_error() {
     assert_eq!(error_after(prepare.clone(), 16, 0), DecodeError::Magic);
     assert_eq!(error_after(prepare, 20, 99), DecodeError::Version(99));
     let is = |wanted: u8| frames().iter().position(|frame| encoded(frame)[22] == wanted).unwrap();
-    assert_eq!(error_after(first(is(7)), PREFIX_SIZE + 56 + 256 + 16, 2), DecodeError::Padding);
+    assert_eq!(error_after(first(is(7)), PREFIX_SIZE + 16 + 256 + 16, 2), DecodeError::Padding);
     let client = first(is(32));
     assert_eq!(error_after(client.clone(), 28, 1), DecodeError::Padding);
     assert_eq!(error_after(client.clone(), 23, 0), DecodeError::From(0));
@@ -339,6 +341,29 @@ fn each_invalid_field_has_its_own_error() {
     assert_eq!(decode(&first(is(5))[..47]), Err(DecodeError::Short));
     let mut two = first(is(5));
     two.extend_from_within(..);
-    assert_eq!(decode(&two), Err(DecodeError::Size { stated: 104, actual: 208 }));
+    assert_eq!(decode(&two), Err(DecodeError::Size { stated: 64, actual: 128 }));
     // A later assertion would stop the receiver because of an invalid message.
+}
+
+#[test]
+fn frames_for_the_old_release_lack_only_what_it_does_not_know() {
+    for frame in frames() {
+        let Frame::Message(mut message) = frame else {
+            assert_eq!(encoded(&frame)[20], 8, "its clients stay as they are");
+            continue;
+        };
+        let mut bytes = Vec::new();
+        encode_old(&message, Incarnation::new(9), &mut bytes);
+        if matches!(message.command, Command::Recovery(_) | Command::RecoveryResponse(_)) {
+            assert_eq!(bytes, []);
+            continue;
+        }
+        message.clock = 0;
+        if let Command::DoViewChange(promise) = &mut message.command {
+            Arc::make_mut(promise).timelines = Timelines::default();
+        } else if let Command::StartView(start) = &mut message.command {
+            Arc::make_mut(start).timelines = Timelines::default();
+        }
+        assert_eq!((bytes[20], decode(&bytes)), (8, Ok(Frame::Message(message))));
+    }
 }

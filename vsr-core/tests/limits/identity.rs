@@ -1,7 +1,8 @@
 //! Disks and clusters that must not be mixed up, and disks that went back in time.
 
 use vsr_core::configuration::Configuration;
-use vsr_core::io::{Effects, Halt, Input};
+use vsr_core::io::{Effects, Halt, Zone};
+use vsr_core::number::{DiskId, ReplicaIndex};
 use vsr_core::time::Duration;
 
 use super::world::World;
@@ -36,7 +37,7 @@ fn settle(world: &mut World) {
 }
 
 #[test]
-fn replica_that_starts_after_the_others_joins_on_its_own() {
+fn founder_that_starts_after_the_others_is_named_in_the_log() {
     let mut world = World::of(Configuration::of(3));
     world.crash(2);
     world.call();
@@ -46,11 +47,13 @@ fn replica_that_starts_after_the_others_joins_on_its_own() {
     let clusters: Vec<_> = (0..3).map(|replica| world.replica(replica).cluster()).collect();
     assert!(!clusters[0].is_none());
     assert_eq!(clusters, [clusters[0]; 3]);
+    world.run(SECOND);
+    assert_eq!(world.replica(0).member(ReplicaIndex::new(2)), Some(DiskId::new(3)));
 }
 
 /// The root of r0 reaches no other replica, and the others make one without r0.
 #[test]
-fn replica_whose_own_root_is_replaced_joins_on_its_own() {
+fn founder_whose_own_root_is_replaced_is_a_member() {
     let mut world = World::of(Configuration::of(3));
     assert!(world.run_until(SECOND, |world| world.replica(0).is_primary()));
     let lost = world.replica(0).cluster();
@@ -70,6 +73,7 @@ fn replica_whose_own_root_is_replaced_joins_on_its_own() {
 #[test]
 fn disk_that_was_formatted_for_a_new_cluster_is_refused() {
     let mut world = working();
+    world.run(SECOND);
     world.crash(1);
     world.disks[1].clear();
     let mut effects = Effects::new();
@@ -81,64 +85,91 @@ fn disk_that_was_formatted_for_a_new_cluster_is_refused() {
     grow(&mut world);
 }
 
+/// Starts a replica that does not trust its disk.
+fn start_with_distrust(world: &mut World, replica: usize) {
+    let mut configuration = world.configurations[replica];
+    configuration.distrusts_disk = true;
+    world.restart_with(replica, configuration);
+}
+
 /// r1 goes back to an old copy of its disk while r2 lags behind and r0 is down. Only r0 has the
 /// last operations then, so the other two must wait for it.
 #[test]
 fn disk_that_went_back_in_time_does_not_vote() {
-    // The copy was made while r1 was stopped, or while it worked.
-    for is_stopped in [true, false] {
-        let mut world = working();
-        if is_stopped {
-            world.crash(1);
-        }
-        let copy = world.disks[1].clone();
-        if is_stopped {
-            world.start(1);
-        }
-        grow(&mut world);
-        if !is_stopped {
-            // r2 stores what it remembers of r1 when it is told to stop.
-            world.step(2, Input::Drain);
-            world.run(Duration::from_ms(10));
-        }
-        world.crash(2);
-        grow(&mut world);
-        (0..2).for_each(|replica| world.crash(replica));
-        world.disks[1] = copy;
-        (1..3).for_each(|replica| world.start(replica));
-        let answers = world.answer_count();
-        world.run(SECOND);
-        assert_eq!(world.answer_count(), answers, "a lost operation was overwritten");
-        assert!(!world.replica(1).votes());
-        world.start(0);
-        grow(&mut world);
-        settle(&mut world);
+    let mut world = working();
+    world.crash(2);
+    let copy = world.disks[1].clone();
+    grow(&mut world);
+    (0..2).for_each(|replica| world.crash(replica));
+    world.disks[1] = copy;
+    start_with_distrust(&mut world, 1);
+    world.start(2);
+    let answers = world.answer_count();
+    world.run(SECOND);
+    assert_eq!(world.answer_count(), answers, "a lost operation was overwritten");
+    assert!(!world.replica(1).votes());
+    world.start(0);
+    grow(&mut world);
+    settle(&mut world);
+}
+
+#[test]
+fn majority_that_distrusts_its_disks_waits_for_an_operator() {
+    let mut world = working();
+    let trusting = world.configurations[0];
+    // The primary goes on for a moment, and must not make the others give up their identities.
+    (1..3).for_each(|replica| start_with_distrust(&mut world, replica));
+    world.run(SECOND);
+    assert!(!world.replica(1).votes() && !world.replica(2).votes());
+    world.restart_with(1, trusting);
+    grow(&mut world);
+    settle(&mut world);
+}
+
+/// Restarts one primary after the other.
+fn change_views(world: &mut World, count: usize) {
+    for _ in 0..count {
+        let primary = world.primary().expect("the cluster works");
+        world.crash(primary);
+        world.start(primary);
+        let enough = world.answer_count() + 2;
+        assert!(world.run_until(SECOND.times(10), |world| world.answer_count() >= enough));
     }
 }
 
-/// All others go back to old copies, so no replica remembers the last operations but r0.
+/// r1 misses operations, and r2 loses them by going back to a copy that it trusts. Then the two go
+/// on without r0. Both sides may go through views, and through several laps of the log.
 #[test]
 fn replica_keeps_what_the_others_have_lost() {
-    let mut world = working();
-    (0..3).for_each(|replica| world.crash(replica));
-    let mut copies = world.disks.clone();
-    (0..3).for_each(|replica| world.start(replica));
-    grow(&mut world);
-    let kept = world.replica(0).op();
-    (0..3).for_each(|replica| world.crash(replica));
-    copies[0] = world.disks[0].clone();
-    world.disks = copies;
-    (1..3).for_each(|replica| world.start(replica));
-    // Another client, because the first one knows of lost operations.
-    world.callers.clear();
-    world.call();
-    grow(&mut world);
-    world.start(0);
-    world.run(SECOND);
-    assert_eq!(world.halts(), [Some(Halt::Forked), None, None]);
-    // The operations are still on its disk.
-    (1..3).for_each(|replica| world.crash(replica));
-    world.start(0);
-    world.run(SECOND);
-    assert_eq!(world.replica(0).op(), kept);
+    let cases = [(0, 0, 1), (0, 0, 8), (0, 3, 8), (3, 0, 1), (3, 0, 8), (2, 2, 8), (1, 20, 8)];
+    for case @ (own_views, other_views, rounds) in cases {
+        let mut configuration = Configuration::of(3);
+        (configuration.slots, configuration.checkpoint_interval) = (64, 16);
+        let mut world = World::of(configuration);
+        world.call();
+        grow(&mut world);
+        world.crash(1);
+        let copy = world.disks[2].clone();
+        change_views(&mut world, own_views);
+        grow(&mut world);
+        (0..3).for_each(|replica| world.crash(replica));
+        let kept = world.disks[0].clone();
+        world.disks[2] = copy;
+        (1..3).for_each(|replica| world.start(replica));
+        // Another client, because the first one knows of lost operations.
+        world.callers.clear();
+        world.call();
+        (0..rounds).for_each(|_| grow(&mut world));
+        change_views(&mut world, other_views);
+        world.is_load_on = false;
+        // A supervisor starts it again.
+        for _ in 0..2 {
+            world.start(0);
+            world.run(SECOND);
+            assert_eq!(world.halts(), [Some(Halt::Forked), None, None], "{case:?}");
+        }
+        for zone in [Zone::Prepares, Zone::Snapshots] {
+            assert!(world.disks[0][&zone].starts_with(&kept[&zone]), "{case:?}: {zone:?}");
+        }
+    }
 }

@@ -6,6 +6,7 @@ mod configurations;
 mod divergence;
 mod formatting;
 mod identity;
+mod misread;
 mod rescue;
 mod room;
 mod sessions;

@@ -3,7 +3,7 @@
 use vsr_core::checksum::Checksum;
 use vsr_core::configuration::Configuration;
 use vsr_core::message::{Command, GetCheckpoint, Message};
-use vsr_core::number::{DiskId, OpNumber, ReplicaIndex, StartHistory, StartId, ViewNumber};
+use vsr_core::number::{DiskId, OpNumber, ReplicaIndex, ViewNumber};
 use vsr_core::time::Duration;
 use vsr_core::token::Subject;
 
@@ -78,11 +78,7 @@ fn ask_for_checkpoint(world: &mut World, peer: ReplicaIndex) {
         cluster: world.root.cluster,
         from: R2,
         disk: DiskId::NONE,
-        start: StartId::default(),
-        history: StartHistory::default(),
         view: ViewNumber::ZERO,
-        durable: OpNumber::ZERO,
-        found: (ViewNumber::ZERO, OpNumber::ZERO),
         clock: 0,
         agreement: world.configuration.agreement(),
         command: Command::GetCheckpoint(GetCheckpoint { op, checksum, part: 0, offset: 0 }),

@@ -423,7 +423,8 @@ fn size_of(command: &Command) -> usize {
         | Command::GetCheckpoint(_)
         | Command::Join(_)
         | Command::Joined(_)
-        | Command::Outdated(_)
+        | Command::Recovery(_)
+        | Command::RecoveryResponse(_)
         | Command::Remove(_) => 0,
     };
     64 + body

@@ -21,9 +21,7 @@ impl Checker for CheckpointKept {
     ) -> Judgement {
         let CheckpointWritten { replica, offset, bytes } = *written;
         let disk = &facts.replica(replica).disk;
-        // A replica that could not read its checkpoint does not know where the pages are.
-        let is_kept = !disk.knows_checkpoint() || !disk.changes_checkpoint(offset, bytes);
-        (!is_kept).then(|| {
+        disk.changes_checkpoint(offset, bytes).then(|| {
             let evidence = format!(
                 "{replica} writes {} bytes at {offset} of its checkpoints\nits superblock names the \
                  checkpoint of {}, which has other bytes there",

@@ -8,8 +8,9 @@
 //! A primary that has heard from no other member has only its own clock. That is so if it is alone,
 //! and at the first start of a cluster whose disks were formatted with their root.
 
+use vsr_core::header::Header;
 use vsr_core::message::{Command, Message};
-use vsr_core::number::OpNumber;
+use vsr_core::number::ViewNumber;
 use vsr_core::quorum::ReplicaSet;
 
 use super::checker::{Checker, Delivered, Judgement, StepEnded};
@@ -41,8 +42,8 @@ struct Machine {
     /// When this process last heard each replica, and the longest delay of a message to it.
     heard: [Option<Time>; 7],
     delay_ns: u64,
-    /// The first new entry of the current step: its timestamp, and the members around it.
-    stamped: Option<(OpNumber, u64, ReplicaSet)>,
+    /// The first new entry of the current step.
+    stamped: Option<Header>,
 }
 
 #[derive(Debug, Default)]
@@ -50,6 +51,31 @@ pub(super) struct ClusterTime {
     machines: [Machine; 7],
     /// The greatest offset of a timestamp whose primary had only its own clock.
     unchecked: Option<i128>,
+    /// Whether the primary of the first view has heard another replica before its first restart.
+    has_first_primary_heard: bool,
+}
+
+impl ClusterTime {
+    /// Whether the time has stood still since an entry whose primary had only its own clock. A
+    /// crash may have kept that primary from sending it.
+    fn inherits<'a>(&self, facts: &'a GroundTruth, mut header: &'a Header) -> bool {
+        while let Some(known) = facts.log.get(header.op.minus(1))
+            && let Some(parent) = known.header(header.parent)
+            && header.timestamp == parent.timestamp + 1
+        {
+            let is_first = parent.view == ViewNumber::ZERO && !self.has_first_primary_heard;
+            if is_first || members_around(facts, parent).count() == 1 {
+                return true;
+            }
+            header = parent;
+        }
+        false
+    }
+}
+
+/// The replicas that are members before and after the entry.
+fn members_around(facts: &GroundTruth, header: &Header) -> ReplicaSet {
+    facts.those(|it| !header.removed.either(header.removed_before).contains(it))
 }
 
 impl Checker for ClusterTime {
@@ -57,9 +83,13 @@ impl Checker for ClusterTime {
         let Delivered { to, message, sent } = *delivered;
         let machine = &mut self.machines[to.index()];
         machine.delay_ns = machine.delay_ns.max(facts.now.since(sent).as_ns());
-        // A replica that has sent nothing may still read its disk, and ignore the message.
-        if facts.replica(to).has_sent && message.cluster == facts.root.0.cluster {
+        // A replica that has sent nothing may still read its disk, and ignore the message. So does
+        // a founder that has another root.
+        let has_root =
+            facts.replica(to).disk.root().is_some_and(|it| it.cluster == message.cluster);
+        if facts.replica(to).has_sent && has_root && message.cluster == facts.root.0.cluster {
             machine.heard[message.from.index()] = Some(facts.now);
+            self.has_first_primary_heard |= to.get() == 0 && machine.booted_at == Time::ZERO;
         }
         None
     }
@@ -69,11 +99,10 @@ impl Checker for ClusterTime {
         let header = prepare.entry.header();
         // An entry that is sent again keeps its timestamp.
         if facts.log.get(header.op).is_none_or(|known| known.header(header.checksum).is_none()) {
-            let stays =
-                ReplicaSet::of(|it| !header.removed.either(header.removed_before).contains(it));
+            let stays = members_around(facts, header);
             let machine = &mut self.machines[message.from.index()];
             if stays.iter().any(|it| machine.heard[it.index()].is_some()) {
-                machine.stamped.get_or_insert((header.op, header.timestamp, stays));
+                machine.stamped.get_or_insert(*header);
             } else {
                 let offset = i128::from(header.timestamp) - i128::from(facts.now.as_ns());
                 self.unchecked = self.unchecked.max(Some(offset));
@@ -100,7 +129,8 @@ impl Checker for ClusterTime {
         own.drift += (monotonic - std::mem::replace(&mut own.monotonic, monotonic)).abs();
         own.wall =
             Some(own.wall.map_or((wall, wall), |(low, high)| (low.min(wall), high.max(wall))));
-        let (op, timestamp, members) = own.stamped.take()?;
+        let header = own.stamped.take()?;
+        let (Header { op, timestamp, .. }, members) = (header, members_around(facts, &header));
         let (heard, delay_ns, offset) = (own.heard, own.delay_ns, i128::from(timestamp) - now);
 
         let heard = members.iter().filter_map(|it| heard[it.index()]);
@@ -113,6 +143,10 @@ impl Checker for ClusterTime {
         let least = least.min(LATEST - now) - i128::from(delay_ns) - drift;
         let most = self.unchecked.unwrap_or(i128::MIN).max(second_highest) + drift;
         if (least..=most).contains(&offset) {
+            return None;
+        }
+        if offset > most && self.inherits(facts, &header) {
+            self.unchecked = Some(offset);
             return None;
         }
         let ms = |ns: i128| (ns - wall) / 1_000_000;

@@ -76,8 +76,14 @@ marks! {
     DiskWiped = "disk-wiped";
     /// A lost disk was replaced by a new one.
     DiskReplaced = "disk-replaced";
-    /// A replica learned that its disk is an old copy.
-    OldDiskNoticed = "old-disk-noticed";
+    /// A replica that distrusts its disk gave it a new identity.
+    DiskRenewed = "disk-renewed";
+    /// The run began with a single member, which was restored from a backup.
+    ClusterRestored = "cluster-restored";
+    /// A packet of another cluster reached a replica or a client.
+    ForeignDelivered = "foreign-delivered";
+    /// An operator took the state from a disk that faults had damaged.
+    DamagedDiskSalvaged = "damaged-disk-salvaged";
     /// The cluster accepted a new disk.
     ReplicaJoined = "replica-joined";
     /// The cluster removed a replica.

@@ -30,6 +30,7 @@ mod log_reuse;
 mod nack_truthful;
 mod no_fabrication;
 mod observer;
+mod old_disk;
 mod one_log_per_view;
 mod progress_truthful;
 mod promise_kept;
@@ -64,6 +65,7 @@ macro_rules! nested {
 /// All checkers. If several object to one observation, the first of them reports it.
 type All = nested![
     bounds::Bounds,
+    old_disk::OldDisk,
     promise_kept::PromiseKept,
     view_monotone::ViewMonotone,
     one_log_per_view::OneLogPerView,

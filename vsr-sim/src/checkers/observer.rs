@@ -21,7 +21,7 @@ use super::All;
 use super::Finding;
 use super::checker::{Checker as _, Delivered, Judgement, RequestDelivered, Returned, Sent};
 use super::coverage::{Coverage, CoverageMark};
-use super::ground_truth::{GroundTruth, Phase, ReplicaFacts, WrongIn};
+use super::ground_truth::{GroundTruth, Phase, ReplicaFacts, SuperblockState, WrongIn};
 use super::liveness;
 use super::recoverable;
 use super::time_bounds::{Bounds, Environment};
@@ -156,11 +156,7 @@ impl<S: StateMachine> Checkers<S> {
     pub fn frame_sent(&mut self, now: Time, frame: &Frame) {
         self.facts.now = now;
         match frame {
-            Frame::Message(message) => {
-                if !self.facts.replica(message.from).is_outdated(message.disk) {
-                    self.message_sent(message);
-                }
-            }
+            Frame::Message(message) => self.message_sent(message),
             // To this cluster, a request for another one does not exist.
             Frame::Request(request) if self.facts.is_foreign(request.cluster) => {}
             Frame::Request(request) => {
@@ -289,6 +285,7 @@ impl<S: StateMachine> Checkers<S> {
         self.count_crash(replica);
         let known = self.facts.replica_mut(replica);
         known.is_up = false;
+        known.is_distrusted = false;
         known.normal_view = None;
         if self.facts.replicas.iter().all(|replica| !replica.is_up) {
             self.facts.all_down_at = Some(now);
@@ -302,31 +299,54 @@ impl<S: StateMachine> Checkers<S> {
         self.facts.is_joining(replica)
     }
 
-    /// Whether `replica` takes part with an old copy of its disk. Beyond the budget, faults may
-    /// have erased the newest entries of any disk, which has the same effect.
+    /// These replicas do not trust their disks from their next start on.
+    pub const fn distrust(&mut self, replicas: ReplicaSet) {
+        self.facts.distrusted = replicas;
+    }
+
+    /// Whether `replica` has started with distrust, and has not asked to join yet.
+    #[must_use]
+    pub fn is_distrusted(&self, replica: ReplicaIndex) -> bool {
+        self.facts.replica(replica).is_distrusted
+    }
+
+    /// Whether a start of `replica` may find an old copy of its disk under the old identity.
     #[must_use]
     pub fn has_old_disk(&self, replica: ReplicaIndex) -> bool {
         let known = self.facts.replica(replica);
-        self.facts.is_beyond_budget || known.is_outdated(known.disk.superblock().disk)
+        let versions = [*known.disk.superblock(), known.disk.established()];
+        versions.iter().any(|version| known.is_outdated(version.disk))
     }
 
-    /// Whether `replica` has a disk that was replaced by another one.
+    /// Whether the committed log names the disk of `replica`, and that is no old copy.
     #[must_use]
-    pub fn has_replaced_disk(&self, replica: ReplicaIndex) -> bool {
-        self.facts.replica(replica).has_replaced_disk()
+    pub fn has_named_disk(&self, replica: ReplicaIndex) -> bool {
+        let SuperblockState { disk, is_joining, .. } = *self.facts.superblock(replica);
+        let is_named = self.facts.members.disks[replica.index()] == disk;
+        (is_named || !is_joining && self.facts.members.names(replica, disk))
+            && !self.has_old_disk(replica)
+    }
+
+    /// The last committed operation that `replica` has acknowledged, or executed since its start.
+    /// Its disk had the log up to there.
+    #[must_use]
+    pub fn vouched_for(&self, replica: ReplicaIndex) -> OpNumber {
+        let known = self.facts.replica(replica);
+        let executed = known.applied.checked_sub(1).and_then(|last| self.facts.log.nth_apply(last));
+        let acknowledged = known.acknowledged.filter(|ack| self.is_committed(ack.op, ack.checksum));
+        executed.map(|(op, _)| op).max(acknowledged.map(|ack| ack.op)).unwrap_or_default()
+    }
+
+    /// Whether this entry is committed.
+    #[must_use]
+    pub fn is_committed(&self, op: OpNumber, checksum: Checksum) -> bool {
+        self.facts.committed_header(op).is_some_and(|header| header.checksum == checksum)
     }
 
     /// Whether the committed log has removed `replica`.
     #[must_use]
     pub fn is_removed(&self, replica: ReplicaIndex) -> bool {
         self.facts.members.excludes(replica)
-    }
-
-    /// Whether the replicas have proposed several roots, and may still choose any of them.
-    #[must_use]
-    pub fn has_rival_roots(&self) -> bool {
-        let mut roots = self.facts.replicas.iter().filter_map(|replica| replica.disk.root());
-        self.committed() == OpNumber::ZERO && roots.any(|root| *root != self.facts.root.0)
     }
 
     /// Whether `replica` still has the disk with which the cluster began.
@@ -353,7 +373,9 @@ impl<S: StateMachine> Checkers<S> {
         if self.facts.replica(replica).disk.lost_count() > 0 {
             self.coverage.count(CoverageMark::SpoiledReadBack);
         }
+        let is_distrusted = self.facts.distrusted.contains(replica);
         let known = self.facts.replica_mut(replica);
+        known.is_distrusted = is_distrusted;
         let before = *known.disk.superblock();
         known.disk.restart();
         known.is_up = true;

@@ -84,12 +84,6 @@ mod tests {
             checksum: entry.header().checksum,
             sent_at: vsr_core::time::Instant::ZERO,
             checkpoint: vsr_core::message::CheckpointId::default(),
-            peer: vsr_core::message::PeerState {
-                replica: vsr_core::number::ReplicaIndex::new(0),
-                disk: vsr_core::number::DiskId::NONE,
-                start: vsr_core::number::StartId::default(),
-                durable: vsr_core::number::OpNumber::ZERO,
-            },
         };
         cluster.send(2, 0, vsr_core::message::Command::Commit(commit));
         assert_eq!(cluster.found(), Some("one-log-per-view"));

@@ -93,7 +93,7 @@ impl LongRun {
     /// The checkpoint of the last operation.
     fn checkpoint(&self) -> Checkpoint {
         let header = self.cluster.log.last().unwrap().header();
-        Checkpoint::take(header, &self.table, &mut Echo::of(self.executed))
+        Checkpoint::take(header, &[], &self.table, &mut Echo::of(self.executed))
     }
 
     /// [`CLIENT`] completes `count` requests.

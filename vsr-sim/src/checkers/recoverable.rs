@@ -33,7 +33,8 @@ pub(super) fn is_recoverable(
 ) -> bool {
     let slots = u64::from(facts.configuration.slots);
     let members = || facts.configuration.replicas().filter(|replica| core.contains(*replica));
-    let base = members().map(|member| intact_checkpoint(facts, member)).max().unwrap_or_default();
+    let base = members().map(|member| disk(facts, member).intact_checkpoint_op()).max();
+    let base = base.unwrap_or_default();
     let named = members().map(|member| disk(facts, member).superblock().checkpoint_op()).max();
     let end = named.unwrap_or_default().max(base).get() + slots;
     let ops = (base.next().get()..=end).map(OpNumber::new);
@@ -50,26 +51,15 @@ fn disk(facts: &GroundTruth, replica: ReplicaIndex) -> &Disk {
     &facts.replica(replica).disk
 }
 
-/// The operation of the checkpoint that `replica` can restore; 0 if there is none.
-///
-/// A replica reads its disk only at a start. An entry that it could not read then stays lost while
-/// it is up.
-fn intact_checkpoint(facts: &GroundTruth, replica: ReplicaIndex) -> OpNumber {
-    let is_readable = !facts.replica(replica).is_up || disk(facts, replica).knows_checkpoint();
-    if is_readable { disk(facts, replica).intact_checkpoint_op() } else { OpNumber::ZERO }
-}
-
 fn copy_of(facts: &GroundTruth, member: ReplicaIndex, op: OpNumber, is_corrupt: bool) -> Copy {
     let disk = disk(facts, member);
     if op <= disk.superblock().checkpoint_op() {
         // The member relies on its checkpoint here and has no entry to offer.
         return Copy::Lost(None);
     }
-    let is_known = !facts.replica(member).is_up || disk.knows_slot(op);
     match disk.intact_and_lost(op) {
         (_, Some(lost)) => Copy::Lost(Some(lost.checksum)),
         (None, None) if is_corrupt => Copy::Lost(None),
-        (Some(_), None) if !is_known => Copy::Lost(None),
         (Some(entry), None) if disk.superblock().reaches(op) && !is_after_gap(disk, op) => {
             Copy::Intact(entry.checksum)
         }

@@ -13,15 +13,13 @@ use vsr_core::configuration::{Configuration, SECTOR_SIZE};
 use vsr_core::header::{Entry, Header, Operation};
 use vsr_core::io::Zone;
 use vsr_core::message::{
-    CheckpointId, ClientMessage, Command, Commit, DoViewChange, Eviction, Message, PeerState,
-    Prepare, PrepareOk, Reply, Request, StartView,
+    CheckpointId, ClientMessage, Command, Commit, DoViewChange, Eviction, Message, Prepare,
+    PrepareOk, Reply, Request, StartView,
 };
-use vsr_core::number::{
-    ClientId, DiskId, OpNumber, ReplicaIndex, RequestNumber, Session, StartHistory, StartId,
-    ViewNumber,
-};
+use vsr_core::number::{ClientId, OpNumber, ReplicaIndex, RequestNumber, Session, ViewNumber};
 use vsr_core::superblock::{CheckpointRecord, Superblock};
 use vsr_core::time::Instant;
+use vsr_core::timeline::Timelines;
 use vsr_core::wire::Frame;
 
 use crate::cluster::bootstrap::{self, FIRST_DISKS};
@@ -230,11 +228,7 @@ impl TestCluster {
             cluster: bootstrap::root().cluster,
             from: r(from),
             disk: FIRST_DISKS[usize::from(from)],
-            start: StartId::default(),
-            history: StartHistory::default(),
             view: v(view),
-            durable: OpNumber::ZERO,
-            found: (v(0), OpNumber::ZERO),
             clock: 0,
             agreement: self.configuration.agreement(),
             command,
@@ -319,9 +313,7 @@ impl TestCluster {
         let Header { op, checksum, .. } = *entry.header();
         let sent_at = Instant::from_ns(self.now.as_ns());
         let checkpoint = CheckpointId::default();
-        let (disk, start) = (DiskId::NONE, StartId::default());
-        let peer = PeerState { replica: r(0), disk, start, durable: op };
-        let commit = Commit { commit: op, checksum, sent_at, checkpoint, peer };
+        let commit = Commit { commit: op, checksum, sent_at, checkpoint };
         self.send(primary, view, Command::Commit(commit));
     }
 
@@ -333,6 +325,7 @@ impl TestCluster {
             commit: OpNumber::new(commit),
             headers: headers.into(),
             nonce: None,
+            timelines: Timelines::default(),
         };
         self.send(from, view, Command::StartView(Arc::new(start)));
     }
@@ -355,6 +348,7 @@ impl TestCluster {
             headers: headers.into(),
             disk: FIRST_DISKS[usize::from(from)],
             root: bootstrap::root(),
+            timelines: Timelines::default(),
         };
         self.send(from, view, Command::DoViewChange(Arc::new(promise)));
     }
@@ -461,7 +455,7 @@ impl TestCluster {
 
     pub(super) fn checkpoint_of(&self, table: &ClientTable, state: &[u8]) -> Checkpoint {
         let count = std::str::from_utf8(state).unwrap().parse().unwrap();
-        Checkpoint::take(self.log[2].header(), table, &mut Echo::of(count))
+        Checkpoint::take(self.log[2].header(), &[], table, &mut Echo::of(count))
     }
 
     /// The replica writes the checkpoint and then names it in its superblock.

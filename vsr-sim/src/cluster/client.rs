@@ -253,7 +253,11 @@ impl ClientNode {
                     context.event(Event::Client(ClientEvent::Evicted));
                 }
                 ClientEffect::Busy => context.event(Event::Client(ClientEvent::Busy)),
-                ClientEffect::OtherCluster { .. } => is_other_cluster = !self.cluster.is_none(),
+                ClientEffect::OtherCluster { .. } => {
+                    // The client may be right, and the replica foreign.
+                    is_other_cluster =
+                        !self.cluster.is_none() && self.client.cluster() != self.cluster;
+                }
                 ClientEffect::Ignored(reason) => {
                     context.event(Event::Client(ClientEvent::Ignored(reason)));
                 }

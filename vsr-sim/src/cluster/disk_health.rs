@@ -4,11 +4,11 @@ use vsr_core::configuration::Configuration;
 use vsr_core::io::Zone;
 use vsr_core::superblock::{COPIES, Superblock};
 
-use super::replica::zone_of;
+use super::replica::{zone_at, zone_of};
 use protosim_engine::engine::{Disk, DiskIncident, DiskIncidentKind, NodeIndex, NodeSet};
 
 /// The nodes whose current process has met disk failures, by kind of failure. Failures of earlier
-/// processes do not count.
+/// processes do not count, unless they have damaged the disk.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DiskHealth {
     /// A write has failed.
@@ -19,6 +19,10 @@ pub struct DiskHealth {
     wiped: NodeSet,
     /// For each copy of the superblock: a read returned bytes of another place.
     misread: [NodeSet; COPIES as usize],
+    /// A fault has changed bytes of the log, or of a read of it, at any time of the run.
+    damaged_log: NodeSet,
+    /// The same for checkpoints.
+    damaged_checkpoint: NodeSet,
 }
 
 impl DiskHealth {
@@ -41,15 +45,31 @@ impl DiskHealth {
                     nodes.insert(node);
                 }
             }
+            DiskIncidentKind::WriteLate => {}
             DiskIncidentKind::ReadMisdirected
             | DiskIncidentKind::BitFlipped
             | DiskIncidentKind::Randomized
             | DiskIncidentKind::Unreadable
             | DiskIncidentKind::WriteLost
             | DiskIncidentKind::WriteMisdirected
-            | DiskIncidentKind::Overwritten
-            | DiskIncidentKind::WriteLate => {}
+            | DiskIncidentKind::Overwritten => match zone_at(zone) {
+                Zone::Headers | Zone::Prepares => self.damaged_log.insert(node),
+                Zone::Snapshots => self.damaged_checkpoint.insert(node),
+                Zone::Superblock => {}
+            },
         }
+    }
+
+    /// The nodes whose logs a fault has damaged.
+    #[must_use]
+    pub const fn damaged_log(&self) -> NodeSet {
+        self.damaged_log
+    }
+
+    /// The nodes whose checkpoints a fault has damaged.
+    #[must_use]
+    pub const fn damaged_checkpoint(&self) -> NodeSet {
+        self.damaged_checkpoint
     }
 
     /// Records that `node` has a new disk.

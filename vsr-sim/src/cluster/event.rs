@@ -84,7 +84,7 @@ pub const EVENT_KINDS: &[&str] = &[
     "HandedOver",
     "Busy",
     "Joined",
-    "Outdated",
+    "Rejoining",
 ];
 
 /// Whether replicas report events of this kind. `kind` is an index into [`EVENT_KINDS`].
@@ -109,7 +109,7 @@ pub fn has_subject(kind: usize) -> bool {
         "Evicted",
         "ClientIgnored",
         "Busy",
-        "Outdated",
+        "Rejoining",
     ];
     EVENT_KINDS.get(kind).is_some_and(|name| !WITHOUT_SUBJECT.contains(name))
 }
@@ -136,7 +136,7 @@ pub const fn relevance(event: &Event) -> Relevance {
         | ReplicaEvent::SteppedDown { .. }
         | ReplicaEvent::HandedOver { .. }
         | ReplicaEvent::Joined { .. }
-        | ReplicaEvent::Outdated { .. }
+        | ReplicaEvent::Rejoining
         | ReplicaEvent::LogChosen { .. }
         | ReplicaEvent::SessionEvicted { .. }
         | ReplicaEvent::StateTransferBegun { .. }
@@ -188,9 +188,7 @@ const fn replica_identity(event: &ReplicaEvent) -> Option<u64> {
         | ReplicaEvent::HandedOver { view }
         | ReplicaEvent::LogChosen { view, .. } => Some(view.get()),
         ReplicaEvent::SessionEvicted { session } => Some(session.get()),
-        ReplicaEvent::Halted(_) | ReplicaEvent::Ignored { .. } | ReplicaEvent::Outdated { .. } => {
-            None
-        }
+        ReplicaEvent::Halted(_) | ReplicaEvent::Ignored { .. } | ReplicaEvent::Rejoining => None,
         _ => panic!("Clippy demands an arm for each variant"),
     }
 }
@@ -238,7 +236,7 @@ fn replica_event(event: &ReplicaEvent) -> (u8, Fold) {
         }
         ReplicaEvent::HandedOver { view } => (30, about(view.get())),
         ReplicaEvent::Joined { op } => (32, about(op.get())),
-        ReplicaEvent::Outdated { from } => (33, about(from.get().into())),
+        ReplicaEvent::Rejoining => (33, about(0)),
         _ => unreachable!("Clippy demands an arm for each variant"),
     }
 }

@@ -210,9 +210,7 @@ fn replica_event(event: &ReplicaEvent) -> String {
             format!("{cause} and steps down as primary of {view}")
         }
         ReplicaEvent::Joined { op } => format!("knows from {op} that its new disk is accepted"),
-        ReplicaEvent::Outdated { from } => {
-            format!("learns from {from} that its disk had more before")
-        }
+        ReplicaEvent::Rejoining => "gives its disk a new identity, to join again".to_owned(),
         ReplicaEvent::HandedOver { view } => format!("will stop, and hands over to {view}"),
         ReplicaEvent::LogChosen { view, from, op } => {
             format!("selects the log of {from} for {view}, head {op}")

@@ -360,7 +360,9 @@ impl StateMachine for KeyValue {
     }
 
     fn restore(&mut self, snapshot: &[u8]) {
-        *self = Self::new();
+        // The replica replaces the map, so a service need not empty it.
+        self.pairs.clear();
+        self.digest = 0;
         let Some((digest, mut rest)) = snapshot.split_first_chunk() else { return };
         while let Some((head, after)) = rest.split_first_chunk::<2>() {
             assert!(head[0] == PUT, "a snapshot contains only puts");
@@ -481,7 +483,7 @@ mod tests {
         ask(&mut store, &Operation::Put { key: &[7; KEY_SIZE_MAX], value: &[9; 70_000] });
         ask(&mut store, &Operation::Put { key: &[8; KEY_SIZE_MAX], value: &[9; 70_000] });
         let (root, clients) = (Header::root(ClusterId::new(1)), ClientTable::default());
-        let checkpoint = Checkpoint::take(&root, &clients, &mut store);
+        let checkpoint = Checkpoint::take(&root, &[], &clients, &mut store);
         assert!(!checkpoint.pages().is_empty() && checkpoint.index().len() > 70_000);
 
         let mut other = KeyValue::new();

@@ -11,7 +11,6 @@ use vsr_core::wire::{self, Frame};
 
 use super::client_log::ClientLog;
 use super::diagnosis::Diagnosis;
-use super::disguised_copy::DisguisedCopies;
 use super::disk_health::DiskHealth;
 use super::event::Event;
 use super::node::{Node, node_of, replica_at};
@@ -40,7 +39,7 @@ const WIRE_FIRST: u64 = 32;
 /// Why a primary leads no longer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Departure {
-    /// It has handed over its view.
+    /// It was told that it will stop, and hands over its view.
     Handover,
     /// It has crashed.
     Crash,
@@ -58,7 +57,8 @@ pub struct Monitor {
     /// Replicas that have halted and were not handled yet.
     halted: Vec<(NodeIndex, Halt)>,
     disk_health: DiskHealth,
-    disguised: DisguisedCopies,
+    /// The node of another cluster. Only what it makes the others do is checked.
+    foreign: Option<NodeIndex>,
     /// A read that has just failed or returned bytes from another offset. The process receives it
     /// next.
     misread: Option<DiskIncident>,
@@ -90,7 +90,7 @@ impl Monitor {
             finding: None,
             halted: Vec::new(),
             disk_health: DiskHealth::default(),
-            disguised: DisguisedCopies::default(),
+            foreign: None,
             misread: None,
             view_max: ViewNumber::ZERO,
             view_changes: 0,
@@ -113,7 +113,7 @@ impl Monitor {
         self.finding = None;
         self.halted.clear();
         self.disk_health = DiskHealth::default();
-        self.disguised = DisguisedCopies::default();
+        self.foreign = None;
         self.misread = None;
         self.view_max = ViewNumber::ZERO;
         self.view_changes = 0;
@@ -132,12 +132,6 @@ impl Monitor {
         }
     }
 
-    /// Whether an old copy of a disk passes for a good one. That ends the run.
-    #[must_use]
-    pub const fn has_disguised_copy(&self) -> bool {
-        self.disguised.is_found()
-    }
-
     /// Whether the run needs pruned history for its verdict. Then it must be repeated without
     /// pruning.
     #[must_use]
@@ -149,6 +143,11 @@ impl Monitor {
     /// linearizable; `false` is no verdict.
     pub fn finish_streaming_check(&mut self) -> Option<bool> {
         self.client_log.finish_streaming(&self.checkers)
+    }
+
+    /// Records that `node` belongs to another cluster.
+    pub const fn ignore(&mut self, node: NodeIndex) {
+        self.foreign = Some(node);
     }
 
     /// Records bytes that were on a disk before the run began.
@@ -232,8 +231,8 @@ impl Monitor {
         (self.client_log.take_recorder(), order)
     }
 
-    const fn replica(&self, node: NodeIndex) -> Option<ReplicaIndex> {
-        replica_at(&self.configuration, node)
+    fn replica(&self, node: NodeIndex) -> Option<ReplicaIndex> {
+        replica_at(&self.configuration, node).filter(|_| self.foreign != Some(node))
     }
 
     fn client_gone(&mut self, now: Time, client: Option<ClientId>) {
@@ -259,21 +258,9 @@ impl Monitor {
         }
         if matches!(event, ReplicaEvent::HandedOver { .. }) {
             self.checkers.coverage_mut().count(CoverageMark::ViewHandedOver);
-            self.departed = Some((now, Departure::Handover));
         }
-        if let ReplicaEvent::Outdated { from } = event {
-            self.checkers.coverage_mut().count(CoverageMark::OldDiskNoticed);
-            if !self.checkers.has_old_disk(replica) {
-                let message =
-                    format!("{from} refused the disk of {replica}, which has never gone back");
-                self.report(Finding {
-                    kind: FindingKind::Safety,
-                    property: "old-disk",
-                    place: String::new(),
-                    message,
-                    at: now,
-                });
-            }
+        if matches!(event, ReplicaEvent::Rejoining) {
+            self.checkers.coverage_mut().count(CoverageMark::DiskRenewed);
         }
         if let ReplicaEvent::Committed { op } = event
             && *op > self.committed.0
@@ -366,6 +353,9 @@ impl protosim_engine::run::Monitor<Vsr> for Monitor {
 
 impl Observer<Node> for Monitor {
     fn packet_sent(&mut self, now: Time, packet: &Packet<Frame>) {
+        if self.foreign == Some(packet.name.from) {
+            return;
+        }
         if let Frame::Request(request) = &packet.message
             && self.replica(packet.name.from).is_none()
         {
@@ -390,11 +380,11 @@ impl Observer<Node> for Monitor {
     }
 
     fn packet_delivered(&mut self, now: Time, packet: &Packet<Frame>) {
+        if self.foreign == Some(packet.name.from) {
+            return self.checkers.coverage_mut().count(CoverageMark::ForeignDelivered);
+        }
         let to = self.replica(packet.name.to);
         self.diagnosis.packet_delivered(packet.name.kind);
-        if let (Frame::Message(message), Some(to)) = (&packet.message, to) {
-            self.disguised.delivered(message, packet.sent, to);
-        }
         let delivery = Delivery { to, sent: packet.sent, is_copy: packet.copy > 0 };
         self.checkers.frame_delivered(now, &packet.message, &delivery);
     }
@@ -465,9 +455,7 @@ impl Observer<Node> for Monitor {
                 next = self.checkers.record_at(zone, next).end;
             }
         }
-        if let Some((disk, view)) = self.checkers.disk_filled(replica) {
-            self.disguised.restored(now, disk, view);
-        }
+        self.checkers.disk_filled(replica);
     }
 
     fn node_crashed(&mut self, now: Time, node: NodeIndex, process: &Node) {
@@ -480,9 +468,9 @@ impl Observer<Node> for Monitor {
                     self.departed = Some((now, Departure::Crash));
                 }
                 self.diagnosis.crashed(now, replica);
-                self.disguised.crashed(replica);
                 self.checkers.crashed(now, replica);
             }
+            None if self.foreign == Some(node) => {}
             None => {
                 let gone = self.client_log.process_ended(node);
                 self.client_gone(now, gone);
@@ -499,6 +487,7 @@ impl Observer<Node> for Monitor {
                     self.checkers.booted(now, replica);
                 }
             }
+            None if self.foreign == Some(node) => {}
             None => self.client_log.process_started(node),
         }
     }
@@ -519,7 +508,12 @@ impl Observer<Node> for Monitor {
         }
     }
 
-    fn before_step(&mut self, now: Time, node: NodeIndex, _: &Node, input: &Input<'_, Node>) {
+    fn before_step(&mut self, now: Time, node: NodeIndex, process: &Node, input: &Input<'_, Node>) {
+        if matches!(input, Input::Drain)
+            && process.replica().is_some_and(|it| it.replica().is_primary())
+        {
+            self.departed = Some((now, Departure::Handover));
+        }
         let Input::Read { token, result } = input else { return };
         let misread = self.misread.take_if(|incident| incident.node == node);
         let Some(replica) = self.replica(node) else { return };
@@ -562,9 +556,6 @@ impl Observer<Node> for Monitor {
     }
 
     fn stops(&self) -> bool {
-        self.finding.is_some()
-            || self.checkers.finding().is_some()
-            || self.misses_pruned()
-            || self.has_disguised_copy()
+        self.finding.is_some() || self.checkers.finding().is_some() || self.misses_pruned()
     }
 }

@@ -4,20 +4,20 @@
 use vsr_core::configuration::Configuration;
 use vsr_core::io::{Effect, Effects};
 use vsr_core::number::{ClientId, ReplicaIndex};
+use vsr_core::quorum::ReplicaSet;
 use vsr_core::time::Instant;
 use vsr_core::wire::Frame;
 
 use super::bootstrap::new_disk;
 use super::client::{ClientNode, Work};
 use super::event::{EVENT_KINDS, Event};
-use super::old_copy;
 use super::packet::{self, PACKET_KINDS};
 use super::removal::Removal;
 use super::replica::{ReplicaNode, zone_of};
 use super::service::AnyService;
 use super::workload::Workload;
 use super::wrong_state::WrongState;
-use protosim_engine::engine::disk::{Disk, DiskContent};
+use protosim_engine::engine::disk::DiskContent;
 use protosim_engine::engine::node::{Incarnation, NodeIndex};
 use protosim_engine::engine::process::{Boot, Context, Input, MessageInfo, Process};
 use protosim_engine::engine::random::Seed;
@@ -30,8 +30,10 @@ pub struct Blueprint {
     pub configuration: Configuration,
     /// The configuration of replicas that have restarted.
     pub configuration_after_restart: Configuration,
-    /// Whether the replicas found the cluster, so that no client knows its identity.
+    /// Whether the cluster is founded or restored in the run, so that no client knows its identity.
     pub bootstraps: bool,
+    /// The replicas that do not trust their disks when they restart.
+    pub distrusted: ReplicaSet,
     /// The replicas that an operator removes.
     pub removal: Option<Removal>,
     /// The replica whose memory is faulty.
@@ -119,15 +121,6 @@ impl Process for Node {
             }
         };
         effects.filter_map(record).collect()
-    }
-
-    fn may_restore(
-        blueprint: &Blueprint,
-        disk: &Disk,
-        node: NodeIndex,
-        copy: &DiskContent,
-    ) -> bool {
-        old_copy::must_be_noticed(&blueprint.configuration, disk, node, copy)
     }
 
     fn step(&mut self, now: LocalTime, input: Input<'_, Self>, context: &mut Context<'_, Self>) {

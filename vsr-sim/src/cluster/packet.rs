@@ -67,8 +67,9 @@ kinds! {
     Join: Operation, Replica;
     Joined: Operation, Replica;
     Remove: Other, Replica;
-    Outdated: Other, Replica;
+    Recovery: Other, Replica;
     Introduction: Other, ToClient;
+    RecoveryResponse: Other, Normal;
 }
 
 const fn kind_of(command: &Command) -> Kind {
@@ -79,7 +80,8 @@ const fn kind_of(command: &Command) -> Kind {
         Command::CommitOk(_) => Kind::CommitOk,
         Command::Join(_) => Kind::Join,
         Command::Joined(_) => Kind::Joined,
-        Command::Outdated(_) => Kind::Outdated,
+        Command::Recovery(_) => Kind::Recovery,
+        Command::RecoveryResponse(_) => Kind::RecoveryResponse,
         Command::Remove(_) => Kind::Remove,
         Command::StartViewChange => Kind::StartViewChange,
         Command::DoViewChange(_) => Kind::DoViewChange,
@@ -163,7 +165,6 @@ fn contents(message: &Message) -> (u64, Fold) {
     let Message { view, ref command, .. } = *message;
     let fold =
         Fold::new(message.cluster.get()).with(u64::from(message.from.get())).with(view.get());
-    let fold = fold.with(message.start.get()).with(message.durable.get());
     match command {
         Command::Prepare(prepare) => {
             let header = prepare.entry.header();
@@ -183,7 +184,8 @@ fn contents(message: &Message) -> (u64, Fold) {
         Command::Remove(removal) => {
             (view.get(), fold.with(removal.replica.get().into()).with(removal.disk.get()))
         }
-        Command::Outdated(start) => (view.get(), fold.with(start.get())),
+        Command::Recovery(nonce) => (view.get(), fold.with(nonce.get())),
+        Command::RecoveryResponse(response) => (view.get(), fold.with(response.nonce.get())),
         Command::StartViewChange => (view.get(), fold),
         Command::DoViewChange(promise) => {
             let fold = fold.with(promise.log_view.get()).with(promise.op.get());
@@ -234,7 +236,6 @@ fn contents(message: &Message) -> (u64, Fold) {
 fn commit_contents(fold: Fold, commit: &Commit) -> Fold {
     let fold = fold.with(commit.commit.get()).checksum(commit.checksum);
     let fold = fold.with(commit.checkpoint.op.get()).checksum(commit.checkpoint.checksum);
-    let fold = fold.with(commit.peer.start.get()).with(commit.peer.durable.get());
     fold.with(commit.sent_at.as_ns())
 }
 
@@ -300,7 +301,7 @@ pub(super) fn describe(frame: &Frame) -> MessageInfo {
 }
 
 /// A message between replicas as a line of a trace.
-pub(super) fn text(message: &Message) -> String {
+pub(crate) fn text(message: &Message) -> String {
     let view = message.view;
     match &message.command {
         Command::Prepare(prepare) => {
@@ -311,7 +312,8 @@ pub(super) fn text(message: &Message) -> String {
         Command::CommitOk(_) => format!("CommitOk {view}"),
         Command::Join(join) => format!("Join {view} {}", join.op),
         Command::Joined(header) => format!("Joined {view} {}", header.op),
-        Command::Outdated(_) => format!("Outdated {view}"),
+        Command::Recovery(_) => format!("Recovery {view}"),
+        Command::RecoveryResponse(_) => format!("RecoveryResponse {view}"),
         Command::Remove(removal) => format!("Remove {view} {}", removal.replica),
         Command::StartViewChange => format!("StartViewChange leave {view}"),
         Command::DoViewChange(promise) => {

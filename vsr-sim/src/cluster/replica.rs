@@ -42,10 +42,12 @@ impl ReplicaNode {
         {
             service.corrupt_after(wrong.after, operation);
         }
-        let configuration = match boot.incarnation {
+        let mut configuration = match boot.incarnation {
             Incarnation::FIRST => blueprint.configuration,
             _ => blueprint.configuration_after_restart,
         };
+        configuration.distrusts_disk =
+            boot.incarnation != Incarnation::FIRST && blueprint.distrusted.contains(me);
         let replica = Replica::new(configuration, me, boot.seed.number(), service);
         let removal = blueprint.removal.map(|removal| (removal, Instant::ZERO));
         Self { replica, effects: Effects::new(), clocks: (0, 0), removal }

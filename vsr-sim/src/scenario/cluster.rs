@@ -8,9 +8,11 @@ use protosim_engine::sut;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use vsr_core::configuration::{Configuration, ConfigurationError, Timeouts};
+use vsr_core::quorum::ReplicaSet;
 use vsr_core::time::Duration;
 
 use super::upgrade::Upgrade;
+use crate::cluster::distrust::Distrust;
 use crate::cluster::removal::Removal;
 use crate::cluster::wrong_state::WrongState;
 
@@ -50,6 +52,18 @@ pub struct Cluster {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     #[serde(alias = "founding")]
     pub bootstrap: bool,
+    /// The replica that begins as the only member, with a state from a backup. The others begin
+    /// with new disks, and join.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restored: Option<u8>,
+    /// The replicas that do not trust their disks when they restart. Only their disks may be
+    /// restored from old copies.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub distrust: Option<Distrust>,
+    /// The replica whose address belongs to another cluster, which was restored from a backup and
+    /// has a single member.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub foreign: Option<u8>,
     /// The configuration changes of replicas that restart.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub upgrade: Option<Upgrade>,
@@ -76,6 +90,9 @@ impl Default for Cluster {
             fetch_window: configuration.fetch_window,
             timeouts: TimeoutSpans::of(&configuration.timeouts),
             bootstrap: false,
+            restored: None,
+            distrust: None,
+            foreign: None,
             upgrade: None,
             removal: None,
             wrong_state: None,
@@ -108,6 +125,24 @@ impl Cluster {
     #[must_use]
     pub fn configuration_after_restart(&self) -> Configuration {
         self.upgrade.unwrap_or_default().apply(self.configuration())
+    }
+
+    /// The replicas that do not trust their disks when they restart.
+    pub(super) fn distrusted(&self) -> ReplicaSet {
+        self.distrust.map_or(ReplicaSet::EMPTY, |distrust| distrust.replicas(self.replicas))
+    }
+
+    /// Whether the others work without one replica that belongs to another cluster.
+    pub(super) const fn has_room_for_foreign(&self) -> bool {
+        self.replicas >= 3 && self.restored.is_none() && self.is_plain()
+    }
+
+    /// Whether the cluster needs no bootstrap, keeps its members, and trusts its machines.
+    pub(super) const fn is_plain(&self) -> bool {
+        !self.bootstrap
+            && self.removal.is_none()
+            && self.distrust.is_none()
+            && self.wrong_state.is_none()
     }
 
     /// The number of operations between two checkpoints.
@@ -246,7 +281,9 @@ impl sut::Cluster for Cluster {
                 ConfigurationError::ZeroTimeout
                 | ConfigurationError::SlowHeartbeat
                 | ConfigurationError::ShortVotes => "timeouts",
-                ConfigurationError::BodySize(_) => unreachable!("scenarios don't set it"),
+                ConfigurationError::BodySize(_) | ConfigurationError::TooFewToDistrust => {
+                    unreachable!("scenarios don't set it")
+                }
                 _ => unreachable!("Clippy demands an arm for each variant"),
             };
             let path = path.field(field);
@@ -277,6 +314,20 @@ impl sut::Cluster for Cluster {
             let error = "a wrong state needs one of at least 3 replicas, and `after` from 1 on";
             validation.refuse(&path.field("wrong_state"), error.to_owned());
         }
+        if self.distrust.is_some() && (replicas < 3 || self.distrusted() == ReplicaSet::EMPTY) {
+            let error = "distrust needs at least 3 replicas, and must name one of them";
+            validation.refuse(&path.field("distrust"), error.to_owned());
+        }
+        if self.foreign.is_some_and(|replica| replica >= replicas || !self.has_room_for_foreign()) {
+            let error = "a foreign replica must be one of at least 3, in a cluster without \
+                         `restored`, `bootstrap`, `removal`, `distrust` and `wrong_state`";
+            validation.refuse(&path.field("foreign"), error.to_owned());
+        }
+        if self.restored.is_some_and(|replica| replica >= replicas || !self.is_plain()) {
+            let error = "a restored replica must exist, in a cluster without `bootstrap`, \
+                         `removal`, `distrust` and `wrong_state`";
+            validation.refuse(&path.field("restored"), error.to_owned());
+        }
         for (name, span) in timeouts.iter() {
             validation.wait(&path.field("timeouts").field(name), span);
         }
@@ -286,6 +337,9 @@ impl sut::Cluster for Cluster {
         let default = Self::default();
         let plainer = [
             Self { bootstrap: false, ..*self },
+            Self { restored: None, ..*self },
+            Self { distrust: None, ..*self },
+            Self { foreign: None, ..*self },
             Self { removal: None, ..*self },
             Self { wrong_state: None, ..*self },
             Self { timeouts: default.timeouts, ..*self },

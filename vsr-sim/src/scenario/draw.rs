@@ -6,7 +6,7 @@ use super::draw_disks::{self, Size};
 use super::draw_size::Large;
 use super::{Action, Clocks, Cluster, Expect, FORMAT, Overrides, Profile, Scenario, TimeoutSpans};
 use super::{draw_around, draw_bootstrap, draw_degraded, draw_load, draw_newcomers};
-use super::{draw_slow_return, upgrade};
+use super::{draw_foreign, draw_slow_return, upgrade};
 use crate::cluster::budget::Budget;
 use crate::cluster::workload::{Mix, Workload};
 use protosim_engine::engine::node::NodeIndex;
@@ -26,8 +26,10 @@ pub fn scenario(seed: Seed, overrides: &Overrides) -> Scenario {
     match overrides.profile {
         Profile::Around => draw_around::scenario(seed, overrides),
         Profile::Degraded => draw_degraded::scenario(seed, overrides),
-        Profile::Swarm => draw_bootstrap::apply(ordinary(seed, overrides)),
-        Profile::Calm | Profile::HarshDisk | Profile::HarshDiskBeyond => ordinary(seed, overrides),
+        Profile::Swarm | Profile::HarshDisk | Profile::HarshDiskBeyond => {
+            draw_foreign::apply(draw_bootstrap::apply(ordinary(seed, overrides)))
+        }
+        Profile::Calm => ordinary(seed, overrides),
     }
 }
 
@@ -489,6 +491,13 @@ mod tests {
             assert_eq!(parse(&file::text_of(&other)), Ok(other.clone()), "seed {number}");
             other.cluster.replicas = drawn.cluster.replicas;
             let mut fewer = drawn.clone();
+            // The size of the cluster decides whether it has room for a foreign replica.
+            if drawn.cluster.foreign.or(other.cluster.foreign).is_some() {
+                (other.cluster.foreign, other.workload) = (drawn.cluster.foreign, drawn.workload);
+            }
+            if drawn.budget != other.budget {
+                other.cluster.restored = drawn.cluster.restored;
+            }
             let words =
                 NodeNames { servers: replicas.min(drawn.cluster.replicas), ..drawn.names() };
             fewer.steps.iter_mut().for_each(|step| forget_missing(step, words));

@@ -4,12 +4,13 @@
 use std::sync::LazyLock;
 
 use protosim_engine::engine::{Seed, Span, Stream, Time};
-use protosim_engine::faults::Gate;
+use protosim_engine::faults::{Fault, Gate};
 use protosim_engine::scenario::ExpectedVerdict;
 use protosim_engine::scenario::around::{few, situation};
 
 use super::{Cluster, Expect, Overrides, Profile, Scenario, draw, draw_disks};
 use crate::cluster::budget::Budget;
+use crate::cluster::distrust::Distrust;
 use crate::cluster::workload::Workload;
 
 /// The texts of all scenarios of the repository.
@@ -76,7 +77,7 @@ fn join(
     kept: &Scenario,
     other: Option<&Scenario>,
 ) -> Scenario {
-    let cluster = draw_cluster(stream, &mut drawn, kept);
+    let mut cluster = draw_cluster(stream, &mut drawn, kept);
     let (mut duration, timeout) = (kept.duration, cluster.timeouts.suspect_primary);
     let has_requests = stream.chance_ppm(REQUESTS_PPM);
     let mut steps = situation(stream, &kept.steps, has_requests, timeout);
@@ -105,8 +106,11 @@ fn join(
         duration = duration.max(drawn.duration);
         Workload { think_max: usual.think_max.max(pause), ..usual }
     };
+    if steps.iter().any(|step| matches!(step.action.fault(), Some(Fault::RestoreDisk { .. }))) {
+        cluster.distrust = Some(Distrust::All);
+    }
     // Without one of its members, a cluster may not survive corruption on another.
-    let budget = match (cluster.removal.is_some() || cluster.bootstrap, drawn.budget) {
+    let budget = match (cluster.removal.is_some(), drawn.budget) {
         (true, _) => Budget::Nothing,
         (false, Budget::ByHand) => draw_disks::draw_budget(stream),
         (false, budget) => budget,

@@ -1,13 +1,19 @@
 //! Draws runs that begin with disks that were formatted one by one. Faults strike while the
 //! replicas found their cluster, so that several of them may propose a root.
+//!
+//! Other runs begin with a single member, which was restored from a backup.
 
 use protosim_engine::engine::{Span, Stream, Time};
 use protosim_engine::faults::{Fault, Selector, Step, StepDuration, Trigger, WorldEventName};
 
 use super::{Action, Scenario};
+use crate::cluster::budget::Budget;
 
-/// The share of these runs among those whose disks lose nothing, in parts per million.
+/// The share of these runs among those with faults, in parts per million.
 const BOOTSTRAP_PPM: u32 = 200_000;
+
+/// The share of restored clusters among the other runs whose disks lose nothing.
+const RESTORED_PPM: u32 = 50_000;
 
 /// The moments of a bootstrap.
 const MOMENTS: [(WorldEventName, &str); 5] = [
@@ -21,10 +27,15 @@ const MOMENTS: [(WorldEventName, &str); 5] = [
 /// Changes a drawn run, if the seed has such a run.
 pub(super) fn apply(mut scenario: Scenario) -> Scenario {
     let stream = &mut scenario.seed.stream("founding");
-    if !scenario.budget.is_by_hand()
-        || scenario.steps.is_empty()
-        || !stream.chance_ppm(BOOTSTRAP_PPM)
-    {
+    if scenario.steps.is_empty() {
+        return scenario;
+    }
+    if !stream.chance_ppm(BOOTSTRAP_PPM) {
+        // The only member has the only copy of its entries.
+        let keeps_data = matches!(scenario.budget, Budget::ByHand | Budget::Nothing);
+        if keeps_data && scenario.cluster.is_plain() && stream.chance_ppm(RESTORED_PPM) {
+            scenario.cluster.restored = Some(0);
+        }
         return scenario;
     }
     scenario.cluster.bootstrap = true;

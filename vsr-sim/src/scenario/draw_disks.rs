@@ -223,6 +223,9 @@ mod tests {
             harsh.steps.clone_from(&swarm.steps);
             (harsh.budget, harsh.disk) = (swarm.budget, swarm.disk);
             (harsh.workload, harsh.cluster.bootstrap) = (swarm.workload, swarm.cluster.bootstrap);
+            // The budget decides whether a replica can be foreign or restored.
+            harsh.cluster.foreign = swarm.cluster.foreign;
+            harsh.cluster.restored = swarm.cluster.restored;
             assert_eq!(harsh, swarm);
         }
         assert!((200..360).contains(&compared) && alone > 30, "{compared} {alone}");

@@ -7,6 +7,7 @@
 
 use super::{Action, Scenario};
 use crate::cluster::budget::{self, Budget};
+use crate::cluster::distrust::Distrust;
 use crate::cluster::removal::Removal;
 use protosim_engine::engine::NodeIndex;
 use protosim_engine::engine::random::Stream;
@@ -27,10 +28,14 @@ const WORST_PPM: u32 = 500_000;
 /// The share of replacements by an old copy of the disk, in parts per million.
 const OLD_PPM: u32 = 400_000;
 
+/// The share of runs with old copies in which all replicas distrust their disks, in parts per
+/// million. Such a cluster often stops until the faults do.
+const ALL_DISTRUST_PPM: u32 = 300_000;
+
 /// The share of copies that are followed by a restart of the machine, in parts per million.
 const RESTARTS_PPM: u32 = 500_000;
 
-/// The share of old copies that are followed by a crash as soon as the replica knows of it.
+/// The share of old copies that are followed by a crash while the disk gets a new identity.
 const NOTICED_PPM: u32 = 300_000;
 
 /// The share of new disks at other moments that are lost before they have joined.
@@ -67,7 +72,13 @@ pub(super) fn apply(scenario: &mut Scenario, requests: u32) {
     for _ in 0..replacement.stream.within(1, 3) {
         replacement.draw();
     }
-    scenario.steps.append(&mut replacement.steps);
+    let Replacement { mut steps, stream, .. } = replacement;
+    if steps.iter().any(|step| matches!(step.action.fault(), Some(Fault::RestoreDisk { .. }))) {
+        let is_all = stream.chance_ppm(ALL_DISTRUST_PPM);
+        scenario.cluster.distrust =
+            Some(if is_all { Distrust::All } else { Distrust::Replica(node.number()) });
+    }
+    scenario.steps.append(&mut steps);
 }
 
 /// Draws the removal of `node`, which may join again, and sometimes of the replica after it.
@@ -151,11 +162,11 @@ impl Replacement<'_> {
             self.lose_while_joining();
         }
         if is_old && self.stream.chance_ppm(NOTICED_PPM) {
-            let mut on = Trigger::first(WorldEventName::Event, "Outdated");
+            let mut on = Trigger::first(WorldEventName::Event, "Rejoining");
             on.node = Some(node.clone());
             let down = self.duration(10_000, 2);
             let crash = Fault::PowerLoss { nodes: node.clone() };
-            self.push(Step::on(on, crash), down, "it crashes when it has learned that");
+            self.push(Step::on(on, crash), down, "it crashes before it has joined");
         }
         if is_worst {
             let with_node = behind.into_iter().chain([node]).collect();
@@ -183,9 +194,7 @@ impl Replacement<'_> {
         self.push(new, StepDuration::Permanent, "it has another new disk");
     }
 
-    /// Draws a copy of the disk. The others must remember more than it has, so a restart follows in
-    /// most cases, and a later view may in the others. Returns how many acknowledgements it takes
-    /// until the copy.
+    /// Draws a copy of the disk. Returns how many acknowledgements it takes until the copy.
     fn copy(&mut self, acknowledged: &Trigger) -> u32 {
         let nth = u32::try_from(self.stream.magnitude(1, self.requests.max(2).into()));
         let on = Trigger { nth: nth.unwrap_or(u32::MAX), ..acknowledged.clone() };

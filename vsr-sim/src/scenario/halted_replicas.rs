@@ -33,6 +33,7 @@ impl Run<'_> {
             let (health, disk) = (self.monitor().disk_health(), self.driver.world.disk());
             let configuration = &self.driver.scenario.cluster.configuration();
             let is_lost = health.is_lost(node, configuration, disk);
+            let is_beyond = !self.driver.scenario.budget.is_within();
             let is_excused = match halt {
                 // The next start has more room, if the cluster is being upgraded.
                 Halt::OutOfSpace => {
@@ -47,15 +48,18 @@ impl Run<'_> {
                 }
                 Halt::DiskFailed => health.has_failed(node),
                 Halt::DiskLost => health.cannot_read_superblock(node, configuration, disk),
-                Halt::LogLost | Halt::LogDamaged | Halt::CheckpointDamaged => {
-                    !self.driver.scenario.budget.is_within()
+                // Each replica that may have acknowledged the entry must have lost it.
+                Halt::LogLost => {
+                    let damaged = health.damaged_log().count();
+                    is_beyond && damaged >= configuration.quorums().replication().into()
                 }
+                Halt::LogDamaged => is_beyond && health.damaged_log().contains(node),
+                Halt::CheckpointDamaged => is_beyond && health.damaged_checkpoint().contains(node),
                 Halt::Removed => replica_at(configuration, node)
                     .is_some_and(|replica| self.monitor().checkers().is_removed(replica)),
-                Halt::Replaced => replica_at(configuration, node)
-                    .is_some_and(|replica| self.monitor().checkers().has_replaced_disk(replica)),
                 Halt::Diverged => self.has_wrong_checkpoint(node),
                 Halt::WrongDisk
+                | Halt::Replaced
                 | Halt::UnknownDisk
                 | Halt::Forked
                 | Halt::OtherFormat
@@ -70,7 +74,7 @@ impl Run<'_> {
                 let words = format!("r{name} halted ({halt:?}), but no fault justifies that");
                 return self.broken(FindingKind::Safety, "halt", words);
             }
-            if matches!(halt, Halt::Removed | Halt::Replaced) {
+            if halt == Halt::Removed {
                 self.core.remove(node);
             }
             let may_recover = matches!(halt, Halt::DiskFailed | Halt::DiskLost | Halt::OutOfSpace);
@@ -79,6 +83,9 @@ impl Run<'_> {
                 let patience = self.driver.scenario.cluster.timeouts.suspect_primary;
                 self.pending_restarts.push((self.driver.world.now().plus(patience), node));
             }
+        }
+        if self.is_healed {
+            self.trust_good_disks();
         }
         self.restart_due();
         Ok(())
@@ -150,8 +157,8 @@ impl Run<'_> {
         replica_at(&configuration, node).is_some_and(|it| checkers.has_wrong_checkpoint(it))
     }
 
-    /// Whether the replica cannot take part: it was removed, its memory is faulty, or its disk was
-    /// lost and not replaced, or is one that the cluster has replaced.
+    /// Whether the replica cannot take part: it was removed or is foreign, its memory is faulty, or
+    /// its disk was lost and not replaced.
     pub(super) fn is_out(&self, node: NodeIndex) -> bool {
         let takes_part = self.replica(node).is_some_and(|replica| {
             let replica = replica.replica();
@@ -161,13 +168,10 @@ impl Run<'_> {
         let checkers = self.monitor().checkers();
         let was_removed = replica_at(&configuration, node)
             .is_some_and(|replica| checkers.is_removed(replica) && !checkers.is_joining(replica));
-        let has_old_disk = self
-            .replica(node)
-            .is_some_and(|replica| replica.replica().halted() == Some(Halt::Replaced));
         let wrong_state = self.driver.scenario.cluster.wrong_state;
         was_removed
+            || self.driver.scenario.cluster.foreign == Some(node.number())
             || wrong_state.is_some_and(|wrong| wrong.replica == node.number())
-            || has_old_disk
             || !takes_part
                 && self.monitor().disk_health().is_lost(
                     node,
@@ -195,9 +199,10 @@ impl Run<'_> {
         })
     }
 
-    /// Continues the run of a cluster beyond its fault budget. It may stop, but it must not return
-    /// wrong results.
-    pub(super) fn run_beyond_budget(&mut self) -> Result<(), Ended> {
+    /// Continues a run in which the cluster may stop. It must not return wrong results.
+    pub(super) fn run_without_progress(&mut self, why: &'static str) -> Result<(), Ended> {
+        self.driver.waive(why);
+        self.must_progress = false;
         let most =
             self.driver.scenario.cluster.timeouts.abandon_view_change.times(WATCHED_TIMEOUTS);
         let end = self.driver.world.now().plus(most);

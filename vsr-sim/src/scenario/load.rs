@@ -101,6 +101,9 @@ impl Run<'_> {
             }
             self.refuse_stalled(&progress)?;
         }
+        if progress.achievable.clients.count() < self.driver.scenario.cluster.clients.into() {
+            self.driver.waive("replies under load: a client could reach no working quorum");
+        }
         if let Failure::Active(fault, id) = &failure {
             self.end_failure(fault, *id);
         }

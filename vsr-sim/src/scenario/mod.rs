@@ -2,11 +2,13 @@
 
 mod cluster;
 mod cost;
+mod distrust;
 pub mod draw;
 mod draw_around;
 mod draw_bootstrap;
 mod draw_degraded;
 mod draw_disks;
+mod draw_foreign;
 mod draw_load;
 mod draw_newcomers;
 mod draw_replacement;

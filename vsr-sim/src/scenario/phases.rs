@@ -26,6 +26,10 @@ pub(super) struct Run<'a> {
     pub(super) driver: Driver<'a, Vsr>,
     /// The replicas that must make progress once the faults have stopped.
     pub(super) core: NodeSet,
+    /// Whether the faults have stopped.
+    pub(super) is_healed: bool,
+    /// Whether the faults have left enough for a correct cluster to make progress.
+    pub(super) must_progress: bool,
     /// The replicas that halted because of their disks, and the times of their restarts.
     pub(super) pending_restarts: Vec<(Time, NodeIndex)>,
     pub(super) comparison: Comparison,
@@ -47,21 +51,34 @@ impl<'a> Run<'a> {
         // afterwards.
         let driver = Driver::new(scenario, service, world, tolerated.max(1), until);
         let core = NodeSet::first(scenario.cluster.replicas);
-        Self { driver, core, pending_restarts: Vec::new(), comparison, cost: None }
+        Self {
+            driver,
+            core,
+            is_healed: false,
+            must_progress: true,
+            pending_restarts: Vec::new(),
+            comparison,
+            cost: None,
+        }
     }
 
     /// Runs all phases.
     pub(super) fn phases(&mut self, service: &AnyService) -> Result<(), Ended> {
         self.safety()?;
+        self.salvage(service, "salvage after faults")?;
+        let has_votes = self.vouch_for_disks();
         self.heal();
         if !self.driver.scenario.budget.is_within() {
-            return self.run_beyond_budget();
+            return self.run_without_progress("progress: the faults may exceed the budget");
+        }
+        if !has_votes {
+            return self.run_without_progress("progress: too many disks had lost their votes");
         }
         self.load()?;
         self.liveness()?;
         self.idle()?;
         self.compare_cost()?;
-        self.salvage(service)?;
+        self.salvage(service, "salvage")?;
         self.joining()?;
         self.wrong_state()
     }
@@ -97,6 +114,7 @@ impl<'a> Run<'a> {
     /// Stops the faults and heals a random quorum of replicas. All other nodes stay broken:
     /// isolated, unable to receive, or unable to send.
     fn heal(&mut self) {
+        self.is_healed = true;
         self.choose_core();
         let all = NodeSet::first(self.driver.world.setup().nodes);
         let outside = NodeSet::first(self.driver.scenario.cluster.replicas).difference(self.core);
@@ -127,10 +145,7 @@ impl<'a> Run<'a> {
         stream.shuffle(&mut order);
         let quorums = self.driver.scenario.cluster.configuration().quorums();
         let quorum = usize::from(quorums.view_change().max(quorums.replication()));
-        // Each root names other members, so any replica may be needed.
-        let has_rivals = self.monitor().checkers().has_rival_roots();
-        let least =
-            if has_rivals { order.len() } else { (quorum + self.spares()).min(order.len()) };
+        let least = (quorum + self.spares()).min(order.len());
         let size = if stream.chance_ppm(500_000) {
             least
         } else {

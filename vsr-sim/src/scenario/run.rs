@@ -1,19 +1,21 @@
 //! Runs scenarios one after the other, and reuses their memory.
 
 use crate::Vsr;
-use vsr_core::io::{Effect, Effects};
+use vsr_core::Inherited;
+use vsr_core::io::{Effect, Effects, Zone};
+use vsr_core::superblock::Superblock;
 
 use super::cost::comparison::{self, Comparison, Cost};
 use super::cost::efficiency;
 use super::phases::Run;
-use super::{Scenario, Watched};
-use crate::cluster::bootstrap::FIRST_DISKS;
+use super::{Cluster, Scenario, Watched};
+use crate::cluster::bootstrap::{self, FIRST_DISKS, new_disk};
 use crate::cluster::budget;
 use crate::cluster::monitor::Monitor;
 use crate::cluster::node::{Blueprint, node_of};
 use crate::cluster::replica::zone_of;
 use crate::cluster::service::AnyService;
-use protosim_engine::engine::World;
+use protosim_engine::engine::{Incarnation, World};
 use protosim_engine::run::panics::{self, RunGuard};
 use protosim_engine::run::watchdog::Watchdog;
 use protosim_engine::run::{Controls, Outcome, Verdict, Watch, prepare, setup};
@@ -159,7 +161,8 @@ impl Runner {
         let blueprint = Blueprint {
             configuration,
             configuration_after_restart: scenario.cluster.configuration_after_restart(),
-            bootstraps: scenario.cluster.bootstrap,
+            bootstraps: scenario.cluster.bootstrap || scenario.cluster.restored.is_some(),
+            distrusted: scenario.cluster.distrusted(),
             removal: scenario.cluster.removal,
             wrong_state: scenario.cluster.wrong_state,
             service: self.service.clone(),
@@ -189,8 +192,9 @@ impl Runner {
         if let Some(kept) = operations_kept {
             world.observer_mut().0.prune(kept);
         }
-        self.format_disks(&mut world);
+        self.format_disks(&mut world, &scenario.cluster);
         budget::mark(world.disk_mut(), scenario.budget, &configuration, scenario.seed);
+        world.observer_mut().0.checkers_mut().distrust(scenario.cluster.distrusted());
         if !scenario.budget.is_within() {
             world.observer_mut().0.checkers_mut().allow_losses();
         }
@@ -200,11 +204,23 @@ impl Runner {
         world
     }
 
-    fn format_disks(&mut self, world: &mut Watched) {
-        let Blueprint { configuration, bootstraps, .. } = *world.blueprint();
+    fn format_disks(&mut self, world: &mut Watched, cluster: &Cluster) {
+        let configuration = world.blueprint().configuration;
         for replica in configuration.replicas() {
             let (disk, effects) = (FIRST_DISKS[replica.index()], &mut self.effects);
-            let formatted = if bootstraps {
+            let is_foreign = cluster.foreign == Some(replica.get());
+            let is_restored = cluster.restored == Some(replica.get());
+            if is_foreign {
+                world.observer_mut().0.ignore(node_of(replica));
+            }
+            let formatted = if is_foreign || is_restored {
+                let (service, last) = (&mut self.service.machine(), bootstrap::root());
+                let state = Inherited { service, last, replaces: is_restored };
+                let disk = new_disk(world.seed(), node_of(replica), Incarnation::FIRST);
+                vsr_core::format_restored(&configuration, (replica, disk), state, &[], &[], effects)
+            } else if cluster.restored.is_some() {
+                vsr_core::format_replacement(&configuration, replica, disk, &[], &[], effects)
+            } else if cluster.bootstrap {
                 vsr_core::format(&configuration, replica, disk, &[], &[], effects)
             } else {
                 vsr_core::format_together(&configuration, replica, &FIRST_DISKS, &[], &[], effects)
@@ -215,7 +231,13 @@ impl Runner {
                 if let Effect::Write { zone, offset, bytes: range, .. } = effect {
                     let bytes = &bytes[range];
                     world.disk_mut().overwrite(node_of(replica), zone_of(zone), offset, bytes);
-                    world.observer_mut().0.formatted(replica, zone, offset, bytes);
+                    if is_restored && (zone, offset) == (Zone::Superblock, 0) {
+                        let first = Superblock::decode(0, bytes).expect("it was just formatted");
+                        world.observer_mut().0.checkers_mut().begin_restored(&first);
+                    }
+                    if !is_foreign {
+                        world.observer_mut().0.formatted(replica, zone, offset, bytes);
+                    }
                 }
             }
         }

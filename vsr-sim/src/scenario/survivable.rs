@@ -10,19 +10,13 @@ use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
 
 use super::Scenario;
-use crate::cluster::budget::Budget;
+use crate::cluster::node::node_of;
 
 const REMEDY: &str = "which no cluster survives. Add a budget, such as \"budget\": \"scattered\"";
 
 /// Reports faults that need a budget, if the scenario has none.
 pub(crate) fn validate(scenario: &Scenario, validation: &mut Validation<'_>) {
-    let is_minority =
-        matches!(scenario.budget, Budget::Minority | Budget::Scattered | Budget::Wiped);
-    if scenario.cluster.bootstrap && is_minority {
-        let message = "this budget needs all replicas as members, but a cluster may be founded \
-                       without some. Remove `bootstrap`, or use \"budget\": \"nothing\"";
-        validation.refuse(&Path::default().field("budget"), message.to_owned());
-    }
+    refuse_trusted_copies(scenario, validation);
     if !scenario.budget.is_by_hand() {
         return;
     }
@@ -64,6 +58,22 @@ pub(crate) fn validate(scenario: &Scenario, validation: &mut Validation<'_>) {
     }
 }
 
+/// Reports disks that may go back to old copies, although their replicas trust them.
+fn refuse_trusted_copies(scenario: &Scenario, validation: &mut Validation<'_>) {
+    let distrusted: NodeSet = scenario.cluster.distrusted().iter().map(node_of).collect();
+    let all = NodeSet::first(scenario.cluster.replicas);
+    for (place, step) in scenario.steps.iter().enumerate() {
+        let Some(fault @ Fault::RestoreDisk { node }) = step.action.fault() else { continue };
+        let nodes = Some(named(scenario.names(), node)).filter(|nodes| !nodes.is_empty());
+        if !nodes.unwrap_or(all).intersection(all).difference(distrusted).is_empty() {
+            let path = Path::default().field("steps").item(place).field("do").field(fault.name());
+            let message = "a replica that trusts an old copy of its disk can lose acknowledged \
+                           operations. Add \"distrust\": \"all\" to the cluster";
+            validation.refuse(&path.field("node"), message.to_owned());
+        }
+    }
+}
+
 /// The replicas that the selector names together. A role names one of them.
 fn named(names: NodeNames, selector: &Selector) -> NodeSet {
     let word = if selector.word() == "all" { "replicas" } else { selector.word() };
@@ -75,12 +85,12 @@ mod tests {
     use crate::scenario::parse;
 
     #[test]
-    fn bootstrap_is_refused_with_corruption_on_a_minority() {
-        for (budget, is_valid) in [("nothing", true), ("scattered", false)] {
+    fn bootstrap_is_accepted_with_corruption_on_a_minority() {
+        for budget in ["nothing", "scattered"] {
             let text = format!(
                 r#"{{"format": 1, "cluster": {{"bootstrap": true}}, "budget": "{budget}"}}"#
             );
-            assert_eq!(parse(&text).is_ok(), is_valid, "{budget}");
+            assert!(parse(&text).is_ok(), "{budget}");
         }
     }
 }

@@ -3,7 +3,6 @@
 use vsr_core::state_machine::StateMachine as _;
 
 use super::phases::Run;
-use super::{Action, Scenario};
 use crate::cluster::service::Machine;
 use protosim_engine::engine::node::NodeIndex;
 use protosim_engine::model::HistoryVerdict;
@@ -21,9 +20,6 @@ impl Run<'_> {
     pub(super) fn judge(&mut self, ended: Result<(), Ended>) -> Verdict {
         if let Some(finding) = self.driver.panic_finding() {
             return fail(finding);
-        }
-        if self.monitor().has_disguised_copy() {
-            return self.judge_so_far();
         }
         if let Some(finding) = self.monitor().finding() {
             return fail(finding);
@@ -45,20 +41,6 @@ impl Run<'_> {
         }
     }
 
-    /// The verdict of a run whose faults have gone beyond what the protocol survives.
-    fn judge_so_far(&mut self) -> Verdict {
-        let Scenario { steps, expect, .. } = self.driver.scenario;
-        let expects = steps.iter().any(|step| matches!(step.action, Action::Expect(_)));
-        match self.judge_history() {
-            Judged::Refused(finding) => fail(finding),
-            Judged::Unknown(what) => Verdict::Unknown(what),
-            Judged::Fine if expects || !expect.states.is_empty() => {
-                Verdict::Unknown("an old copy of a disk passes for a good one".to_owned())
-            }
-            Judged::Fine => Verdict::Pass,
-        }
-    }
-
     fn judge_history(&mut self) -> Judged {
         match self.monitor_mut().finish_streaming_check() {
             Some(true) => return Judged::Fine,
@@ -73,18 +55,17 @@ impl Run<'_> {
         }
     }
 
-    /// Replicas that executed the same operations must have the same state. Beyond the fault
-    /// budget, they may have executed different ones.
+    /// Replicas that executed the same operations must have the same state. A cluster that need not
+    /// make progress may have executed different ones.
     fn states_differ(&self) -> Option<Finding> {
         let replica = |node: NodeIndex| Some(self.replica(node)?.replica());
-        let is_within = self.driver.scenario.budget.is_within();
         // A removed replica may stop before it has executed everything.
         let members = self.core.iter().filter(|node| !self.is_out(*node));
         let core: Vec<_> = members.filter_map(replica).collect();
         let state = |place: usize| state_of(core[place].state_machine().service());
         let (first, other) = (1..core.len()).find_map(|other| {
             let is_same =
-                |first: &usize| is_within || core[*first].commit() == core[other].commit();
+                |first: &usize| self.must_progress || core[*first].commit() == core[other].commit();
             let first = (0..other).find(is_same)?;
             (state(first) != state(other)).then_some((first, other))
         })?;

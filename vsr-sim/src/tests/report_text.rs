@@ -21,6 +21,7 @@ fn outcome(verdict: Verdict) -> Outcome {
         virtual_time: Span::from_ms(2_500),
         faults: FaultCounts::default(),
         unfired: Vec::new(),
+        waived: Vec::new(),
         coverage: Coverage::default(),
         replicas: 5,
         clients: 2,

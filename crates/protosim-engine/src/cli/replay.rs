@@ -252,7 +252,8 @@ impl Replayed<'_> {
                 exit_code_of_run(verdict)
             }
             Verdict::Pass | Verdict::Fail(_) | Verdict::Unknown(_) => {
-                let unmet = regressions::unmet(self.system, self.path, self.scenario, verdict);
+                let unmet =
+                    regressions::unmet(self.system, self.path, self.scenario, &self.outcome);
                 unmet.map_or(0, |unmet| unmet.exit_code)
             }
         }
@@ -286,7 +287,8 @@ impl Replayed<'_> {
         let difference =
             self.comparison.as_ref().and_then(|comparison| comparison.difference.as_ref());
         ReplayFields {
-            expected: self.scenario.expect.is_met(&self.outcome.verdict),
+            expected: regressions::unmet(self.system, self.path, self.scenario, &self.outcome)
+                .is_none(),
             exact: self.comparison.as_ref().map(|_| !self.differs()),
             diverged_at_event: difference.map(|difference| difference.event),
             diverged_at_ns: difference.and_then(|difference| difference.at).map(Time::as_ns),
@@ -326,7 +328,7 @@ impl Replayed<'_> {
                 line("full run", format!("{} replay {full}", self.system.names().command));
             }
         } else {
-            match regressions::unmet(self.system, self.path, self.scenario, &self.outcome.verdict) {
+            match regressions::unmet(self.system, self.path, self.scenario, &self.outcome) {
                 None => line("as expected", self.scenario.expect.to_string()),
                 Some(unmet) => {
                     line("expected", unmet.expected);

@@ -20,6 +20,7 @@ use crate::run::{Finding, Outcome};
 use crate::scenario::Scenario;
 use crate::scenario::file::{self, FileError};
 use crate::search::artefacts::{self, Directory, Evidence, SCENARIO, SUMMARY};
+use crate::search::regressions::skipped_steps;
 use crate::search::settings::Settings;
 use crate::system::{Runner, System};
 
@@ -107,6 +108,9 @@ pub(super) fn run(args: &RunArgs, system: &System) -> Result<u8, CliError> {
         Some(detail) => run_traced(&scenario, system, detail, args.events_max),
     };
     let wall_ns = clock();
+    if let Some((path, steps)) = args.scenario.as_ref().zip(skipped_steps(&scenario, &outcome)) {
+        return Err(CliError::Usage(format!("{}: {steps}", text::path(path))));
+    }
     let by_seed = args.seed.map(|seed| command_of_seed(system, Seed::new(seed), settings));
     let failure = outcome.finding().map(|finding| {
         let evidence = Evidence::collect(system, &scenario, &outcome);

@@ -227,11 +227,11 @@ impl<P: Process, O: Observer<P>> World<P, O> {
 
     /// Lets the disk of a node that is down go back to its last copy.
     ///
-    /// Returns false, without an effect, if there is no copy, the node isn't down, its disk may not
-    /// be lost, or the system does not permit this copy: see [`Process::may_restore`].
+    /// Returns false, without an effect, if there is no copy, the node isn't down, or its disk may
+    /// not be lost.
     pub fn restore_disk(&mut self, node: NodeIndex) -> bool {
         let Some(copy) = self.disk.last_copy(node).cloned() else { return false };
-        let is_done = P::may_restore(&self.blueprint, &self.disk, node, &copy) && self.wipe(node);
+        let is_done = self.wipe(node);
         if is_done {
             self.fill_disk(node, &copy);
         }

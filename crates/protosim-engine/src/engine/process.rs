@@ -10,8 +10,8 @@ use std::fmt;
 
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::disk::DiskContent;
 use super::disk::DiskFailureMode;
-use super::disk::{Disk, DiskContent};
 use super::node::{Incarnation, NodeIndex};
 use super::random::Seed;
 use super::time::{LocalTime, Span, WallTime};
@@ -132,18 +132,6 @@ pub trait Process: Sized {
     fn format_disk(blueprint: &Self::Blueprint, node: NodeIndex, next: Incarnation) -> DiskContent {
         let _ = (blueprint, node, next);
         Vec::new()
-    }
-
-    /// Whether the disk of a node may go back to this copy. `disk` has the current content of all
-    /// disks. A protocol that cannot notice every old copy can permit those that it must notice.
-    fn may_restore(
-        blueprint: &Self::Blueprint,
-        disk: &Disk,
-        node: NodeIndex,
-        copy: &DiskContent,
-    ) -> bool {
-        let _ = (blueprint, disk, node, copy);
-        true
     }
 
     /// As [`Self::boot`], in the memory of the last process. The new process must behave as a

@@ -38,6 +38,19 @@ pub enum Skipped {
     NotPermitted,
 }
 
+impl Skipped {
+    /// The reason in words.
+    #[must_use]
+    pub const fn text(self) -> &'static str {
+        match self {
+            Self::NoNode => "no node matched",
+            Self::TooManyDown => "too many servers would have been down",
+            Self::NoEffect => "its nodes were in no state that it changes",
+            Self::NotPermitted => "the budget or the state of the disk ruled it out",
+        }
+    }
+}
+
 /// How to end a fault.
 #[derive(Clone, Debug)]
 enum Undo {

@@ -34,6 +34,10 @@ pub struct RunRecord {
     requests: u64,
     virtual_ns: u64,
     wall_ns: u64,
+    /// The properties that did not apply.
+    caveats: Vec<String>,
+    /// How many steps did nothing, for each reason.
+    skipped: BTreeMap<String, u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     property: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -172,6 +176,12 @@ pub struct SweepRecord {
     kind: &'static str,
     seeds: u64,
     passed: u64,
+    /// The passed seeds in which a property did not apply.
+    with_caveats: u64,
+    /// How many seeds passed with each caveat.
+    caveats: BTreeMap<String, u64>,
+    /// How many steps of passed seeds did nothing, for each reason.
+    skipped: BTreeMap<String, u64>,
     failed: u64,
     unknown: u64,
     exit_code: u8,
@@ -318,6 +328,8 @@ impl RunRecord {
             events: outcome.counters.events,
             messages: outcome.counters.sent,
             requests: outcome.requests,
+            caveats: outcome.caveats().collect(),
+            skipped: outcome.skipped(),
             virtual_ns: outcome.virtual_time.as_ns(),
             wall_ns,
             property: finding.map(|finding| finding.property),
@@ -376,6 +388,9 @@ impl SweepRecord {
             kind,
             seeds: summary.seeds,
             passed: summary.passed,
+            with_caveats: summary.with_caveats,
+            caveats: summary.caveats.clone(),
+            skipped: summary.skipped.clone(),
             failed: summary.failed,
             unknown: summary.unknown,
             exit_code: ending.exit_code,

@@ -84,6 +84,15 @@ pub struct Summary {
     pub seeds: u64,
     /// Seeds that passed.
     pub passed: u64,
+    /// Those of them that passed with a caveat: see [`Outcome::caveats`].
+    #[serde(default)]
+    pub with_caveats: u64,
+    /// How many seeds passed with each caveat.
+    #[serde(default)]
+    pub caveats: BTreeMap<String, u64>,
+    /// How many steps of passed seeds did nothing, for each reason.
+    #[serde(default)]
+    pub skipped: BTreeMap<String, u64>,
     /// Seeds that failed.
     pub failed: u64,
     /// Seeds without a verdict.
@@ -124,6 +133,12 @@ pub struct Summary {
     pub unknowns: BTreeMap<Seed, String>,
 }
 
+fn add_counts(counts: &mut BTreeMap<String, u64>, more: impl IntoIterator<Item = (String, u64)>) {
+    for (name, count) in more {
+        *counts.entry(name).or_default() += count;
+    }
+}
+
 impl Summary {
     /// Adds a run that took `wall_ns`.
     pub fn add(&mut self, outcome: &Outcome, wall_ns: u64) {
@@ -143,7 +158,12 @@ impl Summary {
         self.slowest.insert((wall_ns, outcome.seed));
         self.trim_slowest();
         match &outcome.verdict {
-            Verdict::Pass => self.passed += 1,
+            Verdict::Pass => {
+                self.passed += 1;
+                self.with_caveats += u64::from(!outcome.waived.is_empty());
+                add_counts(&mut self.caveats, outcome.caveats().map(|what| (what, 1)));
+                add_counts(&mut self.skipped, outcome.skipped());
+            }
             Verdict::Unknown(what) => {
                 self.unknown += 1;
                 self.unknowns.insert(outcome.seed, what.clone());
@@ -208,6 +228,9 @@ impl Summary {
     pub fn merge(&mut self, other: Self) {
         self.seeds += other.seeds;
         self.passed += other.passed;
+        self.with_caveats += other.with_caveats;
+        add_counts(&mut self.caveats, other.caveats);
+        add_counts(&mut self.skipped, other.skipped);
         self.failed += other.failed;
         self.unknown += other.unknown;
         self.events += other.events;

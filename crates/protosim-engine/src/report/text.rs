@@ -31,6 +31,19 @@ fn virtual_time(ns: u128) -> String {
     }
 }
 
+/// The number of steps that did nothing, and perhaps the reasons.
+fn skipped(reasons: &BTreeMap<String, u64>, is_verbose: bool) -> String {
+    let all = match reasons.values().sum() {
+        1 => "1 step".to_owned(),
+        steps => format!("{} steps", count(steps)),
+    };
+    if !is_verbose {
+        return all + " (-v says why)";
+    }
+    let reasons = reasons.iter().map(|(why, steps)| format!(" · {} as {why}", count(*steps)));
+    all + &reasons.collect::<String>()
+}
+
 /// The report of a run that passed.
 fn passed(system: &System, outcome: &Outcome, wall_ns: u64) -> String {
     let mut text = String::new();
@@ -40,8 +53,9 @@ fn passed(system: &System, outcome: &Outcome, wall_ns: u64) -> String {
         text.push_str(&line);
         text.push('\n');
     };
+    let but = if outcome.waived.is_empty() { "" } else { ", with caveats" };
     line(format!(
-        "PASS  seed {}  after {} of virtual time, {} events, in {}",
+        "PASS  seed {}  after {} of virtual time, {} events, in {}{but}",
         outcome.seed.number(),
         seconds(outcome.virtual_time),
         count(counters.events),
@@ -68,6 +82,10 @@ fn passed(system: &System, outcome: &Outcome, wall_ns: u64) -> String {
     if outcome.view_changes > 0 {
         line(format!("  views      {} view changes", count(outcome.view_changes)));
     }
+    if !outcome.unfired.is_empty() {
+        line(format!("  skipped    {}", skipped(&outcome.skipped(), true)));
+    }
+    outcome.caveats().for_each(|what| line(format!("  caveat     {what}")));
     line(format!("  trace      {:032x}", outcome.trace_hash));
     text + &not_simulated(outcome)
 }
@@ -309,6 +327,15 @@ pub fn sweep(summary: &Summary, context: &SweepContext<'_>) -> String {
             count(summary.unknown)
         ),
     );
+    if summary.with_caveats > 0 {
+        line("caveats", format!("{} of the passed seeds", count(summary.with_caveats)));
+    }
+    for (what, seeds) in &summary.caveats {
+        line("", format!("{} {what}", count(*seeds)));
+    }
+    if !summary.skipped.is_empty() {
+        line("skipped", skipped(&summary.skipped, is_verbose));
+    }
     for (label, value) in reached(summary, is_verbose) {
         line(label, value);
     }

@@ -71,6 +71,7 @@ pub struct Driver<'a, G: Driven> {
     active: Vec<Option<FaultId>>,
     steps: Vec<StepState>,
     faults: FaultCounts,
+    waived: Vec<&'static str>,
     assignments: Vec<Assignment<G::Operation>>,
     suspicion: Span,
     until: Option<Time>,
@@ -120,6 +121,7 @@ impl<'a, G: Driven> Driver<'a, G> {
             active: vec![None; scenario.steps.len()],
             steps: vec![StepState::Waiting; scenario.steps.len()],
             faults: FaultCounts::default(),
+            waived: Vec::new(),
             assignments: (0..scenario.cluster.clients()).map(assignment).collect(),
             suspicion: G::suspicion(&scenario.cluster),
             until,
@@ -439,6 +441,14 @@ impl<'a, G: Driven> Driver<'a, G> {
         self.fail(FindingKind::Safety, property, place, message)
     }
 
+    /// Records that a property does not apply to this run, such as "progress: all disks are lost".
+    /// Reports show it, and sweeps count it.
+    pub fn waive(&mut self, what: &'static str) {
+        if !self.waived.contains(&what) {
+            self.waived.push(what);
+        }
+    }
+
     /// Ends the run with a finding.
     ///
     /// # Errors
@@ -500,6 +510,7 @@ impl<'a, G: Driven> Driver<'a, G> {
             virtual_time: self.world.now().since(Time::ZERO),
             faults: self.faults,
             unfired: self.unfired(),
+            waived: self.waived,
             coverage: coverage.with_engine(self.world),
             replicas: self.scenario.cluster.servers(),
             clients: self.scenario.cluster.clients(),

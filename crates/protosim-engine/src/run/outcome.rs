@@ -1,5 +1,6 @@
 //! The outcome of a run: the verdict, and what reports need.
 
+use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 
 use super::{Coverage, Finding};
@@ -52,6 +53,14 @@ pub struct Unfired {
     pub skipped: Option<Skipped>,
 }
 
+impl Unfired {
+    /// Why the step did nothing.
+    #[must_use]
+    pub fn reason(&self) -> &'static str {
+        self.skipped.map_or("its trigger did not happen", Skipped::text)
+    }
+}
+
 /// The outcome of a run.
 #[derive(Clone, Debug)]
 pub struct Outcome {
@@ -73,6 +82,9 @@ pub struct Outcome {
     pub faults: FaultCounts,
     /// The steps that did nothing.
     pub unfired: Vec<Unfired>,
+    /// The properties that were not checked, each with the reason: see
+    /// [`Driver::waive`](super::Driver::waive).
+    pub waived: Vec<&'static str>,
     /// The coverage marks that the run reached.
     pub coverage: Coverage,
     /// The number of servers.
@@ -91,6 +103,22 @@ impl Outcome {
             (mine, theirs) => mine == theirs,
         };
         is_judged_alike && self.trace_hash == other.trace_hash && self.coverage == other.coverage
+    }
+
+    /// The properties that did not apply. A pass with caveats says less than a plain one.
+    pub fn caveats(&self) -> impl Iterator<Item = String> {
+        self.waived.iter().map(|what| format!("did not check {what}"))
+    }
+
+    /// How many steps did nothing, for each reason. The run had fewer faults than were drawn, and
+    /// was checked like any other.
+    #[must_use]
+    pub fn skipped(&self) -> BTreeMap<String, u64> {
+        let mut steps = BTreeMap::new();
+        for unfired in &self.unfired {
+            *steps.entry(unfired.reason().to_owned()).or_default() += 1;
+        }
+        steps
     }
 
     /// The finding, if the run failed.

@@ -10,7 +10,7 @@ use crate::format::signature;
 use crate::report::json::exit_code_of_run;
 use crate::report::summary::{Regressions, Unmet};
 use crate::report::text;
-use crate::run::Verdict;
+use crate::run::{Outcome, Verdict};
 use crate::scenario::Scenario;
 use crate::scenario::file::{self, FileError};
 use crate::system::System;
@@ -66,7 +66,7 @@ pub fn replay(scenarios: &[(PathBuf, Scenario)], system: &System) -> Regressions
     for (path, scenario) in scenarios {
         let outcome = runner.run(scenario);
         regressions.replayed += 1;
-        let Some(mut unmet) = unmet(system, path, scenario, &outcome.verdict) else { continue };
+        let Some(mut unmet) = unmet(system, path, scenario, &outcome) else { continue };
         unmet.causes = text::explanation(&Explanation::of(system, scenario, &outcome));
         regressions.unmet.push(unmet);
     }
@@ -79,28 +79,50 @@ pub fn unmet(
     system: &System,
     path: &Path,
     scenario: &Scenario,
-    verdict: &Verdict,
+    outcome: &Outcome,
 ) -> Option<Unmet> {
-    if scenario.expect.is_met(verdict) {
+    let (verdict, skipped) = (&outcome.verdict, skipped_steps(scenario, outcome));
+    if scenario.expect.is_met(verdict) && skipped.is_none() {
         return None;
     }
     let exit_code = match exit_code_of_run(verdict) {
         0 => UNEXPECTED,
         code => code,
     };
+    let found = verdict_text(verdict) + if skipped.is_some() { " with skipped steps" } else { "" };
     let message = match verdict {
         Verdict::Fail(finding) => system.readable(&finding.message, scenario.cluster.servers()),
-        Verdict::Pass | Verdict::Unknown(_) => String::new(),
+        Verdict::Pass | Verdict::Unknown(_) => skipped.unwrap_or_default(),
     };
     Some(Unmet {
         path: text::path(path),
         title: scenario.title.clone(),
         expected: scenario.expect.to_string(),
-        found: verdict_text(verdict),
+        found,
         message,
         causes: Vec::new(),
         exit_code,
     })
+}
+
+/// The steps that a written scenario has passed without, one in each line. Such a pass says nothing
+/// about the situation that its author meant.
+///
+/// A scenario counts as written unless a seed has drawn it: then it has a workload and no title, or
+/// it was shrunk. Drawn faults may miss, and are [counted](Outcome::skipped).
+#[must_use]
+pub fn skipped_steps(scenario: &Scenario, outcome: &Outcome) -> Option<String> {
+    let is_drawn =
+        scenario.shrunk_from.is_some() || scenario.title.is_empty() && scenario.workload.is_some();
+    let lines = outcome.unfired.iter().map(|unfired| {
+        let why = match &*scenario.steps[unfired.step].why {
+            "" => String::new(),
+            why => format!(" ({why})"),
+        };
+        format!("step {}{why} did nothing: {}\n", unfired.step + 1, unfired.reason())
+    });
+    (outcome.verdict == Verdict::Pass && !is_drawn && !outcome.unfired.is_empty())
+        .then(|| lines.collect::<String>() + "A written step must be executed: change or remove it")
 }
 
 /// A verdict in the words of [`Expect`](crate::scenario::Expect).

@@ -259,6 +259,7 @@ mod tests {
                 view_changes: 0,
                 faults: FaultCounts::default(),
                 unfired: Vec::new(),
+                waived: Vec::new(),
                 coverage: Coverage::default(),
                 virtual_time: Span::ZERO,
                 replicas: 3,

@@ -15,7 +15,7 @@ use crate::client::{Connection, Reply};
 use crate::demand::Demand;
 use crate::disk::DiskErrors;
 use crate::network::Network;
-use crate::node::{NODES, Node, Options, PLACES, copy_files};
+use crate::node::{Disk, NODES, Node, Options, PLACES, copy_files};
 use crate::pace::Pace;
 use crate::ports::Ports;
 
@@ -74,7 +74,7 @@ impl Cluster {
                 places,
                 child: None,
                 is_suspended: false,
-                has_vote: true,
+                disk: Disk::Whole,
                 disk_errors: DiskErrors::default(),
                 is_disk_full: false,
             })
@@ -212,7 +212,7 @@ impl Cluster {
     /// When the files cannot be deleted or created.
     pub fn replace_disk(&mut self, node: usize) -> io::Result<()> {
         fs::remove_dir_all(self.folder(node))?;
-        self.nodes[node].has_vote = false;
+        self.nodes[node].disk = Disk::Lost;
         self.changed(&format!("replace the disk of r{node}"));
         self.nodes[node].run(&self.options, "replace")
     }
@@ -257,13 +257,13 @@ impl Cluster {
     }
 
     /// Brings back the last copy of the disk of a node that is down. `in_place` keeps the files and
-    /// changes their content, so that the node cannot notice it alone.
+    /// changes their content, as a snapshot does, and the node starts with `--distrust-disk`.
     ///
     /// # Errors
     ///
     /// When the files cannot be copied.
     pub fn restore_disk(&mut self, node: usize, in_place: bool) -> io::Result<()> {
-        self.nodes[node].has_vote = false;
+        self.nodes[node].disk = if in_place { Disk::Snapshot } else { Disk::Lost };
         self.changed(&format!("restore the disk of r{node}, in place: {in_place}"));
         let (folder, copy) = (self.folder(node), self.nodes[node].file("copy"));
         // The copy of a new disk may have a lower level, and so other names.
@@ -452,7 +452,7 @@ impl Cluster {
         });
         result?;
         if has_recovered {
-            self.nodes.iter_mut().for_each(|node| node.has_vote = true);
+            self.nodes.iter_mut().for_each(|node| node.disk = Disk::Whole);
             self.changed("all nodes have recovered");
             return Ok(());
         }

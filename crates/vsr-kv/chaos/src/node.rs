@@ -28,6 +28,16 @@ pub struct Options {
     pub sessions_max: u32,
 }
 
+/// What a disk has of the writes that its node has acknowledged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Disk {
+    Whole,
+    /// It is new or a refused copy, and has not joined yet.
+    Lost,
+    /// It went back to a snapshot, and has not joined again yet.
+    Snapshot,
+}
+
 #[derive(Debug)]
 pub(crate) struct Node {
     pub(crate) index: usize,
@@ -43,8 +53,7 @@ pub(crate) struct Node {
     pub(crate) places: [usize; NODES],
     pub(crate) child: Option<Child>,
     pub(crate) is_suspended: bool,
-    /// Whether the disk has everything that the node has acknowledged.
-    pub(crate) has_vote: bool,
+    pub(crate) disk: Disk,
     pub(crate) disk_errors: DiskErrors,
     /// Whether checkpoints have no space.
     pub(crate) is_disk_full: bool,
@@ -94,6 +103,7 @@ impl Node {
         command.args(["--memory-max", "16"]);
         command.args(["--listen", &format!("127.0.0.1:{}", self.port)]);
         command.args(["--metrics", &format!("127.0.0.1:{}", self.metrics)]);
+        command.args((self.disk == Disk::Snapshot).then_some("--distrust-disk"));
         command.env(ERRORS_PATH, self.file("errors")).env("NO_COLOR", "1").stderr(log);
         if Path::new(FAKETIME).exists() {
             let clock = self.file("clock");
@@ -123,7 +133,7 @@ impl Node {
     /// Whether the node must answer, if it reaches enough others of which the same is true.
     pub(crate) fn is_intact(&self) -> bool {
         let is_disk_intact = self.disk_errors == DiskErrors::default() && !self.is_disk_full;
-        self.child.is_some() && !self.is_suspended && self.has_vote && is_disk_intact
+        self.child.is_some() && !self.is_suspended && self.disk == Disk::Whole && is_disk_intact
     }
 
     /// Sends a signal to the process, if it still runs.

@@ -64,8 +64,8 @@ pub(crate) fn move_node(cluster: &mut Cluster, node: usize) -> io::Result<()> {
     order.into_iter().try_for_each(|node| restart(cluster, node))
 }
 
-/// "An old copy of a node": a virtual machine goes back to a snapshot. The cluster notices it, and
-/// the node joins again.
+/// "An old copy of a node": a virtual machine goes back to a snapshot. The node starts with
+/// `--distrust-disk`, and joins again.
 ///
 /// If `other` is given, that node is down while the rest acknowledges more. Then it runs alone with
 /// the old copy. These two must not continue without the missing writes.
@@ -76,7 +76,6 @@ pub(crate) fn restore_snapshot(
 ) -> io::Result<()> {
     repair(cluster)?;
     cluster.copy_disk(node)?;
-    // The others can notice the old copy only if they have heard of later acknowledgements.
     repair(cluster)?;
     thread::sleep(LOAD_TIME);
     if let Some(other) = other {

@@ -165,10 +165,11 @@ fn lost_disks_are_replaced_one_after_the_other() -> Tested {
 #[test]
 fn formatted_disk_of_an_old_cluster_has_no_vote() -> Tested {
     let mut cluster = start(64)?;
-    // On a busy machine, the cluster may begin without r2. Later, only r2 remembers the old disk.
+    // Later, only r2 knows the old disk of r1. The log names it with the first heartbeat.
     for node in [1, 2] {
         cluster.await_vote(node)?;
     }
+    thread::sleep(Duration::from_secs(1));
     cluster.await_caught_up(2)?;
     cluster.kill(2)?;
     assert_eq!(Connection::open(cluster.port(0))?.call(&["INCR", "count"])?, Reply::Integer(1));

@@ -22,6 +22,9 @@ const JOBS: [&str; 4] = ["replace", "format", "copy", "lend"];
 /// The file with the next part of the job.
 const NEXT: &str = "/data/next";
 
+/// Exists if the disk of the node has gone back to a snapshot.
+const SNAPSHOT: &str = "/data/node/is-snapshot";
+
 /// The port at which a machine gets the order to restart, with the next part of its job.
 const ORDERS: u16 = 22;
 
@@ -52,7 +55,11 @@ pub(crate) async fn serve(machine: Machine) -> Result<(), Box<dyn Error>> {
         }
     }
     tokio::spawn(health::watch(machine, part.as_deref() != Some("format")));
-    let served = tokio::spawn(vsr_kv::execute(node::arguments(machine), machine.stopped()));
+    let mut arguments = node::arguments(machine);
+    if fs::exists(SNAPSHOT)? {
+        arguments.push("--distrust-disk".to_owned());
+    }
+    let served = tokio::spawn(vsr_kv::execute(arguments, machine.stopped()));
     let next = tokio::select! {
         next = next_part(machine, part.as_deref()) => next?,
         ended = served => match ended? {
@@ -77,8 +84,7 @@ async fn next_part(machine: Machine, last: Option<&str>) -> io::Result<String> {
         let [chance, ..] = RandomState::new().hash_one(()).to_le_bytes();
         return Ok(JOBS[usize::from(chance) % JOBS.len()].to_owned());
     }
-    // `r1` misses a write, and meets the old copy while `r2` is away. It has seen the start after
-    // the copy, so it can know that the copy is old.
+    // `r1` misses a write, and meets the old copy while `r2` is away.
     let servers: Vec<_> = machine.servers().collect();
     orders.send_to(b"", format!("{}:{ORDERS}", servers[1])).await?;
     sleep(SETTLING).await;
@@ -125,6 +131,7 @@ fn copy() -> io::Result<()> {
             File::open(to)?.sync_all()?;
         }
     }
+    File::create("/data/copy/is-snapshot")?.sync_all()?;
     vsr_node::storage::accept_copy("/data/copy")
 }
 

@@ -30,10 +30,11 @@ const STARTS_MAX: u64 = 8;
 /// The number of requests after which a client uses new commands.
 const OLD_REQUESTS: u32 = 20;
 
-/// A frame, and the level of its sender.
+/// A frame, and the level and the start of its sender.
 #[derive(Clone, Hash)]
 pub(crate) struct Packet {
     level: u8,
+    pub(crate) incarnation: u64,
     pub(crate) bytes: Arc<[u8]>,
 }
 
@@ -182,7 +183,7 @@ impl Server {
         reach(situation);
         out.event(format!("start {}: {situation}", self.start));
         let replica = if self.is_new { new::replica } else { old::replica };
-        self.replica = Some(replica(self.me, self.servers, self.seed));
+        self.replica = Some(replica(self.me, self.servers, self.level, self.seed));
     }
 
     fn set_level(&mut self, level: u8, out: &mut Output<'_, '_, Machine>) {
@@ -204,7 +205,8 @@ impl Server {
         let replica = self.replica.as_mut().expect("the server has started");
         let before = replica.commit();
         for (to, bytes) in replica.step(now, input, out) {
-            out.send(to, Packet { level: self.level, bytes: bytes.into() });
+            let incarnation = replica.incarnation();
+            out.send(to, Packet { level: self.level, incarnation, bytes: bytes.into() });
         }
         if let Some(halt) = replica.halted() {
             assert!(halt == "DiskFailed", "the {replica:?} version halts with {halt}");
@@ -250,7 +252,7 @@ impl Client {
                 match effect {
                     ClientEffect::Send { to, request } => {
                         let bytes = new::encode(&Frame::Request(request)).into();
-                        out.send(to.get(), Packet { level: self.level, bytes });
+                        out.send(to.get(), Packet { level: self.level, incarnation: 0, bytes });
                     }
                     ClientEffect::Completed { result, .. } => next = self.complete(&result, out),
                     ClientEffect::Evicted { .. } => {

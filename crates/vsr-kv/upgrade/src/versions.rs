@@ -4,18 +4,32 @@ use std::fmt::Debug;
 
 use protosim::{Input, LocalTime, Output};
 
-use crate::replicas::Machine;
+use crate::replicas::{Machine, Packet};
 
 /// The offsets of the four zones on the disk. The first sector has the level.
 const ZONES: [u64; 4] = [4 << 10, 128 << 10, 256 << 10, 1 << 20];
 
-/// A frame as the transport sends it to a version that reads no clocks.
-fn without_clock(bytes: &[u8]) -> Vec<u8> {
-    let mut frame = vsr_core::wire::decode(bytes).expect("the new version reads all frames");
-    if let vsr_core::wire::Frame::Message(message) = &mut frame {
-        message.clock = 0;
+/// A message of the new version as its transport sends it to release 0.1.0.
+fn in_old_format(packet: &Packet) -> Vec<u8> {
+    use vsr_core::{number::Incarnation, wire};
+    let mut bytes = Vec::new();
+    if let Ok(wire::Frame::Message(message)) = wire::decode(&packet.bytes) {
+        wire::encode_old(&message, Incarnation::new(packet.incarnation), &mut bytes);
     }
-    new::encode(&frame)
+    bytes
+}
+
+/// Each version is configured for a level as its server does it.
+trait AtLevel {
+    fn at_level(&mut self, _: u8) {}
+}
+
+impl AtLevel for old_core::configuration::Configuration {}
+
+impl AtLevel for vsr_core::configuration::Configuration {
+    fn at_level(&mut self, level: u8) {
+        self.keeps_old_formats = level == 1;
+    }
 }
 
 /// A replica with its store.
@@ -31,6 +45,9 @@ pub(crate) trait Replica: Debug {
     fn deadline(&self) -> Option<LocalTime>;
 
     fn is_primary(&self) -> bool;
+
+    /// The number of this start.
+    fn incarnation(&self) -> u64;
 
     /// The last executed operation.
     fn commit(&self) -> u64;
@@ -86,10 +103,11 @@ macro_rules! version {
                 effects.filter_map(write).collect()
             }
 
-            pub(crate) fn replica(me: u8, servers: u8, seed: u64) -> Box<dyn Replica> {
-                let (configuration, me) = (configuration(servers), ReplicaIndex::new(me));
+            pub(crate) fn replica(me: u8, servers: u8, level: u8, seed: u64) -> Box<dyn Replica> {
+                let (mut configuration, me) = (configuration(servers), ReplicaIndex::new(me));
+                configuration.at_level(level);
                 let replica = $core::Replica::new(configuration, me, seed, $kv::store());
-                Box::new(Running(replica, Effects::new()))
+                Box::new(Running(replica, Effects::new(), 0))
             }
 
             pub(crate) fn encode(frame: &Frame) -> Vec<u8> {
@@ -98,7 +116,7 @@ macro_rules! version {
                 bytes
             }
 
-            struct Running<S>($core::Replica<S>, Effects);
+            struct Running<S>($core::Replica<S>, Effects, u64);
 
             impl<S> Debug for Running<S> {
                 fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -106,16 +124,21 @@ macro_rules! version {
                 }
             }
 
-            fn decode(bytes: &[u8]) -> Result<Frame, wire::DecodeError> {
-                wire::decode(bytes).or_else(|_| wire::decode(&super::without_clock(bytes)))
+            fn decode(packet: &Packet) -> Result<Frame, wire::DecodeError> {
+                wire::decode(&packet.bytes).or_else(|error| match error {
+                    wire::DecodeError::Version(_) => wire::decode(&in_old_format(packet)),
+                    _ => Err(error),
+                })
             }
 
             fn translate(input: Input<'_, Machine>) -> io::Input<'_> {
                 match input {
                     Input::Start => io::Input::Start,
-                    Input::Message { message, .. } => match decode(&message.bytes) {
+                    Input::Message { message, .. } => match decode(message) {
                         Ok(Frame::Message(message)) => io::Input::Message(message),
                         Ok(Frame::Request(request)) => io::Input::Request(request),
+                        // Release 0.1.0 answers a late message of an earlier start like this.
+                        Err(wire::DecodeError::Kind(21)) => io::Input::Deadline,
                         other => panic!("the {} version gets {other:?}", stringify!($module)),
                     },
                     Input::Written { token, result } => {
@@ -170,7 +193,13 @@ macro_rules! version {
                                     " version fetches a checkpoint"
                                 ));
                             }
-                            Effect::Event(_) => {}
+                            Effect::Event(Event::Started { incarnation, .. }) => {
+                                self.2 = incarnation.get();
+                            }
+                            Effect::Event(event) => {
+                                let event = format!("{event:?}");
+                                assert!(!event.starts_with("Outdated"), "no disk is a copy");
+                            }
                         }
                     }
                     frames
@@ -182,6 +211,10 @@ macro_rules! version {
 
                 fn is_primary(&self) -> bool {
                     self.0.is_primary()
+                }
+
+                fn incarnation(&self) -> u64 {
+                    self.2
                 }
 
                 fn commit(&self) -> u64 {

@@ -5,16 +5,74 @@
 //! `identity` contains the time at which `log` was created. It is compared for equality only, so
 //! the clock need not be right. Renaming the folder changes nothing.
 //!
-//! The snapshot of a whole disk is no copy in this sense. Some file systems have no such time, and
-//! copies stay unnoticed there.
+//! Files that are overwritten in place keep that time. So the folder also has an empty file, its
+//! [`Stamp`], whose name changes. An old copy brings another stamp, and then there are two.
+//!
+//! The snapshot of a whole disk is no copy in this sense. Some file systems have no time of
+//! creation, and a copy in a new folder stays unnoticed there.
 
 use std::fmt;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
-use std::path::Path;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
+use vsr_core::time::Duration;
+
+use crate::clock::{self, Clock};
 use crate::log_name;
+
+/// How the name of a stamp begins.
+const STAMP: &str = "stamp-";
+
+/// How long a stamp keeps its name while the replica writes.
+const STAMP_PERIOD: Duration = Duration::from_ms(1_000);
+
+/// An empty file that gets a new name at each start, and with the first write in each second.
+#[derive(Debug)]
+pub(super) struct Stamp {
+    folder: PathBuf,
+    age: Clock,
+}
+
+impl Stamp {
+    /// Notes a start.
+    pub(super) fn of(folder: &Path) -> Self {
+        if let Err(error) = rename_stamp(folder) {
+            tracing::warn!(%error, "an old copy that overwrites the files may not be noticed");
+        }
+        Self { folder: folder.to_owned(), age: Clock::start() }
+    }
+
+    /// Notes a write.
+    pub(super) fn renew(&mut self) {
+        if self.age.now().as_ns() >= STAMP_PERIOD.as_ns() {
+            self.age = Clock::start();
+            let _tried_again_soon = rename_stamp(&self.folder).is_err();
+        }
+    }
+}
+
+/// Renames one stamp of the folder, or creates the first one.
+fn rename_stamp(folder: &Path) -> io::Result<()> {
+    let path = folder.join(format!("{STAMP}{:016x}", clock::seed()));
+    match stamps(folder)?.pop() {
+        Some(before) => fs::rename(before, path),
+        None => File::options().write(true).create_new(true).mode(0o600).open(path).map(drop),
+    }
+}
+
+fn stamps(folder: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut stamps = Vec::new();
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        if entry.file_name().to_string_lossy().starts_with(STAMP) {
+            stamps.push(entry.path());
+        }
+    }
+    Ok(stamps)
+}
 
 /// The error if a folder is a copy: see [`accept_copy`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,6 +103,7 @@ pub fn accept_copy(folder: impl AsRef<Path>) -> io::Result<()> {
     writeln!(file, "{created}")?;
     file.sync_all()?;
     fs::rename(&draft, folder.join("identity"))?;
+    stamps(folder)?.iter().skip(1).try_for_each(fs::remove_file)?;
     File::open(folder)?.sync_all()
 }
 
@@ -54,7 +113,7 @@ pub(super) fn check(folder: &Path) -> io::Result<()> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
         read => read?,
     };
-    let is_original = known.trim_end() == created(folder)?;
+    let is_original = known.trim_end() == created(folder)? && stamps(folder)?.len() <= 1;
     if is_original { Ok(()) } else { Err(io::Error::other(IsCopy)) }
 }
 
@@ -91,5 +150,23 @@ mod tests {
         assert!(error.get_ref().is_some_and(|it| it.is::<IsCopy>()));
         accept_copy(&copy).unwrap();
         check(&copy).unwrap();
+    }
+
+    #[test]
+    fn old_copy_is_refused_if_it_overwrites_the_original() {
+        let parent = tempfile::tempdir().unwrap();
+        let folder = parent.path();
+        fs::write(folder.join("log"), b"data").unwrap();
+        accept_copy(folder).unwrap();
+        Stamp::of(folder);
+        let copied = stamps(folder).unwrap().remove(0);
+        fs::write(&copied, b"").unwrap();
+        check(folder).expect("the replica has not run since the copy");
+        Stamp::of(folder);
+        check(folder).unwrap();
+        fs::write(&copied, b"").unwrap();
+        assert!(check(folder).is_err());
+        accept_copy(folder).unwrap();
+        check(folder).unwrap();
     }
 }

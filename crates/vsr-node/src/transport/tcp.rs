@@ -26,7 +26,7 @@ use vsr_core::wire::{self, Frame};
 
 use super::{Inbox, ReplyPath, Transport};
 use crate::client::{ClientTransport, Replies};
-use greeting::{GREETING_SIZE, Greeting, READS_CLOCKS, Refusal, TLS_HANDSHAKE, answer};
+use greeting::{GREETING_SIZE, Greeting, IS_CURRENT, Refusal, TLS_HANDSHAKE, answer};
 pub use options::{Handshake, Secured, Stream, TcpOptions};
 use stream::{Outbox, frame_size_max, outbox};
 
@@ -44,6 +44,7 @@ pub struct Tcp {
     peers: Vec<Peer>,
     tasks: JoinSet<()>,
     runtime: Option<Handle>,
+    inbox: Option<Inbox>,
 }
 
 /// The connections of a client. Its methods need a tokio runtime.
@@ -88,6 +89,7 @@ impl Tcp {
             peers: Vec::new(),
             tasks: JoinSet::new(),
             runtime: None,
+            inbox: None,
         })
     }
 
@@ -112,6 +114,7 @@ impl Drop for Tcp {
 impl Transport for Tcp {
     fn start(&mut self, inbox: Inbox) -> io::Result<()> {
         self.runtime = Some(Handle::current());
+        self.inbox = Some(inbox.clone());
         for (to, address) in self.configuration.replicas().zip(&self.addresses) {
             let (outbox, outgoing) = outbox();
             self.peers.push(Peer { outbox, frames: Vec::new() });
@@ -130,12 +133,14 @@ impl Transport for Tcp {
         Ok(())
     }
 
-    fn send(&mut self, to: ReplicaIndex, mut message: Message) {
+    fn send(&mut self, to: ReplicaIndex, message: Message) {
         let peer = &mut self.peers[to.index()];
-        if !peer.outbox.reads_clocks() {
-            message.clock = 0;
+        match &self.inbox {
+            Some(inbox) if !peer.outbox.is_current() => {
+                wire::encode_old(&message, inbox.incarnation(), &mut peer.frames);
+            }
+            Some(_) | None => wire::encode(&Frame::Message(message), &mut peer.frames),
         }
-        wire::encode(&Frame::Message(message), &mut peer.frames);
     }
 
     fn flush(&mut self) {
@@ -268,7 +273,7 @@ impl Host {
         let ours = self.inbox.cluster();
         let refusal = self.admit(&greeting, ours)?;
         stream
-            .write_all(&answer(refusal, if refusal.is_some() { ours } else { READS_CLOCKS }))
+            .write_all(&answer(refusal, if refusal.is_some() { ours } else { IS_CURRENT }))
             .await?;
         stream.flush().await?;
         if refusal == Some(Refusal::NotUpgraded) && greeting.from.is_none() {

@@ -99,11 +99,6 @@ impl CheckpointZone {
         };
         self.extents.iter().any(differs) && self.is_intact()
     }
-
-    /// Whether the checkpoint that the superblock names has the byte at `offset`.
-    pub(super) fn is_named(&self, offset: u64) -> bool {
-        self.extents.iter().any(|extent| extent.contains(&offset))
-    }
 }
 
 fn place_of(offset: u64) -> usize {

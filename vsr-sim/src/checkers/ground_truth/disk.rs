@@ -111,8 +111,6 @@ pub(in super::super) struct Disk {
     /// How often the replica has restarted.
     starts: u32,
     checkpoints: CheckpointZone,
-    /// Whether the last start read bytes that differ from the checkpoint that the superblock names.
-    is_checkpoint_misread: bool,
     /// The newest checkpoint that was ever intact here.
     checkpoint_max: OpNumber,
 }
@@ -131,7 +129,6 @@ impl Disk {
         self.is_inconsistent = false;
         self.starts = 0;
         self.checkpoints.clear();
-        self.is_checkpoint_misread = false;
         self.checkpoint_max = OpNumber::ZERO;
     }
 
@@ -150,12 +147,6 @@ impl Disk {
         self.checkpoints.corrupt(offset, bytes);
     }
 
-    /// Records bytes of a checkpoint that the replica read.
-    pub(in super::super) fn read_checkpoint(&mut self, offset: u64, bytes: &[u8]) {
-        let is_as_written = self.checkpoints.is_as_written(offset, bytes);
-        self.is_checkpoint_misread |= !is_as_written && self.checkpoints.is_named(offset);
-    }
-
     /// The checkpoint that the superblock names, if the replica has written all of it.
     pub(in super::super) const fn checkpoint(&self) -> Option<&Checkpoint> {
         self.checkpoints.named()
@@ -165,17 +156,6 @@ impl Disk {
     /// otherwise 0.
     pub(in super::super) fn intact_checkpoint_op(&self) -> OpNumber {
         if self.checkpoints.is_intact() { self.superblock.checkpoint_op() } else { OpNumber::ZERO }
-    }
-
-    /// Whether the last start could read the checkpoint that the superblock names.
-    pub(in super::super) const fn knows_checkpoint(&self) -> bool {
-        !self.is_checkpoint_misread
-    }
-
-    /// Whether the replica knows what is in the slot of `op`.
-    pub(in super::super) fn knows_slot(&self, op: OpNumber) -> bool {
-        let slot = self.slot(op);
-        slot.known == slot.on_disk
     }
 
     /// The root of the log, if the disk has ever had one.
@@ -316,7 +296,6 @@ impl Disk {
     /// reads are reported separately.
     pub(in super::super) fn restart(&mut self) {
         self.starts += 1;
-        self.is_checkpoint_misread = false;
         if !self.is_inconsistent {
             return;
         }
@@ -377,7 +356,6 @@ impl Disk {
         let before = std::mem::replace(&mut self.superblock, newest);
         if newest.checkpoint != before.checkpoint {
             self.checkpoints.name(newest.checkpoint.as_ref());
-            self.is_checkpoint_misread = false;
             self.prefix = newest.checkpoint_op().get();
             self.extend_prefix();
         }

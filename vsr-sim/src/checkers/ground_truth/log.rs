@@ -459,6 +459,14 @@ impl Log {
         (op == back_to).then_some(checksum)
     }
 
+    /// Begins the log with a committed entry. The operations before it do not exist.
+    pub(in super::super) fn begin_with(&mut self, header: &Header, committed: Committed) {
+        self.commit = header.op.get() - 1;
+        self.record_entry(header);
+        self.record_head(header.view, header.op, committed.at);
+        self.commit_next(header.op, committed);
+    }
+
     /// Records that the next operation is committed.
     pub(in super::super) fn commit_next(&mut self, op: OpNumber, committed: Committed) {
         assert!(op.get() == self.commit + 1);

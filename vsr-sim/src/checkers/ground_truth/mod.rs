@@ -49,6 +49,8 @@ pub(super) struct GroundTruth {
     pub(super) view_changes: ViewChanges,
     /// The phase without faults, if one has begun.
     pub(super) phase: Option<Phase>,
+    /// The replicas that do not trust their disks when they restart.
+    pub(super) distrusted: ReplicaSet,
     /// Whether faults may destroy all copies of an entry.
     pub(super) is_beyond_budget: bool,
     /// Whether nothing disturbs the replicas until the faults stop.
@@ -76,6 +78,8 @@ pub(super) struct ReplicaFacts {
     /// The last entry that any incarnation has acknowledged in the newest view.
     pub(super) acknowledged: Option<Acknowledged>,
     pub(super) is_up: bool,
+    /// Whether this incarnation does not trust its disk, and has not asked to join yet.
+    pub(super) is_distrusted: bool,
     pub(super) booted_at: Time,
     /// How many writes are in flight.
     pub(super) writes_in_flight: u32,
@@ -97,16 +101,9 @@ pub(super) enum WrongIn {
 }
 
 impl ReplicaFacts {
-    /// Whether the replica has an old copy of this disk. What it says with it does not count.
+    /// Whether the replica has an old copy of this disk.
     pub(super) fn is_outdated(&self, disk: DiskId) -> bool {
         !disk.is_none() && disk == self.old_copy
-    }
-
-    /// Whether the replica has a disk that was replaced before it was lost.
-    pub(super) fn has_replaced_disk(&self) -> bool {
-        let disk = self.disk.superblock().disk;
-        let is_other = |lost: &Disk| lost.superblock().disk != disk;
-        self.is_outdated(disk) && self.lost_disk.as_deref().is_some_and(is_other)
     }
 
     /// The newest checkpoint that was ever intact here. Slots may be reused because of it, even if
@@ -129,6 +126,7 @@ impl GroundTruth {
             clients: Clients::default(),
             view_changes: ViewChanges::default(),
             phase: None,
+            distrusted: ReplicaSet::EMPTY,
             is_beyond_budget: false,
             is_undisturbed: false,
             kept_ops: None,
@@ -148,6 +146,7 @@ impl GroundTruth {
         self.clients.reset();
         self.view_changes.reset();
         self.phase = None;
+        self.distrusted = ReplicaSet::EMPTY;
         (self.is_beyond_budget, self.is_undisturbed) = (false, false);
         self.kept_ops = None;
         self.replicas.resize_with(usize::from(configuration.replica_count), Default::default);
@@ -253,7 +252,8 @@ impl GroundTruth {
     pub(super) fn is_joining(&self, replica: ReplicaIndex) -> bool {
         let SuperblockState { disk, is_joining, .. } = *self.superblock(replica);
         is_joining
-            || !disk.is_none() && disk != self.members.disks[replica.index()]
+            || self.replica(replica).is_distrusted
+            || !disk.is_none() && !self.members.names(replica, disk)
             || self.replica(replica).is_outdated(disk)
     }
 

@@ -31,7 +31,6 @@ impl Phase {
     pub(super) fn members(&self, facts: &GroundTruth) -> impl Iterator<Item = ReplicaIndex> {
         let is_member = |replica: &ReplicaIndex| {
             self.core.contains(*replica)
-                && !facts.replica(*replica).has_replaced_disk()
                 && (!facts.members.excludes(*replica) || facts.is_joining(*replica))
         };
         facts.configuration.replicas().filter(is_member)

@@ -4,7 +4,7 @@ use vsr_core::checksum::Checksum;
 use vsr_core::configuration::SECTOR_SIZE;
 use vsr_core::header::{HEADER_SIZE, Header};
 use vsr_core::io::Zone;
-use vsr_core::number::{DiskId, OpNumber, ReplicaIndex, ViewNumber};
+use vsr_core::number::{OpNumber, ReplicaIndex};
 use vsr_core::state_machine::StateMachine;
 use vsr_core::superblock::Superblock;
 
@@ -93,12 +93,9 @@ impl<S: StateMachine> Checkers<S> {
         self.facts.replace_disk(replica);
     }
 
-    /// The first content of a new disk has been reported. If it is an old copy, returns its
-    /// identity and its view.
-    pub fn disk_filled(&mut self, replica: ReplicaIndex) -> Option<(DiskId, ViewNumber)> {
+    /// The first content of a new disk has been reported. It may be an old copy.
+    pub fn disk_filled(&mut self, replica: ReplicaIndex) {
         self.facts.disk_filled(replica);
-        let SuperblockState { disk, view, .. } = *self.facts.superblock(replica);
-        self.facts.replica(replica).is_outdated(disk).then_some((disk, view))
     }
 
     /// A disk fault. The records that it changed are reported next, by [`Self::record_corrupted`].
@@ -155,11 +152,7 @@ impl<S: StateMachine> Checkers<S> {
         self.facts.now = now;
         let index = self.record_index(given);
         match given.zone {
-            Zone::Headers => {}
-            Zone::Snapshots => {
-                let disk = &mut self.facts.replica_mut(given.replica).disk;
-                disk.read_checkpoint(given.offset, given.bytes);
-            }
+            Zone::Headers | Zone::Snapshots => {}
             Zone::Superblock => {
                 let disk = &mut self.facts.replica_mut(given.replica).disk;
                 let version = disk.decode_copy(index, given.bytes);

@@ -3,10 +3,11 @@
 use vsr_core::checkpoint::Checkpoint;
 use vsr_core::checksum::Checksum;
 use vsr_core::client_table::ClientTable;
-use vsr_core::header::Operation;
+use vsr_core::header::{Header, Operation};
 use vsr_core::message::Reply;
 use vsr_core::number::{ClientId, OpNumber, ReplicaIndex, RequestNumber, ViewNumber};
 use vsr_core::state_machine::StateMachine;
+use vsr_core::superblock::Superblock;
 
 use super::super::checker::{Answer, Checker as _, Executed, NewlyCommitted, Restored, Sent};
 use super::super::coverage::CoverageMark;
@@ -17,6 +18,21 @@ use crate::cluster::bootstrap;
 use protosim_engine::engine::time::Time;
 
 impl<S: StateMachine> Checkers<S> {
+    /// The cluster begins with the checkpoint that `first` names, and its replica as only member.
+    /// The state must be that of a new service.
+    ///
+    /// # Panics
+    ///
+    /// When `first` names no checkpoint.
+    pub fn begin_restored(&mut self, first: &Superblock) {
+        let header = first.checkpoint.expect("a restored disk has a checkpoint").header;
+        let (Header { op, checksum, .. }, view, by) = (header, first.view, first.replica);
+        let claim = Claim { op, checksum, view, by, evidence: Evidence::Checkpoint };
+        (self.facts.root, self.facts.members) = ((first.root, view), header);
+        self.facts.log.begin_with(&header, Committed { checksum, claim, at: Time::ZERO });
+        self.coverage.count(CoverageMark::ClusterRestored);
+    }
+
     /// Handles a claim: a replica treats an entry, and so all earlier ones, as committed.
     pub(super) fn claimed(&mut self, claim: &Claim) {
         if claim.op == OpNumber::ZERO {
@@ -209,7 +225,7 @@ impl<S: StateMachine> Checkers<S> {
             return;
         }
         let root = bootstrap::root();
-        let checkpoint = Checkpoint::take(&root, &ClientTable::default(), &mut self.reference);
+        let checkpoint = Checkpoint::take(&root, &[], &ClientTable::default(), &mut self.reference);
         self.facts.log.get_mut(op).checkpoint.state = Some(Checksum::of(checkpoint.parts().1));
     }
 

@@ -54,10 +54,11 @@ impl<S: StateMachine> Checkers<S> {
             }
             Command::StartViewChange => self.coverage.count(CoverageMark::Vote),
             Command::Forward(_) => self.coverage.count(CoverageMark::RequestForwarded),
+            Command::Join(_) => self.facts.replica_mut(from).is_distrusted = false,
             Command::CommitOk(_)
-            | Command::Join(_)
             | Command::Joined(_)
-            | Command::Outdated(_)
+            | Command::Recovery(_)
+            | Command::RecoveryResponse(_)
             | Command::Remove(_)
             | Command::GetView(_)
             | Command::GetState(_)

@@ -30,8 +30,8 @@ impl Run<'_> {
         if retries > 0 && crashes == 0 && is_handover_fast(self.driver.scenario) {
             let message = format!(
                 "Clients had to wait for timeouts without a reason.\n\n{retries} requests were sent \
-                 again after a timeout\nno fault was injected, except planned restarts of a primary \
-                 that knew of them in advance: {handovers}"
+                 again after a timeout\n{}",
+                self.harmless_faults()
             );
             return self.broken(FindingKind::Cost, "timely-replies", message);
         }
@@ -51,10 +51,23 @@ impl Run<'_> {
             return Ok(());
         }
         let message = format!(
-            "The cluster left its view without a reason.\n\nview changes: {changes}\nno fault was \
-             injected, and all packets and writes arrived in time"
+            "The cluster left its view without a reason.\n\nneedless view changes: {changes}\n{}",
+            self.harmless_faults()
         );
         self.broken(FindingKind::Cost, "stable-view", message)
+    }
+
+    /// Names the faults of a healthy cluster, and says why they are no excuse.
+    fn harmless_faults(&self) -> String {
+        let faults = self.driver.scenario.steps.iter().filter_map(|step| step.action.fault());
+        let names: Vec<&str> = faults.map(Fault::name).collect();
+        if names.is_empty() {
+            return "no fault was injected, and all packets and writes arrived in time".to_owned();
+        }
+        format!(
+            "faults: {}\nnone of them kept a primary that stayed from reaching a quorum in time",
+            names.join(", ")
+        )
     }
 
     /// An idle core sends heartbeats and little else. `sent` packets came from the core since
@@ -106,8 +119,10 @@ pub(in crate::scenario) fn is_undisturbed(scenario: &Scenario) -> bool {
     reply < cluster.timeouts.repair.percent(45) && crashes_if_healthy(scenario) == Some(0)
 }
 
-/// The longest time until another replica leads. A handover takes a few round trips. After a crash,
-/// the others first have to suspect the primary, and try again if the next one does not take part.
+/// The longest time until another replica leads.
+///
+/// A handover takes a few round trips from the notice on, under any load. After a crash, the others
+/// first have to suspect the primary, and try again if the next one does not take part.
 fn leaderless_max(scenario: &Scenario, departure: Departure) -> Span {
     let Scenario { network, disk, cluster, .. } = scenario;
     let timeouts = &cluster.timeouts;
@@ -115,7 +130,8 @@ fn leaderless_max(scenario: &Scenario, departure: Departure) -> Span {
     let is_whole = cluster.removal.is_none() && !scenario.steps.iter().any(is_harmless);
     let attempts = if is_whole { Span::ZERO } else { timeouts.abandon_view_change };
     let patience = match departure {
-        Departure::Handover => Span::ZERO,
+        // The pipeline is committed, and a heartbeat finds a backup with all of it.
+        Departure::Handover => round.times(6).plus(timeouts.send_commit.percent(150)),
         Departure::Crash => timeouts.suspect_primary.plus(attempts).percent(150),
     };
     patience.plus(round.times(12))
@@ -151,6 +167,9 @@ fn crashes_if_healthy(scenario: &Scenario) -> Option<u64> {
     };
     let is_healthy = is_tolerated
         && cluster.wrong_state.is_none()
+        && cluster.distrust.is_none()
+        && cluster.foreign.is_none()
+        && cluster.restored.is_none()
         && scenario.packet_faults.is_empty()
         && network.loss_ppm == 0
         && network.tail_ppm == 0

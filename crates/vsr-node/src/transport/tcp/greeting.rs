@@ -8,7 +8,7 @@ use vsr_core::number::{ClusterId, ReplicaIndex};
 /// The size of a greeting.
 pub(super) const GREETING_SIZE: usize = 24;
 
-/// The size of an answer: a byte, and the cluster of a replica that refuses or [`READS_CLOCKS`].
+/// The size of an answer: a byte, and the cluster of a replica that refuses or [`IS_CURRENT`].
 pub(super) const ANSWER_SIZE: usize = 9;
 
 /// The first bytes of TLS records (RFC 8446, 5.1). No greeting or answer begins with them.
@@ -17,9 +17,9 @@ pub(super) const TLS_HANDSHAKE: u8 = 22;
 
 const MAGIC: [u8; 8] = *b"vsrnode2";
 
-/// A replica that accepts a caller sends this to show that it reads frames with a clock. Release
+/// A replica that accepts a caller sends this to show that it reads frames of version 9. Release
 /// 0.1.0 sends its cluster in this place, and ignores what it receives there.
-pub(super) const READS_CLOCKS: ClusterId = ClusterId::new(u64::from_le_bytes(*b"frames 9"));
+pub(super) const IS_CURRENT: ClusterId = ClusterId::new(u64::from_le_bytes(*b"frames 9"));
 
 const FROM_CLIENT: u8 = 255;
 

@@ -38,7 +38,7 @@ pub(super) fn frame_size_max(configuration: &Configuration) -> u32 {
 pub(super) struct Outbox {
     chunks: UnboundedSender<Vec<u8>>,
     queued: Arc<AtomicUsize>,
-    reads_clocks: Arc<AtomicBool>,
+    is_current: Arc<AtomicBool>,
 }
 
 /// The queue of a connection.
@@ -46,18 +46,15 @@ pub(super) struct Outbox {
 pub(super) struct Outgoing {
     chunks: UnboundedReceiver<Vec<u8>>,
     queued: Arc<AtomicUsize>,
-    reads_clocks: Arc<AtomicBool>,
+    is_current: Arc<AtomicBool>,
 }
 
 pub(super) fn outbox() -> (Outbox, Outgoing) {
     let (sender, receiver) = unbounded_channel();
-    let (queued, reads_clocks) = (Arc::default(), Arc::new(AtomicBool::new(true)));
-    let outbox = Outbox {
-        chunks: sender,
-        queued: Arc::clone(&queued),
-        reads_clocks: Arc::clone(&reads_clocks),
-    };
-    (outbox, Outgoing { chunks: receiver, queued, reads_clocks })
+    let (queued, is_current) = (Arc::default(), Arc::new(AtomicBool::new(true)));
+    let outbox =
+        Outbox { chunks: sender, queued: Arc::clone(&queued), is_current: Arc::clone(&is_current) };
+    (outbox, Outgoing { chunks: receiver, queued, is_current })
 }
 
 impl Outbox {
@@ -71,9 +68,9 @@ impl Outbox {
         }
     }
 
-    /// Whether the receiver reads frames with a clock.
-    pub(super) fn reads_clocks(&self) -> bool {
-        self.reads_clocks.load(Ordering::Relaxed)
+    /// Whether the receiver reads frames of version 9.
+    pub(super) fn is_current(&self) -> bool {
+        self.is_current.load(Ordering::Relaxed)
     }
 
     pub(super) fn is_closed(&self) -> bool {
@@ -83,9 +80,9 @@ impl Outbox {
 
 impl Outgoing {
     /// Notes what the receiver has said in its answer. If it has just changed, a frame that is
-    /// being encoded may still have a clock, and break the connection once.
-    pub(super) fn set_reads_clocks(&self, reads_clocks: bool) {
-        self.reads_clocks.store(reads_clocks, Ordering::Relaxed);
+    /// being encoded may have the other version, and break the connection once.
+    pub(super) fn set_is_current(&self, is_current: bool) {
+        self.is_current.store(is_current, Ordering::Relaxed);
     }
 
     /// Forgets everything that waits.

@@ -183,7 +183,7 @@ fn version_is_established_once_all_copies_held_it() {
 
 /// A superblock that names a checkpoint of `header` in sector 1, and the bytes of the checkpoint.
 fn with_checkpoint(header: &Header) -> (SuperblockState, Vec<u8>) {
-    let checkpoint = Checkpoint::take(header, &ClientTable::default(), &mut Echo::default());
+    let checkpoint = Checkpoint::take(header, &[], &ClientTable::default(), &mut Echo::default());
     let record = Some(record_at(1, &checkpoint));
     let state = SuperblockState { sequence: 1, checkpoint: record, ..SuperblockState::default() };
     (state, checkpoint.index().to_vec())

@@ -1,0 +1,64 @@
+//! Logs that have forked: a quorum went on without committed entries, because a disk went back in
+//! time and was trusted.
+//!
+//! A replica never overwrites an entry that it knows to be committed. Entries are replaced only by
+//! the log of a new view, which is compared by checksums, or by a fetched checkpoint, which is
+//! compared by its [`Timelines`]. If either contradicts the replica, it halts with
+//! [`Halt::Forked`].
+//!
+//! Promises and logs of views carry their last timelines too. That only decides which side halts:
+//! a replica that returns should not take down those that serve clients, even if its view is later.
+
+use super::Replica;
+use crate::io::{Effects, Halt, Status};
+use crate::message::{Command, Message};
+use crate::state_machine::StateMachine;
+use crate::timeline::Timelines;
+
+/// The number of timelines in a message.
+const SENT_MAX: usize = 16;
+
+impl<S: StateMachine> Replica<S> {
+    /// Extends the timelines over all entries that are known to be committed.
+    pub(super) fn follow_timelines(&mut self) {
+        while self.timelines.end < self.commit_max
+            && let Some(header) = self.journal.header(self.timelines.end.next())
+        {
+            self.timelines.push(header);
+        }
+    }
+
+    /// Whether this primary marks its timeline. Release 0.1.0 could not read the entry.
+    pub(super) fn has_timelines(&self) -> bool {
+        !self.superblock_newest().is_old_format || !self.timelines.list.is_empty()
+    }
+
+    /// The timelines for a message.
+    pub(super) fn last_timelines(&self) -> Timelines {
+        self.timelines.last(SENT_MAX)
+    }
+
+    /// Whether the message offers a log that contradicts committed entries. A primary replies with
+    /// its own log. A replica without a working view halts if that comes from a primary.
+    pub(super) fn refuses_fork(&mut self, message: &Message, effects: &mut Effects) -> bool {
+        let (timelines, is_from_primary) = if let Command::StartView(start) = &message.command {
+            (&start.timelines, message.from == self.configuration.primary(message.view))
+        } else if let Command::DoViewChange(promise) = &message.command {
+            (&promise.timelines, false)
+        } else {
+            return false;
+        };
+        if !self.timelines.contradicts(timelines) {
+            return false;
+        }
+        let is_working = self.status() == Status::Normal
+            && !self.primary.has_stepped_down
+            && !self.suspects_primary();
+        if is_from_primary && !is_working {
+            self.halt(Halt::Forked, effects);
+        } else if !is_from_primary && self.is_primary() && is_working {
+            self.send_start_view(message.from, None, effects);
+        }
+        true
+    }
+}
