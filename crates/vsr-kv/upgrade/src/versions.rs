@@ -134,7 +134,7 @@ macro_rules! version {
             fn translate(input: Input<'_, Machine>) -> io::Input<'_> {
                 match input {
                     Input::Start => io::Input::Start,
-                    Input::Message { message, .. } => match decode(message) {
+                    Input::Message { message, .. } => match decode(&message) {
                         Ok(Frame::Message(message)) => io::Input::Message(message),
                         Ok(Frame::Request(request)) => io::Input::Request(request),
                         // Release 0.1.0 answers a late message of an earlier start like this.
