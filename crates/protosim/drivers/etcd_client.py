@@ -81,9 +81,8 @@ class Etcd(driver.Client):
         """The names are those of etcdctl."""
         if name == "compaction":
             latest = revision(self.range(key=encode("k0")))
-            target = max(1, latest - self.random().choice([0, 0, 1, 5]))
-            self.said.append(f"etcdctl compaction {target}")
-            self.post("kv/compaction", revision=target)
+            self.said.append(f"etcdctl compaction {latest}")
+            self.post("kv/compaction", revision=latest)
         elif name == "defrag":
             self.post("maintenance/defragment")
         elif name == "move-leader":

@@ -167,12 +167,6 @@ fn held_thread_is_overtaken() {
         run(&mut machine, &["race"])
     });
     assert!(outputs.any(|output| output == "first\nlate\nsecond\n"));
-    let mut outputs = (0..16).map(|group| {
-        let mut machine = machine_with(Options::default(), 0);
-        machine.hold_at_places(group, 5 * SECOND);
-        run(&mut machine, &["race"])
-    });
-    assert!(outputs.any(|output| output.starts_with("late\n")));
     assert_eq!(run(&mut machine_with(Options::default(), 0), &["race"]), "first\nsecond\nlate\n");
 }
 

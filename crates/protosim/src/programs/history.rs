@@ -223,7 +223,10 @@ mod tests {
     /// The place of the violation, if there is one.
     pub(super) fn place(verdict: HistoryVerdict) -> Option<String> {
         match verdict {
-            HistoryVerdict::NotLinearizable(_, finding) => Some(finding.place),
+            HistoryVerdict::NotLinearizable(evidence, finding) => {
+                assert!(!evidence.operations.is_empty(), "{}", finding.message);
+                Some(finding.place)
+            }
             HistoryVerdict::Holds | HistoryVerdict::Linearizable(_) => None,
             HistoryVerdict::Unknown(reason) => panic!("{reason}"),
         }

@@ -136,7 +136,7 @@ fn phases(run: &mut Run<'_>) -> Result<(), Ended> {
     check(run)
 }
 
-/// Ends a run whose history is wrong already. `judged` has the time and the length of the last look.
+/// Ends a run whose history is wrong already. `judged` has its time and length at the last look.
 fn judge_early(run: &Run<'_>, judged: &mut (Time, usize)) -> Result<(), Ended> {
     let (now, monitor) = (run.world.now(), &run.world.observer().0);
     // The history must grow by a part of itself, so that all looks cost no more than a few.

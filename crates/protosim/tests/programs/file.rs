@@ -27,7 +27,8 @@ fn mistakes_in_the_file_have_a_place_and_a_remedy() {
         ),
         ("run = '{x}'\n[parameters]\nx = ['sh', 'no-such-program']", "2:7: cannot find"),
         (
-            "run = 'sh'\n[workload]\nclient = 'sh'\nmodel = '{x}'\n[parameters]\nx = ['set', 'lock']",
+            "run = 'sh'\n[workload]\nclient = 'sh'\nmodel = '{x}'\n\
+             [parameters]\nx = ['set', 'lock']",
             "7:5: the model, its operations and `root` must be equal for all seeds",
         ),
     ] {

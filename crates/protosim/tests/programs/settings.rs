@@ -1,4 +1,4 @@
-//! What the seed draws apart from faults: settings, and the work of operators.
+//! What the seed draws apart from plain faults: settings, operators, and places to hold threads at.
 
 use crate::Project;
 
@@ -37,4 +37,18 @@ fn seed_schedules_operators_and_the_shrinker_keeps_those_that_matter() {
     project.run_steps(steps, "--trace grid").has(0, &["exits with code 0", "has the answer ok"]);
     project.run("sweep --seeds 0..40 --max-failures 1 --jobs 1").has(10, &["and 2 requests"]);
     project.run("replay latest --trace grid").has(10, &["command flush", "script backup"]);
+}
+
+#[test]
+fn stall_holds_each_visit_of_a_rare_place_and_few_of_a_common_one() {
+    let script = "sleep 1.5; cd /tmp; for n in $(seq 100); do umask 22; done; exec sleep 1000";
+    let project = Project::new("places", &format!("[machines.db]\nrun = '{script}'"));
+    let step = |group| {
+        let stall = format!(r#"{{"node": "db", "span": "1us", "places": {group}}}"#);
+        format!(r#"{{"at": "1ms", "do": {{"stall": {stall}}}}}"#)
+    };
+    let steps = (0..16).map(step).collect::<Vec<_>>().join(", ");
+    let done = project.run_steps(&steps, "--trace grid");
+    let holds = done.has(0, &["before `chdir`"]).1.matches("before `umask`").count();
+    assert!((4..100).contains(&holds), "{holds}");
 }

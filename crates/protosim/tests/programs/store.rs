@@ -100,7 +100,7 @@ fn sweep_finds_a_missing_sync_and_its_regression_passes_with_the_fix() {
 
     let failures = fs::read_dir(project.0.join("target/protosim/latest/failures")).unwrap();
     let history = failures.flatten().next().unwrap().path().join("history.jsonl");
-    project.run(&format!("check {}", history.display())).has(11, &[]);
+    project.run(&format!("check --initial absent {}", history.display())).has(11, &[]);
     project.write("protosim.toml", project.read("protosim.toml") + "# edited");
     project.run("replay latest").has(11, &["changed     protosim.toml"]);
 }

@@ -2,7 +2,6 @@
 //! have higher ones, and a watch gets all of them from its start on, in order.
 
 use linearizability::read::{Content, ModelName, ReadOptions, read};
-use protosim_engine::format::numbers_in;
 use protosim_engine::model::HistoryVerdict;
 use serde_json::{Value, json};
 
@@ -26,7 +25,10 @@ pub(super) fn judge(entries: &[Entry]) -> HistoryVerdict {
         Err(reason) => return HistoryVerdict::Unknown(reason),
     };
     let reason = finding.reason.replace("offset", "revision").replace("line ", "#");
-    let operations = numbers_in(&reason, "#").filter_map(|line| usize::try_from(line - 1).ok());
+    let operations = reason.split('#').skip(1).filter_map(|rest| {
+        let digits = rest.split(|it: char| !it.is_ascii_digit()).next()?;
+        digits.parse::<usize>().ok()?.checked_sub(1).filter(|index| *index < entries.len())
+    });
     let place = if finding.name == "skipped" { "a watch" } else { "revisions" };
     violation(entries, ("ordered-changes", place), &reason, operations.collect())
 }
