@@ -3,13 +3,15 @@
 
 It needs Debian 12, micromamba, pip, and the Debian packages that it names if they are missing.
 Each test is a file of examples/. This script chooses versions and recognizes symptoms, and tells
-the search nothing about the bugs. The defaults take up to five hours on one core.
+the search nothing about the bugs. The defaults take up to five hours on one core. With 0 for
+--ranges, --shrink or --control, that column of the table stays as it is.
 """
 
 import argparse
 import collections
+import contextlib
 import ctypes
-import json
+import math
 import os
 import re
 import shutil
@@ -30,33 +32,33 @@ DEBIAN = {"etcd-server": "3.4.23", "nats-server": "2.9.10", "libzookeeper-java":
           "python3-redis": ""}
 
 # `affected` and `control` are a package with a version, flags, or both. `symptom` matches the
-# property and the message of a failure, and `cause` the steps of its shrunk scenario.
-Row = collections.namedtuple("Row", "bug test affected control symptom cause", defaults=[""])
+# property and the place of a failure.
+Row = collections.namedtuple("Row", "bug test affected control symptom")
 HISTORY = "^linearizable"
 SQLITE = "^(strict serializable|forbidden-log|requests-answered|no-crash)"
 ROWS = {
     1: Row("Redis with Sentinel loses acknowledged writes, by design", "sentinel/protosim.toml",
            "redis-server=8.8.0", "redis-server=8.8.0 --set wait=2", HISTORY),
     2: Row("Redis 10737: an acknowledged `SAVE` is lost", "systems/redis/snapshots.toml",
-           "redis-server=7.0.0", "redis-server=7.0.11", "^durable.*`command SAVE` succeeded"),
+           "redis-server=7.0.0", "redis-server=7.0.11", "^durable.*after a command"),
     3: Row("Redis 11004: older writes are gone, newer ones stay", "systems/redis/protosim.toml",
-           "redis-server=7.0.4", "redis-server=7.0.11", "^durable.*which came later"),
+           "redis-server=7.0.4", "redis-server=7.0.11", "^durable.*a hole"),
     4: Row("Redis 11973: `everysec` loses old writes", "systems/redis/protosim.toml",
-           "redis-server=7.0.10", "redis-server=7.0.11", "^durable.*old at the stop"),
+           "redis-server=7.0.10", "redis-server=7.0.11", "^durable.*an old change"),
     5: Row("PostgreSQL: `SERIALIZABLE` allows G2-item", "systems/postgres/protosim.toml",
            "postgresql=12.3", "postgresql=13.2", "^serializable"),
     6: Row("etcd 14370: a single member loses an acknowledged put", "etcd/single.toml",
            "etcd=3.4.16", "etcd-server=3.4.23", HISTORY),
     7: Row("etcd 17780: the revision decreases", "etcd/single.toml",
            "etcd-server=3.4.23 --set model=watch", None,
-           "^ordered-changes (revision|.*began later)", "compaction"),
+           "^ordered-changes.*revisions"),
     8: Row("etcd 18089: a watch misses a deletion", "etcd/single.toml",
            "etcd-server=3.4.23 --set model=watch", None,
-           "^ordered-changes.*although it began at", "compaction"),
+           "^ordered-changes.*a watch"),
     9: Row("SQLite: recovery loses commits after a rollback to a savepoint",
-           "systems/sqlite/protosim.toml", "libsqlite=3.50.1", "libsqlite=3.50.2", SQLITE, "kill"),
+           "systems/sqlite/protosim.toml", "libsqlite=3.50.1", "libsqlite=3.50.2", SQLITE),
     10: Row("SQLite: a reset of the WAL loses commits", "systems/sqlite/protosim.toml",
-            "libsqlite=3.51.2", "libsqlite=3.53.0", SQLITE, "stall"),
+            "libsqlite=3.51.2", "libsqlite=3.53.0", SQLITE),
     11: Row("PySyncObj 169: a leader commits entries of older terms",
             "systems/pysyncobj/protosim.toml", "pysyncobj=0.3.11", "pysyncobj=0.3.12", HISTORY),
     12: Row("Consul: default reads are stale, by design", "systems/consul/protosim.toml",
@@ -65,7 +67,7 @@ ROWS = {
             "nats-server=2.9.10", "nats-server=2.9.10 --faults kill", HISTORY),
     14: Row("ZooKeeper does not start: its first snapshot is never synced",
             "systems/zookeeper/single.toml", "libzookeeper-java=3.8.0",
-            "libzookeeper-java=3.8.0 --set rehearsal=yes", "^no-crash.*No snapshot found"),
+            "libzookeeper-java=3.8.0 --set rehearsal=yes", "^no-crash.*exits with code 1"),
 }
 
 
@@ -105,67 +107,64 @@ def install(subject):
     return ["--set", setting, *flags]
 
 
-def protosim(arguments, budget=float("inf")):
-    """Runs a command, and interrupts it after `budget` core-seconds. Returns its last record."""
+def protosim(arguments, budget=math.inf):
+    """Runs a command, interrupts it after `budget` core-seconds, and returns its output."""
     end = cpu() + budget
-    with tempfile.TemporaryFile("w+") as output, tempfile.TemporaryFile("w+") as errors:
-        process = subprocess.Popen([options.protosim, *arguments, "--format", "json"],
-                                   stdout=output, stderr=errors, cwd=options.out)
+    with tempfile.TemporaryFile("w+") as output:
+        process = subprocess.Popen([options.protosim, *map(str, arguments)], stdout=output,
+                                   stderr=output, cwd=options.out)
         while process.poll() is None:
             if cpu() > end:
                 process.send_signal(signal.SIGINT)
-                end = float("inf")
-            try:
+                end = math.inf
+            with contextlib.suppress(subprocess.TimeoutExpired):
                 process.wait(0.25)
-            except subprocess.TimeoutExpired:
-                pass
         output.seek(0)
-        errors.seek(0)
-        lines = output.read().splitlines()
-        if process.returncode == 2 or not lines:
-            sys.exit(errors.read())
-    return json.loads(lines[-1])
+        if process.returncode in (2, 14):
+            sys.exit(output.read())
+        return output.read()
 
 
-def shrink(flags, failure, shrunk):
-    """Shrinks a failure, replays it twice, and returns the record of that."""
-    record = protosim([*flags, "shrink", failure, "--to", shrunk, "--jobs", "1"], options.shrink)
-    runs = [protosim([*flags, "replay", shrunk]) for _ in range(2)]
-    if runs[0]["trace_hash"] != runs[1]["trace_hash"] or runs[0]["exit_code"] == 0:
+def flags_of(row, subject):
+    return ["--config", ROOT / "examples" / row.test, *install(subject)]
+
+
+def shrink(number, flags, seed):
+    """Shrinks a failure and replays it. Returns its size."""
+    drawn, shrunk = (options.out / f"{number}-{seed}{end}.json" for end in ("", "-shrunk"))
+    protosim([*flags, "run", "--seed", seed, "--write-scenario", drawn, "--events-max", 1])
+    limits = ["--jobs", 1, "--runs", options.shrink]
+    report = protosim([*flags, "shrink", drawn, "--to", shrunk, *limits])
+    shrunk.with_suffix(".txt").write_text(report)
+    verdict = re.search("^FAIL .*", report, re.M)[0]
+    if verdict not in protosim([*flags, "replay", shrunk]):
         sys.exit(f"{shrunk} does not replay")
-    return record
+    size = re.search(r"Shrunk from .* to .* events, (\d+) faults? and (\d+) request", report)
+    return f"{size[1]} + {size[2]}"
 
 
-Search = collections.namedtuple("Search", "seconds shrunk runs unknown others")
+Search = collections.namedtuple("Search", "seconds seed runs unknown others")
 
 
-def search(name, row, subject, first, budget):
+def search(number, subject, first, budget):
     """Sweeps from the seed `first` on, until the failure of the row shows or the budget is spent.
     The time includes all boots and all other failures, but no shrinking."""
-    flags = ["--config", ROOT / "examples" / row.test, *install(subject)]
-    directory = options.out / name
-    shutil.rmtree(directory, ignore_errors=True)
-    directory.mkdir()
-    known, others = directory / "known", set()
-    known.touch()
-    seconds, seed, unknown = 0, first, 0
+    row, seconds, seed, unknown, others = ROWS[number], 0, first, 0, set()
+    flags = flags_of(row, subject)
     while seconds < budget:
-        out, began = directory / str(seed), cpu()
-        sweep = ["sweep", "--seeds", f"{seed}..{first + RANGE}", "--max-failures", "1", "--jobs",
-                 "1", "--shrink", "0s", "--no-regressions", "--known", known, "--out", out]
-        record = protosim([*flags, *sweep], budget - seconds)
-        seconds, seed = seconds + cpu() - began, seed + record["seeds"]
-        unknown += record["unknown"]
-        for finding in (it for it in record["findings"] if "known" not in it):
-            if not re.search(row.symptom, f"{finding['property']} {finding['message']}", re.S):
-                others.add(finding["property"])
-                known.write_text(f"{known.read_text()}{finding['signature']} another failure\n")
-                continue
-            [failure] = (out / "failures").glob(f"*{seed - 1}*")
-            shrunk = shrink(flags, failure, out / "shrunk.json")
-            if row.cause in json.dumps(json.loads((out / "shrunk.json").read_text())["steps"]):
-                return Search(seconds, shrunk, seed - first, unknown, others)
-            others.add(finding["property"])
+        sweep = ["sweep", "--seeds", f"{seed}..{first + RANGE}", "--jobs", 1, "--count-failures"]
+        began = cpu()
+        summary = protosim([*flags, *sweep, "--max-failures", 1], budget - seconds)
+        seconds += cpu() - began
+        summary = summary.replace(",", "")
+        verdicts = re.search(r"(\d+) passed . (\d+) failed . (\d+) unknown", summary)
+        seed, unknown = seed + sum(map(int, verdicts.groups())), unknown + int(verdicts[3])
+        for name, place in re.findall(r"^  failure +(.*) [0-9a-f]{16}(.*)", summary, re.M):
+            print(f"{subject}: {name}{place}, after {seconds:.1f} s", file=sys.stderr, flush=True)
+            if re.search(row.symptom, name + place):
+                return Search(seconds, seed - 1, seed - first, unknown, others)
+            others.add(name)
+    print(f"{subject}: {seed - first} runs in {seconds:.1f} s", file=sys.stderr, flush=True)
     return Search(seconds, None, seed - first, unknown, others)
 
 
@@ -181,29 +180,36 @@ def remarks(searches):
                     f"; {unknown} without a verdict" if unknown else ""])
 
 
-def measure(number, row):
-    """The cells of a row of the table."""
-    searches = [search(f"{number}-{place}", row, row.affected, (place + 1) * RANGE, options.budget)
-                for place in range(options.ranges)]
-    times = [f"{it.seconds:.1f}" if it.shrunk else f"> {options.budget}" for it in searches]
-    median = statistics.median_high(it.seconds if it.shrunk else float("inf") for it in searches)
-    found = f"**{median:.1f}**" if median < float("inf") else "**missed**"
-    sizes = [(it.shrunk["faults"], it.shrunk["requests"]) for it in searches if it.shrunk]
-    control = "no fixed package"
-    if row.control:
-        result = search(f"{number}-control", row, row.control, RANGE, options.control)
-        verdict = "**fails too** within" if result.shrunk else f"not in {result.runs:,} runs,"
-        control = f"{label(row.control)}: {verdict} {result.seconds:.0f} s{remarks([result])}"
-    return [str(number), f"[{row.bug}](../examples/{row.test})", label(row.affected),
-            f"{found} ({', '.join(times)}){remarks(searches)}",
-            "{} + {}".format(*min(sizes)) if sizes else "", control]
+def write(number, column, cell):
+    """Replaces one cell of the table. The others keep their last measurement."""
+    page, row = PAGE.read_text(), ROWS[number]
+    line = re.search(rf"^\| {number} \|.*", page, re.M)[0]
+    cells = [it.strip() for it in line.split("|")[1:-1]]
+    cells[1:3] = f"[{row.bug}](../examples/{row.test})", label(row.affected)
+    cells[column] = cell
+    PAGE.write_text(page.replace(line, f"| {' | '.join(cells)} |"))
+    print(f"row {number}: {cell}", flush=True)
 
 
-def write(number, cells):
-    """Replaces one row of the table. The others keep their last measurement."""
-    line = f"| {' | '.join(cells)} |"
-    print(line, flush=True)
-    PAGE.write_text(re.sub(rf"^\| {number} \| .*$", lambda _: line, PAGE.read_text(), 1, re.M))
+def measure(number):
+    row, kept = ROWS[number], options.out / f"{number}.seed"
+    if options.ranges:
+        firsts = [(place + 1) * RANGE for place in range(options.ranges)]
+        searches = [search(number, row.affected, first, options.budget) for first in firsts]
+        times = [f"{it.seconds:.1f}" if it.seed else f"> {it.seconds:.0f}" for it in searches]
+        median = statistics.median_high(it.seconds if it.seed else math.inf for it in searches)
+        found = f"**{median:.1f}**" if median < math.inf else "missed"
+        write(number, 3, f"{found} ({', '.join(times)}){remarks(searches)}")
+        kept.write_text(next((str(it.seed) for it in searches if it.seed), ""))
+    if options.shrink and kept.exists() and kept.read_text():
+        write(number, 4, shrink(number, flags_of(row, row.affected), kept.read_text()))
+    if not row.control:
+        write(number, 5, "no fixed package")
+    elif options.control:
+        result = search(number, row.control, RANGE, options.control)
+        verdict = "**fails too** within" if result.seed else f"not in {result.runs:,} runs,"
+        verdict += f" {result.seconds:.0f} s{remarks([result])}"
+        write(number, 5, f"{label(row.control)}: {verdict}")
 
 
 parser = argparse.ArgumentParser(description=__doc__)
@@ -212,7 +218,7 @@ parser.add_argument("--protosim", default=shutil.which("protosim"), type=os.path
 parser.add_argument("--budget", type=int, default=300, help="core-seconds for a range of seeds")
 parser.add_argument("--ranges", type=int, default=3, help="how many ranges of seeds")
 parser.add_argument("--control", type=int, default=300, help="core-seconds for a control")
-parser.add_argument("--shrink", type=int, default=60, help="core-seconds to shrink a failure")
+parser.add_argument("--shrink", type=int, default=500, help="the most runs to shrink a failure")
 parser.add_argument("--packages", type=Path, default=ROOT / "target/real-bugs/packages")
 parser.add_argument("--out", type=lambda it: Path(it).resolve(), default=ROOT / "target/real-bugs")
 options = parser.parse_args()
@@ -223,4 +229,4 @@ for debian_package in DEBIAN:
 options.out.mkdir(parents=True, exist_ok=True)
 cpu = open_counter()
 for chosen in options.rows:
-    write(chosen, measure(chosen, ROWS[chosen]))
+    measure(chosen)
