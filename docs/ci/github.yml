@@ -2,7 +2,7 @@
 #
 # Each push gets five minutes, which are divided among all kinds of faults. Each night, eight
 # machines run new seeds. A failure becomes an annotation with its shrunk scenario. Commit scenarios
-# that you want to keep: each sweep replays them first. A report names their folder after `keep`.
+# that you want to keep: each sweep replays them first. A report names their directory after `keep`.
 #
 # `SIMULATE` runs your program that ends with `.main()`. In a workspace, add its `-p` or
 # `--example`. Commit `Cargo.lock`, and depend on protosim by a git address that the runners can

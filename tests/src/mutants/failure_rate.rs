@@ -46,7 +46,10 @@ impl fmt::Display for FailureRate {
     /// A cell of the table, such as `30 in 2.000 s: 15.000/s`.
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (seconds, rate) = (decimal(self.cpu_ns / 1_000), decimal(self.per_million_seconds()));
-        write!(formatter, "{} in {seconds} s: {rate}/s", self.failures)
+        match self.failures {
+            0 => write!(formatter, "0 in {seconds} s"),
+            failures => write!(formatter, "{failures} in {seconds} s: {rate}/s"),
+        }
     }
 }
 
@@ -114,7 +117,7 @@ mod tests {
     #[test]
     fn no_failure_counts_as_half_a_failure() {
         let rate = |failures| FailureRate { failures, cpu_ns: 2_000_000_000 };
-        assert_eq!(rate(0).to_string(), "0 in 2.000 s: 0.250/s");
+        assert_eq!(rate(0).to_string(), "0 in 2.000 s");
         assert_eq!(rate(1).to_string(), "1 in 2.000 s: 0.500/s");
         assert_eq!(rate(30).to_string(), "30 in 2.000 s: 15.000/s");
         assert_eq!(decimal(ratio(3, 8)), "0.375");

@@ -1,0 +1,21 @@
+# GitLab CI, for a repository with a protosim.toml: add this job to .gitlab-ci.yml, and adapt the
+# line that installs your programs. The container needs no privileges.
+#
+# Set the variables PROTOSIM_GIT and PROTOSIM_REV of your project to the address and a commit of
+# protosim. Merge requests show each failure as a failed test.
+simulate:
+  image: rust:1.95
+  stage: test
+  cache:
+    key: protosim-$PROTOSIM_REV
+    paths: [target/tools]
+  script:
+    # This does nothing if the cache has that commit.
+    - cargo install protosim --locked --git "$PROTOSIM_GIT" --rev "$PROTOSIM_REV" --root target/tools
+    - apt-get update && apt-get install --yes postgresql python3-psycopg2
+    - target/tools/bin/protosim sweep --duration 5m --out target/results
+  artifacts:
+    when: always
+    paths: [target/results]
+    reports:
+      junit: target/results/junit.xml
