@@ -449,6 +449,8 @@ impl Listener for CausalTrace {
             Some(ClientEvent::Returned(()) | ClientEvent::Restarted) => {
                 self.begin(now, node, Sort::Answer, &event.text(), trigger);
             }
+            // A crash names its own crash point, and the others explain nothing.
+            None if event.crash_point().is_some() => {}
             None => {
                 let entry = self.current(node).expect("the node has an entry");
                 entry.events.push((event.text(), event.relevance()));

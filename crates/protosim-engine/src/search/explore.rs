@@ -24,7 +24,7 @@ use super::moments::{CrashPoint, Moments, Places};
 use crate::engine::{NodeIndex, NodeSet, PacketFault, PacketName, Seed, Span, Time};
 use crate::faults::plan::CRASH_POINT;
 use crate::faults::{Fault, Gate, Selector, Step, StepDuration, Trigger, WorldEventName};
-use crate::run::{Listener, Outcome, Verdict};
+use crate::run::{Listener, Outcome, Unfired, Verdict};
 use crate::scenario::{Action, Expect, NamedPacketFault, Overrides, Profile, Scenario};
 use crate::system::{Runner, System};
 
@@ -246,7 +246,14 @@ pub fn explore(
                     break;
                 }
                 let scenario = with_faults(system, &bases[base], &faults);
-                let outcome = runner.run(&scenario);
+                let mut outcome = runner.run(&scenario);
+                let is_missed = |it: &Unfired| it.step >= bases[base].steps.len();
+                if plan.is_about_durability
+                    && outcome.verdict == Verdict::Pass
+                    && outcome.unfired.iter().any(is_missed)
+                {
+                    outcome.verdict = Verdict::Unknown("a crash point was not reached".to_owned());
+                }
                 let explored = Explored { number, stage, scenario: &scenario, outcome: &outcome };
                 if !watch(&explored) {
                     is_stopped.store(true, Ordering::Relaxed);
