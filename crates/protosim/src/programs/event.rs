@@ -111,12 +111,12 @@ impl Event {
             Self::Logged(line) if output::is_error(line) => Relevance::Hint,
             Self::Logged(_)
             | Self::Syncing(_)
+            | Self::CrashPoint(_)
             | Self::Commanded
             | Self::Sent(_)
             | Self::Ready
             | Self::Mark { .. }
             | Self::Aborted(_) => Relevance::Routine,
-            Self::CrashPoint(_) => Relevance::Transport,
         }
     }
 }

@@ -33,5 +33,5 @@ mod workers;
 
 pub(crate) use capture::Capture;
 pub(crate) use maelstrom::{Invocation, statistics};
-pub(crate) use project::{FaultKind, Flags, Project};
+pub(crate) use project::{FaultKind, Flags, Project, schema};
 pub(crate) use system::Programs;

@@ -56,3 +56,10 @@ fn init_overwrites_nothing() {
     project.run("init").has(2, &["protosim.toml exists"]);
     assert_eq!(project.read("protosim.toml"), "mine");
 }
+
+#[test]
+fn shells_get_completions() {
+    let project = Project::empty("completions");
+    project.run("completions bash").has(0, &["sweep", "--durability"]);
+    project.run("completions dos").has(2, &["fish"]);
+}

@@ -1,14 +1,16 @@
 //! `protosim.toml` as it is written. `docs/programs-guide.md` describes each key.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
+use std::ops::{Deref, DerefMut};
 
 use protosim_engine::engine::Span;
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::value::SeqAccessDeserializer;
 use serde::de::{self, IntoDeserializer as _, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
-use toml::Spanned;
 
 use super::Mistake;
 
@@ -20,91 +22,144 @@ pub(super) type Several<T> = Option<Spanned<OneOrMany<T>>>;
 
 pub(super) type Table = BTreeMap<Text, Text>;
 
-#[derive(Debug, Deserialize)]
+/// A cluster of programs, and how to test it.
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(title = "protosim.toml")]
 pub(super) struct Manifest {
+    /// How long the system takes to notice a failure. Faults and runs last multiples of it.
     pub(super) timeout: Option<Spanned<Span>>,
+    /// How long the system may take to become ready or to answer, without faults.
     pub(super) recovery: Option<Spanned<Span>>,
+    /// The kinds of faults that seeds draw. All, if it is missing.
     pub(super) faults: Option<Vec<FaultKind>>,
+    /// Whether seeds may stop servers during their very first start. True, if it is missing.
     pub(super) boot_faults: Option<bool>,
+    /// Regular expressions that no program may log.
     #[serde(default)]
     pub(super) forbid: Vec<Text>,
+    /// An unpacked container image that replaces the host's system directories.
     pub(super) root: Option<Text>,
+    /// Directories of programs, which are searched first. One `*` selects the highest version.
     #[serde(default)]
     pub(super) path: Vec<Text>,
+    /// Further directories of the host that machines can read.
     #[serde(default)]
     pub(super) visible: Vec<Text>,
+    /// Values for placeholders such as `{name}`. Of a list, each seed draws one.
     #[serde(default)]
     pub(super) parameters: BTreeMap<String, Spanned<OneOrMany<Word>>>,
+    /// How many consecutive seeds share the values of the parameters.
     pub(super) seeds_per_boot: Option<Spanned<u32>>,
+    /// Variables of all programs.
     #[serde(default)]
     pub(super) environment: Table,
+    /// The kinds of machines, by their names.
     pub(super) machines: BTreeMap<Text, Kind>,
+    /// What clients do, and how their results are judged.
     pub(super) workload: Option<Spanned<Workload>>,
 }
 
 /// A kind of machine.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Kind {
+    /// The number of machines, which are then called `NAME-0`, `NAME-1` and so on.
     pub(super) count: Option<Spanned<u8>>,
+    /// Kinds or machines above this one that must be ready before it first starts.
     #[serde(default)]
     pub(super) after: Vec<Text>,
+    /// Further variables of its programs.
     #[serde(default)]
     pub(super) environment: Table,
+    /// Paths below `/data`, and their contents.
     #[serde(default)]
     pub(super) files: Table,
+    /// Commands that run once, in order, before `run`. Their files are durable.
     pub(super) setup: Several<String>,
+    /// The command of the server, or several that run together.
     pub(super) run: Spanned<OneOrMany<String>>,
+    /// The commands that replace `run` in a rolling upgrade.
     pub(super) upgrade: Several<String>,
+    /// How to know that the machine is ready. All conditions must hold.
     #[serde(default)]
     pub(super) ready: Ready,
+    /// Whether a program may exit or abort. It starts again after `timeout`.
     #[serde(default)]
     pub(super) restart: bool,
+    /// A regular expression that a machine logs when it becomes the leader.
     pub(super) leader: Option<Text>,
+    /// The kinds of faults of these machines, except `partition` and `packets`.
     pub(super) faults: Option<Spanned<Vec<FaultKind>>>,
+    /// Further regular expressions that its programs must not log.
     #[serde(default)]
     pub(super) forbid: Vec<Text>,
+    /// A command that must succeed on each of these machines at the end of a run.
     pub(super) check: Option<Text>,
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Ready {
+    /// TCP ports on which something listens.
     pub(super) port: Option<OneOrMany<u16>>,
+    /// A regular expression that a program has logged since its start.
     pub(super) log: Option<Text>,
+    /// A command that succeeds.
     pub(super) command: Option<Text>,
 }
 
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Workload {
+    /// A built-in client, such as `redis`, `postgres`, `etcd` or `sqlite`.
     pub(super) driver: Option<Text>,
+    /// Your client: it reads operations as lines of JSON, and writes their outcomes.
     pub(super) client: Option<Text>,
+    /// A command that is the workload, such as a test suite. It must exit with 0.
     pub(super) command: Option<Text>,
+    /// The number of client machines.
     pub(super) clients: Option<Spanned<u8>>,
+    /// The kinds or machines to which clients send requests.
     pub(super) servers: Option<Vec<Text>>,
+    /// `register`, `set`, `counter`, `lock`, `watch` or `list-append`.
     pub(super) model: Option<Text>,
+    /// The level that transactions must have, such as `serializable` or `snapshot-isolation`.
     pub(super) isolation: Option<Text>,
+    /// The operations to draw. Repeat one to make it more frequent.
     pub(super) operations: Option<Spanned<Vec<Function>>>,
+    /// The number of registers or lists.
     pub(super) keys: Option<Spanned<u8>>,
+    /// Sizes of values, in bytes.
     #[serde(default)]
     pub(super) sizes: Vec<Spanned<u32>>,
+    /// Commands of operators, which the client sends.
     #[serde(default)]
     pub(super) commands: Vec<Text>,
+    /// Scripts of operators, by their names.
     #[serde(default)]
     pub(super) scripts: Table,
+    /// For `set`: an age, and the commands or scripts that make writes durable.
     pub(super) durable_after: Several<String>,
+    /// The most requests of a run.
     pub(super) requests: Option<Spanned<u32>>,
+    /// The longest phase of faults.
     pub(super) duration: Option<Spanned<Span>>,
+    /// How long the ready cluster runs before the snapshot.
     pub(super) warmup: Option<Spanned<Span>>,
+    /// How long replicas get to converge before the final reads and checks.
     pub(super) settle: Option<Spanned<Span>>,
+    /// How long a client may take for one outcome.
     pub(super) give_up: Option<Spanned<Span>>,
+    /// Further variables of the clients.
     #[serde(default)]
     pub(super) environment: Table,
+    /// Paths below `/data` of each client, and their contents.
     #[serde(default)]
     pub(super) files: Table,
+    /// Commands that run once on the first client, when all servers are ready.
     pub(super) setup: Several<String>,
+    /// A command that must succeed on the first client at the end of a run.
     pub(super) check: Option<Text>,
 }
 
@@ -119,7 +174,7 @@ pub(super) enum ModelName {
 }
 
 /// The field `f` of an operation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Function {
     Read,
@@ -134,7 +189,7 @@ pub(crate) enum Function {
 }
 
 /// A group of faults that seeds may draw.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, clap::ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum FaultKind {
     Kill,
@@ -166,9 +221,56 @@ impl FaultKind {
     ];
 }
 
+/// A value with its place in the file. That of `toml` has no schema.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(transparent)]
+pub(super) struct Spanned<T>(toml::Spanned<T>);
+
+impl<T> Deref for Spanned<T> {
+    type Target = toml::Spanned<T>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.0
+    }
+}
+
+impl<T> DerefMut for Spanned<T> {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.0
+    }
+}
+
+impl<T: JsonSchema> JsonSchema for Spanned<T> {
+    fn inline_schema() -> bool {
+        true
+    }
+
+    fn schema_name() -> Cow<'static, str> {
+        std::any::type_name::<Self>().into()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        generator.subschema_for::<T>()
+    }
+}
+
 /// The value of a parameter: a string or an integer.
 #[derive(Debug)]
 pub(super) struct Word(pub(super) String);
+
+impl JsonSchema for Word {
+    fn inline_schema() -> bool {
+        true
+    }
+
+    fn schema_name() -> Cow<'static, str> {
+        std::any::type_name::<Self>().into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({ "type": ["string", "integer"] })
+    }
+}
 
 impl<'de> Deserialize<'de> for Word {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
@@ -194,6 +296,21 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for OneOrMany<T> {
     }
 }
 
+impl<T: JsonSchema> JsonSchema for OneOrMany<T> {
+    fn inline_schema() -> bool {
+        true
+    }
+
+    fn schema_name() -> Cow<'static, str> {
+        std::any::type_name::<Self>().into()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        let one = generator.subschema_for::<T>();
+        json_schema!({ "anyOf": [one, { "type": "array", "items": one }] })
+    }
+}
+
 struct OneOrManyVisitor<T>(PhantomData<T>);
 
 impl<'de, T: Deserialize<'de>> Visitor<'de> for OneOrManyVisitor<T> {
@@ -214,6 +331,12 @@ impl<'de, T: Deserialize<'de>> Visitor<'de> for OneOrManyVisitor<T> {
     fn visit_seq<A: SeqAccess<'de>>(self, items: A) -> Result<Vec<T>, A::Error> {
         Vec::deserialize(SeqAccessDeserializer::new(items))
     }
+}
+
+/// The JSON Schema of the file, in the draft that editors for TOML understand.
+pub(crate) fn schema() -> String {
+    let generator = schemars::generate::SchemaSettings::draft07().into_generator();
+    format!("{:#}\n", generator.into_root_schema_for::<Manifest>().as_value())
 }
 
 pub(super) fn parse(text: &str) -> Result<Manifest, Mistake> {

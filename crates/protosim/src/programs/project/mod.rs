@@ -22,8 +22,8 @@ use protosim_kernel::Command;
 use protosim_linux::{Host, Options};
 use regex::Regex;
 
-pub(crate) use self::manifest::FaultKind;
 pub(super) use self::manifest::Function;
+pub(crate) use self::manifest::{FaultKind, schema};
 use self::manifest::{ModelName, Word};
 pub(super) use self::mix::{Durability, Mix, Model, SIZE_MAX};
 pub(super) use self::settings::Settings;

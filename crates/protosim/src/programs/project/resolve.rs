@@ -10,11 +10,10 @@ use protosim_engine::engine::{NodeIndex, Span};
 use protosim_kernel::Command;
 use protosim_linux::Options;
 use regex::Regex;
-use toml::Spanned;
 
 use super::drivers::Driver;
 use super::lookup::Lookup;
-use super::manifest::{self, Kind, Manifest, ModelName, OneOrMany, Table, Text};
+use super::manifest::{self, Kind, Manifest, ModelName, OneOrMany, Spanned, Table, Text};
 use super::mix::level_word;
 use super::placeholders::{Values, fill};
 use super::{FaultKind, Flags, Load, MACHINES_MAX, Mistake, Mix, Model};
@@ -389,7 +388,7 @@ impl Resolver<'_> {
 
     /// Finds the Python of the built-in client, if the workload has one.
     fn find_driver(&mut self) -> Result<()> {
-        let Some(table) = self.manifest.workload.as_ref().map(Spanned::get_ref) else {
+        let Some(table) = self.manifest.workload.as_ref().map(|it| it.get_ref()) else {
             return Ok(());
         };
         let Some(text) = &table.driver else { return Ok(()) };
