@@ -1,11 +1,16 @@
 //! Watches a run: records the history, the first violation and the coverage marks.
 
-#![expect(clippy::disallowed_types, reason = "all threads share the names of marks")]
+#![expect(
+    clippy::disallowed_types,
+    clippy::disallowed_methods,
+    reason = "all threads share the names of marks, and real time only ends a run without a verdict"
+)]
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::{Mutex, PoisonError};
+use std::time::Instant;
 
 use protosim_engine::engine::{Incarnation, NodeIndex, NodeSet, Nodes, Observer, Packet, Time};
 use protosim_engine::faults::Fault;
@@ -62,6 +67,7 @@ pub(crate) struct Monitor {
     off: Rc<Cell<NodeSet>>,
     processes: u64,
     changed: Time,
+    began: Instant,
 }
 
 impl Monitor {
@@ -79,6 +85,7 @@ impl Monitor {
             off: Rc::clone(&blueprint.off),
             processes: 0,
             changed: Time::ZERO,
+            began: Instant::now(),
         }
     }
 
@@ -229,6 +236,13 @@ impl Observer<Node> for Monitor {
 
     fn after_step(&mut self, now: Time, node: NodeIndex, nodes: Nodes<'_, Node>) {
         self.tap_calls(now, nodes.latest(node));
+        let Project { flags, machines, .. } = Project::get();
+        if self.began.elapsed().as_nanos() > flags.run_limit.as_ns().into() {
+            let (limit, name) = (flags.run_limit, &machines[node.index()].name);
+            self.aborted.get_or_insert_with(|| {
+                format!("{limit} of real time have passed, and {name} is busy: see --run-limit")
+            });
+        }
     }
 
     fn stops(&self) -> bool {

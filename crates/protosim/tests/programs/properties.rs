@@ -104,3 +104,10 @@ fn client_must_keep_to_the_protocol() {
     client(r#"echo '{"outcome": "fail", "error": "full"}'"#).has(12, &["`read`: full"]);
     client("sleep 1000").has(12, &["no flushed line of JSON with an outcome within 1s"]);
 }
+
+#[test]
+fn program_that_never_waits_ends_the_run_without_a_verdict() {
+    let file = "[machines.db]\nrun = 'dd if=/dev/zero of=/dev/null bs=1'\n[workload]\n\
+        command = 'sleep 1'\nwarmup = '100s'";
+    Project::new("busy", file).run("run --seed 0 --run-limit 200ms").has(20, &["db is busy"]);
+}

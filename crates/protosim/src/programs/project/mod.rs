@@ -76,6 +76,8 @@ pub(crate) struct Flags {
     pub(crate) is_cold: bool,
     /// The most runs at a time.
     pub(crate) jobs: usize,
+    /// The real time that a boot or a run may take.
+    pub(crate) run_limit: Span,
 }
 
 /// What one machine runs.
