@@ -433,7 +433,7 @@ pub struct NewView {
     pub cluster: ClusterId,
     /// The sender.
     pub from: ReplicaIndex,
-    /// The view.
+    /// The view of the sender.
     pub view: ViewNumber,
     /// The receiver.
     pub client: ClientId,

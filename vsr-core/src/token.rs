@@ -8,7 +8,7 @@ use crate::io::Token;
 /// The purpose of a read or write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Subject {
-    /// A copy of the superblock.
+    /// The copy of the superblock with this index.
     SuperblockCopy(u32),
     /// The entry of a slot in the ring of prepares.
     Prepare(u32),

@@ -32,7 +32,7 @@ impl ViewState {
         }
     }
 
-    /// The status.
+    /// The kind of this state, without its data.
     #[must_use]
     pub const fn status(&self) -> Status {
         self.status

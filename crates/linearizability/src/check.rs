@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 /// The settings of a check.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Options<'a> {
-    /// The budget.
+    /// When the search gives up without a verdict.
     pub budget: Budget<'a>,
     /// The number of threads, where 0 means 1. It changes neither the verdict nor the violations.
     pub threads: usize,

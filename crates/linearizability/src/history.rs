@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 pub struct Completion<O> {
     /// The time of the output, in any unit. It is never before the call.
     pub at: i64,
-    /// The output.
+    /// What the system answered.
     pub output: O,
 }
 
@@ -24,7 +24,7 @@ pub struct Operation<I, O> {
     pub process: u64,
     /// The time of the call, in any unit.
     pub call: i64,
-    /// The input.
+    /// What the process requested.
     pub input: I,
     /// The output and its time. `None` for a pending operation.
     pub completion: Option<Completion<O>>,
@@ -76,7 +76,7 @@ pub enum HistoryError {
     /// Two operations have one id.
     #[error("two operations have the id {id}")]
     DuplicateId {
-        /// The id.
+        /// The one that is not unique.
         id: u64,
     },
     /// A process has two open operations.
@@ -84,7 +84,7 @@ pub enum HistoryError {
         "process {process} calls operation {second} at {call} while its operation {first} is still open"
     )]
     StillOpen {
-        /// The process.
+        /// The client whose calls and returns do not alternate.
         process: u64,
         /// The first operation.
         first: u64,
@@ -96,7 +96,7 @@ pub enum HistoryError {
     /// A process without an open operation received an output.
     #[error("process {process} returns at {at} without an open operation")]
     NothingOpen {
-        /// The process.
+        /// The client whose calls and returns do not alternate.
         process: u64,
         /// The time of the output.
         at: i64,
@@ -168,7 +168,7 @@ impl<I, O> History<I, O> {
         self.operations.is_empty()
     }
 
-    /// Returns the operations.
+    /// Takes the operations out without copying them.
     pub fn into_operations(self) -> Vec<Operation<I, O>> {
         self.operations
     }

@@ -111,7 +111,7 @@ pub struct Recording {
 /// Something that happened to the system, such as a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fault {
-    /// The line.
+    /// Where the file has it, counted from 1.
     pub line: u64,
     /// The time in the history.
     pub at: i64,
@@ -151,15 +151,15 @@ pub enum ModelName {
     Stack,
     /// A queue without an order.
     Bag,
-    /// A lock.
+    /// A lock that one process holds at a time.
     Lock,
-    /// A set.
+    /// A set whose reads see every earlier change.
     Set,
-    /// A counter.
+    /// A sum whose reads see every earlier change.
     Counter,
     /// Accounts with transfers.
     Bank,
-    /// Transactions.
+    /// Transactions on lists or registers, judged by an isolation level.
     Transactions,
     /// A set that only grows and converges in the end, or a broadcast.
     EventualSet,
@@ -290,7 +290,7 @@ pub enum ReadErrorKind {
     /// No model has such a function.
     #[error("unknown function {name:?}. {remedy}")]
     UnknownFunction {
-        /// The name.
+        /// As it is written in the file.
         name: String,
         /// What to do.
         remedy: String,

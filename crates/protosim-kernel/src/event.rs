@@ -36,14 +36,14 @@ pub enum Event {
     Line {
         /// The job that owns the stream.
         job: Job,
-        /// The stream.
+        /// The descriptor or device that it went to.
         stream: Stream,
         /// The line without its end. Invalid UTF-8 is replaced.
         text: String,
     },
     /// The first process of a job has ended. Its descendants may still run.
     Exited {
-        /// The job.
+        /// As [`Machine::start`](crate::Machine::start) returned it.
         job: Job,
         /// The cause.
         exit: Exit,

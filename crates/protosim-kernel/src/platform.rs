@@ -128,7 +128,7 @@ pub enum HostFile {
         /// Whether it may be executed.
         is_executable: bool,
     },
-    /// A directory.
+    /// A directory, whose entries are asked for separately.
     Directory,
     /// A symbolic link, with its target.
     Link(String),

@@ -9,9 +9,9 @@ use vsr_core::quorum::ReplicaSet;
 pub struct State {
     /// Its cluster. `NONE` until it has found one.
     pub cluster: ClusterId,
-    /// Its status.
+    /// Whether it works normally, changes its view or recovers.
     pub status: Status,
-    /// Its view.
+    /// Its latest view, which may not have started yet.
     pub view: ViewNumber,
     /// Whether it leads the view.
     pub is_primary: bool,

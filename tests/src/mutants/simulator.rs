@@ -10,7 +10,7 @@ use crate::command::isolated;
 /// A built `vsr-sim`.
 #[derive(Clone, Debug)]
 pub struct Simulator {
-    /// The executable.
+    /// A build of `vsr-sim`.
     pub executable: PathBuf,
     /// The directory in which it runs, and to which it writes failures.
     pub directory: PathBuf,

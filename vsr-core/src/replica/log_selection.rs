@@ -30,7 +30,7 @@ pub(super) enum Selection {
     Log(SelectedLog),
 }
 
-/// The selected log.
+/// The log with which a new view starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct SelectedLog {
     /// The replica that supplies it.

@@ -43,7 +43,7 @@ enum Decision {
     Evict,
     /// No session is free.
     Refuse,
-    /// Ignore it.
+    /// The request gets no reply, for this reason.
     Ignore(Ignored),
 }
 

@@ -31,7 +31,7 @@ use protosim_engine::engine::time::{Span, Time};
 /// Bytes on the disk of a replica.
 #[derive(Clone, Copy, Debug)]
 pub struct DiskBytes<'a> {
-    /// The replica.
+    /// The owner of the disk.
     pub replica: ReplicaIndex,
     /// The zone of its disk.
     pub zone: Zone,

@@ -23,31 +23,31 @@ pub const KEY_SIZE_MAX: usize = u8::MAX as usize;
 pub enum Operation<'a> {
     /// Returns the value of a key.
     Get {
-        /// The key.
+        /// The name of the register.
         key: &'a [u8],
     },
     /// Sets the value of a key.
     Put {
-        /// The key.
+        /// The name of the register.
         key: &'a [u8],
         /// The new value.
         value: &'a [u8],
     },
     /// Appends to the value of a key. A missing value counts as empty.
     Append {
-        /// The key.
+        /// The name of the register.
         key: &'a [u8],
         /// The bytes to append.
         suffix: &'a [u8],
     },
     /// Removes the value of a key.
     Delete {
-        /// The key.
+        /// The name of the register.
         key: &'a [u8],
     },
     /// Replaces the value of a key if it is `expected`, and otherwise returns it.
     Swap {
-        /// The key.
+        /// The name of the register.
         key: &'a [u8],
         /// The value to replace.
         expected: &'a [u8],

@@ -167,7 +167,7 @@ impl Monitor {
         Some(finding)
     }
 
-    /// The checkers.
+    /// All checkers, with what they have seen so far.
     #[must_use]
     pub const fn checkers(&self) -> &Checkers<Machine> {
         &self.checkers

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct WrongState {
-    /// The replica.
+    /// The index of the replica whose state goes wrong.
     pub replica: u8,
     /// The value changes after its first process has applied this many operations.
     #[schemars(range(min = 1))]

@@ -19,7 +19,6 @@ pub(crate) fn reply_log(service: &AnyService) -> (AnyService, RecordedResults) {
     (AnyService::new(recording), RecordedResults { service: service.clone(), results })
 }
 
-/// The recorded results.
 #[derive(Debug)]
 pub(crate) struct RecordedResults {
     service: AnyService,

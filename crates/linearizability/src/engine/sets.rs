@@ -11,7 +11,6 @@ use crate::SetStep;
 /// No read, or no operation.
 const NONE: u32 = u32::MAX;
 
-/// An element.
 #[derive(Debug, Clone, Copy)]
 struct Element {
     /// The add with the earliest call.

@@ -25,7 +25,7 @@ pub enum BankInput<V> {
         from: V,
         /// The account that receives.
         to: V,
-        /// The amount.
+        /// In the unit of the balances.
         amount: i64,
     },
     /// Reads all balances.

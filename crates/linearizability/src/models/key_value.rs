@@ -21,7 +21,7 @@ pub struct KeyValue {
 /// The input of a [`KeyValue`] operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct KeyValueInput {
-    /// The key.
+    /// Operations on different keys are checked independently.
     pub key: Symbol,
     /// The operation on the key.
     pub call: KeyValueCall,
@@ -68,7 +68,7 @@ pub enum KeyValueOutput {
     Was(Option<Symbol>),
 }
 
-/// The state of a key.
+/// What the model remembers of one key between operations.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum KeyValueState {
     /// It is absent since the delete with this version. `None` if the version is unknown.
@@ -98,7 +98,7 @@ impl KeyValue {
         &self.symbols
     }
 
-    /// Returns the symbols.
+    /// Takes out the table that gives each [`Symbol`] its text.
     pub fn into_symbols(self) -> Symbols {
         self.symbols
     }

@@ -16,7 +16,7 @@ macro_rules! one_of {
             $name($model),)*
         }
 
-        /// The state of an object.
+        /// The state of whichever model the file has selected.
         #[derive(Debug, Clone, PartialEq, Eq, Hash)]
         pub enum ObjectState {
             $(#[doc = concat!("That of [`Object::", stringify!($name), "`].")]

@@ -18,7 +18,6 @@ pub(super) struct Parts {
     end: u32,
 }
 
-/// A value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Value {
     /// `nil` or `null`.

@@ -23,7 +23,7 @@ impl Dependencies {
         }
     }
 
-    /// A new set.
+    /// Returns an unused number for a set.
     pub(super) const fn set(&mut self) -> u32 {
         self.sets += 1;
         self.transactions + self.sets - 1

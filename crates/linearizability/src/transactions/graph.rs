@@ -153,7 +153,6 @@ impl Graph {
         &self.edges[self.starts[node] as usize..self.starts[node + 1] as usize]
     }
 
-    /// All edges.
     pub(super) fn all_edges(&self) -> &[Edge] {
         &self.edges
     }

@@ -67,7 +67,7 @@ pub enum TransactionError {
     MixedKey {
         /// The transaction.
         id: u64,
-        /// The key.
+        /// Its number in the history.
         key: u64,
     },
     /// The history is too long.
@@ -124,7 +124,6 @@ pub(super) enum Action {
     Ignored,
 }
 
-/// A key.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Key {
     /// The name that the caller uses.

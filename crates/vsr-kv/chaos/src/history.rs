@@ -31,7 +31,7 @@ pub enum Call {
 pub enum Answer {
     /// `OK`
     Done,
-    /// A number.
+    /// An integer reply, such as a length or a count of keys.
     Number(i64),
     /// A value, or `None` if there is none.
     Value(Option<String>),

@@ -14,7 +14,7 @@ pub enum Operation {
     Deposit {
         /// The account that receives it.
         to: Account,
-        /// The amount.
+        /// In the unit of the balances.
         amount: u32,
     },
     /// Moves money between two accounts, if the first one has enough.
@@ -23,7 +23,7 @@ pub enum Operation {
         from: Account,
         /// The account that receives it.
         to: Account,
-        /// The amount.
+        /// In the unit of the balances.
         amount: u32,
     },
     /// Reads all balances.

@@ -53,7 +53,6 @@ impl ExpectedReply {
     }
 }
 
-/// An open session.
 #[derive(Clone, Copy, Debug)]
 struct OpenSession {
     session: Session,

@@ -5,7 +5,7 @@ use std::fmt;
 use vsr_core::configuration::Configuration;
 use vsr_core::number::{ClusterId, ReplicaIndex};
 
-/// The size of a greeting.
+/// In bytes.
 pub(super) const GREETING_SIZE: usize = 24;
 
 /// The size of an answer: a byte, and the cluster of a replica that refuses or [`IS_CURRENT`].
