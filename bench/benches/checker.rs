@@ -1,7 +1,7 @@
 //! Benchmarks of the checker: histories of other tools, compared with plain depth-first search and
 //! with other Rust checkers where those finish.
 //!
-//! `LINEARIZABILITY_DATA` is the folder with Porcupine's logs. The default is beside the
+//! `LINEARIZABILITY_DATA` is the directory with Porcupine's logs. The default is beside the
 //! repository.
 
 use criterion::{BatchSize, Criterion, criterion_group, criterion_main};

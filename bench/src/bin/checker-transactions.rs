@@ -22,13 +22,13 @@ const RUNS: usize = 3;
 fn main() {
     let own = std::env::var("LINEARIZABILITY")
         .unwrap_or_else(|_| "../target/release/linearizability".to_owned());
-    let folder = std::env::temp_dir().join("linearizability-bench");
-    fs::create_dir_all(&folder).expect("the folder for temporary files is writable");
+    let directory = std::env::temp_dir().join("linearizability-bench");
+    fs::create_dir_all(&directory).expect("the directory for temporary files is writable");
     let argument = std::env::args().nth(1).and_then(|count| count.parse().ok());
     let transactions = argument.unwrap_or(100_000);
     let workload =
         Workload { transactions, clients: 20, keys: 10, writes_per_key: 100, lists: true };
-    let path = |name: &str| folder.join(name).display().to_string();
+    let path = |name: &str| directory.join(name).display().to_string();
 
     let lists = generate(workload, 1);
     write(&path("lists.edn"), &lists.edn());
@@ -49,16 +49,16 @@ fn main() {
         println!("registers, {level}: {found}");
         compare("AWDIT", &format!("check -i {other}"), &path("plume.txt"), found);
     }
-    let sessions = folder.join("dbcop");
-    fs::create_dir_all(&sessions).expect("the folder for temporary files is writable");
+    let sessions = directory.join("dbcop");
+    fs::create_dir_all(&sessions).expect("the directory for temporary files is writable");
     let small =
         generate(Workload { transactions: transactions / 500, lists: false, ..workload }, 3);
     let file = sessions.join("history.json");
     write(&file.display().to_string(), &small.dbcop());
     let found = measure(&format!("{own} {} --level causal", file.display()));
     println!("registers, causal, {} transactions: {found}", transactions / 500);
-    let folder = sessions.display().to_string();
-    compare("DBCOP", "verify --consistency causal --input-dir", &folder, found);
+    let directory = sessions.display().to_string();
+    compare("DBCOP", "verify --consistency causal --input-dir", &directory, found);
 }
 
 fn write(path: &str, text: &str) {

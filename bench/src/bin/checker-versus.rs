@@ -50,8 +50,8 @@ fn main() {
         }
     }
     let data = std::env::var("LINEARIZABILITY_DATA").unwrap_or("../../shared/data".to_owned());
-    for folder in ["kv", "etcd"] {
-        let Ok(files) = Path::new(&data).join("porcupine").join(folder).read_dir() else {
+    for directory in ["kv", "etcd"] {
+        let Ok(files) = Path::new(&data).join("porcupine").join(directory).read_dir() else {
             continue;
         };
         let mut paths: Vec<_> = files.filter_map(|file| Some(file.ok()?.path())).collect();

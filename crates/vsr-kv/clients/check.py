@@ -149,13 +149,13 @@ def resending():
 
 
 def security():
-    with tempfile.TemporaryDirectory() as folder:
-        subprocess.run(["../deploy/certificates", folder, "127.0.0.1"], check=True)
-        password, ca = os.urandom(16).hex(), f"{folder}/ca.pem"
-        Path(folder, "password").write_text(password)
+    with tempfile.TemporaryDirectory() as directory:
+        subprocess.run(["../deploy/certificates", directory, "127.0.0.1"], check=True)
+        password, ca = os.urandom(16).hex(), f"{directory}/ca.pem"
+        Path(directory, "password").write_text(password)
         os.environ.update(PASSWORD=password, CA=ca)
-        files = ["--tls-cert", f"{folder}/127.0.0.1.pem", "--tls-key", f"{folder}/127.0.0.1.key"]
-        files += ["--tls-node-ca", ca, "--password-file", f"{folder}/password"]
+        files = ["--tls-cert", f"{directory}/127.0.0.1.pem", "--tls-key", f"{directory}/127.0.0.1.key"]
+        files += ["--tls-node-ca", ca, "--password-file", f"{directory}/password"]
         with Cluster(SERVER, 3, *files, password=password, ssl=True, ssl_ca_certs=ca) as cluster:
             # This build of redis-rs has no TLS.
             for name in [name for name in CLIENTS if name != "redis-rs"]:

@@ -39,7 +39,7 @@ class Cluster:
         self.processes = {}
 
     def __enter__(self):
-        self.folder = tempfile.TemporaryDirectory()
+        self.directory = tempfile.TemporaryDirectory()
         for index in range(len(self.ports)):
             subprocess.run(self.command("format", index), check=True)
             self.start(index)
@@ -49,10 +49,10 @@ class Cluster:
     def __exit__(self, *_):
         for index in list(self.processes):
             self.kill(index)
-        self.folder.cleanup()
+        self.directory.cleanup()
 
     def command(self, name, index):
-        place = ["--folder", f"{self.folder.name}/{index}", "--index", str(index)]
+        place = ["--directory", f"{self.directory.name}/{index}", "--index", str(index)]
         return [self.server, name, *place, "--nodes", addresses(self.peers)]
 
     def start(self, index):

@@ -74,7 +74,7 @@ fn checkpoints() -> Test<Node> {
     judged(protosim_tokio::test(node::serve, call)).disk_errors().servers(3).clients(1).requests(8)
 }
 
-/// An operator changes the folder of a node, or gives its address to another cluster.
+/// An operator changes the directory of a node, or gives its address to another cluster.
 fn operator() -> Test<Node> {
     async fn call(server: Server, operation: Operation) -> io::Result<Answer> {
         // The requests last as long as the job.

@@ -122,8 +122,8 @@ impl Save {
             let (backup, _) = read(&file)?;
             file.sync_all()?;
             fs::rename(&draft, &self.to)?;
-            let folder = self.to.parent().filter(|folder| !folder.as_os_str().is_empty());
-            File::open(folder.unwrap_or_else(|| Path::new(".")))?.sync_all()?;
+            let directory = self.to.parent().filter(|directory| !directory.as_os_str().is_empty());
+            File::open(directory.unwrap_or_else(|| Path::new(".")))?.sync_all()?;
             Ok::<_, io::Error>(backup)
         };
         match written.await {
@@ -169,10 +169,10 @@ impl Save {
 pub(crate) struct Restore {
     #[command(flatten)]
     identity: Identity,
-    /// A file of `backup`, or the folder of a stopped node if the others are lost
+    /// A file of `backup`, or the directory of a stopped node if the others are lost
     #[arg(long)]
     from: PathBuf,
-    /// Lose what only the other nodes had. A folder needs this
+    /// Lose what only the other nodes had. A directory needs this
     #[arg(long)]
     accept_loss: bool,
 }
@@ -212,12 +212,12 @@ impl Restore {
         }
         // A backup may be restored beside the cluster that it comes from.
         let state = Inherited { service: &mut service, last, replaces: self.from.is_dir() };
-        let folder = &self.identity.folder;
-        let files = Files::create(folder, &configuration).map_err(Failed::other)?;
+        let directory = &self.identity.directory;
+        let files = Files::create(directory, &configuration).map_err(Failed::other)?;
         let raised = files.level(LEVEL).and_then(|new| new.raise(level));
         raised
             .and_then(|()| storage::format_restored(&configuration, me, state, &files))
-            .map_err(|error| Failed::Other(format!("{}: {error}", folder.display())))?;
+            .map_err(|error| Failed::Other(format!("{}: {error}", directory.display())))?;
         let age = age(last.timestamp);
         say(&format!(
             "restored the data. Its last write is {age} old. Start this node, and then \

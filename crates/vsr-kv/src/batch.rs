@@ -20,7 +20,7 @@ const BATCH_SIZE: usize = 32 << 10;
 const WAITING_MAX: usize = 16 << 20;
 
 /// The time that a command may take. Usually the cluster has no majority then.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The reason why commands have no replies.
 ///
@@ -143,7 +143,7 @@ impl Batcher {
             self.admit().await?;
             self.submit(commands).await
         };
-        tokio::time::timeout(PATIENCE, executed).await.unwrap_or(Err(Failure::TimedOut))
+        tokio::time::timeout(TIMEOUT, executed).await.unwrap_or(Err(Failure::TimedOut))
     }
 
     /// Tests whether commands work, with a batch that has none. The primary confirms it with a

@@ -31,11 +31,11 @@ enum Command {
     /// Create the files of a node whose disk was lost, or that was removed and joins again. The
     /// others must run when it starts
     Replace(Identity),
-    /// Declare that a copied folder has everything that the original had
+    /// Declare that a copied directory has everything that the original had
     AcceptCopy {
-        /// The folder of the node
-        #[arg(long)]
-        folder: PathBuf,
+        /// The directory of the node
+        #[arg(long, alias = "folder")]
+        directory: PathBuf,
     },
     /// Save the data of a running cluster, without a pause
     Backup(backup::Save),
@@ -93,7 +93,7 @@ impl Command {
             Self::Local(local) => local.run().await,
             Self::Format(identity) => serve::format(&identity),
             Self::Replace(identity) => serve::replace(&identity),
-            Self::AcceptCopy { folder } => serve::accept_copy(&folder),
+            Self::AcceptCopy { directory } => serve::accept_copy(&directory),
             Self::Backup(save) => save.run().await,
             Self::Restore(restore) => restore.run(),
             Self::Serve(serve) => serve.run(storage, stopped).await,

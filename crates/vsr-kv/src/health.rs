@@ -15,7 +15,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// The time after which a read has failed. A crash of the primary delays reads for less, and health
 /// checks wait longer.
-const PATIENCE: Duration = Duration::from_millis(1500);
+const TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// A node closes a connection when it has not been ready for this long. An election is shorter.
 const OUTAGE_MAX: Duration = Duration::from_secs(5);
@@ -99,7 +99,7 @@ impl Monitor {
         let metric = gauge!("vsr_kv_ready");
         loop {
             let began = Instant::now();
-            let problem = match timeout(PATIENCE, batcher.probe()).await {
+            let problem = match timeout(TIMEOUT, batcher.probe()).await {
                 Ok(Ok(())) => None,
                 Ok(Err(Failure::OtherCluster)) => Some(OTHER_CLUSTER),
                 Ok(Err(_)) | Err(_) => Some(NO_MAJORITY),

@@ -13,9 +13,9 @@ use crate::store::VALUE_SIZE_MAX;
 /// The place of a node in its cluster.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Identity {
-    /// The folder for the files of this node
-    #[arg(long)]
-    pub(crate) folder: PathBuf,
+    /// The directory for the files of this node
+    #[arg(long, alias = "folder")]
+    pub(crate) directory: PathBuf,
     /// The position of this node in --nodes, starting at 0
     #[arg(long)]
     pub(crate) index: u8,

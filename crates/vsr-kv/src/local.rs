@@ -22,9 +22,9 @@ const PORTS: u16 = 1000;
 /// Start three nodes on this machine
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Local {
-    /// The folder for the files of all nodes
-    #[arg(long, default_value = "vsr-kv-data")]
-    folder: PathBuf,
+    /// The directory for the files of all nodes
+    #[arg(long, alias = "folder", default_value = "vsr-kv-data")]
+    directory: PathBuf,
     /// The first of three ports for Redis clients
     #[arg(long, default_value_t = 6379, value_parser = clap::value_parser!(u16).range(1..=60000))]
     port: u16,
@@ -33,8 +33,8 @@ pub(crate) struct Local {
 impl Local {
     /// Runs the nodes until a signal stops them.
     pub(crate) async fn run(self) -> Result<(), Failed> {
-        let is_empty = fs::read_dir(&self.folder).map(|mut files| files.next().is_none());
-        if !self.folder.exists() || is_empty.map_err(Failed::other)? {
+        let is_empty = fs::read_dir(&self.directory).map(|mut files| files.next().is_none());
+        if !self.directory.exists() || is_empty.map_err(Failed::other)? {
             self.format()?;
         }
         let mut nodes = JoinSet::new();
@@ -68,21 +68,21 @@ impl Local {
 
     /// Creates the files of all nodes or, if it is interrupted, of none.
     fn format(&self) -> Result<(), Failed> {
-        let name = self.folder.file_name().map(|name| name.to_string_lossy());
-        let name = name.ok_or_else(|| Failed::Input("--folder needs a name".to_owned()))?;
-        let folder = self.folder.with_file_name(format!(".{name}.vsr-kv-draft"));
-        let draft = Self { folder, ..self.clone() };
-        if draft.folder.exists() {
-            fs::remove_dir_all(&draft.folder).map_err(Failed::other)?;
+        let name = self.directory.file_name().map(|name| name.to_string_lossy());
+        let name = name.ok_or_else(|| Failed::Input("--directory needs a name".to_owned()))?;
+        let directory = self.directory.with_file_name(format!(".{name}.vsr-kv-draft"));
+        let draft = Self { directory, ..self.clone() };
+        if draft.directory.exists() {
+            fs::remove_dir_all(&draft.directory).map_err(Failed::other)?;
         }
         (0..NODES).try_for_each(|index| serve::format(&draft.identity(index)))?;
-        fs::rename(&draft.folder, &self.folder).map_err(Failed::other)
+        fs::rename(&draft.directory, &self.directory).map_err(Failed::other)
     }
 
     fn identity(&self, index: u8) -> Identity {
         let address = |index: u8| format!("127.0.0.1:{}", self.port + PORTS + u16::from(index));
         Identity {
-            folder: self.folder.join(format!("r{index}")),
+            directory: self.directory.join(format!("r{index}")),
             index,
             nodes: (0..NODES).map(address).collect(),
         }
@@ -91,11 +91,11 @@ impl Local {
     /// The arguments of `vsr-kv` that start a node.
     fn arguments(&self, index: u8) -> Vec<String> {
         let (identity, port) = (self.identity(index), self.port + u16::from(index));
-        let folder = identity.folder.display().to_string();
+        let directory = identity.directory.display().to_string();
         let announced =
             (0..NODES).map(|index| format!("127.0.0.1:{}", self.port + u16::from(index)));
         let arguments = [
-            ("--folder", folder),
+            ("--directory", directory),
             ("--index", index.to_string()),
             ("--nodes", identity.nodes.join(",")),
             ("--listen", format!("127.0.0.1:{port}")),

@@ -32,7 +32,7 @@ use crate::usage::Usage;
 
 /// What to do if the files of a node are a copy.
 const IS_COPY: &str = ". If the original has not run since the copy was made, use `accept-copy`. \
-    Otherwise start with `--distrust-disk`, or with another folder of `replace`";
+    Otherwise start with `--distrust-disk`, or with another directory of `replace`";
 
 /// What to do if a node has no files.
 const NO_FILES: &str = ". Use `format` for a new cluster, or `replace` if the disk was lost";
@@ -71,12 +71,12 @@ pub(crate) struct Serve {
 /// Creates the files of a new node.
 pub(crate) fn format(identity: &Identity) -> Result<(), Failed> {
     let (configuration, me) = identity.configuration()?;
-    let folder = &identity.folder;
-    let files = Files::create(folder, &configuration).map_err(Failed::other)?;
+    let directory = &identity.directory;
+    let files = Files::create(directory, &configuration).map_err(Failed::other)?;
     let raised = files.level(LEVEL).and_then(|level| level.raise(LEVEL));
     raised
         .and_then(|()| storage::format(&configuration, me, &files))
-        .map_err(|error| Failed::Other(format!("{}: {error}", folder.display())))
+        .map_err(|error| Failed::Other(format!("{}: {error}", directory.display())))
 }
 
 /// Creates the files of a node whose disk was lost. It adopts the level of its cluster later.
@@ -86,32 +86,32 @@ pub(crate) fn replace(identity: &Identity) -> Result<(), Failed> {
         let text = "a cluster of one node cannot replace a lost disk. Restore a backup";
         return Err(Failed::Other(text.to_owned()));
     }
-    let folder = &identity.folder;
-    let files = Files::create(folder, &configuration).map_err(Failed::other)?;
+    let directory = &identity.directory;
+    let files = Files::create(directory, &configuration).map_err(Failed::other)?;
     storage::format_replacement(&configuration, me, &files)
-        .map_err(|error| Failed::Other(format!("{}: {error}", folder.display())))
+        .map_err(|error| Failed::Other(format!("{}: {error}", directory.display())))
 }
 
-/// Declares that a copied folder is as new as the original.
-pub(crate) fn accept_copy(folder: &Path) -> Result<(), Failed> {
-    storage::accept_copy(folder)
-        .map_err(|error| Failed::Other(format!("{}: {error}", folder.display())))
+/// Declares that a copied directory is as new as the original.
+pub(crate) fn accept_copy(directory: &Path) -> Result<(), Failed> {
+    storage::accept_copy(directory)
+        .map_err(|error| Failed::Other(format!("{}: {error}", directory.display())))
 }
 
-/// Lets later starts trust a copied folder, once the cluster has accepted it.
-async fn accept_when_joined(mut state: watch::Receiver<State>, folder: PathBuf) {
+/// Lets later starts trust a copied directory, once the cluster has accepted it.
+async fn accept_when_joined(mut state: watch::Receiver<State>, directory: PathBuf) {
     let has_joined = state.wait_for(|state| state.votes).await.is_ok();
-    if has_joined && let Err(error) = storage::accept_copy(&folder) {
+    if has_joined && let Err(error) = storage::accept_copy(&directory) {
         tracing::warn!(%error, "the next start may need `--distrust-disk` again");
     }
 }
 
 /// Opens the files of a node. An error names its remedy.
-fn open(folder: &Path, configuration: &Configuration) -> Result<Files, Failed> {
-    Files::open(folder, configuration).map_err(|error| {
+fn open(directory: &Path, configuration: &Configuration) -> Result<Files, Failed> {
+    Files::open(directory, configuration).map_err(|error| {
         let is_copy = error.get_ref().is_some_and(|inner| inner.is::<IsCopy>());
         let is_missing = error.kind() == io::ErrorKind::NotFound;
-        let place = if is_copy { format!("{}: ", folder.display()) } else { String::new() };
+        let place = if is_copy { format!("{}: ", directory.display()) } else { String::new() };
         let hint = match (is_copy, is_missing) {
             (true, _) => IS_COPY,
             (false, true) => NO_FILES,
@@ -122,10 +122,10 @@ fn open(folder: &Path, configuration: &Configuration) -> Result<Files, Failed> {
 }
 
 /// Warns if other users can read the data. Older versions have created such files.
-fn warn_if_readable(folder: &Path) {
+fn warn_if_readable(directory: &Path) {
     let allows = |path: &Path, bits| path.metadata().is_ok_and(|it| it.mode() & bits == bits);
-    if allows(folder, 0o001) && allows(&folder.join("checkpoints"), 0o004) {
-        tracing::warn!("all users can read the data. Run `chmod -R go= {}`", folder.display());
+    if allows(directory, 0o001) && allows(&directory.join("checkpoints"), 0o004) {
+        tracing::warn!("all users can read the data. Run `chmod -R go= {}`", directory.display());
     }
 }
 
@@ -145,10 +145,10 @@ impl Serve {
         if !passwords.is_empty() && tls.is_none() {
             tracing::warn!("without --tls-cert, the port for nodes needs no password");
         }
-        let files = open(&self.identity.folder, &configuration)?;
+        let files = open(&self.identity.directory, &configuration)?;
         let level = files.level(LEVEL).map_err(Failed::other)?;
         configuration.keeps_old_formats = level.get() == 1;
-        warn_if_readable(&self.identity.folder);
+        warn_if_readable(&self.identity.directory);
         // Metrics are recorded from here on.
         let pages = match &self.metrics {
             Some(address) => Some(Pages::bind(address).await?),
@@ -168,7 +168,7 @@ impl Serve {
             .map_err(Failed::other)?;
 
         if self.distrust_disk {
-            tokio::spawn(accept_when_joined(node.watch(), self.identity.folder.clone()));
+            tokio::spawn(accept_when_joined(node.watch(), self.identity.directory.clone()));
         }
 
         let network = || {

@@ -28,7 +28,7 @@ const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// The nodes end with this value, because their input does.
 struct Cluster {
     nodes: Vec<Child>,
-    folder: TempDir,
+    directory: TempDir,
     /// For each node: the ports for clients, for nodes and for HTTP.
     ports: Vec<[u16; 3]>,
 }
@@ -40,7 +40,7 @@ impl Cluster {
         let ports = listeners.iter().map(|listener| Ok(listener.local_addr()?.port()));
         let ports = ports.collect::<io::Result<Vec<_>>>()?.as_chunks().0.to_vec();
         drop(listeners);
-        let cluster = Self { nodes: Vec::new(), folder: tempfile::tempdir()?, ports };
+        let cluster = Self { nodes: Vec::new(), directory: tempfile::tempdir()?, ports };
         for node in 0..count {
             cluster.succeed(&format!("format {}", cluster.place(node)))?;
         }
@@ -49,12 +49,12 @@ impl Cluster {
 
     fn place(&self, node: usize) -> String {
         let nodes: Vec<_> = self.ports.iter().map(|it| format!("127.0.0.1:{}", it[1])).collect();
-        format!("--folder r{node} --index {node} --nodes {}", nodes.join(","))
+        format!("--directory r{node} --index {node} --nodes {}", nodes.join(","))
     }
 
     fn command(&self, arguments: &str) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_vsr-kv"));
-        command.args(arguments.split_whitespace()).current_dir(&self.folder);
+        command.args(arguments.split_whitespace()).current_dir(&self.directory);
         command
     }
 
@@ -74,7 +74,7 @@ impl Cluster {
             "serve {place} --listen 127.0.0.1:{clients} --metrics 127.0.0.1:{pages} \
              --memory-max 1 --follow-stdin {more}"
         ));
-        let log = fs::File::create(self.folder.path().join(format!("r{node}.log")))?;
+        let log = fs::File::create(self.directory.path().join(format!("r{node}.log")))?;
         self.nodes.push(command.stdin(Stdio::piped()).stderr(log).env_remove("NO_COLOR").spawn()?);
         wait_until(|| TcpStream::connect(("127.0.0.1", clients)).is_ok());
         Ok(())
@@ -93,7 +93,7 @@ impl Cluster {
     }
 
     fn log(&self, node: usize) -> String {
-        fs::read_to_string(self.folder.path().join(format!("r{node}.log"))).unwrap_or_default()
+        fs::read_to_string(self.directory.path().join(format!("r{node}.log"))).unwrap_or_default()
     }
 
     /// The value of a metric of r0. `name` includes the labels.
@@ -104,16 +104,16 @@ impl Cluster {
         page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok())
     }
 
-    /// Creates an authority in `folder`, and certificates for two hosts. Returns their end in
+    /// Creates an authority in `directory`, and certificates for two hosts. Returns their end in
     /// seconds since 1970. The authority lasts one day longer.
-    fn certify(&self, folder: &str, lifetime: Duration) -> Tested<u64> {
+    fn certify(&self, directory: &str, lifetime: Duration) -> Tested<u64> {
         let end = Duration::from_secs(
             (SystemTime::now() + lifetime).duration_since(UNIX_EPOCH)?.as_secs(),
         );
-        let path = self.folder.path().join(folder);
+        let path = self.directory.path().join(directory);
         fs::create_dir(&path)?;
         let mut params = CertificateParams::default();
-        params.distinguished_name.push(DnType::CommonName, folder);
+        params.distinguished_name.push(DnType::CommonName, directory);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.not_after = date_time_ymd(1970, 1, 2) + end;
         let authority = CertifiedIssuer::self_signed(params, KeyPair::generate()?)?;
@@ -130,7 +130,7 @@ impl Cluster {
     /// Connects with TLS, and with the certificate `name` if there is one.
     #[expect(deprecated, reason = "the only provider is `ring`, as in the server")]
     fn secure(&self, port: u16, name: Option<&str>) -> Tested<impl Read + Write> {
-        let file = |name: String| self.folder.path().join(name);
+        let file = |name: String| self.directory.path().join(name);
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from_pem_file(file("nodes/ca.pem".into()))?)?;
         let builder = ClientConfig::builder().with_root_certificates(roots);
@@ -168,8 +168,8 @@ fn wait_until(mut condition: impl FnMut() -> bool) {
 #[test]
 fn passwords_guard_the_data_the_members_and_backups() -> Tested {
     let mut cluster = Cluster::format(1)?;
-    fs::write(cluster.folder.path().join("user"), "old\nnew\n")?;
-    fs::write(cluster.folder.path().join("admin"), "root\n")?;
+    fs::write(cluster.directory.path().join("user"), "old\nnew\n")?;
+    fs::write(cluster.directory.path().join("admin"), "root\n")?;
     cluster.start(0, "--password-file user --admin-password-file admin")?;
     wait_until(|| cluster.ask(0, "AUTH old,PING") == "+OK +PONG");
     for (commands, replies) in [
@@ -266,10 +266,11 @@ fn only_the_owner_can_read_data_and_backups() -> Tested {
     cluster.start(0, "")?;
     wait_until(|| cluster.ask(0, "SET a 1") == "+OK");
     // An earlier attempt has left this.
-    fs::write(cluster.folder.path().join("backup.part"), "")?;
+    fs::write(cluster.directory.path().join("backup.part"), "")?;
     cluster.succeed(&format!("backup --from 127.0.0.1:{} --to backup", cluster.ports[0][2]))?;
-    let modes = ["r0", "r0/log.2", "r0/checkpoints", "backup"]
-        .map(|name| cluster.folder.path().join(name).metadata().map_or(0, |it| it.mode() & 0o777));
+    let modes = ["r0", "r0/log.2", "r0/checkpoints", "backup"].map(|name| {
+        cluster.directory.path().join(name).metadata().map_or(0, |it| it.mode() & 0o777)
+    });
     assert_eq!(modes, [0o700, 0o600, 0o600, 0o600]);
     cluster.stop()
 }
@@ -300,7 +301,7 @@ fn mset_has_one_reply_and_its_keys_are_counted() -> Tested {
     // The figures of a checkpoint are right before any write.
     cluster.succeed(&format!("backup --from 127.0.0.1:{} --to backup", cluster.ports[0][2]))?;
     cluster.stop()?;
-    fs::remove_dir_all(cluster.folder.path().join("r0"))?;
+    fs::remove_dir_all(cluster.directory.path().join("r0"))?;
     cluster.succeed(&format!("restore --from backup {}", cluster.place(0)))?;
     cluster.start(0, "")?;
     wait_until(|| figures(&cluster) == [3, 3 * 10 + 38, 1 << 20].map(Some));
@@ -370,7 +371,7 @@ fn is_welcome(mut stream: impl Read + Write) -> bool {
 #[test]
 fn old_cluster_gets_new_commands_when_all_nodes_agree() -> Tested {
     let mut cluster = Cluster::format(3)?;
-    let root = cluster.folder.path().to_owned();
+    let root = cluster.directory.path().to_owned();
     for node in 0..3 {
         // These are the files of release 0.1.0.
         fs::remove_dir(root.join(format!("r{node}/log")))?;

@@ -27,12 +27,12 @@ impl StateMachine for Sum {
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let folder = tempfile::tempdir()?;
+    let directory = tempfile::tempdir()?;
     let addresses = ["127.0.0.1:7100", "127.0.0.1:7101", "127.0.0.1:7102"].map(str::to_owned);
     let configuration = Configuration::of(3);
     let mut nodes = Vec::new();
     for me in configuration.replicas() {
-        let files = Files::create(folder.path().join(me.to_string()), &configuration)?;
+        let files = Files::create(directory.path().join(me.to_string()), &configuration)?;
         storage::format(&configuration, me, &files)?;
         let tcp = Tcp::bind(configuration, me, &addresses).await?;
         nodes.push(Node::start(configuration, me, Sum::default(), files, tcp)?);

@@ -17,7 +17,7 @@ use crate::log_name;
 /// When all nodes run the new program, one of them calls [`Level::raise`]. There is no way back
 /// then. Three rules keep the operations of a level away from nodes with a lower one:
 ///
-/// 1. The level is durable before it is used. A program refuses a folder with an unknown level.
+/// 1. The level is durable before it is used. A program refuses a directory with an unknown level.
 /// 2. A replica sends messages only to replicas with the same level. A client sends requests only
 ///    to replicas with at least its level.
 /// 3. A replica adopts a higher level from another one of its cluster, if it knows that level.
@@ -33,7 +33,7 @@ struct Shared {
     current: watch::Sender<u8>,
     newest: u8,
     /// The lock orders the changes.
-    folder: Mutex<Option<PathBuf>>,
+    directory: Mutex<Option<PathBuf>>,
 }
 
 impl Default for Level {
@@ -49,17 +49,17 @@ impl Level {
         Self::new(level.max(1), level.max(1), None)
     }
 
-    pub(crate) fn of_folder(folder: &Path, newest: u8) -> io::Result<Self> {
-        let level = log_name::level(folder)?;
+    pub(crate) fn of_directory(directory: &Path, newest: u8) -> io::Result<Self> {
+        let level = log_name::level(directory)?;
         if level > newest {
             return Err(unknown(level, newest));
         }
-        Ok(Self::new(level, newest, Some(folder.to_owned())))
+        Ok(Self::new(level, newest, Some(directory.to_owned())))
     }
 
-    fn new(level: u8, newest: u8, folder: Option<PathBuf>) -> Self {
-        let (current, folder) = (watch::Sender::new(level), Mutex::new(folder));
-        Self(Arc::new(Shared { current, newest, folder }))
+    fn new(level: u8, newest: u8, directory: Option<PathBuf>) -> Self {
+        let (current, directory) = (watch::Sender::new(level), Mutex::new(directory));
+        Self(Arc::new(Shared { current, newest, directory }))
     }
 
     /// The current level.
@@ -76,14 +76,14 @@ impl Level {
     ///
     /// # Errors
     ///
-    /// When the program does not know the level, or the folder cannot be changed.
+    /// When the program does not know the level, or the directory cannot be changed.
     pub fn raise(&self, level: u8) -> io::Result<()> {
-        let folder = self.0.folder.lock().unwrap_or_else(PoisonError::into_inner);
+        let directory = self.0.directory.lock().unwrap_or_else(PoisonError::into_inner);
         if level <= self.get() {
             return Ok(());
         }
-        let folder = folder.as_ref().filter(|_| level <= self.newest());
-        log_name::raise(folder.ok_or_else(|| unknown(level, self.newest()))?, level)?;
+        let directory = directory.as_ref().filter(|_| level <= self.newest());
+        log_name::raise(directory.ok_or_else(|| unknown(level, self.newest()))?, level)?;
         self.0.current.send_replace(level);
         Ok(())
     }

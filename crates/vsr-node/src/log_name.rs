@@ -8,10 +8,10 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The level of a folder.
-pub(crate) fn level(folder: &Path) -> io::Result<u8> {
+/// The level of a directory.
+pub(crate) fn level(directory: &Path) -> io::Result<u8> {
     let mut level = 1;
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(directory)? {
         let name = entry?.file_name();
         let found = name.to_str().and_then(|name| name.strip_prefix("log.")?.parse().ok());
         level = level.max(found.unwrap_or(1));
@@ -19,26 +19,26 @@ pub(crate) fn level(folder: &Path) -> io::Result<u8> {
     Ok(level)
 }
 
-pub(crate) fn path(folder: &Path, level: u8) -> PathBuf {
-    folder.join(if level == 1 { "log".to_owned() } else { format!("log.{level}") })
+pub(crate) fn path(directory: &Path, level: u8) -> PathBuf {
+    directory.join(if level == 1 { "log".to_owned() } else { format!("log.{level}") })
 }
 
 /// Makes a higher level durable.
-pub(crate) fn raise(folder: &Path, to: u8) -> io::Result<()> {
+pub(crate) fn raise(directory: &Path, to: u8) -> io::Result<()> {
     // An earlier attempt may have failed after the rename.
-    let from = level(folder)?;
+    let from = level(directory)?;
     if from < to {
-        fs::rename(path(folder, from), path(folder, to))?;
+        fs::rename(path(directory, from), path(directory, to))?;
     }
     // The directory must not become durable without the rename.
-    File::open(folder)?.sync_all()?;
-    prepare(folder).map(drop)
+    File::open(directory)?.sync_all()?;
+    prepare(directory).map(drop)
 }
 
 /// Returns the path of the log, and adds or removes the directory `log`. A crash may have lost it,
 /// or an operator may have deleted the log.
-pub(crate) fn prepare(folder: &Path) -> io::Result<PathBuf> {
-    let (level, first) = (level(folder)?, path(folder, 1));
+pub(crate) fn prepare(directory: &Path) -> io::Result<PathBuf> {
+    let (level, first) = (level(directory)?, path(directory, 1));
     match (level, first.is_dir()) {
         (1, true) => fs::remove_dir(&first)?,
         (2.., false) => fs::create_dir(&first).map_err(|error| {
@@ -47,5 +47,5 @@ pub(crate) fn prepare(folder: &Path) -> io::Result<PathBuf> {
         })?,
         _ => {}
     }
-    Ok(path(folder, level))
+    Ok(path(directory, level))
 }

@@ -51,11 +51,11 @@ pub struct Membership {
 
 impl Membership {
     /// Removes a replica, so that the cluster no longer waits for it. Tries this for as long as
-    /// `patience`, and returns whether the replica was removed.
+    /// `timeout`, and returns whether the replica was removed.
     ///
     /// A replica is not removed while the others have no quorum without it. To add it again, create
     /// its storage with [`format_replacement`](crate::storage::format_replacement) and start it.
-    pub async fn remove(&self, replica: ReplicaIndex, patience: Duration) -> bool {
+    pub async fn remove(&self, replica: ReplicaIndex, timeout: Duration) -> bool {
         let mut state = self.state.clone();
         let removed = state.wait_for(|state| {
             state.status != Status::Recovering && !state.members.contains(replica)
@@ -69,7 +69,7 @@ impl Membership {
         tokio::select! {
             state = removed => state.is_ok(),
             () = ask => false,
-            () = tokio::time::sleep(patience) => false,
+            () = tokio::time::sleep(timeout) => false,
         }
     }
 }
@@ -186,16 +186,16 @@ impl Node {
     }
 
     /// Prepares for [`Node::stop`]: a primary passes its view to an up-to-date backup, so that
-    /// clients do not have to wait for a timeout. Returns after `patience` at the latest, for
+    /// clients do not have to wait for a timeout. Returns after `timeout` at the latest, for
     /// example if no backup runs.
-    pub async fn drain(&self, patience: Duration) {
+    pub async fn drain(&self, timeout: Duration) {
         if self.replica_count == 1 {
             return;
         }
         send(&self.arrivals, Arrival::Drain);
         let mut state = self.state.clone();
         let is_backup = |state: &State| !state.is_primary && state.status == Status::Normal;
-        let _in_vain = tokio::time::timeout(patience, state.wait_for(is_backup)).await;
+        let _in_vain = tokio::time::timeout(timeout, state.wait_for(is_backup)).await;
     }
 
     /// Stops the replica after its current step, and waits for its end.

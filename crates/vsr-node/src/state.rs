@@ -49,7 +49,7 @@ pub enum Ended {
     /// Another cluster has replaced the one of this replica.
     #[error(
         "an operator has restored the cluster without this node, and it is cluster {0} now. Create \
-         files with `replace` in another folder, and keep the old ones until nothing is missing"
+         files with `replace` in another directory, and keep the old ones until nothing is missing"
     )]
     Superseded(ClusterId),
     /// The replica or its service has panicked. This is a bug.

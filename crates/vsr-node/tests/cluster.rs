@@ -41,7 +41,7 @@ impl StateMachine for Sum {
 /// Three replicas with files and TCP.
 struct Cluster {
     configuration: Configuration,
-    folder: TempDir,
+    directory: TempDir,
     addresses: Vec<String>,
     nodes: Vec<Option<Node>>,
 }
@@ -62,8 +62,8 @@ impl Cluster {
         let addresses = listeners.iter().map(|listener| Ok(listener.local_addr()?.to_string()));
         let addresses = addresses.collect::<Result<_, std::io::Error>>()?;
         drop(listeners);
-        let folder = tempfile::tempdir()?;
-        let cluster = Self { configuration, folder, addresses, nodes: vec![None, None, None] };
+        let directory = tempfile::tempdir()?;
+        let cluster = Self { configuration, directory, addresses, nodes: vec![None, None, None] };
         for me in configuration.replicas() {
             let files = Files::create(cluster.path(me), &configuration)?;
             storage::format(&configuration, me, &files)?;
@@ -72,7 +72,7 @@ impl Cluster {
     }
 
     fn path(&self, replica: ReplicaIndex) -> std::path::PathBuf {
-        Path::join(self.folder.path(), replica.to_string())
+        Path::join(self.directory.path(), replica.to_string())
     }
 
     async fn node(&self, me: ReplicaIndex) -> Result<Node, Box<dyn Error>> {
@@ -186,19 +186,19 @@ async fn removed_replicas_are_no_longer_needed() -> Tested {
 #[test]
 fn formatted_disk_has_room_for_its_log() -> Tested {
     let (configuration, me) = (Configuration::of(3), ReplicaIndex::new(0));
-    let folder = tempfile::tempdir()?;
-    storage::format(&configuration, me, &Files::create(folder.path(), &configuration)?)?;
-    let log = folder.path().join("log").metadata()?;
+    let directory = tempfile::tempdir()?;
+    storage::format(&configuration, me, &Files::create(directory.path(), &configuration)?)?;
+    let log = directory.path().join("log").metadata()?;
     let size = u64::from(configuration.slots) * configuration.prepare_slot_size();
     assert!(log.blocks() * 512 > size, "{} blocks", log.blocks());
 
-    let folder = tempfile::tempdir()?;
+    let directory = tempfile::tempdir()?;
     let mut large = configuration;
     large.slots = 1 << 18;
     large.body_size_max = 1 << 24;
-    let error = Files::create(folder.path(), &large).unwrap_err().to_string();
+    let error = Files::create(directory.path(), &large).unwrap_err().to_string();
     assert!(error.contains(" MiB are free"), "{error}");
-    storage::format(&configuration, me, &Files::create(folder.path(), &configuration)?)?;
+    storage::format(&configuration, me, &Files::create(directory.path(), &configuration)?)?;
     Ok(())
 }
 

@@ -21,9 +21,9 @@ struct Arguments {
     /// The program vsr-kv
     #[arg(long)]
     server: PathBuf,
-    /// A folder on the disk to measure
+    /// A directory on the disk to measure
     #[arg(long)]
-    folder: PathBuf,
+    directory: PathBuf,
     /// The numbers of clients
     #[arg(long, value_delimiter = ',', default_value = "1,64,512")]
     clients: Vec<usize>,
@@ -88,7 +88,7 @@ impl System {
         }
     }
 
-    fn start(self, server: &Path, folder: &Path) -> io::Result<Nodes> {
+    fn start(self, server: &Path, directory: &Path) -> io::Result<Nodes> {
         let port = self.port();
         let peers = [port + 10, port + 11, port + 12];
         let node = |index: usize| {
@@ -98,7 +98,10 @@ impl System {
                     let addresses = peers.map(|port| format!("127.0.0.1:{port}")).join(",");
                     let command = |name| {
                         let mut command = Command::new(server);
-                        command.arg(name).arg("--folder").arg(folder.join(format!("r{index}")));
+                        command
+                            .arg(name)
+                            .arg("--directory")
+                            .arg(directory.join(format!("r{index}")));
                         command.args(["--index", &index.to_string(), "--nodes", &addresses]);
                         command
                     };
@@ -115,7 +118,7 @@ impl System {
                         (0..3).map(|one| format!("e{one}={}", url(peers[one]))).collect();
                     let mut etcd = Command::new("etcd");
                     etcd.args(["--name", &format!("e{index}"), "--log-level", "error"]);
-                    etcd.arg("--data-dir").arg(folder.join(format!("e{index}")));
+                    etcd.arg("--data-dir").arg(directory.join(format!("e{index}")));
                     etcd.args(["--listen-peer-urls", &url(peers[index])]);
                     etcd.args(["--initial-advertise-peer-urls", &url(peers[index])]);
                     etcd.args(["--listen-client-urls", &url(client)]);
@@ -240,10 +243,10 @@ async fn fill(mut connections: Vec<Connection>, size: usize) -> io::Result<()> {
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> io::Result<()> {
     let arguments = Arguments::parse();
-    let folder = tempfile::tempdir_in(&arguments.folder)?;
+    let directory = tempfile::tempdir_in(&arguments.directory)?;
     let systems: &[System] =
         if arguments.alone { &[System::VsrKv] } else { &[System::VsrKv, System::Etcd] };
-    let start = |system: &System| system.start(&arguments.server, folder.path());
+    let start = |system: &System| system.start(&arguments.server, directory.path());
     let _nodes = systems.iter().map(start).collect::<io::Result<Vec<_>>>()?;
     for system in systems {
         fill(system.connect(64, 64).await?, arguments.value_size).await?;

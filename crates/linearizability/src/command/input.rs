@@ -16,7 +16,7 @@ const PATIENCE: Duration = Duration::from_millis(20);
 /// The content of a file, or of stdin for `-`, if it has at most `limit` bytes.
 pub(super) fn read(path: &Path, limit: usize, stop: Stop<'_>) -> Result<Vec<u8>, ReadErrorKind> {
     if path.is_dir() {
-        let words = "it is a folder. Name a file in it, such as history.edn";
+        let words = "it is a directory. Name a file in it, such as history.edn";
         return Err(io::Error::new(io::ErrorKind::IsADirectory, words).into());
     }
     let is_stdin = path.as_os_str() == "-";

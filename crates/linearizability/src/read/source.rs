@@ -40,7 +40,7 @@ pub(super) fn load(
     let files: Vec<(&[u8], u64)> = files.collect();
     let &(first, _) = files.first().ok_or_else(no_operations)?;
     if first.starts_with(b"JEPSEN") {
-        let remedy = "Use history.edn or history.txt from the same folder.";
+        let remedy = "Use history.edn or history.txt from the same directory.";
         let kind = ReadErrorKind::invalid("this is Jepsen's binary format", remedy);
         return Err(ReadError { line: 1, kind });
     }

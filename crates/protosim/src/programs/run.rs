@@ -122,6 +122,9 @@ fn phases(run: &mut Run<'_>) -> Result<(), Ended> {
     }
     let now = run.world.now();
     run.world.observer_mut().1.listener().phase_begins(now, "the faults stop");
+    if has_decayed(run) {
+        run.waive("progress, nor the logs and checks of a machine whose file has decayed");
+    }
     run.assign_late(0);
     wait(run, |run| {
         let late = boot::start_machines(run.world, Goal::Running).first().copied();

@@ -149,7 +149,7 @@ fn server_may_refuse_to_work_after_decay() {
     let script = "test -e data || echo 1 > data; sync; while cmp -s data good; do sleep 0.1; done";
     let file = format!("[machines.db]\nrun = '{script}'\nfiles = {{ good = \"1\\n\" }}");
     let steps = r#"{"at": "1s", "do": {"decay": {"node": "db"}}}"#;
-    let expected = ["db finds that /data/data has", "exits with code 0"];
+    let expected = ["db finds that /data/data has", "exits with code 0", "did not check progress"];
     Project::new("refusal", &file).run_steps(steps, "--trace grid").has(0, &expected);
 }
 

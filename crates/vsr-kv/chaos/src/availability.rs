@@ -151,8 +151,8 @@ mod tests {
 
     #[test]
     fn silent_node_fails_only_while_it_must_answer() -> io::Result<()> {
-        let folder = tempfile::tempdir()?;
-        let (pace, demand) = (Pace::start(folder.path())?, Demand::default());
+        let directory = tempfile::tempdir()?;
+        let (pace, demand) = (Pace::start(directory.path())?, Demand::default());
         let ports = vec![node(true)?, node(false)?, node(true)?];
         let gap_max = Duration::from_secs(1);
         let watch = Watch::with(pace.clone(), demand.clone(), ports, gap_max);

@@ -32,7 +32,7 @@ const LINES_SHOWN: usize = 25;
 #[derive(Debug)]
 pub struct Cluster {
     options: Options,
-    folder: TempDir,
+    directory: TempDir,
     nodes: Vec<Node>,
     /// The places of the nodes, as the next one that starts learns them.
     places: [usize; NODES],
@@ -56,7 +56,7 @@ impl Cluster {
         let numbers: Vec<_> = ports.numbers().collect();
         let (clients, rest) = numbers.split_at(NODES);
         let (metrics, peers) = rest.split_at(NODES);
-        let folder = tempfile::tempdir()?;
+        let directory = tempfile::tempdir()?;
         let places = [0; NODES];
         let node = |index: usize| {
             let address = |to: usize, place: usize| {
@@ -67,7 +67,7 @@ impl Cluster {
             let addresses = (0..NODES).map(|to| Ok([address(to, 0)?, address(to, 1)?]));
             Ok(Node {
                 index,
-                root: folder.path().to_owned(),
+                root: directory.path().to_owned(),
                 port: clients[index],
                 metrics: metrics[index],
                 addresses: addresses.collect::<io::Result<_>>()?,
@@ -81,11 +81,11 @@ impl Cluster {
         };
         let nodes = (0..NODES).map(node).collect::<io::Result<_>>()?;
         let (pace, events) =
-            (Pace::start(folder.path())?, File::create(folder.path().join("events"))?);
+            (Pace::start(directory.path())?, File::create(directory.path().join("events"))?);
         let (demand, started) = (Demand::default(), Instant::now());
         let mut cluster = Self {
             options,
-            folder,
+            directory,
             nodes,
             places,
             network,
@@ -135,13 +135,13 @@ impl Cluster {
     /// What happened to the cluster last, with one line for each event.
     #[must_use]
     pub fn last_events(&self) -> String {
-        last_lines(&fs::read_to_string(self.folder.path().join("events")).unwrap_or_default())
+        last_lines(&fs::read_to_string(self.directory.path().join("events")).unwrap_or_default())
     }
 
-    /// Keeps the files when this value is dropped. Returns their folder.
+    /// Keeps the files when this value is dropped. Returns their directory.
     pub fn keep_files(&mut self) -> &Path {
-        self.folder.disable_cleanup(true);
-        self.folder.path()
+        self.directory.disable_cleanup(true);
+        self.directory.path()
     }
 
     /// The port of a node for Redis clients.
@@ -170,10 +170,10 @@ impl Cluster {
         port.and_then(|port| port.parse().ok()).expect("an address with a port")
     }
 
-    /// The folder of a node.
+    /// The directory of a node.
     #[must_use]
-    pub fn folder(&self, node: usize) -> PathBuf {
-        self.nodes[node].folder()
+    pub fn directory(&self, node: usize) -> PathBuf {
+        self.nodes[node].directory()
     }
 
     /// The messages that a node has printed in all its lives.
@@ -211,7 +211,7 @@ impl Cluster {
     ///
     /// When the files cannot be deleted or created.
     pub fn replace_disk(&mut self, node: usize) -> io::Result<()> {
-        fs::remove_dir_all(self.folder(node))?;
+        fs::remove_dir_all(self.directory(node))?;
         self.nodes[node].disk = Disk::Lost;
         self.changed(&format!("replace the disk of r{node}"));
         self.nodes[node].run(&self.options, "replace")
@@ -224,10 +224,10 @@ impl Cluster {
     /// When the process cannot start.
     pub fn start_node(&mut self, node: usize) -> io::Result<()> {
         if self.nodes[node].child.is_none() {
-            let before = self.folder(node);
+            let before = self.directory(node);
             self.nodes[node].places = self.places;
-            if before != self.folder(node) {
-                copy_files(&before, &self.folder(node))?;
+            if before != self.directory(node) {
+                copy_files(&before, &self.directory(node))?;
                 fs::remove_dir_all(before)?;
                 self.nodes[node].accept_copy(&self.options)?;
             }
@@ -239,7 +239,7 @@ impl Cluster {
     }
 
     /// Changes the address of a node in `--nodes`. Each node learns it at its next start. The node
-    /// itself moves with its folder then.
+    /// itself moves with its directory then.
     pub fn change_address(&mut self, node: usize) {
         self.places[node] = (self.places[node] + 1) % PLACES;
     }
@@ -251,7 +251,7 @@ impl Cluster {
     /// When the files cannot be copied.
     pub fn copy_disk(&mut self, node: usize) -> io::Result<()> {
         self.suspend(node)?;
-        let copied = copy_files(&self.folder(node), &self.nodes[node].file("copy"));
+        let copied = copy_files(&self.directory(node), &self.nodes[node].file("copy"));
         self.resume(node)?;
         copied
     }
@@ -265,12 +265,12 @@ impl Cluster {
     pub fn restore_disk(&mut self, node: usize, in_place: bool) -> io::Result<()> {
         self.nodes[node].disk = if in_place { Disk::Snapshot } else { Disk::Lost };
         self.changed(&format!("restore the disk of r{node}, in place: {in_place}"));
-        let (folder, copy) = (self.folder(node), self.nodes[node].file("copy"));
+        let (directory, copy) = (self.directory(node), self.nodes[node].file("copy"));
         // The copy of a new disk may have a lower level, and so other names.
         if !in_place || copy.join("log").is_file() {
-            fs::remove_dir_all(&folder)?;
+            fs::remove_dir_all(&directory)?;
         }
-        copy_files(&copy, &folder)?;
+        copy_files(&copy, &directory)?;
         fs::remove_dir_all(copy)
     }
 
@@ -382,7 +382,8 @@ impl Cluster {
     pub fn fill_disk(&mut self, node: usize, is_full: bool) -> io::Result<()> {
         self.nodes[node].is_disk_full = is_full;
         self.changed(&format!("the disk of r{node} is full: {is_full}"));
-        let (file, kept) = (self.folder(node).join("checkpoints"), self.folder(node).join("kept"));
+        let (file, kept) =
+            (self.directory(node).join("checkpoints"), self.directory(node).join("kept"));
         if is_full {
             fs::rename(&file, &kept)?;
             symlink("/dev/full", &file)

@@ -50,8 +50,8 @@ pub enum Fault {
     MovedNode,
     /// The disk of a node goes back to an earlier state.
     RestoredSnapshot,
-    /// An operator restores an old copy of the folder of one node.
-    RestoredFolder,
+    /// An operator restores an old copy of the directory of one node.
+    RestoredDirectory,
     /// A node is removed, and added again with a new disk.
     RemovedNode,
 }
@@ -165,7 +165,7 @@ impl Injector {
                 let other = Some(other).filter(|_| self.below(2) == 0);
                 operators::restore_snapshot(cluster, node, other)
             }
-            Fault::RestoredFolder => operators::restore_folder(cluster, node),
+            Fault::RestoredDirectory => operators::restore_directory(cluster, node),
             Fault::MovedNode => operators::move_node(cluster, node),
             Fault::RemovedNode => operators::remove_and_add(cluster, node),
         }

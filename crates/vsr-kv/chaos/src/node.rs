@@ -16,7 +16,7 @@ const FAKETIME: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
 /// The number of nodes.
 pub const NODES: usize = 3;
 
-/// The number of places between which a node moves. Each has a folder and an address.
+/// The number of places between which a node moves. Each has a directory and an address.
 pub(crate) const PLACES: usize = 2;
 
 /// The parameters of a cluster.
@@ -41,7 +41,7 @@ pub(crate) enum Disk {
 #[derive(Debug)]
 pub(crate) struct Node {
     pub(crate) index: usize,
-    /// The folder of the cluster.
+    /// The directory of the cluster.
     pub(crate) root: PathBuf,
     /// The port for clients.
     pub(crate) port: u16,
@@ -60,11 +60,11 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    pub(crate) fn folder(&self) -> PathBuf {
+    pub(crate) fn directory(&self) -> PathBuf {
         self.root.join(format!("r{}-{}", self.index, self.places[self.index]))
     }
 
-    /// A file beside the folder of the node.
+    /// A file beside the directory of the node.
     pub(crate) fn file(&self, kind: &str) -> PathBuf {
         self.root.join(format!("r{}.{kind}", self.index))
     }
@@ -74,23 +74,23 @@ impl Node {
         succeed(&mut self.command(options, name))
     }
 
-    /// Declares that the folder is a complete copy.
+    /// Declares that the directory is a complete copy.
     pub(crate) fn accept_copy(&self, options: &Options) -> io::Result<()> {
-        succeed(&mut self.command_for_folder(options, "accept-copy"))
+        succeed(&mut self.command_for_directory(options, "accept-copy"))
     }
 
     pub(crate) fn command(&self, options: &Options, name: &str) -> Command {
         let nodes = self.addresses.iter().zip(self.places).map(|(node, place)| &*node[place]);
-        let mut command = self.command_for_folder(options, name);
+        let mut command = self.command_for_directory(options, name);
         command.arg("--index").arg(self.index.to_string());
         command.arg("--nodes").arg(nodes.collect::<Vec<_>>().join(","));
         command
     }
 
-    fn command_for_folder(&self, options: &Options, name: &str) -> Command {
+    fn command_for_directory(&self, options: &Options, name: &str) -> Command {
         let (program, arguments) = options.server.split_first().expect("a program");
         let mut command = Command::new(program);
-        command.args(arguments).arg(name).arg("--folder").arg(self.folder());
+        command.args(arguments).arg(name).arg("--directory").arg(self.directory());
         command.stdin(Stdio::null());
         command
     }
@@ -164,7 +164,7 @@ fn succeed(command: &mut Command) -> io::Result<()> {
     if status.success() { Ok(()) } else { Err(io::Error::other(format!("{command:?}: {status}"))) }
 }
 
-/// Copies the files of a folder. Files that exist keep their time of creation. Most of a log is
+/// Copies the files of a directory. Files that exist keep their time of creation. Most of a log is
 /// empty, and takes no space in the copy.
 pub(crate) fn copy_files(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;

@@ -89,17 +89,18 @@ pub(crate) fn restore_snapshot(
     cluster.start_node(node)
 }
 
-/// "Back up and restore": an operator restores the folder of a single node. It refuses to start,
+/// "Back up and restore": an operator restores the directory of a single node. It refuses to start,
 /// and gets a new disk instead.
-pub(crate) fn restore_folder(cluster: &mut Cluster, node: usize) -> io::Result<()> {
+pub(crate) fn restore_directory(cluster: &mut Cluster, node: usize) -> io::Result<()> {
     repair(cluster)?;
     cluster.copy_disk(node)?;
     thread::sleep(LOAD_TIME);
     cluster.kill(node)?;
     cluster.restore_disk(node, false)?;
     cluster.start_node(node)?;
-    if cluster.await_end(node)?.is_none() || !cluster.log(node).contains("this folder is a copy") {
-        return Err(io::Error::other(format!("r{node} runs with an old copy of its folder")));
+    if cluster.await_end(node)?.is_none() || !cluster.log(node).contains("this directory is a copy")
+    {
+        return Err(io::Error::other(format!("r{node} runs with an old copy of its directory")));
     }
     cluster.replace_disk(node)?;
     cluster.start_node(node)

@@ -55,9 +55,9 @@ fn write(file: &File, beat: u32) -> io::Result<()> {
 }
 
 impl Pace {
-    /// Starts a clock that flushes a file in `folder`.
-    pub(crate) fn start(folder: &Path) -> io::Result<Self> {
-        let file = File::create(folder.join("pace"))?;
+    /// Starts a clock that flushes a file in `directory`.
+    pub(crate) fn start(directory: &Path) -> io::Result<Self> {
+        let file = File::create(directory.join("pace"))?;
         let shared = Arc::<Shared>::default();
         let clock = Self(Arc::clone(&shared));
         thread::spawn(move || {

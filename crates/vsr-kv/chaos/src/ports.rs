@@ -26,10 +26,10 @@ pub(crate) struct Ports {
 
 impl Ports {
     pub(crate) fn reserve() -> io::Result<Self> {
-        let folder = std::env::temp_dir().join("vsr-chaos-ports");
-        fs::create_dir_all(&folder)?;
+        let directory = std::env::temp_dir().join("vsr-chaos-ports");
+        fs::create_dir_all(&directory)?;
         for first in ALL.step_by(COUNT) {
-            let lock = File::create(folder.join(first.to_string()))?;
+            let lock = File::create(directory.join(first.to_string()))?;
             if lock.try_lock().is_err() {
                 continue;
             }

@@ -81,7 +81,7 @@ fn probes_fail_while_commands_fail() -> Tested {
 fn node_with_new_files_ends_until_its_disk_is_replaced() -> Tested {
     let mut cluster = start()?;
     cluster.kill(2)?;
-    fs::remove_dir_all(cluster.folder(2))?;
+    fs::remove_dir_all(cluster.directory(2))?;
     cluster.format(2)?;
     cluster.start_node(2)?;
     wait(&cluster, 2, "no reason", || cluster.log(2).contains("UnknownDisk"))?;
@@ -97,21 +97,21 @@ fn node_with_new_files_ends_until_its_disk_is_replaced() -> Tested {
 fn node_on_a_small_volume_refuses_writes_until_the_volume_grows() -> Tested {
     /// Formats and serves in `$1`, and grows the volume when the standard input ends.
     const NODE: &str = r#"
-        folder=$1; listen=$2; nodes=$3; shift 3
-        mount -t tmpfs -o size=165m tmpfs "$folder"
-        at="--folder $folder --index 0 --nodes $nodes"
+        directory=$1; listen=$2; nodes=$3; shift 3
+        mount -t tmpfs -o size=165m tmpfs "$directory"
+        at="--directory $directory --index 0 --nodes $nodes"
         "$@" format $at && "$@" serve $at --listen "$listen" </dev/null &
-        cat; mount -o remount,size=400m "$folder"; wait"#;
+        cat; mount -o remount,size=400m "$directory"; wait"#;
     let is_possible = Command::new("unshare").args(["-rmp", "--fork", "true"]).status();
     if !is_possible.is_ok_and(|status| status.success()) {
         return Ok(());
     }
-    let folder = tempfile::tempdir()?;
+    let directory = tempfile::tempdir()?;
     let listeners = [TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?];
     let [clients, nodes] = [listeners[0].local_addr()?, listeners[1].local_addr()?];
     drop(listeners);
     let mut node = Command::new("unshare");
-    node.args(["-rmp", "--kill-child", "--fork", "sh", "-c", NODE, "node"]).arg(folder.path());
+    node.args(["-rmp", "--kill-child", "--fork", "sh", "-c", NODE, "node"]).arg(directory.path());
     node.args([clients.to_string(), nodes.to_string()])
         .args([env!("CARGO_BIN_EXE_vsr-chaos"), "server"]);
     let mut node = node.stdin(Stdio::piped()).spawn()?;
@@ -191,17 +191,17 @@ fn one_intact_disk_of_three_is_enough() -> Tested {
     write(&cluster, 0, "old", 200)?;
     (0..3).try_for_each(|node| cluster.kill(node))?;
     let [survivor, found] =
-        ["survivor", "found"].map(|name| cluster.folder(0).with_file_name(name));
-    fs::rename(cluster.folder(0), &survivor)?;
-    fs::rename(cluster.folder(1), &found)?;
-    fs::create_dir(cluster.folder(1))?;
+        ["survivor", "found"].map(|name| cluster.directory(0).with_file_name(name));
+    fs::rename(cluster.directory(0), &survivor)?;
+    fs::rename(cluster.directory(1), &found)?;
+    fs::create_dir(cluster.directory(1))?;
 
     let from = ["--from", &survivor.display().to_string()];
     let warned = cluster.run(0, "restore", &from)?;
     let text = String::from_utf8(warned.stderr)?;
     assert_eq!(warned.status.code(), Some(2), "{text}");
     assert!(text.contains("Later writes are lost") && text.contains("--accept-loss"), "{text}");
-    assert!(!cluster.folder(0).exists());
+    assert!(!cluster.directory(0).exists());
     let restored = cluster.run(0, "restore", &[&from[..], &["--accept-loss"]].concat())?;
     assert!(restored.status.success(), "{}", String::from_utf8(restored.stderr)?);
     cluster.start_node(0)?;
@@ -214,8 +214,8 @@ fn one_intact_disk_of_three_is_enough() -> Tested {
 
     // The lost disk is found.
     cluster.kill(1)?;
-    fs::remove_dir_all(cluster.folder(1))?;
-    fs::rename(found, cluster.folder(1))?;
+    fs::remove_dir_all(cluster.directory(1))?;
+    fs::rename(found, cluster.directory(1))?;
     cluster.start_node(1)?;
     let status = cluster.await_end(1)?.ok_or("the lost disk takes part")?;
     assert_eq!(status.code(), Some(1));
@@ -228,7 +228,7 @@ fn backup_of_a_running_cluster_has_all_acknowledged_writes() -> Tested {
     let mut cluster = start()?;
     let load = Load::start(cluster.ports(), 4, Duration::from_millis(1), 1);
     write(&cluster, 0, "old", 300)?;
-    let file = cluster.folder(0).with_file_name("backup");
+    let file = cluster.directory(0).with_file_name("backup");
     let from = format!("127.0.0.1:{}", cluster.metrics_port(2));
     let to = file.display().to_string();
     let saved = vsr_kv(&["backup", "--from", &from, "--to", &to])?;
@@ -241,7 +241,7 @@ fn backup_of_a_running_cluster_has_all_acknowledged_writes() -> Tested {
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
     fs::write(&corrupt, bytes)?;
-    fs::remove_dir_all(cluster.folder(0))?;
+    fs::remove_dir_all(cluster.directory(0))?;
     let refused = cluster.run(0, "restore", &["--from", &corrupt.display().to_string()])?;
     assert!(String::from_utf8(refused.stderr)?.contains("the backup is corrupt"));
     let restored = cluster.run(0, "restore", &["--from", &to])?;
@@ -266,14 +266,14 @@ fn is_split(cluster: &Cluster, node: usize) -> bool {
 fn node_is_not_ready_while_an_address_answers_for_another_cluster() -> Tested {
     let mut cluster = start()?;
     write(&cluster, 0, "old", 1)?;
-    let file = cluster.folder(0).with_file_name("backup").display().to_string();
+    let file = cluster.directory(0).with_file_name("backup").display().to_string();
     let from = format!("127.0.0.1:{}", cluster.metrics_port(0));
     assert!(vsr_kv(&["backup", "--from", &from, "--to", &file])?.status.success());
     // First the old cluster runs on beside a restored node. In the end, each node is a cluster.
     for restored in [&[0][..], &[1, 2]] {
         for &node in restored {
             cluster.kill(node)?;
-            fs::remove_dir_all(cluster.folder(node))?;
+            fs::remove_dir_all(cluster.directory(node))?;
             assert!(cluster.run(node, "restore", &["--from", &file])?.status.success());
             cluster.start_node(node)?;
         }

@@ -57,8 +57,8 @@ fn histories_are_linearizable_across_disk_errors() -> Tested {
 
 #[test]
 fn histories_are_linearizable_while_operators_work() -> Tested {
-    use Fault::{MovedNode, RemovedNode, ReplacedDisk, RestoredFolder};
-    survives(&[ReplacedDisk, MovedNode, RestoredFolder, RemovedNode])
+    use Fault::{MovedNode, RemovedNode, ReplacedDisk, RestoredDirectory};
+    survives(&[ReplacedDisk, MovedNode, RestoredDirectory, RemovedNode])
 }
 
 #[test]
@@ -175,7 +175,7 @@ fn formatted_disk_of_an_old_cluster_has_no_vote() -> Tested {
     assert_eq!(Connection::open(cluster.port(0))?.call(&["INCR", "count"])?, Reply::Integer(1));
     cluster.kill(1)?;
     assert!(cluster.format(1).is_err(), "the disk is in use");
-    fs::remove_file(cluster.folder(1).join("log.2"))?;
+    fs::remove_file(cluster.directory(1).join("log.2"))?;
     cluster.format(1)?;
     cluster.kill(0)?;
     cluster.start_node(1)?;
@@ -260,9 +260,9 @@ fn garbage_and_huge_requests_close_only_their_connection() -> Tested {
 #[test]
 fn wrong_arguments_and_used_resources_are_explained() -> Tested {
     let cluster = start(64)?;
-    let folder = tempfile::tempdir()?;
-    let new = folder.path().join("r0").display().to_string();
-    let used = cluster.folder(0).display().to_string();
+    let directory = tempfile::tempdir()?;
+    let new = directory.path().join("r0").display().to_string();
+    let used = cluster.directory(0).display().to_string();
     let nodes = "127.0.0.1:9,127.0.0.1:8,127.0.0.1:7";
     let port = format!("127.0.0.1:{}", cluster.port(0));
     let fails = |arguments: &[&str], code, text: &str| -> Tested {
@@ -272,10 +272,14 @@ fn wrong_arguments_and_used_resources_are_explained() -> Tested {
         assert!(message.contains(text) && !message.contains("panicked"), "{message}");
         Ok(())
     };
-    let place = |folder, index| ["--folder", folder, "--index", index, "--nodes", nodes];
+    let place = |directory, index| ["--directory", directory, "--index", index, "--nodes", nodes];
     fails(&[&["format"][..], &place(&new, "3")].concat(), 2, "--index 3 must be below 3")?;
     fails(&[&["serve"][..], &place(&new, "0")].concat(), 1, "Use `format` for a new cluster")?;
-    fails(&[&["format"][..], &place(&used, "0")].concat(), 1, "another process uses this folder")?;
+    fails(
+        &[&["format"][..], &place(&used, "0")].concat(),
+        1,
+        "another process uses this directory",
+    )?;
     assert!(vsr_kv(&[&["format"][..], &place(&new, "0")].concat())?.status.success());
     let serve = [&["serve"][..], &place(&new, "0")].concat();
     fails(&[&serve[..], &["--listen", &port]].concat(), 1, "cannot listen for clients")?;

@@ -39,9 +39,9 @@ pub(crate) async fn serve(machine: Machine) -> Result<(), Box<dyn Error>> {
 }
 
 /// The arguments of a command for the node of this machine.
-pub(crate) fn command(machine: Machine, name: &str, folder: &str) -> Vec<String> {
+pub(crate) fn command(machine: Machine, name: &str, directory: &str) -> Vec<String> {
     let nodes: Vec<_> = machine.servers().map(|server| format!("{server}:7000")).collect();
     let (index, nodes) = (machine.number().to_string(), nodes.join(","));
-    let words = ["vsr-kv", name, "--folder", folder, "--index", &index, "--nodes", &nodes];
+    let words = ["vsr-kv", name, "--directory", directory, "--index", &index, "--nodes", &nodes];
     words.map(str::to_owned).to_vec()
 }

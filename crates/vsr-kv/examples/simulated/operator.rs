@@ -46,10 +46,10 @@ pub(crate) async fn serve(machine: Machine) -> Result<(), Box<dyn Error>> {
                 let create = node::command(machine, part, "/data/new");
                 remove("/data/new")?;
                 vsr_kv::execute(create, future::pending()).await?;
-                use_folder("/data/new")?;
+                use_directory("/data/new")?;
             }
             "copy" => copy()?,
-            "restore" => use_folder("/data/copy")?,
+            "restore" => use_directory("/data/copy")?,
             "lend" => return lend().await,
             _ => sleep(ABSENCE).await,
         }
@@ -118,7 +118,7 @@ async fn is_healthy(machine: Machine) -> io::Result<bool> {
     Ok(true)
 }
 
-/// Copies the folder, as the snapshot of a virtual machine does. The node cannot notice that.
+/// Copies the directory, as the snapshot of a virtual machine does. The node cannot notice that.
 fn copy() -> io::Result<()> {
     fs::create_dir("/data/copy")?;
     for entry in fs::read_dir("/data/node")? {
@@ -138,7 +138,8 @@ fn copy() -> io::Result<()> {
 /// The node of another cluster has the address of this one for some time.
 async fn lend() -> Result<(), Box<dyn Error>> {
     for name in ["format", "serve"] {
-        let command = format!("vsr-kv {name} --folder /data/other --index 0 --nodes 0.0.0.0:7000");
+        let command =
+            format!("vsr-kv {name} --directory /data/other --index 0 --nodes 0.0.0.0:7000");
         let listen = if name == "serve" { " --listen 0.0.0.0:6380" } else { "" };
         let words: Vec<_> = (command + listen).split(' ').map(str::to_owned).collect();
         let ended = timeout(ABSENCE, tokio::spawn(vsr_kv::execute(words, future::pending()))).await;
@@ -147,15 +148,15 @@ async fn lend() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-fn use_folder(folder: &str) -> io::Result<()> {
+fn use_directory(directory: &str) -> io::Result<()> {
     remove("/data/old")?;
     fs::rename("/data/node", "/data/old")?;
-    fs::rename(folder, "/data/node")?;
+    fs::rename(directory, "/data/node")?;
     File::open("/data")?.sync_all()
 }
 
-fn remove(folder: &str) -> io::Result<()> {
-    if fs::exists(folder)? { fs::remove_dir_all(folder) } else { Ok(()) }
+fn remove(directory: &str) -> io::Result<()> {
+    if fs::exists(directory)? { fs::remove_dir_all(directory) } else { Ok(()) }
 }
 
 fn plan(part: &str) -> io::Result<()> {
