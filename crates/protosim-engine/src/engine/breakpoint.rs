@@ -112,6 +112,7 @@ impl Breakpoints {
 
     pub(crate) fn remove(&mut self, id: BreakpointId) {
         self.breakpoints.retain(|watch| watch.id != id);
+        self.hits.retain(|hit| hit.watch != id);
         self.masks = [0; MOMENTS];
         for Breakpoint { pattern, .. } in &self.breakpoints {
             self.masks[pattern.moment as usize] |= 1 << pattern.kind;
