@@ -64,7 +64,7 @@ ROWS = {
     12: Row("Consul: default reads are stale, by design", "systems/consul/protosim.toml",
             "consul=1.7.3", "consul=1.7.3 --set reads=consistent", HISTORY),
     13: Row("NATS JetStream loses acknowledged messages, by design", "systems/nats/protosim.toml",
-            "nats-server=2.9.10", "nats-server=2.9.10 --faults kill", HISTORY),
+            "nats-server=2.9.10", "nats-server=2.9.10 --only-faults kill", HISTORY),
     14: Row("ZooKeeper does not start: its first snapshot is never synced",
             "systems/zookeeper/single.toml", "libzookeeper-java=3.8.0",
             "libzookeeper-java=3.8.0 --set rehearsal=yes", "^no-crash.*exits with code 1"),

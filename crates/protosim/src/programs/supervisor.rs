@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use protosim_engine::Fields;
 use protosim_engine::engine::disk::{HUNG, ORDINARY};
 use protosim_engine::engine::{DiskFailureMode, Intervention, Span, WriteFault};
 use protosim_engine::run::FindingKind;
@@ -124,12 +123,6 @@ impl Supervisor {
             Stage::Started | Stage::Logged | Stage::Probed => "starting",
             Stage::Ready => "ready",
         }
-    }
-
-    pub(super) fn inspect(&self, fields: &mut Fields) {
-        let names: Vec<&str> = self.tasks.values().map(|task| &*task.program.name).collect();
-        fields.add("state", self.state());
-        fields.add("programs", names.join(", "));
     }
 
     pub(super) const fn deadline(&self) -> Option<u64> {

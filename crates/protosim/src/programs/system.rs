@@ -191,10 +191,6 @@ impl SystemUnderTest for Programs {
         node.client.is_none().then(|| node.computer.supervisor.state().to_owned())
     }
 
-    fn inspect(node: &Node, fields: &mut Fields) {
-        node.computer.supervisor.inspect(fields);
-    }
-
     fn role_text(node: &Node) -> String {
         let moment = node.crash_point.as_ref().map(|words| format!(" {words}"));
         format!(" (power loss{})", moment.unwrap_or_default())

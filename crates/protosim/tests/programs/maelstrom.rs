@@ -201,7 +201,7 @@ fn power_loss_is_found_shrunk_and_replayed() {
     run("file", "broadcast", &format!("{sweep} kill,pause,clock")).1.has(0, &[]);
     run("synced-file", "broadcast", &format!("{sweep} power-loss")).1.has(0, &[]);
     let (project, done) = run("file", "broadcast", &format!("{sweep} power-loss --max-failures 1"));
-    done.has(11, &["but the final read in operation", "n0 ← c0 broadcast {", "Shrunk from"]);
+    done.has(11, &["but the final read in operation", "sends broadcast_ok {", "Shrunk from"]);
     let mut lines = done.1.lines().map(str::trim);
     let command = lines.find_map(|line| line.strip_prefix("reproduce   protosim ")).unwrap();
     project.run(command).has(11, &["n0 crashes (power loss)"]);
