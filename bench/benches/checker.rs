@@ -1,8 +1,7 @@
 //! Benchmarks of the checker: histories of other tools, compared with plain depth-first search and
 //! with other Rust checkers where those finish.
 //!
-//! `LINEARIZABILITY_DATA` is the directory with Porcupine's logs. The default is beside the
-//! repository.
+//! `LINEARIZABILITY_DATA` is the directory with Porcupine's logs. The default is `data`.
 
 use criterion::{BatchSize, Criterion, criterion_group, criterion_main};
 use linearizability::read::{ReadOptions, read};
@@ -20,7 +19,7 @@ use todc_utils::WGLChecker;
 use todc_utils::specifications::etcd::{EtcdSpecification, history_from_log};
 
 fn data(path: &str) -> PathBuf {
-    let data = std::env::var("LINEARIZABILITY_DATA").unwrap_or("../../shared/data".to_owned());
+    let data = std::env::var("LINEARIZABILITY_DATA").unwrap_or("data".to_owned());
     PathBuf::from(data).join("porcupine").join(path)
 }
 

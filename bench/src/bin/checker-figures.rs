@@ -35,7 +35,7 @@ fn main() {
         run(name, &model, &history, 1);
         run(name, &model, &history, 2);
     }
-    let data = std::env::var("LINEARIZABILITY_DATA").unwrap_or("../../shared/data".to_owned());
+    let data = std::env::var("LINEARIZABILITY_DATA").unwrap_or("data".to_owned());
     for directory in ["kv", "etcd"] {
         let Ok(files) = Path::new(&data).join("porcupine").join(directory).read_dir() else {
             continue;

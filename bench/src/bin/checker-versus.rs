@@ -49,7 +49,7 @@ fn main() {
             }
         }
     }
-    let data = std::env::var("LINEARIZABILITY_DATA").unwrap_or("../../shared/data".to_owned());
+    let data = std::env::var("LINEARIZABILITY_DATA").unwrap_or("data".to_owned());
     for directory in ["kv", "etcd"] {
         let Ok(files) = Path::new(&data).join("porcupine").join(directory).read_dir() else {
             continue;
