@@ -185,7 +185,7 @@ fn wait(run: &mut Run<'_>, problem: impl Fn(&mut Run<'_>) -> Option<Finding>) ->
     let mut look = project.timeout.percent(1);
     while let Some(finding) = problem(run) {
         if run.world.now() >= end {
-            // Nobody has promised to make progress with a corrupt file.
+            // A program need not make progress with a corrupt file.
             if has_decayed(run) {
                 return Ok(());
             }

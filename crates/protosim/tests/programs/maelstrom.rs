@@ -220,7 +220,7 @@ fn mistakes_in_the_protocol_are_named() {
         ("echo hello".to_owned(), 13, "Logs belong on stderr"),
         (":".to_owned(), 12, "has not flushed a reply to `init`"),
         (reply("c100", r#""type":"ok""#), 13, "its `type` must be `init_ok`"),
-        (after_init("n7", r#""type":"hello""#), 13, "nobody is called `n7`"),
+        (after_init("n7", r#""type":"hello""#), 13, "no node is named `n7`"),
         (after_init("c0", r#""type":"echo_ok","echo":1"#), 13, "its `echo` must be that of"),
         (after_init("c0", r#""type":"error","code":11"#), 11, "0 of 1 requests succeeded"),
     ] {

@@ -8,7 +8,7 @@ use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration, Trigger
 use super::super::project::{Mix, Project};
 use super::{EVEN_PPM, Plan, small};
 
-/// How much goes wrong in a run. Many faults at once find what nobody has thought of. But they cost
+/// How much goes wrong in a run. Many faults at once find unforeseen combinations. But they cost
 /// restarts, keep clients from working, and hide what one fault has done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Theme {

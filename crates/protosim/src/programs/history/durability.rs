@@ -81,7 +81,7 @@ pub(super) fn judge(promise: &Durability, outages: &Outages, entries: &[Entry]) 
     HistoryVerdict::Holds
 }
 
-/// An element that the read has twice, or that nobody can have added.
+/// An element that the read has twice, or that no client can have added.
 fn unexpected(entries: &[Entry], read: &Entry, elements: &[i64]) -> Option<i64> {
     let may_add = |entry: &Entry, element| {
         entry.input == Operation::Add(element)

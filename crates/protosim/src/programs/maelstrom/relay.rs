@@ -91,7 +91,7 @@ impl Relay {
         if message.dest != INTRODUCER {
             self.has_spoken = true;
             let sent = outbox.send((&message.src, &message.dest), &message.body);
-            return sent.map_err(|name| ("an unknown name", format!("nobody is called `{name}`")));
+            return sent.map_err(|name| ("an unknown name", format!("no node is named `{name}`")));
         }
         let reply = Value::Object(message.fields());
         let Some(request) = self.introduction.pop_if(|it| it["msg_id"] == reply["in_reply_to"])
