@@ -108,7 +108,8 @@ fn first_scenario(mutant: &Simulator) -> Result<(String, String), String> {
 
 /// The rows of the first table, by the name of the bug.
 fn rows_of(page: &str) -> BTreeMap<String, String> {
-    let rows = page.lines().filter(|line| line.starts_with("| ") && line.ends_with("/s |"));
+    // A row ends with a rate, or with the CPU time if no seed has failed.
+    let rows = page.lines().filter(|line| line.ends_with("/s |") || line.ends_with(" s |"));
     let name = |row: &str| Some((row.split(' ').nth(1)?.to_owned(), row.to_owned()));
     rows.filter_map(name).collect()
 }
