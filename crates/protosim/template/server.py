@@ -1,4 +1,4 @@
-"""A key-value store that keeps its data in a log. Replace it by your own system."""
+"""A key-value store that keeps its data in a log. Replace it with your own system."""
 
 import json
 import os
