@@ -1,6 +1,6 @@
 #!/bin/bash
 # Slurm: an array of 16 tasks shares the seeds. Tasks that are killed or requeued continue where they
-# were. Build first, then submit both jobs from a folder that all machines share:
+# were. Build first, then submit both jobs from a directory that all machines share:
 #
 #   mkdir -p shards
 #   job=$(sbatch --parsable docs/ci/slurm.sh)
