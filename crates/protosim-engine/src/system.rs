@@ -57,8 +57,17 @@ impl System {
     /// system is. Commands in reports repeat them.
     #[must_use]
     pub fn with_options<G: SystemUnderTest>(service: G::Service, options: Vec<String>) -> Self {
+        Self::with_command::<G>(service, command::complete(G::COMMAND, G::VARIABLES), options)
+    }
+
+    /// As [`Self::with_options`], for a program that `command` starts.
+    #[must_use]
+    pub fn with_command<G: SystemUnderTest>(
+        service: G::Service,
+        command: String,
+        options: Vec<String>,
+    ) -> Self {
         let words = options.iter().map(|option| command::argument(option.as_ref()));
-        let command = command::complete(G::COMMAND, G::VARIABLES);
         // Names live as long as the program, which has a few systems.
         let command = words.fold(command, |command, word| command + " " + &word).leak();
         Self { interface: Arc::new(Typed::<G> { service, command, options }), mutation: None }

@@ -23,7 +23,7 @@ pub struct Draw {
 
 /// Names a [`Draw`], so that a scenario file can list an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) struct DrawId {
+pub struct DrawId {
     seed: Seed,
     client: u8,
     number: u32,
@@ -37,12 +37,17 @@ impl Draw {
         Self::of(DrawId { seed: seed.derive("operation", place), client, number })
     }
 
-    pub(super) fn of(id: DrawId) -> Self {
+    /// The source with this name.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of(id: DrawId) -> Self {
         Self { stream: id.seed.stream("operation"), id, servers: 0 }
     }
 
     /// The same source, for a client of a cluster with this many servers.
-    pub(super) fn among(self, servers: u8) -> Self {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn among(self, servers: u8) -> Self {
         Self { servers, ..self }
     }
 
@@ -52,7 +57,10 @@ impl Draw {
         self.servers
     }
 
-    pub(super) const fn id(&self) -> DrawId {
+    /// The name from which [`Self::of`] makes this source again.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn id(&self) -> DrawId {
         self.id
     }
 
@@ -126,7 +134,9 @@ impl fmt::Display for DrawId {
 }
 
 impl DrawId {
-    pub(super) fn parse(text: &str) -> Option<Self> {
+    /// The opposite of `Display`.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
         let mut parts = text.strip_prefix("0x")?.split('/');
         let seed = Seed::new(u64::from_str_radix(parts.next()?, 16).ok()?);
         let (client, number) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);

@@ -33,7 +33,7 @@ use std::hash::Hash;
 pub use linearizability::transactions::{Access, Level};
 use serde::{Deserialize, Serialize};
 
-pub use self::draw::Draw;
+pub use self::draw::{Draw, DrawId};
 pub use self::expectation::Expectation;
 pub use self::node::Node;
 pub use self::sections::{Cluster, Workload};

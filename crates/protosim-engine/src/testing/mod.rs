@@ -46,7 +46,7 @@ const SHRINK_RUNS: u64 = 2_000;
 const EXPLORED_BASES: u64 = 5;
 const EXPLORED_REQUESTS: u32 = 6;
 
-/// How many failing seeds are shrunk. The smallest result is reported.
+/// How many failing seeds are shrunk, if runs are cheap. The smallest result is reported.
 const FAILURES_MAX: usize = 3;
 
 /// A sweep over seeds, started by [`run`](Self::run).
@@ -263,7 +263,8 @@ impl Sweep {
         let settings = self.overrides.into();
         let drawn = Drawn { system: self.system.clone(), settings };
         let subject = Reporting { drawn, failing };
-        let failures_max = u64::try_from(FAILURES_MAX).unwrap_or(u64::MAX);
+        let shrunk = if self.system.run_cost() > 1 { 1 } else { FAILURES_MAX };
+        let failures_max = u64::try_from(shrunk).unwrap_or(u64::MAX);
         let plan = SweepPlan { seeds, jobs: self.jobs, failures_max, ..SweepPlan::default() };
         let summary = sweep(&subject, &plan, &|| 0, &|_| ControlFlow::Continue(()));
         drop(subject);
@@ -274,7 +275,7 @@ impl Sweep {
         // All smaller seeds were run too, so the smallest failures don't depend on the speed of
         // threads.
         failed.sort_unstable_by_key(|outcome| outcome.seed);
-        failed.truncate(FAILURES_MAX);
+        failed.truncate(shrunk);
         let drawn: Result<Vec<_>, Failed> =
             failed.into_iter().map(|outcome| Ok((self.drawn(outcome.seed)?, outcome))).collect();
         Err(reporter.smallest(&drawn?))

@@ -11,7 +11,7 @@ use crate::report::event_at::SharedText;
 use crate::report::grid::{Detail, Grid};
 use crate::report::summary::Summary;
 use crate::report::text::{self, FailureContext};
-use crate::run::{Finding, Outcome, Verdict};
+use crate::run::{Finding, NOT_SIMULATED, Outcome, Verdict};
 use crate::scenario::{Scenario, file};
 use crate::search::artefacts;
 use crate::search::shrink::{Budget, End, NotShrunk, Shrunk, shrink};
@@ -20,12 +20,17 @@ use crate::system::System;
 /// A line about a sweep that passed.
 pub(super) fn passed(summary: &Summary) -> String {
     let faults: u64 = summary.faults.iter().sum();
-    format!(
+    let mut text = format!(
         "PASS  {}, {} answered, {}",
         counted(summary.seeds, "seed"),
         counted(summary.requests, "request"),
         counted(faults, "fault")
-    )
+    );
+    for (caveat, seeds) in &summary.caveats {
+        text += &format!("\n  caveat in {}: {caveat}", counted(*seeds, "seed"));
+    }
+    text.extend(summary.coverage.not_simulated().map(|all| format!("\n  {NOT_SIMULATED}{all}")));
+    text
 }
 
 /// Reports the runs of a sweep.

@@ -39,6 +39,10 @@ pub enum DiskFault {
     Full,
     /// No sync and no write-back finishes.
     Hang,
+    /// A sync of a file succeeds and does nothing. No program survives that, so it tests a test.
+    IgnoresFiles,
+    /// The same for a directory, whose names only a sync of their own files makes durable.
+    IgnoresDirectories,
 }
 
 #[derive(Clone, Debug)]

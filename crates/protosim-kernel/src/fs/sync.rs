@@ -172,6 +172,11 @@ pub(super) fn wait(call: &mut Call<'_>, scope: Scope, result: u64) -> Outcome {
         return waiting;
     }
     call.kernel.fs.syncs.waits.remove(&call.tid);
+    let is_file = call.kernel.fs.tree[ino].file().is_some();
+    let ignoring = if is_file { DiskFault::IgnoresFiles } else { DiskFault::IgnoresDirectories };
+    if call.kernel.fs.disk.has(ignoring) {
+        return Ok(result);
+    }
     let mut vfs = Vfs::of(call);
     let is_good = match scope {
         Scope::Data(id) => vfs.flush_node(id, ino, sequence, false),

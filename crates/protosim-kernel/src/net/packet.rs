@@ -157,6 +157,18 @@ impl Packet {
         Some(Self { from: self.to, to: self.from, ports, body })
     }
 
+    /// The same bytes of a stream in two segments, as a proxy or a smaller MTU would deliver them.
+    /// `draw` decides where the first one ends. `None` if there is nothing to split.
+    #[must_use]
+    pub fn split(&self, draw: u64) -> Option<[Self; 2]> {
+        let Body::Segment(whole) = &self.body else { return None };
+        let at = 1 + draw.checked_rem((whole.data.len() as u64).checked_sub(1)?)?;
+        let (first, second) = whole.data.split_at(at as usize);
+        let first = Segment { control: Control::Ack, data: first.to_vec(), ..whole.clone() };
+        let second = Segment { offset: whole.offset + at, data: second.to_vec(), ..whole.clone() };
+        Some([first, second].map(|part| Self { body: Body::Segment(part), ..*self }))
+    }
+
     /// Whether `earlier` is a bare acknowledgement that this packet makes needless.
     pub(super) fn repeats(&self, earlier: &Self) -> bool {
         let (Body::Segment(new), Body::Segment(old)) = (&self.body, &earlier.body) else {
