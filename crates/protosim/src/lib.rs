@@ -52,6 +52,7 @@
 //!
 //! | to | see |
 //! |---|---|
+//! | test a service as it is, with its threads, sockets and files | the module `service` |
 //! | write a server | [`Protocol`], [`Input`], [`Output`], [`Boot`] |
 //! | draw the workload | [`Untested::operations`], [`Draw`] |
 //! | give the oracle: a model, or an isolation level | [`Unmodelled`] |
@@ -70,6 +71,15 @@
 //! seed enables a random subset of the faults, as in "Swarm Testing" (Groce et al., ISSTA 2012).
 //! Histories are checked for linearizability (Herlihy and Wing, TOPLAS 1990), and failures are
 //! shrunk by delta debugging (Zeller and Hildebrandt, TSE 2002).
+
+#[cfg(feature = "programs")]
+mod programs;
+#[cfg(feature = "programs")]
+pub mod service;
+
+#[cfg(feature = "programs")]
+#[doc(hidden)]
+pub use programs::main;
 
 // The trait.
 pub use protosim_engine::engine::{Boot, DiskError, Incarnation, NodeIndex, Token};

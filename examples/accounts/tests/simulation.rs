@@ -1,7 +1,6 @@
 //! Tests the service on simulated machines.
 
-use protosim::Test;
-use protosim_tokio::{Host, Server};
+use protosim::service::{self, Server, Test};
 use redb::Durability;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -10,7 +9,7 @@ use tokio::net::TcpStream;
 type Operation = (u8, u8);
 
 async fn call(server: Server, (account, amount): Operation) -> std::io::Result<u64> {
-    let mut stream = TcpStream::connect(format!("{server}:6000")).await?;
+    let mut stream = TcpStream::connect(server.port(6000)).await?;
     stream.write_all(&[account, amount]).await?;
     stream.read_u64().await
 }
@@ -20,11 +19,10 @@ fn apply(balance: &mut u64, (_, amount): &Operation) -> u64 {
     *balance
 }
 
-fn test(durability: Durability) -> Test<Host<Operation, u64>> {
-    protosim_tokio::test(move |_| accounts::serve(durability), call)
+fn test(durability: Durability) -> Test {
+    service::test(move |_| accounts::serve(durability), call)
         .operations(|draw| (draw.small(0, 2), draw.small(0, 9)))
         .model(|(account, _)| *account, apply)
-        .servers(1)
 }
 
 #[test]
@@ -34,7 +32,7 @@ fn durable_balances_survive_crashes() {
 
 #[test]
 fn crash_loses_money_that_is_not_durable() {
-    let failed = test(Durability::None).seeds(0..4).outcome().expect_err("a crash loses money");
+    let failed = test(Durability::None).outcome().expect_err("a crash loses money");
     let shrunk = failed.shrunk.as_ref().expect("a seed failed");
     assert!(shrunk.size.faults == 1 && shrunk.size.requests <= 3, "{failed}");
     println!("{failed}");

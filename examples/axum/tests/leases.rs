@@ -1,9 +1,8 @@
 //! Tests a service that chooses its own IDs, and whose answers depend on time. The guide shows it.
 
-use std::sync::{Arc, Mutex};
+use std::sync::{LazyLock, Mutex};
 
-use protosim::Test;
-use protosim_tokio::{Host, Server};
+use protosim::service::{self, Server, Test};
 use reqwest::Client;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -16,17 +15,18 @@ enum Operation {
 /// The ID of the lease that the client holds now.
 type Answer = Option<String>;
 
+/// Each client is a process, so it has its own connections and its own lease.
+static HTTP: LazyLock<Client> = LazyLock::new(Client::new);
+static MINE: Mutex<Answer> = Mutex::new(None);
+
 async fn call(server: Server, renew: &str, operation: Operation) -> reqwest::Result<Answer> {
-    let (client, mine) = (server.keep(Client::new), server.keep(Arc::<Mutex<Answer>>::default));
-    let request = match (operation, mine.lock().unwrap().clone()) {
-        (Operation::Acquire, _) => client.post(format!("http://{server}:8080/acquire")),
-        (Operation::Renew, Some(id)) => {
-            client.post(format!("http://{server}:8080/{renew}")).body(id)
-        }
+    let request = match (operation, MINE.lock().unwrap().clone()) {
+        (Operation::Acquire, _) => HTTP.post(format!("http://{server}:8080/acquire")),
+        (Operation::Renew, Some(id)) => HTTP.post(format!("http://{server}:8080/{renew}")).body(id),
         (Operation::Renew, None) => return Ok(None),
     };
     let id = request.send().await?.error_for_status()?.text().await?;
-    Ok((!id.is_empty()).then(|| mine.lock().unwrap().insert(id).clone()))
+    Ok((!id.is_empty()).then(|| MINE.lock().unwrap().insert(id).clone()))
 }
 
 /// The state is the ID of the last lease.
@@ -39,14 +39,13 @@ fn step(last: &Answer, operation: &Operation, answer: Option<&Answer>) -> Vec<An
     }
 }
 
-fn test(renew: &'static str) -> Test<Host<Operation, Answer>> {
-    protosim_tokio::test(
+fn test(renew: &'static str) -> Test {
+    service::test(
         |_| notes::leases::serve(),
         move |server, operation| call(server, renew, operation),
     )
     .operations(|draw| if draw.chance_ppm(500_000) { Operation::Acquire } else { Operation::Renew })
     .nondeterministic_model(|_| (), step)
-    .servers(1)
 }
 
 #[test]

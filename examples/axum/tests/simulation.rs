@@ -1,18 +1,21 @@
-//! Tests the service on simulated machines. The README shows this test.
+//! Tests the executable of the service on simulated machines. The guide shows this test.
 
-use protosim::Test;
-use protosim_tokio::{Host, Server};
+use std::sync::LazyLock;
+
+use protosim::service::{self, Executable, Server, Test};
 use reqwest::Client;
+
+/// Each client is a process, so it has its own connections.
+static HTTP: LazyLock<Client> = LazyLock::new(Client::new);
 
 /// Writes a note, or reads it.
 type Operation = Option<String>;
 
 async fn call(server: Server, path: &str, operation: Operation) -> reqwest::Result<String> {
-    let client = server.keep(Client::new);
     let url = format!("http://{server}:8080/{path}");
     let request = match operation {
-        Some(note) => client.put(url).body(note),
-        None => client.get(url),
+        Some(note) => HTTP.put(url).body(note),
+        None => HTTP.get(url),
     };
     request.send().await?.error_for_status()?.text().await
 }
@@ -23,16 +26,16 @@ fn apply(note: &mut String, operation: &Operation) -> String {
     String::new()
 }
 
-fn test(path: &'static str) -> Test<Host<Operation, String>> {
-    protosim_tokio::test(|_| notes::serve(), move |server, operation| call(server, path, operation))
+fn test(path: &'static str) -> Test {
+    let notes = |_| Executable::new(env!("CARGO_BIN_EXE_notes"));
+    service::test(notes, move |server, operation| call(server, path, operation))
         .operations(|draw| draw.chance_ppm(500_000).then(|| format!("note {}", draw.unique())))
         .model(|_| (), apply)
-        .servers(1)
 }
 
 #[test]
 fn crash_loses_a_note_that_is_not_durable() {
-    let failed = test("note").seeds(30..40).outcome().expect_err("a crash loses a note");
+    let failed = test("note").outcome().expect_err("a crash loses a note");
     let shrunk = failed.shrunk.as_ref().expect("a seed failed");
     assert!(shrunk.size.faults == 1 && shrunk.size.requests <= 3, "{failed}");
     println!("{failed}");

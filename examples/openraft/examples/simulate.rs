@@ -4,5 +4,6 @@
 mod simulation;
 
 fn main() -> std::process::ExitCode {
-    simulation::test(raft_store::Options::from_environment()).main()
+    let test = simulation::test(raft_store::Options::from_environment());
+    test.inherit_env("READ_INDEX").inherit_env("LEADER_RESTORE").main()
 }

@@ -1,7 +1,7 @@
 //! Tests the store on simulated machines.
 
-use protosim::{Draw, Test};
-use protosim_tokio::{Host, Machine, Server};
+use protosim::Draw;
+use protosim::service::{self, Machine, Server, Test};
 use raft_store::{Answer, Operation, Options};
 
 fn addresses(me: Machine) -> Vec<String> {
@@ -37,9 +37,9 @@ fn apply(stored: &mut Answer, operation: &Operation) -> Answer {
     }
 }
 
-pub fn test(options: Options) -> Test<Host<Operation, Answer>> {
+pub fn test(options: Options) -> Test {
     let main = move |me: Machine| raft_store::serve(me.number().into(), addresses(me), options);
-    protosim_tokio::test(main, call).operations(draw).model(key, apply).servers(3)
+    service::test(main, call).operations(draw).model(key, apply).servers(3)
 }
 
 #[test]
@@ -52,8 +52,7 @@ fn store_is_linearizable() {
 #[test]
 fn restarted_leader_reads_an_old_value() {
     let options = Options { read_index: true, leader_restore: true };
-    // About one seed in a hundred fails. The search begins at one of them.
-    let failure = |seed| test(options).seeds(seed..seed + 1).shrink_runs(20).outcome().err();
-    let failed = (45..1_000).find_map(failure).expect("a read returns an old value");
+    let test = test(options).seeds(0..1_000).shrink_runs(20);
+    let failed = test.outcome().expect_err("a read returns an old value");
     assert!(failed.text.contains("no order explains `Get"), "{failed}");
 }

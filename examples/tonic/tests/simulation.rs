@@ -1,13 +1,11 @@
 //! Tests the service on simulated machines.
 
 use std::convert::Infallible;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bank::bank_client::BankClient;
 use bank::{Balance, Deposit};
-use protosim::Test;
-use protosim_tokio::{Host, Server};
+use protosim::service::{self, Executable, Server, Test};
 use tokio::sync::Mutex;
 use tokio::sync::mpsc::{Sender, channel};
 use tokio::time::sleep;
@@ -25,9 +23,9 @@ async fn open(server: Server) -> bank::Result<Stream> {
 
 /// Repeats the deposit until the server confirms it.
 async fn call(server: Server, deposit: Deposit) -> Result<u64, Infallible> {
-    let kept = server.keep(Arc::<Mutex<Option<Stream>>>::default);
+    static KEPT: Mutex<Option<Stream>> = Mutex::const_new(None);
     loop {
-        let open_stream = kept.lock().await.take();
+        let open_stream = KEPT.lock().await.take();
         let stream = match open_stream {
             Some(stream) => Ok(stream),
             None => open(server).await,
@@ -36,7 +34,7 @@ async fn call(server: Server, deposit: Deposit) -> Result<u64, Infallible> {
             && deposits.send(deposit).await.is_ok()
             && let Ok(Some(balance)) = balances.message().await
         {
-            *kept.lock().await = Some((deposits, balances));
+            *KEPT.lock().await = Some((deposits, balances));
             return Ok(balance.amount);
         }
         sleep(Duration::from_millis(100)).await;
@@ -48,19 +46,18 @@ fn apply(balance: &mut u64, deposit: &Deposit) -> u64 {
     *balance
 }
 
-fn test(has_keys: bool) -> Test<Host<Deposit, u64>> {
-    protosim_tokio::test(|_| bank::serve(), call)
+fn test(has_keys: bool) -> Test {
+    service::test(|_| Executable::new(env!("CARGO_BIN_EXE_bank")), call)
         .operations(move |draw| Deposit {
             amount: draw.small(1, 9).into(),
             key: if has_keys { draw.unique() } else { 0 },
         })
         .model(|_| (), apply)
-        .servers(1)
 }
 
 #[test]
 fn repeated_deposit_without_a_key_counts_twice() {
-    let failed = test(false).seeds(98..99).outcome().expect_err("a deposit counts twice");
+    let failed = test(false).outcome().expect_err("a deposit counts twice");
     let shrunk = failed.shrunk.as_ref().expect("a seed failed");
     assert!(shrunk.size.faults <= 2 && shrunk.size.requests <= 2, "{failed}");
     println!("{failed}");

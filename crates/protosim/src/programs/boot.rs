@@ -76,6 +76,7 @@ pub(super) fn boot(
         clients: client::Settings { seed: SEED, round: Span::ZERO, size: 0, mutation: None },
         is_traced: tap.as_ref().is_some_and(Tap::has_calls),
         draw: 0,
+        splits: false,
         off: Rc::default(),
     };
     let setup = Setup::of(project.servers + project.clients());
@@ -129,12 +130,15 @@ fn advance(world: &mut Watched<Programs>, span: Span) -> Result<(), Verdict> {
 }
 
 fn failed(finding: Finding) -> Verdict {
-    let command = Project::get().maelstrom().map_or("run", |_| "maelstrom ...");
-    let message = format!(
-        "{}\n\nThis happens in the boot, before any fault. To see more: \
-         protosim {command} --seed 0 --logs - --strace calls.txt",
-        finding.message
-    );
+    let project = Project::get();
+    let command = match project.maelstrom() {
+        Some(_) => Some("maelstrom ..."),
+        None => project.has_file().then_some("run"),
+    };
+    let more = command
+        .map(|it| format!(" To see more: protosim {it} --seed 0 --logs - --strace calls.txt"));
+    let (message, more) = (&finding.message, more.unwrap_or_default());
+    let message = format!("{message}\n\nThis happens in the boot, before any fault.{more}");
     Verdict::Fail(Box::new(Finding { message, at: Time::ZERO, ..finding }))
 }
 

@@ -10,7 +10,8 @@ use serde_json::Value;
 use super::event::Event;
 use super::load::{self, Shape};
 use super::operation::{Answer, Key, Operation, Output, Reply, Request};
-use super::project::{Mix, Project};
+use super::oracle::Drawn;
+use super::project::{Mix, Model, Project};
 
 /// How long a client waits after one, two or more requests in a row were not `ok`, in percent of
 /// the timeout. Otherwise a server that is down would use up the workload at once.
@@ -18,6 +19,13 @@ const BACKOFF_PERCENTS: [u64; 5] = [0, 2, 10, 30, 100];
 
 /// How often a client turns to any server.
 const OTHER_SERVER_PPM: u32 = 500_000;
+
+/// Nobody knows which operations of a test in Rust read. So this many drawn ones end its runs.
+const DRAWN_FINALS: usize = 4;
+
+/// The number of the first of them, unless the workload is longer. So they stay the same while the
+/// shrinker removes requests.
+const FIRST_FINAL: u32 = 1_000;
 
 /// The operations of a client from number `next` up to `until`.
 #[derive(Clone, Debug, Default)]
@@ -57,6 +65,7 @@ pub(super) struct Client {
     work: Work,
     /// The final operations that have not succeeded yet.
     finals: VecDeque<Operation>,
+    drawn_finals: u32,
     open: Option<Open>,
     /// When the next request begins, or when the open one is given up.
     deadline: Option<u64>,
@@ -87,6 +96,7 @@ impl Client {
             ),
             work: Work::default(),
             finals: VecDeque::new(),
+            drawn_finals: 0,
             open: None,
             deadline: None,
             server: index.into(),
@@ -121,7 +131,16 @@ impl Client {
     pub(super) fn finish(&mut self, now: u64, reads: Vec<Operation>) {
         (self.finals, self.failures) = (reads.into(), 0);
         self.finals.extend(Operation::last_change(self.mix, 0));
+        if self.mix.model == Model::Own {
+            self.finals = (0..DRAWN_FINALS).map(|_| self.draw_final()).collect();
+        }
         self.plan(now);
+    }
+
+    fn draw_final(&mut self) -> Operation {
+        let number = self.work.until.max(FIRST_FINAL) + self.drawn_finals;
+        self.drawn_finals += 1;
+        Operation::Drawn(Drawn::new(self.settings.seed, self.index, number))
     }
 
     /// The program has lost its power, and the open request with it.
@@ -189,9 +208,15 @@ impl Client {
     }
 
     fn draw(&mut self) -> Request {
-        let stream = &mut self.seed().stream("operation");
+        // A `Draw` has the stream `operation` of the same seed.
+        let is_own = self.mix.model == Model::Own;
+        let stream = &mut self.seed().stream(if is_own { "server" } else { "operation" });
         if stream.chance_ppm(OTHER_SERVER_PPM) {
             self.server = stream.place(Project::get().workload.servers.len().max(1));
+        }
+        if is_own {
+            let drawn = Drawn::new(self.settings.seed, self.index, self.work.next);
+            return Request { operation: Operation::Drawn(drawn), server: None };
         }
         let place = self.work.next * u32::from(Project::get().clients()) + u32::from(self.index);
         let known = |key| self.known.get(&key).copied();
@@ -212,6 +237,9 @@ impl Client {
         let name = identity_of_text(&request.operation.to_string());
         let seed = self.settings.seed.derive("client", name).number() >> 40;
         line.insert("seed".to_owned(), seed.into());
+        if let Operation::Drawn(drawn) = &request.operation {
+            line.insert("draw".to_owned(), drawn.id.to_string().into());
+        }
         if self.settings.size > 0 {
             line.insert("size".to_owned(), self.settings.size.into());
         }
@@ -260,7 +288,10 @@ impl Client {
             self.learn(&request.operation, output);
         } else {
             (self.failures, self.server) = (self.failures + 1, self.server + 1);
-            if is_final
+            // Its values may have to be unique, so an operation is never sent twice.
+            if is_final && self.mix.model == Model::Own {
+                self.finals[0] = self.draw_final();
+            } else if is_final
                 && Operation::last_change(self.mix, self.failures - 1) == Some(request.operation)
             {
                 self.finals = Operation::last_change(self.mix, self.failures).into_iter().collect();
@@ -271,7 +302,8 @@ impl Client {
     }
 
     fn learn(&mut self, operation: &Operation, output: &mut Output) {
-        let is_read = matches!(operation, Operation::Read(_) | Operation::ReadAll);
+        let is_read =
+            matches!(operation, Operation::Read(_) | Operation::ReadAll | Operation::Drawn(_));
         if is_read && self.settings.mutation == Some(Mutation::EarlierAnswer) {
             *output = self.earlier.replace(output.clone()).unwrap_or_else(|| output.clone());
         }

@@ -43,6 +43,9 @@ pub(crate) struct Cluster {
     /// Whether a power loss may do all that POSIX allows, and not only what ext4, xfs or btrfs do.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) strict: bool,
+    /// Whether each segment of TCP travels in two parts, so that a read may return only the first.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) split: bool,
     /// Which unsynced changes survive a power loss.
     #[serde(default, skip_serializing_if = "Keeps::is_default")]
     pub(super) keeps: Keeps,
@@ -133,6 +136,7 @@ impl Default for Cluster {
             settings: Settings::new(),
             size: 0,
             strict: false,
+            split: false,
             keeps: Keeps::default(),
             spin_loops: Vec::new(),
         }
@@ -182,6 +186,7 @@ impl sut::Cluster for Cluster {
         };
         let settings = std::iter::once(first.clone()).chain(first.iter().map(reset));
         let mut all = vec![Self { size: 0, ..self.clone() }, Self { fresh: false, ..self.clone() }];
+        all.push(Self { split: false, ..self.clone() });
         all.extend(settings.map(|settings| Self { settings, ..self.clone() }));
         all.retain(|other| other != self);
         all
@@ -199,13 +204,12 @@ impl sut::Cluster for Cluster {
             validation.refuse(&path.field("size"), format!("expected at most {SIZE_MAX}"));
         }
         if self.machines != server_names() {
-            let message =
-                format!("protosim.toml has other machines: {}", server_names().join(", "));
+            let message = format!("the cluster has other machines: {}", server_names().join(", "));
             validation.refuse(&path.field("machines"), message);
         }
         let most = client_count();
         if !(most.min(1)..=most).contains(&self.clients) {
-            let message = format!("expected {} to {most}, as in protosim.toml", most.min(1));
+            let message = format!("expected {} to {most}, as the cluster has", most.min(1));
             validation.refuse(&path.field("clients"), message);
         }
     }

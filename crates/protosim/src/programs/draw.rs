@@ -22,6 +22,7 @@ use super::system::Programs;
 /// first ones cost as much as twenty others.
 const BOOT_PPM: u32 = 25_000;
 const FRESH_PPM: u32 = 250_000;
+const SPLIT_PPM: u32 = 100_000;
 const EVEN_PPM: u32 = 500_000;
 
 /// The share of runs with a harsh disk in which a sector decays. They check fewer properties.
@@ -68,11 +69,22 @@ pub(super) fn scenario(seed: Seed, overrides: &Overrides) -> Scenario<Programs> 
     let fresh = stream.chance_ppm(FRESH_PPM) && !is_calm && !boot;
     let sizes = project.mix().map(|mix| &mix.sizes).filter(|sizes| !sizes.is_empty());
     let size = sizes.map_or(0, |sizes| *stream.pick(sizes));
+    let may_split = project.splits && project.faults.contains(&FaultKind::Packets) && !is_calm;
+    let split = may_split && stream.chance_ppm(SPLIT_PPM);
     let settings = project.draw_settings(seed);
     let requests = if project.mix().is_some() { requests } else { 0 };
     let steps = plan.steps.into_iter().filter(|_| !is_calm);
     Scenario {
-        cluster: Cluster { clients, boot, fresh, settings, size, strict, ..Cluster::default() },
+        cluster: Cluster {
+            clients,
+            boot,
+            fresh,
+            settings,
+            size,
+            strict,
+            split,
+            ..Cluster::default()
+        },
         network,
         workload: (clients > 0).then_some(Workload { requests, think_max }),
         duration,
@@ -254,7 +266,7 @@ impl Plan {
         }
     }
 
-    /// The servers that have another version restart with it, one after the other.
+    /// The servers that have another version restart with it, one after the other. Some return.
     fn upgrade(&mut self) {
         let plans = NodeIndex::first(self.names.servers).zip(Project::get().servers());
         let mut nodes: Vec<_> =
@@ -265,6 +277,12 @@ impl Plan {
             at += self.stream.within(slot / 2, slot);
             let step = Step::at(Time::from_ns(at), Fault::Upgrade { node: self.names.name(node) });
             self.push_for(step, 10, 100, "a rolling upgrade");
+            if Project::get().machines[node.index()].rolls_back && self.stream.chance_ppm(EVEN_PPM)
+            {
+                let later = Time::from_ns(self.stream.within(at + slot / 2, at + slot));
+                let step = Step::at(later, Fault::Upgrade { node: self.names.name(node) });
+                self.push_for(step, 10, 100, "a rollback");
+            }
         }
     }
 

@@ -6,6 +6,7 @@ use protosim_engine::format;
 use protosim_engine::run::{FindingKind, Relevance};
 
 use super::operation::{Answer, Request};
+use super::oracle::Facts;
 use super::output;
 
 /// The names of the kinds of [`Event`], for the triggers of a scenario.
@@ -44,6 +45,8 @@ pub(crate) enum Event {
     Syncing(String),
     /// A power loss can leave other files now than before. The words name the call.
     CrashPoint(String),
+    /// The facts of the server have changed, as the words say. These are all of them.
+    Shown(String, Facts),
     /// Any other change of the machine.
     Noted(String),
     /// A coverage mark exists, or has been reached.
@@ -95,7 +98,7 @@ impl Event {
             Self::Logged(line) => format!("logs {line}"),
             Self::Syncing(path) => format!("begins to sync {path}"),
             Self::CrashPoint(words) => format!("is at the moment {words}"),
-            Self::Noted(text) | Self::Aborted(text) => text.clone(),
+            Self::Shown(text, _) | Self::Noted(text) | Self::Aborted(text) => text.clone(),
             Self::Mark { name, is_reached: true } => format!("reaches {name}"),
             Self::Mark { name, is_reached: false } => format!("declares {name}"),
             Self::Violated(violation) => format!("violates {}", violation.property),
@@ -108,6 +111,7 @@ impl Event {
                 Relevance::Step { operation: 0 }
             }
             Self::Leads | Self::Started(_) | Self::Noted(_) | Self::Violated(_) => Relevance::Turn,
+            Self::Shown(..) => Relevance::Hint,
             Self::Logged(line) if output::is_error(line) => Relevance::Hint,
             Self::Logged(_)
             | Self::Syncing(_)
@@ -133,6 +137,7 @@ impl process::Event for Event {
             Self::Logged(_) => 6,
             Self::Syncing(_) => 7,
             Self::Sent(_)
+            | Self::Shown(..)
             | Self::Noted(_)
             | Self::Mark { .. }
             | Self::Violated(_)

@@ -16,9 +16,10 @@ use protosim_engine::sut::{ClientEvent, Seen};
 
 pub(super) use self::durability::Outages;
 use super::operation::{Answer, Operation, Output, Request};
+use super::oracle;
 use super::project::{Durability, Model};
 
-type Entry = linearizability::Operation<Operation, Answer>;
+pub(super) type Entry = linearizability::Operation<Operation, Answer>;
 
 fn entries(seen: &[Seen<Request, Answer>]) -> Vec<Entry> {
     let mut recorder = Recorder::new();
@@ -59,6 +60,7 @@ pub(super) fn judge(model: Model, seen: &[Seen<Request, Answer>], steps: u64) ->
             model::judge(&Counter { initial: Some(0) }, &convert(&entries, counter), steps)
         }
         Model::Lock => model::judge(&Lock::default(), &convert(&entries, lock), steps),
+        Model::Own => oracle::judge(entries, steps),
         Model::Watch => watch::judge(&entries),
         Model::ListAppend(level) => transactions::judge(&entries, level, accesses),
     }

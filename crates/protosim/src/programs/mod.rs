@@ -2,9 +2,10 @@
 //!
 //! | module | role |
 //! |---|---|
-//! | `project` | reads `protosim.toml` |
+//! | `command` | the command line |
+//! | `project` | reads `protosim.toml`, or takes the same from a test in Rust |
 //! | `node`, `supervisor`, `client` | one machine: its packets, programs and requests |
-//! | `load`, `operation`, `history`, `assertions` | what clients request, and how it is judged |
+//! | `load`, `operation`, `history`, `oracle`, `assertions` | what clients request, and how it is judged |
 //! | `draw`, `cluster`, `system` | scenarios, and the vocabulary for the engine |
 //! | `boot`, `run`, `workers` | snapshots, the phases of a run, and the threads that own machines |
 //! | `monitor`, `capture`, `transcript` | observers of a run |
@@ -15,6 +16,7 @@ mod boot;
 mod capture;
 mod client;
 mod cluster;
+mod command;
 mod draw;
 mod event;
 mod history;
@@ -23,6 +25,7 @@ mod maelstrom;
 mod monitor;
 mod node;
 mod operation;
+mod oracle;
 mod output;
 mod project;
 mod run;
@@ -31,7 +34,11 @@ mod system;
 mod transcript;
 mod workers;
 
-pub(crate) use capture::Capture;
-pub(crate) use maelstrom::{Invocation, statistics};
-pub(crate) use project::{FaultKind, Flags, Project, schema};
+pub use command::main;
+pub(crate) use command::service_main;
+pub use oracle::Servers;
+pub(crate) use oracle::{Calls, Oracle, Requests};
+pub use project::{Executable, FaultKind};
+pub(crate) use project::{Executables, Flags, Project, Service, address};
+pub(crate) use supervisor::FACT;
 pub(crate) use system::Programs;

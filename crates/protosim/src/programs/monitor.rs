@@ -15,7 +15,7 @@ use std::time::Instant;
 use protosim_engine::engine::{Incarnation, NodeIndex, NodeSet, Nodes, Observer, Packet, Time};
 use protosim_engine::faults::Fault;
 use protosim_engine::model::{HistoryVerdict, process_of};
-use protosim_engine::run::{self, Coverage, Finding, Totals};
+use protosim_engine::run::{self, Coverage, Finding, FindingKind, Totals};
 use protosim_engine::sut::{Seen, SystemUnderTest as _};
 
 use super::capture::Tap;
@@ -24,6 +24,7 @@ use super::event::{Event, Violation};
 use super::history::{self, Outages};
 use super::node::{Blueprint, Message, Node};
 use super::operation::{Answer, Request};
+use super::oracle::{Facts, Memory, Servers};
 use super::project::{FaultKind, Project};
 use super::system::Programs;
 use super::transcript::Transcript;
@@ -38,6 +39,8 @@ pub(super) struct Notes {
     /// Whether any server has logged that it leads.
     is_elected: bool,
     marks: BTreeMap<&'static str, u64>,
+    /// What each server shows.
+    facts: Vec<Facts>,
     pub(super) transcript: Transcript,
 }
 
@@ -64,6 +67,8 @@ pub(crate) struct Monitor {
     pub(super) aborted: Option<String>,
     pub(super) tap: Option<Tap>,
     outages: Outages,
+    /// Those of the invariants.
+    memories: Vec<Memory>,
     off: Rc<Cell<NodeSet>>,
     processes: u64,
     changed: Time,
@@ -74,7 +79,10 @@ impl Monitor {
     pub(super) fn new(blueprint: &Blueprint, mut notes: Notes, tap: Option<Tap>) -> Self {
         // The first election belongs to the boot.
         notes.marks.entry(LEADER_CHANGE).and_modify(|count| *count = 0);
-        Self {
+        let Project { oracle, servers, .. } = Project::get();
+        notes.facts.resize((*servers).into(), Facts::new());
+        let mut monitor = Self {
+            memories: oracle.always.iter().map(|_| None).collect(),
             notes,
             history: Vec::new(),
             clients: vec![ClientRecord::default(); Project::get().clients().into()],
@@ -86,6 +94,33 @@ impl Monitor {
             processes: 0,
             changed: Time::ZERO,
             began: Instant::now(),
+        };
+        // The invariants have forgotten the boot.
+        monitor.check_facts(Time::ZERO);
+        monitor
+    }
+
+    pub(super) fn servers(&self, now: Time) -> Servers<'_> {
+        Servers { facts: &self.notes.facts, now }
+    }
+
+    fn show(&mut self, now: Time, node: NodeIndex, facts: &Facts) {
+        if let Some(shown) = self.notes.facts.get_mut(node.index()).filter(|it| *it != facts) {
+            shown.clone_from(facts);
+            self.check_facts(now);
+        }
+    }
+
+    fn check_facts(&mut self, now: Time) {
+        let (oracle, servers) = (&Project::get().oracle, Servers { facts: &self.notes.facts, now });
+        for ((property, check), memory) in oracle.always.iter().zip(&mut self.memories) {
+            if let Err(message) = check(memory, &servers) {
+                let (kind, place) = (FindingKind::Safety, String::new());
+                self.finding.get_or_insert(Finding { kind, property, place, message, at: now });
+            }
+        }
+        for (name, mark) in &oracle.sometimes {
+            *self.notes.marks.entry(name).or_default() += u64::from(mark(&servers));
         }
     }
 
@@ -192,6 +227,7 @@ impl Observer<Node> for Monitor {
     fn node_crashed(&mut self, now: Time, node: NodeIndex, process: &Node) {
         self.off.update(|off| off.union(NodeSet::only(node)));
         self.tap_calls(now, process);
+        self.show(now, node, &Facts::new());
     }
 
     fn node_booted(&mut self, _: Time, node: NodeIndex, _: Incarnation) {
@@ -225,6 +261,7 @@ impl Observer<Node> for Monitor {
                 let Violation { kind, property, place, message } = *violation.clone();
                 self.finding.get_or_insert(Finding { kind, property, place, message, at: now });
             }
+            Event::Shown(_, facts) => self.show(now, node, facts),
             Event::Aborted(reason) => drop(self.aborted.get_or_insert_with(|| reason.clone())),
             Event::Started(_) if node.number() < Project::get().servers => {
                 self.outages.stops.push(now);

@@ -76,6 +76,8 @@ pub(crate) struct Blueprint {
     pub(super) is_traced: bool,
     /// Which of the draws decides about power losses.
     pub(super) draw: u32,
+    /// Whether each segment with data travels in two parts.
+    pub(super) splits: bool,
     /// The machines without power. The monitor keeps it up to date.
     pub(super) off: Rc<Cell<NodeSet>>,
 }
@@ -115,6 +117,7 @@ pub(crate) struct Node {
     /// The words of the crash point at which the last step has ended.
     pub(super) crash_point: Option<String>,
     nodes: u8,
+    splits: bool,
     off: Rc<Cell<NodeSet>>,
     age: Span,
     /// The node's clock at the start of the run.
@@ -156,6 +159,7 @@ impl Node {
             (Input::Command(Order::Finish(reads)), Some(client)) => client.finish(elapsed, reads),
             (Input::Command(Order::Check), _) => {
                 machine.end_lines();
+                supervisor.report_panics();
                 if let Some(check) =
                     supervisor.plan.check.as_ref().filter(|_| !supervisor.has_decayed)
                 {
@@ -277,7 +281,10 @@ impl Node {
         let mut is_heard = is_for_all;
         for (node, plan) in NodeIndex::first(self.nodes).zip(&Project::get().machines) {
             if is_for_all && node != me || plan.address == packet.to {
-                context.send(node, Message { packet: packet.clone(), identity });
+                let parts = self.splits.then(|| packet.split(identity)).flatten();
+                for packet in parts.map_or_else(|| vec![packet.clone()], Vec::from) {
+                    context.send(node, Message { packet, identity });
+                }
                 is_heard |= !self.off.get().contains(node);
             }
         }
@@ -341,6 +348,7 @@ impl Process for Node {
             calls: RefCell::default(),
             crash_point: None,
             nodes: u8::try_from(computers.len()).expect("a cluster has few machines"),
+            splits: blueprint.splits,
             off: Rc::clone(&blueprint.off),
             age: blueprint.age,
             began: boot.now,

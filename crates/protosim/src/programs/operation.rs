@@ -7,6 +7,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::maelstrom;
+use super::oracle::{self, Drawn};
 use super::project::{Function, Mix, Model, Project};
 
 /// An operation, and the server that the client should ask.
@@ -34,6 +35,8 @@ pub(crate) enum Operation {
     Transaction(Vec<(Key, Option<i64>)>),
     /// A request of Maelstrom.
     Call(maelstrom::Call),
+    /// An operation of a test in Rust.
+    Drawn(Drawn),
     Delete(Key),
     /// Watches all keys, from this many of the latest revisions on.
     Watch(i64),
@@ -71,6 +74,11 @@ pub(crate) enum Output {
     Lists(Vec<Vec<i64>>),
     /// The result of an [`Operation::Call`].
     Reply(maelstrom::Reply),
+    /// The result of an [`Operation::Drawn`].
+    Value {
+        json: String,
+        text: String,
+    },
     /// The revision of a change. `None` if there was nothing to delete.
     Revision(Option<i64>),
     /// The first revision of a watch, and the revision, the key and the value of each event.
@@ -93,6 +101,7 @@ impl Output {
                 let events = events.iter().map(|(at, key, value)| json!([at, key, typed(value)]));
                 return vec![("value", json!(from)), ("output", events.collect())];
             }
+            Self::Value { json, .. } => serde_json::from_str(json).unwrap_or_default(),
             Self::Revision(None) => json!(false),
             Self::Register(text) => typed(text),
             Self::Swapped(is_swapped) => json!(is_swapped),
@@ -169,6 +178,7 @@ impl Operation {
             | Self::Release(_)
             | Self::Command(_)
             | Self::Script(_)
+            | Self::Drawn(_)
             | Self::Call(_) => Vec::new(),
         }
     }
@@ -178,7 +188,7 @@ impl Operation {
         match model {
             Model::Register => keys.map(Self::Read).collect(),
             Model::Set | Model::Counter => vec![Self::ReadAll],
-            Model::Lock | Model::Watch => Vec::new(),
+            Model::Lock | Model::Watch | Model::Own => Vec::new(),
             Model::ListAppend(_) => vec![Self::Transaction(keys.map(|key| (key, None)).collect())],
         }
     }
@@ -208,6 +218,7 @@ impl Operation {
             Self::Write(key, value) => ("write", Some(key), Some(json!(value))),
             Self::Cas { key, from, to } => ("cas", Some(key), Some(json!([from, to]))),
             Self::Call(call) => return call.fields(None),
+            Self::Drawn(drawn) => ("call", None, Some(json!(drawn.text))),
             Self::ReadAll => ("read", None, None),
             Self::Add(value) => ("add", None, Some(json!(value))),
             Self::Delete(key) => ("delete", Some(key), None),
@@ -246,6 +257,7 @@ impl Operation {
             | Self::Call(_) => {
                 return Ok(Output::Done);
             }
+            Self::Drawn(_) => (value.as_str().and_then(oracle::output), "an answer as JSON"),
             Self::Watch(_) => (Output::changes(value), "an object with `from` and `events`"),
             Self::Read(_) => return Ok(Output::Register(text_of(value))),
             Self::Cas { .. } | Self::Acquire(_) | Self::Release(_) => {
@@ -320,6 +332,9 @@ impl Request {
         }
         let mix = project.mix().ok_or("only a `driver` or a `client` has requests")?;
         let examples = match mix.model {
+            Model::Own => {
+                return Ok(Self { operation: Operation::Drawn(Drawn::parse(words)?), server });
+            }
             Model::Lock => "`acquire 7` or `release 7`",
             Model::Watch => "`write k0 7`, `delete k0` or `watch last 3`",
             Model::Register => "`read k0`, `write k0 7` or `cas k0 7 to 8`",
@@ -346,6 +361,7 @@ impl fmt::Display for Operation {
             Self::Write(key, value) => write!(formatter, "write {key} {value}"),
             Self::Cas { key, from, to } => write!(formatter, "cas {key} {from} to {to}"),
             Self::Call(call) => call.fmt(formatter),
+            Self::Drawn(drawn) => formatter.write_str(&drawn.text),
             Self::ReadAll => formatter.write_str("read"),
             Self::Add(value) => write!(formatter, "add {value}"),
             Self::Delete(key) => write!(formatter, "delete {key}"),
@@ -378,6 +394,7 @@ impl fmt::Display for Answer {
             Self::Ok(Output::Total(total)) => write!(formatter, "{total}"),
             Self::Ok(Output::Elements(elements)) => write!(formatter, "{elements:?}"),
             Self::Ok(Output::Reply(reply)) => reply.fmt(formatter),
+            Self::Ok(Output::Value { text, .. }) => formatter.write_str(text),
             Self::Ok(Output::Lists(lists)) => write!(formatter, "{lists:?}"),
             Self::Ok(Output::Revision(Some(revision))) => write!(formatter, "revision {revision}"),
             Self::Ok(Output::Revision(None)) => formatter.write_str("absent"),

@@ -1,4 +1,4 @@
-//! The last lines of a program, and the error among them.
+//! The last lines of a program, and the error or the panic among them.
 
 use std::collections::VecDeque;
 
@@ -70,6 +70,31 @@ impl Tail {
     /// The error or the last line, without what differs from run to run.
     pub(super) fn signature(&self) -> String {
         self.error.as_ref().or_else(|| self.lines.back()).map(|it| constant(it)).unwrap_or_default()
+    }
+}
+
+/// Reads what the panic hook of Rust prints: `thread 'main' panicked at src/main.rs:2:5:`, the
+/// message, and a note or a backtrace.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Panic(Option<(String, Vec<String>)>);
+
+impl Panic {
+    /// Takes a line. Returns whether a report is complete.
+    pub(super) fn push(&mut self, line: &str) -> bool {
+        let Some((_, message)) = &mut self.0 else {
+            let place = line.strip_prefix("thread '").and_then(|it| it.split_once(" panicked at "));
+            self.0 = place.and_then(|(_, it)| Some((it.strip_suffix(':')?.to_owned(), Vec::new())));
+            return false;
+        };
+        let is_end = line.starts_with("note: ") || line == "stack backtrace:";
+        message.extend((!is_end).then(|| line[..line.floor_char_boundary(WIDTH)].to_owned()));
+        is_end || message.len() == LINES
+    }
+
+    /// The place of a report that has begun, and its message as a paragraph.
+    pub(super) fn take(&mut self) -> Option<(String, String)> {
+        let (place, message) = self.0.take()?;
+        Some((place, message.iter().fold("\n".to_owned(), |all, line| all + "\n    " + line)))
     }
 }
 

@@ -14,6 +14,7 @@ use protosim_engine::model::HistoryVerdict;
 use protosim_engine::run::{self, ClientEvent, Controls, Driver, Ended, Finding, FindingKind};
 use protosim_engine::run::{Monitor as _, Outcome, Verdict, Watch};
 use protosim_engine::scenario::Scenario;
+use protosim_kernel::DiskFault;
 use protosim_linux::Host;
 
 use super::boot::{self, Booted};
@@ -51,6 +52,9 @@ pub(super) fn run(
     for Computer { machine, .. } in &mut computers {
         machine.set_strict(scenario.cluster.strict);
         machine.set_keeps(scenario.cluster.keeps.into());
+        let is = |mutation| controls.mutation == Some(mutation);
+        machine.set_disk_fault(DiskFault::IgnoresFiles, is(Mutation::FileSyncIgnored));
+        machine.set_disk_fault(DiskFault::IgnoresDirectories, is(Mutation::DirectorySyncIgnored));
         // A real cluster has mostly run for long enough to write its first files back.
         if !scenario.cluster.fresh {
             machine.sync();
@@ -69,6 +73,7 @@ pub(super) fn run(
         },
         is_traced: tap.as_ref().is_some_and(Tap::has_calls),
         draw: scenario.cluster.keeps.draw(),
+        splits: scenario.cluster.split,
         off: Rc::default(),
     };
     watch.run_begins(&());
@@ -136,7 +141,20 @@ fn phases(run: &mut Run<'_>) -> Result<(), Ended> {
         run.world.command(NodeIndex::new(Project::get().servers), order);
         wait(run, stuck)?;
     }
+    converge(run, now)?;
     check(run)
+}
+
+/// Judges the properties that must hold some time after the faults have stopped at `healed`.
+fn converge(run: &mut Run<'_>, healed: Time) -> Result<(), Ended> {
+    for (property, within, check) in &Project::get().oracle.eventually {
+        run.run_until(healed.plus(*within).max(run.world.now()))?;
+        if let Err(error) = check(&run.world.observer().0.servers(run.world.now())) {
+            let message = format!("{within} after the faults stopped: {error}");
+            return run.fail(FindingKind::NoProgress, property, String::new(), message);
+        }
+    }
+    Ok(())
 }
 
 /// Ends a run whose history is wrong already. `judged` has its time and length at the last look.

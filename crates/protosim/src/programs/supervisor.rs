@@ -8,8 +8,15 @@ use protosim_engine::run::FindingKind;
 use protosim_kernel::{DiskFault, Exit, Hold, Job, Machine, Signal};
 
 use super::event::Event;
-use super::output::Tail;
+use super::oracle::Facts;
+use super::output::{Panic, Tail};
 use super::project::{Plan, Program, Project};
+
+/// A program shows a fact with a line that has this prefix, and then `NAME=VALUE`.
+pub(crate) const FACT: &str = "protosim: ";
+
+/// The harness of Rust prints this before a test becomes a server or a client.
+const HARNESS_LINE: &str = "running 1 test";
 
 const SIGABRT: Signal = Signal(6);
 const SIGTERM: Signal = Signal(15);
@@ -47,6 +54,8 @@ struct Task {
     tail: Tail,
     /// Whether the program may end by itself, and is then started again.
     may_exit: bool,
+    /// The panic that it is reporting. `None` if it may panic.
+    panic: Option<Panic>,
 }
 
 /// The progress of the services since their last start.
@@ -70,6 +79,7 @@ pub(super) struct Supervisor {
     pub(super) was_ready: bool,
     /// Whether a file has become corrupt. The programs may then complain, and refuse to work.
     pub(super) has_decayed: bool,
+    pub(super) facts: Facts,
     steps_done: usize,
     stage: Stage,
     services: &'static [Program],
@@ -92,6 +102,7 @@ impl Supervisor {
             goal: Goal::Idle,
             was_ready: false,
             has_decayed: false,
+            facts: Facts::new(),
             steps_done: 0,
             stage: Stage::Stopped,
             services: &plan.run,
@@ -140,6 +151,7 @@ impl Supervisor {
         self.events.extend(losses.map(|loss| Event::Noted(format!("finds that {loss}"))));
         set_disk(machine, ORDINARY, DiskFailureMode::default());
         self.tasks.clear();
+        self.facts.clear();
         (self.stage, self.stops, self.wait_until) = (Stage::Stopped, 0, None);
     }
 
@@ -205,7 +217,10 @@ impl Supervisor {
                     machine.close_input(job);
                 }
                 let may_exit = self.plan.restarts || self.has_decayed;
-                self.tasks.insert(job, Task { purpose, program, tail: Tail::default(), may_exit });
+                let is_judged = matches!(purpose, Purpose::Service(_)) && !self.has_decayed;
+                let panic = (is_judged && !self.plan.may_panic).then(Panic::default);
+                let task = Task { purpose, program, tail: Tail::default(), may_exit, panic };
+                self.tasks.insert(job, task);
                 if purpose != Purpose::Probe {
                     self.events.push(Event::Started(program.name.clone()));
                 }
@@ -229,7 +244,9 @@ impl Supervisor {
             Intervention::Terminate | Intervention::Upgrade => {
                 (self.stops, self.stage) = (self.stops + 1, Stage::Stopped);
                 if what == Intervention::Upgrade && !self.plan.upgrade.is_empty() {
-                    self.services = &self.plan.upgrade;
+                    let Plan { run, upgrade, rolls_back, .. } = self.plan;
+                    let returns = *rolls_back && std::ptr::eq(self.services, &upgrade[..]);
+                    self.services = if returns { run } else { upgrade };
                 }
                 for (job, task) in &mut self.tasks {
                     if let Purpose::Service(_) = task.purpose {
@@ -255,7 +272,7 @@ impl Supervisor {
             Intervention::Decay { seed } => {
                 let Some(damage) = machine.decay("/data", seed.into()) else { return };
                 (self.has_decayed, self.last_exit) = (true, None);
-                self.tasks.values_mut().for_each(|task| task.may_exit = true);
+                self.excuse();
                 self.events.push(Event::Noted(format!("finds that {damage}")));
             }
         }
@@ -263,6 +280,7 @@ impl Supervisor {
 
     /// Kills the services. They start again at once, unless a fault keeps them stopped.
     pub(super) fn kill_services(&mut self, machine: &mut Machine, now: u64) {
+        self.report_panics();
         self.tasks.retain(|job, task| {
             let ends = matches!(
                 task.purpose,
@@ -277,21 +295,48 @@ impl Supervisor {
             !ends
         });
         (self.stage, self.wait_until) = (Stage::Stopped, Some(now + AFTER_KILL.as_ns()));
+        self.forget_facts();
+    }
+
+    fn forget_facts(&mut self) {
+        if !std::mem::take(&mut self.facts).is_empty() {
+            self.events.push(Event::Shown("shows nothing any more".to_owned(), Facts::new()));
+        }
+    }
+
+    /// The programs that run may exit and panic from now on.
+    fn excuse(&mut self) {
+        self.tasks.values_mut().for_each(|task| (task.may_exit, task.panic) = (true, None));
     }
 
     /// To stop is a proper reaction to an error of the disk.
     pub(super) fn on_disk_errors(&mut self, errors: Vec<String>) {
-        self.tasks.values_mut().for_each(|task| task.may_exit |= !errors.is_empty());
+        if !errors.is_empty() {
+            self.excuse();
+        }
         self.events
             .extend(errors.into_iter().map(|error| Event::Noted(format!("sees that {error}"))));
     }
 
     pub(super) fn on_line(&mut self, job: Job, line: String) {
-        let (plan, task) = (self.plan, self.tasks.get_mut(&job));
+        if let Some((name, value)) = line.strip_prefix(FACT).and_then(|it| it.split_once('=')) {
+            let is_alive = self.tasks.contains_key(&job);
+            if is_alive && self.facts.insert(name.into(), value.into()).as_deref() != Some(value) {
+                self.events.push(Event::Shown(format!("shows {name}={value}"), self.facts.clone()));
+            }
+            return;
+        } else if line == HARNESS_LINE {
+            return;
+        }
+        let (plan, task, mut has_panicked) = (self.plan, self.tasks.get_mut(&job), false);
         let purpose = task.map(|task| {
             task.tail.push(&line);
+            has_panicked = task.panic.as_mut().is_some_and(|panic| panic.push(&line));
             task.purpose
         });
+        if has_panicked {
+            return self.report_panics();
+        }
         if purpose == Some(Purpose::Probe) || line.is_empty() {
             return;
         }
@@ -313,13 +358,27 @@ impl Supervisor {
         self.events.extend(leads.into_iter().chain(violation));
     }
 
+    /// Fails the run if a program has begun to report a panic, even if its runtime has caught it.
+    pub(super) fn report_panics(&mut self) {
+        let panic = |task: &mut Task| Some((task.program, task.panic.as_mut()?.take()?));
+        if let Some((program, (place, text))) = self.tasks.values_mut().find_map(panic) {
+            let message =
+                format!("{} on {} panics at {place}:{text}", program.name, self.plan.name);
+            self.halt(Event::violated(FindingKind::Panic, "no-panic", place, message));
+        }
+    }
+
     /// A node of Maelstrom has replied to its first messages.
     pub(super) fn on_introduced(&mut self) {
         self.stage = Stage::Logged;
     }
 
     pub(super) fn on_exit(&mut self, machine: &mut Machine, now: u64, job: Job, exit: Exit) {
+        self.report_panics();
         let Some(task) = self.tasks.remove(&job) else { return };
+        if matches!(task.purpose, Purpose::Service(_) | Purpose::Stopping) {
+            self.forget_facts();
+        }
         let (how, is_success) = (exit_text(exit), exit == Exit::Code(0));
         if task.purpose != Purpose::Probe {
             self.events.push(Event::Noted(format!("sees that {} {how}", task.program.name)));
@@ -359,6 +418,7 @@ impl Supervisor {
 
     /// Any process of a job has died of a fault, or has aborted.
     pub(super) fn on_crash(&mut self, job: Job, program: &str, signal: Signal, frames: &[String]) {
+        self.report_panics();
         let Some(task) = self.tasks.get(&job).cloned() else { return };
         // Servers that rely on a restart often abort on purpose.
         if task.may_exit && signal == SIGABRT {

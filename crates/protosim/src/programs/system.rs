@@ -33,6 +33,8 @@ impl SystemUnderTest for Programs {
     const COMMAND: &'static str = "protosim";
     const REGRESSIONS: &'static str = "regressions";
     const MUTATIONS: &'static [Mutation] = &[
+        Mutation::FileSyncIgnored,
+        Mutation::DirectorySyncIgnored,
         Mutation::DiskLost,
         Mutation::NoRecovery,
         Mutation::ExecutedTwice,
@@ -54,9 +56,11 @@ impl SystemUnderTest for Programs {
     type Runner = workers::Runner;
 
     fn draw((): &(), seed: Seed, overrides: &Overrides) -> Scenario<Self> {
-        match Project::get().maelstrom() {
+        let (project, is_given) = (Project::get(), overrides.profile != Profile::default());
+        let profile = if is_given { overrides.profile } else { project.profile };
+        match project.maelstrom() {
             Some(_) => maelstrom::scenario(seed, overrides),
-            None => draw::scenario(seed, overrides),
+            None => draw::scenario(seed, &Overrides { profile, ..*overrides }),
         }
     }
 
@@ -66,11 +70,13 @@ impl SystemUnderTest for Programs {
         if is_other && project.maelstrom().is_some() {
             return Err("use --node-count and --concurrency for the size of the cluster".to_owned());
         }
+        let (key, source) =
+            if project.has_file() { ("count", "protosim.toml") } else { ("servers", "the test") };
         if overrides.replicas.is_some() {
-            return Err("--replicas does not apply: set `count` in protosim.toml".to_owned());
+            return Err(format!("--replicas does not apply: set `{key}` in {source}"));
         }
         if overrides.clients > Some(project.clients()) {
-            return Err(format!("--clients: protosim.toml has only {}", project.clients()));
+            return Err(format!("--clients: {source} has only {}", project.clients()));
         }
         match overrides.profile {
             Profile::Swarm | Profile::Calm | Profile::HarshDisk => Ok(()),
@@ -100,6 +106,9 @@ impl SystemUnderTest for Programs {
             }
             Load::Operations(Mix { model: Model::ListAppend(level), .. }) => {
                 format!("{answered} transactions of {clients} committed, history {level}")
+            }
+            Load::Operations(Mix { model: Model::Own, .. }) => {
+                format!("{answered} requests of {clients} answered, as the model allows")
             }
             Load::Operations(_) => {
                 format!("{answered} requests of {clients} ok, history linearizable")
@@ -133,6 +142,8 @@ impl SystemUnderTest for Programs {
         let operation = &request.operation;
         let text = if let Operation::Call(call) = operation {
             call.source()
+        } else if let Operation::Drawn(drawn) = operation {
+            drawn.source()
         } else {
             operation.to_string()
         };
@@ -188,7 +199,9 @@ impl SystemUnderTest for Programs {
     }
 
     fn state_text(node: &Node) -> Option<String> {
-        node.client.is_none().then(|| node.computer.supervisor.state().to_owned())
+        let supervisor = &node.computer.supervisor;
+        let facts = supervisor.facts.iter().map(|(name, value)| format!(" {name}={value}"));
+        node.client.is_none().then(|| supervisor.state().to_owned() + &facts.collect::<String>())
     }
 
     fn role_text(node: &Node) -> String {
@@ -226,6 +239,10 @@ impl SystemUnderTest for Programs {
 
     fn event_subject(_: u8) -> Option<Subject> {
         None
+    }
+
+    fn required_marks((): &()) -> Vec<&'static str> {
+        Project::get().oracle.sometimes.iter().map(|(name, _)| *name).collect()
     }
 
     fn fixed((): &()) -> Overrides {

@@ -83,6 +83,7 @@ pub(super) fn settings(cluster: &Cluster) -> String {
         settings.iter().map(|(name, value)| format!("{name}={value}")).collect();
     words.extend((cluster.size > 0).then(|| format!("values of {} bytes", cluster.size)));
     words.extend(cluster.fresh.then(|| "what the boot has written is not synced yet".to_owned()));
+    words.extend(cluster.split.then(|| "each segment of TCP arrives in two parts".to_owned()));
     if words.is_empty() { String::new() } else { format!("\n\nSettings: {}", words.join(", ")) }
 }
 

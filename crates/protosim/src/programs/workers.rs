@@ -55,6 +55,14 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// Ends all workers with their machines, and forgets what they have learnt about their cluster.
+pub(super) fn dismiss() {
+    lock(&WORKERS).clear();
+    lock(&ENVIRONMENT).clear();
+    lock(&SPIN_LOOPS).clear();
+    lock(&REHEARSED).clear();
+}
+
 /// What runs depend on, apart from their scenarios.
 pub(super) fn environment() -> Vec<(String, String)> {
     lock(&ENVIRONMENT).clone().into_iter().chain(Project::get().sources.clone()).collect()

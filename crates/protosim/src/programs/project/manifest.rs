@@ -35,6 +35,9 @@ pub(super) struct Manifest {
     pub(super) faults: Option<Vec<FaultKind>>,
     /// Whether seeds may stop servers during their very first start. True, if it is missing.
     pub(super) boot_faults: Option<bool>,
+    /// Whether seeds may split the segments of TCP, so that a read returns a part of a write.
+    #[serde(default)]
+    pub(super) split_segments: bool,
     /// Regular expressions that no program may log.
     #[serde(default)]
     pub(super) forbid: Vec<Text>,
@@ -81,10 +84,13 @@ pub(super) struct Kind {
     pub(super) run: Spanned<OneOrMany<String>>,
     /// The commands that replace `run` in a rolling upgrade.
     pub(super) upgrade: Several<String>,
+    /// Whether machines may return from `upgrade` to `run`.
+    #[serde(default)]
+    pub(super) rollback: bool,
     /// How to know that the machine is ready. All conditions must hold.
     #[serde(default)]
     pub(super) ready: Ready,
-    /// Whether a program may exit or abort. It starts again after `timeout`.
+    /// Whether a program may exit, abort or panic. It starts again after `timeout`.
     #[serde(default)]
     pub(super) restart: bool,
     /// A regular expression that a machine logs when it becomes the leader.
@@ -191,17 +197,29 @@ pub(crate) enum Function {
 /// A group of faults that seeds may draw.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum FaultKind {
+#[non_exhaustive]
+pub enum FaultKind {
+    /// `SIGKILL`. What the programs have written stays in the page cache.
     Kill,
+    /// `SIGTERM`, and a start some time later.
     Terminate,
+    /// A machine loses its memory, and some of what was not synced.
     PowerLoss,
+    /// A restart with the other version, if there is one.
     Upgrade,
+    /// A whole machine stands still, or is slow.
     Pause,
+    /// Single threads stand still before a call.
     Stall,
+    /// Clocks drift, and wall clocks jump.
     Clock,
+    /// Disks are slow or hang. With the profile `harsh-disk`, they also fail and fill up.
     Disk,
+    /// A sector becomes corrupt. Only the profile `harsh-disk` has it.
     Decay,
+    /// Links are cut, in one direction or in both.
     Partition,
+    /// Packets are lost, duplicated, delayed and reordered.
     Packets,
 }
 

@@ -35,6 +35,8 @@ pub(crate) enum Model {
     Lock,
     Watch,
     ListAppend(Level),
+    /// A test in Rust draws the operations, and has their model.
+    Own,
 }
 
 /// When an acknowledged change must survive.
@@ -85,6 +87,13 @@ fn level(text: &Text, values: &Values) -> Result<Level> {
 }
 
 impl Mix {
+    /// No operations of this model, and no operators.
+    pub(super) fn of(model: Model) -> Self {
+        let (functions, sizes) = (Vec::new(), Vec::new());
+        let (commands, scripts) = (Vec::new(), Vec::new());
+        Self { model, functions, keys: 1, sizes, commands, scripts, durability: None }
+    }
+
     pub(super) fn resolve(table: &Workload, values: &Values) -> Result<Self> {
         use Function::{Acquire, Add, Cas, Delete, Read, Release, Txn, Watch, Write};
         let level = table.isolation.as_ref().map(|text| level(text, values)).transpose()?;

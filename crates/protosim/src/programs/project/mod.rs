@@ -1,5 +1,7 @@
 //! The cluster that `protosim.toml` describes, checked and with all placeholders filled in.
 
+#![expect(clippy::disallowed_types, reason = "all threads share the project")]
+
 mod drivers;
 mod lookup;
 mod manifest;
@@ -7,35 +9,43 @@ mod mix;
 mod nodes;
 mod placeholders;
 mod resolve;
+mod service;
 mod settings;
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::sync::{PoisonError, RwLock};
 
 use protosim_engine::engine::process::identity_of_text;
 use protosim_engine::engine::{NodeIndex, Span};
 use protosim_engine::format;
+use protosim_engine::scenario::Profile;
 use protosim_kernel::Command;
 use protosim_linux::{Host, Options};
 use regex::Regex;
 
+pub use self::manifest::FaultKind;
 pub(super) use self::manifest::Function;
-pub(crate) use self::manifest::{FaultKind, schema};
+pub(super) use self::manifest::schema;
 use self::manifest::{ModelName, Word};
 pub(super) use self::mix::{Durability, Mix, Model, SIZE_MAX};
+pub(crate) use self::resolve::address;
+pub use self::service::Executable;
+pub(crate) use self::service::{Executables, Service};
 pub(super) use self::settings::Settings;
 use self::settings::Source;
 use super::maelstrom::Test;
+use super::oracle::Oracle;
+use super::workers;
 
 /// The most machines of a cluster, with those of clients.
 const MACHINES_MAX: usize = protosim_engine::names::MACHINE_COUNT_MAX as usize;
 
-/// One process simulates one cluster. Sections of scenarios are read without any context, but they
-/// need its names and defaults.
-static PROJECT: OnceLock<Project> = OnceLock::new();
+/// A process simulates one cluster at a time. Sections of scenarios are read without any context,
+/// but they need its names and defaults.
+static PROJECT: RwLock<Option<&Project>> = RwLock::new(None);
 
 /// A cluster and its test.
 #[derive(Debug)]
@@ -53,6 +63,11 @@ pub(crate) struct Project {
     pub(super) faults: Vec<FaultKind>,
     /// Whether seeds may stop servers during their very first start.
     pub(super) boot_faults: bool,
+    /// Whether seeds may split the segments of TCP, so that a read returns a part of a write.
+    pub(super) splits: bool,
+    /// The profile of runs for which the command line names none.
+    pub(super) profile: Profile,
+    pub(super) oracle: Oracle,
     pub(super) host: Options,
     pub(super) flags: Flags,
     /// A hash of the file, and the names in its directory, for the record of a failure.
@@ -64,7 +79,7 @@ pub(crate) struct Project {
 }
 
 /// The settings of the command line.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Flags {
     /// Values that replace those of the file's parameters.
     pub(crate) parameters: Vec<(String, String)>,
@@ -78,6 +93,19 @@ pub(crate) struct Flags {
     pub(crate) jobs: usize,
     /// The real time that a boot or a run may take.
     pub(crate) run_limit: Span,
+}
+
+impl Default for Flags {
+    fn default() -> Self {
+        Self {
+            parameters: Vec::new(),
+            faults: Vec::new(),
+            outputs: Vec::new(),
+            is_cold: false,
+            jobs: std::thread::available_parallelism().map_or(1, usize::from),
+            run_limit: Span::from_secs(300),
+        }
+    }
 }
 
 /// What one machine runs.
@@ -94,6 +122,8 @@ pub(super) struct Plan {
     pub(super) run: Vec<Program>,
     /// Replaces `run` after an upgrade. Empty if there is none.
     pub(super) upgrade: Vec<Program>,
+    /// Whether a second upgrade returns to `run`.
+    pub(super) rolls_back: bool,
     pub(super) ready: Readiness,
     pub(super) check: Option<Program>,
     /// The command that is the workload of a client.
@@ -102,9 +132,37 @@ pub(super) struct Plan {
     pub(super) scripts: BTreeMap<String, Program>,
     /// Whether programs that exit are started again.
     pub(super) restarts: bool,
+    /// Whether a panic of Rust is no failure by itself.
+    pub(super) may_panic: bool,
     pub(super) leader: Option<Regex>,
     pub(super) forbidden: Vec<Regex>,
     pub(super) faults: Vec<FaultKind>,
+}
+
+impl Plan {
+    /// A machine without programs.
+    fn new(name: &str, kind: &str, place: usize) -> Self {
+        Self {
+            name: name.to_owned(),
+            kind: kind.to_owned(),
+            address: address(place),
+            files: Vec::new(),
+            after: Vec::new(),
+            setup: Vec::new(),
+            run: Vec::new(),
+            upgrade: Vec::new(),
+            rolls_back: false,
+            ready: Readiness::default(),
+            check: None,
+            workload: None,
+            scripts: BTreeMap::new(),
+            restarts: false,
+            may_panic: false,
+            leader: None,
+            forbidden: Vec::new(),
+            faults: Vec::new(),
+        }
+    }
 }
 
 /// A command of the file.
@@ -199,19 +257,37 @@ impl Project {
         let hash = ("protosim.toml".to_owned(), format!("{:016x}", identity_of_text(&text)));
         let source = Source { manifest, path: path.into(), text, directory: directory.into() };
         let project = source.project()?;
-        Self::install(Self { source: Some(source), ..project }, hash, directory, flags)
+        project.name_servers();
+        Self::install(Self { source: Some(source), ..project }, Some(hash), directory, flags)
     }
 
     /// Makes a test of Maelstrom's nodes the project of this process. `words` have described it.
     pub(crate) fn load_maelstrom(test: Test, words: &[String], flags: Flags) -> Result<(), String> {
         let program = std::path::absolute(&test.options.bin).map_err(|error| error.to_string())?;
         let source = ("the options".to_owned(), words.join(" "));
-        Self::install(nodes::project(test)?, source, program.parent().unwrap_or(&program), flags)
+        let project = nodes::project(test)?;
+        project.name_servers();
+        Self::install(project, Some(source), program.parent().unwrap_or(&program), flags)
+    }
+
+    /// Makes a test in Rust the project of this process, in the place of an earlier one.
+    pub(crate) fn load_service(
+        service: Service,
+        programs: &Executables,
+        flags: Flags,
+    ) -> Result<(), String> {
+        let package = std::env::current_dir().map_err(|error| error.to_string())?;
+        workers::dismiss();
+        Self::install(service.project(programs, &package)?, None, &package, flags)
+    }
+
+    fn name_servers(&self) {
+        format::name_servers(self.servers().iter().map(|plan| plan.name.clone()).collect());
     }
 
     fn install(
         mut project: Self,
-        source: (String, String),
+        source: Option<(String, String)>,
         directory: &Path,
         flags: Flags,
     ) -> Result<(), String> {
@@ -222,9 +298,9 @@ impl Project {
         let entries = entries.filter(|entry| !project.host.unlisted.contains(&entry.path()));
         let mut names: Vec<_> = entries.map(|it| it.file_name().display().to_string()).collect();
         names.sort();
-        let sources = vec![source, ("its directory".to_owned(), names.join(" "))];
-        let project = PROJECT.get_or_init(|| Self { flags, sources, ..project });
-        format::name_servers(project.servers().iter().map(|plan| plan.name.clone()).collect());
+        let sources = source.into_iter().chain([("its directory".to_owned(), names.join(" "))]);
+        let project = Box::leak(Box::new(Self { flags, sources: sources.collect(), ..project }));
+        *PROJECT.write().unwrap_or_else(PoisonError::into_inner) = Some(project);
         Ok(())
     }
 
@@ -237,12 +313,12 @@ impl Project {
 
     /// The project of this process.
     pub(super) fn get() -> &'static Self {
-        PROJECT.get().expect("commands that simulate load the project first")
+        Self::try_get().expect("commands that simulate load the project first")
     }
 
     /// The project, if this command has one.
     pub(super) fn try_get() -> Option<&'static Self> {
-        PROJECT.get()
+        *PROJECT.read().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn servers(&self) -> &[Plan] {
@@ -259,6 +335,11 @@ impl Project {
             Load::Operations(mix) => Some(mix),
             Load::None | Load::Commands | Load::Maelstrom(_) => None,
         }
+    }
+
+    /// Whether `protosim.toml` describes it.
+    pub(super) const fn has_file(&self) -> bool {
+        self.source.is_some()
     }
 
     /// The options of `protosim maelstrom`, if that is the command.

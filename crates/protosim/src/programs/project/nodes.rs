@@ -1,18 +1,19 @@
 //! The cluster that the options of `protosim maelstrom` describe.
 
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::path::Path;
 
 use protosim_engine::engine::{NodeIndex, Span};
+use protosim_engine::scenario::Profile;
 use protosim_kernel::Command;
 use protosim_linux::Options;
 
 use super::lookup::Lookup;
-use super::resolve::{ENVIRONMENT, address, small};
+use super::resolve::{ENVIRONMENT, small};
 use super::{Flags, Load, Plan, Program, Project, Readiness, Workload};
 use crate::programs::maelstrom::{NODE, NODES, SERVICES, Test};
+use crate::programs::oracle::Oracle;
 
 /// The nodes, a machine for the services, and the clients.
 pub(super) fn project(test: Test) -> Result<Project, String> {
@@ -23,13 +24,18 @@ pub(super) fn project(test: Test) -> Result<Project, String> {
     for node in &test.nodes {
         let run = vec![Program { name: name.clone(), command: command.clone() }];
         let ready = Readiness { is_introduced: true, ..Readiness::default() };
-        machines.push(Plan { run, ready, ..plan(node, NODE, machines.len()) });
+        machines.push(Plan {
+            run,
+            ready,
+            may_panic: true,
+            ..Plan::new(node, NODE, machines.len())
+        });
     }
-    machines.push(plan(SERVICES, SERVICES, machines.len()));
+    machines.push(Plan::new(SERVICES, SERVICES, machines.len()));
     let servers = small(machines.len());
     for client in 0..test.clients {
         let after = NodeIndex::first(servers).collect();
-        machines.push(Plan { after, ..plan(&format!("c{client}"), "client", machines.len()) });
+        machines.push(Plan { after, ..Plan::new(&format!("c{client}"), "client", machines.len()) });
     }
     // The final requests follow each other, and each may take many round trips.
     let recovery = Span::from_secs(30).plus(test.latency().times(600));
@@ -54,31 +60,12 @@ pub(super) fn project(test: Test) -> Result<Project, String> {
         flags: Flags::default(),
         sources: Vec::new(),
         boot_faults: true,
+        splits: false,
+        profile: Profile::Swarm,
+        oracle: Oracle::default(),
         seeds_per_boot: 1,
         source: None,
     })
-}
-
-/// A machine without programs.
-fn plan(name: &str, kind: &str, place: usize) -> Plan {
-    Plan {
-        name: name.to_owned(),
-        kind: kind.to_owned(),
-        address: address(place),
-        files: Vec::new(),
-        after: Vec::new(),
-        setup: Vec::new(),
-        run: Vec::new(),
-        upgrade: Vec::new(),
-        ready: Readiness::default(),
-        check: None,
-        workload: None,
-        scripts: BTreeMap::new(),
-        restarts: false,
-        leader: None,
-        forbidden: Vec::new(),
-        faults: Vec::new(),
-    }
 }
 
 /// The name and the command of a node. It can read its interpreter, and the files that it is given.

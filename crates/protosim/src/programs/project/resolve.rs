@@ -7,6 +7,7 @@ use std::ops::{Range, RangeInclusive};
 use std::path::Path;
 
 use protosim_engine::engine::{NodeIndex, Span};
+use protosim_engine::scenario::Profile;
 use protosim_kernel::Command;
 use protosim_linux::Options;
 use regex::Regex;
@@ -18,6 +19,7 @@ use super::mix::level_word;
 use super::placeholders::{Values, fill};
 use super::{FaultKind, Flags, Load, MACHINES_MAX, Mistake, Mix, Model};
 use super::{Plan, Program, Project, Readiness, Settings, Workload};
+use crate::programs::oracle::Oracle;
 
 pub(super) type Result<T> = std::result::Result<T, Mistake>;
 
@@ -96,6 +98,9 @@ pub(super) fn project(
         recovery: within(&manifest.recovery, SPANS, recovery)?,
         faults: manifest.faults.clone().unwrap_or_else(|| FaultKind::ALL.into()),
         boot_faults: manifest.boot_faults.unwrap_or(true),
+        splits: manifest.split_segments,
+        profile: Profile::Swarm,
+        oracle: Oracle::default(),
         host: Options { root, shared, ..Options::default() },
         flags: Flags::default(),
         sources: Vec::new(),
@@ -133,7 +138,8 @@ pub(super) fn small(count: usize) -> u8 {
     u8::try_from(count).expect("a cluster has few machines")
 }
 
-pub(super) fn address(place: usize) -> Ipv4Addr {
+/// The address of the machine at this place of the cluster.
+pub(crate) fn address(place: usize) -> Ipv4Addr {
     Ipv4Addr::new(10, 0, 0, small(place + 1))
 }
 
@@ -298,6 +304,8 @@ impl Resolver<'_> {
             workload: None,
             scripts: BTreeMap::new(),
             restarts: table.restart,
+            may_panic: table.restart,
+            rolls_back: table.rollback,
             leader: table.leader.as_ref().map(|text| self.pattern(text)).transpose()?,
             faults,
             files: self.files.clone(),
@@ -362,27 +370,20 @@ impl Resolver<'_> {
             scripts.insert(name.get_ref().clone(), self.program_at(text.get_ref(), text.span())?);
         }
         Ok(Plan {
-            name,
-            kind: "client".to_owned(),
-            address: address(place),
             after: NodeIndex::first(servers + index.min(1)).collect(),
             setup: self.programs(table.setup.as_ref().filter(|_| index == 0))?,
             run: self.program(table.client.as_ref())?.into_iter().collect(),
-            upgrade: Vec::new(),
-            ready: Readiness::default(),
             check: self.program(table.check.as_ref().filter(|_| index == 0))?,
             workload: self.program(table.command.as_ref())?,
             scripts,
-            restarts: false,
-            leader: None,
             forbidden: self
                 .manifest
                 .forbid
                 .iter()
                 .map(|it| self.pattern(it))
                 .collect::<Result<_>>()?,
-            faults: Vec::new(),
             files: self.files.clone(),
+            ..Plan::new(&name, "client", place)
         })
     }
 

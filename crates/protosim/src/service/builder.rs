@@ -1,0 +1,187 @@
+//! The first steps of a test, which know the types of its operations and answers.
+
+use std::fmt::{self, Debug};
+use std::hash::Hash;
+use std::marker::PhantomData;
+use std::sync::Arc;
+use std::time::Duration;
+
+use linearizability::{Completion, History, Operation};
+use protosim_engine::model::{HistoryVerdict, judge, nondeterministic, sequential};
+use protosim_engine::protocol::{Accesses, Draw, Level, transactions};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::program::Version;
+use super::{Machine, Main, Reply, Server, Test, guest};
+use crate::programs::{Calls, Requests};
+
+type DrawOperation<O> = Arc<dyn Fn(&mut Draw) -> O + Send + Sync>;
+type Judge<O, A> = Box<dyn Fn(&History<O, A>, u64) -> HistoryVerdict + Send + Sync>;
+
+/// The program of a client. It gets the number of servers, and the time for a request.
+type Client<O> = Box<dyn FnOnce(DrawOperation<O>, u8, Duration)>;
+
+/// Tests a service. [`operations`](Untested::operations) comes next.
+///
+/// `server` is the program of each server: see [`Main`]. It must listen on `0.0.0.0`, and it must
+/// not end. `call` sends one request to a server and returns the answer: see [`Reply`].
+pub fn test<S, R, O, A, SM, RM>(
+    server: impl Fn(Machine) -> S + Send + Sync + 'static,
+    call: impl Fn(Server, O) -> R + 'static,
+) -> Untested<O, A>
+where
+    S: Main<SM>,
+    R: Reply<A, RM>,
+    O: 'static,
+    A: Debug + Eq + Serialize + DeserializeOwned,
+{
+    let client = move |operation: DrawOperation<O>, servers, give_up| {
+        guest::client(|server, mut draw| call(server, operation(&mut draw)), servers, give_up)
+    };
+    Untested { versions: vec![S::version(server)], client: Box::new(client), answer: PhantomData }
+}
+
+/// Tests a rolling upgrade from the server `old` to `new`, and the way back.
+///
+/// All servers begin with `old`. The fault `upgrade` stops one with `SIGTERM`, and starts its other
+/// version on the same files.
+pub fn test_upgrade<S, T, R, O, A, SM, TM, RM>(
+    old: impl Fn(Machine) -> S + Send + Sync + 'static,
+    new: impl Fn(Machine) -> T + Send + Sync + 'static,
+    call: impl Fn(Server, O) -> R + 'static,
+) -> Untested<O, A>
+where
+    S: Main<SM>,
+    T: Main<TM>,
+    R: Reply<A, RM>,
+    O: 'static,
+    A: Debug + Eq + Serialize + DeserializeOwned,
+{
+    let mut untested = test(old, call);
+    untested.versions.push(T::version(new));
+    untested
+}
+
+/// A service whose workload is not known yet.
+#[must_use]
+pub struct Untested<O, A> {
+    versions: Vec<Version>,
+    client: Client<O>,
+    answer: PhantomData<fn(A)>,
+}
+
+/// A service whose model is not known yet.
+#[must_use]
+pub struct Unmodelled<O, A> {
+    service: Untested<O, A>,
+    draw: DrawOperation<O>,
+}
+
+impl<O, A> Untested<O, A> {
+    /// Draws what clients request. The result must depend on nothing but the draw.
+    pub fn operations(
+        self,
+        draw: impl Fn(&mut Draw) -> O + Send + Sync + 'static,
+    ) -> Unmodelled<O, A> {
+        Unmodelled { service: self, draw: Arc::new(draw) }
+    }
+
+    /// The cluster has no clients, as with membership or gossip. Panics, [`Test::always`] and
+    /// [`Test::eventually`] judge it.
+    pub fn no_clients(self) -> Test {
+        Test::new(self.versions, None)
+    }
+}
+
+impl<O, A> Unmodelled<O, A>
+where
+    O: Clone + Debug + Eq + Hash + 'static,
+    A: Clone + Debug + Eq + Hash + DeserializeOwned + 'static,
+{
+    /// The sequential specification, as in [`crate::Unmodelled::model`].
+    pub fn model<K, T>(
+        self,
+        key: impl Fn(&O) -> K + Send + Sync + 'static,
+        step: impl Fn(&mut T, &O) -> A + Send + Sync + 'static,
+    ) -> Test
+    where
+        K: Clone + Ord + Debug + 'static,
+        T: Default + Clone + Eq + Hash + Debug + 'static,
+    {
+        let model = sequential(key, step);
+        self.judge(Box::new(move |history, steps| judge(&model, history, steps)))
+    }
+
+    /// A specification with choices, as in [`crate::Unmodelled::nondeterministic_model`].
+    pub fn nondeterministic_model<K, T>(
+        self,
+        key: impl Fn(&O) -> K + Send + Sync + 'static,
+        step: impl Fn(&T, &O, Option<&A>) -> Vec<T> + Send + Sync + 'static,
+    ) -> Test
+    where
+        K: Clone + Ord + Debug + 'static,
+        T: Default + Clone + Eq + Hash + Debug + 'static,
+    {
+        let model = nondeterministic(key, step);
+        self.judge(Box::new(move |history, steps| judge(&model, history, steps)))
+    }
+
+    /// An isolation level, as in [`crate::Unmodelled::transactions`].
+    pub fn transactions(
+        self,
+        level: Level,
+        accesses: impl Fn(&O, Option<&A>) -> Accesses + Send + Sync + 'static,
+    ) -> Test {
+        self.judge(Box::new(move |history, _| {
+            transactions::judge(history.operations(), level, &accesses)
+        }))
+    }
+
+    fn judge(self, judge: Judge<O, A>) -> Test {
+        let Self { service: Untested { versions, client, .. }, draw } = self;
+        let requests = Box::new(Typed { draw: Arc::clone(&draw), judge });
+        let client = Box::new(move |servers, give_up| client(draw, servers, give_up));
+        Test::new(versions, Some((client, requests)))
+    }
+}
+
+struct Typed<O, A> {
+    draw: DrawOperation<O>,
+    judge: Judge<O, A>,
+}
+
+impl<O: Debug, A: Debug + DeserializeOwned> Requests for Typed<O, A> {
+    fn operation(&self, mut draw: Draw) -> String {
+        format!("{:?}", (self.draw)(&mut draw))
+    }
+
+    fn answer(&self, json: &str) -> Option<String> {
+        serde_json::from_str::<A>(json).ok().map(|answer| format!("{answer:?}"))
+    }
+
+    fn judge(&self, calls: Calls, steps: u64) -> HistoryVerdict {
+        let answer = |Completion { at, output }: Completion<String>| Completion {
+            at,
+            output: serde_json::from_str(&output).expect("it was read before"),
+        };
+        let typed =
+            calls.into_iter().map(|Operation { id, process, call, mut input, completion }| {
+                let (input, completion) = ((self.draw)(&mut input), completion.map(answer));
+                Operation { id, process, call, input, completion }
+            });
+        (self.judge)(&History::from_operations(typed.collect()).expect("it was recorded"), steps)
+    }
+}
+
+impl<O, A> Debug for Untested<O, A> {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("Untested")
+    }
+}
+
+impl<O, A> Debug for Unmodelled<O, A> {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("Unmodelled")
+    }
+}

@@ -1,0 +1,134 @@
+//! The executable of a test on a simulated machine: how it is started, and what it does there.
+
+#![expect(
+    clippy::disallowed_macros,
+    clippy::disallowed_methods,
+    clippy::exit,
+    reason = "a test finds its role in its process, and the role is all of that process"
+)]
+
+use std::cell::Cell;
+use std::fmt::Debug;
+use std::io::{self, Write as _};
+use std::process::{self, ExitCode};
+use std::time::Duration;
+use std::{env, thread};
+
+use protosim_engine::protocol::{Draw, DrawId};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::program::Requester;
+use super::{Executable, Reply, Server};
+
+const VARIABLE: &str = "PROTOSIM_ROLE";
+
+/// The harness then runs one test, and reads no files of the system.
+const HARNESS_FLAGS: [&str; 6] =
+    ["--exact", "--include-ignored", "--nocapture", "--quiet", "--color=never", "--test-threads=1"];
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Role {
+    Server { number: u8, version: usize },
+    Client,
+}
+
+/// One of the simulations of a test function, which counts them from 0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Turn(u32);
+
+impl Turn {
+    /// The next simulation of this thread. A machine gets to it by skipping the earlier ones, which
+    /// is impossible for one that `has_result`.
+    #[track_caller]
+    pub(super) fn next(has_result: bool) -> Self {
+        thread_local!(static NEXT: Cell<Option<u32>> = const { Cell::new(Some(0)) });
+        let number = NEXT.get().expect(
+            "a test function can simulate no further service after `outcome`, `explore` or \
+             `mutate`: move this one into a test of its own",
+        );
+        NEXT.set((!has_result).then_some(number + 1));
+        Self(number)
+    }
+
+    /// The executable of this process, which runs this test up to this turn and takes a role.
+    pub(super) fn executable(self, role: Role) -> Result<Executable, String> {
+        let path = env::current_exe().map_err(|error| format!("cannot find the test: {error}"))?;
+        let executable = Executable::new(path).env(VARIABLE, json!([self, role]));
+        match thread::current().name() {
+            Some("main") => Ok(executable),
+            Some(test) => Ok(executable.arg(test).args(HARNESS_FLAGS)),
+            None => Err("a service must be simulated on the thread of its test".to_owned()),
+        }
+    }
+}
+
+/// What this process is, if it runs on a simulated machine.
+pub(super) fn role() -> Option<(Turn, Role)> {
+    serde_json::from_str(&env::var(VARIABLE).ok()?).ok()
+}
+
+pub(super) fn exit(code: ExitCode) -> ! {
+    process::exit((0..=u8::MAX).find(|it| ExitCode::from(*it) == code).map_or(1, i32::from))
+}
+
+/// Performs the requests on the standard input for ever.
+pub(super) fn client<A, R: Reply<A, M>, M>(
+    call: impl Fn(Server, Draw) -> R,
+    servers: u8,
+    give_up: Duration,
+) -> !
+where
+    A: Debug + Eq + Serialize + DeserializeOwned,
+{
+    R::serve(&mut Client { call, servers }, give_up)
+}
+
+/// Speaks the protocol of clients in `docs/programs-guide.md`.
+struct Client<F> {
+    call: F,
+    servers: u8,
+}
+
+#[derive(Deserialize)]
+struct Request {
+    draw: String,
+    server: String,
+}
+
+impl<F, R, A> Requester<R, A> for Client<F>
+where
+    F: Fn(Server, Draw) -> R,
+    A: Debug + Eq + Serialize + DeserializeOwned,
+{
+    fn next(&mut self) -> R {
+        let (server, id) = next_request().expect("the simulator writes valid requests");
+        (self.call)(server, Draw::of(id).among(self.servers))
+    }
+
+    fn end(&mut self, outcome: Result<A, String>) {
+        report(outcome.map(|answer| {
+            let json = serde_json::to_string(&answer).unwrap_or_default();
+            // JSON has no difference between `None` and `Some(())`, for example.
+            let is_intact = serde_json::from_str::<A>(&json).is_ok_and(|back| back == answer);
+            assert!(is_intact, "JSON cannot carry the answer {answer:?}: give it another type");
+            json
+        }));
+    }
+}
+
+fn next_request() -> Option<(Server, DrawId)> {
+    let Request { draw, server } = serde_json::from_str(&io::stdin().lines().next()?.ok()?).ok()?;
+    Some((Server(server.strip_prefix('r')?.parse().ok()?), DrawId::parse(&draw)?))
+}
+
+fn report(outcome: Result<String, String>) {
+    let reply = match outcome {
+        Ok(json) => json!({"outcome": "ok", "value": json}),
+        Err(error) => json!({"outcome": "unknown", "error": error}),
+    };
+    // The function may have begun a line.
+    io::stdout().write_all(format!("\n{reply}\n").as_bytes()).expect("the simulator reads it");
+}

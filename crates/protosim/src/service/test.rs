@@ -1,0 +1,314 @@
+//! A test that is ready to run: its properties, its settings, and the ways to run it.
+
+#![expect(
+    clippy::disallowed_types,
+    clippy::disallowed_methods,
+    reason = "tests take turns, and pass on the variables that they name"
+)]
+
+use std::fmt::{self, Debug, Display};
+use std::ops::Range;
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use protosim_engine::system::System;
+use protosim_engine::testing::Sweep;
+
+use super::guest::{self, Role, Turn};
+use super::program::Version;
+use super::{Executable, FaultKind, Machine, Servers};
+use crate::programs::{self, Executables, Flags, Oracle, Programs, Project, Requests, Service};
+use crate::{Failed, Profile, Review, Span, Summary};
+
+/// The default of [`Test::shrink_runs`].
+const SHRINK_RUNS: u64 = 500;
+
+/// The program of a client. It gets the number of servers, and the time for a request.
+type Client = Box<dyn FnOnce(u8, Duration)>;
+
+/// A test of a service that is ready to run.
+///
+/// Apart from its model and its properties, a run fails if a program panics in any thread, crashes
+/// or ends, and if clients get no answers after the faults have stopped.
+#[must_use = "a test that does not run finds nothing"]
+pub struct Test {
+    versions: Vec<Version>,
+    client: Option<Client>,
+    service: Service,
+    variables: Vec<&'static str>,
+    seeds: Range<u64>,
+    shrink_runs: u64,
+    jobs: usize,
+    regressions: Option<PathBuf>,
+}
+
+impl Test {
+    pub(super) fn new(
+        versions: Vec<Version>,
+        clients: Option<(Client, Box<dyn Requests>)>,
+    ) -> Self {
+        let (client, requests) = clients.unzip();
+        Self {
+            versions,
+            client,
+            service: Service::new(Oracle { requests, ..Oracle::default() }),
+            variables: Vec::new(),
+            seeds: 0..100,
+            shrink_runs: SHRINK_RUNS,
+            jobs: Flags::default().jobs,
+            regressions: None,
+        }
+    }
+
+    /// Adds an invariant, which is checked whenever the facts that a server
+    /// [shows](Machine::show) change.
+    ///
+    /// `check` also gets its memory, which is `T::default()` at the start of a run.
+    pub fn always<T: Default + 'static, E: Display>(
+        mut self,
+        name: &'static str,
+        check: impl Fn(&mut T, Servers<'_>) -> Result<(), E> + Send + Sync + 'static,
+    ) -> Self {
+        self.service.oracle.always.push((
+            name,
+            Box::new(move |memory, servers| {
+                let memory = memory.get_or_insert_with(|| Box::new(T::default())).downcast_mut();
+                check(memory.expect("each has its own"), *servers).map_err(|it| it.to_string())
+            }),
+        ));
+        self
+    }
+
+    /// Adds a property that must hold when all faults have been over for a time of `within`.
+    pub fn eventually<E: Display>(
+        mut self,
+        name: &'static str,
+        within: Span,
+        check: impl Fn(Servers<'_>) -> Result<(), E> + Send + Sync + 'static,
+    ) -> Self {
+        let all = &mut self.service.oracle.eventually;
+        all.push((name, within, Box::new(move |it| check(*it).map_err(|it| it.to_string()))));
+        all.sort_by_key(|(_, within, _)| *within);
+        self
+    }
+
+    /// Adds a coverage mark. The test fails if no run reaches it.
+    pub fn sometimes(
+        mut self,
+        name: &'static str,
+        mark: impl Fn(Servers<'_>) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        self.service.oracle.sometimes.push((name, Box::new(move |servers| mark(*servers))));
+        self
+    }
+
+    /// The number of servers. The default is 1.
+    pub const fn servers(mut self, count: u8) -> Self {
+        self.service.servers = count;
+        self
+    }
+
+    /// The number of clients, each on a machine of its own. The default is 3.
+    pub const fn clients(mut self, count: u8) -> Self {
+        self.service.clients = count;
+        self
+    }
+
+    /// The most requests of all clients together, before the faults stop. The default is 40.
+    pub const fn requests(mut self, count: u32) -> Self {
+        self.service.requests = count;
+        self
+    }
+
+    /// How long the service takes to notice a failure. Faults and runs last multiples of it. The
+    /// default is 500 ms.
+    pub const fn timeout(mut self, span: Span) -> Self {
+        self.service.timeout = span;
+        self
+    }
+
+    /// A client gives its request up after this time. The default is four timeouts. A client that
+    /// is not async is killed then, and starts again.
+    pub const fn give_up_after(mut self, span: Span) -> Self {
+        self.service.give_up = Some(span);
+        self
+    }
+
+    /// When the faults have stopped, requests must succeed within this time. The default is 60
+    /// timeouts.
+    pub const fn progress_within(mut self, span: Span) -> Self {
+        self.service.recovery = Some(span);
+        self
+    }
+
+    /// Seeds draw only these kinds of faults.
+    pub fn faults(mut self, kinds: impl IntoIterator<Item = FaultKind>) -> Self {
+        self.service.faults = kinds.into_iter().collect();
+        self
+    }
+
+    /// [`Profile::Calm`] has no faults, and [`Profile::HarshDisk`] adds errors of disks and all
+    /// that POSIX allows a power loss. The default is [`Profile::Swarm`].
+    pub const fn profile(mut self, profile: Profile) -> Self {
+        self.service.profile = profile;
+        self
+    }
+
+    /// A server may end by itself, and starts again after a timeout, as under a supervisor.
+    pub const fn restart(mut self) -> Self {
+        self.service.restarts = true;
+        self
+    }
+
+    /// Passes a variable of the test's environment to all programs, if it is set.
+    pub fn inherit_env(mut self, name: &'static str) -> Self {
+        self.variables.push(name);
+        self
+    }
+
+    /// Lets machines read a directory. They can read the package and the system in any case.
+    pub fn visible(mut self, directory: impl Into<PathBuf>) -> Self {
+        self.service.visible.push(directory.into());
+        self
+    }
+
+    /// The seeds, without the end. The default is 0 to 100.
+    pub const fn seeds(mut self, seeds: Range<u64>) -> Self {
+        self.seeds = seeds;
+        self
+    }
+
+    /// The largest number of runs for shrinking a failure. The default is 500.
+    pub const fn shrink_runs(mut self, count: u64) -> Self {
+        self.shrink_runs = count;
+        self
+    }
+
+    /// The number of runs at a time. The default is the number of cores.
+    pub const fn jobs(mut self, count: usize) -> Self {
+        self.jobs = count;
+        self
+    }
+
+    /// A directory of scenarios that failed once. They run first, and each must pass.
+    pub fn regressions(mut self, directory: impl Into<PathBuf>) -> Self {
+        self.regressions = Some(directory.into());
+        self
+    }
+
+    /// Runs the test. The tests of one process take turns.
+    ///
+    /// # Panics
+    ///
+    /// When a seed fails, with the shrunk failure and the commands that reproduce it.
+    #[track_caller]
+    pub fn run(self) {
+        let turn = Turn::next(false);
+        if guest::role().is_none_or(|(wanted, _)| wanted == turn) {
+            let sweep = self.sweep(turn);
+            sweep.unwrap_or_else(|failed| panic!("{failed}")).0.run();
+        }
+    }
+
+    /// Runs the test, and returns the summary instead of panicking. This, [`Self::explore`] and
+    /// [`Self::mutate`] must be the last simulation of their test function.
+    ///
+    /// # Errors
+    ///
+    /// Where [`Self::run`] panics.
+    #[track_caller]
+    pub fn outcome(self) -> Result<Summary, Failed> {
+        self.sweep(Turn::next(true))?.0.outcome()
+    }
+
+    /// Runs every schedule with at most `faults` faults, starting from a few short runs without
+    /// faults. Returns the number of runs.
+    ///
+    /// # Errors
+    ///
+    /// When a run fails, with the shrunk failure.
+    #[track_caller]
+    pub fn explore(self, faults: u32) -> Result<u64, Failed> {
+        self.sweep(Turn::next(true))?.0.explore(faults)
+    }
+
+    /// Runs the test again and again, while the machines make one mistake after the other on
+    /// purpose. A mistake without a failure shows what the test does not check.
+    ///
+    /// # Errors
+    ///
+    /// When all seeds fail without a mistake.
+    #[track_caller]
+    pub fn mutate(self) -> Result<Review, Failed> {
+        self.sweep(Turn::next(true))?.0.mutate()
+    }
+
+    /// The command line of `protosim` for this test: runs the command that the process was started
+    /// with.
+    #[must_use]
+    pub fn main(self) -> ExitCode {
+        let variables = self.variables.clone();
+        programs::service_main(self.into_cluster(Turn::next(true)), &variables)
+    }
+
+    /// The sweep, and what keeps other tests from replacing its cluster.
+    fn sweep(mut self, turn: Turn) -> Result<(Sweep, impl Sized), Failed> {
+        static TURNS: Mutex<()> = Mutex::new(());
+        let (seeds, regressions) = (self.seeds.clone(), self.regressions.take());
+        let (shrink_runs, jobs) = (self.shrink_runs, self.jobs.max(1));
+        let refuse = |text| Failed { text, shrunk: None };
+        let (service, executables) = self.into_cluster(turn).map_err(refuse)?;
+        let guard = TURNS.lock().unwrap_or_else(PoisonError::into_inner);
+        let flags = Flags { jobs, ..Flags::default() };
+        Project::load_service(service, &executables, flags).map_err(refuse)?;
+        let sweep = Sweep::new(System::new::<Programs>(()));
+        let sweep = sweep.seeds(seeds).shrink_runs(shrink_runs).jobs(jobs);
+        Ok((regressions.into_iter().fold(sweep, Sweep::regressions), guard))
+    }
+
+    /// On a simulated machine, it takes its role instead, and never returns.
+    fn into_cluster(mut self, turn: Turn) -> Result<(Service, Executables), String> {
+        let servers = self.service.servers;
+        match (guest::role(), self.client.take()) {
+            (Some((_, Role::Client)), Some(client)) => {
+                client(servers, Duration::from_nanos(self.service.give_up().as_ns()));
+            }
+            (Some((_, Role::Server { number, version })), _) => {
+                if let Some(Version::Function(main)) = self.versions.get(version) {
+                    guest::exit(main(Machine { me: number, servers }));
+                }
+            }
+            (Some(_) | None, _) => {}
+        }
+        assert!(guest::role().is_none(), "the test function builds another test on this machine");
+        let inherit = |executable: Executable| {
+            let set = self.variables.iter().filter_map(|it| Some((it, std::env::var(it).ok()?)));
+            set.fold(executable, |executable, (name, value)| executable.env(name, value))
+        };
+        let names: &[_] =
+            if self.versions.len() > 1 { &["the old version", "the new version"] } else { &[] };
+        let server = |number, version: usize| {
+            let (mut executable, own) = match &self.versions[version] {
+                Version::Executable(start) => (start(Machine { me: number, servers }), None),
+                Version::Function(_) => {
+                    (turn.executable(Role::Server { number, version })?, Some("the server"))
+                }
+            };
+            executable.name = names.get(version).copied().or(own);
+            Ok(inherit(executable))
+        };
+        let versions = |number| (0..self.versions.len()).map(|it| server(number, it)).collect();
+        let servers = (0..servers).map(versions).collect::<Result<_, String>>()?;
+        let mut client = inherit(turn.executable(Role::Client)?);
+        client.name = Some("the client");
+        Ok((self.service, Executables { servers, client }))
+    }
+}
+
+impl Debug for Test {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Test").field("seeds", &self.seeds).finish_non_exhaustive()
+    }
+}

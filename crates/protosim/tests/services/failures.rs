@@ -1,0 +1,88 @@
+//! Failures of real code become findings, with their place.
+
+use std::io;
+use std::time::Duration;
+
+use protosim::Profile;
+use protosim::service::{self, Executable, FaultKind, Machine};
+
+use crate::{alone, assert_reports, rest};
+
+#[test]
+fn panic_that_the_runtime_catches_is_found() {
+    let serve = |_| async {
+        tokio::spawn(async { assert_eq!(1 + 1, 3, "a task gives up") }).await.ok();
+        std::future::pending::<()>().await;
+    };
+    let failed = alone(serve).outcome().unwrap_err();
+    assert_reports(&failed, &["r0 panics at", "services/failures.rs:", "gives up", "right: 3"]);
+}
+
+#[test]
+fn panic_of_a_client_is_found() {
+    let call = |_, ()| -> io::Result<()> { panic!("a client gives up") };
+    let test = service::test(|_| -> () { rest() }, call).operations(|_| ());
+    let failed = test.model(|()| (), |(): &mut (), ()| ()).shrink_runs(5).outcome().unwrap_err();
+    assert_reports(&failed, &["the client on c", "services/failures.rs:", "a client gives up"]);
+}
+
+#[test]
+fn abort_is_found() {
+    let failed = alone(|_| -> () { std::process::abort() }).outcome().unwrap_err();
+    assert_reports(&failed, &["the server on r0 dies of SIGABRT"]);
+}
+
+#[test]
+fn server_that_never_starts_is_found() {
+    let serve = |me: Machine| if me.number() == 2 { Err::<(), _>("name is taken") } else { rest() };
+    let failed = alone(serve).servers(3).outcome().unwrap_err();
+    assert_reports(&failed, &["the server on r2 exits with code 1", "name is taken"]);
+}
+
+#[test]
+fn server_may_end_under_a_supervisor() {
+    alone(|_| std::thread::sleep(Duration::from_secs(1))).restart().seeds(0..3).run();
+}
+
+#[test]
+fn executable_gets_its_arguments_and_variables() {
+    let script = r#"echo "$1 has $COLOR"; [ "$1" = 0 ] && exec sleep 100000"#;
+    let serve = move |me: Machine| {
+        Executable::new("sh").args(["-c", script, "sh"]).arg(me.number()).env("COLOR", "dark red")
+    };
+    let failed = alone(serve).servers(2).profile(Profile::Calm).outcome().unwrap_err();
+    assert_reports(&failed, &["on r1 exits with code 1", "1 has dark red"]);
+}
+
+#[test]
+fn missing_executable_is_refused() {
+    let failed = alone(|_| Executable::new("./absent")).outcome().unwrap_err();
+    assert_reports(&failed, &["there is no program ./absent"]);
+}
+
+#[test]
+fn answer_that_json_would_change_is_refused() {
+    let call = |_, ()| io::Result::Ok(Some(()));
+    let test = service::test(|_| -> () { rest() }, call).operations(|_| ());
+    let failed = test.model(|()| (), |(): &mut (), ()| None).shrink_runs(5).outcome().unwrap_err();
+    assert_reports(&failed, &["JSON cannot carry the answer Some(())"]);
+}
+
+#[test]
+fn each_simulation_of_a_test_function_runs_its_own_server() {
+    let test = |number: u8| {
+        let serve = move |_| if number == 2 { Err::<(), _>("the third one") } else { rest() };
+        alone(serve).faults([FaultKind::Kill]).seeds(0..2)
+    };
+    test(0).run();
+    test(1).run();
+    assert_reports(&test(2).outcome().unwrap_err(), &["the third one"]);
+}
+
+#[test]
+#[should_panic(expected = "move this one into a test of its own")]
+fn simulation_after_a_result_is_refused() {
+    let test = || alone(|_| -> () { rest() }).seeds(0..1);
+    test().outcome().unwrap();
+    test().run();
+}

@@ -1,0 +1,58 @@
+//! Properties of the facts that servers show.
+
+use std::fs::{self, File};
+use std::io;
+
+use protosim::Span;
+use protosim::service::{FaultKind, Machine, Servers};
+
+use crate::{alone, assert_reports, rest};
+
+/// Shows how often it has started. The count is durable only if it `syncs`.
+fn count_starts(me: Machine, syncs: bool) -> io::Result<()> {
+    let starts = fs::read_dir(".")?.count() + 1;
+    File::create(starts.to_string())?;
+    if syncs {
+        File::open(".")?.sync_all()?;
+    }
+    me.show("starts", starts);
+    rest()
+}
+
+/// The memory has the last count, and whether its process has ended.
+fn grows((last, has_ended): &mut (u32, bool), servers: Servers<'_>) -> Result<(), String> {
+    let shown = servers.shown("starts").flatten().next().map(|it| it.parse().unwrap());
+    let had_ended = std::mem::replace(has_ended, shown.is_none());
+    match shown.map(|new| (std::mem::replace(last, new), new)) {
+        Some((old, new)) if had_ended && new <= old => Err(format!("start {new} follows {old}")),
+        _ => Ok(()),
+    }
+}
+
+#[test]
+fn invariant_holds_across_restarts() {
+    let restarts = |servers: Servers<'_>| servers.shown("starts").any(|it| it == Some("3"));
+    let test = alone(|me| count_starts(me, true)).always("grows", grows);
+    test.sometimes("third start", restarts).seeds(0..20).run();
+}
+
+#[test]
+fn invariant_finds_a_name_that_was_not_synced() {
+    let test = alone(|me| count_starts(me, false)).faults([FaultKind::PowerLoss]);
+    let failed = test.always("grows", grows).outcome().unwrap_err();
+    assert_reports(&failed, &["grows", "follows", "shows starts=1"]);
+}
+
+#[test]
+fn mark_that_no_run_reaches_fails_the_test() {
+    let test = alone(|me| count_starts(me, true)).sometimes("never", |_| false).seeds(0..2);
+    assert_reports(&test.outcome().unwrap_err(), &["never reached `never`"]);
+}
+
+#[test]
+fn property_that_never_comes_true_is_found() {
+    let agree =
+        |servers: Servers<'_>| servers.shown("leader").flatten().next().map(drop).ok_or("none");
+    let test = alone(|_| -> () { rest() }).eventually("elects", Span::from_secs(3), agree);
+    assert_reports(&test.outcome().unwrap_err(), &["elects", "3s after the faults stopped: none"]);
+}
