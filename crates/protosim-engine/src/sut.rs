@@ -117,11 +117,9 @@ pub trait SystemUnderTest: Copy + Debug + Default + Eq + Send + Sync + 'static {
     /// The mistakes that the nodes make themselves, in addition to those of the engine.
     const MUTATIONS: &'static [Mutation] = &[];
 
-    /// Whether clients are machines that reach the servers through a transport, such as TCP.
-    const HAS_CLIENT_MACHINES: bool = false;
-
-    /// Whether the engine's mistakes are tried too. They concern messages and disks.
-    const HAS_ENGINE_MUTATIONS: bool = true;
+    /// Whether the nodes are machines with programs. Their clients repeat no request, and the
+    /// engine's mistakes, which concern its messages and disks, do not reach them.
+    const RUNS_PROGRAMS: bool = false;
 
     /// Roughly how many times more a run costs than one of a state machine. It divides the runs
     /// that the shrinker and the search for nondeterminism can afford in any case.

@@ -160,8 +160,8 @@ pub trait Interface: Debug + Send + Sync {
     /// See [`SystemUnderTest::operations_in`].
     fn operations_in(&self, finding: &Finding, message: &str) -> BTreeSet<u64>;
 
-    /// See [`SystemUnderTest::HAS_CLIENT_MACHINES`].
-    fn has_client_machines(&self) -> bool;
+    /// See [`SystemUnderTest::RUNS_PROGRAMS`].
+    fn runs_programs(&self) -> bool;
 
     /// The mistakes that the servers can make on purpose.
     fn mutations(&self) -> Vec<Mutation>;
@@ -348,14 +348,14 @@ impl<G: SystemUnderTest> Interface for Typed<G> {
         G::operations_in(finding, message)
     }
 
-    fn has_client_machines(&self) -> bool {
-        G::HAS_CLIENT_MACHINES
+    fn runs_programs(&self) -> bool {
+        G::RUNS_PROGRAMS
     }
 
     fn mutations(&self) -> Vec<Mutation> {
         let kinds = (0..).take(G::Node::MESSAGE_KINDS.len());
         let to_servers = kinds.filter(|kind| G::ends_of(*kind).1 != Party::Client);
-        let of_engine = Mutation::of_engine(to_servers).filter(|_| G::HAS_ENGINE_MUTATIONS);
+        let of_engine = Mutation::of_engine(to_servers).filter(|_| !G::RUNS_PROGRAMS);
         of_engine.chain(G::MUTATIONS.iter().copied()).collect()
     }
 

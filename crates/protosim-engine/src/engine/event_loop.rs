@@ -7,7 +7,7 @@ use super::network::{Dropped, Packet, Route};
 use super::node::{Incarnation, NodeIndex};
 use super::nodes::Nodes;
 use super::observer::Observer;
-use super::process::{Boot, Context, Effect, Event as _, Input, Load, Process, Token, Zone};
+use super::process::{Boot, Context, Effect, Event as _, Input, Process, Token, Zone};
 use super::time::{Span, Time};
 use super::trace::digest;
 use super::world::{NodeState, Scheduled, Undo, World};
@@ -75,11 +75,9 @@ impl<P: Process, O: Observer<P>> World<P, O> {
             self.set_wake(index);
         }
         if let Some(input) = backlog.pop_front() {
-            self.nodes[index.index()].has_backlog = !backlog.is_empty();
             self.dispatch(input);
         }
         let node = &mut self.nodes[index.index()];
-        node.has_backlog = false;
         node.backlog = backlog;
         if node.is_free(now) && !node.backlog.is_empty() {
             self.queue.push(now, Scheduled::TakeWaiting { node: index });
@@ -394,9 +392,6 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         let process = node.process.as_mut().expect("a node that is up has a process");
         self.observer.before_step(self.now, index, process, &input);
         let mut context = Context::new(&mut self.effects, index, node.clock.wall(self.now));
-        context.load =
-            Load { is_slowed: node.step_cost > Span::ZERO, has_backlog: node.has_backlog };
-        context.disk_failure = Some(self.disk.failing(index));
         self.stepping = Some(index);
         self.pulse.begin(self.now, index, message);
         process.step(node.clock.local(self.now), input, &mut context);

@@ -387,36 +387,12 @@ pub struct Context<'a, P: Process> {
     effects: &'a mut Effects<P>,
     node: NodeIndex,
     wall: WallTime,
-    pub(super) load: Load,
-    pub(super) disk_failure: Option<&'a DiskFailureMode>,
-}
-
-/// How busy a node is in a step.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Load {
-    /// Whether a fault makes each step take longer.
-    pub is_slowed: bool,
-    /// Whether further inputs wait for the node, after a pause or a step that took time.
-    pub has_backlog: bool,
 }
 
 impl<'a, P: Process> Context<'a, P> {
     /// A context for `node` that appends to `effects`.
     pub const fn new(effects: &'a mut Effects<P>, node: NodeIndex, wall: WallTime) -> Self {
-        let load = Load { is_slowed: false, has_backlog: false };
-        Self { effects, node, wall, load, disk_failure: None }
-    }
-
-    /// The requests to the node's disk that fail now.
-    #[must_use]
-    pub fn disk_failure(&self) -> DiskFailureMode {
-        self.disk_failure.copied().unwrap_or_default()
-    }
-
-    /// How busy the node is.
-    #[must_use]
-    pub const fn load(&self) -> Load {
-        self.load
+        Self { effects, node, wall }
     }
 
     /// The node that the process runs on.

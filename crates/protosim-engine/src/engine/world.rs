@@ -224,8 +224,6 @@ pub(super) struct Node<P> {
     pub(super) step_cost: Span,
     /// The inputs that wait while the node is paused or busy, oldest first.
     pub(super) backlog: VecDeque<Scheduled>,
-    /// Whether the input of this step comes from the backlog, and is not its last one.
-    pub(super) has_backlog: bool,
 }
 
 /// A simulated world.
@@ -434,7 +432,6 @@ impl<P> Node<P> {
             pauses: 0,
             busy_until: Time::ZERO,
             step_cost: Span::ZERO,
-            has_backlog: false,
             backlog: VecDeque::new(),
         }
     }

@@ -1,6 +1,6 @@
-//! Connections between machines: ordered streams that lose nothing while they last, and break.
+//! Connections between servers: ordered streams that lose nothing while they last, and break.
 //!
-//! Each pair of machines has one connection at a time. The machine with the higher number opens it,
+//! Each pair of servers has one connection at a time. The server with the higher number opens it,
 //! again and again. The engine sends packets of a connection again when they are lost, so they are
 //! late instead. Only a cut link or a crash loses them. The receiver notices the gap or the
 //! silence, and the connection breaks. Each end learns that on its own, one of them often later.
@@ -69,23 +69,23 @@ struct End<M> {
 
 #[derive(Debug)]
 enum State<M> {
-    /// No connection. The machine that opens it tries again at this time.
+    /// No connection. The server that opens it tries again at this time.
     Idle(LocalTime),
     /// This end waits for the answer to its [`Segment::Open`].
     Opening(u32, LocalTime),
     Open(End<M>),
 }
 
-/// The connections of one machine.
+/// The connections of one server.
 #[derive(Debug)]
 pub(super) struct Connections<M> {
     me: u8,
     timeout: Span,
-    /// By the number of the other machine.
+    /// By the number of the other server.
     peers: Vec<State<M>>,
     /// Earlier connections whose end the program has not noticed yet, and when it will.
     dying: Vec<(u8, End<M>, LocalTime)>,
-    /// The number of connections that this machine has opened, after those of earlier processes.
+    /// The number of connections that this server has opened, after those of earlier processes.
     opened: u32,
     stream: Stream,
 }
@@ -93,11 +93,11 @@ pub(super) struct Connections<M> {
 type Inputs<P> = VecDeque<Waiting<P>>;
 
 impl<M: Clone> Connections<M> {
-    pub(super) fn new(machines: u8, timeout: Span, boot: &Boot) -> Self {
+    pub(super) fn new(servers: u8, timeout: Span, boot: &Boot) -> Self {
         Self {
             me: boot.node.number(),
             timeout,
-            peers: (0..machines).map(|_| State::Idle(boot.now)).collect(),
+            peers: (0..servers).map(|_| State::Idle(boot.now)).collect(),
             dying: Vec::new(),
             opened: boot.incarnation.number() << 16,
             stream: boot.seed.stream("connections"),
@@ -136,7 +136,7 @@ impl<M: Clone> Connections<M> {
         for (peer, end, _) in self.dying.extract_if(.., |(_, _, until)| *until <= now) {
             inputs.push_back(Waiting::Disconnected { peer, connection: end.id });
         }
-        for peer in 0..u8::try_from(self.peers.len()).expect("a cluster has few machines") {
+        for peer in 0..u8::try_from(self.peers.len()).expect("a cluster has few servers") {
             let mut send = |segment| context.send(NodeIndex::new(peer), Packet::Segment(segment));
             let state = &mut self.peers[usize::from(peer)];
             match state {

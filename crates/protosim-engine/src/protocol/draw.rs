@@ -3,7 +3,7 @@
 use std::fmt;
 use std::ops::{Deref, DerefMut};
 
-use super::{Cluster, Protocol, Simple, Spec, Workload, disk_errors, machines};
+use super::{Cluster, Protocol, Simple, Spec, Workload};
 use crate::engine::{DiskRates, NodeIndex, Seed, Span, Stream};
 use crate::faults::{
     Fault, Selector, Step, SwarmConfig, TriggerTemplate, WorldEventName, draw as draw_swarm,
@@ -102,11 +102,6 @@ impl Draw {
             .then(|| u8::try_from(server).expect("one of the servers"))
     }
 
-    /// Whether a machine waits for the next round of requests before the operation.
-    pub(super) fn begins_round(&self) -> bool {
-        self.id.seed.stream("round").chance_ppm(ROUND_PPM)
-    }
-
     /// How long the client waits before the operation.
     pub(super) fn pause(&self, most: Span) -> Span {
         Span::from_ns(self.id.seed.stream("pause").within(0, most.as_ns()))
@@ -146,9 +141,6 @@ impl DrawId {
 
 /// How often a client asks any server first. It may be one that no longer leads, but does not know.
 const OTHER_SERVER_PPM: u32 = 200_000;
-
-/// How often a machine waits for the next round.
-const ROUND_PPM: u32 = 333_000;
 
 const LEADER: &str = "leader";
 const SERVERS: [(u32, &str); 3] = [(5, LEADER), (3, "replica"), (2, "follower")];
@@ -195,17 +187,12 @@ pub(super) fn scenario<P: Protocol>(
     let requests = u32::try_from(stream.within(30, 70)).expect("a small number");
     let think_max = Span::from_us(stream.magnitude(100, 50_000));
     let duration = P::TIMEOUT.times(stream.within(20, 60));
-    let fixed = if P::CLIENTS_ARE_MACHINES { *overrides } else { Overrides::default() };
-    let (replicas, clients) =
-        (fixed.replicas.unwrap_or(replicas), fixed.clients.unwrap_or(clients));
-    let requests = fixed.requests.unwrap_or(requests);
     let (has_leader, has_clients) = (P::IS_LEADER.is_some(), overrides.clients != Some(0));
-    let knows_leader = has_leader || P::CLIENTS_ARE_MACHINES && has_clients && replicas > 1;
     let swarm = draw_swarm(
         seed,
         &SwarmConfig {
             nodes: replicas + clients,
-            servers: if knows_leader { &SERVERS } else { &EQUAL_SERVERS },
+            servers: if has_leader { &SERVERS } else { &EQUAL_SERVERS },
             clients: if has_clients { &CLIENTS } else { &[] },
             all_servers: "replicas",
             patterns: (3, 40),
@@ -213,24 +200,19 @@ pub(super) fn scenario<P: Protocol>(
             timeout: P::TIMEOUT,
             triggers: &triggers::<P>(if has_clients { requests } else { 0 }, replicas),
             handovers: if has_leader { &HANDOVERS } else { &[] },
-            leader: if knows_leader { LEADER } else { "replica" },
+            leader: if has_leader { LEADER } else { "replica" },
             new_leader: if has_leader { "Leads" } else { "" },
             server_count: replicas,
             has_leases: true,
-            holds: &weighted::<P>().collect::<Vec<_>>(),
+            holds: &P::MESSAGES.iter().map(|kind| (1, *kind)).collect::<Vec<_>>(),
             zones: &[(1, "disk")],
         },
     );
-    let (mut steps, mut workload) = (swarm.plan.steps, Workload { requests, think_max });
-    if P::CLIENTS_ARE_MACHINES {
-        machines::adapt::<P>(seed, &fixed, &mut steps, &mut workload);
-    } else if swarm.has_late_leader {
+    let mut workload = Workload { requests, think_max };
+    if swarm.has_late_leader {
         workload = longer(&workload, duration, clients);
     }
-    if spec.rules().has_disk_errors && has_clients {
-        steps.extend(disk_errors::draw(seed, workload.requests, P::TIMEOUT));
-    }
-    let steps = steps.into_iter().map(|step| named(step, replicas));
+    let steps = swarm.plan.steps.into_iter().map(|step| named(step, replicas));
     let mut scenario = Scenario {
         format: FORMAT,
         title: String::new(),
@@ -329,20 +311,14 @@ fn triggers<P: Protocol>(requests: u32, servers: u8) -> Vec<TriggerTemplate<'sta
     if P::IS_LEADER.is_some() {
         triggers.push(trigger(4, WorldEventName::Event, "Leads", 3));
     }
-    if requests > 0 && !P::CLIENTS_ARE_MACHINES {
+    if requests > 0 {
         triggers.push(trigger(3, WorldEventName::Sent, "Answer", requests));
     }
-    for (weight, kind) in weighted::<P>() {
-        triggers.push(trigger(2 * weight, WorldEventName::Sent, kind, messages));
-        triggers.push(trigger(weight, WorldEventName::Delivered, kind, messages));
+    for kind in P::MESSAGES {
+        triggers.push(trigger(2, WorldEventName::Sent, kind, messages));
+        triggers.push(trigger(1, WorldEventName::Delivered, kind, messages));
     }
     triggers
-}
-
-/// The kinds of messages that faults wait for, with their weights.
-fn weighted<P: Protocol>() -> impl Iterator<Item = (u32, &'static str)> {
-    let weights = P::MESSAGE_WEIGHTS.iter().copied().chain(std::iter::repeat(1));
-    weights.zip(P::MESSAGES.iter().copied()).filter(|(weight, _)| *weight > 0)
 }
 
 /// Replaces names such as `n3` by `r3` or `c0`.

@@ -11,10 +11,8 @@
 
 mod client;
 mod connection;
-mod disk_errors;
 mod draw;
 mod expectation;
-mod machines;
 mod monitor;
 mod node;
 mod runner;
@@ -44,11 +42,8 @@ use self::step_kind::StepKind;
 pub use self::sut::Simple;
 pub use self::test::{Test, Unmodelled, Untested, same, test};
 pub use self::transactions::Accesses;
-pub use crate::engine::process::Load;
 use crate::engine::process::{Context, Effect};
-use crate::engine::{
-    Boot, DiskError, LocalTime, Mutation, NodeIndex, Seed, Span, Token, WallTime, Zone,
-};
+use crate::engine::{Boot, DiskError, LocalTime, NodeIndex, Span, Token, WallTime, Zone};
 pub use crate::fields::{Fields, Value};
 
 /// A replicated protocol: what one server does.
@@ -77,32 +72,11 @@ pub trait Protocol: Debug + Sized + 'static {
     /// The names of the message kinds, for triggers and traces. At most 60.
     const MESSAGES: &'static [&'static str] = &["Message"];
 
-    /// How often drawn faults wait for each of [`Self::MESSAGES`], relative to the others. Kinds
-    /// beyond the end of the list have the weight 1.
-    const MESSAGE_WEIGHTS: &'static [u32] = &[];
-
-    /// The mistakes that `mutate` tries instead of the usual ones. The protocol makes those that
-    /// the framework cannot make: see [`Output::mutation`].
-    const MUTATIONS: Option<&'static [Mutation]> = None;
-
     /// How long a server waits before it suspects another one. It is the measure for the length of
     /// faults and runs.
     const TIMEOUT: Span = Span::from_ms(150);
 
-    /// Whether clients are machines of the protocol, as servers are.
-    ///
-    /// Then [`Self::boot`] also starts the clients, which have the numbers from `servers` on. A
-    /// client's machine gets each of its requests once, and ends it with [`Output::answer`] or
-    /// [`Output::give_up`]. All machines can send messages to each other.
-    ///
-    /// Without [`Self::IS_LEADER`], the server that gave the last answer counts as the leader.
-    const CLIENTS_ARE_MACHINES: bool = false;
-
-    /// Whether [`Self::around_run`] reports steps that never return. Otherwise the simulator does:
-    /// it names the step and ends the process.
-    const HAS_WATCHDOG: bool = false;
-
-    /// Whether machines talk over connections instead of single packets.
+    /// Whether servers talk over connections instead of single packets.
     ///
     /// A connection delivers messages in order and loses none, until it breaks. Both ends learn
     /// when it begins and when it is over: [`Input::Connected`], [`Input::Disconnected`]. Without
@@ -144,30 +118,9 @@ pub trait Protocol: Debug + Sized + 'static {
         false
     }
 
-    /// Whether the message only opens, confirms or closes a connection. The explanation of a
-    /// failure leaves such messages out.
-    fn is_transport(message: &Self::Message) -> bool {
-        let _ = message;
-        false
-    }
-
     /// Names the interesting parts of the state, for traces, reports and scenario files.
     fn inspect(&self, fields: &mut Fields) {
         let _ = fields;
-    }
-
-    /// Calls `run`, which performs the whole run of `seed` on this thread. A protocol with
-    /// thread-local state calls it on a fresh thread instead.
-    fn around_run(seed: Seed, run: &mut dyn FnMut()) {
-        let _ = seed;
-        run();
-    }
-
-    /// Says why two runs of the same scenario differ, if the protocol can find out. `run` performs
-    /// one whole run.
-    fn explain_difference(run: &mut dyn FnMut()) -> Option<String> {
-        let _ = run;
-        None
     }
 }
 
@@ -228,7 +181,7 @@ pub enum Input<'a, P: Protocol> {
     },
     /// A connection begins, if there are any: [`Protocol::CONNECTIONS`].
     Connected {
-        /// The other machine.
+        /// The other server.
         peer: u8,
         /// The number of the connection. Later ones have larger numbers.
         connection: u32,
@@ -236,7 +189,7 @@ pub enum Input<'a, P: Protocol> {
     /// A connection is over. Messages to this peer may be lost. The next connection may have begun
     /// already.
     Disconnected {
-        /// The other machine.
+        /// The other server.
         peer: u8,
         /// The number of the connection.
         connection: u32,
@@ -250,20 +203,8 @@ pub enum Input<'a, P: Protocol> {
 pub struct Output<'a, 'b, P: Protocol> {
     context: &'a mut Context<'b, Node<P>>,
     shell: &'a mut Shell<P>,
-    /// The number of nodes that messages can be sent to.
-    machines: u8,
-    /// The server that this client asks. On a server, it is the server itself.
-    server: u8,
+    servers: u8,
     step: StepKind,
-    /// How the request of this client ended. Always `None` on a server.
-    ended: Option<Ended<P::Answer>>,
-}
-
-/// The end of a client's request.
-#[derive(Debug)]
-enum Ended<A> {
-    Answered(A),
-    GivenUp,
 }
 
 impl<P: Protocol> Output<'_, '_, P> {
@@ -274,7 +215,7 @@ impl<P: Protocol> Output<'_, '_, P> {
     /// When the cluster has no such server.
     #[track_caller]
     pub fn send(&mut self, to: u8, message: P::Message) {
-        let last = self.machines - 1;
+        let last = self.servers - 1;
         assert!(to <= last, "sent to server {to}, but the servers are 0 to {last}");
         let packet = match &mut self.shell.connections {
             Some(connections) => connections.send(to, message),
@@ -288,7 +229,7 @@ impl<P: Protocol> Output<'_, '_, P> {
     /// Sends a message to all other servers.
     pub fn send_all(&mut self, message: &P::Message) {
         let me = self.context.node().number();
-        for to in (0..self.machines).filter(|to| *to != me) {
+        for to in (0..self.servers).filter(|to| *to != me) {
             self.send(to, message.clone());
         }
     }
@@ -298,20 +239,8 @@ impl<P: Protocol> Output<'_, '_, P> {
         if request.client & node::TWIN != 0 {
             return;
         }
-        let to = client::node_of(request);
-        if to == self.context.node() {
-            self.ended = Some(Ended::Answered(answer));
-        } else {
-            let message = node::Packet::Answer { request, answer, step: self.step };
-            self.carry_out(Effect::Send { to, message });
-        }
-    }
-
-    /// Ends the request of this client without an answer. The history then allows both: it took
-    /// effect, or it never did. Only the machine of a client can do that:
-    /// [`Protocol::CLIENTS_ARE_MACHINES`].
-    pub fn give_up(&mut self) {
-        self.ended = Some(Ended::GivenUp);
+        let message = node::Packet::Answer { request, answer, step: self.step };
+        self.carry_out(Effect::Send { to: client::node_of(request), message });
     }
 
     /// Reports something in the words of the protocol. Traces and the explanation of a failure show
@@ -320,50 +249,11 @@ impl<P: Protocol> Output<'_, '_, P> {
         self.carry_out(Effect::Event(node::Event::Reported(text.into())));
     }
 
-    /// As [`Self::event`], for words that may differ between runs, such as the name of a temporary
-    /// file. They are no part of the trace hash, and no step can wait for them.
-    pub fn remark(&mut self, text: impl Into<String>) {
-        self.carry_out(Effect::Event(node::Event::Remarked(text.into())));
-    }
-
     /// Adds a line to the log of this node. Traces show it. The explanation of a failure shows only
     /// lines with `WARN` or `ERROR`, if it has room: [`Self::event`] is for what changes the course
     /// of a run.
     pub fn log(&mut self, text: impl Into<String>) {
         self.carry_out(Effect::Event(node::Event::Logged(text.into())));
-    }
-
-    /// The number of nodes that messages can be sent to: servers, and clients that are machines.
-    #[must_use]
-    pub const fn machines(&self) -> u8 {
-        self.machines
-    }
-
-    /// The server that the machine of a client must send its request to. A client mostly stays with
-    /// a server until it gives up a request.
-    #[must_use]
-    pub const fn server(&self) -> u8 {
-        self.server
-    }
-
-    /// How busy this node is. A real process would take all waiting inputs together.
-    #[doc(hidden)]
-    #[must_use]
-    pub const fn load(&self) -> Load {
-        self.context.load()
-    }
-
-    /// The requests to the disk that fail now, for a protocol that simulates files of its own.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn disk_failure(&self) -> crate::engine::DiskFailureMode {
-        self.context.disk_failure()
-    }
-
-    /// The mistake that `mutate` tries in this run.
-    #[must_use]
-    pub const fn mutation(&self) -> Option<Mutation> {
-        self.shell.mutation
     }
 
     /// The wall clock of this node. Unlike `now` it may be wrong and may jump.

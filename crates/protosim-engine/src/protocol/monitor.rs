@@ -26,8 +26,6 @@ struct ClientRecord<A> {
     gave_up: bool,
     /// The step behind the answer that arrived last.
     step: Option<AnswerStep>,
-    /// The server that sent the last packet to its machine.
-    heard: Option<NodeIndex>,
 }
 
 /// Coverage marks that every protocol has.
@@ -64,8 +62,6 @@ pub struct Monitor<P: Protocol> {
     latest: NodeIndex,
     /// When the faults stopped.
     healed: Option<Time>,
-    /// The server that gave the last answer to a machine.
-    answered_last: Option<NodeIndex>,
 }
 
 impl<P: Protocol> Monitor<P> {
@@ -78,7 +74,6 @@ impl<P: Protocol> Monitor<P> {
             answer: None,
             gave_up: false,
             step: None,
-            heard: None,
         };
         Self {
             spec: spec.clone(),
@@ -96,20 +91,11 @@ impl<P: Protocol> Monitor<P> {
             finding: None,
             latest: NodeIndex::new(0),
             healed: None,
-            answered_last: None,
         }
     }
 
     pub(super) const fn heal(&mut self, now: Time) {
         self.healed = Some(now);
-    }
-
-    pub(super) const fn has_healed(&self) -> bool {
-        self.healed.is_some()
-    }
-
-    pub(super) const fn answered_last(&self) -> Option<NodeIndex> {
-        self.answered_last
     }
 
     /// The servers as properties see them.
@@ -220,10 +206,6 @@ impl<P: Protocol> Observer<Node<P>> for Monitor<P> {
     }
 
     fn packet_delivered(&mut self, _: Time, packet: &Packet<node::Packet<P>>) {
-        let (from, to) = (packet.name.from, packet.name.to);
-        if P::CLIENTS_ARE_MACHINES && from.number() < self.servers && to.number() >= self.servers {
-            self.client(to).heard = Some(from);
-        }
         if let node::Packet::Answer { step, .. } = &packet.message
             && packet.name.to.number() >= self.servers
         {
@@ -268,7 +250,6 @@ impl<P: Protocol> Observer<Node<P>> for Monitor<P> {
                 client.answer = Some(answer.clone());
                 client.gave_up = false;
                 let (process, step) = (client.process, client.step);
-                self.answered_last = client.heard;
                 self.requests += 1;
                 self.recorder.complete(process, at, answer.clone()).map(|operation| {
                     if let Some(step) = step {
@@ -281,7 +262,7 @@ impl<P: Protocol> Observer<Node<P>> for Monitor<P> {
                 self.next_process(node);
                 Ok(())
             }
-            Event::Reported(_) | Event::Logged(_) | Event::Remarked(_) => Ok(()),
+            Event::Reported(_) | Event::Logged(_) => Ok(()),
             Event::Leads => {
                 self.leader_changes += 1;
                 self.steps.leads(now, node);

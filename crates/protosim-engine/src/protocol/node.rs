@@ -77,8 +77,6 @@ pub enum Event<P: Protocol> {
     Reported(String),
     /// A line in the log of a node.
     Logged(String),
-    /// As [`Self::Reported`], in words that may differ between runs.
-    Remarked(String),
 }
 
 impl<P: Protocol> process::Event for Event<P> {
@@ -90,7 +88,7 @@ impl<P: Protocol> process::Event for Event<P> {
             Self::GaveUp => (3, 0),
             Self::Reported(text) => (4, stable_hash(text)),
             // Log lines may contain numbers of threads or tasks, which depend on earlier runs.
-            Self::Logged(_) | Self::Remarked(_) => (5, 0),
+            Self::Logged(_) => (5, 0),
         }
     }
 
@@ -102,7 +100,7 @@ impl<P: Protocol> process::Event for Event<P> {
             | Self::Leads
             | Self::GaveUp
             | Self::Logged(_)
-            | Self::Remarked(_) => None,
+            => None,
         }
     }
 }
@@ -112,7 +110,7 @@ impl<P: Protocol> process::Event for Event<P> {
 pub struct Drawn<P: Protocol> {
     pub(super) id: DrawId,
     pub(super) operation: P::Operation,
-    /// The server that the machine of a client asks, if there is a choice and it is made.
+    /// The server that the client asks first, if a scenario names it.
     pub(super) server: Option<u8>,
 }
 
@@ -126,8 +124,6 @@ impl<P: Protocol> Clone for Drawn<P> {
 #[derive(Debug)]
 pub struct Config<P: Protocol> {
     pub(super) servers: u8,
-    /// The number of nodes that servers can send messages to.
-    pub(super) machines: u8,
     pub(super) seed: Seed,
     pub(super) think_max: Span,
     pub(super) mutation: Option<Mutation>,
@@ -148,7 +144,7 @@ pub enum Node<P: Protocol> {
 pub struct Server<P: Protocol> {
     pub(super) protocol: P,
     shell: Box<Shell<P>>,
-    machines: u8,
+    servers: u8,
     leads: bool,
     /// The last step.
     step: StepKind,
@@ -263,11 +259,11 @@ impl<P: Protocol> Process for Node<P> {
         let me = boot.node.number();
         if me < config.servers {
             let protocol = (config.spec.rules().boot)(me, config.servers, boot);
-            let (machines, step) = (config.machines, StepKind::START);
+            let (servers, step) = (config.servers, StepKind::START);
             return Self::Server(Server {
                 protocol,
-                shell: Box::new(Shell::new(machines, config.mutation, boot)),
-                machines,
+                shell: Box::new(Shell::new(servers, config.mutation, boot)),
+                servers,
                 leads: false,
                 step,
                 stuck: 0,
@@ -326,7 +322,7 @@ impl<P: Protocol> Server<P> {
     /// Gives an input to the protocol.
     fn run(&mut self, now: LocalTime, input: Input<'_, P>, context: &mut Context<'_, Node<P>>) {
         self.step = StepKind { input: name_of(&input), leads: self.leads };
-        let (machines, step, shell) = (self.machines, self.step, &mut self.shell);
+        let (servers, step, shell) = (self.servers, self.step, &mut self.shell);
         let again = match (shell.mutation, &input) {
             (Some(Mutation::ExecutedTwice), Input::Request { request, operation }) => {
                 shell.twin.replace((twin_of(*request), operation.clone()))
@@ -338,8 +334,7 @@ impl<P: Protocol> Server<P> {
             }
             _ => None,
         };
-        let server = context.node().number();
-        let mut out = Output { context, shell, machines, server, step, ended: None };
+        let mut out = Output { context, shell, servers, step };
         self.protocol.step(now, input, &mut out);
         if let Some((request, operation)) = again {
             self.protocol.step(now, Input::Request { request, operation }, &mut out);

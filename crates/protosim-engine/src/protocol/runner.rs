@@ -55,31 +55,12 @@ impl<P: Protocol> sut::Runner<Simple<P>> for Runner<P> {
     fn run_with(
         &mut self,
         scenario: &Scenario<P>,
-        watch: Watch<Simple<P>>,
-    ) -> (Outcome, Watch<Simple<P>>) {
-        let (mut watch, mut done) = (Some(watch), None);
-        P::around_run(scenario.reported_seed(), &mut || {
-            let watch = watch.take().expect("`around_run` calls `run` once");
-            done = Some(self.run_here(scenario, watch));
-        });
-        done.expect("`around_run` calls `run`")
-    }
-
-    fn explain_difference(&mut self, scenario: &Scenario<P>) -> Option<String> {
-        P::explain_difference(&mut || drop(self.run(scenario)))
-    }
-}
-
-impl<P: Protocol> Runner<P> {
-    fn run_here(
-        &mut self,
-        scenario: &Scenario<P>,
         mut watch: Watch<Simple<P>>,
     ) -> (Outcome, Watch<Simple<P>>) {
         let guard = RunGuard::new();
         watch.run_begins(&self.spec);
         let mut world = self.world(scenario, watch);
-        let _watchdog = (!P::HAS_WATCHDOG).then(|| Watchdog::new(scenario, &world));
+        let _watchdog = Watchdog::new(scenario, &world);
         let down_max = u32::from((scenario.cluster.replicas - 1) / 2).max(1);
         let mut driver =
             Driver::new(scenario, &self.spec, &mut world, down_max, self.controls.until);
@@ -93,14 +74,15 @@ impl<P: Protocol> Runner<P> {
         drop(guard);
         finished
     }
+}
 
+impl<P: Protocol> Runner<P> {
     fn world(&self, scenario: &Scenario<P>, watch: Watch<Simple<P>>) -> Watched<Simple<P>> {
         let (servers, clients) = (scenario.cluster.replicas, scenario.cluster.clients);
         let think_max = scenario.workload.map_or(Span::ZERO, |workload| workload.think_max);
-        let machines = if P::CLIENTS_ARE_MACHINES { servers + clients } else { servers };
         let spec = self.spec.clone();
         let (seed, mutation) = (scenario.seed, self.controls.mutation);
-        let config = Config { servers, machines, seed, think_max, mutation, spec };
+        let config = Config { servers, seed, think_max, mutation, spec };
         let events_max = self.controls.events_max.unwrap_or(EVENTS_MAX);
         let mut setup = run::setup(scenario, &self.controls, events_max);
         setup.mutation.take_if(|(mutation, _)| Node::<P>::makes(*mutation));
@@ -195,7 +177,6 @@ fn leaders<P: Protocol>(driver: &SimpleDriver<'_, P>, cut_off: NodeSet) -> &'sta
         !cut_off.contains(*node) && server.is_some_and(super::leads)
     };
     match NodeIndex::first(driver.scenario.cluster.replicas).filter(leads).count() {
-        _ if P::CLIENTS_ARE_MACHINES && P::IS_LEADER.is_none() => "",
         0 => "no server leads",
         1 => "one server leads",
         _ => "several servers lead",
@@ -224,11 +205,7 @@ fn stuck<P: Protocol>(driver: &SimpleDriver<'_, P>, cut_off: NodeSet) -> String 
             None => write!(text, "\n{name}{cut} is down"),
             Some(server) => {
                 server.inspect(&mut fields);
-                let role = match P::IS_LEADER {
-                    Some(leads) if leads(server) => "leads",
-                    None if P::CLIENTS_ARE_MACHINES => "runs",
-                    Some(_) | None => "follows",
-                };
+                let role = if super::leads(server) { "leads" } else { "follows" };
                 write!(text, "\n{name}{cut} {role}: {fields}")
             }
         }

@@ -1,4 +1,4 @@
-//! What the framework keeps for each machine besides the protocol: timers, connections, and the
+//! What the framework keeps for each server besides the protocol: timers, connections, and the
 //! effects and inputs that wait for a write.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -9,7 +9,7 @@ use super::{Input, Node, Protocol, Request};
 use crate::engine::process::{self, Context, Effect};
 use crate::engine::{Boot, DiskError, LocalTime, Mutation, Token, Zone};
 
-/// The token of writes that a machine waits for.
+/// The token of writes that a server waits for.
 const AWAITED: Token = Token(u64::MAX);
 
 /// An input that waits. Its bytes are its own.
@@ -24,7 +24,7 @@ pub(super) enum Waiting<P: Protocol> {
     Drain,
 }
 
-/// The framework's part of a machine.
+/// The framework's part of a server.
 #[derive(Debug)]
 pub(super) struct Shell<P: Protocol> {
     timers: BTreeMap<Token, LocalTime>,
@@ -34,16 +34,16 @@ pub(super) struct Shell<P: Protocol> {
     /// The request that is executed again after the next one, for [`Mutation::ExecutedTwice`].
     pub(super) twin: Option<(Request, P::Operation)>,
     is_writing: bool,
-    /// The effects after the write that the machine waits for.
+    /// The effects after the write that the server waits for.
     held: VecDeque<Effect<Node<P>>>,
     waiting: VecDeque<Waiting<P>>,
 }
 
 impl<P: Protocol> Shell<P> {
-    pub(super) fn new(machines: u8, mutation: Option<Mutation>, boot: &Boot) -> Self {
+    pub(super) fn new(servers: u8, mutation: Option<Mutation>, boot: &Boot) -> Self {
         Self {
             timers: BTreeMap::new(),
-            connections: P::CONNECTIONS.then(|| Connections::new(machines, P::TIMEOUT, boot)),
+            connections: P::CONNECTIONS.then(|| Connections::new(servers, P::TIMEOUT, boot)),
             mutation,
             twin: None,
             is_writing: false,
@@ -99,7 +99,7 @@ impl<P: Protocol> Shell<P> {
         self.is_writing = true;
     }
 
-    /// The write that the machine waits for has ended. Carries out the effects up to the next one.
+    /// The write that the server waits for has ended. Carries out the effects up to the next one.
     fn go_on(&mut self, result: Result<(), DiskError>, context: &mut Context<'_, Node<P>>) {
         self.is_writing = false;
         if result.is_err() {
@@ -170,12 +170,12 @@ impl<P: Protocol> Shell<P> {
         Some(Input::Deadline)
     }
 
-    /// The next input that has waited, if the machine can take one.
+    /// The next input that has waited, if the server can take one.
     pub(super) fn next(&mut self) -> Option<Waiting<P>> {
         if self.is_writing { None } else { self.waiting.pop_front() }
     }
 
-    /// When the machine needs an [`process::Input::Deadline`]. `of_protocol` is
+    /// When the server needs an [`process::Input::Deadline`]. `of_protocol` is
     /// [`Protocol::deadline`].
     pub(super) fn deadline(&self, of_protocol: Option<LocalTime>) -> Option<LocalTime> {
         if self.is_writing {

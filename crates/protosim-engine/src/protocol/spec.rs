@@ -59,8 +59,6 @@ pub(super) struct Rules<P: Protocol> {
     pub(super) sometimes: Vec<(&'static str, Box<Mark<P>>)>,
     /// Whether all servers are healed when the faults stop, instead of a random majority.
     pub(super) heals_all: bool,
-    /// Whether seeds draw failing reads and full disks.
-    pub(super) has_disk_errors: bool,
     pub(super) timing: Timing,
     /// Settings of the test that apply to every scenario.
     pub(super) fixed: Overrides,

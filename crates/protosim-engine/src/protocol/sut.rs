@@ -59,12 +59,7 @@ impl<P: Protocol> SystemUnderTest for Simple<P> {
     const COMMAND: &'static str = P::COMMAND;
     const VARIABLES: &'static [&'static str] = P::VARIABLES;
     const REGRESSIONS: &'static str = "regressions";
-    const MUTATIONS: &'static [Mutation] = match P::MUTATIONS {
-        Some(mutations) => mutations,
-        None => &[Mutation::ExecutedTwice, Mutation::EarlierAnswer],
-    };
-    const HAS_CLIENT_MACHINES: bool = P::CLIENTS_ARE_MACHINES;
-    const HAS_ENGINE_MUTATIONS: bool = P::MUTATIONS.is_none();
+    const MUTATIONS: &'static [Mutation] = &[Mutation::ExecutedTwice, Mutation::EarlierAnswer];
 
     type Node = Node<P>;
     type Service = Spec<P>;
@@ -127,11 +122,7 @@ impl<P: Protocol> SystemUnderTest for Simple<P> {
             Packet::Segment(_) => return Relevance::Transport,
             Packet::Request { .. } | Packet::Answer { .. } => return Relevance::Routine,
         };
-        match (P::is_important(message), P::is_transport(message)) {
-            (true, _) => Relevance::Turn,
-            (false, true) => Relevance::Transport,
-            (false, false) => Relevance::Routine,
-        }
+        if P::is_important(message) { Relevance::Turn } else { Relevance::Routine }
     }
 
     fn message_text(_: &Spec<P>, packet: &Packet<P>) -> String {
@@ -153,7 +144,7 @@ impl<P: Protocol> SystemUnderTest for Simple<P> {
             Event::Returned(answer) => format!("has the answer {answer:?}"),
             Event::Leads => "becomes leader".to_owned(),
             Event::GaveUp => "gives up its request".to_owned(),
-            Event::Reported(text) | Event::Remarked(text) => text.clone(),
+            Event::Reported(text) => text.clone(),
             Event::Logged(text) => format!("logs {text}"),
         }
     }
@@ -188,7 +179,7 @@ impl<P: Protocol> SystemUnderTest for Simple<P> {
             Event::Invoked { drawn, .. } => Some(ClientEvent::Invoked(drawn.clone())),
             Event::Returned(answer) => Some(ClientEvent::Returned(answer.clone())),
             Event::GaveUp => Some(ClientEvent::Restarted),
-            Event::Leads | Event::Reported(_) | Event::Logged(_) | Event::Remarked(_) => None,
+            Event::Leads | Event::Reported(_) | Event::Logged(_) => None,
         }
     }
 
@@ -218,7 +209,7 @@ impl<P: Protocol> SystemUnderTest for Simple<P> {
 
     fn event_relevance(event: &Event<P>) -> Relevance {
         match event {
-            Event::Leads | Event::Reported(_) | Event::Remarked(_) => Relevance::Turn,
+            Event::Leads | Event::Reported(_) => Relevance::Turn,
             Event::Logged(line) if ["ERROR", "WARN"].iter().any(|level| line.contains(level)) => {
                 Relevance::Hint
             }
@@ -233,7 +224,6 @@ impl<P: Protocol> SystemUnderTest for Simple<P> {
         match kind {
             0 => (Party::Client, Party::Server),
             1 => (Party::Server, Party::Client),
-            _ if P::CLIENTS_ARE_MACHINES => (Party::Any, Party::Any),
             _ => (Party::Server, Party::Server),
         }
     }
@@ -274,8 +264,7 @@ impl<P: Protocol> Driven for Simple<P> {
     fn assign(world: &mut Watched<Self>, node: NodeIndex, work: Work<'_, Drawn<P>>) {
         let Work { next, until, listed: (first, operations) } = work;
         let requests = (first, operations.to_vec());
-        let is_late = world.observer().0.has_healed();
-        world.command(node, client::Work { next, until, requests, is_late });
+        world.command(node, client::Work { next, until, requests });
     }
 
     fn is_busy(node: &Node<P>) -> bool {
@@ -312,10 +301,6 @@ impl<P: Protocol> Resolver<Node<P>, (Monitor<P>, Watch<Simple<P>>)> for Roles {
         let with_role = |is_leader: bool| -> NodeSet {
             let has_role = |node: &NodeIndex| {
                 let server = world.process(*node).and_then(Node::server);
-                let leads = |server| match P::IS_LEADER {
-                    Some(is_leader) => is_leader(server),
-                    None => world.observer().0.answered_last() == Some(*node),
-                };
                 server.is_some_and(|server| leads(server) == is_leader)
             };
             servers().filter(has_role).collect()

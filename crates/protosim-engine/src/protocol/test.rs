@@ -127,7 +127,6 @@ impl<P: Protocol> Unmodelled<P> {
             sometimes: Vec::new(),
             timing: Timing::of::<P>(),
             heals_all: false,
-            has_disk_errors: false,
             fixed: Overrides::default(),
             regressions: OnceLock::new(),
         };
@@ -195,13 +194,6 @@ impl<P: Protocol> Test<P> {
     /// servers stay cut off. A protocol that needs a particular server cannot do that.
     pub fn heal_all_servers(mut self) -> Self {
         self.rules.heals_all = true;
-        self
-    }
-
-    /// Adds the faults `read-error` and `full-disk` to some runs with clients. Both pass, and
-    /// damage no byte.
-    pub fn disk_errors(mut self) -> Self {
-        self.rules.has_disk_errors = true;
         self
     }
 

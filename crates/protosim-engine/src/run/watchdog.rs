@@ -24,16 +24,15 @@ use crate::scenario::Scenario;
 const LIMIT_VARIABLE: &str = "PROTOSIM_STEP_SECONDS";
 
 /// The longest time of a step in seconds: ten, unless `PROTOSIM_STEP_SECONDS` is set.
-#[must_use]
-pub fn limit() -> u64 {
+fn limit() -> u64 {
     env::var(LIMIT_VARIABLE).ok().and_then(|text| text.parse().ok()).unwrap_or(10)
 }
 
 /// Prints a failure that has no verdict, and how to repeat it. `what` says what has happened.
-pub fn print_failure(seed: Seed, title: &str, what: &str) {
+fn print_failure(seed: Seed, what: &str) {
     let seed = seed.number();
     let text = format!(
-        "\nFAIL  seed {seed}  {title}\n\n  {what}\n\n  \
+        "\nFAIL  seed {seed}  endless step\n\n  {what}\n\n  \
          reproduce   PROTOSIM_SEED={seed} cargo test, or `run --seed {seed}` with the same flags\n  \
          no loop?    {LIMIT_VARIABLE}=600 gives each step more time\n\n"
     );
@@ -105,7 +104,7 @@ fn look_for_ever() {
             let same = before.filter(|(seen, _)| *seen == step);
             let seconds = same.map_or(0, |(_, seconds)| seconds + 1);
             if seconds >= limit {
-                print_failure(run.seed, "endless step", &run.describe(&step, seconds));
+                print_failure(run.seed, &run.describe(&step, seconds));
                 std::process::exit(FindingKind::Panic.exit_code().into());
             }
             run.seen = Some((step, seconds));

@@ -108,7 +108,7 @@ const fn is_clearly_more(broken: u64, repaired: u64) -> bool {
 
 /// Whether each run with requests makes this mistake. If no run changes, the operations are weak.
 fn is_always_made(mutation: Mutation, system: &System) -> bool {
-    let is_repeated = mutation == Mutation::ExecutedTwice && !system.has_client_machines();
+    let is_repeated = mutation == Mutation::ExecutedTwice && !system.runs_programs();
     system.has_clients() && (is_repeated || mutation == Mutation::EarlierAnswer)
 }
 

@@ -40,8 +40,7 @@ impl SystemUnderTest for Programs {
         Mutation::ExecutedTwice,
         Mutation::EarlierAnswer,
     ];
-    const HAS_CLIENT_MACHINES: bool = true;
-    const HAS_ENGINE_MUTATIONS: bool = false;
+    const RUNS_PROGRAMS: bool = true;
     const RUN_COST: u64 = 50;
     const STEP_TEXTS: [&'static str; 2] = ["runs", "runs"];
 

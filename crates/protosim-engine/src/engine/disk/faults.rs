@@ -148,11 +148,6 @@ impl Disk {
         self.failing[node.index()] = failing;
     }
 
-    /// The requests to a disk that fail now.
-    pub(crate) fn failing(&self, node: NodeIndex) -> &DiskFailureMode {
-        &self.failing[node.index()]
-    }
-
     /// Ends random faults on the disk of `node`. Corrupt sectors stay corrupt.
     pub fn set_healthy(&mut self, node: NodeIndex) {
         self.healthy.insert(node);

@@ -115,8 +115,8 @@ fn reduce(
     let events_max = events.saturating_mul(EVENTS_FACTOR).max(EVENTS_LEAST / system.run_cost());
     let budget = Budget { cost_max: budget.cost_max.min(events_max), ..budget };
     let mut search = Search::new(subject, (scenario.clone(), events), jobs, budget);
-    if system.has_client_machines() {
-        reduce_service(system, &mut search);
+    if system.runs_programs() {
+        reduce_programs(system, &mut search);
     } else {
         search.reduce(&allowed(system, while_by_chance(system)));
         search.reduce_once(&chance_to_lists(system));
@@ -304,9 +304,9 @@ fn while_by_lists(system: &System) -> Vec<Pass<Scenario>> {
     ]
 }
 
-/// The order of passes for services above a transport. Their failures depend on the moment of a
+/// The order of passes for programs, whose runs are slow. Their failures depend on the moment of a
 /// request, which other seeds rarely hit again. So lists come first, and other seeds last.
-fn reduce_service(system: &System, search: &mut Search<'_, SameFailure>) {
+fn reduce_programs(system: &System, search: &mut Search<'_, SameFailure>) {
     let (one, two) = (system.clone(), system.clone());
     search.reduce_once(&[
         simplify("steps that never happened", move |scenario| recorded::fired(&one, scenario)),
