@@ -381,7 +381,7 @@ fn reached(summary: &Summary, is_verbose: bool) -> Vec<(&'static str, String)> {
     } else {
         let faults: u64 = summary.faults.iter().sum();
         let kinds = summary.faults.iter().filter(|times| **times > 0).count();
-        lines.push(("faults", format!("{} of {kinds} kinds (-v lists them)", count(faults))));
+        lines.push(("faults", format!("{}, in {kinds} kinds (-v lists them)", count(faults))));
     }
     let marks = summary.coverage.iter().count();
     let unreached = summary.coverage.iter().filter(|(_, times)| *times == 0);

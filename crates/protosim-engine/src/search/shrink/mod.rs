@@ -307,12 +307,19 @@ fn while_by_lists(system: &System) -> Vec<Pass<Scenario>> {
 /// The order of passes for programs, whose runs are slow. Their failures depend on the moment of a
 /// request, which other seeds rarely hit again. So lists come first, and other seeds last.
 fn reduce_programs(system: &System, search: &mut Search<'_, SameFailure>) {
-    let (one, two) = (system.clone(), system.clone());
+    let (one, two, three) = (system.clone(), system.clone(), system.clone());
     search.reduce_once(&[
         simplify("steps that never happened", move |scenario| recorded::fired(&one, scenario)),
         simplify("no random faults", simplify::calm),
     ]);
     search.reduce_once(&chance_to_lists(system));
+    // Most failures need one fault and the requests in their evidence. A few runs test that guess,
+    // and make all later ones short.
+    search.reduce_once(&[
+        simplify("times alone", |scenario| Box::new(shortcuts::times_alone(scenario).take(1))),
+        simplify("requests of the evidence", move |scenario| recorded::evidence(&three, scenario)),
+        simplify("one fault", shortcuts::one_fault),
+    ]);
     let cheap = vec![
         simplify("times alone", shortcuts::times_alone),
         simplify("last steps", shortcuts::without_end),

@@ -8,9 +8,13 @@ use super::search::Candidates;
 use super::simplify::{last_time, round_up};
 use crate::engine::{DiskRates, NodeIndex, NodeSet, Span, Time};
 use crate::faults::{Fault, Gate, Selector, Step, StepDuration};
+use crate::model::HistoryVerdict;
 use crate::run::{ClientEvent, EventView, Listener};
 use crate::scenario::{Action, Request, Scenario, UntypedStep};
 use crate::system::System;
+
+/// The steps that the checker may take for each key, to find the evidence again.
+const EVIDENCE_STEPS: u64 = 200_000;
 
 /// Whether some reads or writes are slow or fail by chance.
 pub(super) const fn fails_by_chance(disk: &DiskRates) -> bool {
@@ -217,6 +221,23 @@ pub(super) fn requests<'a>(system: &System, scenario: &'a Scenario) -> Candidate
     let mut early = with_requests(scenario, &requests.sent[..before]);
     early.workload = Some(workload.with_requests(0));
     Box::new([all, early].into_iter())
+}
+
+/// The scenario with only those of its listed requests that the evidence of its history names.
+pub(super) fn evidence<'a>(system: &System, scenario: &'a Scenario) -> Candidates<'a, Scenario> {
+    let (_, _, history) = system.runner().run_with_history(scenario, Requests::default());
+    let HistoryVerdict::NotLinearizable(evidence, _) = history.judge(EVIDENCE_STEPS) else {
+        return Box::new(std::iter::empty());
+    };
+    // Each client sends its requests in the order of the steps.
+    let (operations, names, mut fewer) = (history.operations(), scenario.names(), scenario.clone());
+    let mut unmatched: Vec<_> = operations.iter().map(|it| Some(names.name(it.node))).collect();
+    fewer.steps.retain(|step| {
+        let Action::Request(Request { from, .. }) = &step.action else { return true };
+        let place = unmatched.iter_mut().position(|it| it.take_if(|it| it == from).is_some());
+        place.is_some_and(|place| evidence.operations.contains(&place))
+    });
+    Box::new(std::iter::once(fewer))
 }
 
 fn with_requests(scenario: &Scenario, requests: &[(Time, NodeIndex, String)]) -> Scenario {

@@ -70,6 +70,16 @@ pub(super) fn request_after_fault(scenario: &Scenario) -> Candidates<'_, Scenari
     }))
 }
 
+/// The scenario with none of its faults or with a single one, the last one first.
+pub(super) fn one_fault(scenario: &Scenario) -> Candidates<'_, Scenario> {
+    let all = faults(scenario);
+    let kept = std::iter::once(None).chain(all.clone().into_iter().rev().map(Some));
+    Box::new(kept.map(move |kept| {
+        let others: Vec<usize> = all.iter().copied().filter(|place| Some(*place) != kept).collect();
+        Scenario { packet_faults: Vec::new(), ..without(scenario, &others) }
+    }))
+}
+
 /// The scenario without two of its steps.
 pub(super) fn without_pairs(scenario: &Scenario) -> Candidates<'_, Scenario> {
     let count = Some(scenario.steps.len()).filter(|count| *count <= PAIRS_AMONG).unwrap_or(0);
