@@ -68,7 +68,7 @@ fn commands() -> Command {
     Options::augment_args(cli::command("protosim"))
         .about("Runs a cluster of unmodified Linux programs under faults, reproducibly.")
         .long_about(None)
-        .mut_subcommand("sweep", |sweep| sweep.mut_arg("seeds", optional_seeds))
+        .mut_subcommand("sweep", short_sweep)
         .mut_subcommand("run", with_capture)
         .mut_subcommand("replay", with_capture)
 }
@@ -120,10 +120,18 @@ fn refuse(error: &str) -> ExitCode {
     ExitCode::from(cli::USAGE)
 }
 
-/// Runs are slow, so a sweep needs no flags to be short.
-fn optional_seeds(seeds: Arg) -> Arg {
-    let seeds = seeds.required_unless_present(Resettable::Reset).default_value("0..100");
-    seeds.default_value_if("duration", ArgPredicate::IsPresent, None)
+/// Runs are slow, so a sweep that is not told its length is short, and ends at the first failure.
+fn short_sweep(sweep: Command) -> Command {
+    let unless_given = |flag: Arg, default: &'static str, others: &[&'static str]| {
+        let conditions = others.iter().map(|other| (other, ArgPredicate::IsPresent, None));
+        flag.default_value(default).default_value_ifs(conditions)
+    };
+    // In this order, the default seeds do not count as given.
+    sweep
+        .mut_arg("max_failures", |it| unless_given(it, "1", &["seeds", "duration"]))
+        .mut_arg("seeds", |it| {
+            unless_given(it.required_unless_present(Resettable::Reset), "0..100", &["duration"])
+        })
 }
 
 fn with_capture(command: Command) -> Command {
@@ -181,7 +189,8 @@ fn flags(matches: &ArgMatches, options: &Options) -> Result<Flags, String> {
         capture.request()?;
     }
     let jobs = command.and_then(|(_, it)| it.try_get_one::<u16>("jobs").ok()?.copied());
-    let (parameters, jobs) = (options.set.clone(), jobs.map_or(Flags::default().jobs, usize::from));
+    let (parameters, jobs) =
+        (options.set.clone(), jobs.map_or_else(|| Flags::default().jobs, usize::from));
     Ok(Flags {
         parameters,
         faults: options.only_faults.clone(),
