@@ -99,8 +99,7 @@ impl<P: Protocol> process::Event for Event<P> {
             | Self::Returned(_)
             | Self::Leads
             | Self::GaveUp
-            | Self::Logged(_)
-            => None,
+            | Self::Logged(_) => None,
         }
     }
 }

@@ -21,6 +21,7 @@ use super::workers;
 /// The machines of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[expect(clippy::struct_excessive_bools, reason = "independent keys of a file")]
 pub(crate) struct Cluster {
     /// The servers of `protosim.toml` in order, which steps call `r0`, `r1` and so on.
     #[serde(default = "server_names")]

@@ -1,16 +1,17 @@
 //! The executable of a test on a simulated machine: how it is started, and what it does there.
 
 #![expect(
-    clippy::disallowed_macros,
     clippy::disallowed_methods,
+    clippy::disallowed_types,
     clippy::exit,
     reason = "a test finds its role in its process, and the role is all of that process"
 )]
 
-use std::cell::Cell;
 use std::fmt::Debug;
 use std::io::{self, Write as _};
 use std::process::{self, ExitCode};
+use std::sync::{Mutex, PoisonError};
+use std::thread::ThreadId;
 use std::time::Duration;
 use std::{env, thread};
 
@@ -37,19 +38,24 @@ pub(super) enum Role {
 
 /// One of the simulations of a test function, which counts them from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Turn(u32);
+pub(super) struct Turn(usize);
 
 impl Turn {
     /// The next simulation of this thread. A machine gets to it by skipping the earlier ones, which
     /// is impossible for one that `has_result`.
     #[track_caller]
     pub(super) fn next(has_result: bool) -> Self {
-        thread_local!(static NEXT: Cell<Option<u32>> = const { Cell::new(Some(0)) });
-        let number = NEXT.get().expect(
+        /// The thread of each simulation so far, and whether it had a result.
+        static EARLIER: Mutex<Vec<(ThreadId, bool)>> = Mutex::new(Vec::new());
+        let mut earlier = EARLIER.lock().unwrap_or_else(PoisonError::into_inner);
+        let me = thread::current().id();
+        assert!(
+            !earlier.contains(&(me, true)),
             "a test function can simulate no further service after `outcome`, `explore` or \
              `mutate`: move this one into a test of its own",
         );
-        NEXT.set((!has_result).then_some(number + 1));
+        let number = earlier.iter().filter(|(thread, _)| *thread == me).count();
+        earlier.push((me, has_result));
         Self(number)
     }
 
