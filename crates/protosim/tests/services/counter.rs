@@ -117,7 +117,7 @@ fn test(mistake: Mistake) -> Test {
 /// The failure of the mistake, which shrinks to at most this many faults.
 #[track_caller]
 fn found(mistake: Mistake, faults: u64) -> Failed {
-    let failed = test(mistake).seeds(0..1_000).shrink_runs(120).outcome().unwrap_err();
+    let failed = test(mistake).seeds(0..1_000).shrink_runs(120).outcome().expect_err("a bug");
     let size = failed.shrunk.as_ref().expect("a seed fails").size;
     assert!(size.faults <= faults && size.requests <= 4, "{failed}");
     failed

@@ -1,11 +1,7 @@
 //! Rust services in `cargo test`: what they find on their machines, and what their tests report.
 
 #![cfg(all(target_os = "linux", target_arch = "x86_64"))]
-#![expect(
-    clippy::disallowed_methods,
-    clippy::disallowed_types,
-    reason = "ordinary services have threads, locks and clocks"
-)]
+#![expect(clippy::disallowed_methods, reason = "ordinary services have threads, and sleep")]
 
 mod counter;
 mod failures;

@@ -14,7 +14,11 @@ use crate::{alone, rest};
 fn succeeds(test: Test) {
     let all_ok = |servers: Servers<'_>| {
         let results: Vec<_> = servers.shown("result").collect();
-        results.iter().all(|it| *it == Some("ok")).then_some(()).ok_or(format!("{results:?}"))
+        results
+            .iter()
+            .all(|it| *it == Some("ok"))
+            .then_some(())
+            .ok_or_else(|| format!("{results:?}"))
     };
     test.eventually("succeeds", Span::from_secs(5), all_ok).seeds(0..5).run();
 }
@@ -45,7 +49,11 @@ fn main_keeps_its_own_runtime() {
 fn thread_that_spins_lets_others_run() {
     static IS_DONE: AtomicBool = AtomicBool::new(false);
     succeeds(alone(|me| -> () {
-        let spinner = std::thread::spawn(|| while !IS_DONE.load(Ordering::Acquire) {});
+        let spinner = std::thread::spawn(|| {
+            while !IS_DONE.load(Ordering::Acquire) {
+                std::hint::spin_loop();
+            }
+        });
         std::thread::sleep(Duration::from_millis(1));
         IS_DONE.store(true, Ordering::Release);
         spinner.join().unwrap();

@@ -21,7 +21,7 @@ fn count_starts(me: Machine, syncs: bool) -> io::Result<()> {
 
 /// The memory has the last count, and whether its process has ended.
 fn grows((last, has_ended): &mut (u32, bool), servers: Servers<'_>) -> Result<(), String> {
-    let shown = servers.shown("starts").flatten().next().map(|it| it.parse().unwrap());
+    let shown = servers.shown("starts").flatten().next().and_then(|it| it.parse().ok());
     let had_ended = std::mem::replace(has_ended, shown.is_none());
     match shown.map(|new| (std::mem::replace(last, new), new)) {
         Some((old, new)) if had_ended && new <= old => Err(format!("start {new} follows {old}")),
