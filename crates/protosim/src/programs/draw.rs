@@ -18,9 +18,7 @@ use super::load;
 use super::project::{FaultKind, Project};
 use super::system::Programs;
 
-/// The shares of runs that begin before the programs start, and before their files are synced. The
-/// first ones cost as much as twenty others.
-const BOOT_PPM: u32 = 25_000;
+/// The share of runs that begin before the files of the boot are synced.
 const FRESH_PPM: u32 = 250_000;
 const SPLIT_PPM: u32 = 100_000;
 const EVEN_PPM: u32 = 500_000;
@@ -46,7 +44,7 @@ pub(super) fn scenario(seed: Seed, overrides: &Overrides) -> Scenario<Programs> 
     };
     let has_boot =
         NodeIndex::first(project.servers).any(|it| may_stop(it) && !project.serves_setup(it));
-    let boot = stream.chance_ppm(BOOT_PPM) && has_boot && project.boot_faults && !is_calm;
+    let boot = stream.chance_ppm(project.boot_ppm) && has_boot && project.boot_faults && !is_calm;
     let names = NodeNames { servers: project.servers, clients, roles: &project.roles };
     // Clients need two rounds to be idle in between.
     let rounds = requests.div_ceil(u32::from(clients.max(1)) * load::burst(seed, project)).max(2);
@@ -62,6 +60,7 @@ pub(super) fn scenario(seed: Seed, overrides: &Overrides) -> Scenario<Programs> 
         plan.disk_errors();
         plan.decay();
     }
+    plan.wrong_clock();
     let is_lossy = theme == Theme::Storm && stream.chance_ppm(EVEN_PPM);
     if is_calm || !project.faults.contains(&FaultKind::Packets) || !is_lossy {
         network = network.without_faults();

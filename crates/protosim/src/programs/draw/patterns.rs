@@ -42,6 +42,10 @@ const PATTERNS: [(u32, Pattern); 10] = [
 /// How many patterns are tried for one that fits the cluster and its file.
 const ATTEMPTS: usize = 16;
 
+/// The share of runs with a wrong clock, and its greatest error.
+const WRONG_CLOCK_PPM: u32 = 100_000;
+const WRONG_CLOCK_MAX: Span = Span::from_secs(86_400);
+
 fn event(kind: &str, nth: u64, node: Option<Selector>) -> Trigger {
     Trigger { nth: small(nth), node, ..Trigger::first(WorldEventName::Event, kind) }
 }
@@ -56,7 +60,9 @@ impl Plan {
         if theme != Theme::Storm {
             self.steps.clear();
         }
-        if boot {
+        if boot && self.has_elections() && self.stream.chance_ppm(EVEN_PPM) {
+            self.lost_founder();
+        } else if boot {
             let latest = Project::get().timeout.min(self.duration).as_ns();
             let (at, node) = (self.stream.magnitude(100_000, latest), self.server());
             let step = Step::at(Time::from_ns(at), self.stop(node));
@@ -80,6 +86,40 @@ impl Plan {
         }
     }
 
+    /// Whether the others can replace a leader, and log that.
+    fn has_elections(&self) -> bool {
+        self.names.servers >= 3 && Project::get().servers().iter().any(|plan| plan.leader.is_some())
+    }
+
+    /// The first leader of a new cluster is gone before the others have heard of it. They may found
+    /// the cluster again.
+    fn lost_founder(&mut self) {
+        let leader = Selector::new("leader");
+        let mut step = Step::on(event("Leads", 1, None), apart(leader.clone()));
+        if self.stream.chance_ppm(EVEN_PPM) {
+            self.wait_for(Gate::Start, event("Leads", 1, None));
+            let on = event(CRASH_POINT, self.stream.magnitude(1, 15), Some(leader.clone()));
+            step = Step { on: Some(on), ..Step::after(Span::ZERO, self.stop(leader)) };
+        }
+        self.push_for(step, 200, 700, "the first leader is gone at once");
+    }
+
+    /// The wall clock of one server is wrong by more than any timeout. The jumps of
+    /// the swarm are mostly too short to end a lease.
+    pub(super) fn wrong_clock(&mut self) {
+        if !Project::get().wrong_clocks || !self.stream.chance_ppm(WRONG_CLOCK_PPM) {
+            return;
+        }
+        let least = Project::get().timeout.times(2).min(WRONG_CLOCK_MAX);
+        let by = Span::from_ns(self.stream.magnitude(least.as_ns(), WRONG_CLOCK_MAX.as_ns()));
+        let (node, at) = (self.leader_or_any(), self.stream.below(self.duration.as_ns()));
+        let is_ahead = self.stream.chance_ppm(EVEN_PPM);
+        let fault =
+            if is_ahead { Fault::WallAhead { node, by } } else { Fault::WallBack { node, by } };
+        let why = "a wall clock is wrong".to_owned();
+        self.push(Step { why, ..Step::at(Time::from_ns(at), fault) });
+    }
+
     /// A server loses its peers for longer than they wait. It may also stand still meanwhile, and
     /// so wake up in the belief that it leads.
     fn cut_off(&mut self) {
@@ -100,10 +140,10 @@ impl Plan {
     /// Leader after leader loses its peers, each one after its first few packets, and returns when
     /// another one is elected. So the unfinished work of several terms meets.
     fn handovers(&mut self) {
-        let project = Project::get();
-        if self.names.servers < 3 || project.servers().iter().all(|plan| plan.leader.is_none()) {
+        if !self.has_elections() {
             return;
         }
+        let project = Project::get();
         let (leader, elected) = (Selector::new("leader"), event("Leads", 1, None));
         let lasts = StepDuration::UntilOrFor(elected.clone(), project.timeout.times(7));
         let at = Time::from_ns(self.stream.below(self.duration.as_ns() / 4));

@@ -38,6 +38,9 @@ pub(super) struct Manifest {
     /// Whether seeds may split the segments of TCP, so that a read returns a part of a write.
     #[serde(default)]
     pub(super) split_segments: bool,
+    /// Whether seeds may set the wall clock of one server wrong by up to a day.
+    #[serde(default)]
+    pub(super) wrong_clocks: bool,
     /// Regular expressions that no program may log.
     #[serde(default)]
     pub(super) forbid: Vec<Text>,
@@ -54,6 +57,8 @@ pub(super) struct Manifest {
     pub(super) parameters: BTreeMap<String, Spanned<OneOrMany<Word>>>,
     /// How many consecutive seeds share the values of the parameters.
     pub(super) seeds_per_boot: Option<Spanned<u32>>,
+    /// The percentage of seeds that begin before the programs start. 2.5, if it is missing.
+    pub(super) boot_percent: Option<Spanned<u32>>,
     /// Variables of all programs.
     #[serde(default)]
     pub(super) environment: Table,

@@ -74,6 +74,10 @@ pub(crate) struct Project {
     pub(super) sources: Vec<(String, String)>,
     /// How many consecutive seeds share their settings.
     seeds_per_boot: u32,
+    /// The share of seeds that begin before the programs start.
+    pub(super) boot_ppm: u32,
+    /// Whether seeds may set the wall clock of one server wrong by up to a day.
+    pub(super) wrong_clocks: bool,
     /// Only the project with the first settings has it.
     source: Option<Source>,
 }

@@ -65,6 +65,8 @@ pub(super) fn project(test: Test) -> Result<Project, String> {
         oracle: Oracle::default(),
         seeds_per_boot: 1,
         source: None,
+        boot_ppm: 0,
+        wrong_clocks: false,
     })
 }
 

@@ -35,6 +35,10 @@ pub(super) const ENVIRONMENT: [(&str, &str); 4] = [
 /// The range of all durations in the file.
 const SPANS: RangeInclusive<Span> = Span::from_ms(1)..=Span::from_secs(3_600);
 
+/// The usual share of runs that begin before the programs start. Each may cost as much as twenty
+/// others.
+pub(super) const BOOT_PPM: u32 = 25_000;
+
 /// A server before its commands are resolved.
 struct Server<'a> {
     name: String,
@@ -105,6 +109,11 @@ pub(super) fn project(
         flags: Flags::default(),
         sources: Vec::new(),
         seeds_per_boot: within(&manifest.seeds_per_boot, 1..=1_000_000, 16)?,
+        boot_ppm: match &manifest.boot_percent {
+            None => BOOT_PPM,
+            percent => within(percent, 0..=100, 0)? * 10_000,
+        },
+        wrong_clocks: manifest.wrong_clocks,
         source: None,
     })
 }

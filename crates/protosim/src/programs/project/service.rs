@@ -178,6 +178,8 @@ impl Service {
             flags: Flags::default(),
             sources: Vec::new(),
             seeds_per_boot: 1,
+            boot_ppm: super::resolve::BOOT_PPM,
+            wrong_clocks: false,
             source: None,
         })
     }
