@@ -8,7 +8,6 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use tracing_subscriber::EnvFilter;
-use vsr_node::storage::{Files, Storage};
 
 use crate::failed::Failed;
 use crate::identity::Identity;
@@ -46,13 +45,9 @@ enum Command {
     Serve(Box<serve::Serve>),
 }
 
-/// Runs the command with these arguments. The first one is the name of the program. A node keeps
-/// its data in what `storage` makes of its files.
+/// Runs the command with these arguments. The first one is the name of the program.
 #[must_use]
-pub fn run<S: Storage>(
-    arguments: impl IntoIterator<Item = OsString>,
-    storage: fn(Files) -> S,
-) -> ExitCode {
+pub fn run(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     let cli = Cli::parse_from(arguments);
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("info"));
     let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
@@ -62,33 +57,15 @@ pub fn run<S: Storage>(
         Ok(runtime) => runtime,
         Err(error) => return fail(1, &error),
     };
-    match runtime.block_on(cli.command.execute(storage, std::future::pending())) {
+    match runtime.block_on(cli.command.execute()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error @ Failed::Input(_)) => fail(2, &error),
         Err(error @ Failed::Other(_)) => fail(1, &error),
     }
 }
 
-/// As [`run()`], in a program that has a tokio runtime and a log. A node also stops, without a
-/// loss, when `stopped` is complete.
-///
-/// # Errors
-///
-/// When the arguments are wrong, or the machine or the cluster has a problem.
-pub async fn execute(
-    arguments: impl IntoIterator<Item = impl Into<OsString> + Clone>,
-    stopped: impl Future<Output = ()>,
-) -> Result<(), Failed> {
-    let cli = Cli::try_parse_from(arguments).map_err(|error| Failed::Input(error.to_string()))?;
-    cli.command.execute(std::convert::identity, stopped).await
-}
-
 impl Command {
-    async fn execute<S: Storage>(
-        self,
-        storage: fn(Files) -> S,
-        stopped: impl Future<Output = ()>,
-    ) -> Result<(), Failed> {
+    async fn execute(self) -> Result<(), Failed> {
         match self {
             Self::Local(local) => local.run().await,
             Self::Format(identity) => serve::format(&identity),
@@ -96,7 +73,7 @@ impl Command {
             Self::AcceptCopy { directory } => serve::accept_copy(&directory),
             Self::Backup(save) => save.run().await,
             Self::Restore(restore) => restore.run(),
-            Self::Serve(serve) => serve.run(storage, stopped).await,
+            Self::Serve(serve) => serve.run().await,
         }
     }
 }

@@ -6,7 +6,7 @@ use thiserror::Error;
 
 /// The reason why a command failed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-pub enum Failed {
+pub(crate) enum Failed {
     /// The arguments are wrong.
     #[error("{0}")]
     Input(String),

@@ -3,7 +3,7 @@
 //! Every node accepts clients. It collects their commands into batches, and requests each batch
 //! from the cluster as one operation.
 //!
-//! This library is the program `vsr-kv`, so that tests can run it inside a simulator. To replicate
+//! This library is the program `vsr-kv`, so that `vsr-chaos` can contain it. To replicate
 //! a service of your own, use [`vsr_node`].
 
 mod backup;
@@ -28,5 +28,4 @@ mod syntax;
 mod tls;
 mod usage;
 
-pub use cli::{execute, run};
-pub use failed::Failed;
+pub use cli::run;

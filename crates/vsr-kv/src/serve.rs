@@ -10,7 +10,7 @@ use clap::Args;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{oneshot, watch};
 use vsr_core::configuration::Configuration;
-use vsr_node::storage::{self, Files, IsCopy, Storage};
+use vsr_node::storage::{self, Files, IsCopy};
 use vsr_node::transport::{Tcp, TcpClient, TcpOptions};
 use vsr_node::{Client, Node, State};
 
@@ -130,12 +130,8 @@ fn warn_if_readable(directory: &Path) {
 }
 
 impl Serve {
-    /// Runs the node until a signal stops it, or `stopped` is complete.
-    pub(crate) async fn run<S: Storage>(
-        self,
-        storage: fn(Files) -> S,
-        stopped: impl Future<Output = ()>,
-    ) -> Result<(), Failed> {
+    /// Runs the node until a signal stops it.
+    pub(crate) async fn run(self) -> Result<(), Failed> {
         let (mut configuration, me) = self.identity.configuration()?;
         configuration.clients_max = self.limits.sessions(configuration.replica_count)?;
         configuration.distrusts_disk = self.distrust_disk;
@@ -164,7 +160,7 @@ impl Serve {
         let tcp = Tcp::bind(configuration, me, nodes).await.map_err(Failed::other)?;
         let tcp = tcp.with_options(options.clone());
         let (store, observer) = (Store::default(), Arc::clone(&usage).observer());
-        let node = Node::start_observed(configuration, me, store, storage(files), tcp, observer)
+        let node = Node::start_observed(configuration, me, store, files, tcp, observer)
             .map_err(Failed::other)?;
 
         if self.distrust_disk {
@@ -201,24 +197,18 @@ impl Serve {
             meters: Meters::new(),
         };
         tracing::info!(%me, clients = self.listen, level = shared.level.get(), "started");
-        self.serve(node, Server::new(shared, tls, &self.limits), listeners, stopped).await?;
+        self.serve(node, Server::new(shared, tls, &self.limits), listeners).await?;
         tracing::info!(%me, "stopped");
         Ok(())
     }
 
     /// Serves clients until the node ends or must stop.
-    async fn serve(
-        &self,
-        node: Node,
-        server: Server,
-        listeners: Listeners,
-        stopped: impl Future<Output = ()>,
-    ) -> Result<(), Failed> {
+    async fn serve(&self, node: Node, server: Server, listeners: Listeners) -> Result<(), Failed> {
         let server = Arc::new(server);
         let accepting = tokio::spawn(Arc::clone(&server).accept(listeners));
         let ended = tokio::select! {
             ended = node.ended() => Some(ended),
-            told = self.told_to_stop(stopped) => {
+            told = self.told_to_stop() => {
                 told.map_err(Failed::other)?;
                 node.drain(HANDOVER_MAX).await;
                 None
@@ -234,8 +224,8 @@ impl Serve {
         Ok(())
     }
 
-    /// Waits for `stopped`, or a signal to stop.
-    async fn told_to_stop(&self, stopped: impl Future<Output = ()>) -> io::Result<()> {
+    /// Waits for a signal to stop.
+    async fn told_to_stop(&self) -> io::Result<()> {
         let mut interrupt = signal(SignalKind::interrupt())?;
         let mut terminate = signal(SignalKind::terminate())?;
         let (ending, parent) = oneshot::channel::<()>();
@@ -250,7 +240,6 @@ impl Serve {
             _ = interrupt.recv() => {}
             _ = terminate.recv() => {}
             _ = parent, if self.follow_stdin => {}
-            () = stopped => {}
         }
         Ok(())
     }

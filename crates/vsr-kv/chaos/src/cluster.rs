@@ -1,144 +1,53 @@
 //! A cluster of real processes.
 
 use std::fs::{self, File};
-use std::io::{self, Write as _};
-use std::os::unix::fs::symlink;
+use std::io;
 use std::path::{Path, PathBuf};
-use std::process::{ExitStatus, Output};
-use std::sync::Arc;
+use std::process::{Child, Command, Output, Stdio};
+use std::thread;
 use std::time::{Duration, Instant};
 
-use rustix::process::Signal;
+use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-use crate::client::{Connection, Reply};
-use crate::demand::Demand;
-use crate::disk::DiskErrors;
-use crate::network::Network;
-use crate::node::{Disk, NODES, Node, Options, PLACES, copy_files};
-use crate::pace::Pace;
+use crate::client::{Connection, REPLY_MAX, Reply};
 use crate::ports::Ports;
 
-/// The number of intact nodes that must answer.
-const MAJORITY: usize = NODES / 2 + 1;
+/// The number of nodes.
+pub const NODES: usize = 3;
 
-/// The time that a healthy cluster may take to answer. It is generous, because machines are slow.
-const PATIENCE: Duration = Duration::from_secs(30);
-
-/// The number of lines of a file that an error shows.
+/// The number of lines of a log that an error shows.
 const LINES_SHOWN: usize = 25;
 
-/// Three `vsr-kv` nodes whose connections pass through proxies. They end with this value.
+/// Three `vsr-kv` nodes. They end with this value. All methods fail if the system refuses a call.
 #[derive(Debug)]
 pub struct Cluster {
-    options: Options,
+    /// The path of `vsr-chaos`, which contains the server.
+    program: PathBuf,
+    sessions_max: u32,
     directory: TempDir,
-    nodes: Vec<Node>,
-    /// The places of the nodes, as the next one that starts learns them.
-    places: [usize; NODES],
-    network: Arc<Network>,
-    pace: Pace,
-    demand: Demand,
-    events: File,
-    started: Instant,
-    _ports: Ports,
+    children: [Option<Child>; NODES],
+    suspended: Option<usize>,
+    ports: Ports,
 }
 
 impl Cluster {
-    /// Starts a new cluster, and waits until it answers and can lose any node.
-    ///
-    /// # Errors
-    ///
-    /// When a process cannot start, or the cluster does not answer.
-    pub fn start(options: Options) -> io::Result<Self> {
-        let network = Arc::new(Network::default());
-        let ports = Ports::reserve()?;
-        let numbers: Vec<_> = ports.numbers().collect();
-        let (clients, rest) = numbers.split_at(NODES);
-        let (metrics, peers) = rest.split_at(NODES);
-        let directory = tempfile::tempdir()?;
-        let places = [0; NODES];
-        let node = |index: usize| {
-            let address = |to: usize, place: usize| {
-                let port = peers[PLACES * to + place];
-                let port = if to == index { port } else { network.proxy(index, to, port)? };
-                Ok::<_, io::Error>(format!("127.0.0.1:{port}"))
-            };
-            let addresses = (0..NODES).map(|to| Ok([address(to, 0)?, address(to, 1)?]));
-            Ok(Node {
-                index,
-                root: directory.path().to_owned(),
-                port: clients[index],
-                metrics: metrics[index],
-                addresses: addresses.collect::<io::Result<_>>()?,
-                places,
-                child: None,
-                is_suspended: false,
-                disk: Disk::Whole,
-                disk_errors: DiskErrors::default(),
-                is_disk_full: false,
-            })
-        };
-        let nodes = (0..NODES).map(node).collect::<io::Result<_>>()?;
-        let (pace, events) =
-            (Pace::start(directory.path())?, File::create(directory.path().join("events"))?);
-        let (demand, started) = (Demand::default(), Instant::now());
+    /// Starts a new cluster with this `--sessions-max`, and waits until it can lose any node.
+    pub fn start(program: impl Into<PathBuf>, sessions_max: u32) -> io::Result<Self> {
         let mut cluster = Self {
-            options,
-            directory,
-            nodes,
-            places,
-            network,
-            pace,
-            demand,
-            events,
-            started,
-            _ports: ports,
+            program: program.into(),
+            sessions_max,
+            directory: tempfile::tempdir()?,
+            children: Default::default(),
+            suspended: None,
+            ports: Ports::reserve()?,
         };
-        for node in 0..NODES {
-            cluster.format(node)?;
-            cluster.start_node(node)?;
-        }
-        cluster.await_progress()?;
-        // A node that starts after the others have founded the cluster must join first.
-        (0..NODES).try_for_each(|node| cluster.await_vote(node))?;
+        (0..NODES).try_for_each(|node| cluster.succeed(node, "format"))?;
+        cluster.repair()?;
         Ok(cluster)
     }
 
-    /// The clock for deadlines.
-    #[must_use]
-    pub const fn pace(&self) -> &Pace {
-        &self.pace
-    }
-
-    pub(crate) const fn demand(&self) -> &Demand {
-        &self.demand
-    }
-
-    /// Records what happened to the cluster, and which nodes must answer from now on.
-    fn changed(&mut self, what: &str) {
-        let (now, real) = (self.pace.now(), self.started.elapsed());
-        let _not_recorded = writeln!(self.events, "{real:>9.2?}  scaled {now:>9.2?}  {what}");
-        let nodes = &self.nodes;
-        let reaches = |from: usize, to: usize| {
-            nodes[from].places[to] == nodes[to].places[to] && !self.network.is_held(from, to)
-        };
-        let must_answer = |node: usize| {
-            let others = (0..NODES).filter(|other| {
-                nodes[*other].is_intact() && reaches(node, *other) && reaches(*other, node)
-            });
-            nodes[node].is_intact() && others.count() >= MAJORITY
-        };
-        self.demand.set(std::array::from_fn(must_answer), now);
-    }
-
-    /// What happened to the cluster last, with one line for each event.
-    #[must_use]
-    pub fn last_events(&self) -> String {
-        last_lines(&fs::read_to_string(self.directory.path().join("events")).unwrap_or_default())
-    }
-
-    /// Keeps the files when this value is dropped. Returns their directory.
+    /// Keeps the files of the nodes when the cluster ends, and returns their directory.
     pub fn keep_files(&mut self) -> &Path {
         self.directory.disable_cleanup(true);
         self.directory.path()
@@ -147,400 +56,165 @@ impl Cluster {
     /// The port of a node for Redis clients.
     #[must_use]
     pub fn port(&self, node: usize) -> u16 {
-        self.nodes[node].port
+        self.ports.numbers().nth(node).expect("a node")
     }
 
     /// The ports of all nodes for Redis clients.
     #[must_use]
     pub fn ports(&self) -> Vec<u16> {
-        self.nodes.iter().map(|node| node.port).collect()
+        self.ports.numbers().take(NODES).collect()
     }
 
     /// The port of a node for Prometheus.
     #[must_use]
     pub fn metrics_port(&self, node: usize) -> u16 {
-        self.nodes[node].metrics
+        self.port(NODES + node)
     }
 
     /// The port of a node for other nodes.
     #[must_use]
     pub fn peer_port(&self, node: usize) -> u16 {
-        let state = &self.nodes[node];
-        let port = state.addresses[node][state.places[node]].rsplit(':').next();
-        port.and_then(|port| port.parse().ok()).expect("an address with a port")
+        self.port(2 * NODES + node)
     }
 
     /// The directory of a node.
     #[must_use]
     pub fn directory(&self, node: usize) -> PathBuf {
-        self.nodes[node].directory()
+        self.directory.path().join(format!("r{node}"))
     }
 
     /// The messages that a node has printed in all its lives.
     #[must_use]
     pub fn log(&self, node: usize) -> String {
-        fs::read_to_string(self.nodes[node].file("log")).unwrap_or_default()
+        fs::read_to_string(self.directory(node).with_extension("log")).unwrap_or_default()
     }
 
     /// Changes `--sessions-max` for all later starts.
     pub const fn set_sessions_max(&mut self, sessions_max: u32) {
-        self.options.sessions_max = sessions_max;
+        self.sessions_max = sessions_max;
+    }
+
+    fn command(&self, node: usize, name: &str) -> Command {
+        let mut command = Command::new(&self.program);
+        command.args(["server", name, "--directory"]).arg(self.directory(node));
+        if name != "accept-copy" {
+            let nodes = (0..NODES).map(|node| format!("127.0.0.1:{}", self.peer_port(node)));
+            let nodes = nodes.collect::<Vec<_>>().join(",");
+            command.args(["--index", &node.to_string(), "--nodes", &nodes]);
+        }
+        command
     }
 
     /// Runs a command of `vsr-kv` for a node, with further arguments.
-    ///
-    /// # Errors
-    ///
-    /// When the process cannot start.
     pub fn run(&self, node: usize, name: &str, arguments: &[&str]) -> io::Result<Output> {
-        self.nodes[node].command(&self.options, name).args(arguments).output()
+        self.command(node, name).args(arguments).output()
     }
 
-    /// Formats the disk of a node that is down, as for a new cluster.
-    ///
-    /// # Errors
-    ///
-    /// When the disk is in use, or the files cannot be created.
-    pub fn format(&self, node: usize) -> io::Result<()> {
-        self.nodes[node].run(&self.options, "format")
+    /// Runs a command of `vsr-kv` for a node. It must succeed.
+    pub(crate) fn succeed(&self, node: usize, name: &str) -> io::Result<()> {
+        let output = self.run(node, name, &[])?;
+        if output.status.success() { Ok(()) } else { Err(io::Error::other(format!("{output:?}"))) }
     }
 
-    /// Replaces the lost disk of a node that is down.
-    ///
-    /// # Errors
-    ///
-    /// When the files cannot be deleted or created.
-    pub fn replace_disk(&mut self, node: usize) -> io::Result<()> {
-        fs::remove_dir_all(self.directory(node))?;
-        self.nodes[node].disk = Disk::Lost;
-        self.changed(&format!("replace the disk of r{node}"));
-        self.nodes[node].run(&self.options, "replace")
-    }
-
-    /// Starts a node that is down.
-    ///
-    /// # Errors
-    ///
-    /// When the process cannot start.
+    /// Starts a node, unless it has been started.
     pub fn start_node(&mut self, node: usize) -> io::Result<()> {
-        if self.nodes[node].child.is_none() {
-            let before = self.directory(node);
-            self.nodes[node].places = self.places;
-            if before != self.directory(node) {
-                copy_files(&before, &self.directory(node))?;
-                fs::remove_dir_all(before)?;
-                self.nodes[node].accept_copy(&self.options)?;
-            }
-            self.nodes[node].start(&self.options)?;
-            self.nodes[node].is_suspended = false;
-            self.changed(&format!("start r{node}"));
+        if self.children[node].is_none() {
+            let log = self.directory(node).with_extension("log");
+            let mut command = self.command(node, "serve");
+            // Each node reserves disk space for more than twice its memory.
+            command.args(["--memory-max", "16", "--sessions-max", &self.sessions_max.to_string()]);
+            command.args(["--listen", &format!("127.0.0.1:{}", self.port(node))]);
+            command.args(["--metrics", &format!("127.0.0.1:{}", self.metrics_port(node))]);
+            command
+                .stdin(Stdio::null())
+                .stderr(File::options().create(true).append(true).open(log)?);
+            self.children[node] = Some(command.spawn()?);
         }
-        Ok(())
-    }
-
-    /// Changes the address of a node in `--nodes`. Each node learns it at its next start. The node
-    /// itself moves with its directory then.
-    pub fn change_address(&mut self, node: usize) {
-        self.places[node] = (self.places[node] + 1) % PLACES;
-    }
-
-    /// Copies the disk of a node that runs, as the snapshot of a virtual machine does.
-    ///
-    /// # Errors
-    ///
-    /// When the files cannot be copied.
-    pub fn copy_disk(&mut self, node: usize) -> io::Result<()> {
-        self.suspend(node)?;
-        let copied = copy_files(&self.directory(node), &self.nodes[node].file("copy"));
-        self.resume(node)?;
-        copied
-    }
-
-    /// Brings back the last copy of the disk of a node that is down. `in_place` keeps the files and
-    /// changes their content, as a snapshot does, and the node starts with `--distrust-disk`.
-    ///
-    /// # Errors
-    ///
-    /// When the files cannot be copied.
-    pub fn restore_disk(&mut self, node: usize, in_place: bool) -> io::Result<()> {
-        self.nodes[node].disk = if in_place { Disk::Snapshot } else { Disk::Lost };
-        self.changed(&format!("restore the disk of r{node}, in place: {in_place}"));
-        let (directory, copy) = (self.directory(node), self.nodes[node].file("copy"));
-        // The copy of a new disk may have a lower level, and so other names.
-        if !in_place || copy.join("log").is_file() {
-            fs::remove_dir_all(&directory)?;
-        }
-        copy_files(&copy, &directory)?;
-        fs::remove_dir_all(copy)
-    }
-
-    /// Moves the wall clock of a node by some seconds. Returns `false` if `faketime` is missing.
-    ///
-    /// # Errors
-    ///
-    /// When the file of the clock cannot be written.
-    pub fn set_clock(&self, node: usize, seconds: i64) -> io::Result<bool> {
-        self.nodes[node].set_clock(seconds)
-    }
-
-    /// Lets reads and writes of a node fail.
-    ///
-    /// # Errors
-    ///
-    /// When the node cannot be told.
-    pub fn set_disk_errors(&mut self, node: usize, errors: DiskErrors) -> io::Result<()> {
-        self.nodes[node].set_disk_errors(errors)?;
-        self.changed(&format!("r{node} has {errors:?}"));
         Ok(())
     }
 
     /// Ends a node with `SIGKILL`.
-    ///
-    /// # Errors
-    ///
-    /// When the system refuses the signal.
     pub fn kill(&mut self, node: usize) -> io::Result<()> {
-        self.end(node, Signal::KILL).map(drop)
+        self.end(node, Signal::KILL)
     }
 
-    /// Ends a node with `SIGTERM` and waits for its end.
-    ///
-    /// # Errors
-    ///
-    /// When the system refuses the signal.
-    pub fn stop(&mut self, node: usize) -> io::Result<Option<ExitStatus>> {
+    /// Ends a node with `SIGTERM`, and waits for its end.
+    pub fn stop(&mut self, node: usize) -> io::Result<()> {
         self.end(node, Signal::TERM)
     }
 
-    fn end(&mut self, node: usize, signal: Signal) -> io::Result<Option<ExitStatus>> {
-        // A node that stops need not answer any more.
-        self.nodes[node].is_suspended = true;
-        self.changed(&format!("{signal:?} to r{node}"));
-        self.nodes[node].signal(signal)?;
-        let status = self.nodes[node].wait();
-        self.nodes[node].is_suspended = false;
-        status
+    fn end(&mut self, node: usize, signal: Signal) -> io::Result<()> {
+        self.signal(node, signal)?;
+        self.children[node].take().map_or(Ok(()), |mut child| child.wait().map(drop))
     }
 
-    /// Suspends a node.
-    ///
-    /// # Errors
-    ///
-    /// When the system refuses the signal.
-    pub fn suspend(&mut self, node: usize) -> io::Result<()> {
-        self.nodes[node].is_suspended = true;
-        self.changed(&format!("suspend r{node}"));
-        self.nodes[node].signal(Signal::STOP)
+    /// Only `end` waits for a process, so no other one can have its number.
+    fn signal(&self, node: usize, signal: Signal) -> io::Result<()> {
+        let pid = self.children[node].as_ref().map(Pid::from_child);
+        Ok(pid.map_or(Ok(()), |pid| kill_process(pid, signal))?)
     }
 
-    /// Continues a suspended node.
-    ///
-    /// # Errors
-    ///
-    /// When the system refuses the signal.
-    pub fn resume(&mut self, node: usize) -> io::Result<()> {
-        if std::mem::take(&mut self.nodes[node].is_suspended) {
-            self.nodes[node].signal(Signal::CONT)?;
-            self.changed(&format!("resume r{node}"));
-        }
-        Ok(())
+    /// Suspends a node until [`Cluster::repair`].
+    pub(crate) fn suspend(&mut self, node: usize) -> io::Result<()> {
+        self.suspended = Some(node);
+        self.signal(node, Signal::STOP)
     }
 
-    /// Holds or releases the bytes from one node to another one.
-    pub fn hold(&mut self, from: usize, to: usize, is_held: bool) {
-        if self.network.is_held(from, to) != is_held {
-            self.network.hold(from, to, is_held);
-            self.changed(&format!("hold r{from} to r{to}: {is_held}"));
-        }
-    }
-
-    /// Delays the bytes from one node to another one.
-    pub fn delay(&mut self, from: usize, to: usize, delay: Duration) {
-        if self.network.delay(from, to, delay) != delay {
-            self.changed(&format!("delay r{from} to r{to} by {delay:?}"));
-        }
-    }
-
-    /// Breaks all connections between nodes. They open new ones.
-    pub fn break_connections(&mut self) {
-        self.network.break_all();
-        self.changed("break all connections");
-    }
-
-    /// Whether [`Cluster::fill_disk`] has filled the disk of a node.
-    #[must_use]
-    pub fn is_disk_full(&self, node: usize) -> bool {
-        self.nodes[node].is_disk_full
-    }
-
-    /// Replaces the file for checkpoints of a node that is down by a device that is always full, or
-    /// puts the file back.
-    ///
-    /// # Errors
-    ///
-    /// When a file cannot be renamed.
-    pub fn fill_disk(&mut self, node: usize, is_full: bool) -> io::Result<()> {
-        self.nodes[node].is_disk_full = is_full;
-        self.changed(&format!("the disk of r{node} is full: {is_full}"));
-        let (file, kept) =
-            (self.directory(node).join("checkpoints"), self.directory(node).join("kept"));
-        if is_full {
-            fs::rename(&file, &kept)?;
-            symlink("/dev/full", &file)
-        } else if kept.exists() {
-            fs::rename(kept, file)
-        } else {
-            Ok(())
-        }
-    }
-
-    /// Waits until a node ends by itself. Returns `None` if it does not.
-    ///
-    /// # Errors
-    ///
-    /// When the state of the process is unknown.
-    pub fn await_end(&mut self, node: usize) -> io::Result<Option<ExitStatus>> {
-        let pace = self.pace.clone();
-        let has_ended = || self.nodes[node].has_ended().unwrap_or(true);
-        if pace.wait(PATIENCE, has_ended) { self.nodes[node].wait() } else { Ok(None) }
-    }
-
-    /// Whether a process that was started has ended by itself.
-    ///
-    /// # Errors
-    ///
-    /// When the state of the process is unknown.
-    pub fn has_ended(&mut self, node: usize) -> io::Result<bool> {
-        self.nodes[node].has_ended()
-    }
-
-    /// States that a node will end by itself, and need not answer any more.
-    pub fn expect_end(&mut self, node: usize) {
-        self.nodes[node].is_suspended = true;
-        self.changed(&format!("r{node} will end"));
-    }
-
-    /// Ends the errors of all disks, and waits until all nodes have the same data and vote. Nodes
-    /// that have ended because of such an error start again.
-    ///
-    /// # Errors
-    ///
-    /// When a node has ended for another reason, or does not catch up.
-    pub fn await_recovery(&mut self) -> io::Result<()> {
-        let had_errors: [bool; NODES] =
-            std::array::from_fn(|node| self.nodes[node].disk_errors != DiskErrors::default());
-        for node in (0..NODES).filter(|node| had_errors[*node]) {
-            self.set_disk_errors(node, DiskErrors::default())?;
-        }
-        let (pace, mut written) = (self.pace.clone(), None);
-        let mut result = Ok(());
-        let has_recovered = pace.wait(PATIENCE, || {
-            let mut nodes = (0..NODES).zip(had_errors);
-            result = nodes.try_for_each(|(node, had)| self.restart_if_ended(node, had));
-            if result.is_err() {
-                return true;
-            }
-            // What is written now is on no node yet.
-            if written.is_none() && (0..NODES).any(|node| self.write(node).is_ok()) {
-                written = Some(self.newest_commit());
-            }
-            written.is_some_and(|written| {
-                (0..NODES).all(|node| {
-                    self.info(node, "commit").is_ok_and(|it| it >= written)
-                        && self.info(node, "votes").is_ok_and(|it| it == 1)
-                })
-            })
-        });
-        result?;
-        if has_recovered {
-            self.nodes.iter_mut().for_each(|node| node.disk = Disk::Whole);
-            self.changed("all nodes have recovered");
-            return Ok(());
-        }
-        let nodes = (0..NODES).map(|node| format!("r{node}:\n{}", self.log_end(node)));
-        let logs = nodes.collect::<Vec<_>>().join("\n");
-        Err(io::Error::other(format!(
-            "the nodes have not recovered within {PATIENCE:?}. Their logs:\n{logs}"
-        )))
-    }
-
-    fn restart_if_ended(&mut self, node: usize, is_excused: bool) -> io::Result<()> {
-        if !self.has_ended(node)? {
-            return Ok(());
-        }
-        if !is_excused {
-            return Err(io::Error::other(format!("r{node} has ended:\n{}", self.log_end(node))));
-        }
-        self.kill(node)?;
-        self.start_node(node)
-    }
-
-    fn write(&self, node: usize) -> io::Result<()> {
-        let reply = Connection::open(self.port(node))?.call(&["SET", "progress", "made"])?;
-        if reply == Reply::Status("OK".into()) {
-            Ok(())
-        } else {
-            Err(io::Error::other(format!("{reply:?}")))
-        }
-    }
-
-    /// Waits until every node that runs answers a write.
-    ///
-    /// # Errors
-    ///
-    /// When one does not.
-    pub fn await_progress(&self) -> io::Result<()> {
-        for (node, state) in self.nodes.iter().enumerate() {
-            if state.child.is_some() {
-                self.await_node(node, "does not answer", || self.write(node).is_ok())?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Waits until a node has executed everything that any node has committed now.
-    ///
-    /// # Errors
-    ///
-    /// When it does not.
-    pub fn await_caught_up(&self, node: usize) -> io::Result<()> {
-        let commit = self.newest_commit();
-        self.await_node(node, "has not caught up", || {
-            self.info(node, "commit").is_ok_and(|own| own >= commit)
+    /// Lets all nodes run. Fails unless they answer, vote and catch up.
+    pub fn repair(&mut self) -> io::Result<()> {
+        self.suspended.take().map_or(Ok(()), |node| self.signal(node, Signal::CONT))?;
+        (0..NODES).try_for_each(|node| self.start_node(node))?;
+        self.await_progress()?;
+        (0..NODES).try_for_each(|node| {
+            self.wait(node, "does not vote", || Ok(self.info(node, "votes")? == 1))?;
+            self.await_caught_up(node)
         })
     }
 
-    /// Waits until the cluster has accepted the disk of a node.
-    ///
-    /// # Errors
-    ///
-    /// When it does not.
-    pub fn await_vote(&self, node: usize) -> io::Result<()> {
-        self.await_node(node, "does not vote", || self.info(node, "votes").is_ok_and(|it| it == 1))
+    /// Fails unless each node that runs answers a write.
+    pub fn await_progress(&self) -> io::Result<()> {
+        let runs = |node: &usize| self.children[*node].is_some() && self.suspended != Some(*node);
+        (0..NODES).filter(runs).try_for_each(|node| {
+            self.wait(node, "does not answer", || {
+                let reply =
+                    Connection::open(self.port(node))?.call(&["SET", "progress", "made"])?;
+                Ok(reply == Reply::Status("OK".into()))
+            })
+        })
     }
 
-    fn newest_commit(&self) -> u64 {
-        let commits = (0..NODES).filter_map(|node| self.info(node, "commit").ok());
-        commits.max().unwrap_or_default()
+    /// Fails unless a node executes everything that any node has committed now.
+    pub fn await_caught_up(&self, node: usize) -> io::Result<()> {
+        let commit = (0..NODES).filter_map(|node| self.info(node, "commit").ok()).max();
+        self.wait(node, "has not caught up", || Ok(Some(self.info(node, "commit")?) >= commit))
     }
 
-    fn await_node(&self, node: usize, what: &str, holds: impl FnMut() -> bool) -> io::Result<()> {
-        if self.pace.wait(PATIENCE, holds) {
-            return Ok(());
+    /// Fails unless the last line of a node gives this reason for its end.
+    pub(crate) fn await_end(&mut self, node: usize, reason: &str) -> io::Result<()> {
+        let has_ended = || Ok(self.log(node).lines().last().is_some_and(|it| it.contains(reason)));
+        self.wait(node, "has not ended", has_ended)?;
+        self.kill(node)
+    }
+
+    fn wait(
+        &self,
+        node: usize,
+        what: &str,
+        holds: impl Fn() -> io::Result<bool>,
+    ) -> io::Result<()> {
+        let began = Instant::now();
+        while !holds().unwrap_or(false) {
+            if began.elapsed() > REPLY_MAX {
+                let log = self.log(node);
+                let start = log.rmatch_indices('\n').nth(LINES_SHOWN).map_or(0, |it| it.0);
+                return Err(io::Error::other(format!("r{node} {what}. Its log:{}", &log[start..])));
+            }
+            thread::sleep(Duration::from_millis(20));
         }
-        let log = self.log_end(node);
-        Err(io::Error::other(format!("r{node} {what} within {PATIENCE:?}. Its log:\n{log}")))
+        Ok(())
     }
 
-    fn log_end(&self, node: usize) -> String {
-        last_lines(&self.log(node))
-    }
-
-    /// A number of `INFO`.
-    ///
-    /// # Errors
-    ///
-    /// When the node does not answer.
+    /// A number of `INFO`. Fails if the node does not answer.
     pub fn info(&self, node: usize, field: &str) -> io::Result<u64> {
         let Reply::Value(Some(text)) = Connection::open(self.port(node))?.call(&["INFO"])? else {
             return Err(io::ErrorKind::InvalidData.into());
@@ -563,11 +237,5 @@ impl Drop for Cluster {
             // The processes belong to this value alone.
             let _ended = self.kill(node);
         }
-        self.pace.stop();
     }
-}
-
-fn last_lines(text: &str) -> String {
-    let start = text.trim_end().rmatch_indices('\n').nth(LINES_SHOWN - 1);
-    start.map_or(text, |(start, _)| &text[start + 1..]).to_owned()
 }

@@ -1,7 +1,7 @@
 //! Clients that send random commands until they are told to stop.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -32,7 +32,6 @@ struct Shared {
     ports: Vec<u16>,
     pause: Duration,
     is_over: AtomicBool,
-    completed: AtomicU64,
 }
 
 impl Load {
@@ -40,8 +39,7 @@ impl Load {
     #[must_use]
     pub fn start(ports: Vec<u16>, clients: u64, pause: Duration, seed: u64) -> Self {
         let (start, is_over) = (Instant::now(), AtomicBool::new(false));
-        let shared =
-            Arc::new(Shared { start, ports, pause, is_over, completed: AtomicU64::new(0) });
+        let shared = Arc::new(Shared { start, ports, pause, is_over });
         let client = |number| {
             let (log, shared) = (Log::new(start, number, clients + 1), Arc::clone(&shared));
             let jitter = Jitter::new(seed ^ number << 32);
@@ -49,12 +47,6 @@ impl Load {
         };
         let clients = (0..clients).map(client).collect();
         Self { shared, clients }
-    }
-
-    /// The number of completed commands.
-    #[must_use]
-    pub fn completed(&self) -> u64 {
-        self.shared.completed.load(Ordering::Relaxed)
     }
 
     /// Ends the clients and reads every key once more, so that each lost write is seen. Returns the
@@ -117,7 +109,6 @@ impl Shared {
             if answer.is_err() || jitter.below(100) == 0 {
                 connection = None;
             }
-            self.completed.fetch_add(answer.is_ok().into(), Ordering::Relaxed);
         }
         log
     }

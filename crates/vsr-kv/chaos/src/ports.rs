@@ -8,14 +8,14 @@ use std::io;
 use std::net::{Ipv4Addr, TcpListener};
 use std::ops::Range;
 
-use crate::node::{NODES, PLACES};
+use crate::cluster::NODES;
 
 /// The ports that clusters share.
 const ALL: Range<u16> = 10_000..32_000;
 
 /// The number of ports of a cluster: each node has one for clients, one for metrics, and one for
-/// other nodes in each place.
-const COUNT: usize = (2 + PLACES) * NODES;
+/// other nodes.
+const COUNT: usize = 3 * NODES;
 
 /// Ports that belong to one cluster until this value is dropped.
 #[derive(Debug)]

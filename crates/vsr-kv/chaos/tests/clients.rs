@@ -7,13 +7,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use vsr_chaos::{Cluster, Connection, Options, Reply};
+use vsr_chaos::{Cluster, Connection, Reply};
 
 type Tested = Result<(), Box<dyn Error>>;
 
 fn start() -> io::Result<Cluster> {
-    let server = vec![env!("CARGO_BIN_EXE_vsr-chaos").into(), "server".into()];
-    Cluster::start(Options { server, sessions_max: 64 })
+    Cluster::start(env!("CARGO_BIN_EXE_vsr-chaos"), 64)
 }
 
 fn encode(command: &str) -> String {

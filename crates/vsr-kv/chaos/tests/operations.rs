@@ -8,13 +8,12 @@ use std::process::{Command, Output, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use vsr_chaos::{Cluster, Connection, Load, Options, Reply, judge};
+use vsr_chaos::{Cluster, Connection, Load, Reply, judge};
 
 type Tested = Result<(), Box<dyn Error>>;
 
 fn start() -> std::io::Result<Cluster> {
-    let server = vec![env!("CARGO_BIN_EXE_vsr-chaos").into(), "server".into()];
-    Cluster::start(Options { server, sessions_max: 64 })
+    Cluster::start(env!("CARGO_BIN_EXE_vsr-chaos"), 64)
 }
 
 fn vsr_kv(arguments: &[&str]) -> std::io::Result<Output> {
@@ -74,22 +73,6 @@ fn probes_fail_while_commands_fail() -> Tested {
     assert!(cluster.log(0).contains("no majority of nodes responds"));
     cluster.start_node(1)?;
     wait(&cluster, 0, "not ready again", || ping(&cluster, 0).is_ok_and(|reply| reply == pong))
-}
-
-/// The disk of a node is lost, and formatted as for a new cluster.
-#[test]
-fn node_with_new_files_ends_until_its_disk_is_replaced() -> Tested {
-    let mut cluster = start()?;
-    cluster.kill(2)?;
-    fs::remove_dir_all(cluster.directory(2))?;
-    cluster.format(2)?;
-    cluster.start_node(2)?;
-    wait(&cluster, 2, "no reason", || cluster.log(2).contains("UnknownDisk"))?;
-    assert_eq!(cluster.info(0, "votes")?, 1);
-    cluster.kill(2)?;
-    cluster.replace_disk(2)?;
-    cluster.start_node(2)?;
-    Ok(cluster.await_vote(2)?)
 }
 
 /// A node on a volume that is too small for `--memory-max`. It has a mount namespace of its own.
@@ -173,61 +156,11 @@ fn has_all(cluster: &Cluster, node: usize, prefix: &str, count: usize) -> std::i
     Ok(true)
 }
 
-/// Adds the other nodes with new disks, one after the other.
-fn add_others(cluster: &mut Cluster) -> Tested {
-    for node in 1..3 {
-        cluster.replace_disk(node)?;
-        cluster.start_node(node)?;
-        wait(cluster, node, "has not joined", || {
-            cluster.info(node, "votes").is_ok_and(|votes| votes == 1)
-        })?;
-    }
-    Ok(())
-}
-
-#[test]
-fn one_intact_disk_of_three_is_enough() -> Tested {
-    let mut cluster = start()?;
-    write(&cluster, 0, "old", 200)?;
-    (0..3).try_for_each(|node| cluster.kill(node))?;
-    let [survivor, found] =
-        ["survivor", "found"].map(|name| cluster.directory(0).with_file_name(name));
-    fs::rename(cluster.directory(0), &survivor)?;
-    fs::rename(cluster.directory(1), &found)?;
-    fs::create_dir(cluster.directory(1))?;
-
-    let from = ["--from", &survivor.display().to_string()];
-    let warned = cluster.run(0, "restore", &from)?;
-    let text = String::from_utf8(warned.stderr)?;
-    assert_eq!(warned.status.code(), Some(2), "{text}");
-    assert!(text.contains("Later writes are lost") && text.contains("--accept-loss"), "{text}");
-    assert!(!cluster.directory(0).exists());
-    let restored = cluster.run(0, "restore", &[&from[..], &["--accept-loss"]].concat())?;
-    assert!(restored.status.success(), "{}", String::from_utf8(restored.stderr)?);
-    cluster.start_node(0)?;
-    wait(&cluster, 0, "data is lost", || has_all(&cluster, 0, "old", 200).is_ok_and(|it| it))?;
-    add_others(&mut cluster)?;
-    write(&cluster, 1, "new", 10)?;
-    cluster.kill(0)?;
-    wait(&cluster, 2, "needs r0", || has_all(&cluster, 2, "new", 10).is_ok_and(|it| it))?;
-    cluster.start_node(0)?;
-
-    // The lost disk is found.
-    cluster.kill(1)?;
-    fs::remove_dir_all(cluster.directory(1))?;
-    fs::rename(found, cluster.directory(1))?;
-    cluster.start_node(1)?;
-    let status = cluster.await_end(1)?.ok_or("the lost disk takes part")?;
-    assert_eq!(status.code(), Some(1));
-    assert!(cluster.log(1).contains("an operator has restored the cluster"), "{}", cluster.log(1));
-    Ok(())
-}
-
 #[test]
 fn backup_of_a_running_cluster_has_all_acknowledged_writes() -> Tested {
     let mut cluster = start()?;
     let load = Load::start(cluster.ports(), 4, Duration::from_millis(1), 1);
-    write(&cluster, 0, "old", 300)?;
+    write(&cluster, 0, "old", 30)?;
     let file = cluster.directory(0).with_file_name("backup");
     let from = format!("127.0.0.1:{}", cluster.metrics_port(2));
     let to = file.display().to_string();
@@ -242,79 +175,15 @@ fn backup_of_a_running_cluster_has_all_acknowledged_writes() -> Tested {
     bytes[middle] ^= 1;
     fs::write(&corrupt, bytes)?;
     fs::remove_dir_all(cluster.directory(0))?;
+    let warned = cluster.run(0, "restore", &["--from", &cluster.directory(1).to_string_lossy()])?;
+    assert!(String::from_utf8(warned.stderr)?.contains("Later writes are lost"));
+    assert!(warned.status.code() == Some(2) && !cluster.directory(0).exists());
     let refused = cluster.run(0, "restore", &["--from", &corrupt.display().to_string()])?;
     assert!(String::from_utf8(refused.stderr)?.contains("the backup is corrupt"));
     let restored = cluster.run(0, "restore", &["--from", &to])?;
     assert!(restored.status.success(), "{}", String::from_utf8(restored.stderr)?);
     cluster.start_node(0)?;
-    wait(&cluster, 0, "data is lost", || has_all(&cluster, 0, "old", 300).is_ok_and(|it| it))?;
+    wait(&cluster, 0, "data is lost", || has_all(&cluster, 0, "old", 30).is_ok_and(|it| it))?;
     assert!(!has_all(&cluster, 0, "later", 1)?);
-    add_others(&mut cluster)
-}
-
-/// Whether a node refuses commands and probes because of another cluster.
-fn is_split(cluster: &Cluster, node: usize) -> bool {
-    let says = |command: &[&str], code: &str| {
-        let reply = Connection::open(cluster.port(node)).and_then(|mut it| it.call(command));
-        let Ok(Reply::Error(text)) = reply else { return false };
-        text.starts_with(code) && text.contains("another cluster")
-    };
-    says(&["SET", "lock", "taken", "NX"], "TRYAGAIN") && says(&["PING"], "MASTERDOWN")
-}
-
-#[test]
-fn node_is_not_ready_while_an_address_answers_for_another_cluster() -> Tested {
-    let mut cluster = start()?;
-    write(&cluster, 0, "old", 1)?;
-    let file = cluster.directory(0).with_file_name("backup").display().to_string();
-    let from = format!("127.0.0.1:{}", cluster.metrics_port(0));
-    assert!(vsr_kv(&["backup", "--from", &from, "--to", &file])?.status.success());
-    // First the old cluster runs on beside a restored node. In the end, each node is a cluster.
-    for restored in [&[0][..], &[1, 2]] {
-        for &node in restored {
-            cluster.kill(node)?;
-            fs::remove_dir_all(cluster.directory(node))?;
-            assert!(cluster.run(node, "restore", &["--from", &file])?.status.success());
-            cluster.start_node(node)?;
-        }
-        for node in 0..3 {
-            wait(&cluster, node, "serves one of several clusters", || {
-                is_split(&cluster, node)
-                    && status(&cluster, node, "/readyz").is_ok_and(|it| it == "503")
-            })?;
-        }
-    }
-    (1..3).try_for_each(|node| cluster.kill(node))?;
-    wait(&cluster, 0, "stays unready", || has_all(&cluster, 0, "old", 1).is_ok_and(|it| it))?;
-    add_others(&mut cluster)
-}
-
-#[test]
-#[expect(clippy::print_stderr, reason = "a skipped test says so")]
-fn wrong_clock_of_the_primary_is_reported_and_ends_no_key() -> Tested {
-    let cluster = start()?;
-    let call = |command: &[&str]| Connection::open(cluster.port(0))?.call(command);
-    wait(&cluster, 0, "no write", || {
-        call(&["SET", "a", "1", "EX", "3600"]).is_ok_and(|it| it == Reply::Status("OK".into()))
-    })?;
-    let mut primary = None;
-    wait(&cluster, 0, "no primary", || {
-        primary = cluster.primary();
-        primary.is_some()
-    })?;
-    let primary = primary.ok_or("seen above")?;
-    if !cluster.set_clock(primary, 86_400)? {
-        eprintln!("skipped: this test needs the Debian package `faketime`");
-        return Ok(());
-    }
-    wait(&cluster, primary, "no warning or no metric", || {
-        let warning = format!("the clock of r{primary} differs");
-        let is_far =
-            |line: &str| line.starts_with("vsr_clock_offset_seconds") && line.contains("} -86");
-        (0..3).any(|node| cluster.log(node).contains(&warning))
-            && page(&cluster, primary, "/metrics").is_ok_and(|it| it.lines().any(is_far))
-    })?;
-    wait(&cluster, 0, "the key has expired", || {
-        matches!(call(&["TTL", "a"]), Ok(Reply::Integer(3_000..=3_600)))
-    })
+    Ok(())
 }

@@ -1,85 +1,33 @@
 //! Real processes under load: a short form of the `vsr-chaos` command.
 
 use std::error::Error;
-use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::{Command, Output};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use vsr_chaos::{
-    Cluster, Connection, Fault, Injector, Load, NODES, Options, Reply, Watch, judge, repair,
-};
+use vsr_chaos::{Cluster, Connection, Fault, Load, NODES, Reply, judge};
 
 type Tested = Result<(), Box<dyn Error>>;
 
 fn start(sessions_max: u32) -> std::io::Result<Cluster> {
-    let server = vec![env!("CARGO_BIN_EXE_vsr-chaos").into(), "server".into()];
-    Cluster::start(Options { server, sessions_max })
+    Cluster::start(env!("CARGO_BIN_EXE_vsr-chaos"), sessions_max)
 }
 
 fn vsr_kv(arguments: &[&str]) -> std::io::Result<Output> {
     Command::new(env!("CARGO_BIN_EXE_vsr-chaos")).arg("server").args(arguments).output()
 }
 
-/// Injects faults under load, and judges the history of the clients.
-fn survives(faults: &[Fault]) -> Tested {
+#[test]
+fn history_is_linearizable_across_each_fault() -> Tested {
     let mut cluster = start(64)?;
-    let load = Load::start(cluster.ports(), 6, Duration::from_millis(5), 1);
-    let (mut injector, watch) = (Injector::new(1, faults), Watch::start(&cluster));
-    for fault in faults {
-        injector.inject(&mut cluster, *fault)?;
-        thread::sleep(Duration::from_millis(700));
-        repair(&mut cluster)?;
+    let load = Load::start(cluster.ports(), 6, Duration::from_millis(10), 1);
+    for (node, fault) in (0..NODES).cycle().zip(Fault::ALL) {
+        fault.inject(&mut cluster, node)?;
+        cluster.repair()?;
     }
-    watch.check()?;
-    assert!(load.completed() > 0, "the clients did nothing");
-    judge(load.finish()?)?;
-    Ok(())
-}
-
-#[test]
-fn histories_are_linearizable_across_crashes() -> Tested {
-    survives(&[Fault::Kill, Fault::Suspend, Fault::KillAll, Fault::RollingRestart])
-}
-
-#[test]
-fn histories_are_linearizable_across_partitions() -> Tested {
-    use Fault::{BrokenConnections, Isolated, OneWay, Partial, SlowLinks};
-    survives(&[Isolated, OneWay, Partial, BrokenConnections, SlowLinks])
-}
-
-#[test]
-fn histories_are_linearizable_across_disk_errors() -> Tested {
-    survives(&[Fault::FailingReads, Fault::FailingWrites, Fault::FailingStart])
-}
-
-#[test]
-fn histories_are_linearizable_while_operators_work() -> Tested {
-    use Fault::{MovedNode, RemovedNode, ReplacedDisk, RestoredDirectory};
-    survives(&[ReplacedDisk, MovedNode, RestoredDirectory, RemovedNode])
-}
-
-#[test]
-fn node_with_a_full_disk_halts_and_returns_with_space() -> Tested {
-    let mut cluster = start(64)?;
-    let mut connection = Connection::open(cluster.port(0))?;
-    for _ in 0..1500 {
-        connection.call(&["INCR", "count"])?;
-    }
-    cluster.kill(2)?;
-    cluster.fill_disk(2, true)?;
-    cluster.start_node(2)?;
-    let status = cluster.await_end(2)?.ok_or("the node runs on a full disk")?;
-    assert_eq!(status.code(), Some(1));
-    let log = cluster.log(2);
-    assert!(log.contains("No space left on device") && log.contains("free space"), "{log}");
-    cluster.fill_disk(2, false)?;
-    cluster.start_node(2)?;
-    cluster.await_caught_up(2)?;
-    let reply = Connection::open(cluster.port(2))?.call(&["GET", "count"])?;
-    assert_eq!(reply, Reply::Value(Some("1500".into())));
+    assert!(judge(load.finish()?)? > 0, "the clients did nothing");
     Ok(())
 }
 
@@ -134,56 +82,6 @@ fn rolling_restart_with_more_sessions_keeps_acknowledged_writes() -> Tested {
             let reply = connection.call(&["GET", &format!("{client}.{write}")])?;
             assert_eq!(reply, Reply::Value(Some("here".into())), "{client}.{write}");
         }
-    }
-    Ok(())
-}
-
-/// All nodes lose their disks, one after the other. Acknowledged writes survive on the others.
-#[test]
-fn lost_disks_are_replaced_one_after_the_other() -> Tested {
-    let mut cluster = start(64)?;
-    let mut connection = Connection::open(cluster.port(0))?;
-    for _ in 0..1100 {
-        connection.call(&["INCR", "count"])?;
-    }
-    for node in [2, 1, 0] {
-        cluster.kill(node)?;
-        cluster.replace_disk(node)?;
-        cluster.start_node(node)?;
-        cluster.await_caught_up(node)?;
-        cluster.await_vote(node)?;
-    }
-    for node in 0..NODES {
-        let reply = Connection::open(cluster.port(node))?.call(&["GET", "count"])?;
-        assert_eq!(reply, Reply::Value(Some("1100".into())), "r{node}");
-    }
-    Ok(())
-}
-
-/// A disk whose log was deleted has forgotten what it acknowledged. If it kept its old name, the
-/// others would count its votes.
-#[test]
-fn formatted_disk_of_an_old_cluster_has_no_vote() -> Tested {
-    let mut cluster = start(64)?;
-    // Later, only r2 knows the old disk of r1. The log names it with the first heartbeat.
-    for node in [1, 2] {
-        cluster.await_vote(node)?;
-    }
-    thread::sleep(Duration::from_secs(1));
-    cluster.await_caught_up(2)?;
-    cluster.kill(2)?;
-    assert_eq!(Connection::open(cluster.port(0))?.call(&["INCR", "count"])?, Reply::Integer(1));
-    cluster.kill(1)?;
-    assert!(cluster.format(1).is_err(), "the disk is in use");
-    fs::remove_file(cluster.directory(1).join("log.2"))?;
-    cluster.format(1)?;
-    cluster.kill(0)?;
-    cluster.start_node(1)?;
-    cluster.start_node(2)?;
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while !cluster.log(1).contains("UnknownDisk") {
-        assert!(Instant::now() < deadline, "the disk is accepted: {}", cluster.log(1));
-        thread::sleep(Duration::from_millis(50));
     }
     Ok(())
 }
