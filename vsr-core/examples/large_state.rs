@@ -188,6 +188,7 @@ impl Cluster {
                 | ClientEffect::Evicted { .. }
                 | ClientEffect::Busy
                 | ClientEffect::OtherCluster { .. }
+                | ClientEffect::Unconfirmed { .. }
                 | ClientEffect::Ignored(_) => {}
             }
         }

@@ -6,7 +6,9 @@
 //! every attempt includes that backup, because the primary may be unreachable.
 //!
 //! A client that does not know the cluster first asks all replicas. It believes a majority, because
-//! the address of a replica may belong to another cluster by now.
+//! the address of a replica may belong to another cluster by now. A cluster whose other replicas
+//! were removed looks exactly like a foreign one whose neighbors are slow. So the client never
+//! guesses: it reports [`ClientEffect::Unconfirmed`], and its user names the cluster.
 //!
 //! Only the primary answers reads. If it does not, the client sends the operation through the log,
 //! where any replica can help.
@@ -25,7 +27,7 @@ use crate::number::{
     ClientId, ClusterId, OpNumber, REPLICA_COUNT_MAX, ReplicaIndex, RequestNumber, Session,
     ViewNumber,
 };
-use crate::quorum::ReplicaSet;
+use crate::quorum::{Quorums, ReplicaSet};
 use crate::time::{Duration, Instant};
 
 #[cfg(test)]
@@ -33,6 +35,9 @@ mod tests;
 
 /// The number of retries that double the timeout.
 const DOUBLINGS_MAX: u32 = 3;
+
+/// How often a client asks silent addresses again before it reports an unconfirmed cluster.
+const UNCONFIRMED_AFTER: u32 = 3;
 
 /// What can make a [`Client`] take a step.
 #[derive(Clone, Debug)]
@@ -90,6 +95,13 @@ pub enum ClientEffect {
         /// The replica that was expected there.
         replica: ReplicaIndex,
         /// The other cluster.
+        cluster: ClusterId,
+    },
+    /// The client does not know its cluster. This one has a quorum of its own members, but no
+    /// majority of the addresses confirms it. Either its other replicas were removed, or it is a
+    /// foreign one. Nothing was executed. The client keeps asking, and repeats this effect.
+    Unconfirmed {
+        /// The cluster that has answered. If it is the right one, create a client for it.
         cluster: ClusterId,
     },
     /// The client ignored an input.
@@ -161,6 +173,8 @@ pub struct Client {
     cluster: ClusterId,
     /// The cluster of each replica, as far as the replicas have said it.
     introduced: [ClusterId; REPLICA_COUNT_MAX as usize],
+    /// A cluster with a quorum of its members among those replicas, or `NONE`.
+    unconfirmed: ClusterId,
     id: ClientId,
     jitter: Jitter,
     /// The newest view in a reply.
@@ -226,8 +240,8 @@ impl Client {
         let jitter = Jitter::new(seed);
         let view = ViewNumber::ZERO;
         let replier = configuration.primary(view);
-        let introduced = [ClusterId::NONE; _];
-        Self { configuration, cluster, introduced, id, jitter, view, replier, state: State::New }
+        let (introduced, unconfirmed, state) = ([ClusterId::NONE; _], ClusterId::NONE, State::New);
+        Self { configuration, cluster, introduced, unconfirmed, id, jitter, view, replier, state }
     }
 
     /// Handles one input. `now` must not decrease. The effects are appended to `effects`.
@@ -447,15 +461,15 @@ impl Client {
     }
 
     /// Handles the cluster of a replica. If the client did not know its cluster, it registers when
-    /// a majority of its addresses has named the same one. The members of that cluster do not
-    /// matter: a foreign one may have a single member.
+    /// a majority of its addresses has named the same one. A quorum of its members is not enough:
+    /// a foreign cluster may have a single member.
     fn on_introduction(
         &mut self,
         now: Instant,
         introduction: &Introduction,
         effects: &mut ClientEffects,
     ) {
-        let Introduction { cluster, from, view, client, .. } = *introduction;
+        let Introduction { cluster, from, view, client, members } = *introduction;
         if let Some(reason) = self.ignores_envelope(self.cluster, from, client) {
             effects.push(ClientEffect::Ignored(reason));
             return;
@@ -478,6 +492,8 @@ impl Client {
             (request.cluster, request.view) = (cluster, view);
             flight.retry_at = now.plus(wait(&self.configuration, &mut self.jitter, 0));
             send(&self.configuration, flight, self.replier, effects);
+        } else if Quorums::among(members).is_replication_quorum(same) {
+            self.unconfirmed = cluster;
         }
     }
 
@@ -576,6 +592,10 @@ impl Client {
                 let attempts = flight.retries.saturating_add(flight.refusals);
                 flight.retry_at = now.plus(wait(&self.configuration, &mut self.jitter, attempts));
                 send(&self.configuration, flight, self.replier, effects);
+                let is_in_doubt = self.cluster.is_none() && !self.unconfirmed.is_none();
+                if is_in_doubt && flight.retries > UNCONFIRMED_AFTER {
+                    effects.push(ClientEffect::Unconfirmed { cluster: self.unconfirmed });
+                }
             }
             State::Idle(_) | State::Evicted => {}
         }

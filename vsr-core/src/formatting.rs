@@ -68,6 +68,8 @@ pub fn format(
 /// As [`format`], for a program that formats the disks of all replicas. So the cluster is founded
 /// before the first start.
 ///
+/// Until the first primary hears another replica, only its own clock decides the time of the log.
+///
 /// # Errors
 ///
 /// As [`format`].

@@ -500,7 +500,7 @@ pub struct Introduction {
     pub view: ViewNumber,
     /// The receiver.
     pub client: ClientId,
-    /// The members of the cluster. Only clients of release 0.1.0 rely on them.
+    /// The members of the cluster. A quorum of them does not show that it is the right one.
     pub members: ReplicaSet,
 }
 

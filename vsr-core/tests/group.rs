@@ -251,6 +251,7 @@ impl Group {
                 | ClientEffect::Evicted { .. }
                 | ClientEffect::Busy
                 | ClientEffect::OtherCluster { .. }
+                | ClientEffect::Unconfirmed { .. }
                 | ClientEffect::Ignored(_) => {}
             }
         }

@@ -183,7 +183,7 @@ async fn work(queue: Arc<Queue>, is_read: bool, client: Client, memory_limit: Me
                 if is_read { client.read(operation).await } else { client.call(operation).await };
             match result {
                 Ok(result) => groups = answer(groups, &result),
-                Err(CallError::Evicted | CallError::TooLarge | CallError::Stopped) => {
+                Err(_) => {
                     for group in groups.drain(..) {
                         let _gone = group.done.send(Err(Failure::Unknown));
                     }

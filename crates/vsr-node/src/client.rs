@@ -46,6 +46,14 @@ pub enum CallError {
     /// The cluster has evicted the session. The operation was executed once or not at all.
     #[error("the session was evicted, and it is unknown whether the operation was executed")]
     Evicted,
+    /// This cluster answers, but not at a majority of the addresses. Either its other replicas were
+    /// removed, or it is a foreign one and the right one is out of reach. The operation was not
+    /// executed.
+    #[error(
+        "cluster {0} answers, but not at a majority of the addresses: if its other replicas were \
+         removed, name it with `Client::of_cluster`"
+    )]
+    Unconfirmed(ClusterId),
     /// The client has stopped, for example because its runtime has.
     #[error("the client has stopped")]
     Stopped,
@@ -63,8 +71,9 @@ struct Call {
 impl Client {
     /// A client with up to `sessions` open requests. It needs a tokio runtime.
     ///
-    /// It belongs to the cluster that a majority of the addresses names, also if replicas were
-    /// removed or have not joined yet. See [`Client::of_node`] for a process that runs a replica.
+    /// It belongs to the cluster that a majority of the addresses names. If too many replicas were
+    /// removed or have not joined yet, calls fail with [`CallError::Unconfirmed`]. Then use
+    /// [`Client::of_cluster`], or [`Client::of_node`] in a process that runs a replica.
     ///
     /// The cluster has space for [`clients_max`](Configuration::clients_max) sessions.
     ///
@@ -77,7 +86,22 @@ impl Client {
         sessions: usize,
         transport: impl ClientTransport,
     ) -> Self {
-        Self::start(configuration, None, sessions, transport)
+        Self::of_cluster(ClusterId::NONE, configuration, sessions, transport)
+    }
+
+    /// As [`Client::new`], for the cluster with this name: see [`State::cluster`].
+    ///
+    /// # Panics
+    ///
+    /// As [`Client::new`].
+    #[must_use]
+    pub fn of_cluster(
+        cluster: ClusterId,
+        configuration: Configuration,
+        sessions: usize,
+        transport: impl ClientTransport,
+    ) -> Self {
+        Self::start(configuration, cluster, None, sessions, transport)
     }
 
     /// As [`Client::new`], for the cluster of this node. Calls wait until the node has found it.
@@ -92,11 +116,12 @@ impl Client {
         sessions: usize,
         transport: impl ClientTransport,
     ) -> Self {
-        Self::start(configuration, Some(node.watch()), sessions, transport)
+        Self::start(configuration, ClusterId::NONE, Some(node.watch()), sessions, transport)
     }
 
     fn start(
         configuration: Configuration,
+        cluster: ClusterId,
         mut node: Option<watch::Receiver<State>>,
         sessions: usize,
         mut transport: impl ClientTransport,
@@ -106,7 +131,7 @@ impl Client {
         let (calls, queue) = mpsc::unbounded_channel();
         transport.start(replies);
         tokio::spawn(async move {
-            let cluster = next_cluster(&mut node, ClusterId::NONE).await.unwrap_or(ClusterId::NONE);
+            let cluster = next_cluster(&mut node, cluster).await.unwrap_or(cluster);
             let run = Run {
                 configuration,
                 cluster,
@@ -129,7 +154,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// When the operation is too large, or its session was evicted.
+    /// When the operation is too large, its session was evicted, or the cluster is unconfirmed.
     pub async fn call(&self, operation: impl Into<Arc<[u8]>>) -> Result<Arc<[u8]>, CallError> {
         self.submit(ClientInput::Submit(operation.into())).await.map(|(result, _)| result)
     }
@@ -272,6 +297,11 @@ impl<T: ClientTransport> Run<T> {
                 ClientEffect::Completed { result, op, .. } => session.answer(Ok((result, op))),
                 ClientEffect::Evicted { .. } => {
                     session.answer(Err(CallError::Evicted));
+                    *session = Session::new(self.configuration, self.cluster);
+                }
+                ClientEffect::Unconfirmed { cluster } => {
+                    session.answer(Err(CallError::Unconfirmed(cluster)));
+                    // The old session would still send the operation.
                     *session = Session::new(self.configuration, self.cluster);
                 }
                 ClientEffect::Ignored(ClientIgnored::TooLarge) => {

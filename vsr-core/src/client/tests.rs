@@ -402,3 +402,19 @@ fn client_without_a_cluster_believes_a_majority() {
     assert_eq!(introduce(2, 9), [refused]);
     // With the first answer alone, the client would read the data of another cluster.
 }
+
+#[test]
+fn client_reports_a_cluster_that_too_few_addresses_confirm() {
+    let mut harness = Harness::of(3);
+    harness.client = Client::new(Configuration::of(3), ClusterId::NONE, ME, 5);
+    harness.submit(b"put a 1");
+    let from = ReplicaIndex::new(0);
+    for (members, is_reported) in [(ReplicaSet::first(3), false), (ReplicaSet::first(1), true)] {
+        let view = ViewNumber::ZERO;
+        let introduction = Introduction { cluster: CLUSTER, from, view, client: ME, members };
+        harness.step(ClientInput::Message(ClientMessage::Introduction(introduction)));
+        let effects: Vec<_> = (0..8).flat_map(|_| harness.wait()).collect();
+        assert_eq!(effects.contains(&ClientEffect::Unconfirmed { cluster: CLUSTER }), is_reported);
+        assert_eq!(harness.client.cluster(), ClusterId::NONE, "the client never guesses");
+    }
+}

@@ -335,6 +335,7 @@ impl World {
                 ClientEffect::Registered { .. }
                 | ClientEffect::Busy
                 | ClientEffect::OtherCluster { .. }
+                | ClientEffect::Unconfirmed { .. }
                 | ClientEffect::Ignored(_) => {}
             }
         }

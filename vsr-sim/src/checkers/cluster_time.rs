@@ -138,14 +138,16 @@ impl Checker for ClusterTime {
         let drift = 2 * self.machines.iter().map(|it| it.drift).max()? + SLACK_NS;
         let walls = || self.machines.iter().filter_map(|it| it.wall);
         let (lowest, second_lowest) = least_two(walls().map(|(low, _)| low));
-        let second_highest = -least_two(walls().map(|(_, high)| -high)).1;
+        let highs = least_two(walls().map(|(_, high)| -high));
+        let (highest, second_highest) = (-highs.0, -highs.1);
         let least = if recent.count() >= 2 { second_lowest } else { lowest };
         let least = least.min(LATEST - now) - i128::from(delay_ns) - drift;
         let most = self.unchecked.unwrap_or(i128::MIN).max(second_highest) + drift;
         if (least..=most).contains(&offset) {
             return None;
         }
-        if offset > most && self.inherits(facts, &header) {
+        // That primary had its own clock, so even this time is not ahead of all of them.
+        if offset > most && offset <= highest + drift && self.inherits(facts, &header) {
             self.unchecked = Some(offset);
             return None;
         }

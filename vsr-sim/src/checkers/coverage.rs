@@ -82,6 +82,8 @@ marks! {
     ClusterRestored = "cluster-restored";
     /// A packet of another cluster reached a replica or a client.
     ForeignDelivered = "foreign-delivered";
+    /// The log forked, and a replica had to keep operations that all others lacked.
+    LogForked = "log-forked";
     /// An operator took the state from a disk that faults had damaged.
     DamagedDiskSalvaged = "damaged-disk-salvaged";
     /// The cluster accepted a new disk.

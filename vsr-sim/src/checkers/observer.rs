@@ -146,6 +146,12 @@ impl<S: StateMachine> Checkers<S> {
         self.facts.log.applies_count() as u64
     }
 
+    /// The number of sessions after all committed operations.
+    #[must_use]
+    pub const fn sessions(&self) -> u32 {
+        self.facts.clients.session_count()
+    }
+
     /// How many of [`Self::executed`] are part of the state of `replica`.
     #[must_use]
     pub fn executed_by(&self, replica: ReplicaIndex) -> u64 {

@@ -39,6 +39,8 @@ pub enum Work {
         /// The bytes of each operation.
         operations: Vec<Arc<[u8]>>,
     },
+    /// This operation of the script, after the history of the run has ended.
+    Unrecorded(u32),
 }
 
 /// A client process. After a crash, a new process with a new client id takes its place.
@@ -48,6 +50,8 @@ pub struct ClientNode {
     /// The cluster that the user names after an error. `NONE` if the replicas found it in this run:
     /// the client then keeps the one that a quorum has named.
     cluster: ClusterId,
+    /// Whether the user has named the cluster because too few addresses confirmed it.
+    was_unconfirmed: bool,
     node: NodeIndex,
     seed: Seed,
     /// How many client ids this process has used.
@@ -64,6 +68,8 @@ pub struct ClientNode {
     /// one.
     requests: (u32, Vec<Arc<[u8]>>),
     send_at: Option<Instant>,
+    /// Whether operations are part of the history of the run.
+    is_recorded: bool,
     /// The operation that has no result yet.
     pending: Option<Arc<[u8]>>,
     /// The last operation that a result has named.
@@ -89,6 +95,7 @@ impl ClientNode {
         Self {
             configuration: *configuration,
             cluster,
+            was_unconfirmed: false,
             node: boot.node,
             seed: boot.seed,
             ids_used: 0,
@@ -101,6 +108,7 @@ impl ClientNode {
             until: 0,
             requests: (0, Vec::new()),
             send_at: None,
+            is_recorded: true,
             pending: None,
             known: OpNumber::ZERO,
             earlier: None,
@@ -112,6 +120,12 @@ impl ClientNode {
     #[must_use]
     pub const fn knows_cluster(&self) -> bool {
         !self.client.cluster().is_none()
+    }
+
+    /// Whether the user has named the cluster because too few addresses confirmed it.
+    #[must_use]
+    pub const fn was_unconfirmed(&self) -> bool {
+        self.was_unconfirmed
     }
 
     /// Whether the client has received all its results and has nothing more to send.
@@ -161,6 +175,10 @@ impl ClientNode {
     fn accept(&mut self, now: Instant, work: Work) {
         match work {
             Work::Requests { first, operations } => self.requests = (first, operations),
+            Work::Unrecorded(number) => {
+                self.is_recorded = false;
+                self.accept(now, Work::Script { first: number, until: number + 1 });
+            }
             Work::Script { first, until } => {
                 self.next = self.next.max(first);
                 self.until = until;
@@ -199,8 +217,10 @@ impl ClientNode {
             Arc::from(self.bytes.as_slice())
         });
         self.pending = Some(Arc::clone(&operation));
-        let invoked = ClientEvent::Invoked { number, operation: Arc::clone(&operation) };
-        context.event(Event::Client(invoked));
+        if self.is_recorded {
+            let invoked = ClientEvent::Invoked { number, operation: Arc::clone(&operation) };
+            context.event(Event::Client(invoked));
+        }
         self.submit(number, operation, now, context);
     }
 
@@ -218,7 +238,7 @@ impl ClientNode {
     }
 
     fn perform(&mut self, now: Instant, context: &mut Context<'_, Node>) {
-        let (mut evicted, mut is_other_cluster) = (false, false);
+        let (mut evicted, mut needs_name) = (false, false);
         for effect in self.effects.drain() {
             match effect {
                 ClientEffect::Send { to, request } => {
@@ -240,7 +260,9 @@ impl ClientNode {
                     if self.service.mutation == Some(Mutation::EarlierAnswer) {
                         result = self.earlier.replace(Arc::clone(&result)).unwrap_or(result);
                     }
-                    context.event(Event::Client(ClientEvent::Returned { result }));
+                    if self.is_recorded {
+                        context.event(Event::Client(ClientEvent::Returned { result }));
+                    }
                 }
                 ClientEffect::Evicted { unanswered, .. } => {
                     let was_open = self.pending.take().is_some();
@@ -255,22 +277,28 @@ impl ClientNode {
                 ClientEffect::Busy => context.event(Event::Client(ClientEvent::Busy)),
                 ClientEffect::OtherCluster { .. } => {
                     // The client may be right, and the replica foreign.
-                    is_other_cluster =
-                        !self.cluster.is_none() && self.client.cluster() != self.cluster;
+                    needs_name = !self.cluster.is_none() && self.client.cluster() != self.cluster;
+                }
+                ClientEffect::Unconfirmed { cluster } => {
+                    // A run in which the cluster has no name in advance has no foreign one.
+                    if self.cluster.is_none() {
+                        self.cluster = cluster;
+                    }
+                    (self.was_unconfirmed, needs_name) = (true, true);
                 }
                 ClientEffect::Ignored(reason) => {
                     context.event(Event::Client(ClientEvent::Ignored(reason)));
                 }
             }
         }
-        if evicted || is_other_cluster {
+        if evicted || needs_name {
             // The pending request never returns. The client continues under a new client id.
             self.ids_used += 1;
             let cluster = if evicted { self.client.cluster() } else { self.cluster };
             self.client =
                 new_client(&self.configuration, cluster, self.node, self.seed, self.ids_used);
         }
-        if is_other_cluster && let Some(operation) = self.pending.clone() {
+        if needs_name && let Some(operation) = self.pending.clone() {
             // The user has read the error, and names the right cluster. Nothing was executed.
             self.submit(self.next - 1, operation, now, context);
         }

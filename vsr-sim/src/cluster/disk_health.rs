@@ -72,6 +72,12 @@ impl DiskHealth {
         self.damaged_checkpoint
     }
 
+    /// Whether a fault has damaged the log or a checkpoint of `node`.
+    #[must_use]
+    pub fn is_damaged(&self, node: NodeIndex) -> bool {
+        self.damaged_log.contains(node) || self.damaged_checkpoint.contains(node)
+    }
+
     /// Records that `node` has a new disk.
     pub fn replaced(&mut self, node: NodeIndex) {
         self.wiped.remove(node);

@@ -253,6 +253,17 @@ fn is_paged(key: &[u8]) -> bool {
     key.last().is_some_and(|last| last % 2 == 1)
 }
 
+/// A real service relies on the size and the order of its map, also after a restore.
+fn assert_consistent(map: &PagedMap) {
+    let (mut size, mut len, mut last) = (0, 0, None);
+    for (key, value) in map.iter_from(&[]) {
+        assert!(last.replace(key) < Some(key), "a map is ordered");
+        assert_eq!(map.iter_from(key).next(), Some((key, value)), "a range begins at its key");
+        (size, len) = (size + key.len() + value.len() + 8, len + 1);
+    }
+    assert_eq!((map.size(), map.len(), map.is_empty()), (size, len, len == 0), "a map has a size");
+}
+
 fn digest_of(key: &[u8], value: &[u8]) -> u128 {
     let [low, high] = {
         let bytes = xxh3_128_with_seed(key, key.len() as u64).to_le_bytes();
@@ -289,7 +300,8 @@ impl KeyValue {
         match (is_paged(key), value) {
             (true, Some(value)) => self.paged.insert(key, &value),
             (true, None) => {
-                self.paged.remove(key);
+                let had_value = self.paged.get(key).is_some();
+                assert_eq!(self.paged.remove(key), had_value, "a map says what it removes");
             }
             (false, Some(value)) => {
                 self.pairs.insert(key.into(), value);
@@ -348,9 +360,7 @@ impl StateMachine for KeyValue {
     }
 
     fn snapshot(&self, snapshot: &mut Vec<u8>) {
-        // A real service relies on the size of its map, also after a restore.
-        let sizes = self.paged.iter_from(&[]).map(|(key, value)| key.len() + value.len() + 8);
-        assert_eq!(self.paged.size(), sizes.sum::<usize>(), "a map knows its size");
+        assert_consistent(&self.paged);
         // A snapshot is the digest of the whole state, and the puts that build the part without
         // pages, in the order of the keys.
         snapshot.extend_from_slice(&self.digest.to_le_bytes());

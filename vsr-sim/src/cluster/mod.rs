@@ -22,6 +22,7 @@ pub mod replica;
 pub mod selector;
 pub mod service;
 mod streaming_check;
+mod wire;
 pub mod workload;
 pub mod wrong_state;
 

@@ -7,8 +7,9 @@ use vsr_core::message::ClientMessage;
 use vsr_core::number::{ClientId, OpNumber, REPLICA_COUNT_MAX, ReplicaIndex, ViewNumber};
 use vsr_core::superblock::Superblock;
 use vsr_core::token::Subject;
-use vsr_core::wire::{self, Frame};
+use vsr_core::wire::Frame;
 
+use super::client::ClientNode;
 use super::client_log::ClientLog;
 use super::diagnosis::Diagnosis;
 use super::disk_health::DiskHealth;
@@ -17,6 +18,7 @@ use super::node::{Node, node_of, replica_at};
 use super::recorded::Call;
 use super::replica::{zone_at, zone_of};
 use super::service::{AnyService, HistoryRecorder, Machine};
+use super::wire;
 use crate::Vsr;
 use crate::checkers::{Checkers, CoverageMark, Delivery, DiskBytes, Finding, FindingKind};
 use protosim_engine::engine::Nodes;
@@ -32,9 +34,8 @@ use protosim_engine::faults::Fault;
 use protosim_engine::run::Monitor as _;
 use protosim_engine::run::Totals;
 
-/// Besides the first [`WIRE_FIRST`] packets, one in this many is encoded and decoded.
+/// Besides the first packet of each kind, one in this many is encoded and decoded.
 const WIRE_SAMPLE: u64 = 64;
-const WIRE_FIRST: u64 = 32;
 
 /// Why a primary leads no longer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,6 +73,12 @@ pub struct Monitor {
     committed: (OpNumber, Time),
     changed: Time,
     sent: u64,
+    /// One bit for each kind of packet that was sent.
+    kinds_sent: u64,
+    /// Whether a client could not find the cluster without its name.
+    was_unconfirmed: bool,
+    /// Whether the run has left the assumptions of the checkers: see [`Self::retire`].
+    is_retired: bool,
     /// The number of packets that each replica has sent.
     sent_by: [u64; REPLICA_COUNT_MAX as usize],
     /// Reused memory for encoded packets and disk records.
@@ -99,6 +106,9 @@ impl Monitor {
             committed: (OpNumber::ZERO, Time::ZERO),
             changed: Time::ZERO,
             sent: 0,
+            kinds_sent: 0,
+            was_unconfirmed: false,
+            is_retired: false,
             sent_by: [0; REPLICA_COUNT_MAX as usize],
             bytes: Vec::new(),
         }
@@ -120,7 +130,8 @@ impl Monitor {
         (self.departed, self.leaderless) = (None, [Span::ZERO; 2]);
         self.committed = (OpNumber::ZERO, Time::ZERO);
         self.changed = Time::ZERO;
-        self.sent = 0;
+        (self.sent, self.kinds_sent) = (0, 0);
+        (self.was_unconfirmed, self.is_retired) = (false, false);
         self.sent_by = [0; REPLICA_COUNT_MAX as usize];
     }
 
@@ -148,6 +159,17 @@ impl Monitor {
     /// Records that `node` belongs to another cluster.
     pub const fn ignore(&mut self, node: NodeIndex) {
         self.foreign = Some(node);
+    }
+
+    /// Stops all checkers, after their verdict. They assume that there is only one log.
+    pub const fn retire(&mut self) {
+        self.is_retired = true;
+    }
+
+    /// Whether a client could not find the cluster without its name.
+    #[must_use]
+    pub const fn was_unconfirmed(&self) -> bool {
+        self.was_unconfirmed
     }
 
     /// Records bytes that were on a disk before the run began.
@@ -232,7 +254,11 @@ impl Monitor {
     }
 
     fn replica(&self, node: NodeIndex) -> Option<ReplicaIndex> {
-        replica_at(&self.configuration, node).filter(|_| self.foreign != Some(node))
+        replica_at(&self.configuration, node).filter(|_| !self.ignores(node))
+    }
+
+    fn ignores(&self, node: NodeIndex) -> bool {
+        self.is_retired || self.foreign == Some(node)
     }
 
     fn client_gone(&mut self, now: Time, client: Option<ClientId>) {
@@ -272,22 +298,16 @@ impl Monitor {
         }
     }
 
-    /// Encodes and decodes a packet. The result must be equal to the original.
+    /// Checks the encoding of a packet.
     #[inline(never)]
     fn sample_wire(&mut self, now: Time, packet: &Packet<Frame>) {
-        self.bytes.clear();
-        wire::encode(&packet.message, &mut self.bytes);
-        let result = match wire::decode(&self.bytes) {
-            Ok(frame) if frame == packet.message => return,
-            Ok(frame) => format!("decoded: {frame:?}"),
-            Err(error) => format!("decoding fails: {error}"),
-        };
+        let Err(wrong) = wire::check(&packet.message, &mut self.bytes) else { return };
         self.report(Finding {
             kind: FindingKind::Safety,
             property: "wire",
             place: super::packet::PACKET_KINDS[usize::from(packet.name.kind)].to_owned(),
             message: format!(
-                "A message changes on the wire.\n\nsent: {:?}\n{result}",
+                "A message changes on the wire.\n\nsent: {:?}\n{wrong}",
                 packet.message
             ),
             at: now,
@@ -353,7 +373,7 @@ impl protosim_engine::run::Monitor<Vsr> for Monitor {
 
 impl Observer<Node> for Monitor {
     fn packet_sent(&mut self, now: Time, packet: &Packet<Frame>) {
-        if self.foreign == Some(packet.name.from) {
+        if self.ignores(packet.name.from) {
             return;
         }
         if let Frame::Request(request) = &packet.message
@@ -374,12 +394,17 @@ impl Observer<Node> for Monitor {
         if let Some(count) = self.sent_by.get_mut(packet.name.from.index()) {
             *count += 1;
         }
-        if self.sent <= WIRE_FIRST || self.sent.is_multiple_of(WIRE_SAMPLE) {
+        let kind = 1 << packet.name.kind;
+        if self.kinds_sent & kind == 0 || self.sent.is_multiple_of(WIRE_SAMPLE) {
+            self.kinds_sent |= kind;
             self.sample_wire(now, packet);
         }
     }
 
     fn packet_delivered(&mut self, now: Time, packet: &Packet<Frame>) {
+        if self.is_retired {
+            return;
+        }
         if self.foreign == Some(packet.name.from) {
             return self.checkers.coverage_mut().count(CoverageMark::ForeignDelivered);
         }
@@ -470,7 +495,7 @@ impl Observer<Node> for Monitor {
                 self.diagnosis.crashed(now, replica);
                 self.checkers.crashed(now, replica);
             }
-            None if self.foreign == Some(node) => {}
+            None if self.ignores(node) => {}
             None => {
                 let gone = self.client_log.process_ended(node);
                 self.client_gone(now, gone);
@@ -487,7 +512,7 @@ impl Observer<Node> for Monitor {
                     self.checkers.booted(now, replica);
                 }
             }
-            None if self.foreign == Some(node) => {}
+            None if self.ignores(node) => {}
             None => self.client_log.process_started(node),
         }
     }
@@ -499,6 +524,7 @@ impl Observer<Node> for Monitor {
                     self.replica_event(now, replica, event);
                 }
             }
+            Event::Client(_) if self.is_retired => {}
             Event::Client(event) => {
                 let recorded = self.client_log.event(now, node, event, &mut self.checkers);
                 if let Err(finding) = recorded {
@@ -552,6 +578,8 @@ impl Observer<Node> for Monitor {
                 Call::Corrupted => checkers.state_corrupted(replica),
             });
         }
+        self.was_unconfirmed |=
+            nodes.latest(node).client().is_some_and(ClientNode::was_unconfirmed);
         self.client_log.follow(&self.checkers);
     }
 

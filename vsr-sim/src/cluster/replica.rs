@@ -148,6 +148,7 @@ impl ReplicaNode {
             match effect {
                 Effect::Send { to, message } => context.send(node_of(to), Frame::Message(message)),
                 Effect::Reply { to, message } => {
+                    assert_eq!(to, message.client(), "a transport finds the client by the message");
                     context.send(node_of_client(to), Frame::ClientMessage(message));
                 }
                 Effect::Write { token, zone, offset, bytes: range } => {

@@ -11,6 +11,7 @@ use vsr_core::configuration::{Configuration, ConfigurationError, Timeouts};
 use vsr_core::quorum::ReplicaSet;
 use vsr_core::time::Duration;
 
+use super::fork::Fork;
 use super::upgrade::Upgrade;
 use crate::cluster::distrust::Distrust;
 use crate::cluster::removal::Removal;
@@ -73,6 +74,9 @@ pub struct Cluster {
     /// The replica whose memory is faulty.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wrong_state: Option<WrongState>,
+    /// The log forks at the end of the run, because old copies of disks are trusted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fork: Option<Fork>,
 }
 
 impl Default for Cluster {
@@ -96,6 +100,7 @@ impl Default for Cluster {
             upgrade: None,
             removal: None,
             wrong_state: None,
+            fork: None,
         }
     }
 }
@@ -118,6 +123,7 @@ impl Cluster {
         configuration.clients_max = self.sessions;
         configuration.fetch_window = self.fetch_window;
         configuration.timeouts = self.timeouts.timeouts();
+        configuration.keeps_old_formats = self.upgrade.is_some_and(|it| it.from_old_formats);
         configuration
     }
 
@@ -143,6 +149,42 @@ impl Cluster {
             && self.removal.is_none()
             && self.distrust.is_none()
             && self.wrong_state.is_none()
+    }
+
+    /// Whether all replicas take part in the end, with timelines and with trust in their disks.
+    pub(super) const fn may_fork(&self) -> bool {
+        let is_plain = Self { bootstrap: false, ..*self }.is_plain();
+        is_plain && self.replicas >= 3 && self.foreign.is_none() && self.upgrade.is_none()
+    }
+
+    /// Checks the settings that give single replicas a part.
+    fn validate_roles(&self, validation: &mut Validation<'_>, path: &Path) {
+        let replicas = self.replicas;
+        if let Some(WrongState { replica, after }) = self.wrong_state
+            && (replica >= replicas || replicas < 3 || after == 0)
+        {
+            let error = "a wrong state needs one of at least 3 replicas, and `after` from 1 on";
+            validation.refuse(&path.field("wrong_state"), error.to_owned());
+        }
+        if self.fork.is_some_and(|fork| fork.keeper >= replicas || !self.may_fork()) {
+            let error = "a fork needs at least 3 replicas, of which the keeper is one, and no \
+                         `foreign`, `upgrade`, `removal`, `distrust` or `wrong_state`";
+            validation.refuse(&path.field("fork"), error.to_owned());
+        }
+        if self.distrust.is_some() && (replicas < 3 || self.distrusted() == ReplicaSet::EMPTY) {
+            let error = "distrust needs at least 3 replicas, and must name one of them";
+            validation.refuse(&path.field("distrust"), error.to_owned());
+        }
+        if self.foreign.is_some_and(|replica| replica >= replicas || !self.has_room_for_foreign()) {
+            let error = "a foreign replica must be one of at least 3, in a cluster without \
+                         `restored`, `bootstrap`, `removal`, `distrust` and `wrong_state`";
+            validation.refuse(&path.field("foreign"), error.to_owned());
+        }
+        if self.restored.is_some_and(|replica| replica >= replicas || !self.is_plain()) {
+            let error = "a restored replica must exist, in a cluster without `bootstrap`, \
+                         `removal`, `distrust` and `wrong_state`";
+            validation.refuse(&path.field("restored"), error.to_owned());
+        }
     }
 
     /// The number of operations between two checkpoints.
@@ -308,26 +350,7 @@ impl sut::Cluster for Cluster {
         if let Some(pause) = self.removal.and_then(|removal| removal.asks_again_after) {
             validation.wait(&path.field("removal").field("asks_again_after"), pause);
         }
-        if let Some(WrongState { replica, after }) = self.wrong_state
-            && (replica >= replicas || replicas < 3 || after == 0)
-        {
-            let error = "a wrong state needs one of at least 3 replicas, and `after` from 1 on";
-            validation.refuse(&path.field("wrong_state"), error.to_owned());
-        }
-        if self.distrust.is_some() && (replicas < 3 || self.distrusted() == ReplicaSet::EMPTY) {
-            let error = "distrust needs at least 3 replicas, and must name one of them";
-            validation.refuse(&path.field("distrust"), error.to_owned());
-        }
-        if self.foreign.is_some_and(|replica| replica >= replicas || !self.has_room_for_foreign()) {
-            let error = "a foreign replica must be one of at least 3, in a cluster without \
-                         `restored`, `bootstrap`, `removal`, `distrust` and `wrong_state`";
-            validation.refuse(&path.field("foreign"), error.to_owned());
-        }
-        if self.restored.is_some_and(|replica| replica >= replicas || !self.is_plain()) {
-            let error = "a restored replica must exist, in a cluster without `bootstrap`, \
-                         `removal`, `distrust` and `wrong_state`";
-            validation.refuse(&path.field("restored"), error.to_owned());
-        }
+        self.validate_roles(validation, path);
         for (name, span) in timeouts.iter() {
             validation.wait(&path.field("timeouts").field(name), span);
         }
@@ -342,6 +365,7 @@ impl sut::Cluster for Cluster {
             Self { foreign: None, ..*self },
             Self { removal: None, ..*self },
             Self { wrong_state: None, ..*self },
+            Self { fork: None, ..*self },
             Self { timeouts: default.timeouts, ..*self },
             Self { pipeline: default.pipeline, ..*self },
             Self { sessions: default.sessions, ..*self },

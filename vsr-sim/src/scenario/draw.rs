@@ -6,7 +6,7 @@ use super::draw_disks::{self, Size};
 use super::draw_size::Large;
 use super::{Action, Clocks, Cluster, Expect, FORMAT, Overrides, Profile, Scenario, TimeoutSpans};
 use super::{draw_around, draw_bootstrap, draw_degraded, draw_load, draw_newcomers};
-use super::{draw_foreign, draw_slow_return, upgrade};
+use super::{draw_foreign, draw_slow_return, fork, upgrade};
 use crate::cluster::budget::Budget;
 use crate::cluster::workload::{Mix, Workload};
 use protosim_engine::engine::node::NodeIndex;
@@ -27,7 +27,7 @@ pub fn scenario(seed: Seed, overrides: &Overrides) -> Scenario {
         Profile::Around => draw_around::scenario(seed, overrides),
         Profile::Degraded => draw_degraded::scenario(seed, overrides),
         Profile::Swarm | Profile::HarshDisk | Profile::HarshDiskBeyond => {
-            draw_foreign::apply(draw_bootstrap::apply(ordinary(seed, overrides)))
+            fork::draw(draw_foreign::apply(draw_bootstrap::apply(ordinary(seed, overrides))))
         }
         Profile::Calm => ordinary(seed, overrides),
     }
@@ -495,6 +495,7 @@ mod tests {
             if drawn.cluster.foreign.or(other.cluster.foreign).is_some() {
                 (other.cluster.foreign, other.workload) = (drawn.cluster.foreign, drawn.workload);
             }
+            other.cluster.fork = drawn.cluster.fork;
             if drawn.budget != other.budget {
                 other.cluster.restored = drawn.cluster.restored;
             }

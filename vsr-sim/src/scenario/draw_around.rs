@@ -126,6 +126,8 @@ fn draw_cluster(stream: &mut Stream, drawn: &mut Scenario, kept: &Scenario) -> C
     let mut cluster = Cluster {
         clients: drawn.cluster.clients,
         sessions: kept.cluster.sessions.max(u32::from(drawn.cluster.clients) + 1),
+        // Further faults may leave a replica without a disk.
+        fork: None,
         ..kept.cluster
     };
     if stream.chance_ppm(ENVIRONMENT_PPM) {

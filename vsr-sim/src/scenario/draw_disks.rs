@@ -226,6 +226,7 @@ mod tests {
             // The budget decides whether a replica can be foreign or restored.
             harsh.cluster.foreign = swarm.cluster.foreign;
             harsh.cluster.restored = swarm.cluster.restored;
+            harsh.cluster.fork = swarm.cluster.fork;
             assert_eq!(harsh, swarm);
         }
         assert!((200..360).contains(&compared) && alone > 30, "{compared} {alone}");

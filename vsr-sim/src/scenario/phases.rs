@@ -45,11 +45,8 @@ impl<'a> Run<'a> {
         until: Option<Time>,
         comparison: Comparison,
     ) -> Self {
-        let quorums = scenario.cluster.configuration().quorums();
-        let tolerated = u32::from(scenario.cluster.replicas - quorums.replication());
-        // A cluster that tolerates no failure stops while a replica is down, and continues
-        // afterwards.
-        let driver = Driver::new(scenario, service, world, tolerated.max(1), until);
+        // No crash is withheld. A cluster without a quorum stops, and continues afterwards.
+        let driver = Driver::new(scenario, service, world, scenario.cluster.replicas.into(), until);
         let core = NodeSet::first(scenario.cluster.replicas);
         Self {
             driver,
@@ -66,6 +63,7 @@ impl<'a> Run<'a> {
     pub(super) fn phases(&mut self, service: &AnyService) -> Result<(), Ended> {
         self.safety()?;
         self.salvage(service, "salvage after faults")?;
+        self.check_gauges(service)?;
         let has_votes = self.vouch_for_disks();
         self.heal();
         if !self.driver.scenario.budget.is_within() {
@@ -79,8 +77,10 @@ impl<'a> Run<'a> {
         self.idle()?;
         self.compare_cost()?;
         self.salvage(service, "salvage")?;
+        self.check_idle_gauges()?;
         self.joining()?;
-        self.wrong_state()
+        self.wrong_state()?;
+        self.prepare_fork()
     }
 
     pub(super) const fn monitor(&self) -> &Monitor {
@@ -302,7 +302,7 @@ impl<'a> Run<'a> {
     }
 
     /// Begins another idle phase, in which the core reaches `others`.
-    fn heal_too(&mut self, others: NodeSet, phase: &str) {
+    pub(super) fn heal_too(&mut self, others: NodeSet, phase: &str) {
         let all = NodeSet::first(self.driver.world.setup().nodes);
         let replicas = NodeSet::first(self.driver.scenario.cluster.replicas);
         self.driver.stop_faults(all.difference(replicas).union(self.core).union(others));

@@ -16,9 +16,10 @@ use crate::cluster::node::{Blueprint, node_of};
 use crate::cluster::replica::zone_of;
 use crate::cluster::service::AnyService;
 use protosim_engine::engine::{Incarnation, World};
+use protosim_engine::faults::Skipped;
 use protosim_engine::run::panics::{self, RunGuard};
 use protosim_engine::run::watchdog::Watchdog;
-use protosim_engine::run::{Controls, Outcome, Verdict, Watch, prepare, setup};
+use protosim_engine::run::{Controls, Outcome, Unfired, Verdict, Watch, prepare, setup};
 use protosim_engine::sut;
 
 /// The event budget of a run. A run with many requests has a budget per request instead.
@@ -140,11 +141,18 @@ impl Runner {
         let mut run = Run::new(scenario, &self.service, &mut world, until, self.comparison);
         let verdict = panics::catch(|| {
             let ended = run.phases(&self.service);
-            run.judge(ended)
+            match run.judge(ended) {
+                Verdict::Pass => run.fork(&self.service),
+                verdict @ (Verdict::Fail(_) | Verdict::Unknown(_)) => verdict,
+            }
         });
         let verdict = verdict.unwrap_or_else(|panic| panic.verdict(run.driver.world.now()));
         self.cost = run.cost;
-        let finished = run.driver.finish(verdict, &mut self.controls);
+        if run.monitor().was_unconfirmed() {
+            run.driver.waive("that each client finds the cluster: one needed its name");
+        }
+        let mut finished = run.driver.finish(verdict, &mut self.controls);
+        note_withheld(&mut finished.0);
         self.world = Some(world);
         drop(running);
         finished
@@ -241,6 +249,20 @@ impl Runner {
                 }
             }
         }
+    }
+}
+
+/// Makes a caveat of faults that were due, and that the simulator has withheld.
+///
+/// All other steps that did nothing were moot: their moment never came, no node had their role, or
+/// their nodes were already in the state that they cause.
+fn note_withheld(outcome: &mut Outcome) {
+    let is_withheld = |step: &Unfired| match step.skipped {
+        Some(Skipped::NotPermitted | Skipped::TooManyDown) => true,
+        Some(Skipped::NoNode | Skipped::NoEffect) | None => false,
+    };
+    if outcome.unfired.iter().any(is_withheld) {
+        outcome.waived.push("all drawn faults: the budget or the state of a disk ruled some out");
     }
 }
 

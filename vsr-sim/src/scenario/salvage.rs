@@ -3,10 +3,10 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use protosim_engine::engine::NodeIndex;
+use protosim_engine::engine::{Disk, NodeIndex};
 use protosim_engine::run::{Ended, FindingKind};
 use vsr_core::configuration::SNAPSHOT_SIZE_LIMIT;
-use vsr_core::io::{Effect, Effects, Halt, ReadError};
+use vsr_core::io::{Effect, Effects, Halt, ReadError, Zone};
 use vsr_core::number::{DiskId, ReplicaIndex};
 use vsr_core::{Inherited, Salvaged};
 
@@ -19,6 +19,20 @@ use crate::cluster::service::{AnyService, Machine};
 
 /// The share of these runs at each moment, in parts per million.
 const SALVAGED_PPM: u32 = 50_000;
+
+/// Reads the disk of a replica.
+pub(super) fn reader(
+    disk: &Disk,
+    me: ReplicaIndex,
+) -> impl Fn(Zone, u64, &mut [u8]) -> Result<(), ReadError> + Copy {
+    move |zone, offset, bytes| {
+        if disk.is_unreadable(node_of(me), zone_of(zone), offset, bytes.len()) {
+            return Err(ReadError::Unreadable);
+        }
+        disk.read(node_of(me), zone_of(zone), offset, bytes);
+        Ok(())
+    }
+}
 
 impl Run<'_> {
     /// Salvages a random disk, if the stream called `moment` says so. The run goes on unchanged.
@@ -33,14 +47,7 @@ impl Run<'_> {
         if scenario.cluster.foreign == Some(me.get()) {
             return Ok(());
         }
-        let read = |zone, offset, bytes: &mut [u8]| {
-            if disk.is_unreadable(node_of(me), zone_of(zone), offset, bytes.len()) {
-                return Err(ReadError::Unreadable);
-            }
-            disk.read(node_of(me), zone_of(zone), offset, bytes);
-            Ok(())
-        };
-        let salvage = || vsr_core::salvage(&configuration, me, service.machine(), read);
+        let salvage = || vsr_core::salvage(&configuration, me, service.machine(), reader(disk, me));
         let wrong = match catch_unwind(AssertUnwindSafe(salvage)) {
             Err(_) => Some("salvage panics".to_owned()),
             Ok(Err(halt)) if self.explains(me, halt) => None,
@@ -49,6 +56,9 @@ impl Run<'_> {
                 .wrong_in(me, &salvaged)
                 .or_else(|| self.wrong_after_restore(service, me, salvaged)),
         };
+        if wrong.is_none() {
+            self.make_mistakes(service, me, stream)?;
+        }
         if self.monitor().disk_health().damaged_log().contains(node_of(me)) {
             self.monitor_mut()
                 .checkers_mut()
@@ -103,9 +113,11 @@ impl Run<'_> {
             Err(halt) => Some(format!("a cluster that is restored from it halts ({halt:?})")),
             Ok(new) => (state_of(&new.service) != state_of(&salvaged.service)
                 || new.last.cluster == salvaged.last.cluster
+                || !new.is_member
+                || new.last.op < salvaged.last.op
                 || new.last.timestamp < salvaged.last.timestamp)
                 .then(|| {
-                    "a restored cluster has another state, an earlier time, or the old name"
+                    "a restored cluster has another state or log, no member or the old name"
                         .to_owned()
                 }),
         }

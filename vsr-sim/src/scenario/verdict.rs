@@ -32,8 +32,8 @@ impl Run<'_> {
             (Judged::Refused(finding), _) => fail(finding),
             (_, Err(Ended::Budget(what))) | (Judged::Unknown(what), _) => Verdict::Unknown(what),
             (Judged::Fine, Ok(())) => {
-                let differ = self.states_differ().or_else(|| self.driver.unmet_end_state());
-                differ.map_or(Verdict::Pass, fail)
+                let wrong = self.states_differ().or_else(|| self.needless_doubt());
+                wrong.or_else(|| self.driver.unmet_end_state()).map_or(Verdict::Pass, fail)
             }
             (Judged::Fine, Err(Ended::Violation)) => {
                 unreachable!("a violation has a finding or a panic")
@@ -53,6 +53,20 @@ impl Run<'_> {
             HistoryVerdict::Unknown(exhausted) => Judged::Unknown(exhausted),
             HistoryVerdict::NotLinearizable(_, finding) => Judged::Refused(*finding),
         }
+    }
+
+    /// A client may ask for the name of its cluster only if some address belongs to no member.
+    fn needless_doubt(&self) -> Option<Finding> {
+        let cluster = &self.driver.scenario.cluster;
+        let has_reason =
+            cluster.removal.is_some() || cluster.restored.or(cluster.foreign).is_some();
+        (self.monitor().was_unconfirmed() && !has_reason).then(|| Finding {
+            kind: FindingKind::NoProgress,
+            property: "cluster-found",
+            place: String::new(),
+            message: "a client needs the name of a cluster that has all its addresses".to_owned(),
+            at: self.driver.world.now(),
+        })
     }
 
     /// Replicas that executed the same operations must have the same state. A cluster that need not
@@ -100,6 +114,6 @@ enum Judged {
     Unknown(String),
 }
 
-fn fail(finding: Finding) -> Verdict {
+pub(super) fn fail(finding: Finding) -> Verdict {
     Verdict::Fail(Box::new(finding))
 }

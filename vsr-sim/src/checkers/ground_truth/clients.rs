@@ -142,6 +142,11 @@ impl Clients {
         reply.filter(|reply| reply.header.op == op)
     }
 
+    /// The number of open sessions.
+    pub(in super::super) const fn session_count(&self) -> u32 {
+        self.session_count
+    }
+
     /// The last session that was evicted.
     pub(in super::super) const fn last_evicted(&self) -> Option<Evicted> {
         self.last_evicted
