@@ -39,12 +39,22 @@ impl<S: StateMachine> Replica<S> {
     }
 
     /// Whether the message offers a log that contradicts committed entries. A primary replies with
-    /// its own log. A replica without a working view halts if that comes from a primary.
+    /// its own log. A replica halts if that comes from its own primary, or from another one
+    /// while it has no working view.
     pub(super) fn refuses_fork(&mut self, message: &Message, effects: &mut Effects) -> bool {
         let (timelines, is_from_primary) = if let Command::StartView(start) = &message.command {
             (&start.timelines, message.from == self.configuration.primary(message.view))
         } else if let Command::DoViewChange(promise) = &message.command {
             (&promise.timelines, false)
+        } else if let Command::CommitOk(ok) = &message.command
+            && ok.op > self.journal.op()
+            && message.view == self.view()
+            && self.is_primary()
+        {
+            // Both sides of a fork have this view, and the other one is too far ahead to compare
+            // the checksum in a heartbeat.
+            self.send_start_view(message.from, None, effects);
+            return true;
         } else {
             return false;
         };
@@ -54,9 +64,11 @@ impl<S: StateMachine> Replica<S> {
         let is_working = self.status() == Status::Normal
             && !self.primary.has_stepped_down
             && !self.suspects_primary();
-        if is_from_primary && !is_working {
+        // This reply has no nonce, so two primaries don't answer each other forever.
+        let is_asked = matches!(&message.command, Command::StartView(it) if it.nonce.is_some());
+        if is_from_primary && (!is_working || message.view == self.view()) {
             self.halt(Halt::Forked, effects);
-        } else if !is_from_primary && self.is_primary() && is_working {
+        } else if (!is_from_primary || is_asked) && self.is_primary() && is_working {
             self.send_start_view(message.from, None, effects);
         }
         true
