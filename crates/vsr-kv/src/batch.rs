@@ -7,7 +7,6 @@ use std::time::Duration;
 use tokio::sync::{Notify, oneshot, watch};
 use tokio::task::AbortHandle;
 use vsr_core::quorum::ReplicaSet;
-use vsr_node::client::CallError;
 use vsr_node::{Client, State};
 
 use crate::command::{put, take};
