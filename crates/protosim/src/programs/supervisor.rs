@@ -80,6 +80,7 @@ pub(super) struct Supervisor {
     /// Whether a file has become corrupt. The programs may then complain, and refuse to work.
     pub(super) has_decayed: bool,
     pub(super) facts: Facts,
+    has_failed: bool,
     steps_done: usize,
     stage: Stage,
     services: &'static [Program],
@@ -103,6 +104,7 @@ impl Supervisor {
             was_ready: false,
             has_decayed: false,
             facts: Facts::new(),
+            has_failed: false,
             steps_done: 0,
             stage: Stage::Stopped,
             services: &plan.run,
@@ -444,10 +446,12 @@ impl Supervisor {
         self.halt(Event::violated(kind, property, place, message));
     }
 
-    /// Reports the end of the run. Nothing starts any more.
+    /// Reports the end of the run, but not what follows from it. Nothing starts any more.
     fn halt(&mut self, violation: Event) {
         self.goal = Goal::Idle;
-        self.events.push(violation);
+        if !std::mem::replace(&mut self.has_failed, true) {
+            self.events.push(violation);
+        }
     }
 
     /// What the machine is doing, for the report of a cluster that is stuck: the part of the

@@ -9,6 +9,7 @@
 
 use std::fmt::Debug;
 use std::io::{self, Write as _};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::{self, ExitCode};
 use std::sync::{Mutex, PoisonError};
 use std::thread::ThreadId;
@@ -76,7 +77,9 @@ pub(super) fn role() -> Option<(Turn, Role)> {
     serde_json::from_str(&env::var(VARIABLE).ok()?).ok()
 }
 
-pub(super) fn exit(code: ExitCode) -> ! {
+/// Ends the process as if this were its `main`, so that the harness says nothing more.
+pub(super) fn run(main: impl FnOnce() -> ExitCode) -> ! {
+    let code = catch_unwind(AssertUnwindSafe(main)).unwrap_or_else(|_| ExitCode::from(101));
     process::exit((0..=u8::MAX).find(|it| ExitCode::from(*it) == code).map_or(1, i32::from))
 }
 
@@ -89,7 +92,7 @@ pub(super) fn client<A, R: Reply<A, M>, M>(
 where
     A: Debug + Eq + Serialize + DeserializeOwned,
 {
-    R::serve(&mut Client { call, servers }, give_up)
+    run(|| R::serve(&mut Client { call, servers }, give_up))
 }
 
 /// Speaks the protocol of clients in `docs/programs-guide.md`.

@@ -277,7 +277,7 @@ impl Test {
             }
             (Some((_, Role::Server { number, version })), _) => {
                 if let Some(Version::Function(main)) = self.versions.get(version) {
-                    guest::exit(main(Machine { me: number, servers }));
+                    guest::run(|| main(Machine { me: number, servers }));
                 }
             }
             (Some(_) | None, _) => {}
