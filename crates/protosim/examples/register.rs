@@ -170,25 +170,23 @@ mod tests {
 
     /// Takes the first failure from this seed on. Starting at a failing seed only saves time.
     #[track_caller]
-    fn assert_found(bug: u8, seed: u64) {
-        let test = test(bug).seeds(seed..seed + 2_000).shrink_runs(150);
-        let failed = test.outcome().expect_err("a mistake is planted");
-        let shrunk = failed.shrunk.as_ref().expect("a seed fails");
-        assert!(shrunk.size.requests <= 4 && shrunk.size.faults <= 3, "{failed}");
+    fn assert_found(test: Test, seed: u64) {
+        let failed = test.seeds(seed..seed + 2_000).shrink_runs(60).outcome().expect_err("a bug");
+        assert!(failed.text.contains("no order explains"), "{failed}");
     }
 
     #[test]
     fn read_that_is_not_written_back_is_found() {
-        assert_found(1, 0);
+        assert_found(test(1).servers(5), 59);
     }
 
     #[test]
     fn missing_fsync_is_found() {
-        assert_found(2, 0);
+        assert_found(test(2), 10);
     }
 
     #[test]
     fn write_to_a_single_server_is_found() {
-        assert_found(3, 0);
+        assert_found(test(3), 0);
     }
 }

@@ -1,7 +1,7 @@
 //! Tests the store on simulated machines.
 
-use protosim::Draw;
 use protosim::service::{self, Machine, Server, Test};
+use protosim::{Draw, Span};
 use raft_store::{Answer, Operation, Options};
 
 fn addresses(me: Machine) -> Vec<String> {
@@ -39,7 +39,9 @@ fn apply(stored: &mut Answer, operation: &Operation) -> Answer {
 
 pub fn test(options: Options) -> Test {
     let main = move |me: Machine| raft_store::serve(me.number().into(), addresses(me), options);
-    service::test(main, call).operations(draw).model(key, apply).servers(3)
+    let test = service::test(main, call).operations(draw).model(key, apply);
+    // Logs must grow long enough for snapshots, and for several probes of a follower.
+    test.servers(3).timeout(Span::from_ms(1_500)).requests(100)
 }
 
 #[test]
@@ -52,7 +54,8 @@ fn store_is_linearizable() {
 #[test]
 fn restarted_leader_reads_an_old_value() {
     let options = Options { read_index: true, leader_restore: true };
-    let test = test(options).seeds(0..1_000).shrink_runs(20);
+    // About one seed in fifty fails. The search begins near one of them.
+    let test = test(options).seeds(44..1_000).shrink_runs(20);
     let failed = test.outcome().expect_err("a read returns an old value");
     assert!(failed.text.contains("no order explains `Get"), "{failed}");
 }

@@ -23,10 +23,8 @@ const FRESH_PPM: u32 = 250_000;
 const SPLIT_PPM: u32 = 100_000;
 const EVEN_PPM: u32 = 500_000;
 
-/// A test in Rust with several servers mostly has a young protocol. These shares of its runs get
-/// lossy links and a power loss of all servers, without which replication hides its basic mistakes.
-const YOUNG_LOSSY_PPM: u32 = 700_000;
-const YOUNG_BLACKOUT_PPM: u32 = 200_000;
+/// The share of further runs with lossy links, for [a young protocol](Plan::young_protocol).
+const YOUNG_LOSSY_PPM: u32 = 600_000;
 
 /// The share of runs with a harsh disk in which a sector decays. They check fewer properties.
 const DECAY_PPM: u32 = 200_000;
@@ -66,12 +64,11 @@ pub(super) fn scenario(seed: Seed, overrides: &Overrides) -> Scenario<Programs> 
         plan.decay();
     }
     plan.wrong_clock();
-    let is_lossy = theme == Theme::Storm && stream.chance_ppm(EVEN_PPM);
     let is_young = !project.has_file() && project.servers > 1;
     let is_lossy = theme == Theme::Storm && stream.chance_ppm(EVEN_PPM)
         || is_young && stream.chance_ppm(YOUNG_LOSSY_PPM);
-    if is_young && stream.chance_ppm(YOUNG_BLACKOUT_PPM) {
-        plan.blackout();
+    if is_young {
+        plan.young_protocol(think_max);
     }
     if is_calm || !project.faults.contains(&FaultKind::Packets) || !is_lossy {
         network = network.without_faults();
@@ -237,13 +234,6 @@ impl Plan {
         } else {
             trigger.nth *= small(self.stream.magnitude(1, 10));
         }
-    }
-
-    fn blackout(&mut self) {
-        let duration = self.duration.as_ns();
-        let at = Time::from_ns(self.stream.within(duration / 8, duration));
-        let fault = Fault::PowerLoss { nodes: Selector::new("replicas") };
-        self.push_for(Step::at(at, fault), 2, 50, "all servers lose their power");
     }
 
     /// Disks fail for a while. A power loss often follows, and shows what the errors have cost.

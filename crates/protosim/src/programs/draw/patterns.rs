@@ -120,6 +120,35 @@ impl Plan {
         self.push(Step { why, ..Step::at(Time::from_ns(at), fault) });
     }
 
+    /// A test in Rust with several servers mostly has a young protocol. Replication hides its basic
+    /// mistakes from most faults. Clients begin their bursts at multiples of `round`.
+    pub(super) fn young_protocol(&mut self, round: Span) {
+        let duration = self.duration.as_ns();
+        match self.stream.below(10) {
+            0..2 => {
+                let at = Time::from_ns(self.stream.within(duration / 8, duration));
+                let fault = Fault::PowerLoss { nodes: Selector::new("replicas") };
+                self.push_for(Step::at(at, fault), 2, 50, "all servers lose their power");
+            }
+            2..5 => self.before_bursts(round),
+            _ => {}
+        }
+    }
+
+    /// The leader restarts before anyone has missed it, and gets requests in its first moments.
+    fn before_bursts(&mut self, round: Span) {
+        let (timeout, round) = (Project::get().timeout.as_ns(), round.as_ns());
+        let rounds = self.duration.as_ns().checked_div(round).unwrap_or(0).min(8);
+        for burst in (1..rounds).map(|number| number * round) {
+            let lead = self.stream.magnitude(200_000, 4_000_000);
+            let down = self.stream.magnitude(timeout / 100, timeout / 10);
+            let Some(at) = burst.checked_sub(lead + down) else { continue };
+            let step = Step::at(Time::from_ns(at), self.stop(Selector::new("leader")));
+            let why = "the leader restarts just before requests".to_owned();
+            self.push(Step { lasts: StepDuration::For(Span::from_ns(down)), why, ..step });
+        }
+    }
+
     /// A server loses its peers for longer than they wait. It may also stand still meanwhile, and
     /// so wake up in the belief that it leads.
     fn cut_off(&mut self) {
