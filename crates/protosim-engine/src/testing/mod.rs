@@ -163,7 +163,7 @@ impl Sweep {
     ///
     /// # Errors
     ///
-    /// When a run fails, with the first failing schedule.
+    /// When a run fails or has no verdict, with the first failing schedule.
     #[expect(clippy::disallowed_types, reason = "the threads share the first failure")]
     pub fn explore(&self, faults: u32) -> Result<u64, Failed> {
         let environment =
@@ -186,7 +186,7 @@ impl Sweep {
         let failed = std::sync::Mutex::new(None::<(u64, Scenario, Outcome)>);
         explore(&self.system, &bases, &plan, &|explored| {
             runs.fetch_add(1, Ordering::Relaxed);
-            if explored.outcome.finding().is_none() {
+            if explored.outcome.verdict == Verdict::Pass {
                 return true;
             }
             let mut first = failed.lock().expect("no thread panics while it holds the lock");

@@ -20,8 +20,9 @@ const BACKOFF_PERCENTS: [u64; 5] = [0, 2, 10, 30, 100];
 /// How often a client turns to any server.
 const OTHER_SERVER_PPM: u32 = 500_000;
 
-/// Nobody knows which operations of a test in Rust read. So this many drawn ones end its runs.
-const DRAWN_FINALS: usize = 4;
+/// Nobody knows which operations of a test in Rust read. So its runs end when this many drawn ones
+/// have succeeded in a row.
+const DRAWN_FINALS: usize = 8;
 
 /// The number of the first of them, unless the workload is longer. So they stay the same while the
 /// shrinker removes requests.
@@ -132,15 +133,16 @@ impl Client {
         (self.finals, self.failures) = (reads.into(), 0);
         self.finals.extend(Operation::last_change(self.mix, 0));
         if self.mix.model == Model::Own {
-            self.finals = (0..DRAWN_FINALS).map(|_| self.draw_final()).collect();
+            self.draw_finals();
         }
         self.plan(now);
     }
 
-    fn draw_final(&mut self) -> Operation {
-        let number = self.work.until.max(FIRST_FINAL) + self.drawn_finals;
-        self.drawn_finals += 1;
-        Operation::Drawn(Drawn::new(self.settings.seed, self.index, number))
+    /// Values may have to be unique, so no operation is sent twice.
+    fn draw_finals(&mut self) {
+        let first = self.work.until.max(FIRST_FINAL) + self.drawn_finals;
+        let draw = |number| Operation::Drawn(Drawn::new(self.settings.seed, self.index, number));
+        self.finals = (first..).take(DRAWN_FINALS).map(draw).collect();
     }
 
     /// The program has lost its power, and the open request with it.
@@ -282,15 +284,19 @@ impl Client {
     /// Ends the open request with an answer, or with the reason why there is none.
     fn end(&mut self, now: u64, mut outcome: Result<Answer, String>) -> Event {
         let Open { request, is_final, .. } = self.open.take().expect("a request is open");
+        let is_drawn_final = is_final && self.mix.model == Model::Own;
+        self.drawn_finals += u32::from(is_drawn_final);
         if let Ok(Answer::Ok(output)) = &mut outcome {
-            self.failures = 0;
+            // With fewer attempts, a kind of operation that always fails is rarely avoided by luck.
+            if !is_drawn_final {
+                self.failures = 0;
+            }
             self.finals.drain(..usize::from(is_final));
             self.learn(&request.operation, output);
         } else {
             (self.failures, self.server) = (self.failures + 1, self.server + 1);
-            // Its values may have to be unique, so an operation is never sent twice.
-            if is_final && self.mix.model == Model::Own {
-                self.finals[0] = self.draw_final();
+            if is_drawn_final {
+                self.draw_finals();
             } else if is_final
                 && Operation::last_change(self.mix, self.failures - 1) == Some(request.operation)
             {
@@ -298,6 +304,9 @@ impl Client {
             }
         }
         self.plan(now);
+        if is_drawn_final && outcome.is_ok() {
+            self.deadline = self.deadline.map(|_| now);
+        }
         outcome.map_or_else(Event::GaveUp, Event::Returned)
     }
 

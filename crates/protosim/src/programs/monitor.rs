@@ -41,6 +41,8 @@ pub(super) struct Notes {
     marks: BTreeMap<&'static str, u64>,
     /// What each server shows.
     facts: Vec<Facts>,
+    /// What they have shown before, for the memories of invariants.
+    earlier: Vec<Vec<Facts>>,
     pub(super) transcript: Transcript,
 }
 
@@ -95,8 +97,11 @@ impl Monitor {
             changed: Time::ZERO,
             began: Instant::now(),
         };
-        // The invariants have forgotten the boot.
-        monitor.check_facts(Time::ZERO);
+        let now = monitor.notes.facts.clone();
+        for facts in std::mem::take(&mut monitor.notes.earlier).into_iter().chain([now]) {
+            monitor.notes.facts = facts;
+            monitor.check_facts(Time::ZERO);
+        }
         monitor
     }
 
@@ -105,8 +110,9 @@ impl Monitor {
     }
 
     fn show(&mut self, now: Time, node: NodeIndex, facts: &Facts) {
-        if let Some(shown) = self.notes.facts.get_mut(node.index()).filter(|it| *it != facts) {
-            shown.clone_from(facts);
+        if self.notes.facts.get(node.index()).is_some_and(|shown| shown != facts) {
+            self.notes.earlier.push(self.notes.facts.clone());
+            self.notes.facts[node.index()].clone_from(facts);
             self.check_facts(now);
         }
     }

@@ -135,13 +135,13 @@ fn phases(run: &mut Run<'_>) -> Result<(), Ended> {
         let late = boot::start_machines(run.world, Goal::Running).first().copied();
         late.map(|node| boot::not_ready(run.world, node, "the faults have stopped"))
     })?;
+    converge(run, now)?;
     wait(run, stuck)?;
     run.run_until(run.world.now().plus(Project::get().workload.settle))?;
     if let Some(order) = final_reads(run).map(Order::Finish).or_else(|| finals_of_maelstrom(run)) {
         run.world.command(NodeIndex::new(Project::get().servers), order);
         wait(run, stuck)?;
     }
-    converge(run, now)?;
     check(run)
 }
 

@@ -423,7 +423,7 @@ impl Supervisor {
         self.report_panics();
         let Some(task) = self.tasks.get(&job).cloned() else { return };
         // Servers that rely on a restart often abort on purpose.
-        if task.may_exit && signal == SIGABRT {
+        if task.may_exit && task.panic.is_none() && signal == SIGABRT {
             return;
         }
         let frames: String = frames.iter().map(|frame| format!("\n    {frame}")).collect();

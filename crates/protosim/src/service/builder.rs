@@ -13,6 +13,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::program::Version;
+use super::test::guarded;
 use super::{Machine, Main, Reply, Server, Test, guest};
 use crate::programs::{Calls, Requests};
 
@@ -33,11 +34,16 @@ pub fn test<S, R, O, A, SM, RM>(
 where
     S: Main<SM>,
     R: Reply<A, RM>,
-    O: 'static,
+    O: Debug + 'static,
     A: Debug + Eq + Serialize + DeserializeOwned,
 {
     let client = move |operation: DrawOperation<O>, servers, give_up| {
-        guest::client(|server, mut draw| call(server, operation(&mut draw)), servers, give_up)
+        let call = |server, mut draw, text: &str| {
+            let operation = operation(&mut draw);
+            assert_eq!(format!("{operation:?}"), text, "{}", guest::OTHER_TEST);
+            call(server, operation)
+        };
+        guest::client(call, servers, give_up)
     };
     Untested { versions: vec![S::version(server)], client: Box::new(client), answer: PhantomData }
 }
@@ -55,7 +61,7 @@ where
     S: Main<SM>,
     T: Main<TM>,
     R: Reply<A, RM>,
-    O: 'static,
+    O: Debug + 'static,
     A: Debug + Eq + Serialize + DeserializeOwned,
 {
     let mut untested = test(old, call);
@@ -170,7 +176,9 @@ impl<O: Debug, A: Debug + DeserializeOwned> Requests for Typed<O, A> {
                 let (input, completion) = ((self.draw)(&mut input), completion.map(answer));
                 Operation { id, process, call, input, completion }
             });
-        (self.judge)(&History::from_operations(typed.collect()).expect("it was recorded"), steps)
+        let history = History::from_operations(typed.collect()).expect("it was recorded");
+        guarded(|| (self.judge)(&history, steps))
+            .unwrap_or_else(|panic| HistoryVerdict::Unknown(format!("the model {panic}")))
     }
 }
 

@@ -9,7 +9,7 @@
 
 use std::fmt::Debug;
 use std::io::{self, Write as _};
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::{AssertUnwindSafe, Location, catch_unwind};
 use std::process::{self, ExitCode};
 use std::sync::{Mutex, PoisonError};
 use std::thread::ThreadId;
@@ -26,6 +26,9 @@ use super::{Executable, Reply, Server};
 
 const VARIABLE: &str = "PROTOSIM_ROLE";
 
+pub(super) const OTHER_TEST: &str =
+    "the test function builds another test on this machine. Does it need `inherit_env`?";
+
 /// The harness then runs one test, and reads no files of the system.
 const HARNESS_FLAGS: [&str; 6] =
     ["--exact", "--include-ignored", "--nocapture", "--quiet", "--color=never", "--test-threads=1"];
@@ -39,7 +42,11 @@ pub(super) enum Role {
 
 /// One of the simulations of a test function, which counts them from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Turn(usize);
+pub(super) struct Turn {
+    pub(super) number: usize,
+    /// The line that starts it, by which a machine notices that it has taken another path.
+    line: u32,
+}
 
 impl Turn {
     /// The next simulation of this thread. A machine gets to it by skipping the earlier ones, which
@@ -57,7 +64,7 @@ impl Turn {
         );
         let number = earlier.iter().filter(|(thread, _)| *thread == me).count();
         earlier.push((me, has_result));
-        Self(number)
+        Self { number, line: Location::caller().line() }
     }
 
     /// The executable of this process, which runs this test up to this turn and takes a role.
@@ -78,14 +85,23 @@ pub(super) fn role() -> Option<(Turn, Role)> {
 }
 
 /// Ends the process as if this were its `main`, so that the harness says nothing more.
-pub(super) fn run(main: impl FnOnce() -> ExitCode) -> ! {
+fn run(main: impl FnOnce() -> ExitCode) -> ! {
     let code = catch_unwind(AssertUnwindSafe(main)).unwrap_or_else(|_| ExitCode::from(101));
     process::exit((0..=u8::MAX).find(|it| ExitCode::from(*it) == code).map_or(1, i32::from))
 }
 
-/// Performs the requests on the standard input for ever.
+/// The same on a stack as large as that of `main`. The threads of the harness have a quarter.
+pub(super) fn server(main: impl FnOnce() -> ExitCode + Send) -> ! {
+    thread::scope(|scope| {
+        let thread = thread::Builder::new().name("main".to_owned()).stack_size(8 << 20);
+        thread.spawn_scoped(scope, || -> () { run(main) }).expect("a machine has threads");
+    });
+    unreachable!("the thread ends the process")
+}
+
+/// Performs the requests on the standard input for ever. `call` also gets the text of each.
 pub(super) fn client<A, R: Reply<A, M>, M>(
-    call: impl Fn(Server, Draw) -> R,
+    call: impl Fn(Server, Draw, &str) -> R,
     servers: u8,
     give_up: Duration,
 ) -> !
@@ -105,16 +121,17 @@ struct Client<F> {
 struct Request {
     draw: String,
     server: String,
+    value: String,
 }
 
 impl<F, R, A> Requester<R, A> for Client<F>
 where
-    F: Fn(Server, Draw) -> R,
+    F: Fn(Server, Draw, &str) -> R,
     A: Debug + Eq + Serialize + DeserializeOwned,
 {
     fn next(&mut self) -> R {
-        let (server, id) = next_request().expect("the simulator writes valid requests");
-        (self.call)(server, Draw::of(id).among(self.servers))
+        let (server, id, text) = next_request().expect("the simulator writes valid requests");
+        (self.call)(server, Draw::of(id).among(self.servers), &text)
     }
 
     fn end(&mut self, outcome: Result<A, String>) {
@@ -128,9 +145,10 @@ where
     }
 }
 
-fn next_request() -> Option<(Server, DrawId)> {
-    let Request { draw, server } = serde_json::from_str(&io::stdin().lines().next()?.ok()?).ok()?;
-    Some((Server(server.strip_prefix('r')?.parse().ok()?), DrawId::parse(&draw)?))
+fn next_request() -> Option<(Server, DrawId, String)> {
+    let Request { draw, server, value } =
+        serde_json::from_str(&io::stdin().lines().next()?.ok()?).ok()?;
+    Some((Server(server.strip_prefix('r')?.parse().ok()?), DrawId::parse(&draw)?, value))
 }
 
 fn report(outcome: Result<String, String>) {

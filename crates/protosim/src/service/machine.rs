@@ -36,8 +36,9 @@ impl Machine {
     ///
     /// It only prints the line `protosim: NAME=VALUE`, which any executable can do too.
     pub fn show(self, name: &str, fact: impl Display) {
-        let line = format!("{FACT}{name}={fact}").replace('\n', " ") + "\n";
-        io::stderr().write_all(line.as_bytes()).ok();
+        let line = format!("{FACT}{name}={fact}").replace('\n', " ");
+        // The program may have begun a line.
+        io::stderr().write_all(format!("\n{line}\n").as_bytes()).ok();
     }
 }
 

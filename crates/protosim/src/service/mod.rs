@@ -36,8 +36,8 @@
 //!
 //! Each machine starts the executable of the test again, and runs the same test function up to
 //! [`Test::run`], where it becomes a server or a client. So closures may capture anything, but the
-//! code before `run` must build the same test there. It sees no arguments, and only the variables
-//! that [`Test::inherit_env`] names.
+//! code before `run` must build the same test there. It does not see the command line, and only the
+//! variables that [`Test::inherit_env`] names.
 
 mod builder;
 mod guest;

@@ -8,6 +8,7 @@
 
 use std::fmt::{self, Debug, Display};
 use std::ops::Range;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::{Mutex, PoisonError};
@@ -75,7 +76,7 @@ impl Test {
             name,
             Box::new(move |memory, servers| {
                 let memory = memory.get_or_insert_with(|| Box::new(T::default())).downcast_mut();
-                check(memory.expect("each has its own"), *servers).map_err(|it| it.to_string())
+                property(|| check(memory.expect("each has its own"), *servers))
             }),
         ));
         self
@@ -89,7 +90,7 @@ impl Test {
         check: impl Fn(Servers<'_>) -> Result<(), E> + Send + Sync + 'static,
     ) -> Self {
         let all = &mut self.service.oracle.eventually;
-        all.push((name, within, Box::new(move |it| check(*it).map_err(|it| it.to_string()))));
+        all.push((name, within, Box::new(move |servers| property(|| check(*servers)))));
         all.sort_by_key(|(_, within, _)| *within);
         self
     }
@@ -156,7 +157,8 @@ impl Test {
         self
     }
 
-    /// A server may end by itself, and starts again after a timeout, as under a supervisor.
+    /// A server may end by itself, and starts again after a timeout, as under a supervisor. It
+    /// still must not panic or abort.
     pub const fn restart(mut self) -> Self {
         self.service.restarts = true;
         self
@@ -206,7 +208,7 @@ impl Test {
     #[track_caller]
     pub fn run(self) {
         let turn = Turn::next(false);
-        if guest::role().is_none_or(|(wanted, _)| wanted == turn) {
+        if guest::role().is_none_or(|(wanted, _)| wanted.number == turn.number) {
             let sweep = self.sweep(turn);
             sweep.unwrap_or_else(|failed| panic!("{failed}")).0.run();
         }
@@ -248,6 +250,7 @@ impl Test {
     /// The command line of `protosim` for this test: runs the command that the process was started
     /// with.
     #[must_use]
+    #[track_caller]
     pub fn main(self) -> ExitCode {
         let variables = self.variables.clone();
         programs::service_main(self.into_cluster(Turn::next(true)), &variables)
@@ -271,18 +274,18 @@ impl Test {
     /// On a simulated machine, it takes its role instead, and never returns.
     fn into_cluster(mut self, turn: Turn) -> Result<(Service, Executables), String> {
         let servers = self.service.servers;
-        match (guest::role(), self.client.take()) {
+        match (guest::role().filter(|(wanted, _)| *wanted == turn), self.client.take()) {
             (Some((_, Role::Client)), Some(client)) => {
                 client(servers, Duration::from_nanos(self.service.give_up().as_ns()));
             }
             (Some((_, Role::Server { number, version })), _) => {
                 if let Some(Version::Function(main)) = self.versions.get(version) {
-                    guest::run(|| main(Machine { me: number, servers }));
+                    guest::server(|| main(Machine { me: number, servers }));
                 }
             }
             (Some(_) | None, _) => {}
         }
-        assert!(guest::role().is_none(), "the test function builds another test on this machine");
+        assert!(guest::role().is_none(), "{}", guest::OTHER_TEST);
         let inherit = |executable: Executable| {
             let set = self.variables.iter().filter_map(|it| Some((it, std::env::var(it).ok()?)));
             set.fold(executable, |executable, (name, value)| executable.env(name, value))
@@ -305,6 +308,19 @@ impl Test {
         client.name = Some("the client");
         Ok((self.service, Executables { servers, client }))
     }
+}
+
+/// Calls a function of the test. A panic would otherwise end the sweep without a seed.
+pub(super) fn guarded<T>(function: impl FnOnce() -> T) -> Result<T, String> {
+    catch_unwind(AssertUnwindSafe(function)).map_err(|panic| {
+        let text = panic.downcast_ref::<String>().map(String::as_str);
+        format!("panics: {}", text.or_else(|| panic.downcast_ref().copied()).unwrap_or_default())
+    })
+}
+
+fn property<E: Display>(check: impl FnOnce() -> Result<(), E>) -> Result<(), String> {
+    let result = guarded(check).map_err(|panic| format!("the property {panic}"))?;
+    result.map_err(|error| error.to_string())
 }
 
 impl Debug for Test {

@@ -86,3 +86,26 @@ fn simulation_after_a_result_is_refused() {
     test().outcome().unwrap();
     test().run();
 }
+
+#[test]
+fn abort_is_found_under_a_supervisor() {
+    let failed = alone(|_| -> () { std::process::abort() }).restart().outcome().unwrap_err();
+    assert_reports(&failed, &["dies of SIGABRT"]);
+}
+
+#[test]
+fn kind_of_operation_that_always_fails_is_found() {
+    let call = |_, is_read| if is_read { Err("reads are broken") } else { Ok(()) };
+    let test = service::test(|_| -> () { rest() }, call).operations(|it| it.chance_ppm(500_000));
+    let test = test.model(|_| (), |(): &mut (), _| ()).seeds(0..5).shrink_runs(1);
+    assert_reports(&test.outcome().unwrap_err(), &["requests-answered", "reads are broken"]);
+}
+
+#[test]
+fn machine_that_takes_another_path_through_the_test_is_noticed() {
+    let test = || alone(|_| -> () { rest() }).seeds(0..1);
+    if std::env::var("PROTOSIM_ROLE").is_ok() {
+        test().run();
+    }
+    assert_reports(&test().outcome().unwrap_err(), &["builds another test"]);
+}

@@ -56,3 +56,23 @@ fn property_that_never_comes_true_is_found() {
     let test = alone(|_| -> () { rest() }).eventually("elects", Span::from_secs(3), agree);
     assert_reports(&test.outcome().unwrap_err(), &["elects", "3s after the faults stopped: none"]);
 }
+
+#[test]
+fn invariant_remembers_the_boot_and_may_panic() {
+    let serve = |me: Machine| -> () {
+        me.show("term", 1);
+        me.show("term", 2);
+        std::thread::sleep(std::time::Duration::from_secs(1));
+        me.show("term", 1);
+        rest()
+    };
+    let is_new = |seen: &mut Vec<String>, servers: Servers<'_>| {
+        for term in servers.shown("term").flatten().map(str::to_owned) {
+            assert!(!seen.contains(&term), "term {term} again");
+            seen.push(term);
+        }
+        Ok::<_, String>(())
+    };
+    let test = alone(serve).profile(protosim::Profile::Calm).always("terms-are-new", is_new);
+    assert_reports(&test.outcome().unwrap_err(), &["the property panics: term 1 again"]);
+}
