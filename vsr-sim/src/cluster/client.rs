@@ -231,7 +231,9 @@ impl ClientNode {
         now: Instant,
         context: &mut Context<'_, Node>,
     ) {
-        let is_direct = self.service.is_read(&operation) && self.pace.skips_log(number);
+        // A fork needs entries, so its reads go through the log.
+        let is_direct =
+            self.is_recorded && self.service.is_read(&operation) && self.pace.skips_log(number);
         let input = if is_direct { ClientInput::Read } else { ClientInput::Submit };
         self.client.step(now, input(operation), &mut self.effects);
         self.perform(now, context);
