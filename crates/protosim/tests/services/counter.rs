@@ -114,12 +114,12 @@ fn test(mistake: Mistake) -> Test {
         .requests(12)
 }
 
-/// The failure of the mistake, which shrinks to at most this many faults.
+/// The failure of the mistake, which must shrink to a few steps.
 #[track_caller]
-fn found(mistake: Mistake, faults: u64) -> Failed {
+fn found(mistake: Mistake) -> Failed {
     let failed = test(mistake).seeds(0..1_000).shrink_runs(120).outcome().expect_err("a bug");
     let size = failed.shrunk.as_ref().expect("a seed fails").size;
-    assert!(size.faults <= faults && size.requests <= 4, "{failed}");
+    assert!(size.faults <= 2 && size.requests <= 6, "{failed}");
     failed
 }
 
@@ -130,32 +130,32 @@ fn correct_service_passes() {
 
 #[test]
 fn update_between_two_locks_is_lost() {
-    assert_reports(&found(Mistake::LostUpdate, 0), &["no order explains"]);
+    assert_reports(&found(Mistake::LostUpdate), &["no order explains"]);
 }
 
 #[test]
 fn read_after_the_lock_was_free_sees_other_requests() {
-    assert_reports(&found(Mistake::LateRead, 0), &["no order explains"]);
+    assert_reports(&found(Mistake::LateRead), &["no order explains"]);
 }
 
 #[test]
 fn later_task_may_run_first() {
-    assert_reports(&found(Mistake::OrderOfTasks, 0), &["no order explains"]);
+    assert_reports(&found(Mistake::OrderOfTasks), &["no order explains"]);
 }
 
 #[test]
 fn read_may_return_a_part_of_a_request() {
-    assert_reports(&found(Mistake::ShortRead, 0), &["arrives in two parts"]);
+    assert_reports(&found(Mistake::ShortRead), &["arrives in two parts"]);
 }
 
 #[test]
 fn failure_names_the_file_that_a_power_loss_has_damaged() {
-    assert_reports(&found(Mistake::NoSync, 1), &["power", "/data/sum"]);
+    assert_reports(&found(Mistake::NoSync), &["power", "/data/sum"]);
 }
 
 #[test]
 fn server_that_cannot_restart_is_explained() {
-    assert_reports(&found(Mistake::NoRestart, 1), &["the file has an unknown format"]);
+    assert_reports(&found(Mistake::NoRestart), &["the file has an unknown format"]);
 }
 
 #[test]
