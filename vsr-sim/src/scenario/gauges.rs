@@ -62,7 +62,7 @@ impl Run<'_> {
         backup.restore(&mut ClientTable::default(), &mut restored);
         let is_same = backup.op() == replica.commit()
             && state_of(&restored) == state_of(replica.state_machine().service());
-        (is_starting || !is_same).then_some("its backup has its state")
+        (is_starting || !is_same).then_some("its backup: `restore` does not return to its state")
     }
 
     fn untrue_while_idle(&self, me: ReplicaIndex) -> Option<&'static str> {
