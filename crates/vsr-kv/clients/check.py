@@ -167,14 +167,14 @@ def security():
 
 def programs():
     with Cluster(SERVER, 1) as cluster:
-        for name, language, _, lacks in table("Programs"):
+        for name, language, _, works in table("Libraries"):
             runners = {"Python": [sys.executable, "programs.py"]}
             command = runners.get(language, ["node", "target/programs.mjs"])
             arguments = [*command, name, str(cluster.ports[0])]
             ended = subprocess.run(arguments, capture_output=True, text=True, timeout=60)
             error = (ended.stdout or ended.stderr).strip().split("\n")[-1][:100]
             print(f"{name}: {error if ended.returncode else 'works'}")
-            assert (ended.returncode == 0) == (lacks == ""), f"{name}: the page differs"
+            assert (ended.returncode == 0) == (works == "yes"), f"{name}: the page differs"
 
 
 def caveats():
