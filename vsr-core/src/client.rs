@@ -171,8 +171,8 @@ pub struct Client {
     configuration: Configuration,
     /// `NONE` until the client knows it.
     cluster: ClusterId,
-    /// The cluster of each replica, as far as the replicas have said it.
-    introduced: [ClusterId; REPLICA_COUNT_MAX as usize],
+    /// The cluster and the view of each replica, as far as the replicas have said them.
+    introduced: [(ClusterId, ViewNumber); REPLICA_COUNT_MAX as usize],
     /// A cluster with a quorum of its members among those replicas, or `NONE`.
     unconfirmed: ClusterId,
     id: ClientId,
@@ -240,7 +240,8 @@ impl Client {
         let jitter = Jitter::new(seed);
         let view = ViewNumber::ZERO;
         let replier = configuration.primary(view);
-        let (introduced, unconfirmed, state) = ([ClusterId::NONE; _], ClusterId::NONE, State::New);
+        let introduced = [(ClusterId::NONE, view); _];
+        let (unconfirmed, state) = (ClusterId::NONE, State::New);
         Self { configuration, cluster, introduced, unconfirmed, id, jitter, view, replier, state }
     }
 
@@ -463,6 +464,9 @@ impl Client {
     /// Handles the cluster of a replica. If the client did not know its cluster, it registers when
     /// a majority of its addresses has named the same one. A quorum of its members is not enough:
     /// a foreign cluster may have a single member.
+    ///
+    /// They must be in the same view. A root that a majority had in different views may still be
+    /// replaced, like any entry of an earlier view.
     fn on_introduction(
         &mut self,
         now: Instant,
@@ -474,17 +478,16 @@ impl Client {
             effects.push(ClientEffect::Ignored(reason));
             return;
         }
+        let (before, _) = core::mem::replace(&mut self.introduced[from.index()], (cluster, view));
         if !self.cluster.is_none() {
             // A replica whose root has reached no quorum may answer the first question late.
-            let has_asked = self.introduced.contains(&self.cluster);
-            let before = core::mem::replace(&mut self.introduced[from.index()], cluster);
+            let has_asked = self.introduced.iter().any(|(named, _)| *named == self.cluster);
             if cluster != self.cluster && !(has_asked && before.is_none()) {
                 effects.push(ClientEffect::OtherCluster { replica: from, cluster });
             }
             return;
         }
-        self.introduced[from.index()] = cluster;
-        let same = ReplicaSet::of(|replica| self.introduced[replica.index()] == cluster);
+        let same = ReplicaSet::of(|replica| self.introduced[replica.index()] == (cluster, view));
         let State::Registering { flight, .. } = &mut self.state else { return };
         if self.configuration.quorums().is_replication_quorum(same) {
             (self.cluster, self.view) = (cluster, view);

@@ -389,6 +389,20 @@ fn late_answer_of_an_outvoted_founder_is_no_error() {
 }
 
 #[test]
+fn client_believes_no_majority_of_different_views() {
+    let mut harness = Harness::of(3);
+    harness.client = Client::new(Configuration::of(3), ClusterId::NONE, ME, 5);
+    harness.submit(b"put a 1");
+    for (from, view, known) in [(1, 1, ClusterId::NONE), (0, 3, ClusterId::NONE), (1, 3, CLUSTER)] {
+        let (from, view) = (ReplicaIndex::new(from), ViewNumber::new(view));
+        let members = ReplicaSet::first(3);
+        let introduction = Introduction { cluster: CLUSTER, from, view, client: ME, members };
+        harness.step(ClientInput::Message(ClientMessage::Introduction(introduction)));
+        assert_eq!(harness.client.cluster(), known);
+    }
+}
+
+#[test]
 fn client_without_a_cluster_believes_a_majority() {
     let mut introduce = asking();
     // The address of r2 belongs to another cluster by now.

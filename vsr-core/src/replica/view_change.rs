@@ -153,9 +153,15 @@ impl<S: StateMachine> Replica<S> {
             return;
         }
         let vote = &mut self.votes.of[from.index()];
+        let is_new = vote.is_none();
         *vote = Some(view).max(*vote);
         self.timers.ensure(Timeout::ForgetVotes, self.now);
         self.count_votes(effects);
+        if is_new && self.votes.of[self.me.index()] == Some(view) {
+            // The sender may have forgotten the own vote, whose repetitions are rare by now. With
+            // these replies, the last voter of a quorum has all votes after one round trip.
+            self.send(from, Command::StartViewChange, effects);
+        }
     }
 
     /// Forgets the votes of others. Old votes must not count together with new ones.
