@@ -1,8 +1,9 @@
 //! Every committed operation was requested by the client that it names, with the same bytes.
+//! An entry without a request changes the members, or confirms such a change.
 
 use vsr_core::header::Operation;
 
-use super::checker::{Checker, Judgement};
+use super::checker::{Checker, Judgement, NewlyCommitted};
 use super::ground_truth::{GroundTruth, RequestFacts, describe};
 use super::property::Property;
 
@@ -13,6 +14,15 @@ pub(super) const NO_FABRICATION: Property =
 pub(super) struct NoFabrication;
 
 impl Checker for NoFabrication {
+    fn committed(&mut self, facts: &GroundTruth, committed: &NewlyCommitted<'_>) -> Judgement {
+        let header = Some(committed.header).filter(|it| it.operation == Operation::Reconfigure)?;
+        let before = facts.committed_header(header.op.minus(1))?;
+        let is_idle = (header.disks, header.removed) == (before.disks, before.removed)
+            && before.removed == before.removed_before;
+        let evidence = format!("{} has no request, and the members stay as they were", header.op);
+        is_idle.then(|| facts.finding(&NO_FABRICATION, "members", &evidence))
+    }
+
     fn request_committed(&mut self, facts: &GroundTruth, committed: &RequestFacts) -> Judgement {
         let header = &committed.header;
         let sent = facts.clients.sent(header.client);

@@ -12,7 +12,7 @@ use vsr_core::configuration::Configuration;
 use vsr_core::header::Operation;
 use vsr_core::io::Zone;
 use vsr_core::message::{ClientMessage, Message};
-use vsr_core::number::{ClientId, OpNumber, ReplicaIndex, RequestNumber};
+use vsr_core::number::{ClientId, OpNumber, ReplicaIndex, RequestNumber, ViewNumber};
 use vsr_core::quorum::ReplicaSet;
 use vsr_core::state_machine::StateMachine;
 use vsr_core::wire::Frame;
@@ -305,6 +305,24 @@ impl<S: StateMachine> Checkers<S> {
         self.facts.is_joining(replica)
     }
 
+    /// The view that `replica` leads, by its messages and its disk. `None` while that may be
+    /// changing.
+    #[must_use]
+    pub fn led_view(&self, replica: ReplicaIndex) -> Option<ViewNumber> {
+        let (known, superblock) = (self.facts.replica(replica), self.facts.superblock(replica));
+        let leads = |view: &ViewNumber| {
+            *view == superblock.view && self.facts.configuration.primary(*view) == replica
+        };
+        known.normal_view.filter(leads).filter(|_| known.writes_in_flight == 0)
+    }
+
+    /// Whether `replica` takes part, and its disk has entries after `op`.
+    #[must_use]
+    pub fn has_entries_after(&self, replica: ReplicaIndex, op: OpNumber) -> bool {
+        let known = self.facts.replica(replica);
+        known.normal_view == Some(known.disk.superblock().view) && known.disk.prefix() > op
+    }
+
     /// These replicas do not trust their disks from their next start on.
     pub const fn distrust(&mut self, replicas: ReplicaSet) {
         self.facts.distrusted = replicas;
@@ -383,6 +401,9 @@ impl<S: StateMachine> Checkers<S> {
         let known = self.facts.replica_mut(replica);
         known.is_distrusted = is_distrusted;
         let before = *known.disk.superblock();
+        if !known.started_disks.contains(&before.disk) {
+            known.started_disks.push(before.disk);
+        }
         known.disk.restart();
         known.is_up = true;
         known.applied = 0;

@@ -29,6 +29,13 @@ impl Checker for ProgressTruthful {
             log(ok.op)
         } else if let Command::Join(join) = command {
             log(join.op)
+        } else if let Command::DoViewChange(promise) = command {
+            // The disk may have later entries, which were cut off or belong to another log.
+            let promised = known.disk.superblock().op;
+            let is_longer = promised > OpNumber::ZERO && promise.op > promised;
+            (is_longer && known.writes_in_flight == 0).then(|| {
+                format!("a log up to {}\nits superblock promises one up to {promised}", promise.op)
+            })
         } else if let Command::StartView(start) = command {
             // A backup that has lost the end of its log believes this reply of its primary.
             let (newest, head) = facts.log.newest();

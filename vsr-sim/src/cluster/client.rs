@@ -11,6 +11,7 @@ use vsr_core::wire::Frame;
 
 use super::bootstrap;
 use super::event::{ClientEvent, Event};
+use super::forgery::{self, Forger};
 use super::node::{Blueprint, Node, client_id, instant, node_of};
 use super::service::{AnyService, Assignment, Script};
 use super::workload::Pace;
@@ -58,6 +59,7 @@ pub struct ClientNode {
     ids_used: u64,
     client: Client,
     effects: ClientEffects,
+    forger: Forger,
     service: AnyService,
     script: Box<dyn Script>,
     pace: Pace,
@@ -101,6 +103,7 @@ impl ClientNode {
             ids_used: 0,
             client: new_client(configuration, remembered, boot.node, boot.seed, 0),
             effects: ClientEffects::new(),
+            forger: Forger::new(*configuration, boot.seed),
             service: service.clone(),
             script: service.script(&assignment),
             pace: Pace::new(workload, seed, client),
@@ -151,6 +154,7 @@ impl ClientNode {
         match input {
             Input::Command(work) => self.accept(now, work),
             Input::Message { message: Frame::ClientMessage(message), .. } => {
+                self.forger.try_client(&mut self.client, (now, &message), &mut self.effects);
                 self.client.step(now, ClientInput::Message(message), &mut self.effects);
                 self.perform(now, context);
             }
@@ -292,6 +296,10 @@ impl ClientNode {
                     context.event(Event::Client(ClientEvent::Ignored(reason)));
                 }
             }
+        }
+        if evicted {
+            let late = ClientInput::Submit([].into());
+            forgery::expect_ignored(&mut self.client, (now, &late), &mut self.effects);
         }
         if evicted || needs_name {
             // The pending request never returns. The client continues under a new client id.

@@ -241,6 +241,9 @@ pub struct KeyValue {
 /// The size of the pages. Even small states have several of them.
 const PAGE_SIZE: usize = 256;
 
+/// The largest value that a read without the log returns, in bytes.
+const DIRECT_READ_MAX: usize = 6_000;
+
 impl Default for KeyValue {
     fn default() -> Self {
         let paged = PagedMap::with_page_size(PAGE_SIZE);
@@ -355,6 +358,10 @@ impl StateMachine for KeyValue {
 
     fn read(&self, operation: &[u8], reply: &mut Vec<u8>) -> bool {
         let Ok(Operation::Get { key }) = Operation::decode(operation) else { return false };
+        // A service may refuse any read. The client must then send it through the log.
+        if self.get(key).is_some_and(|value| value.len() > DIRECT_READ_MAX) {
+            return false;
+        }
         Answer::Value(self.get(key)).encode(reply);
         true
     }

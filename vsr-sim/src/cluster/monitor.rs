@@ -13,6 +13,7 @@ use super::client::ClientNode;
 use super::client_log::ClientLog;
 use super::diagnosis::Diagnosis;
 use super::disk_health::DiskHealth;
+use super::disk_use::DiskUse;
 use super::event::Event;
 use super::node::{Node, node_of, replica_at};
 use super::recorded::Call;
@@ -58,6 +59,7 @@ pub struct Monitor {
     /// Replicas that have halted and were not handled yet.
     halted: Vec<(NodeIndex, Halt)>,
     disk_health: DiskHealth,
+    disk_use: [DiskUse; REPLICA_COUNT_MAX as usize],
     /// The node of another cluster. Only what it makes the others do is checked.
     foreign: Option<NodeIndex>,
     /// A read that has just failed or returned bytes from another offset. The process receives it
@@ -97,6 +99,7 @@ impl Monitor {
             finding: None,
             halted: Vec::new(),
             disk_health: DiskHealth::default(),
+            disk_use: Default::default(),
             foreign: None,
             misread: None,
             view_max: ViewNumber::ZERO,
@@ -123,6 +126,7 @@ impl Monitor {
         self.finding = None;
         self.halted.clear();
         self.disk_health = DiskHealth::default();
+        self.disk_use = Default::default();
         self.foreign = None;
         self.misread = None;
         self.view_max = ViewNumber::ZERO;
@@ -314,6 +318,17 @@ impl Monitor {
         });
     }
 
+    fn judge_disk_use(&mut self, now: Time, replica: ReplicaIndex, used: Result<(), String>) {
+        let Err(wrong) = used else { return };
+        self.report(Finding {
+            kind: FindingKind::Safety,
+            property: "disk-use",
+            place: String::new(),
+            message: format!("A replica misuses its disk.\n\n{replica}: {wrong}"),
+            at: now,
+        });
+    }
+
     /// Reads the records with these bytes into the reused memory, and returns where they begin.
     fn read_records(
         &mut self,
@@ -414,8 +429,12 @@ impl Observer<Node> for Monitor {
         self.checkers.frame_delivered(now, &packet.message, &delivery);
     }
 
-    fn write_started(&mut self, _: Time, write: &Write, _: &Disk) {
+    fn write_started(&mut self, now: Time, write: &Write, _: &Disk) {
         if let Some(replica) = self.replica(write.node) {
+            let (disk, place) =
+                (&self.disk_use[replica.index()], (zone_at(write.zone), write.offset));
+            let used = disk.write(&self.configuration, place, &write.bytes);
+            self.judge_disk_use(now, replica, used);
             self.checkers.write_started(replica);
         }
     }
@@ -540,14 +559,24 @@ impl Observer<Node> for Monitor {
         {
             self.departed = Some((now, Departure::Handover));
         }
+        if let (Input::Start | Input::Deadline, Some(replica)) = (input, self.replica(node)) {
+            self.disk_use[replica.index()].may_read_again();
+        }
         let Input::Read { token, result } = input else { return };
         let misread = self.misread.take_if(|incident| incident.node == node);
         let Some(replica) = self.replica(node) else { return };
+        let (disk, subject) = (&mut self.disk_use[replica.index()], Subject::of(Token(token.0)));
+        let mut used = disk.read(&self.configuration);
+        if let (Some(Subject::HeaderRing | Subject::HeaderSector(_)), Ok(bytes)) = (subject, result)
+        {
+            used = used.and_then(|()| disk.headers_read(bytes));
+        }
+        self.judge_disk_use(now, replica, used);
         if matches!(result, Err(DiskError::Failed | DiskError::Full)) {
             // The replica has learned nothing, and reads again.
             return;
         }
-        let (zone, offset) = match (misread, Subject::of(Token(token.0))) {
+        let (zone, offset) = match (misread, subject) {
             (Some(incident), _) => (zone_at(incident.zone), incident.offset),
             (None, Some(Subject::SuperblockCopy(copy))) => {
                 (Zone::Superblock, u64::from(copy) * Superblock::copy_size(&self.configuration))

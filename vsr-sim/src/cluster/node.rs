@@ -32,6 +32,8 @@ pub struct Blueprint {
     pub configuration_after_restart: Configuration,
     /// Whether the cluster is founded or restored in the run, so that no client knows its identity.
     pub bootstraps: bool,
+    /// Whether the operator formats a replacement disk as for a new cluster, by mistake.
+    pub formats_new_cluster: bool,
     /// The replicas that do not trust their disks when they restart.
     pub distrusted: ReplicaSet,
     /// The replicas that an operator removes.
@@ -109,8 +111,12 @@ impl Process for Node {
         let Some(me) = replica_at(configuration, node) else { return Vec::new() };
         let mut effects = Effects::new();
         let disk = new_disk(blueprint.seed, node, next);
-        vsr_core::format_replacement(configuration, me, disk, &[], &[], &mut effects)
-            .expect("a new disk is blank");
+        let format = if blueprint.formats_new_cluster {
+            vsr_core::format
+        } else {
+            vsr_core::format_replacement
+        };
+        format(configuration, me, disk, &[], &[], &mut effects).expect("a new disk is blank");
         let (effects, bytes) = effects.drain();
         let record = |effect| match effect {
             Effect::Write { zone, offset, bytes: range, .. } => {

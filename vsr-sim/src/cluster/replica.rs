@@ -9,6 +9,7 @@ use vsr_core::wire::Frame;
 
 use super::bootstrap::FIRST_DISKS;
 use super::event::Event;
+use super::forgery::Forger;
 use super::node::{Blueprint, Node, instant, node_of, node_of_client};
 use super::recorded::Recorded;
 use super::removal::Removal;
@@ -28,6 +29,7 @@ const REMOVAL_PAUSE: Duration = Duration::from_ms(30);
 pub struct ReplicaNode {
     replica: Replica<Recorded<Machine>>,
     effects: Effects,
+    forger: Forger,
     clocks: (u64, u64),
     /// The replicas that an operator removes, and the time of the next request.
     removal: Option<(Removal, Instant)>,
@@ -50,7 +52,8 @@ impl ReplicaNode {
             boot.incarnation != Incarnation::FIRST && blueprint.distrusted.contains(me);
         let replica = Replica::new(configuration, me, boot.seed.number(), service);
         let removal = blueprint.removal.map(|removal| (removal, Instant::ZERO));
-        Self { replica, effects: Effects::new(), clocks: (0, 0), removal }
+        let forger = Forger::new(configuration, boot.seed);
+        Self { replica, effects: Effects::new(), forger, clocks: (0, 0), removal }
     }
 
     /// Takes the buffers of an earlier process. They are empty between steps.
@@ -88,11 +91,11 @@ impl ReplicaNode {
                 self.sample_clock(now);
             }
             Input::Message { message: Frame::Message(message), .. } => {
-                self.replica.step(now, io::Input::Message(message), &mut self.effects);
+                self.receive(now, io::Input::Message(message));
             }
             Input::Message { message: Frame::Request(request), .. } => {
                 self.sample_clock(now);
-                self.replica.step(now, io::Input::Request(request), &mut self.effects);
+                self.receive(now, io::Input::Request(request));
             }
             Input::Written { token, result } => {
                 let result = result.map_err(|_| DiskError);
@@ -118,6 +121,11 @@ impl ReplicaNode {
             context.charge(Span::from_ns(snapshot_size.div_ceil(1_024) * SNAPSHOT_NS_PER_KIB));
         }
         self.perform(context);
+    }
+
+    fn receive(&mut self, now: Instant, input: io::Input<'_>) {
+        self.forger.try_replica(&mut self.replica, (now, &input), &mut self.effects);
+        self.replica.step(now, input, &mut self.effects);
     }
 
     /// Asks the replica to remove the next one that the operator wants to remove, if that is due.

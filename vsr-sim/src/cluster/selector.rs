@@ -1,7 +1,6 @@
 //! Resolves the node names of a scenario, such as `primary`, at the moment when a fault begins.
 
-use vsr_core::io::Status;
-use vsr_core::number::OpNumber;
+use vsr_core::number::{OpNumber, ReplicaIndex};
 
 use super::monitor::Monitor;
 use super::node::Node;
@@ -25,6 +24,9 @@ type Watched = protosim_engine::run::Watched<Vsr>;
 ///   there is none, any replica.
 ///
 /// The prefix `busy-` selects only busy nodes, or none.
+///
+/// A replica has a role if it says so, or if its messages and its disk show it. So it cannot escape
+/// a fault by denying its role.
 #[derive(Clone, Copy, Debug)]
 pub struct Roles(pub NodeNames);
 
@@ -35,11 +37,13 @@ impl Roles {
     }
 
     fn primary(self, world: &Watched) -> NodeSet {
-        let leading = self.each_replica(world).filter(|(_, replica)| {
+        let checkers = world.observer().0.checkers();
+        let leading = self.each_replica(world).filter_map(|(node, replica)| {
             let replica = replica.replica();
-            replica.is_primary() && replica.status() == Status::Normal
+            let claimed = replica.is_primary().then(|| replica.view());
+            Some((node, claimed.max(checkers.led_view(ReplicaIndex::new(node.number())))?))
         });
-        let newest = leading.max_by_key(|(_, replica)| replica.replica().view());
+        let newest = leading.max_by_key(|(_, view)| *view);
         newest.map_or(NodeSet::EMPTY, |(node, _)| NodeSet::only(node))
     }
 
@@ -65,9 +69,12 @@ impl Roles {
         if !is_soon {
             return NodeSet::EMPTY;
         }
+        let checkers = world.observer().0.checkers();
         self.each_replica(world)
             .filter(|(node, replica)| {
-                replica.replica().op() > committed || world.disk().writes_under_way(*node).len() > 0
+                replica.replica().op() > committed
+                    || checkers.has_entries_after(ReplicaIndex::new(node.number()), committed)
+                    || world.disk().writes_under_way(*node).len() > 0
             })
             .map(|(node, _)| node)
             .collect()

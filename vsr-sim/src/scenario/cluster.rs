@@ -13,6 +13,7 @@ use vsr_core::time::Duration;
 
 use super::fork::Fork;
 use super::upgrade::Upgrade;
+use super::wrong_disk::WrongDisk;
 use crate::cluster::distrust::Distrust;
 use crate::cluster::removal::Removal;
 use crate::cluster::wrong_state::WrongState;
@@ -77,6 +78,9 @@ pub struct Cluster {
     /// The log forks at the end of the run, because old copies of disks are trusted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fork: Option<Fork>,
+    /// A replica starts on a wrong disk at the end of the run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wrong_disk: Option<WrongDisk>,
 }
 
 impl Default for Cluster {
@@ -101,6 +105,7 @@ impl Default for Cluster {
             removal: None,
             wrong_state: None,
             fork: None,
+            wrong_disk: None,
         }
     }
 }
@@ -170,6 +175,12 @@ impl Cluster {
             let error = "a fork needs at least 3 replicas, of which the keeper is one, and no \
                          `foreign`, `upgrade`, `removal`, `distrust` or `wrong_state`";
             validation.refuse(&path.field("fork"), error.to_owned());
+        }
+        let is_possible = self.may_fork() && self.fork.is_none();
+        if self.wrong_disk.is_some_and(|wrong| wrong.replica >= replicas || !is_possible) {
+            let error = "a wrong disk needs one of at least 3 replicas, and no `fork`, `foreign`, \
+                         `upgrade`, `removal`, `distrust` or `wrong_state`";
+            validation.refuse(&path.field("wrong_disk"), error.to_owned());
         }
         if self.distrust.is_some() && (replicas < 3 || self.distrusted() == ReplicaSet::EMPTY) {
             let error = "distrust needs at least 3 replicas, and must name one of them";
@@ -366,6 +377,7 @@ impl sut::Cluster for Cluster {
             Self { removal: None, ..*self },
             Self { wrong_state: None, ..*self },
             Self { fork: None, ..*self },
+            Self { wrong_disk: None, ..*self },
             Self { timeouts: default.timeouts, ..*self },
             Self { pipeline: default.pipeline, ..*self },
             Self { sessions: default.sessions, ..*self },

@@ -6,7 +6,7 @@ use super::draw_disks::{self, Size};
 use super::draw_size::Large;
 use super::{Action, Clocks, Cluster, Expect, FORMAT, Overrides, Profile, Scenario, TimeoutSpans};
 use super::{draw_around, draw_bootstrap, draw_degraded, draw_load, draw_newcomers};
-use super::{draw_foreign, draw_slow_return, fork, upgrade};
+use super::{draw_foreign, draw_slow_return, fork, upgrade, wrong_disk};
 use crate::cluster::budget::Budget;
 use crate::cluster::workload::{Mix, Workload};
 use protosim_engine::engine::node::NodeIndex;
@@ -27,7 +27,8 @@ pub fn scenario(seed: Seed, overrides: &Overrides) -> Scenario {
         Profile::Around => draw_around::scenario(seed, overrides),
         Profile::Degraded => draw_degraded::scenario(seed, overrides),
         Profile::Swarm | Profile::HarshDisk | Profile::HarshDiskBeyond => {
-            fork::draw(draw_foreign::apply(draw_bootstrap::apply(ordinary(seed, overrides))))
+            let scenario = draw_foreign::apply(draw_bootstrap::apply(ordinary(seed, overrides)));
+            wrong_disk::draw(fork::draw(scenario))
         }
         Profile::Calm => ordinary(seed, overrides),
     }
@@ -45,7 +46,7 @@ pub(super) fn ordinary(seed: Seed, overrides: &Overrides) -> Scenario {
     workload.load = draw_load::draw(&mut seed.stream("load"));
     cluster.queue = draw_queue(&mut seed.stream("queue"));
     draw_habits(seed, &mut workload);
-    let duration = draw_duration(&mut seed.stream("duration"), &cluster.timeouts);
+    let mut duration = draw_duration(&mut seed.stream("duration"), &cluster.timeouts);
     let large = Large::draw(&mut seed.stream("size"));
     if let Some(large) = &large {
         large.apply(&mut cluster, &mut workload);
@@ -59,10 +60,8 @@ pub(super) fn ordinary(seed: Seed, overrides: &Overrides) -> Scenario {
     let mut swarm = draw_swarm(seed, &cluster, &workload, duration, patterns);
     draw_disks::slow_down(&mut seed.stream("slow disks"), &mut swarm.disks, &cluster.timeouts);
     let mut aim = seed.stream("aim");
-    let mut steps: Vec<Step<Action>> = swarm
-        .plan
-        .steps
-        .into_iter()
+    let planned = swarm.plan.steps.into_iter();
+    let mut steps: Vec<Step<Action>> = planned
         .map(|step| aimed(&mut aim, named(step, cluster.replicas)))
         .chain(draw_more_steps(&mut seed.stream("more steps"), workload.requests))
         .chain(draw_sleepers(&mut seed.stream("sleepers"), workload.requests, duration))
@@ -74,7 +73,8 @@ pub(super) fn ordinary(seed: Seed, overrides: &Overrides) -> Scenario {
     let has_minority = cluster.replicas.min(overrides.replicas.unwrap_or(u8::MAX)) >= 3;
     let stream = (large.is_none() && has_minority).then(|| seed.stream("slow return"));
     let slow_return = stream.and_then(|mut stream| {
-        draw_slow_return::apply(&mut stream, &mut cluster, &mut workload, &swarm.links, &mut steps)
+        let plan = (&mut steps, &mut duration);
+        draw_slow_return::apply(&mut stream, &mut cluster, &mut workload, &swarm.links, plan)
     });
     let size = Size { requests: workload.requests, replicas: cluster.replicas };
     resize(&mut cluster, &mut workload, overrides, &mut steps);
@@ -496,6 +496,7 @@ mod tests {
                 (other.cluster.foreign, other.workload) = (drawn.cluster.foreign, drawn.workload);
             }
             other.cluster.fork = drawn.cluster.fork;
+            other.cluster.wrong_disk = drawn.cluster.wrong_disk;
             if drawn.budget != other.budget {
                 other.cluster.restored = drawn.cluster.restored;
             }

@@ -128,6 +128,7 @@ fn draw_cluster(stream: &mut Stream, drawn: &mut Scenario, kept: &Scenario) -> C
         sessions: kept.cluster.sessions.max(u32::from(drawn.cluster.clients) + 1),
         // Further faults may leave a replica without a disk.
         fork: None,
+        wrong_disk: None,
         ..kept.cluster
     };
     if stream.chance_ppm(ENVIRONMENT_PPM) {

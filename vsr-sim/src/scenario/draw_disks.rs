@@ -1,5 +1,7 @@
 //! Draws the disk faults of a run, by its profile.
 
+use vsr_core::header::HEADER_SIZE;
+
 use super::{Action, Clocks, Cluster, Profile, Scenario, TimeoutSpans, draw_replacement};
 use crate::cluster::budget::Budget;
 use protosim_engine::engine::DiskRates;
@@ -42,6 +44,7 @@ pub(super) fn apply(scenario: &mut Scenario, profile: Profile, size: Size) {
         Profile::HarshDiskBeyond => {
             add_disk_faults(scenario, Budget::Beyond, size);
             lose_end_of_log(&mut seed.stream("lost end"), scenario, size);
+            scratch(&mut seed.stream("scratch"), scenario);
         }
         Profile::Around | Profile::Degraded => unreachable!("they start from another profile"),
     }
@@ -147,6 +150,38 @@ fn lose_end_of_log(stream: &mut Stream, scenario: &mut Scenario, size: Size) {
     }
 }
 
+/// The share of runs beyond the budget in which a replica loses a row of entries, in parts per
+/// million.
+const SCRATCH_PPM: u32 = 400_000;
+
+/// Corrupts neighboring entries that a promise covers, and often their headers. Then only the chain
+/// of checksums says what they were.
+fn scratch(stream: &mut Stream, scenario: &mut Scenario) {
+    if !stream.chance_ppm(SCRATCH_PPM) {
+        return;
+    }
+    let nth = u32::try_from(stream.magnitude(1, 12)).expect("a few");
+    let on = Trigger { nth, ..Trigger::first(WorldEventName::Sent, "DoViewChange") };
+    let configuration = scenario.cluster.configuration();
+    let slots = u64::from(configuration.slots);
+    let first = stream.below(slots.min(32));
+    let count = stream.within(1, (slots - first).min(12));
+    let rings = [("Prepares", configuration.prepare_slot_size()), ("Headers", HEADER_SIZE as u64)];
+    let damaged = if stream.chance_ppm(700_000) { 2 } else { 1 };
+    for (zone, slot) in &rings[..damaged] {
+        let (node, zone) = (Selector::subject(), (*zone).to_owned());
+        let target = CorruptionTarget::At { offset: first * slot, size: count * slot };
+        let mut rot =
+            Step::on(on.clone(), Fault::Rot { node, zone, target, how: Corruption::Sector });
+        "a row of entries becomes corrupt".clone_into(&mut rot.why);
+        scenario.steps.push(rot.map(Action::Fault));
+    }
+    let mut restart = Step::on(on, Fault::PowerLoss { nodes: Selector::subject() });
+    restart.lasts = StepDuration::For(Span::from_us(1));
+    "the replica restarts".clone_into(&mut restart.why);
+    scenario.steps.push(restart.map(Action::Fault));
+}
+
 /// Only a write of several sectors can be torn, so most operations of some runs are that large.
 fn enlarge(scenario: &mut Scenario) {
     let stream = &mut scenario.seed.stream("disk sizes");
@@ -227,6 +262,7 @@ mod tests {
             harsh.cluster.foreign = swarm.cluster.foreign;
             harsh.cluster.restored = swarm.cluster.restored;
             harsh.cluster.fork = swarm.cluster.fork;
+            harsh.cluster.wrong_disk = swarm.cluster.wrong_disk;
             assert_eq!(harsh, swarm);
         }
         assert!((200..360).contains(&compared) && alone > 30, "{compared} {alone}");

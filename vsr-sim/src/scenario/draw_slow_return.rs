@@ -4,7 +4,7 @@
 //! While it fetches a checkpoint, the others reuse their logs once more. So it depends on the log
 //! that the source of the checkpoint has kept. Short logs and few operations keep these runs small.
 
-use super::{Action, Cluster};
+use super::{Action, Cluster, Upgrade};
 use crate::cluster::workload::{Mix, Workload};
 use protosim_engine::engine::{LinkRates, RateChange, Span, Stream};
 use protosim_engine::faults::{Fault, Selector, Step, StepDuration, Trigger, WorldEventName};
@@ -15,6 +15,19 @@ const SLOW_RETURN_PPM: u32 = 15_000;
 /// The share of them that keep the other faults of the seed, in parts per million.
 const FAULTY_PPM: u32 = 300_000;
 
+/// The share of them in which the source has little room for the log that it keeps, in parts per
+/// million.
+const TIGHT_PPM: u32 = 250_000;
+
+/// The share of the others in which the state outgrows the limit for checkpoints, in parts per
+/// million. The replica is cut off, so it misses the restart that raises the limit.
+const OUTGROWN_PPM: u32 = 200_000;
+
+/// The share of them in which all replicas pause for so long that the source gives up that log, in
+/// parts per million.
+const PAUSED_PPM: u32 = 150_000;
+const PAUSE: Span = Span::from_ms(33_000);
+
 /// Changes a drawn run of at least three replicas, if the seed has such a run. Returns the interval
 /// of its checkpoints.
 pub(super) fn apply(
@@ -22,7 +35,7 @@ pub(super) fn apply(
     cluster: &mut Cluster,
     workload: &mut Workload,
     links: &LinkRates,
-    steps: &mut Vec<Step<Action>>,
+    (steps, duration): (&mut Vec<Step<Action>>, &mut Span),
 ) -> Option<u32> {
     if !stream.chance_ppm(SLOW_RETURN_PPM) {
         return None;
@@ -58,8 +71,24 @@ pub(super) fn apply(
     let change = RateChange { latency_percent, ..RateChange::default() };
     let (from, to) = (Selector::new("replicas"), node.clone());
     let mut slow = Step::after(Span::ZERO, Fault::Rates { from, to, change });
-    slow.on = Some(Trigger { node: Some(node), ..Trigger::first(WorldEventName::Booted, "") });
+    slow.on =
+        Some(Trigger { node: Some(node.clone()), ..Trigger::first(WorldEventName::Booted, "") });
     "it returns behind a slow link".clone_into(&mut slow.why);
+    if stream.chance_ppm(TIGHT_PPM) {
+        cluster.snapshot_size = 1 << 18;
+    } else if stream.chance_ppm(OUTGROWN_PPM) {
+        let snapshot_size = Some(std::mem::replace(&mut cluster.snapshot_size, 1 << 14));
+        cluster.upgrade = Some(Upgrade { snapshot_size, ..Upgrade::default() });
+        away.action = Fault::Isolate { node };
+    }
     steps.extend([away, slow].map(|step| step.map(Action::Fault)));
+    if stream.chance_ppm(PAUSED_PPM) {
+        let mut pause = Step::after(Span::ZERO, Fault::Pause { node: Selector::new("replicas") });
+        pause.on = Some(prepared(stream.within(1, 4 * slots)));
+        pause.lasts = StepDuration::For(PAUSE);
+        "nothing happens for long".clone_into(&mut pause.why);
+        steps.push(pause.map(Action::Fault));
+        *duration = duration.plus(PAUSE);
+    }
     Some(interval)
 }

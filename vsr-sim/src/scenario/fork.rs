@@ -1,28 +1,25 @@
 //! The last phase of some runs: an operator restores all disks but one from old copies, and trusts
 //! them. The log forks, and acknowledged operations are left only on that one replica, the keeper.
 //!
-//! The checkers assume a single log, so they give their verdict before. These promises remain:
+//! These promises remain:
 //!
 //! * The keeper keeps its operations, however far the others have gone on.
 //! * It halts if they have gone on, and they do not.
 
-use protosim_engine::engine::{NodeIndex, NodeSet, Time};
-use protosim_engine::faults::{Fault, Selector, TriggerContext};
-use protosim_engine::run::{Ended, FindingKind, Monitor as _, QUIET_TIMEOUTS, Verdict};
+use protosim_engine::engine::{NodeIndex, NodeSet};
+use protosim_engine::faults::Fault;
+use protosim_engine::run::{Ended, FindingKind, Monitor as _};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use vsr_core::header::Header;
 use vsr_core::io::{Halt, Status};
 use vsr_core::number::ReplicaIndex;
 
-use super::Scenario;
 use super::phases::Run;
 use super::salvage::reader;
-use super::verdict::fail;
+use super::{Branch, Scenario, epilogue};
 use crate::checkers::CoverageMark;
-use crate::cluster::budget::Budget;
-use crate::cluster::client::{ClientNode, Work};
-use crate::cluster::node::Node;
+use crate::cluster::client::Work;
 use crate::cluster::service::AnyService;
 
 /// A fork of the log at the end of a run.
@@ -38,16 +35,22 @@ pub struct Fork {
     /// Whether the keeper restarts before it meets them again.
     #[serde(default)]
     pub restarts: bool,
+    /// When it meets them.
+    #[serde(default)]
+    pub meeting: Meeting,
 }
 
-/// One side of a fork.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct Branch {
-    /// How often the primary restarts. A request follows each time.
-    pub view_changes: u8,
-    /// The number of further requests.
-    pub requests: u8,
+/// When the keeper meets the others again.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Meeting {
+    /// They have gone on, and are idle.
+    #[default]
+    Idle,
+    /// They have gone on, and serve a request.
+    Busy,
+    /// They have started, and have no new entry yet. `after` and `restarts` do not apply.
+    Early,
 }
 
 /// The share of these runs among those whose disks lose nothing, in parts per million.
@@ -56,51 +59,20 @@ const FORK_PPM: u32 = 120_000;
 /// Changes a drawn run, if the seed has such a run.
 pub(super) fn draw(mut scenario: Scenario) -> Scenario {
     let stream = &mut scenario.seed.stream("fork");
-    let is_possible = matches!(scenario.budget, Budget::ByHand | Budget::Nothing)
-        && scenario.cluster.may_fork()
-        && !scenario.steps.is_empty();
-    if is_possible && stream.chance_ppm(FORK_PPM) {
-        let small = |number| u8::try_from(number).expect("a small number");
-        let [before, after] = [(); 2].map(|()| Branch {
-            view_changes: *stream.pick(&[0, 0, 1, 2, 4]),
-            requests: small(stream.magnitude(1, 100)),
-        });
-        let keeper = small(stream.below(scenario.cluster.replicas.into()));
+    if epilogue::is_possible(&scenario) && stream.chance_ppm(FORK_PPM) {
+        let [before, after] = [(); 2].map(|()| Branch::draw(stream));
+        let keeper =
+            u8::try_from(stream.below(scenario.cluster.replicas.into())).expect("a replica");
         let restarts = stream.chance_ppm(400_000);
-        scenario.cluster.fork = Some(Fork { keeper, before, after, restarts });
+        let meeting =
+            *stream.pick_weighted(&[(2, Meeting::Idle), (2, Meeting::Busy), (1, Meeting::Early)]);
+        scenario.cluster.fork = Some(Fork { keeper, before, after, restarts, meeting });
     }
     scenario
 }
 
 impl Run<'_> {
-    /// Heals all replicas, which must catch up.
-    pub(super) fn prepare_fork(&mut self) -> Result<(), Ended> {
-        if self.driver.scenario.cluster.fork.is_none() {
-            return Ok(());
-        }
-        self.core = NodeSet::first(self.driver.scenario.cluster.replicas);
-        self.heal_too(self.core, "all replicas are healed");
-        self.idle()
-    }
-
-    /// Forks the log of a run that has passed so far, if the scenario says so.
-    pub(super) fn fork(&mut self, service: &AnyService) -> Verdict {
-        let Some(fork) = self.driver.scenario.cluster.fork else { return Verdict::Pass };
-        if !self.must_progress {
-            return Verdict::Pass;
-        }
-        self.monitor_mut().retire();
-        match self.run_fork(service, fork) {
-            Ok(()) => Verdict::Pass,
-            Err(Ended::Budget(what)) => Verdict::Unknown(what),
-            Err(Ended::Violation) => {
-                let finding = self.driver.panic_finding().or_else(|| self.monitor().finding());
-                fail(finding.expect("a violation has a finding or a panic"))
-            }
-        }
-    }
-
-    fn run_fork(&mut self, service: &AnyService, fork: Fork) -> Result<(), Ended> {
+    pub(super) fn run_fork(&mut self, service: &AnyService, fork: Fork) -> Result<(), Ended> {
         let (keeper, all) = (NodeIndex::new(fork.keeper), self.core);
         let others = all.difference(NodeSet::only(keeper));
         let clients = NodeSet::first(self.driver.world.setup().nodes).difference(all);
@@ -119,7 +91,11 @@ impl Run<'_> {
         self.driver.run_until(self.driver.world.now().plus(delay.times(2)))?;
         others.iter().for_each(|node| self.driver.world.disk_mut().permit_wiping(node));
         self.strike(others, |node| Fault::RestoreDisk { node });
-        self.strike(others.union(clients), |node| Fault::Restart { node });
+        self.strike(others, |node| Fault::Restart { node });
+        if fork.meeting == Meeting::Early {
+            return self.meet_early(service, fork.keeper, others);
+        }
+        self.strike(clients, |node| Fault::Restart { node });
         self.grow(others, fork.after, &mut next)?;
         if fork.restarts && is_known {
             self.restart(keeper);
@@ -128,105 +104,61 @@ impl Run<'_> {
             })?;
         }
 
-        self.begin_phase("the keeper meets the others");
-        self.monitor_mut().checkers_mut().coverage_mut().count(CoverageMark::LogForked);
-        let kept = self.last_on_disk(service, fork.keeper);
-        self.driver.stop_faults(all.union(clients));
-        let halted = |run: &Self, node| run.replica(node).and_then(|it| it.replica().halted());
-        let noticed = self.wait_until("the keeper does not notice the fork", |run| {
-            all.iter().any(|node| halted(run, node).is_some())
-        });
-        let left = self.last_on_disk(service, fork.keeper);
-        if noticed.is_ok() && (kept.is_err() || left != kept) {
-            let [kept, left] = [kept, left].map(|it| it.map(|last| (last.op, last.checksum)));
-            let message = format!(
-                "A replica has lost operations that no other one has.\n\nits log ended with \
-                 {kept:?}, and now with {left:?}"
-            );
-            return self.broken(FindingKind::Safety, "fork-kept", message);
+        let kept = self.meet(service, fork.keeper, all.union(clients));
+        if fork.meeting == Meeting::Busy {
+            let client = NodeIndex::new(self.driver.scenario.cluster.replicas);
+            self.driver.world.command(client, Work::Unrecorded(next));
+            next += 1;
         }
-        noticed?;
-        let expected = |node| (node == keeper).then_some(Halt::Forked);
-        if let Some(node) = all.iter().find(|node| halted(self, *node) != expected(*node)) {
-            let (name, halt) = (node.number(), halted(self, node));
-            let message = format!(
-                "After a fork, only the replica that returns must halt.\n\nr{} has returned, and \
-                 the halt of r{name} is {halt:?}",
-                fork.keeper
-            );
+        self.wait_until("the keeper does not notice the fork", Self::has_any_halted)?;
+        self.refuse_loss(service, fork.keeper, kept)?;
+        if let Some(evidence) = self.unexpected_halt(keeper, Halt::Forked) {
+            let message =
+                format!("After a fork, only the replica that returns must halt.\n\n{evidence}");
             return self.broken(FindingKind::Safety, "fork-halt", message);
         }
-        self.grow(others, Branch { view_changes: 0, requests: 1 }, &mut next)
+        self.grow(others, Branch::ONE_REQUEST, &mut next)
     }
 
-    /// Lets `replicas` serve the first client, whose next operation is `next`, and come to rest.
-    fn grow(&mut self, replicas: NodeSet, branch: Branch, next: &mut u32) -> Result<(), Ended> {
-        let client = NodeIndex::new(self.driver.scenario.cluster.replicas);
-        for turn in 0..=branch.view_changes {
-            let count = if turn == branch.view_changes { branch.requests.max(1) } else { 1 };
-            for _ in 0..count {
-                self.wait_until("a client does not start", |run| run.client(client).is_some())?;
-                self.driver.world.command(client, Work::Unrecorded(*next));
-                *next += 1;
-                self.wait_until("a request gets no reply", |run| {
-                    run.client(client).is_some_and(ClientNode::is_done)
-                })?;
-            }
-            let leads = |node: &_| self.replica(*node).is_some_and(|it| it.replica().is_primary());
-            if let Some(primary) =
-                replicas.iter().find(leads).filter(|_| turn < branch.view_changes)
-            {
-                self.restart(primary);
-            }
+    /// The log of the others is a prefix of the keeper's, so no timeline shows the loss. The keeper
+    /// may halt, wait, or pass its operations on, but it must keep them.
+    fn meet_early(
+        &mut self,
+        service: &AnyService,
+        keeper: u8,
+        others: NodeSet,
+    ) -> Result<(), Ended> {
+        self.come_to_rest(others)?;
+        let kept = self.meet(service, keeper, self.core);
+        let watched = self.driver.scenario.cluster.timeouts.abandon_view_change.times(8);
+        self.driver.run_until(self.driver.world.now().plus(watched))?;
+        self.refuse_loss(service, keeper, kept)
+    }
+
+    /// Lets `nodes` reach each other. Returns the last entry of the keeper.
+    fn meet(&mut self, service: &AnyService, keeper: u8, nodes: NodeSet) -> Result<Header, Halt> {
+        self.begin_phase("the keeper meets the others");
+        self.monitor_mut().checkers_mut().coverage_mut().count(CoverageMark::LogForked);
+        self.driver.stop_faults(nodes);
+        self.last_on_disk(service, keeper)
+    }
+
+    fn refuse_loss(
+        &mut self,
+        service: &AnyService,
+        keeper: u8,
+        kept: Result<Header, Halt>,
+    ) -> Result<(), Ended> {
+        let left = self.last_on_disk(service, keeper);
+        if kept.is_ok() && left == kept {
+            return Ok(());
         }
-        self.wait_until("the replicas do not come to rest", |run| run.are_at_rest(replicas))?;
-        let quiet = self.driver.scenario.cluster.timeouts.suspect_primary.times(QUIET_TIMEOUTS);
-        self.driver.run_until(self.driver.world.now().plus(quiet))
-    }
-
-    fn client(&self, node: NodeIndex) -> Option<&ClientNode> {
-        self.driver.world.process(node).and_then(Node::client)
-    }
-
-    /// Whether all of `replicas` have executed the same whole log.
-    fn are_at_rest(&self, replicas: NodeSet) -> bool {
-        let mut ends = replicas.iter().map(|node| {
-            let replica = self.replica(node)?.replica();
-            let is_at_rest = replica.status() == Status::Normal && replica.commit() == replica.op();
-            is_at_rest.then(|| (replica.view(), replica.op()))
-        });
-        ends.next().flatten().is_some_and(|first| ends.all(|end| end == Some(first)))
-    }
-
-    fn restart(&mut self, node: NodeIndex) {
-        self.strike(NodeSet::only(node), |nodes| Fault::PowerLoss { nodes });
-        self.strike(NodeSet::only(node), |node| Fault::Restart { node });
-    }
-
-    fn strike(&mut self, nodes: NodeSet, fault: impl Fn(Selector) -> Fault) {
-        let context = TriggerContext::at(self.driver.world.now());
-        for node in nodes.iter() {
-            let struck = self.driver.inject(&fault(Selector::node(node)), &context, None);
-            struck.expect("no other fault disturbs this phase");
-        }
-    }
-
-    /// Runs until `is_done` holds, for at most as long as all earlier phases were allowed to take.
-    fn wait_until(&mut self, failure: &str, is_done: impl Fn(&Self) -> bool) -> Result<(), Ended> {
-        let ends = self.monitor().checkers().phase_ends().expect("an idle phase came before");
-        let end = self.driver.world.now().plus(ends.since(Time::ZERO));
-        loop {
-            let pause = self.driver.scenario.cluster.timeouts.send_commit.percent(25);
-            self.driver.run_until(self.driver.world.now().plus(pause))?;
-            if is_done(self) {
-                return Ok(());
-            }
-            if self.driver.world.now() > end {
-                let message = format!("A cluster with old copies of disks is stuck.\n\n{failure}");
-                let (kind, place) = (FindingKind::NoProgress, failure.to_owned());
-                return self.driver.fail(kind, "fork-progress", place, message);
-            }
-        }
+        let [kept, left] = [kept, left].map(|it| it.map(|last| (last.op, last.checksum)));
+        let message = format!(
+            "A replica has lost operations that no other one has.\n\nits log ended with {kept:?}, \
+             and now with {left:?}"
+        );
+        self.broken(FindingKind::Safety, "fork-kept", message)
     }
 
     /// The last entry that an operator can take from the disk of a replica.

@@ -1,6 +1,7 @@
 //! What a replica says about itself must be true: a server decides by it whether it is ready, and
 //! an operator whether the next one may stop.
 
+use protosim_engine::engine::Span;
 use protosim_engine::run::{Ended, FindingKind};
 use vsr_core::Replica;
 use vsr_core::checkpoint::Checkpoint;
@@ -92,8 +93,14 @@ impl Run<'_> {
         let replica = self.replica(node_of(me))?.replica();
         let primary = scenario.cluster.configuration().primary(replica.view());
         let has_steady_clocks = scenario.clock.skew_ppm == 0 && scenario.steps.is_empty();
-        if primary == me || !has_steady_clocks {
+        if !has_steady_clocks {
             return None;
+        }
+        if primary == me {
+            // No entry is later than the fastest clock.
+            let most = scenario.clock.wall_offset.times(2).plus(Span::from_ms(1_000));
+            let is_true = replica.log_time_ahead().as_ns() <= most.as_ns();
+            return (!is_true).then_some("the distance of its log from the clocks");
         }
         let wall = |replica| i128::from(world.wall_time(node_of(replica)).as_ns());
         let (real, network) = (wall(primary) - wall(me), &scenario.network);

@@ -14,10 +14,12 @@ mod draw_newcomers;
 mod draw_replacement;
 mod draw_size;
 mod draw_slow_return;
+mod epilogue;
 pub mod expectation;
 mod fork;
 mod gauges;
 mod halted_replicas;
+mod livelock;
 mod load;
 mod mistakes;
 mod partial_failures;
@@ -27,12 +29,15 @@ mod salvage;
 pub(crate) mod survivable;
 mod upgrade;
 mod verdict;
+mod wrong_disk;
 
 pub use cluster::{Cluster, TimeoutSpans};
-pub use fork::{Branch, Fork};
+pub use epilogue::Branch;
+pub use fork::{Fork, Meeting};
 pub use protosim_engine::engine::Seed;
 pub use protosim_engine::scenario::{Clocks, Expect, FORMAT, Overrides, Profile, file};
 pub use upgrade::Upgrade;
+pub use wrong_disk::WrongDisk;
 
 use std::path::Path;
 

@@ -7,6 +7,7 @@ use vsr_core::number::ViewNumber;
 use vsr_core::quorum::ReplicaSet;
 
 use super::cost::comparison::{Comparison, Cost};
+use super::livelock::LastResult;
 use super::{Scenario, Watched};
 use crate::checkers::Environment;
 use crate::cluster::monitor::Monitor;
@@ -33,6 +34,7 @@ pub(super) struct Run<'a> {
     /// The replicas that halted because of their disks, and the times of their restarts.
     pub(super) pending_restarts: Vec<(Time, NodeIndex)>,
     pub(super) comparison: Comparison,
+    pub(super) last_result: LastResult,
     /// The measured cost of a run without faults.
     pub(super) cost: Option<Cost>,
 }
@@ -55,6 +57,7 @@ impl<'a> Run<'a> {
             must_progress: true,
             pending_restarts: Vec::new(),
             comparison,
+            last_result: LastResult::default(),
             cost: None,
         }
     }
@@ -80,7 +83,7 @@ impl<'a> Run<'a> {
         self.check_idle_gauges()?;
         self.joining()?;
         self.wrong_state()?;
-        self.prepare_fork()
+        self.prepare_epilogue()
     }
 
     pub(super) const fn monitor(&self) -> &Monitor {
@@ -316,6 +319,7 @@ impl<'a> Run<'a> {
     pub(super) fn look_on(&mut self) -> Result<(), Ended> {
         self.driver.run_on()?;
         self.handle_halted()?;
+        self.refuse_livelock()?;
         let now = self.driver.world.now();
         let monitor = self.monitor_mut();
         monitor.checkers_mut().check_overdue(now);

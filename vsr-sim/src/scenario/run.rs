@@ -142,7 +142,7 @@ impl Runner {
         let verdict = panics::catch(|| {
             let ended = run.phases(&self.service);
             match run.judge(ended) {
-                Verdict::Pass => run.fork(&self.service),
+                Verdict::Pass => run.epilogue(&self.service),
                 verdict @ (Verdict::Fail(_) | Verdict::Unknown(_)) => verdict,
             }
         });
@@ -170,6 +170,7 @@ impl Runner {
             configuration,
             configuration_after_restart: scenario.cluster.configuration_after_restart(),
             bootstraps: scenario.cluster.bootstrap || scenario.cluster.restored.is_some(),
+            formats_new_cluster: false,
             distrusted: scenario.cluster.distrusted(),
             removal: scenario.cluster.removal,
             wrong_state: scenario.cluster.wrong_state,

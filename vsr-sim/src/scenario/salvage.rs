@@ -47,7 +47,14 @@ impl Run<'_> {
         if scenario.cluster.foreign == Some(me.get()) {
             return Ok(());
         }
-        let salvage = || vsr_core::salvage(&configuration, me, service.machine(), reader(disk, me));
+        // Some of the first reads fail, and work when they are repeated.
+        let mut failures = stream.below(1 << 8);
+        let read = |zone, offset, bytes: &mut [u8]| {
+            let fails = failures & 1 == 1;
+            failures >>= 1;
+            if fails { Err(ReadError::Failed) } else { reader(disk, me)(zone, offset, bytes) }
+        };
+        let salvage = || vsr_core::salvage(&configuration, me, service.machine(), read);
         let wrong = match catch_unwind(AssertUnwindSafe(salvage)) {
             Err(_) => Some("salvage panics".to_owned()),
             Ok(Err(halt)) if self.explains(me, halt) => None,

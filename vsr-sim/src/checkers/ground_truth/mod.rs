@@ -68,6 +68,8 @@ pub(super) struct ReplicaFacts {
     lost_disk: Option<Box<Disk>>,
     /// The identity of the disk, if it is an old copy of one that took part.
     old_copy: DiskId,
+    /// The identities of the disks on which it has restarted.
+    pub(super) started_disks: Vec<DiskId>,
     /// The newest checkpoint that was ever intact on any disk of the replica.
     checkpoint_max: OpNumber,
     /// How many operations this incarnation has applied to its service, those in its checkpoint
@@ -203,16 +205,24 @@ impl GroundTruth {
         let lost_disk = known.lost_disk.take().unwrap_or_else(|| Box::new(lost));
         let disk = std::mem::take(&mut known.disk);
         let lost_disk = Some(lost_disk);
-        *known = ReplicaFacts { disk, lost_disk, checkpoint_max, ..ReplicaFacts::default() };
+        let started_disks = std::mem::take(&mut known.started_disks);
+        *known = ReplicaFacts {
+            disk,
+            lost_disk,
+            started_disks,
+            checkpoint_max,
+            ..ReplicaFacts::default()
+        };
     }
 
     /// Records that the new disk of a replica has its first content, which may be an old copy.
     pub(super) fn disk_filled(&mut self, replica: ReplicaIndex) {
         let SuperblockState { disk, sequence, .. } = *self.superblock(replica);
         let known = self.replica_mut(replica);
-        // A copy may be from before the first start of its disk.
-        let is_same = known.lost_disk.as_ref().is_some_and(|lost| lost.superblock().disk == disk);
-        if sequence > 1 || is_same {
+        // A copy may be from before the first start of its disk, which may have taken another
+        // identity since.
+        let is_first = bootstrap::FIRST_DISKS[replica.index()] == disk;
+        if sequence > 1 || is_first || known.started_disks.contains(&disk) {
             known.old_copy = disk;
         }
     }
