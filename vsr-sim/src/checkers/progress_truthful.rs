@@ -31,7 +31,8 @@ impl Checker for ProgressTruthful {
             log(join.op)
         } else if let Command::DoViewChange(promise) = command {
             // The disk may have later entries, which were cut off or belong to another log.
-            let promised = known.disk.superblock().op;
+            let superblock = known.disk.superblock();
+            let promised = superblock.op.max(superblock.checkpoint_op());
             let is_longer = promised > OpNumber::ZERO && promise.op > promised;
             (is_longer && known.writes_in_flight == 0).then(|| {
                 format!("a log up to {}\nits superblock promises one up to {promised}", promise.op)
