@@ -3,6 +3,7 @@
 import argparse
 import json
 import random
+import socket
 import sys
 
 
@@ -46,6 +47,8 @@ class Client:
         return reply
 
     def serve(self, lines=sys.stdin, output=sys.stdout):
+        # The first look-up of a name loads modules. Here, that happens once for all runs.
+        socket.getaddrinfo(socket.gethostname(), 0)
         for line in lines:
             output.write(json.dumps(self.outcome(json.loads(line))) + "\n")
             output.flush()

@@ -96,11 +96,9 @@ class Sql(driver.Client):
 
     def list_append_txn(self, accesses):
         dice = self.random()
+        is_slow = dice.random() < 1 / 3
 
         def perform(f, key, value):
-            # Applications compute between statements, and meanwhile others commit.
-            if dice.random() < 0.25:
-                time.sleep(self.options.timeout / 2 ** dice.randint(4, 10))
             if f == "r":
                 return [f, key, (self.get(key) or "").split()]
             if dice.random() < 0.1:
@@ -108,4 +106,15 @@ class Sql(driver.Client):
             self.append(key, value, dice)
             return [f, key, value]
 
-        return self.transaction(lambda: [perform(*access) for access in accesses])
+        def work():
+            results = [perform(*accesses[0])]
+            pace = time.monotonic() - start
+            for access in accesses[1:]:
+                # Some applications compute between statements, and meanwhile others commit.
+                if is_slow:
+                    time.sleep(min(pace * 2 ** dice.randint(1, 4), longest))
+                results.append(perform(*access))
+            return results
+
+        start, longest = time.monotonic(), self.options.timeout / 4
+        return self.transaction(work)

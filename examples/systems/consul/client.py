@@ -1,5 +1,6 @@
 """A client of Consul's key-value store. Its argument is the consistency of reads."""
 
+import encodings.idna  # The first connection would import it, in each run.
 import json
 import sys
 from http.client import HTTPConnection, HTTPException

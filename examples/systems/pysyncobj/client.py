@@ -1,5 +1,6 @@
 """Passes each operation on to a replica."""
 
+import encodings.idna  # The first connection would import it, in each run.
 import json
 import socket
 import sys

@@ -92,6 +92,7 @@ impl Client {
             shape: Shape::draw(
                 settings.seed,
                 mix,
+                (Project::get().servers, Project::get().clients()),
                 load::burst(settings.seed, Project::get()),
                 settings.round,
             ),
@@ -175,7 +176,7 @@ impl Client {
         } else {
             Some(self.shape.begin(
                 &mut self.seed().stream("pause"),
-                self.work.next,
+                (self.index, self.work.next),
                 now,
                 now + backoff,
             ))
@@ -220,9 +221,8 @@ impl Client {
             let drawn = Drawn::new(self.settings.seed, self.index, self.work.next);
             return Request { operation: Operation::Drawn(drawn), server: None };
         }
-        let place = self.work.next * u32::from(Project::get().clients()) + u32::from(self.index);
         let known = |key| self.known.get(&key).copied();
-        let operation = self.shape.operation(stream, (self.index, place), known);
+        let operation = self.shape.operation(stream, (self.index, self.work.next), known);
         Request { operation, server: None }
     }
 

@@ -12,7 +12,7 @@ use protosim_engine::names::NodeNames;
 use protosim_engine::protocol::Workload;
 use protosim_engine::scenario::{Action, Overrides, Profile, Scenario};
 
-use self::patterns::{THEMES, Theme};
+use self::patterns::Theme;
 use super::cluster::Cluster;
 use super::load;
 use super::project::{FaultKind, Project};
@@ -29,6 +29,9 @@ const YOUNG_LOSSY_PPM: u32 = 600_000;
 /// The share of runs with a harsh disk in which a sector decays. They check fewer properties.
 const DECAY_PPM: u32 = 200_000;
 
+/// A failover and the requests after it take about this many timeouts.
+const FAILOVER_TIMEOUTS: u64 = 5;
+
 /// The slowest disk. Its longest syncs take four seconds.
 const SLOW_DISK_PERCENT: u32 = 20_000;
 
@@ -38,12 +41,13 @@ pub(super) fn scenario(seed: Seed, overrides: &Overrides) -> Scenario<Programs> 
     let most = project.workload.requests;
     let requests = small(stream.within(most.div_ceil(3).into(), most.into()));
     let requests = overrides.requests.unwrap_or(requests);
-    let duration = project.workload.duration.percent(stream.within(50, 100));
+    let longest = project.workload.duration;
+    let least = project.timeout.times(if project.servers > 1 { FAILOVER_TIMEOUTS } else { 0 });
+    let duration = longest.percent(stream.within(50, 100)).max(least.min(longest));
     let clients = overrides.clients.unwrap_or(u8::MAX).min(project.clients());
     let is_calm = overrides.profile == Profile::Calm;
     let may_stop = |node: NodeIndex| {
-        let stops = [FaultKind::Kill, FaultKind::Terminate, FaultKind::PowerLoss];
-        stops.iter().any(|kind| project.machines[node.index()].faults.contains(kind))
+        FaultKind::STOPS.iter().any(|kind| project.machines[node.index()].faults.contains(kind))
     };
     let has_boot =
         NodeIndex::first(project.servers).any(|it| may_stop(it) && !project.serves_setup(it));
@@ -55,8 +59,7 @@ pub(super) fn scenario(seed: Seed, overrides: &Overrides) -> Scenario<Programs> 
     let mut plan =
         Plan { stream: seed.stream("programs"), names, requests, duration, steps: Vec::new() };
     let mut network = plan.swarm(seed);
-    let has_races = project.servers().iter().any(|plan| plan.faults.contains(&FaultKind::Stall));
-    let theme = *stream.pick_weighted(&THEMES[usize::from(!has_races)..]);
+    let theme = Theme::draw(stream, load::Duty::draw(seed));
     plan.patterns(theme, boot);
     let strict = overrides.profile == Profile::HarshDisk;
     if strict {

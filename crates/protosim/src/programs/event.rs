@@ -85,9 +85,9 @@ impl Event {
                 format!("requests {operation}")
             }
             Self::Invoked(_, Request { operation, server: Some(server) }) => {
-                format!("requests {operation} from {}", format::server(*server))
+                format!("sends {operation} to {}", format::server(*server))
             }
-            Self::Returned(answer) => format!("has the answer {answer}"),
+            Self::Returned(answer) => format!("receives {answer}"),
             Self::GaveUp(reason) if reason.is_empty() => "does not know the outcome".to_owned(),
             Self::GaveUp(reason) => format!("does not know the outcome ({reason})"),
             Self::Commanded => "has done the work of an operator".to_owned(),

@@ -14,14 +14,46 @@ const BURSTS: [u32; 5] = [1, 3, 3, 10, 30];
 /// The shortest limit for the pause within a burst, in nanoseconds.
 const GAP_LEAST: u64 = 20_000;
 
+/// The share of runs with several servers in which one client only reads.
+const READER_PPM: u32 = 600_000;
+
+/// The share of runs in which transactions meet on a few keys that soon retire, as in Jepsen.
+const FEW_NEW_KEYS_PPM: u32 = 600_000;
+
+/// When operators work in a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Duty {
+    /// In this many of a million requests.
+    AmongRequests(u32),
+    /// When a burst is over, so that no later request covers up what they have done.
+    AfterBursts,
+}
+
+impl Duty {
+    pub(super) fn draw(seed: Seed) -> Self {
+        let [never, rare, often, busy] = [0, 30_000, 100_000, 250_000].map(Self::AmongRequests);
+        let duties = [(2, never), (1, rare), (2, often), (2, busy), (3, Self::AfterBursts)];
+        *seed.stream("duty").pick_weighted(&duties)
+    }
+
+    /// Whether a fault that waits for a command is likely to see one.
+    pub(super) const fn is_frequent(self) -> bool {
+        !matches!(self, Self::AmongRequests(..100_000))
+    }
+}
+
 /// What all clients of a run agree on.
 #[derive(Clone, Debug)]
 pub(super) struct Shape {
     model: Model,
     functions: Vec<(u32, Function)>,
-    /// What operators do in this run, and in how many of a million requests.
+    /// What operators do in this run.
     chores: Vec<Operation>,
-    chore_ppm: u32,
+    duty: Duty,
+    clients: u8,
+    /// Whether the last client only reads. Writes wait for a majority, and would keep it from
+    /// seeing what a server without one answers.
+    has_reader: bool,
     keys: u64,
     /// This many neighboring keys are in use. They move on by one after `stride` requests.
     hot: u64,
@@ -40,7 +72,13 @@ pub(super) fn burst(seed: Seed, project: &Project) -> u32 {
 }
 
 impl Shape {
-    pub(super) fn draw(seed: Seed, mix: &Mix, burst: u32, round: Span) -> Self {
+    pub(super) fn draw(
+        seed: Seed,
+        mix: &Mix,
+        (servers, clients): (u8, u8),
+        burst: u32,
+        round: Span,
+    ) -> Self {
         let stream = &mut seed.stream("load");
         let weigh = |function: &Function| (*stream.pick(&[1, 1, 3]), *function);
         let functions = mix.functions.iter().map(weigh).collect();
@@ -50,44 +88,82 @@ impl Shape {
         stream.shuffle(&mut chores);
         chores.truncate(1 + stream.place(chores.len().max(1)));
         let (keys, round) = (u64::from(mix.keys), round.as_ns());
+        // A cycle of transactions needs two keys, and new keys take other paths than old ones.
+        let is_list = matches!(mix.model, Model::ListAppend(_));
+        let (hot, stride) = if is_list && stream.chance_ppm(FEW_NEW_KEYS_PPM) {
+            (stream.within(2, 4).min(keys), stream.within(2, 7))
+        } else {
+            (stream.magnitude(1, keys.min(15)), stream.magnitude(1, 63))
+        };
         Self {
             model: mix.model,
             functions,
             chores,
-            chore_ppm: *stream.pick(&[0, 30_000, 100_000, 250_000]),
+            duty: Duty::draw(seed),
+            clients,
+            has_reader: stream.chance_ppm(READER_PPM)
+                && servers > 1
+                && clients > 2
+                && mix.functions.contains(&Function::Read),
             keys,
-            hot: stream.magnitude(1, keys.min(15)),
-            stride: stream.magnitude(1, 63),
+            hot,
+            stride,
             burst,
             round,
             gap: stream.magnitude(GAP_LEAST, (round / 200).max(GAP_LEAST)),
         }
     }
 
-    /// When a client that is free at `now`, and willing at `earliest`, begins request `number`.
-    pub(super) fn begin(&self, stream: &mut Stream, number: u32, now: u64, earliest: u64) -> u64 {
+    /// When `client`, which is free at `now` and willing at `earliest`, begins request `number`.
+    pub(super) fn begin(
+        &self,
+        stream: &mut Stream,
+        (client, number): (u8, u32),
+        now: u64,
+        earliest: u64,
+    ) -> u64 {
         let rests = self.round > 0 && number > 0 && number.is_multiple_of(self.burst);
         let free = if rests { (now + 1).next_multiple_of(self.round) } else { now };
-        free.max(earliest) + stream.within(1, self.gap)
+        let calm = if self.ends_burst(client, number) { self.round / 4 } else { 0 };
+        free.max(earliest) + calm + stream.within(1, self.gap)
     }
 
-    /// The operation with the number `place` among those of all clients. No other one has its
-    /// values. A `cas` expects the value that `known` returns.
+    /// Whether this request is the work of an operator after a burst.
+    fn ends_burst(&self, client: u8, number: u32) -> bool {
+        self.duty == Duty::AfterBursts
+            && !self.chores.is_empty()
+            && client == 0
+            && (number + 1).is_multiple_of(self.burst.max(2))
+    }
+
+    /// The operation of `client` with this number. No other one has its values. A `cas` expects the
+    /// value that `known` returns.
     pub(super) fn operation(
         &self,
         stream: &mut Stream,
-        (client, place): (u8, u32),
+        (client, number): (u8, u32),
         known: impl Fn(Key) -> Option<i64>,
     ) -> Operation {
-        if !self.chores.is_empty() && stream.chance_ppm(self.chore_ppm) {
+        let is_chore = match self.duty {
+            Duty::AmongRequests(ppm) => !self.chores.is_empty() && stream.chance_ppm(ppm),
+            Duty::AfterBursts => self.ends_burst(client, number),
+        };
+        if is_chore {
             return stream.pick(&self.chores).clone();
         }
+        let place = number * u32::from(self.clients) + u32::from(client);
         let (first, unique) = (u64::from(place) / self.stride, (i64::from(place) + 1) * 10);
         let hot_key = |stream: &mut Stream| {
             Key(((first + stream.below(self.hot)) % self.keys).to_le_bytes()[0])
         };
         let key = hot_key(stream);
-        match (*stream.pick_weighted(&self.functions), self.model) {
+        let function = match *stream.pick_weighted(&self.functions) {
+            _ if self.has_reader && client + 1 == self.clients => Function::Read,
+            // It would hardly ever swap.
+            Function::Cas if known(key).is_none() && self.has(Function::Write) => Function::Write,
+            function => function,
+        };
+        match (function, self.model) {
             (Function::Read, Model::Register) => Operation::Read(key),
             (Function::Read, _) => Operation::ReadAll,
             (Function::Write, _) => Operation::Write(key, unique),
@@ -104,6 +180,10 @@ impl Shape {
                 Operation::Transaction(values.map(access).collect())
             }
         }
+    }
+
+    fn has(&self, function: Function) -> bool {
+        self.functions.iter().any(|(_, it)| *it == function)
     }
 }
 
@@ -130,8 +210,8 @@ mod tests {
             for place in 0..200 {
                 let seed = Seed::new(place.into());
                 let (shape, stream) =
-                    (Shape::draw(seed, &mix, 1, Span::ZERO), &mut seed.stream("a"));
-                let operation = shape.operation(stream, (1, place), |_| Some(5));
+                    (Shape::draw(seed, &mix, (3, 3), 1, Span::ZERO), &mut seed.stream("a"));
+                let operation = shape.operation(stream, (0, place), |_| Some(5));
                 assert_eq!(Operation::parse(&operation.to_string(), &mix), Some(operation));
             }
         }

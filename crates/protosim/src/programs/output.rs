@@ -40,7 +40,9 @@ impl Tail {
         }
         if !is_frame(line) {
             self.age += 1;
-            if is_error(line) {
+            // A last word such as "ERROR Exiting JVM with code 1" is no reason.
+            if is_error(line) && !(self.error.is_some() && line.to_lowercase().contains("exiting"))
+            {
                 (self.error, self.age) = (Some(line.to_owned()), 0);
             } else if self.age >= LINES {
                 self.error = None;
@@ -98,9 +100,11 @@ impl Panic {
     }
 }
 
-/// Whether a line belongs to a stack trace of Go, Java, Python or Node.
+/// Whether a line belongs to a stack trace of Go, Java, Python or Node. Some programs
+/// indent their whole log.
 fn is_frame(line: &str) -> bool {
-    line.starts_with(char::is_whitespace)
+    let has_year = line.trim_start().bytes().take_while(u8::is_ascii_digit).count() == 4;
+    line.starts_with(char::is_whitespace) && !has_year
         || line.starts_with("goroutine ")
         || line.starts_with("created by ")
         || line.ends_with(')') && !line.split('(').next().is_some_and(|name| name.contains(' '))
@@ -129,6 +133,8 @@ mod tests {
     fn signature_is_the_error_without_numbers() {
         let log = "2026-01-01 00:00:03.1 [17] FATAL:  no segment 0x1f\n00:00:04 LOG:  shut down";
         assert_eq!(tail(log).signature(), "FATAL: no segment");
+        assert_eq!(tail("IOError: no log\nERROR Exiting JVM").signature(), "IOError: no log");
+        assert_eq!(tail("  2026-01-01 ERROR no id\n  2026-01-01 bye").signature(), "ERROR no id");
         assert_eq!(tail("starting\nport 80 is taken").signature(), "port is taken");
     }
 

@@ -94,7 +94,7 @@ fn gist(line: &str) -> String {
 /// A line of JSON begins with its message, and loses the fields that all lines have.
 fn message(line: &str) -> String {
     let Ok(mut fields) = serde_json::from_str::<Map<String, Value>>(line) else {
-        return line.to_owned();
+        return line.trim_start().to_owned();
     };
     let Some(Value::String(message)) = fields.remove("msg") else { return line.to_owned() };
     fields.retain(|name, _| !["level", "ts", "time", "caller"].contains(&&**name));

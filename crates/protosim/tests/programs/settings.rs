@@ -34,7 +34,7 @@ fn seed_schedules_operators_and_the_shrinker_keeps_those_that_matter() {
         done"#,
     );
     let steps = r#"{"at": "1ms", "do": {"request": {"from": "c0", "operation": "script backup"}}}"#;
-    project.run_steps(steps, "--trace grid").has(0, &["exits with code 0", "has the answer ok"]);
+    project.run_steps(steps, "--trace grid").has(0, &["exits with code 0", "receives ok"]);
     project.run("sweep --seeds 0..40 --max-failures 1 --jobs 1").has(10, &["and 2 requests"]);
     project.run("replay latest --trace grid").has(10, &["command flush", "script backup"]);
 }

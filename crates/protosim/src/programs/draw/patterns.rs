@@ -1,11 +1,12 @@
 //! Patterns of faults that meet work: they wait for a reply, a change of a file, an election or the
 //! command of an operator.
 
-use protosim_engine::engine::{Span, Time};
+use protosim_engine::engine::{Span, Stream, Time};
 use protosim_engine::faults::plan::CRASH_POINT;
 use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration, Trigger, WorldEventName};
 
-use super::super::project::{Mix, Project};
+use super::super::load::Duty;
+use super::super::project::{FaultKind, Mix, Project};
 use super::{EVEN_PPM, Plan, small};
 
 /// How much goes wrong in a run. Many faults at once find unforeseen combinations. But they cost
@@ -16,24 +17,39 @@ pub(super) enum Theme {
     Races,
     /// One or two patterns.
     Focus,
+    /// A server stops after one command of an operator after the other.
+    Operators,
     /// The swarm, and two patterns.
     Storm,
 }
 
-/// The first one needs the fault `stall`.
-pub(super) const THEMES: [(u32, Theme); 3] =
-    [(3, Theme::Races), (11, Theme::Focus), (6, Theme::Storm)];
+impl Theme {
+    /// One of those that the faults of the file and the operators of the run allow.
+    pub(super) fn draw(stream: &mut Stream, duty: Duty) -> Self {
+        let project = Project::get();
+        let has = |kind| project.servers().iter().any(|plan| plan.faults.contains(&kind));
+        let has_stops = FaultKind::STOPS.into_iter().any(has);
+        let has_operators = project.mix().is_some_and(Mix::has_operators) && duty.is_frequent();
+        // A single server has no other interleavings than those of its threads.
+        let races = if project.servers == 1 { 7 } else { 3 };
+        *stream.pick_weighted(&[
+            (races * u32::from(has(FaultKind::Stall)), Self::Races),
+            (10, Self::Focus),
+            (14 * u32::from(has_stops && has_operators), Self::Operators),
+            (4, Self::Storm),
+        ])
+    }
+}
 
 type Pattern = fn(&mut Plan);
 
-const PATTERNS: [(u32, Pattern); 10] = [
-    (4, Plan::cut_off),
-    (2, Plan::handovers),
+const PATTERNS: [(u32, Pattern); 9] = [
+    (9, Plan::cut_off),
+    (3, Plan::handovers),
     (1, Plan::stall),
     (2, Plan::rare_places),
     (2, Plan::lost_reply),
     (2, Plan::after_reply),
-    (3, Plan::after_command),
     (2, Plan::at_crash_points),
     (2, Plan::interrupted_recovery),
     (2, Plan::at_any_time),
@@ -68,8 +84,10 @@ impl Plan {
             let step = Step::at(Time::from_ns(at), self.stop(node));
             self.push_for(step, 2, 200, "a server stops during its first start");
         }
-        if theme == Theme::Races {
-            return self.rare_places();
+        match theme {
+            Theme::Races => return self.rare_places(),
+            Theme::Operators => return self.after_commands(),
+            Theme::Focus | Theme::Storm => {}
         }
         for _ in 0..if theme == Theme::Storm { 2 } else { *self.stream.pick(&[1, 1, 2]) } {
             let before = self.steps.len();
@@ -156,18 +174,21 @@ impl Plan {
             return;
         }
         let (node, duration) = (self.leader_or_any(), self.duration.as_ns());
-        let at = Time::from_ns(self.stream.within(duration / 50, duration / 4));
+        let at = Time::from_ns(self.stream.within(duration / 50, duration / 6));
         let percent = self.stream.within(200, 700);
         let why = "a server loses its peers, but not its clients";
         self.push_for(Step::at(at, apart(node.clone())), percent, percent, why);
         if self.stream.chance_ppm(EVEN_PPM) {
-            let step = Step::at(at, Fault::Pause { node });
-            self.push_for(step, percent / 2, percent, "it stands still");
+            let is_asleep = self.stream.chance_ppm(EVEN_PPM);
+            let fault = if is_asleep { Fault::Sleep { node } } else { Fault::Pause { node } };
+            let most = percent.min(400);
+            self.push_for(Step::at(at, fault), most * 2 / 3, most, "it stands still");
         }
     }
 
     /// Leader after leader loses its peers, each one after its first few packets, and returns when
-    /// another one is elected. So the unfinished work of several terms meets.
+    /// another one is elected. So the unfinished work of several terms meets. A leader that still
+    /// hears the others also gets their replies to those packets.
     fn handovers(&mut self) {
         if !self.has_elections() {
             return;
@@ -175,16 +196,19 @@ impl Plan {
         let project = Project::get();
         let (leader, elected) = (Selector::new("leader"), event("Leads", 1, None));
         let lasts = StepDuration::UntilOrFor(elected.clone(), project.timeout.times(7));
-        let at = Time::from_ns(self.stream.below(self.duration.as_ns() / 4));
-        let mut step = Step::at(at, apart(leader.clone()));
+        let at = Time::from_ns(self.stream.below(self.duration.as_ns() / 8));
+        let (from, to) = (leader.clone(), Selector::new("replicas"));
+        let hears = self.stream.chance_ppm(EVEN_PPM);
+        let fault = if hears { Fault::Cut { from, to } } else { apart(leader.clone()) };
+        let mut step = Step::at(at, fault.clone());
         for round in (0..self.stream.within(2, 5)).rev() {
             let why = "the leader loses its peers".to_owned();
             self.push(Step { lasts: lasts.clone(), why, ..step });
-            step = Step::after(Span::ZERO, apart(leader.clone()));
+            step = Step::after(Span::ZERO, fault.clone());
             step.on = Some(elected.clone());
             if round > 0 && self.stream.chance_ppm(EVEN_PPM) {
                 self.wait_for(Gate::After(Span::ZERO), elected.clone());
-                let (nth, node) = (small(self.stream.magnitude(1, 31)), Some(leader.clone()));
+                let (nth, node) = (small(self.stream.magnitude(1, 15)), Some(leader.clone()));
                 let sent = Trigger::first(WorldEventName::Sent, "Data");
                 step.on = Some(Trigger { nth, node, ..sent });
             }
@@ -208,14 +232,17 @@ impl Plan {
         }
     }
 
-    /// Threads stand still at a few groups of places, for too short a time to be suspected.
+    /// Threads stand still at some groups of places, for too short a time to be suspected.
     fn rare_places(&mut self) {
         let (node, timeout) = (self.leader_or_any(), Project::get().timeout.as_ns());
         let at = Time::from_ns(self.stream.below(self.duration.as_ns() / 8));
-        for _ in 0..self.stream.within(1, 8) {
-            let span = Span::from_ns(self.stream.magnitude(timeout / 500, timeout / 8));
-            let places = Some(self.stream.below(16).to_le_bytes()[0]);
-            let fault = Fault::Stall { node: node.clone(), after: 0, span, places };
+        let mut groups: Vec<u8> = (0..16).collect();
+        self.stream.shuffle(&mut groups);
+        let count = *self.stream.pick(&[2, 4, 8, 16]);
+        for group in groups.into_iter().take(count) {
+            let longest = timeout / (4 * count as u64);
+            let span = Span::from_ns(self.stream.magnitude(timeout / 500, longest));
+            let fault = Fault::Stall { node: node.clone(), after: 0, span, places: Some(group) };
             self.push(Step { why: "threads stand still".to_owned(), ..Step::at(at, fault) });
         }
     }
@@ -244,25 +271,25 @@ impl Plan {
         }
     }
 
-    /// A server stops soon after the command of an operator, whose work may go on in the
-    /// background.
-    fn after_command(&mut self) {
-        if !Project::get().mix().is_some_and(Mix::has_operators) {
-            return;
-        }
+    /// A server stops after commands of operators, whose work may go on in the background: at one
+    /// of its next changes of files, soon, or when it has been idle.
+    fn after_commands(&mut self) {
+        let (timeout, duration) = (Project::get().timeout.as_ns(), self.duration.as_ns());
         let mut gate = Gate::Start;
-        for _ in 0..self.stream.within(1, 3) {
-            let (nth, node) = (self.stream.magnitude(1, 3), self.leader_or_any());
+        for _ in 0..self.stream.within(2, 6) {
+            let (nth, node) = (self.stream.within(1, 2), self.leader_or_any());
             self.wait_for(gate, event("Commanded", nth, None));
             let mut step = Step::after(Span::ZERO, self.stop(node.clone()));
-            if self.stream.chance_ppm(EVEN_PPM) {
-                step.on = Some(event(CRASH_POINT, self.stream.magnitude(1, 31), Some(node)));
-            } else {
-                let latest = self.duration.as_ns() / 2;
-                let gap = self.stream.magnitude((latest / 1_000).max(1), latest.max(1));
-                step.gate = Gate::After(Span::from_ns(gap));
-            }
-            self.push_for(step, 2, 50, "a server stops after the command of an operator");
+            let gap = match self.stream.below(5) {
+                0 | 1 => {
+                    step.on = Some(event(CRASH_POINT, self.stream.magnitude(1, 63), Some(node)));
+                    0
+                }
+                2 | 3 => self.stream.magnitude(timeout / 200, timeout / 2),
+                _ => self.stream.below(duration / 3),
+            };
+            step.gate = Gate::After(Span::from_ns(gap.min(duration)));
+            self.push_for(step, 2, 20, "a server stops after the command of an operator");
             gate = Gate::After(Span::ZERO);
         }
     }
@@ -311,7 +338,7 @@ impl Plan {
     }
 
     fn leader_or_any(&mut self) -> Selector {
-        let is_any = self.names.servers == 1 || self.stream.below(4) == 0;
+        let is_any = self.names.servers == 1 || self.stream.below(5) < 2;
         if is_any { self.server() } else { Selector::new("leader") }
     }
 

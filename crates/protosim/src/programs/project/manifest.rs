@@ -229,6 +229,9 @@ pub enum FaultKind {
 }
 
 impl FaultKind {
+    /// Those that stop a server.
+    pub(crate) const STOPS: [Self; 3] = [Self::Kill, Self::Terminate, Self::PowerLoss];
+
     pub(super) const ALL: [Self; 11] = [
         Self::Kill,
         Self::Terminate,
