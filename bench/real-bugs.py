@@ -32,8 +32,8 @@ DEBIAN = {"etcd-server": "3.4.23", "nats-server": "2.9.10", "libzookeeper-java":
           "python3-redis": ""}
 
 # `affected` and `control` are a package with a version, flags, or both. `symptom` matches the
-# property and the place of a failure.
-Row = collections.namedtuple("Row", "bug test affected control symptom")
+# property and the place of a failure. It does not count if its scenario matches `unless`.
+Row = collections.namedtuple("Row", "bug test affected control symptom unless", defaults=[None])
 HISTORY = "^linearizable"
 SQLITE = "^(strict serializable|forbidden-log|requests-answered|no-crash)"
 ROWS = {
@@ -56,7 +56,9 @@ ROWS = {
            "etcd-server=3.4.23 --set model=watch", None,
            "^ordered-changes.*a watch"),
     9: Row("SQLite: recovery loses commits after a rollback to a savepoint",
-           "systems/sqlite/protosim.toml", "libsqlite=3.50.1", "libsqlite=3.50.2", SQLITE),
+           "systems/sqlite/protosim.toml", "libsqlite=3.50.1", "libsqlite=3.50.2", SQLITE,
+           # Both versions have the next bug too, which has the same symptoms.
+           unless='"stall"'),
     10: Row("SQLite: a reset of the WAL loses commits", "systems/sqlite/protosim.toml",
             "libsqlite=3.51.2", "libsqlite=3.53.0", SQLITE),
     11: Row("PySyncObj 169: a leader commits entries of older terms",
@@ -67,7 +69,7 @@ ROWS = {
             "nats-server=2.9.10", "nats-server=2.9.10 --only-faults kill", HISTORY),
     14: Row("ZooKeeper does not start: its first snapshot is never synced",
             "systems/zookeeper/single.toml", "libzookeeper-java=3.8.0",
-            "libzookeeper-java=3.8.0 --set rehearsal=yes", "^no-crash.*exits with code 1"),
+            "libzookeeper-java=3.8.0 --set rehearsal=yes", "^no-crash.*No snapshot found"),
 }
 
 
@@ -79,6 +81,10 @@ def open_counter():
     if counter < 0:
         sys.exit("cannot count CPU time: set the sysctl kernel.perf_event_paranoid to 2 or less")
     return lambda: int.from_bytes(os.read(counter, 8), "little") / 1e9
+
+
+def log(text):
+    print(text, file=sys.stderr, flush=True)
 
 
 def require_debian(name):
@@ -129,10 +135,15 @@ def flags_of(row, subject):
     return ["--config", ROOT / "examples" / row.test, *install(subject)]
 
 
+def scenario(number, flags, seed):
+    path = options.out / f"{number}-{seed}.json"
+    protosim([*flags, "run", "--seed", seed, "--write-scenario", path, "--events-max", 1])
+    return path
+
+
 def shrink(number, flags, seed):
     """Shrinks a failure and replays it. Returns its size."""
-    drawn, shrunk = (options.out / f"{number}-{seed}{end}.json" for end in ("", "-shrunk"))
-    protosim([*flags, "run", "--seed", seed, "--write-scenario", drawn, "--events-max", 1])
+    drawn, shrunk = scenario(number, flags, seed), options.out / f"{number}-{seed}-shrunk.json"
     limits = ["--jobs", 1, "--runs", options.shrink]
     report = protosim([*flags, "shrink", drawn, "--to", shrunk, *limits])
     shrunk.with_suffix(".txt").write_text(report)
@@ -160,11 +171,13 @@ def search(number, subject, first, budget):
         verdicts = re.search(r"(\d+) passed . (\d+) failed . (\d+) unknown", summary)
         seed, unknown = seed + sum(map(int, verdicts.groups())), unknown + int(verdicts[3])
         for name, place in re.findall(r"^  failure +(.*) [0-9a-f]{16}(.*)", summary, re.M):
-            print(f"{subject}: {name}{place}, after {seconds:.1f} s", file=sys.stderr, flush=True)
-            if re.search(row.symptom, name + place):
+            log(f"{subject}: seed {seed - 1}, {name}{place}, after {seconds:.1f} s")
+            if re.search(row.symptom, name + place) and not (
+                row.unless and re.search(row.unless, scenario(number, flags, seed - 1).read_text())
+            ):
                 return Search(seconds, seed - 1, seed - first, unknown, others)
             others.add(name)
-    print(f"{subject}: {seed - first} runs in {seconds:.1f} s", file=sys.stderr, flush=True)
+    log(f"{subject}: {seed - first} runs in {seconds:.1f} s")
     return Search(seconds, None, seed - first, unknown, others)
 
 

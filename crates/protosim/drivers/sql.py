@@ -48,7 +48,7 @@ class Sql(driver.Client):
 
     def append(self, key, value, dice):
         longer = f"kv.value || ' {value}'"
-        if dice.random() < 0.5:
+        if dice.random() < 0.7:
             self.upsert(key, value, longer)
         elif self.execute(f"UPDATE kv SET value = {longer} WHERE key = '{key}'").rowcount == 0:
             self.insert(key, value)
@@ -96,7 +96,7 @@ class Sql(driver.Client):
 
     def list_append_txn(self, accesses):
         dice = self.random()
-        is_slow = dice.random() < 1 / 3
+        is_slow = dice.random() < 0.4
 
         def perform(f, key, value):
             if f == "r":
@@ -108,13 +108,9 @@ class Sql(driver.Client):
 
         def work():
             results = [perform(*accesses[0])]
-            pace = time.monotonic() - start
-            for access in accesses[1:]:
-                # Some applications compute between statements, and meanwhile others commit.
-                if is_slow:
-                    time.sleep(min(pace * 2 ** dice.randint(1, 4), longest))
-                results.append(perform(*access))
-            return results
+            # Some applications compute between statements, and meanwhile others commit.
+            if is_slow:
+                time.sleep(self.options.timeout / 2 ** dice.randint(2, 5))
+            return results + [perform(*access) for access in accesses[1:]]
 
-        start, longest = time.monotonic(), self.options.timeout / 4
         return self.transaction(work)

@@ -28,6 +28,13 @@ const DRAWN_FINALS: usize = 8;
 /// shrinker removes requests.
 const FIRST_FINAL: u32 = 1_000;
 
+/// The most final reads that go to each single server.
+const READS_PER_SERVER: usize = 8;
+
+const fn for_any_server(operation: Operation) -> Request {
+    Request { operation, server: None }
+}
+
 /// The operations of a client from number `next` up to `until`.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Work {
@@ -64,8 +71,8 @@ pub(super) struct Client {
     settings: Settings,
     shape: Shape,
     work: Work,
-    /// The final operations that have not succeeded yet.
-    finals: VecDeque<Operation>,
+    /// The final operations that have not succeeded yet. Those for a certain server need not.
+    finals: VecDeque<Request>,
     drawn_finals: u32,
     open: Option<Open>,
     /// When the next request begins, or when the open one is given up.
@@ -116,7 +123,8 @@ impl Client {
 
     /// The operation that it waits for, or that it tries again and again.
     pub(super) fn pending(&self) -> Option<&Operation> {
-        self.open.as_ref().map(|open| &open.request.operation).or_else(|| self.finals.front())
+        let request = self.open.as_ref().map(|open| &open.request).or_else(|| self.finals.front());
+        request.map(|it| &it.operation)
     }
 
     pub(super) const fn deadline(&self) -> Option<u64> {
@@ -129,10 +137,15 @@ impl Client {
     }
 
     /// Repeats each read until it is `ok`, and then a change: a system that only reads has not
-    /// recovered.
-    pub(super) fn finish(&mut self, now: u64, reads: Vec<Operation>) {
-        (self.finals, self.failures) = (reads.into(), 0);
-        self.finals.extend(Operation::last_change(self.mix, 0));
+    /// recovered. In between, it asks each server once, because replicas may have diverged.
+    pub(super) fn finish(&mut self, now: u64, reads: &[Operation]) {
+        let servers = &Project::get().workload.servers;
+        (self.finals, self.failures) = (reads.iter().cloned().map(for_any_server).collect(), 0);
+        for server in servers.iter().filter(|_| servers.len() > 1) {
+            let request = |operation| Request { operation, server: Some(*server) };
+            self.finals.extend(reads.iter().take(READS_PER_SERVER).cloned().map(request));
+        }
+        self.finals.extend(Operation::last_change(self.mix, 0).map(for_any_server));
         if self.mix.model == Model::Own {
             self.draw_finals();
         }
@@ -143,7 +156,7 @@ impl Client {
     fn draw_finals(&mut self) {
         let first = self.work.until.max(FIRST_FINAL) + self.drawn_finals;
         let draw = |number| Operation::Drawn(Drawn::new(self.settings.seed, self.index, number));
-        self.finals = (first..).take(DRAWN_FINALS).map(draw).collect();
+        self.finals = (first..).take(DRAWN_FINALS).map(draw).map(for_any_server).collect();
     }
 
     /// The program has lost its power, and the open request with it.
@@ -195,7 +208,7 @@ impl Client {
         }
         let is_final = self.work.next >= self.work.until;
         let mut request = match self.listed() {
-            _ if is_final => Request { operation: self.finals.front()?.clone(), server: None },
+            _ if is_final => self.finals.front()?.clone(),
             Some(request) => request.clone(),
             None => self.draw(),
         };
@@ -297,10 +310,14 @@ impl Client {
             (self.failures, self.server) = (self.failures + 1, self.server + 1);
             if is_drawn_final {
                 self.draw_finals();
+            } else if is_final && self.finals.front().is_some_and(|it| it.server.is_some()) {
+                self.finals.retain(|it| it.server != request.server);
+                self.failures = 0;
             } else if is_final
                 && Operation::last_change(self.mix, self.failures - 1) == Some(request.operation)
             {
-                self.finals = Operation::last_change(self.mix, self.failures).into_iter().collect();
+                let again = Operation::last_change(self.mix, self.failures);
+                self.finals = again.map(for_any_server).into_iter().collect();
             }
         }
         self.plan(now);

@@ -11,6 +11,9 @@ use super::project::{Function, Mix, Model, Project};
 /// The numbers of requests that a client sends in a row.
 const BURSTS: [u32; 5] = [1, 3, 3, 10, 30];
 
+/// Most anomalies need two accesses in each transaction, and long ones mostly abort.
+const TRANSACTION_LENGTHS: [i64; 8] = [1, 1, 2, 2, 2, 2, 3, 4];
+
 /// The shortest limit for the pause within a burst, in nanoseconds.
 const GAP_LEAST: u64 = 20_000;
 
@@ -31,8 +34,9 @@ pub(super) enum Duty {
 
 impl Duty {
     pub(super) fn draw(seed: Seed) -> Self {
-        let [never, rare, often, busy] = [0, 30_000, 100_000, 250_000].map(Self::AmongRequests);
-        let duties = [(2, never), (1, rare), (2, often), (2, busy), (3, Self::AfterBursts)];
+        let among = [(2, 0), (1, 30_000), (2, 100_000), (2, 250_000), (1, 500_000)];
+        let mut duties = among.map(|(weight, ppm)| (weight, Self::AmongRequests(ppm))).to_vec();
+        duties.push((3, Self::AfterBursts));
         *seed.stream("duty").pick_weighted(&duties)
     }
 
@@ -55,9 +59,10 @@ pub(super) struct Shape {
     /// seeing what a server without one answers.
     has_reader: bool,
     keys: u64,
-    /// This many neighboring keys are in use. They move on by one after `stride` requests.
+    /// This many neighboring keys are in use. They move on by `leap` after `stride` requests.
     hot: u64,
     stride: u64,
+    leap: u64,
     burst: u32,
     /// Clients begin their bursts at multiples of this, so that their requests meet.
     round: u64,
@@ -90,10 +95,11 @@ impl Shape {
         let (keys, round) = (u64::from(mix.keys), round.as_ns());
         // A cycle of transactions needs two keys, and new keys take other paths than old ones.
         let is_list = matches!(mix.model, Model::ListAppend(_));
-        let (hot, stride) = if is_list && stream.chance_ppm(FEW_NEW_KEYS_PPM) {
-            (stream.within(2, 4).min(keys), stream.within(2, 7))
+        let (hot, stride, leap) = if is_list && stream.chance_ppm(FEW_NEW_KEYS_PPM) {
+            let hot = stream.within(2, 3).min(keys);
+            (hot, u64::from(clients) * u64::from(burst.clamp(2, 3)), hot)
         } else {
-            (stream.magnitude(1, keys.min(15)), stream.magnitude(1, 63))
+            (stream.magnitude(1, keys.min(15)), stream.magnitude(1, 63), 1)
         };
         Self {
             model: mix.model,
@@ -108,6 +114,7 @@ impl Shape {
             keys,
             hot,
             stride,
+            leap,
             burst,
             round,
             gap: stream.magnitude(GAP_LEAST, (round / 200).max(GAP_LEAST)),
@@ -152,7 +159,8 @@ impl Shape {
             return stream.pick(&self.chores).clone();
         }
         let place = number * u32::from(self.clients) + u32::from(client);
-        let (first, unique) = (u64::from(place) / self.stride, (i64::from(place) + 1) * 10);
+        let (first, unique) =
+            (u64::from(place) / self.stride * self.leap, (i64::from(place) + 1) * 10);
         let hot_key = |stream: &mut Stream| {
             Key(((first + stream.below(self.hot)) % self.keys).to_le_bytes()[0])
         };
@@ -175,7 +183,7 @@ impl Shape {
             (Function::Acquire, _) => Operation::Acquire(client.into()),
             (Function::Release, _) => Operation::Release(client.into()),
             (Function::Txn, _) => {
-                let values = unique..unique + stream.within(1, 4).cast_signed();
+                let values = unique..unique + *stream.pick(&TRANSACTION_LENGTHS);
                 let access = |value| (hot_key(stream), stream.chance_ppm(500_000).then_some(value));
                 Operation::Transaction(values.map(access).collect())
             }

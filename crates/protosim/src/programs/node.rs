@@ -156,7 +156,7 @@ impl Node {
             }
             (Input::Command(Order::EndHolds), _) => machine.end_holds(),
             (Input::Command(Order::Work(work)), Some(client)) => client.assign(elapsed, work),
-            (Input::Command(Order::Finish(reads)), Some(client)) => client.finish(elapsed, reads),
+            (Input::Command(Order::Finish(reads)), Some(client)) => client.finish(elapsed, &reads),
             (Input::Command(Order::Check), _) => {
                 machine.end_lines();
                 supervisor.report_panics();

@@ -45,7 +45,7 @@ type Pattern = fn(&mut Plan);
 
 const PATTERNS: [(u32, Pattern); 9] = [
     (9, Plan::cut_off),
-    (3, Plan::handovers),
+    (6, Plan::handovers),
     (1, Plan::stall),
     (2, Plan::rare_places),
     (2, Plan::lost_reply),
@@ -198,10 +198,10 @@ impl Plan {
         let lasts = StepDuration::UntilOrFor(elected.clone(), project.timeout.times(7));
         let at = Time::from_ns(self.stream.below(self.duration.as_ns() / 8));
         let (from, to) = (leader.clone(), Selector::new("replicas"));
-        let hears = self.stream.chance_ppm(EVEN_PPM);
+        let hears = self.stream.below(3) > 0;
         let fault = if hears { Fault::Cut { from, to } } else { apart(leader.clone()) };
         let mut step = Step::at(at, fault.clone());
-        for round in (0..self.stream.within(2, 5)).rev() {
+        for round in (0..*self.stream.pick(&[2, 3, 3, 3, 4, 5])).rev() {
             let why = "the leader loses its peers".to_owned();
             self.push(Step { lasts: lasts.clone(), why, ..step });
             step = Step::after(Span::ZERO, fault.clone());
