@@ -1,6 +1,5 @@
 //! Histories of other projects with known verdicts. They are not part of the repository. The tests
-//! look for them beside it (`../shared/data`) or in `LINEARIZABILITY_DATA`, and report if they are
-//! missing.
+//! look for them in the directory `LINEARIZABILITY_DATA`, and report if they are missing.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
@@ -14,8 +13,7 @@ use std::io::BufReader;
 use std::path::{Path, PathBuf};
 
 fn data() -> Option<PathBuf> {
-    let beside = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/data");
-    let path = option_env!("LINEARIZABILITY_DATA").map_or(beside, PathBuf::from).join("porcupine");
+    let path = Path::new(option_env!("LINEARIZABILITY_DATA").unwrap_or("data")).join("porcupine");
     if path.is_dir() {
         return Some(path);
     }

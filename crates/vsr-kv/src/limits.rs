@@ -11,13 +11,13 @@ pub(crate) const SESSIONS: u8 = 8;
 /// Values that may differ from one start to the next.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct Limits {
-    /// The largest state in MiB. When it is reached, the server refuses to add data
+    /// The maximum size of the state in MiB. When it is reached, the server refuses to add data
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=1024))]
     pub(crate) memory_max: u32,
-    /// The number of sessions. Each node uses eight
+    /// The maximum number of sessions. Each node uses eight
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=1024))]
     pub(crate) sessions_max: u32,
-    /// The number of connections of clients
+    /// The maximum number of client connections
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) clients_max: u32,
     /// The MiB of requests and replies that may wait in all connections together. Beyond it, the

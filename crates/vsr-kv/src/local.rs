@@ -118,7 +118,7 @@ impl Local {
     fn ended(&self, index: u8, status: &io::Result<ExitStatus>) {
         let status = status.as_ref().map_or_else(ToString::to_string, ToString::to_string);
         let command = self.arguments(index).join(" ");
-        say(&format!("r{index} has ended ({status}). Start it again:\n    vsr-kv {command}"));
+        say(&format!("r{index} has exited ({status}). Start it again:\n    vsr-kv {command}"));
     }
 }
 

@@ -32,7 +32,7 @@ use crate::usage::Usage;
 
 /// What to do if the files of a node are a copy.
 const IS_COPY: &str = ". If the original has not run since the copy was made, use `accept-copy`. \
-    Otherwise start with `--distrust-disk`, or with another directory of `replace`";
+    Otherwise start with `--distrust-disk`, or create a new directory with `replace`";
 
 /// What to do if a node has no files.
 const NO_FILES: &str = ". Use `format` for a new cluster, or `replace` if the disk was lost";

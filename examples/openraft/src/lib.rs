@@ -74,7 +74,7 @@ struct Server {
     raft: Raft,
 }
 
-/// Runs the server `id` of a cluster with these addresses. Its files are in the current folder.
+/// Runs the server `id` of a cluster with these addresses. Its files are in the current directory.
 pub async fn serve(id: u64, addresses: Vec<String>, options: Options) -> io::Result<()> {
     let config = Config {
         // Also the deadline of an `AppendEntries`, which may have to open a connection first.

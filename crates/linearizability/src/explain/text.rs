@@ -35,7 +35,8 @@ impl Evidence {
             shortest.map(|attempt| attempt.text(model, history, unit)).collect();
         match self.attempts.len() - lines.len() {
             0 => {}
-            more => lines.push(format!("and {more} further orders fail in the same way")),
+            1 => lines.push("and one more order fails in the same way".to_owned()),
+            more => lines.push(format!("and {more} more orders fail in the same way")),
         }
         if !self.is_complete {
             lines.push("there may be other orders: the budget ran out".to_owned());

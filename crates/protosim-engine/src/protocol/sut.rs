@@ -141,7 +141,7 @@ impl<P: Protocol> SystemUnderTest for Simple<P> {
             Event::Invoked { drawn, .. } => {
                 with_server(format!("requests {:?}", drawn.operation), drawn.server)
             }
-            Event::Returned(answer) => format!("has the answer {answer:?}"),
+            Event::Returned(answer) => format!("receives {answer:?}"),
             Event::Leads => "becomes leader".to_owned(),
             Event::GaveUp => "gives up its request".to_owned(),
             Event::Reported(text) => text.clone(),

@@ -61,8 +61,7 @@ pub struct Scenario<S: Sections = Untyped> {
     /// What happens in the run, one sentence for each event.
     #[serde(default, alias = "story")]
     pub description: Vec<String>,
-    /// The bugs with which this scenario fails: names of planted bugs, or the commits that fixed
-    /// them. It does not affect the run.
+    /// The bugs with which this scenario fails: names of planted bugs. It does not affect the run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub catches: Vec<String>,
     /// The source of all remaining randomness, such as packet delays and the clients' operations.

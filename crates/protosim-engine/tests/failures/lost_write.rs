@@ -72,7 +72,7 @@ fn lost_write_is_explained() {
     };
     for cause in [
         format!("{client} requests {operation}"),
-        format!("{end}  {client} has the answer {answer}"),
+        format!("{end}  {client} receives {answer}"),
         // The step with the mistake, and the crash that reveals it.
         format!("r0 ← {client} Request {operation}: writes to disk; sends Answer"),
         "r0 crashes and loses a write to disk".to_owned(),

@@ -65,12 +65,25 @@ fn parse_parameter(text: &str) -> Result<(String, String), String> {
 
 /// The commands that work with a file and with the options of Maelstrom.
 fn commands() -> Command {
-    Options::augment_args(cli::command("protosim"))
+    Options::augment_args(for_programs(cli::command("protosim")))
         .about("Runs a cluster of unmodified Linux programs under faults, reproducibly.")
         .long_about(None)
         .mut_subcommand("sweep", short_sweep)
         .mut_subcommand("run", with_capture)
         .mut_subcommand("replay", with_capture)
+}
+
+/// Takes out of the help what only protocols have. A user who tries it gets an explanation.
+fn for_programs(command: Command) -> Command {
+    let adapt = |flag: Arg| match flag.get_id().as_str() {
+        "replicas" => flag.hide(true),
+        "profile" => flag.hide_possible_values(true).long_help(None).help(
+            "Which faults may happen: swarm (the default), calm (none), harsh-disk (also errors \
+             and corruption of disks), or mixed (the default of a sweep with only a duration)",
+        ),
+        _ => flag,
+    };
+    command.mut_args(adapt).mut_subcommands(for_programs)
 }
 
 fn all_commands() -> Command {

@@ -5,7 +5,7 @@
 //! Finally, the history is judged.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use protosim_engine::engine::{Mutation, NodeIndex, NodeSet, Span, Time, World};
@@ -23,7 +23,7 @@ use super::client;
 use super::maelstrom::{self, Finals, Peer};
 use super::monitor::{Monitor, Notes};
 use super::node::{Blueprint, Computer, Node, Order};
-use super::operation::{Key, Operation};
+use super::operation::{Answer, Key, Operation};
 use super::project::Project;
 use super::supervisor::{Goal, Purpose};
 use super::system::Programs;
@@ -142,7 +142,30 @@ fn phases(run: &mut Run<'_>) -> Result<(), Ended> {
         run.world.command(NodeIndex::new(Project::get().servers), order);
         wait(run, stuck)?;
     }
+    if has_silent_kind(run) {
+        run.waive("a kind of machine that has answered no request: is `servers` right?");
+    }
     check(run)
+}
+
+/// Whether all requests to one kind of machine have failed, the final ones too.
+fn has_silent_kind(run: &Run<'_>) -> bool {
+    let (mut open, mut has_answered) = (BTreeMap::new(), BTreeMap::new());
+    for seen in &run.world.observer().0.history {
+        match &seen.event {
+            ClientEvent::Invoked(request) => {
+                let kind = request.server.map(|it| &Project::get().machines[usize::from(it)].kind);
+                has_answered.entry(kind).or_insert(false);
+                open.insert(seen.process, kind);
+            }
+            ClientEvent::Returned(Answer::Ok(_)) => {
+                has_answered.extend(open.remove(&seen.process).map(|kind| (kind, true)));
+            }
+            ClientEvent::Returned(Answer::Failed(_)) | ClientEvent::Restarted => {}
+        }
+    }
+    let has_finals = final_reads(run).is_some_and(|reads| !reads.is_empty());
+    has_finals && has_answered.len() > 1 && has_answered.values().any(|it| !it)
 }
 
 /// Judges the properties that must hold some time after the faults have stopped at `healed`.

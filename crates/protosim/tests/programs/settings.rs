@@ -52,3 +52,24 @@ fn stall_holds_each_visit_of_a_rare_place_and_few_of_a_common_one() {
     let holds = done.has(0, &["before `chdir`"]).1.matches("before `umask`").count();
     assert!((4..100).contains(&holds), "{holds}");
 }
+
+/// Two kinds of machines, and a client that has this answer to the reads of the second.
+fn with_second_answer(name: &str, answer: &str) -> Project {
+    let project = Project::new(
+        name,
+        "[machines.a]\nrun = 'sleep 1000'\n[machines.b]\nrun = 'sleep 1000'\n\
+         [workload]\nclient = 'sh {dir}/client'\nmodel = 'register'\nclients = 1",
+    );
+    let cases = format!(r#"*'"server":"b"'*) echo '{answer}';; *) echo '{{"outcome": "ok"}}';;"#);
+    project.write("client", format!("while read line; do case $line in {cases} esac; done"));
+    project.write("idle.json", r#"{"format": 1, "workload": {"requests": 0}, "steps": []}"#);
+    project
+}
+
+#[test]
+fn final_reads_ask_each_server() {
+    let run = |name, answer| with_second_answer(name, answer).run("run --scenario idle.json");
+    assert!(!run("equal", r#"{"outcome": "ok"}"#).has(0, &[]).1.contains("caveats"));
+    run("diverged", r#"{"outcome": "ok", "value": 7}"#).has(11, &["sends read k0 to b"]);
+    run("silent", r#"{"outcome": "fail"}"#).has(0, &["has answered no request"]);
+}

@@ -20,7 +20,7 @@ pub(crate) struct Sentinel {
     /// By default, a node names the address that the client has connected to
     #[arg(long, value_delimiter = ',', value_parser = split)]
     announce: Vec<(String, u16)>,
-    /// A second HOST:PORT for clients, at which `ROLE` replies `sentinel`. redis-rs demands that
+    /// A second HOST:PORT for clients, at which `ROLE` replies `sentinel`. redis-rs requires this
     #[arg(long, requires = "announce")]
     pub(crate) sentinel_listen: Option<String>,
 }
