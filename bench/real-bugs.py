@@ -11,6 +11,7 @@ import argparse
 import collections
 import contextlib
 import ctypes
+import json
 import math
 import os
 import re
@@ -32,8 +33,10 @@ DEBIAN = {"etcd-server": "3.4.23", "nats-server": "2.9.10", "libzookeeper-java":
           "python3-redis": ""}
 
 # `affected` and `control` are a package with a version, flags, or both. `symptom` matches the
-# property and the place of a failure. It does not count if its scenario matches `unless`.
-Row = collections.namedtuple("Row", "bug test affected control symptom unless", defaults=[None])
+# property and the place of a failure. Its scenario must have one of the faults in `needs`, and
+# none of those in `unless`.
+Row = collections.namedtuple("Row", "bug test affected control symptom needs unless",
+                             defaults=[(), ()])
 HISTORY = "^linearizable"
 SQLITE = "^(strict serializable|forbidden-log|requests-answered|no-crash)"
 ROWS = {
@@ -58,13 +61,15 @@ ROWS = {
     9: Row("SQLite: recovery loses commits after a rollback to a savepoint",
            "systems/sqlite/protosim.toml", "libsqlite=3.50.1", "libsqlite=3.50.2", SQLITE,
            # Both versions have the next bug too, which has the same symptoms.
-           unless='"stall"'),
+           unless=["stall"]),
     10: Row("SQLite: a reset of the WAL loses commits", "systems/sqlite/protosim.toml",
             "libsqlite=3.51.2", "libsqlite=3.53.0", SQLITE),
     11: Row("PySyncObj 169: a leader commits entries of older terms",
             "systems/pysyncobj/protosim.toml", "pysyncobj=0.3.11", "pysyncobj=0.3.12", HISTORY),
     12: Row("Consul: default reads are stale, by design", "systems/consul/protosim.toml",
-            "consul=1.7.3", "consul=1.7.3 --set reads=consistent", HISTORY),
+            "consul=1.7.3", "consul=1.7.3 --set reads=consistent", HISTORY,
+            # A new leader gives stale answers too, for another reason.
+            needs=["pause", "sleep"]),
     13: Row("NATS JetStream loses acknowledged messages, by design", "systems/nats/protosim.toml",
             "nats-server=2.9.10", "nats-server=2.9.10 --only-faults kill", HISTORY),
     14: Row("ZooKeeper does not start: its first snapshot is never synced",
@@ -141,6 +146,13 @@ def scenario(number, flags, seed):
     return path
 
 
+def has_cause(number, flags, seed):
+    row = ROWS[number]
+    steps = json.loads(scenario(number, flags, seed).read_text()).get("steps", [])
+    faults = {fault for step in steps for fault in step["do"]}
+    return (not row.needs or not faults.isdisjoint(row.needs)) and faults.isdisjoint(row.unless)
+
+
 def shrink(number, flags, seed):
     """Shrinks a failure and replays it. Returns its size."""
     drawn, shrunk = scenario(number, flags, seed), options.out / f"{number}-{seed}-shrunk.json"
@@ -172,9 +184,7 @@ def search(number, subject, first, budget):
         seed, unknown = seed + sum(map(int, verdicts.groups())), unknown + int(verdicts[3])
         for name, place in re.findall(r"^  failure +(.*) [0-9a-f]{16}(.*)", summary, re.M):
             log(f"{subject}: seed {seed - 1}, {name}{place}, after {seconds:.1f} s")
-            if re.search(row.symptom, name + place) and not (
-                row.unless and re.search(row.unless, scenario(number, flags, seed - 1).read_text())
-            ):
+            if re.search(row.symptom, name + place) and has_cause(number, flags, seed - 1):
                 return Search(seconds, seed - 1, seed - first, unknown, others)
             others.add(name)
     log(f"{subject}: {seed - first} runs in {seconds:.1f} s")

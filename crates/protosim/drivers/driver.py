@@ -5,6 +5,7 @@ import json
 import random
 import socket
 import sys
+import time
 
 
 class Refused(Exception):
@@ -20,8 +21,11 @@ class Client:
     def __init__(self, options):
         self.options = options
         self.server, self.size, self.seed = None, 0, 0
-        # Commands for the report of a failure, if packets do not show them well.
         self.said = []
+
+    def say(self, command):
+        """Notes a command for the report of a failure. The client is about to send it."""
+        self.said.append((time.monotonic_ns(), command))
 
     def padded(self, value):
         return str(value).ljust(self.size)
@@ -42,9 +46,8 @@ class Client:
             reply = {"outcome": "fail", "error": first_line(error)}
         except self.errors as error:
             reply = {"outcome": "unknown", "error": first_line(error)}
-        if self.said:
-            reply["commands"] = "; ".join(self.said)
-        return reply
+        now = time.monotonic_ns()
+        return {**reply, "commands": [((now - then) // 1000, text) for then, text in self.said]}
 
     def serve(self, lines=sys.stdin, output=sys.stdout):
         # The first look-up of a name loads modules. Here, that happens once for all runs.

@@ -28,6 +28,10 @@ class Etcd(driver.Client):
     errors = (OSError, ValueError, HTTPException)
     connections = {}
 
+    def tell(self, command):
+        endpoint = f" --endpoints {self.server}:{self.options.port}"
+        self.say(f"etcdctl{endpoint * (len(self.options.servers) > 1)} {command}")
+
     def connect(self):
         try:
             return socket.create_connection((self.server, self.options.port), self.options.timeout)
@@ -81,9 +85,10 @@ class Etcd(driver.Client):
         """The names are those of etcdctl."""
         if name == "compaction":
             latest = revision(self.range(key=encode("k0")))
-            self.said.append(f"etcdctl compaction {latest}")
+            self.tell(f"compaction {latest}")
             self.post("kv/compaction", revision=latest)
         elif name == "defrag":
+            self.tell("defrag")
             self.post("maintenance/defragment")
         elif name == "move-leader":
             member = self.random().choice(self.post("cluster/member/list")["members"])
@@ -92,10 +97,12 @@ class Etcd(driver.Client):
             raise SystemExit(f"no command `{name}`: use compaction, defrag or move-leader")
 
     def register_read(self, key):
+        self.tell(f"get {key}" + " --consistency s" * (self.options.reads == "serializable"))
         pairs = self.range(key=encode(key)).get("kvs")
         return pairs and decode(pairs[0]["value"])
 
     def register_write(self, key, value):
+        self.tell(f"put {key} {value}")
         return revision(self.post("kv/put", **self.put(key, value)))
 
     def register_cas(self, key, values):
@@ -134,13 +141,14 @@ class Etcd(driver.Client):
     watch_write = register_write
 
     def watch_delete(self, key):
+        self.tell(f"del {key}")
         answer = self.post("kv/deleterange", key=encode(key))
         return revision(answer) if "deleted" in answer else None
 
     def watch_watch(self, count):
         latest = revision(self.range(key=encode("k0")))
         first, events = max(1, latest - count + 1), []
-        self.said.append(f"etcdctl watch --prefix k --rev {first}")
+        self.tell(f"watch --prefix k --rev {first}")
         request = {"create_request": {"start_revision": first, **prefix("k")}}
         with self.connect() as connection, self.begin(connection, "watch", request) as response:
             while latest > (events[-1][0] if events else 1):

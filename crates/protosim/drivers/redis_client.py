@@ -53,12 +53,18 @@ class Redis(driver.Client):
                 return votes[-1]
         raise driver.Refused("the Sentinels agree on no primary")
 
+    def tell(self, commands, remark):
+        for command in commands:
+            self.say(shlex.join(str(word).rstrip(" ") for word in command) + remark)
+
     def ask(self, commands, is_read=False):
         """Writes stay with a primary until it fails, as in the usual libraries. Reads ask the
         Sentinels each time, so that they show what was lost, and not what is stale."""
         if not self.options.sentinels:
+            self.tell(commands, "")
             return self.send((self.server, self.options.port), commands)
         address = self.primary if self.primary and not is_read else self.agreed_primary()
+        self.tell(commands, f"  # to {address[0]}")
         kept, self.primary = self.primary or address, None
         replies = self.send(address, commands)
         self.primary = kept

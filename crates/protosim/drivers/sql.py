@@ -11,7 +11,7 @@ class Sql(driver.Client):
     """A subclass has `run` for a statement, `begin`, `padding`, `abandon` and `has_aborted`."""
 
     def execute(self, statement):
-        self.said.append(statement)
+        self.say(statement)
         return self.run(statement)
 
     def transaction(self, work):

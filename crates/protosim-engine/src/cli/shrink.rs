@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::run::{FailureReport, context_of, decide};
 use super::{CliError, Format, NONDETERMINISM, print, print_record, resolve, say, stopwatch};
 use crate::engine::Span;
-use crate::format::{count, signature, wall};
+use crate::format::{count, counted, signature, wall};
 use crate::report::json::{Explained, FORMAT, exit_code_of_run};
 use crate::report::text::{self, FailureContext};
 use crate::run::Finding;
@@ -205,7 +205,7 @@ fn summary(shrunk: &Shrunk, wall_ns: u64) -> String {
     );
     for (name, times) in &shrunk.others {
         // Writing to a string never fails.
-        writeln!(text, "  also seen   {name}, {} times", count(*times)).ok();
+        writeln!(text, "  also seen   {name}, {}", counted(*times, "time")).ok();
     }
     text
 }

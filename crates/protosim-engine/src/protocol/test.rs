@@ -113,7 +113,7 @@ impl<P: Protocol> Unmodelled<P> {
         accesses: impl Fn(&P::Operation, Option<&P::Answer>) -> Accesses + Send + Sync + 'static,
     ) -> Test<P> {
         self.judge(Box::new(move |history, _| {
-            transactions::judge(history.operations(), level, &accesses)
+            transactions::judge(history.operations(), level, &(), &accesses)
         }))
     }
 

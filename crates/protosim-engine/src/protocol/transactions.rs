@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use linearizability::transactions::{
-    Access, Anomaly, History, Level, Outcome, Transaction, Verdict, check,
+    Access, Anomaly, History, Level, Names, Outcome, Transaction, Verdict, check,
 };
 use linearizability::{Evidence, Operation};
 
@@ -19,6 +19,7 @@ pub type Accesses = Result<Vec<(u64, Access)>, Vec<(u64, Access)>>;
 pub fn judge<I, O>(
     operations: &[Operation<I, O>],
     level: Level,
+    names: &dyn Names,
     accesses: impl Fn(&I, Option<&O>) -> Accesses,
 ) -> HistoryVerdict {
     let mut order: Vec<usize> = (0..operations.len()).collect();
@@ -59,7 +60,7 @@ pub fn judge<I, O>(
                 kind: FindingKind::NotLinearizable,
                 property: level.name(),
                 place: String::new(),
-                message: text(&history, &anomaly),
+                message: text(&history, &anomaly, names),
                 at: Time::from_ns(operations[last].returned().unsigned_abs()),
             };
             HistoryVerdict::NotLinearizable(Box::new(evidence), Box::new(finding))
@@ -68,18 +69,18 @@ pub fn judge<I, O>(
 }
 
 /// The transactions, and why each of them must come before the next one.
-fn text(history: &History, anomaly: &Anomaly) -> String {
+fn text(history: &History, anomaly: &Anomaly, names: &dyn Names) -> String {
     let mut text = format!("{}: {}\n", anomaly.name(), anomaly.meaning(history));
     for (number, transaction) in (1..).zip(anomaly.transactions()) {
         let time = |at: i64| format::time(Time::from_ns(at.unsigned_abs()));
         let (call, returned) = history.times(transaction);
         let returned = returned.map_or_else(|| "never".to_owned(), time);
         let [client, ..] = history.process(transaction).to_le_bytes();
-        let words = history.describe(transaction, &());
+        let words = history.describe(transaction, names);
         write!(text, "\n    {} .. {returned}  c{client}  T{number}: {words}", time(call)).ok();
     }
     text.push('\n');
-    for reason in anomaly.reasons(history, &()) {
+    for reason in anomaly.reasons(history, names) {
         write!(text, "\n    {reason}").ok();
     }
     text

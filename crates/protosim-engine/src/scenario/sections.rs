@@ -48,7 +48,7 @@ pub trait Cluster: Section + Default {
     /// Reports each value that no cluster can have.
     fn validate(&self, validation: &mut Validation<'_>, path: &Path);
 
-    /// Clusters in which one more value has its default. The shrinker tries them.
+    /// Clusters with one more default value, or with less left to chance. The shrinker tries them.
     fn plainer(&self) -> Vec<Self> {
         Vec::new()
     }

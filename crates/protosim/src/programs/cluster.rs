@@ -173,6 +173,13 @@ impl sut::Cluster for Cluster {
         all.map(|keeps| Self { keeps, ..self.clone() }).collect()
     }
 
+    /// In the order of how little a report must say about a power loss.
+    fn plainer(&self) -> Vec<Self> {
+        let plain = [Keeps::Everything, Keeps::Names, Keeps::Nothing];
+        let plain = plain.into_iter().filter(|_| matches!(self.keeps, Keeps::Drawn(_)));
+        plain.map(|keeps| Self { keeps, ..self.clone() }).collect()
+    }
+
     fn record(&mut self) {
         self.spin_loops = workers::spin_loops();
     }

@@ -33,8 +33,9 @@ pub(crate) enum Event {
     GaveUp(String),
     /// A command or a script of an operator has succeeded.
     Commanded,
-    /// What a client has sent for its operation, in the language of the system.
-    Sent(String),
+    /// What a client has sent for its operation, in the language of the system, and how many
+    /// microseconds ago.
+    Sent(Vec<(u32, String)>),
     /// A log line shows that the machine has become the leader.
     Leads,
     /// A program with this name has started.
@@ -91,11 +92,14 @@ impl Event {
             Self::GaveUp(reason) if reason.is_empty() => "does not know the outcome".to_owned(),
             Self::GaveUp(reason) => format!("does not know the outcome ({reason})"),
             Self::Commanded => "has done the work of an operator".to_owned(),
-            Self::Sent(commands) => format!("has sent {commands}"),
+            Self::Sent(commands) => {
+                let texts: Vec<&str> = commands.iter().map(|(_, text)| &**text).collect();
+                format!("has sent {}", texts.join("; "))
+            }
             Self::Leads => "becomes leader".to_owned(),
             Self::Started(name) => format!("starts {name}"),
             Self::Ready => "is ready".to_owned(),
-            Self::Logged(line) => format!("logs {line}"),
+            Self::Logged(line) => format!("logs {}", output::message(line)),
             Self::Syncing(path) => format!("begins to sync {path}"),
             Self::CrashPoint(words) => format!("is at the moment {words}"),
             Self::Shown(text, _) | Self::Noted(text) | Self::Aborted(text) => text.clone(),

@@ -3,7 +3,7 @@
 mod durability;
 mod watch;
 
-use linearizability::transactions::Access;
+use linearizability::transactions::{Access, Names};
 use linearizability::{Counter, CounterInput, History, Recorder, Set, SetInput, SetOutput};
 use linearizability::{Evidence, Lock, LockInput};
 use linearizability::{KeyValue, KeyValueCall, KeyValueInput, KeyValueOutput, Symbols};
@@ -15,7 +15,7 @@ use protosim_engine::run::{Finding, FindingKind};
 use protosim_engine::sut::{ClientEvent, Seen};
 
 pub(super) use self::durability::Outages;
-use super::operation::{Answer, Operation, Output, Request};
+use super::operation::{Answer, Key, Operation, Output, Request};
 use super::oracle;
 use super::project::{Durability, Model};
 
@@ -62,7 +62,7 @@ pub(super) fn judge(model: Model, seen: &[Seen<Request, Answer>], steps: u64) ->
         Model::Lock => model::judge(&Lock::default(), &convert(&entries, lock), steps),
         Model::Own => oracle::judge(entries, steps),
         Model::Watch => watch::judge(&entries),
-        Model::ListAppend(level) => transactions::judge(&entries, level, accesses),
+        Model::ListAppend(level) => transactions::judge(&entries, level, &KeyNames, accesses),
     }
 }
 
@@ -182,6 +182,14 @@ fn lock(operation: &Operation, output: Option<&Output>) -> (LockInput<i64>, Opti
     (input, output.map(|output| Some(*output != Output::Swapped(false))))
 }
 
+struct KeyNames;
+
+impl Names for KeyNames {
+    fn key(&self, key: u64) -> String {
+        Key(key.to_le_bytes()[0]).to_string()
+    }
+}
+
 fn accesses(operation: &Operation, answer: Option<&Answer>) -> transactions::Accesses {
     let Operation::Transaction(accesses) = operation else { return Ok(Vec::new()) };
     let lists = if let Some(Answer::Ok(Output::Lists(lists))) = answer { &lists[..] } else { &[] };
@@ -201,7 +209,6 @@ fn accesses(operation: &Operation, answer: Option<&Answer>) -> transactions::Acc
 mod tests {
     use linearizability::transactions::Level;
 
-    use super::super::operation::Key;
     use super::*;
 
     /// Operations that follow each other. `None` is an unknown outcome.

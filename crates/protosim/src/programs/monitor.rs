@@ -27,7 +27,7 @@ use super::operation::{Answer, Request};
 use super::oracle::{Facts, Memory, Servers};
 use super::project::{FaultKind, Project};
 use super::system::Programs;
-use super::transcript::Transcript;
+use super::transcript::{Sort, Transcript};
 
 const LEADER_CHANGE: &str = "leader-change";
 
@@ -233,6 +233,7 @@ impl Observer<Node> for Monitor {
     fn node_crashed(&mut self, now: Time, node: NodeIndex, process: &Node) {
         self.off.update(|off| off.union(NodeSet::only(node)));
         self.tap_calls(now, process);
+        self.notes.transcript.push(now, node, "loses its power", Sort::Remark);
         self.show(now, node, &Facts::new());
     }
 
@@ -245,9 +246,14 @@ impl Observer<Node> for Monitor {
         match event {
             Event::Logged(line) => {
                 self.tap.iter_mut().for_each(|tap| tap.line(now, node, line));
-                return self.notes.transcript.push(now, node, line, false);
+                return self.notes.transcript.push(now, node, line, Sort::Log);
             }
-            Event::Sent(commands) => self.notes.transcript.push(now, node, commands, true),
+            Event::Sent(commands) => {
+                for (micros, text) in commands {
+                    let at = now.as_ns().saturating_sub(u64::from(*micros) * 1_000);
+                    self.notes.transcript.push(Time::from_ns(at), node, text, Sort::Command);
+                }
+            }
             // An idle server may sync for ever.
             Event::Syncing(_) | Event::CrashPoint(_) => return,
             Event::Invoked(..) | Event::Returned(_) => self.on_client_event(now, node, event),
@@ -271,6 +277,7 @@ impl Observer<Node> for Monitor {
             Event::Aborted(reason) => drop(self.aborted.get_or_insert_with(|| reason.clone())),
             Event::Started(_) if node.number() < Project::get().servers => {
                 self.outages.stops.push(now);
+                self.notes.transcript.push(now, node, &event.text(), Sort::Remark);
             }
             Event::Started(_) | Event::Commanded | Event::Ready | Event::Noted(_) => {}
         }

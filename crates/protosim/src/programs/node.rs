@@ -227,7 +227,8 @@ impl Node {
                 match client.and_then(|it| Some((it, serde_json::from_str::<Reply>(&text).ok()?))) {
                     Some((client, reply)) => {
                         let had_chore = client.has_chore();
-                        supervisor.events.extend(reply.commands.clone().map(Event::Sent));
+                        let commands = Some(reply.commands()).filter(|it| !it.is_empty());
+                        supervisor.events.extend(commands.map(Event::Sent));
                         supervisor
                             .events
                             .extend(ends(had_chore, client.on_reply(elapsed, &reply, &text)));

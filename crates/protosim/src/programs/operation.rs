@@ -126,11 +126,17 @@ pub(super) struct Reply {
     value: Value,
     #[serde(default)]
     error: Value,
-    /// What the client has sent, in the language of the system.
-    pub(super) commands: Option<String>,
+    #[serde(default)]
+    commands: Value,
 }
 
 impl Reply {
+    /// What the client has sent, in the language of the system, and how many microseconds ago.
+    pub(super) fn commands(&self) -> Vec<(u32, String)> {
+        let untimed = || text_of(&self.commands).into_iter().map(|text| (0, text)).collect();
+        Vec::deserialize(&self.commands).unwrap_or_else(|_| untimed())
+    }
+
     /// The answer, or the reason why the outcome is unknown. The outer error says what a valid
     /// reply looks like.
     pub(super) fn read(&self, operation: &Operation) -> Result<Result<Answer, String>, String> {

@@ -2,6 +2,8 @@
 
 use std::collections::VecDeque;
 
+use serde_json::{Map, Value};
+
 /// The number of lines in the message of a failure.
 const LINES: usize = 12;
 
@@ -12,11 +14,23 @@ const WIDTH: usize = 400;
 const SIGNATURE: usize = 120;
 
 const ERROR_WORDS: [&str; 6] = ["error", "fatal", "panic", "exception", "assert", "fail"];
+const HARMLESS_LEVELS: [&str; 4] = [r#""level":"info""#, "level=info", "[info]", "[debug]"];
 
 /// Whether a log line looks like the report of an error.
 pub(super) fn is_error(line: &str) -> bool {
     let line = line.to_ascii_lowercase();
     ERROR_WORDS.iter().any(|word| line.contains(word))
+        && !HARMLESS_LEVELS.iter().any(|level| line.contains(level))
+}
+
+/// A line of JSON begins with its message, and loses the fields that all lines have.
+pub(super) fn message(line: &str) -> String {
+    let Ok(mut fields) = serde_json::from_str::<Map<String, Value>>(line) else {
+        return line.trim_start().to_owned();
+    };
+    let Some(Value::String(message)) = fields.remove("msg") else { return line.to_owned() };
+    fields.retain(|name, _| !["level", "ts", "time", "caller"].contains(&&**name));
+    fields.iter().fold(message, |text, (name, value)| format!("{text} {name}={value}"))
 }
 
 /// The last lines of a program.

@@ -5,30 +5,35 @@ use std::rc::Rc;
 
 use protosim_engine::engine::{NodeIndex, Time};
 use protosim_engine::format;
-use serde_json::{Map, Value};
 
 use super::cluster::Cluster;
-use super::output;
+use super::output::{self, message};
 use super::project::Project;
 
 /// The most lines that are kept of a run, and the most of each sort that a report shows.
 const KEPT: usize = 4096;
 const LOGS: usize = 16;
-const COMMANDS: usize = 8;
+const COMMANDS: usize = 24;
+const REMARKS: usize = 6;
 
-/// The most letters of a log line, and of the commands of an operation.
-const LOG_LETTERS: usize = 150;
-const COMMAND_LETTERS: usize = 1200;
+/// The most letters of a line.
+const LETTERS: usize = 150;
 
-/// Commands continue on another line after this many letters.
-const COLUMNS: usize = 76;
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Sort {
+    Log,
+    /// What a client has sent. It is known only when the operation ends.
+    Command,
+    /// What the simulator says about a machine.
+    Remark,
+}
 
 #[derive(Clone, Debug)]
 struct Line {
     at: Time,
     node: NodeIndex,
     text: String,
-    is_command: bool,
+    sort: Sort,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -39,11 +44,11 @@ pub(super) struct Transcript {
 }
 
 impl Transcript {
-    pub(super) fn push(&mut self, at: Time, node: NodeIndex, text: &str, is_command: bool) {
+    pub(super) fn push(&mut self, at: Time, node: NodeIndex, text: &str, sort: Sort) {
         if self.lines.len() == KEPT {
             self.lines.pop_front();
         }
-        self.lines.push_back(Line { at, node, text: text.to_owned(), is_command });
+        self.lines.push_back(Line { at, node, text: text.to_owned(), sort });
     }
 
     pub(super) fn end_boot(&mut self) {
@@ -56,18 +61,22 @@ impl Transcript {
         let mut seen = BTreeSet::new();
         let is_news = |(_, line): &(usize, &Line)| {
             let gist = gist(&line.text);
-            !line.is_command && !self.routine.contains(&gist) && seen.insert((line.node, gist))
+            line.sort == Sort::Log
+                && !self.routine.contains(&gist)
+                && seen.insert((line.node, gist))
         };
         let mut shown: Vec<_> = past().filter(is_news).collect();
         shown.drain(..shown.len().saturating_sub(LOGS));
-        shown.extend(past().rev().filter(|(_, line)| line.is_command).take(COMMANDS));
-        shown.sort_by_key(|(place, _)| *place);
-        let line = |(_, Line { at, node, text, is_command }): &(usize, &Line)| {
+        let last = |sort, count| past().rev().filter(move |it| it.1.sort == sort).take(count);
+        shown.extend(last(Sort::Command, COMMANDS));
+        shown.extend(last(Sort::Remark, if shown.is_empty() { 0 } else { REMARKS }));
+        shown.sort_by_key(|(place, line)| (line.at, *place));
+        let line = |(_, Line { at, node, text, sort }): &(usize, &Line)| {
             let name = &Project::get().machines[node.index()].name;
-            let text = if *is_command {
-                format!("> {}", wrapped(&shortened(text, COMMAND_LETTERS)))
-            } else {
-                shortened(&message(text), LOG_LETTERS)
+            let text = match sort {
+                Sort::Log => shortened(&message(text)),
+                Sort::Command => format!("> {}", shortened(text)),
+                Sort::Remark => format!("({text})"),
             };
             format!("\n{:>12}  {name}  {text}", format::time(*at))
         };
@@ -91,30 +100,7 @@ fn gist(line: &str) -> String {
     output::constant(&message(line))
 }
 
-/// A line of JSON begins with its message, and loses the fields that all lines have.
-fn message(line: &str) -> String {
-    let Ok(mut fields) = serde_json::from_str::<Map<String, Value>>(line) else {
-        return line.trim_start().to_owned();
-    };
-    let Some(Value::String(message)) = fields.remove("msg") else { return line.to_owned() };
-    fields.retain(|name, _| !["level", "ts", "time", "caller"].contains(&&**name));
-    fields.iter().fold(message, |text, (name, value)| format!("{text} {name}={value}"))
-}
-
-fn shortened(text: &str, letters: usize) -> String {
-    let end = text.char_indices().nth(letters);
+fn shortened(text: &str) -> String {
+    let end = text.char_indices().nth(LETTERS);
     end.map_or_else(|| text.to_owned(), |(end, _)| format!("{}…", &text[..end]))
-}
-
-/// Breaks lines only between commands.
-fn wrapped(commands: &str) -> String {
-    let (mut text, mut column) = (String::new(), 0);
-    for command in commands.split_inclusive("; ") {
-        if column > 0 && column + command.len() > COLUMNS {
-            (text, column) = (format!("{}\n{:20}", text.trim_end(), ""), 0);
-        }
-        text += command;
-        column += command.len();
-    }
-    text
 }

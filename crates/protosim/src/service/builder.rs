@@ -140,7 +140,7 @@ where
         accesses: impl Fn(&O, Option<&A>) -> Accesses + Send + Sync + 'static,
     ) -> Test {
         self.judge(Box::new(move |history, _| {
-            transactions::judge(history.operations(), level, &accesses)
+            transactions::judge(history.operations(), level, &(), &accesses)
         }))
     }
 

@@ -172,6 +172,8 @@ impl Reducible for SameFailure {
                 // A scenario that no file can hold is useless.
                 if file::is_readable(case, &self.system) { Trial::Same } else { Trial::Fine }
             }
+            // The change has made the scenario impossible, which says nothing about the system.
+            Verdict::Fail(finding) if finding.property == "unfired-step" => Trial::Fine,
             Verdict::Fail(finding) if finding.place.is_empty() => {
                 Trial::Other(finding.property.to_owned())
             }
@@ -318,6 +320,7 @@ fn reduce_programs(system: &System, search: &mut Search<'_, SameFailure>) {
     search.reduce_once(&[
         simplify("times alone", |scenario| Box::new(shortcuts::times_alone(scenario).take(1))),
         simplify("requests of the evidence", move |scenario| recorded::evidence(&three, scenario)),
+        simplify("plain power losses", shortcuts::plain_power_losses),
         simplify("one fault", shortcuts::one_fault),
     ]);
     let cheap = vec![

@@ -5,7 +5,7 @@ use super::names::{numbered, rename_nodes};
 use super::remove::{self, reseeded};
 use super::search::Candidates;
 use crate::engine::Time;
-use crate::faults::{Gate, Selector, StepDuration};
+use crate::faults::{Fault, Gate, Selector, StepDuration};
 use crate::scenario::{Action, Scenario, UntypedStep};
 
 /// The most faults that are tried as the whole cause of a failure.
@@ -78,6 +78,17 @@ pub(super) fn one_fault(scenario: &Scenario) -> Candidates<'_, Scenario> {
         let others: Vec<usize> = all.iter().copied().filter(|place| Some(*place) != kept).collect();
         Scenario { packet_faults: Vec::new(), ..without(scenario, &others) }
     }))
+}
+
+/// The scenario whose power losses leave nothing to chance. Otherwise, what one of them loses
+/// depends on all that came before, and little of that can go.
+pub(super) fn plain_power_losses(scenario: &Scenario) -> Candidates<'_, Scenario> {
+    let is_loss = |step: &UntypedStep| {
+        matches!(step.action.fault(), Some(Fault::Crash { .. } | Fault::PowerLoss { .. }))
+    };
+    let has_loss = scenario.steps.iter().any(is_loss);
+    let clusters = scenario.cluster.plainer().into_iter().filter(move |_| has_loss);
+    Box::new(clusters.map(|cluster| Scenario { cluster, ..scenario.clone() }))
 }
 
 /// The scenario without two of its steps.

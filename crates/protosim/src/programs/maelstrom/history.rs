@@ -75,7 +75,7 @@ pub(in crate::programs) fn judge(seen: &[Seen<Request, Answer>], steps: u64) -> 
         Workload::Kafka => without_search(&entries, ModelName::Log),
         Workload::LinKv => registers(&entries, steps),
         Workload::TxnListAppend | Workload::TxnRwRegister => {
-            let judge = |level: &Level| transactions::judge(&entries, *level, accesses);
+            let judge = |level: &Level| transactions::judge(&entries, *level, &(), accesses);
             options.consistency_models.iter().map(judge).fold(HistoryVerdict::Holds, worse)
         }
     };
