@@ -62,7 +62,7 @@ pub(super) fn judge(model: Model, seen: &[Seen<Request, Answer>], steps: u64) ->
         Model::Lock => model::judge(&Lock::default(), &convert(&entries, lock), steps),
         Model::Own => oracle::judge(entries, steps),
         Model::Watch => watch::judge(&entries),
-        Model::ListAppend(level) => transactions::judge(&entries, level, &KeyNames, accesses),
+        Model::ListAppend(level) => transactions::judge(&entries, level, &Wording, accesses),
     }
 }
 
@@ -182,11 +182,15 @@ fn lock(operation: &Operation, output: Option<&Output>) -> (LockInput<i64>, Opti
     (input, output.map(|output| Some(*output != Output::Swapped(false))))
 }
 
-struct KeyNames;
+struct Wording;
 
-impl Names for KeyNames {
+impl Names for Wording {
     fn key(&self, key: u64) -> String {
         Key(key.to_le_bytes()[0]).to_string()
+    }
+
+    fn time(&self, time: i64) -> Option<String> {
+        Some(format::time(Time::from_ns(time.unsigned_abs())))
     }
 }
 

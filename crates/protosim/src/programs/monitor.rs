@@ -69,6 +69,8 @@ pub(crate) struct Monitor {
     pub(super) aborted: Option<String>,
     pub(super) tap: Option<Tap>,
     outages: Outages,
+    /// The servers that have started, and are not ready yet.
+    starting: NodeSet,
     /// Those of the invariants.
     memories: Vec<Memory>,
     off: Rc<Cell<NodeSet>>,
@@ -92,6 +94,7 @@ impl Monitor {
             aborted: None,
             tap,
             outages: Outages::default(),
+            starting: NodeSet::default(),
             off: Rc::clone(&blueprint.off),
             processes: 0,
             changed: Time::ZERO,
@@ -246,7 +249,8 @@ impl Observer<Node> for Monitor {
         match event {
             Event::Logged(line) => {
                 self.tap.iter_mut().for_each(|tap| tap.line(now, node, line));
-                return self.notes.transcript.push(now, node, line, Sort::Log);
+                let sort = if self.starting.contains(node) { Sort::Startup } else { Sort::Log };
+                return self.notes.transcript.push(now, node, line, sort);
             }
             Event::Sent(commands) => {
                 for (micros, text) in commands {
@@ -277,9 +281,11 @@ impl Observer<Node> for Monitor {
             Event::Aborted(reason) => drop(self.aborted.get_or_insert_with(|| reason.clone())),
             Event::Started(_) if node.number() < Project::get().servers => {
                 self.outages.stops.push(now);
+                self.starting.insert(node);
                 self.notes.transcript.push(now, node, &event.text(), Sort::Remark);
             }
-            Event::Started(_) | Event::Commanded | Event::Ready | Event::Noted(_) => {}
+            Event::Ready => self.starting = self.starting.difference(NodeSet::only(node)),
+            Event::Started(_) | Event::Commanded | Event::Noted(_) => {}
         }
         self.changed = now;
     }

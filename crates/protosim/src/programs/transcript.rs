@@ -12,8 +12,9 @@ use super::project::Project;
 
 /// The most lines that are kept of a run, and the most of each sort that a report shows.
 const KEPT: usize = 4096;
-const LOGS: usize = 16;
-const COMMANDS: usize = 24;
+const LOGS: usize = 12;
+const STARTUP: usize = 6;
+const COMMANDS: usize = 40;
 const REMARKS: usize = 6;
 
 /// The most letters of a line.
@@ -22,6 +23,8 @@ const LETTERS: usize = 150;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Sort {
     Log,
+    /// A log line of a server that is not ready yet. Most of these say little.
+    Startup,
     /// What a client has sent. It is known only when the operation ends.
     Command,
     /// What the simulator says about a machine.
@@ -61,20 +64,19 @@ impl Transcript {
         let mut seen = BTreeSet::new();
         let is_news = |(_, line): &(usize, &Line)| {
             let gist = gist(&line.text);
-            line.sort == Sort::Log
-                && !self.routine.contains(&gist)
-                && seen.insert((line.node, gist))
+            !matches!(line.sort, Sort::Log | Sort::Startup)
+                || !self.routine.contains(&gist) && seen.insert((line.node, gist))
         };
-        let mut shown: Vec<_> = past().filter(is_news).collect();
-        shown.drain(..shown.len().saturating_sub(LOGS));
-        let last = |sort, count| past().rev().filter(move |it| it.1.sort == sort).take(count);
-        shown.extend(last(Sort::Command, COMMANDS));
-        shown.extend(last(Sort::Remark, if shown.is_empty() { 0 } else { REMARKS }));
+        let news: Vec<_> = past().filter(is_news).collect();
+        let last = |(sort, most)| news.iter().rev().filter(move |it| it.1.sort == sort).take(most);
+        let limits = [(Sort::Log, LOGS), (Sort::Startup, STARTUP), (Sort::Command, COMMANDS)];
+        let mut shown: Vec<_> = limits.into_iter().flat_map(last).copied().collect();
+        shown.extend(last((Sort::Remark, if shown.is_empty() { 0 } else { REMARKS })));
         shown.sort_by_key(|(place, line)| (line.at, *place));
         let line = |(_, Line { at, node, text, sort }): &(usize, &Line)| {
             let name = &Project::get().machines[node.index()].name;
             let text = match sort {
-                Sort::Log => shortened(&message(text)),
+                Sort::Log | Sort::Startup => shortened(&message(text)),
                 Sort::Command => format!("> {}", shortened(text)),
                 Sort::Remark => format!("({text})"),
             };

@@ -33,7 +33,7 @@ fn grows((last, has_ended): &mut (u32, bool), servers: Servers<'_>) -> Result<()
 fn invariant_holds_across_restarts() {
     let restarts = |servers: Servers<'_>| servers.shown("starts").any(|it| it == Some("3"));
     let test = alone(|me| count_starts(me, true)).always("grows", grows);
-    test.sometimes("third start", restarts).seeds(0..20).run();
+    test.sometimes("third start", restarts).seeds(0..60).run();
 }
 
 #[test]
