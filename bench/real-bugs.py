@@ -3,7 +3,7 @@
 
 It needs Debian 12, micromamba, pip, and the Debian packages that it names if they are missing.
 Each test is a file of examples/. This script chooses versions and recognizes symptoms, and tells
-the search nothing about the bugs. The defaults take up to five hours on one core. With 0 for
+the search nothing about the bugs. The defaults take about two hours on one core. With 0 for
 --ranges, --shrink or --control, that column of the table stays as it is.
 """
 

@@ -62,6 +62,7 @@ class Etcd(driver.Client):
 
     def update(self, keys, change):
         """Replaces the values of keys by those that `change` leaves, unless they have changed."""
+        self.tell(f"txn  # get {' '.join(keys)}")
         reads = [{"request_range": {"key": encode(key)}} for key in keys]
         try:
             answers = self.post("kv/txn", success=reads)["responses"]
@@ -74,11 +75,15 @@ class Etcd(driver.Client):
         puts = [{"request_put": self.put(key, new[key])} for key in keys if new[key] != old[key]]
         same = [{"key": encode(key), "target": "MOD", "mod_revision": pair.get("mod_revision", 0)}
                 for key, pair in zip(keys, found)]
+        if puts:
+            changes = ", ".join(f"put {key} '{new[key]}'" for key in keys if new[key] != old[key])
+            self.tell(f"txn  # unless they have changed: {changes}")
         if puts and not self.post("kv/txn", compare=same, success=puts).get("succeeded"):
             raise driver.Refused("another transaction came first")
         return result
 
-    def provided(self, comparison, **request):
+    def provided(self, words, comparison, **request):
+        self.tell(f"txn  # {words}")
         return self.post("kv/txn", compare=[comparison], success=[request]).get("succeeded", False)
 
     def command(self, name):
@@ -92,6 +97,7 @@ class Etcd(driver.Client):
             self.post("maintenance/defragment")
         elif name == "move-leader":
             member = self.random().choice(self.post("cluster/member/list")["members"])
+            self.tell(f"move-leader {int(member['ID']):x}")
             self.post("maintenance/transfer-leadership", targetID=member["ID"])
         else:
             raise SystemExit(f"no command `{name}`: use compaction, defrag or move-leader")
@@ -107,9 +113,11 @@ class Etcd(driver.Client):
 
     def register_cas(self, key, values):
         old, new = (self.put(key, value) for value in values)
-        return self.provided({"target": "VALUE", **old}, request_put=new)
+        words = f"if {key} is {values[0]}: put {key} {values[1]}"
+        return self.provided(words, {"target": "VALUE", **old}, request_put=new)
 
     def set_read(self):
+        self.tell("get --prefix set/")
         return [decode(pair["value"]) for pair in self.range(**prefix("set/")).get("kvs", [])]
 
     def set_add(self, value):
@@ -123,11 +131,13 @@ class Etcd(driver.Client):
 
     def lock_acquire(self, holder):
         is_free = {"key": encode("lock"), "target": "CREATE", "create_revision": 0}
-        return self.provided(is_free, request_put=self.put("lock", holder))
+        words = f"if lock is absent: put lock {holder}"
+        return self.provided(words, is_free, request_put=self.put("lock", holder))
 
     def lock_release(self, holder):
         is_held = {"target": "VALUE", **self.put("lock", holder)}
-        return self.provided(is_held, request_delete_range={"key": encode("lock")})
+        words = f"if lock is {holder}: del lock"
+        return self.provided(words, is_held, request_delete_range={"key": encode("lock")})
 
     def list_append_txn(self, accesses):
         def change(lists):

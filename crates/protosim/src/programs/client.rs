@@ -306,13 +306,12 @@ impl Client {
             }
             self.finals.drain(..usize::from(is_final));
             self.learn(&request.operation, output);
+        } else if is_final && self.finals.front().is_some_and(|it| it.server.is_some()) {
+            self.finals.retain(|it| it.server != request.server);
         } else {
             (self.failures, self.server) = (self.failures + 1, self.server + 1);
             if is_drawn_final {
                 self.draw_finals();
-            } else if is_final && self.finals.front().is_some_and(|it| it.server.is_some()) {
-                self.finals.retain(|it| it.server != request.server);
-                self.failures = 0;
             } else if is_final
                 && Operation::last_change(self.mix, self.failures - 1) == Some(request.operation)
             {

@@ -167,8 +167,12 @@ impl Shape {
         let key = hot_key(stream);
         let function = match *stream.pick_weighted(&self.functions) {
             _ if self.has_reader && client + 1 == self.clients => Function::Read,
-            // It would hardly ever swap.
-            Function::Cas if known(key).is_none() && self.has(Function::Write) => Function::Write,
+            // It would hardly ever swap. Some remain, because a missing key is a case of its own.
+            Function::Cas
+                if known(key).is_none() && self.has(Function::Write) && stream.below(4) > 0 =>
+            {
+                Function::Write
+            }
             function => function,
         };
         match (function, self.model) {

@@ -139,8 +139,12 @@ fn phases(run: &mut Run<'_>) -> Result<(), Ended> {
     wait(run, stuck)?;
     run.run_until(run.world.now().plus(Project::get().workload.settle))?;
     if let Some(order) = final_reads(run).map(Order::Finish).or_else(|| finals_of_maelstrom(run)) {
-        run.world.command(NodeIndex::new(Project::get().servers), order);
-        wait(run, stuck)?;
+        let Project { servers, workload, .. } = Project::get();
+        // All servers but one may hold a read until the client gives up.
+        let has_reads = matches!(&order, Order::Finish(reads) if !reads.is_empty());
+        let others = workload.servers.len().saturating_sub(1) as u64 * u64::from(has_reads);
+        run.world.command(NodeIndex::new(*servers), order);
+        wait_longer(run, workload.give_up.times(others), stuck)?;
     }
     if has_silent_kind(run) {
         run.waive("a kind of machine that has answered no request: is `servers` right?");
@@ -219,8 +223,16 @@ fn is_recovering(run: &Run<'_>) -> bool {
 
 /// Runs until `problem` finds none. A problem that outlasts the time for recovery ends the run.
 fn wait(run: &mut Run<'_>, problem: impl Fn(&mut Run<'_>) -> Option<Finding>) -> Result<(), Ended> {
+    wait_longer(run, Span::ZERO, problem)
+}
+
+fn wait_longer(
+    run: &mut Run<'_>,
+    extra: Span,
+    problem: impl Fn(&mut Run<'_>) -> Option<Finding>,
+) -> Result<(), Ended> {
     let project = Project::get();
-    let end = run.world.now().plus(project.recovery);
+    let end = run.world.now().plus(project.recovery).plus(extra);
     // Nodes take the orders that they have just got.
     run.advance(run.world.now())?;
     let mut look = project.timeout.percent(1);

@@ -73,3 +73,16 @@ fn final_reads_ask_each_server() {
     run("diverged", r#"{"outcome": "ok", "value": 7}"#).has(11, &["sends read k0 to b"]);
     run("silent", r#"{"outcome": "fail"}"#).has(0, &["has answered no request"]);
 }
+
+#[test]
+fn standbys_may_hold_the_final_reads() {
+    let project = Project::new(
+        "standbys",
+        "[machines.a]\ncount = 5\nrun = 'sleep 1000'\n\
+         [workload]\nclient = 'sh {dir}/client'\nmodel = 'register'\nclients = 1",
+    );
+    let case = r#"*'"server":"a-0"'*) echo '{"outcome": "ok"}';;"#;
+    project.write("client", format!("while read line; do case $line in {case} esac; done"));
+    project.write("idle.json", r#"{"format": 1, "workload": {"requests": 0}, "steps": []}"#);
+    project.run("run --scenario idle.json").has(0, &[]);
+}

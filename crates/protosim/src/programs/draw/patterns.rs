@@ -179,7 +179,10 @@ impl Plan {
         let why = "a server loses its peers, but not its clients";
         self.push_for(Step::at(at, apart(node.clone())), percent, percent, why);
         if self.stream.chance_ppm(EVEN_PPM) {
-            let is_asleep = self.stream.chance_ppm(EVEN_PPM);
+            // A system with leases may rely on its monotonic clock, which stops in a sleep.
+            let has_clocks =
+                Project::get().servers().iter().all(|it| it.faults.contains(&FaultKind::Clock));
+            let is_asleep = self.stream.chance_ppm(EVEN_PPM) && has_clocks;
             let fault = if is_asleep { Fault::Sleep { node } } else { Fault::Pause { node } };
             let most = percent.min(400);
             self.push_for(Step::at(at, fault), most * 2 / 3, most, "it stands still");
