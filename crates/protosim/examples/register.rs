@@ -161,6 +161,8 @@ fn main() -> ExitCode {
 
 #[cfg(test)]
 mod tests {
+    use protosim::service::FaultKind;
+
     use super::*;
 
     #[test]
@@ -171,13 +173,14 @@ mod tests {
     /// Takes the first failure from this seed on. Starting at a failing seed only saves time.
     #[track_caller]
     fn assert_found(test: Test, seed: u64) {
-        let failed = test.seeds(seed..seed + 2_000).shrink_runs(60).outcome().expect_err("a bug");
+        let failed = test.seeds(seed..seed + 2_000).shrink_runs(30).outcome().expect_err("a bug");
         assert!(failed.text.contains("no order explains"), "{failed}");
     }
 
     #[test]
     fn read_that_is_not_written_back_is_found() {
-        assert_found(test(1).servers(5), 59);
+        // It takes two reads during one slow write.
+        assert_found(test(1).clients(6).requests(200).faults([FaultKind::Packets]), 10);
     }
 
     #[test]
