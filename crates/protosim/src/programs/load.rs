@@ -165,16 +165,14 @@ impl Shape {
             Key(((first + stream.below(self.hot)) % self.keys).to_le_bytes()[0])
         };
         let key = hot_key(stream);
-        let function = match *stream.pick_weighted(&self.functions) {
-            _ if self.has_reader && client + 1 == self.clients => Function::Read,
+        let mut function = *stream.pick_weighted(&self.functions);
+        let is_blind = function == Function::Cas && known(key).is_none();
+        if self.has_reader && client + 1 == self.clients {
+            function = Function::Read;
+        } else if is_blind && self.has(Function::Write) && stream.below(4) > 0 {
             // It would hardly ever swap. Some remain, because a missing key is a case of its own.
-            Function::Cas
-                if known(key).is_none() && self.has(Function::Write) && stream.below(4) > 0 =>
-            {
-                Function::Write
-            }
-            function => function,
-        };
+            function = Function::Write;
+        }
         match (function, self.model) {
             (Function::Read, Model::Register) => Operation::Read(key),
             (Function::Read, _) => Operation::ReadAll,
