@@ -35,7 +35,9 @@ fn test(path: &'static str) -> Test {
 
 #[test]
 fn crash_loses_a_note_that_is_not_durable() {
-    let failed = test("note").outcome().expect_err("a crash loses a note");
+    // With stalls, the sweep first finds a read that sees the file while it is rewritten.
+    let test = test("note").faults([protosim::service::FaultKind::PowerLoss]);
+    let failed = test.outcome().expect_err("a crash loses a note");
     let shrunk = failed.shrunk.as_ref().expect("a seed failed");
     assert!(shrunk.size.faults == 1 && shrunk.size.requests <= 3, "{failed}");
     println!("{failed}");
