@@ -54,7 +54,7 @@ fn store_is_linearizable() {
 #[test]
 fn restarted_leader_reads_an_old_value() {
     let options = Options { read_index: true, leader_restore: true };
-    // About one seed in fifty fails. The search begins near one of them.
+    // Few seeds fail, so the range is wide. The search ends at the first of them.
     let test = test(options).seeds(44..1_000).shrink_runs(20);
     let failed = test.outcome().expect_err("a read returns an old value");
     assert!(failed.text.contains("no order explains `Get"), "{failed}");
