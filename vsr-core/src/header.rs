@@ -125,7 +125,7 @@ pub struct Header {
 
 impl Header {
     /// The root of the log of a new cluster that begins in `view` with these disks. The disks
-    /// of the other founders are added later.
+    /// of the other initial members are added later.
     ///
     /// Disks are drawn at random, so no other cluster has the same identity.
     #[must_use]

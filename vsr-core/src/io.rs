@@ -139,8 +139,7 @@ pub enum Status {
     ViewChange,
 }
 
-/// An event that a replica reports about itself. Triggers, counters and traces use it, but no
-/// checker relies on it.
+/// An event that a replica reports about itself. Logs, counters and traces use it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Event {

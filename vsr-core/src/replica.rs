@@ -473,7 +473,7 @@ impl<S: StateMachine> Replica<S> {
             Command::Commit(commit) => self.on_commit(from, view, commit, effects),
             Command::CommitOk(commit_ok) => {
                 self.on_commit_ok(from, view, commit_ok, effects);
-                self.name_founder(from, disk, effects);
+                self.name_initial_member(from, disk, effects);
             }
             Command::Join(join) => self.on_join((from, disk), view, join, effects),
             Command::Joined(header) => self.on_joined(&header, effects),

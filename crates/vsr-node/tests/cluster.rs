@@ -162,10 +162,10 @@ async fn removed_replicas_are_no_longer_needed() -> Tested {
     }
     let client = Client::new(configuration, 1, network.client());
     client.call([1]).await?;
-    let patience = Duration::from_secs(30);
+    let timeout = Duration::from_secs(30);
     for lost in [4, 3] {
         nodes.pop();
-        assert!(nodes[1].membership().remove(ReplicaIndex::new(lost), patience).await);
+        assert!(nodes[1].membership().remove(ReplicaIndex::new(lost), timeout).await);
     }
     nodes.pop();
     assert_eq!(*client.call([1]).await?, 2_u64.to_le_bytes());
@@ -177,7 +177,7 @@ async fn removed_replicas_are_no_longer_needed() -> Tested {
     nodes.push(start(me, memory)?);
     let mut state = nodes[0].watch();
     let has_joined = state.wait_for(|state| state.members.contains(me));
-    drop(tokio::time::timeout(patience, has_joined).await??);
+    drop(tokio::time::timeout(timeout, has_joined).await??);
     assert_eq!(*client.call([1]).await?, 3_u64.to_le_bytes());
     Ok(())
 }

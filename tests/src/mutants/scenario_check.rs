@@ -159,7 +159,7 @@ pub fn scenario_mutants() -> Result<Vec<(String, Vec<String>)>, String> {
         let file: Value = serde_json::from_slice(&file).map_err(|error| error.to_string())?;
         let catches = file["catches"].as_array().into_iter().flatten().filter_map(Value::as_str);
         // A planted bug is named as in `N-23 old-acknowledgement-counts`.
-        let ids = catches.filter_map(|bug| bug.split(' ').next()).filter(|id| *id != "commit");
+        let ids = catches.filter_map(|bug| bug.split(' ').next());
         let name = path.file_stem().unwrap_or_default().to_string_lossy();
         all.push((format!("regressions/{name}"), ids.map(str::to_owned).collect()));
     }

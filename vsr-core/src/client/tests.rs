@@ -380,7 +380,7 @@ fn asking() -> impl FnMut(u8, u64) -> Vec<ClientEffect> {
 }
 
 #[test]
-fn late_answer_of_an_outvoted_founder_is_no_error() {
+fn late_answer_of_an_outvoted_initial_member_is_no_error() {
     let mut introduce = asking();
     introduce(1, 1);
     introduce(2, 1);

@@ -61,3 +61,20 @@ impl Journal {
 fn size_of(entry: &Entry) -> usize {
     HEADER_SIZE + entry.body().len()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::header::Header;
+    use crate::number::ClusterId;
+
+    #[test]
+    fn retained_entries_stay_within_their_size() {
+        let entry = Arc::new(Entry::new(Header::root(ClusterId::new(1)), &[]).unwrap());
+        let mut retained = RetainedEntries { size_max: 3 * HEADER_SIZE, ..Default::default() };
+        for count in 1..10 {
+            retained.push(Arc::clone(&entry));
+            assert_eq!(retained.entries.len(), count.min(3));
+        }
+    }
+}

@@ -48,8 +48,8 @@ impl<S: StateMachine> Replica<S> {
             return;
         }
         // One that will stop too is better than none, but the others may just be slow.
-        let patience = self.configuration.timeouts.suspect_primary;
-        if commit_ok.will_stop && self.now.since(since) < patience {
+        let timeout = self.configuration.timeouts.suspect_primary;
+        if commit_ok.will_stop && self.now.since(since) < timeout {
             return;
         }
         // A replica that is being removed still replies, but can't lead a view.

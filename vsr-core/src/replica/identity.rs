@@ -7,8 +7,9 @@
 //! first operation. So a log with an operation belongs to its cluster for good, and an empty one
 //! may still get another root.
 //!
-//! A founder that the root does not name is a member like the others: it has forgotten nothing,
-//! because it has its first disk. The primary adds that disk to the log when it hears from it.
+//! An initial member that the root does not name is a member like the others: it has forgotten
+//! nothing, because it has its first disk. The primary adds that disk to the log when it hears from
+//! it.
 
 use super::Replica;
 use crate::header::{Disks, Header};
@@ -81,7 +82,7 @@ impl<S: StateMachine> Replica<S> {
             Command::GetView(_) | Command::Join(_) | Command::Recovery(_) => {
                 message.cluster.is_none()
             }
-            // A founder may have missed the root, or have another one.
+            // An initial member may have missed the root, or have another one.
             Command::DoViewChange(promise) => {
                 message.cluster.is_none() || self.is_related(&promise.root)
             }

@@ -99,6 +99,11 @@ impl Install {
         }
     }
 
+    /// Whether the installation waits only for the disk, and for no other replica.
+    pub(super) fn awaits_disk(&self) -> bool {
+        !self.is_fetching() || self.stage == Stage::Fetch && self.entries.is_empty()
+    }
+
     /// The first operation with a known header, or the one after the head.
     fn lowest(&self) -> OpNumber {
         self.headers.front().map_or_else(|| self.op.next(), |header| header.op)

@@ -152,8 +152,7 @@ pub(super) fn select(promises: &Promised, configuration: &Configuration) -> Sele
     // A replica that lost the end of this log may have acknowledged more of it.
     let (op, view) = (best.1.op.next(), best.1.log_view);
     let next = EntryInfo { quorums: after, op, checksum: None, view };
-    let may_go_on = received().any(|(_, promise)| !is_nack(promise, &next));
-    if may_go_on && !has_nack_quorum(&next) {
+    if !has_nack_quorum(&next) {
         return undecided;
     }
     let (headers, root) = (best.1.headers.to_vec(), best.1.root);

@@ -159,16 +159,21 @@ impl<S: StateMachine> Replica<S> {
         self.prepare_queued(effects);
     }
 
-    /// Adds the disk of a founder to the log if the root lacks it: that of a backup that has just
-    /// replied, or the own one. From then on, no other disk can pass for it.
-    pub(super) fn name_founder(&mut self, from: ReplicaIndex, disk: DiskId, effects: &mut Effects) {
+    /// Adds the disk of an initial member to the log if the root lacks it: that of a backup that
+    /// has just replied, or the own one. From then on, no other disk can pass for it.
+    pub(super) fn name_initial_member(
+        &mut self,
+        from: ReplicaIndex,
+        disk: DiskId,
+        effects: &mut Effects,
+    ) {
         let head = self.journal.head();
         let is_unnamed = |(replica, _): &(ReplicaIndex, DiskId)| {
             head.disks[replica.index()].is_none() && !head.removed.contains(*replica)
         };
-        let founder = [(from, disk), (self.me, self.disk())].into_iter().find(is_unnamed);
-        if founder.is_some() && self.is_primary() {
-            self.primary.joining = founder;
+        let unnamed = [(from, disk), (self.me, self.disk())].into_iter().find(is_unnamed);
+        if unnamed.is_some() && self.is_primary() {
+            self.primary.joining = unnamed;
             self.prepare_queued(effects);
         }
     }
@@ -261,9 +266,9 @@ impl<S: StateMachine> Replica<S> {
     /// request, and its time is forgotten when it is old.
     fn is_confirmed_by(&mut self, quorums: &Quorums) -> bool {
         let newest = (self.primary.heartbeat, self.commit_max);
-        let patience = self.configuration.timeouts.check_quorum;
+        let timeout = self.configuration.timeouts.check_quorum;
         let asked = self.primary.removal_asked;
-        let asked = asked.filter(|(heartbeat, _)| newest.0.since(*heartbeat) <= patience);
+        let asked = asked.filter(|(heartbeat, _)| newest.0.since(*heartbeat) <= timeout);
         let (heartbeat, op) = *self.primary.removal_asked.insert(asked.unwrap_or(newest));
         let Primary { acked_heartbeat, durable, .. } = &self.primary;
         let can_store = |replica: ReplicaIndex| {
@@ -335,14 +340,14 @@ impl<S: StateMachine> Replica<S> {
         let named = committed.disks[self.me.index()];
         let own = self.superblock_newest();
         let is_later = committed.op > own.joined;
-        let is_founder = named.is_none() && !own.is_joining && is_later;
+        let is_initial = named.is_none() && !own.is_joining && is_later;
         if !committed.names(self.me, own.disk)
             && !own.is_joining
             && self.distrust.is_none()
             && is_later
         {
             self.halt(Halt::Replaced, effects);
-        } else if (named == own.disk || is_founder) && committed.excludes(self.me) {
+        } else if (named == own.disk || is_initial) && committed.excludes(self.me) {
             self.halt(Halt::Removed, effects);
         } else if named == own.disk && own.is_joining {
             let joined = committed.op;

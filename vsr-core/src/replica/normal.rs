@@ -394,21 +394,17 @@ impl<S: StateMachine> Replica<S> {
     /// The replicas that have replied to this primary lately, and the primary itself if its disk
     /// works.
     fn responsive(&self) -> ReplicaSet {
-        let patience = self.configuration.timeouts.check_quorum;
+        let timeout = self.configuration.timeouts.check_quorum;
         ReplicaSet::of(|replica| {
             let acked = self.primary.acked_heartbeat[replica.index()];
-            if replica == self.me {
-                !self.is_disk_hung()
-            } else {
-                self.now.since(acked) <= patience
-            }
+            if replica == self.me { !self.is_disk_hung() } else { self.now.since(acked) <= timeout }
         })
     }
 
     /// Allows the backups to start their replies to heartbeats `later` than usual.
     pub(super) fn expect_replies_after(&mut self, later: Duration) {
-        let patience = self.configuration.timeouts.check_quorum;
-        self.primary.replies_expected_at = self.now.plus(later).plus(patience);
+        let timeout = self.configuration.timeouts.check_quorum;
+        self.primary.replies_expected_at = self.now.plus(later).plus(timeout);
     }
 
     /// Starts to lead the view, whose log is durable here.

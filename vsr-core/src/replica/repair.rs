@@ -7,7 +7,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::log_install::HEADERS_MAX;
+use super::log_install::{HEADERS_MAX, Install};
 use super::{Replica, ignore};
 use crate::header::{Entry, Header};
 use crate::io::{Effects, Event, Ignored, Status};
@@ -52,8 +52,7 @@ impl<S: StateMachine> Replica<S> {
     /// The source of the last checkpoint, for the next request. `None` if it seems to be down, or
     /// if no log after a fetched checkpoint is missing.
     pub(super) fn next_log_source(&mut self) -> Option<ReplicaIndex> {
-        // Until the checkpoint is written, nothing is known to be missing after it.
-        let is_asked = !self.checkpoints.is_writing_fetched();
+        let is_asked = !self.awaits_own_disk();
         let source = self.log_source.as_mut()?;
         source.unanswered += u32::from(is_asked);
         if source.unanswered > UNANSWERED_MAX {
@@ -66,7 +65,16 @@ impl<S: StateMachine> Replica<S> {
     /// unanswered. It is probably down, and the next view may need this replica at once.
     pub(super) fn forget_silent_primary(&mut self) {
         let primary = self.configuration.primary(self.view());
-        self.log_source.take_if(|source| source.replica == primary && source.unanswered > 0);
+        if !self.awaits_own_disk() {
+            self.log_source.take_if(|source| source.replica == primary && source.unanswered > 0);
+        }
+    }
+
+    /// Whether the replica requests no log now, because it writes a fetched checkpoint or the log
+    /// of a view. A source that sends nothing is not silent then.
+    fn awaits_own_disk(&self) -> bool {
+        self.checkpoints.is_writing_fetched()
+            || self.install.as_ref().is_some_and(Install::awaits_disk)
     }
 
     /// Whether another replica than `from` is about to supply the log after a fetched checkpoint.

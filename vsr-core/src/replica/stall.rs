@@ -27,7 +27,7 @@ pub(super) struct Timed {
     /// commit, or of the last progress of a checkpoint that it waits for.
     since: Instant,
     /// The limit for the time from commit to execution. `None` before the commit.
-    patience: Option<Duration>,
+    limit: Option<Duration>,
 }
 
 impl<S: StateMachine> Replica<S> {
@@ -42,7 +42,7 @@ impl<S: StateMachine> Replica<S> {
     pub(super) fn time_newest(&mut self) {
         let op = self.journal.op();
         if self.primary.timed.is_none() && op > self.commit_min {
-            self.primary.timed = Some(Timed { op, since: self.now, patience: None });
+            self.primary.timed = Some(Timed { op, since: self.now, limit: None });
             self.time_committed();
         }
     }
@@ -50,11 +50,11 @@ impl<S: StateMachine> Replica<S> {
     /// Handles a new `commit_max`.
     pub(super) fn time_committed(&mut self) {
         let Some(timed) = &mut self.primary.timed else { return };
-        if timed.patience.is_none() && timed.op <= self.commit_max {
+        if timed.limit.is_none() && timed.op <= self.commit_max {
             let base = self.configuration.timeouts.check_quorum;
             // The commit may have waited for a lost quorum, which says nothing about disks.
             let commit = self.now.since(timed.since).min(base.times(1 << BACKOFF_DOUBLINGS_MAX));
-            timed.patience = Some(Duration::from_ns(base.as_ns() + commit.as_ns()));
+            timed.limit = Some(Duration::from_ns(base.as_ns() + commit.as_ns()));
             timed.since = self.now;
         }
     }
@@ -71,7 +71,7 @@ impl<S: StateMachine> Replica<S> {
         if timed.op == self.commit_min {
             self.primary.timed = None;
         } else if timed.op > self.commit_max {
-            timed.patience = None;
+            timed.limit = None;
         }
     }
 
@@ -79,7 +79,7 @@ impl<S: StateMachine> Replica<S> {
     /// wait for the whole checkpoint, and a large one takes long.
     pub(super) const fn time_checkpoint_progress(&mut self) {
         if let Some(timed) = &mut self.primary.timed
-            && timed.patience.is_some()
+            && timed.limit.is_some()
         {
             timed.since = self.now;
         }
@@ -90,7 +90,7 @@ impl<S: StateMachine> Replica<S> {
         if self.must_await_checkpoint(self.commit_min.next()) {
             return self.is_disk_hung();
         }
-        let waits = |timed: Timed| Some(self.now.since(timed.since) > timed.patience?);
+        let waits = |timed: Timed| Some(self.now.since(timed.since) > timed.limit?);
         self.primary.timed.and_then(waits).unwrap_or(false)
     }
 }

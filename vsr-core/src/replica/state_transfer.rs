@@ -246,8 +246,7 @@ impl<S: StateMachine> Replica<S> {
     pub(super) fn request_checkpoint_again(&mut self, effects: &mut Effects) {
         self.use_fetched(effects);
         let is_complete = self.transfer.as_ref().is_some_and(Transfer::is_complete);
-        let is_disk_busy = self.checkpoints.is_writing() || !self.may_change_log();
-        if self.checkpoints.is_writing_fetched() || is_complete && is_disk_busy {
+        if self.checkpoints.is_writing_fetched() || is_complete {
             return;
         }
         let mut source = None;

@@ -37,7 +37,7 @@ fn settle(world: &mut World) {
 }
 
 #[test]
-fn founder_that_starts_after_the_others_is_named_in_the_log() {
+fn initial_member_that_starts_after_the_others_is_named_in_the_log() {
     let mut world = World::of(Configuration::of(3));
     world.crash(2);
     world.call();
@@ -53,7 +53,7 @@ fn founder_that_starts_after_the_others_is_named_in_the_log() {
 
 /// The root of r0 reaches no other replica, and the others make one without r0.
 #[test]
-fn founder_whose_own_root_is_replaced_is_a_member() {
+fn initial_member_whose_own_root_is_replaced_is_a_member() {
     let mut world = World::of(Configuration::of(3));
     assert!(world.run_until(SECOND, |world| world.replica(0).is_primary()));
     let lost = world.replica(0).cluster();

@@ -29,8 +29,8 @@ fn execute(world: &mut World, count: u64) {
 /// r2 misses `missed` operations and restarts. Before it has caught up, the primary fails
 /// permanently.
 ///
-/// The other two are a healthy quorum: they must answer within `patience`.
-fn quorum_needs_a_replica_that_was_away(mut world: World, missed: u64, patience: Duration) {
+/// The other two are a healthy quorum: they must answer within `timeout`.
+fn quorum_needs_a_replica_that_was_away(mut world: World, missed: u64, timeout: Duration) {
     execute(&mut world, 500);
     world.crash(R2);
     execute(&mut world, missed);
@@ -42,8 +42,8 @@ fn quorum_needs_a_replica_that_was_away(mut world: World, missed: u64, patience:
     // Its last replies are still on their way.
     world.run(Duration::from_ms(10));
     let answers = world.answers;
-    let is_answered = world.run_until(patience, |world| world.answers > answers);
-    assert!(is_answered, "no answer in {patience:?}: {}", world.describe());
+    let is_answered = world.run_until(timeout, |world| world.answers > answers);
+    assert!(is_answered, "no answer in {timeout:?}: {}", world.describe());
 }
 
 #[test]
@@ -54,10 +54,10 @@ fn quorum_answers_once_a_member_has_fetched_a_large_state() {
         (Line::new(Duration::from_us(2_500), 1_000), Duration::from_ms(2_000)),
         (SLOW, Duration::from_ms(6_000)),
     ];
-    for (link, patience) in links {
+    for (link, timeout) in links {
         let mut world = World::new(Configuration::of(3), 40 << 20, link, DISK);
         world.load(8, NO_PAUSE);
-        quorum_needs_a_replica_that_was_away(world, 1_500, patience);
+        quorum_needs_a_replica_that_was_away(world, 1_500, timeout);
     }
 }
 

@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 /// The time that clients wait for a reply. A suspended node never replies.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A healthy cluster replies within this time on any machine.
 pub(crate) const REPLY_MAX: Duration = Duration::from_secs(60);
@@ -34,19 +34,19 @@ impl Connection {
     ///
     /// When nothing listens there.
     pub fn open(port: u16) -> io::Result<Self> {
-        Self::open_for(port, PATIENCE)
+        Self::open_for(port, TIMEOUT)
     }
 
-    /// As [`Connection::open`]. The client waits for `patience` for each reply.
+    /// As [`Connection::open`]. The client waits for `timeout` for each reply.
     ///
     /// # Errors
     ///
     /// When nothing listens there.
-    pub fn open_for(port: u16, patience: Duration) -> io::Result<Self> {
+    pub fn open_for(port: u16, timeout: Duration) -> io::Result<Self> {
         let address = SocketAddr::from(([127, 0, 0, 1], port));
-        let stream = TcpStream::connect_timeout(&address, patience)?;
+        let stream = TcpStream::connect_timeout(&address, timeout)?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(patience))?;
+        stream.set_read_timeout(Some(timeout))?;
         Ok(Self(BufReader::new(stream)))
     }
 

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 /// How long a promise may stay unmet. This outlasts all faults of a run, and the backoff of TCP.
-const PATIENCE: Duration = Duration::from_secs(15);
+const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The bounds of the pause between two attempts.
 const PAUSE_MIN: Duration = Duration::from_millis(20);
@@ -17,7 +17,7 @@ const PAUSE_MAX: Duration = Duration::from_millis(500);
 
 /// Repeats `attempt` until it succeeds. The run fails if that takes too long.
 pub(crate) fn eventually<T, E: Display>(promise: &str, attempt: impl FnMut() -> Result<T, E>) -> T {
-    within(PATIENCE, promise, attempt)
+    within(TIMEOUT, promise, attempt)
 }
 
 /// As [`eventually`], with another limit.
