@@ -84,7 +84,7 @@ impl Checker for ClusterTime {
         let machine = &mut self.machines[to.index()];
         machine.delay_ns = machine.delay_ns.max(facts.now.since(sent).as_ns());
         // A replica that has sent nothing may still read its disk, and ignore the message. So does
-        // a founder that has another root.
+        // an initial member that has another root.
         let has_root =
             facts.replica(to).disk.root().is_some_and(|it| it.cluster == message.cluster);
         if facts.replica(to).has_sent && has_root && message.cluster == facts.root.0.cluster {

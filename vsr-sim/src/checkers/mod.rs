@@ -1,7 +1,8 @@
 //! The properties that every run must have, one per file.
 //!
 //! Checkers judge by ground truth: packets, replies, disk bytes and calls of the replicated
-//! service. Events that a replica emits about itself are no evidence.
+//! service. Events that a replica emits about itself are no evidence for them. Only the additional
+//! rules in [`steps`] read those too.
 //!
 //! The checkers in [`cost`] are heuristics, and their findings have a kind of their own.
 //!
@@ -43,6 +44,7 @@ mod recoverable;
 mod removal_confirmed;
 mod reply_match;
 mod result_match;
+mod steps;
 mod table_equal;
 #[cfg(test)]
 mod test_support;
@@ -55,6 +57,7 @@ mod view_survival;
 pub use coverage::{Coverage, CoverageMark};
 pub use observer::{Checkers, Delivery, DiskBytes};
 pub use protosim_engine::run::{Finding, FindingKind};
+pub use steps::StepRules;
 pub use time_bounds::{Bounds, Environment, TRIES};
 
 macro_rules! nested {

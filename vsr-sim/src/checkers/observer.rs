@@ -421,9 +421,9 @@ impl<S: StateMachine> Checkers<S> {
         let is_primary = facts.configuration.primary(view) == replica;
         let is_undecided = known.disk.prefix() > commit || (is_primary && head > commit);
         let is_writing = known.writes_in_flight > 0;
-        let patience = facts.configuration.timeouts.suspect_primary.as_ns();
+        let timeout = facts.configuration.timeouts.suspect_primary.as_ns();
         let is_soon = commit > OpNumber::ZERO
-            && facts.now.since(facts.log.committed_at()) <= Span::from_ns(patience).times(2);
+            && facts.now.since(facts.log.committed_at()) <= Span::from_ns(timeout).times(2);
         let superblock = facts.superblock(replica);
         let is_recovering = known.booted_at > Time::ZERO && !known.has_sent;
         self.coverage.count_all([

@@ -82,8 +82,8 @@ impl Checker for RemovalConfirmed {
 impl Primary {
     #[cold]
     fn judge(&self, facts: &GroundTruth, me: ReplicaIndex, removal: &Header) -> Judgement {
-        let patience = facts.configuration.timeouts.check_quorum;
-        let is_recent = |sent: Instant| sent.plus(patience) >= self.heartbeat_at_request;
+        let timeout = facts.configuration.timeouts.check_quorum;
+        let is_recent = |sent: Instant| sent.plus(timeout) >= self.heartbeat_at_request;
         let there = facts.those(|it| it == me || self.replied[it.index()].is_some_and(is_recent));
         if facts.configuration.quorums_after(removal).is_replication_quorum(there) {
             return None;

@@ -1,5 +1,5 @@
-//! The events that replicas and clients report. Triggers, coverage and failure reports use them. No
-//! checker relies on them.
+//! The events that replicas and clients report. Triggers, coverage and failure reports use them.
+//! They are no part of the ground truth.
 
 use std::sync::Arc;
 

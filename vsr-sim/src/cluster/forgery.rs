@@ -101,7 +101,7 @@ impl Forger {
             2 => forged.agreement ^= 1,
             3 if replica.op() > OpNumber::ZERO && !has_log => {
                 forged.cluster = STRANGE;
-                // A founder may vote under another root.
+                // An initial member may vote under another root.
                 return (forged.command != Command::StartViewChange).then_some(forged);
             }
             _ => forged.command = self.command(replica, real.command.clone(), dice)?,

@@ -606,6 +606,9 @@ impl Observer<Node> for Monitor {
                 Call::Restored { digest } => checkers.restored(now, replica, digest),
                 Call::Corrupted => checkers.state_corrupted(replica),
             });
+            if let Some(finding) = running.rules().finding(now) {
+                self.report(finding);
+            }
         }
         self.was_unconfirmed |=
             nodes.latest(node).client().is_some_and(ClientNode::was_unconfirmed);

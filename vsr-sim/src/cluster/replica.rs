@@ -14,6 +14,7 @@ use super::node::{Blueprint, Node, instant, node_of, node_of_client};
 use super::recorded::Recorded;
 use super::removal::Removal;
 use super::service::Machine;
+use crate::checkers::StepRules;
 use protosim_engine::engine::process::{self, Boot, Context, Input, Zone};
 use protosim_engine::engine::time::LocalTime;
 use protosim_engine::engine::{Incarnation, Span};
@@ -30,6 +31,7 @@ pub struct ReplicaNode {
     replica: Replica<Recorded<Machine>>,
     effects: Effects,
     forger: Forger,
+    rules: Box<StepRules>,
     clocks: (u64, u64),
     /// The replicas that an operator removes, and the time of the next request.
     removal: Option<(Removal, Instant)>,
@@ -53,7 +55,8 @@ impl ReplicaNode {
         let replica = Replica::new(configuration, me, boot.seed.number(), service);
         let removal = blueprint.removal.map(|removal| (removal, Instant::ZERO));
         let forger = Forger::new(configuration, boot.seed);
-        Self { replica, effects: Effects::new(), forger, clocks: (0, 0), removal }
+        let rules = Box::new(StepRules::new(configuration, &replica));
+        Self { replica, effects: Effects::new(), forger, rules, clocks: (0, 0), removal }
     }
 
     /// Takes the buffers of an earlier process. They are empty between steps.
@@ -61,10 +64,16 @@ impl ReplicaNode {
         self.effects = before.effects;
     }
 
-    /// The replica. Reports and selectors use its state, checkers do not.
+    /// The replica. Reports and selectors use its state, the ground truth does not.
     #[must_use]
     pub const fn replica(&self) -> &Replica<Recorded<Machine>> {
         &self.replica
+    }
+
+    /// The rules that have judged each step of this process.
+    #[must_use]
+    pub fn rules(&self) -> &StepRules {
+        &self.rules
     }
 
     /// The wall clock and the monotonic clock of the machine in the last step, in nanoseconds.
@@ -87,20 +96,20 @@ impl ReplicaNode {
         self.clocks = (context.wall().as_ns(), now.as_ns());
         match input {
             Input::Start => {
-                self.replica.step(now, io::Input::Start, &mut self.effects);
+                self.call(now, &io::Input::Start);
                 self.sample_clock(now);
             }
             Input::Message { message: Frame::Message(message), .. } => {
-                self.receive(now, io::Input::Message(message));
+                self.receive(now, &io::Input::Message(message));
             }
             Input::Message { message: Frame::Request(request), .. } => {
                 self.sample_clock(now);
-                self.receive(now, io::Input::Request(request));
+                self.receive(now, &io::Input::Request(request));
             }
             Input::Written { token, result } => {
                 let result = result.map_err(|_| DiskError);
                 let input = io::Input::Written { token: Token(token.0), result };
-                self.replica.step(now, input, &mut self.effects);
+                self.call(now, &input);
             }
             Input::Read { token, result } => {
                 let result = result.map_err(|error| match error {
@@ -108,10 +117,10 @@ impl ReplicaNode {
                     process::DiskError::Failed | process::DiskError::Full => ReadError::Failed,
                 });
                 let input = io::Input::Read { token: Token(token.0), result };
-                self.replica.step(now, input, &mut self.effects);
+                self.call(now, &input);
             }
-            Input::Deadline => self.replica.step(now, io::Input::Deadline, &mut self.effects),
-            Input::Drain => self.replica.step(now, io::Input::Drain, &mut self.effects),
+            Input::Deadline => self.call(now, &io::Input::Deadline),
+            Input::Drain => self.call(now, &io::Input::Drain),
             // Replicas receive no client messages and no commands.
             Input::Message { message: Frame::ClientMessage(_), .. } | Input::Command(_) => {}
         }
@@ -123,9 +132,15 @@ impl ReplicaNode {
         self.perform(context);
     }
 
-    fn receive(&mut self, now: Instant, input: io::Input<'_>) {
-        self.forger.try_replica(&mut self.replica, (now, &input), &mut self.effects);
-        self.replica.step(now, input, &mut self.effects);
+    fn receive(&mut self, now: Instant, input: &io::Input<'_>) {
+        self.forger.try_replica(&mut self.replica, (now, input), &mut self.effects);
+        self.call(now, input);
+    }
+
+    fn call(&mut self, now: Instant, input: &io::Input<'_>) {
+        let first = self.effects.as_slice().len();
+        self.replica.step(now, input.clone(), &mut self.effects);
+        self.rules.judge(&self.replica, (now, input), &self.effects.as_slice()[first..]);
     }
 
     /// Asks the replica to remove the next one that the operator wants to remove, if that is due.
@@ -141,7 +156,7 @@ impl ReplicaNode {
         if let Some(replica) = due {
             let pause = removal.asks_again_after.take().map(|it| Duration::from_ns(it.as_ns()));
             *next = now.plus(pause.unwrap_or(REMOVAL_PAUSE));
-            self.replica.step(now, io::Input::Remove(replica), &mut self.effects);
+            self.call(now, &io::Input::Remove(replica));
         }
     }
 

@@ -63,9 +63,9 @@ impl Roles {
     /// recent.
     fn busy(self, world: &Watched) -> NodeSet {
         let (committed, at) = world.observer().0.committed();
-        let patience = world.blueprint().configuration.timeouts.suspect_primary;
+        let timeout = world.blueprint().configuration.timeouts.suspect_primary;
         let is_soon = committed > OpNumber::ZERO
-            && world.now().since(at) <= Span::from_ns(patience.as_ns()).times(2);
+            && world.now().since(at) <= Span::from_ns(timeout.as_ns()).times(2);
         if !is_soon {
             return NodeSet::EMPTY;
         }

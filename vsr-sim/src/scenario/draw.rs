@@ -76,6 +76,7 @@ pub(super) fn ordinary(seed: Seed, overrides: &Overrides) -> Scenario {
         let plan = (&mut steps, &mut duration);
         draw_slow_return::apply(&mut stream, &mut cluster, &mut workload, &swarm.links, plan)
     });
+    steps.extend(draw_interruption(&mut seed.stream("interruption"), &cluster.timeouts));
     let size = Size { requests: workload.requests, replicas: cluster.replicas };
     resize(&mut cluster, &mut workload, overrides, &mut steps);
     draw_log(&mut seed.stream("checkpoints"), &mut cluster);
@@ -207,6 +208,18 @@ fn draw_sleepers(stream: &mut Stream, requests: u32, span: Span) -> Vec<Step> {
     steps
 }
 
+/// The primary restarts while a replica fetches a checkpoint, so the transfer spans a view change.
+fn draw_interruption(stream: &mut Stream, timeouts: &TimeoutSpans) -> Option<Step<Action>> {
+    if !stream.chance_ppm(300_000) {
+        return None;
+    }
+    let nth = word(stream.magnitude(1, 8));
+    let on = Trigger { nth, ..Trigger::first(WorldEventName::Sent, "GetCheckpoint") };
+    let mut step = Step::on(on, Fault::Crash { node: Selector::new("primary") });
+    step.lasts = StepDuration::For(timeouts.suspect_primary.percent(stream.magnitude(1, 400)));
+    Some(because(step, "the view changes during a state transfer").map(Action::Fault))
+}
+
 /// Most runs reuse the log several times, and take even more checkpoints.
 fn draw_log(stream: &mut Stream, cluster: &mut Cluster) {
     let intervals = [(1, 4_u32), (4, 8), (3, 12), (3, 16), (1, 32), (1, 64)];
@@ -218,8 +231,8 @@ fn draw_log(stream: &mut Stream, cluster: &mut Cluster) {
 
 /// Timeouts are scaled together. Sometimes they are too short for the links.
 fn draw_timeouts(stream: &mut Stream) -> TimeoutSpans {
-    let patience = *stream.pick_weighted(&[(1, 40_u64), (4, 100), (2, 200), (1, 400)]);
-    let mut spans = TimeoutSpans::default().scaled(patience);
+    let percent = *stream.pick_weighted(&[(1, 40_u64), (4, 100), (2, 200), (1, 400)]);
+    let mut spans = TimeoutSpans::default().scaled(percent);
     if stream.chance_ppm(150_000) {
         // Just above three heartbeats, which is the least valid value.
         spans.suspect_primary = spans.suspect_primary.percent(61);

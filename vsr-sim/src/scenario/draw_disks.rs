@@ -40,11 +40,13 @@ pub(super) fn apply(scenario: &mut Scenario, profile: Profile, size: Size) {
         Profile::HarshDisk => {
             let budget = draw_budget(&mut seed.stream("disk budget"));
             add_disk_faults(scenario, budget, size);
+            lose_only_copy(&mut seed.stream("only copy"), scenario, size);
         }
         Profile::HarshDiskBeyond => {
             add_disk_faults(scenario, Budget::Beyond, size);
             lose_end_of_log(&mut seed.stream("lost end"), scenario, size);
             scratch(&mut seed.stream("scratch"), scenario);
+            lose_only_copy(&mut seed.stream("only copy"), scenario, size);
         }
         Profile::Around | Profile::Degraded => unreachable!("they start from another profile"),
     }
@@ -64,8 +66,8 @@ const SLOW_PPM: u32 = 20_000;
 /// Makes all disks slow in some runs.
 pub(super) fn slow_down(stream: &mut Stream, disk: &mut DiskRates, timeouts: &TimeoutSpans) {
     if stream.chance_ppm(SLOW_PPM) {
-        let patience = timeouts.check_quorum.as_ns();
-        disk.write_latency = Span::from_ns(stream.magnitude(patience / 20, patience * 3));
+        let timeout = timeouts.check_quorum.as_ns();
+        disk.write_latency = Span::from_ns(stream.magnitude(timeout / 20, timeout * 3));
     }
 }
 
@@ -117,8 +119,11 @@ fn add_disk_faults(scenario: &mut Scenario, budget: Budget, size: Size) {
 /// million.
 const LOST_END_PPM: u32 = 300_000;
 
-/// Corrupts both copies of an entry that a replica has just acknowledged. It must not forget that
-/// the entry may exist, however often it restarts before a peer can say so.
+/// Corrupts both copies of an entry that a replica has just acknowledged, or the last entries of
+/// all replicas.
+///
+/// They must not forget that the entry may exist, however often they restart before a peer can say
+/// so.
 fn lose_end_of_log(stream: &mut Stream, scenario: &mut Scenario, size: Size) {
     if !stream.chance_ppm(LOST_END_PPM) {
         return;
@@ -131,15 +136,17 @@ fn lose_end_of_log(stream: &mut Stream, scenario: &mut Scenario, size: Size) {
         why.clone_into(&mut step.why);
         scenario.steps.push(step.map(Action::Fault));
     };
+    let losers =
+        if stream.chance_ppm(300_000) { Selector::new("replicas") } else { Selector::subject() };
     for zone in ["Prepares", "Headers"].map(str::to_owned) {
-        let (node, target) = (Selector::subject(), CorruptionTarget::LastWritten);
+        let (node, target) = (losers.clone(), CorruptionTarget::LastWritten);
         let rot = Fault::Rot { node, zone, target, how: Corruption::Sector };
         push(Step::on(on.clone(), rot), None, "a copy of the acknowledged entry becomes corrupt");
     }
     let primary = Fault::Isolate { node: Selector::new("primary") };
     let alone = timeout.times(stream.within(2, 8));
     push(Step::on(on.clone(), primary), Some(alone), "the primary can't say where the log ends");
-    let crash = || Fault::PowerLoss { nodes: Selector::subject() };
+    let crash = || Fault::PowerLoss { nodes: losers.clone() };
     push(Step::on(on, crash()), Some(Span::from_us(1)), "the replica restarts");
     if stream.chance_ppm(500_000) {
         let mut again = Step::after(Span::ZERO, crash());
@@ -147,6 +154,40 @@ fn lose_end_of_log(stream: &mut Stream, scenario: &mut Scenario, size: Size) {
         let (moment, kind) = (WorldEventName::WriteEnded, "Headers");
         again.on = Some(Trigger { nth, ..Trigger::first(moment, kind) });
         push(again, Some(Span::from_us(1)), "it restarts again after a repair");
+    }
+}
+
+/// The share of runs with corruption in which a primary loses an entry that no backup has, in parts
+/// per million.
+const ONLY_COPY_PPM: u32 = 300_000;
+
+/// Cuts off the primary, corrupts an entry that it writes then, and restarts it. Its promise has
+/// the longest log, and the next primary needs nacks to truncate that entry.
+fn lose_only_copy(stream: &mut Stream, scenario: &mut Scenario, size: Size) {
+    if !stream.chance_ppm(ONLY_COPY_PPM) {
+        return;
+    }
+    let primary = || Selector::new("primary");
+    let mut event = |kind, most: u32| {
+        let nth = u32::try_from(stream.magnitude(1, most.into())).expect("a request");
+        Trigger { nth, ..Trigger::first(WorldEventName::Event, kind) }
+    };
+    let (from, to) = (primary(), Selector::new("replicas"));
+    let mut cut = Step::on(event("Prepared", size.requests / 2), Fault::Cut { from, to });
+    cut.lasts = StepDuration::Until(Trigger::first(WorldEventName::Booted, ""));
+    let (zone, target) = ("Prepares".to_owned(), CorruptionTarget::LastWritten);
+    let how = Corruption::Sector;
+    let mut rot = Step::after(Span::ZERO, Fault::Rot { node: primary(), zone, target, how });
+    rot.on = Some(Trigger { node: Some(primary()), ..event("Durable", 3) });
+    let mut restart = Step::after(Span::ZERO, Fault::PowerLoss { nodes: primary() });
+    restart.lasts = StepDuration::For(Span::from_us(1));
+    for (mut step, why) in [
+        (cut, "the backups get no more entries"),
+        (rot, "the only copy of an entry becomes corrupt"),
+        (restart, "the primary restarts"),
+    ] {
+        why.clone_into(&mut step.why);
+        scenario.steps.push(step.map(Action::Fault));
     }
 }
 

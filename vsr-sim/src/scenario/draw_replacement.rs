@@ -112,8 +112,8 @@ fn draw_removal(scenario: &mut Scenario, stream: &mut Stream, node: NodeIndex, r
 /// Every third operator gives up at first, and asks again when other replicas may have failed.
 fn draw_second_request(scenario: &Scenario) -> Option<Span> {
     let stream = &mut scenario.seed.stream("second request");
-    let patience = scenario.cluster.timeouts.check_quorum;
-    stream.chance_ppm(333_333).then(|| patience.percent(stream.within(150, 600)))
+    let timeout = scenario.cluster.timeouts.check_quorum;
+    stream.chance_ppm(333_333).then(|| timeout.percent(stream.within(150, 600)))
 }
 
 struct Replacement<'a> {

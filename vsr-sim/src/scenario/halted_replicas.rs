@@ -80,8 +80,8 @@ impl Run<'_> {
             let may_recover = matches!(halt, Halt::DiskFailed | Halt::DiskLost | Halt::OutOfSpace);
             if may_recover && !is_lost {
                 self.driver.world.crash(node);
-                let patience = self.driver.scenario.cluster.timeouts.suspect_primary;
-                self.pending_restarts.push((self.driver.world.now().plus(patience), node));
+                let timeout = self.driver.scenario.cluster.timeouts.suspect_primary;
+                self.pending_restarts.push((self.driver.world.now().plus(timeout), node));
             }
         }
         if self.is_healed {

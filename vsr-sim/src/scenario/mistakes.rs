@@ -176,7 +176,7 @@ const LIMITS: [(&str, Limit); 15] = [
         it.clients_max = checkpoint::sessions_most(it.snapshot_size_max) + u32::from(beyond);
     }),
     ("shortest timeout", |it, beyond| it.timeouts.repair = Duration::from_ns((1 - beyond).into())),
-    ("least patience with a primary", |it, beyond| {
+    ("shortest timeout for a primary", |it, beyond| {
         let pause = it.timeouts.send_commit.as_ns() * 3;
         it.timeouts.suspect_primary = Duration::from_ns(pause + 1 - u64::from(beyond));
     }),

@@ -152,7 +152,7 @@ impl Runner {
             run.driver.waive("that each client finds the cluster: one needed its name");
         }
         let mut finished = run.driver.finish(verdict, &mut self.controls);
-        note_withheld(&mut finished.0);
+        note_unfired(&mut finished.0);
         self.world = Some(world);
         drop(running);
         finished
@@ -253,17 +253,21 @@ impl Runner {
     }
 }
 
-/// Makes a caveat of faults that were due, and that the simulator has withheld.
+/// Makes caveats of the steps that did nothing.
 ///
-/// All other steps that did nothing were moot: their moment never came, no node had their role, or
-/// their nodes were already in the state that they cause.
-fn note_withheld(outcome: &mut Outcome) {
+/// The simulator has withheld a fault if it was due, and not permitted. All other such steps were
+/// moot: their moment never came, no node had their role, or their nodes were already in the state
+/// that they cause.
+fn note_unfired(outcome: &mut Outcome) {
     let is_withheld = |step: &Unfired| match step.skipped {
         Some(Skipped::NotPermitted | Skipped::TooManyDown) => true,
         Some(Skipped::NoNode | Skipped::NoEffect) | None => false,
     };
     if outcome.unfired.iter().any(is_withheld) {
         outcome.waived.push("all drawn faults: the budget or the state of a disk ruled some out");
+    }
+    if !outcome.unfired.iter().all(is_withheld) {
+        outcome.waived.push("all drawn faults: some found no moment or no node to strike");
     }
 }
 

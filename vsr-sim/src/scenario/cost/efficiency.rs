@@ -129,12 +129,12 @@ fn leaderless_max(scenario: &Scenario, departure: Departure) -> Span {
     let round = network.latency.plus(network.jitter).plus(disk.write_latency).plus(disk.jitter);
     let is_whole = cluster.removal.is_none() && !scenario.steps.iter().any(is_harmless);
     let attempts = if is_whole { Span::ZERO } else { timeouts.abandon_view_change };
-    let patience = match departure {
+    let timeout = match departure {
         // The pipeline is committed, and a heartbeat finds a backup with all of it.
         Departure::Handover => round.times(6).plus(timeouts.send_commit.percent(150)),
         Departure::Crash => timeouts.suspect_primary.plus(attempts).percent(150),
     };
-    patience.plus(round.times(12))
+    timeout.plus(round.times(12))
 }
 
 /// How often the primary crashes, if the cluster has no other reason to leave a view.
