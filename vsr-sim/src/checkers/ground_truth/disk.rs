@@ -92,7 +92,7 @@ struct Copy {
 /// One disk.
 #[derive(Debug, Default)]
 pub(in super::super) struct Disk {
-    /// The root of the log, in the last decoded version of the superblock that has one.
+    /// The root of the log, in the newest decoded version of the superblock that has one.
     root: Option<Header>,
     slot_count: u32,
     /// The ring of prepares, as far as it was ever written.
@@ -442,7 +442,8 @@ impl Disk {
         let superblock = Superblock::decode(u32::try_from(index).ok()?, bytes)?;
         let Superblock { sequence, parent, view, log_view, op, checkpoint, .. } = superblock;
         let Superblock { disk, is_new, is_joining, root, .. } = superblock;
-        if !root.cluster.is_none() {
+        // A lost write leaves an older version in its copy, which may have another root.
+        if !root.cluster.is_none() && sequence >= self.superblock.sequence {
             self.root = Some(root);
         }
         // The bytes of a version begin with its checksum.
