@@ -184,10 +184,12 @@ impl Forger {
         if real.cluster != replica.cluster() {
             return None;
         }
-        // Only such a primary decides about a request at once.
+        // Only such a primary decides about a request at once. One that has stepped down keeps it
+        // for the next view.
         let decides = real.operation == Operation::Apply
             && replica.commit() == replica.op()
-            && replica.timers().any(|timeout| timeout == Timeout::SendCommit);
+            && replica.timers().any(|timeout| timeout == Timeout::SendCommit)
+            && replica.timers().all(|timeout| timeout != Timeout::ResendStartViewChange);
         let is_registration = real.operation == Operation::Register;
         let mut forged = real.clone();
         match dice.up_to(0, 9) {

@@ -300,6 +300,14 @@ impl Step<'_> {
         })
     }
 
+    /// What it has sent in its current view. One step can send a message, and then leave the view.
+    fn sent_in_view(&self) -> impl Iterator<Item = &Command> {
+        self.effects.iter().filter_map(|effect| {
+            let Effect::Send { message, .. } = effect else { return None };
+            (message.view == self.after.view).then_some(&message.command)
+        })
+    }
+
     fn replies(&self) -> impl Iterator<Item = &ClientMessage> {
         self.effects.iter().filter_map(|effect| {
             if let Effect::Reply { message, .. } = effect { Some(message) } else { None }

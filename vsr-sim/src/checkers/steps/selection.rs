@@ -39,7 +39,7 @@ impl Selection {
             return None;
         }
         self.has_repaired |= step.events().any(|it| matches!(it, Event::CorruptionRepaired { .. }));
-        let own = step.sent().map(|command| (process.me, command));
+        let own = step.sent_in_view().map(|command| (process.me, command));
         let is_counted = matches!(step.ignored, None | Some(Ignored::AlreadyCounted));
         let received = step.message().filter(|_| is_counted).map(|it| (it.from, &it.command));
         for (from, command) in own.chain(received) {

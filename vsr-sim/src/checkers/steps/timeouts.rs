@@ -3,7 +3,7 @@
 //! The rule does not wait for a message that never comes. After each step, the deadline of the
 //! replica must be no later than the time at which any of its messages is due.
 
-use vsr_core::io::{Effect, Event, Ignored, Status};
+use vsr_core::io::{Event, Ignored, Status};
 use vsr_core::message::Command;
 use vsr_core::number::OpNumber;
 use vsr_core::time::{Duration, Instant};
@@ -73,12 +73,7 @@ impl Timeouts {
         if step.changes_view() {
             *self = Self { is_head_uncertain: self.is_head_uncertain, ..Self::default() };
         }
-        // One step can repeat the promise for a view, and then leave that view.
-        self.has_promised |= step.effects.iter().any(|effect| {
-            matches!(effect, Effect::Send { message, .. }
-                if matches!(message.command, Command::DoViewChange(_))
-                    && message.view == step.after.view)
-        });
+        self.has_promised |= step.sent_in_view().any(|it| matches!(it, Command::DoViewChange(_)));
         for command in step.sent() {
             if let Some(duty) = duty_of(command) {
                 self.since[duty as usize] = None;
