@@ -4,7 +4,8 @@
 It needs Debian 12, micromamba, pip, and the Debian packages that it names if they are missing.
 Each test is a file of examples/. This script chooses versions and recognizes symptoms, and tells
 the search nothing about the bugs. The defaults take about two hours on one core. With 0 for
---ranges, --shrink or --control, that column of the table stays as it is.
+--ranges, --shrink or --control, that column of the table stays as it is. With --newest, it sweeps
+the newest releases instead, which takes two and a half hours.
 """
 
 import argparse
@@ -12,6 +13,7 @@ import collections
 import contextlib
 import ctypes
 import json
+import lzma
 import math
 import os
 import re
@@ -22,6 +24,7 @@ import struct
 import subprocess
 import sys
 import tempfile
+import urllib.request
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -77,6 +80,26 @@ ROWS = {
             "libzookeeper-java=3.8.0 --set rehearsal=yes", "^no-crash.*No snapshot found"),
 }
 
+# Each system has a package without a version, and tests with their flags. `unstable/` is Debian's.
+# The flags turn off what is lost by design.
+NEWEST = {
+    "Redis": ("redis-server", ["systems/redis/protosim.toml", "systems/redis/snapshots.toml",
+                               "sentinel/protosim.toml --set wait=2"]),
+    "PostgreSQL": ("postgresql", [
+        "systems/postgres/protosim.toml",
+        "systems/postgres/protosim.toml --set isolation=snapshot-isolation"]),
+    "etcd": ("unstable/etcd-server", ["etcd/protosim.toml", "etcd/single.toml",
+                                      "etcd/single.toml --set model=watch"]),
+    "SQLite": ("libsqlite", ["systems/sqlite/protosim.toml"]),
+    "PySyncObj": ("pysyncobj", ["systems/pysyncobj/protosim.toml"]),
+    "NATS": ("unstable/nats-server", [
+        "systems/nats/protosim.toml --set options=sync_interval:always",
+        "systems/nats/cluster.toml"]),
+    "ZooKeeper": ("unstable/libzookeeper-java", [
+        "systems/zookeeper/single.toml --set rehearsal=yes", "systems/zookeeper/protosim.toml"]),
+}
+MIRROR = "http://deb.debian.org/debian"
+
 
 def open_counter():
     """Counts the CPU time of all descendants. `getrusage` would miss the simulated programs."""
@@ -116,6 +139,36 @@ def install(subject):
     if not directory.exists():
         subprocess.run(command, check=True)
     return ["--set", setting, *flags]
+
+
+def newest(package):
+    """Installs the newest version of a package. Returns it, and the flags that select it."""
+    if package.startswith("unstable/"):
+        return unpack_from_unstable(package.removeprefix("unstable/"))
+    if package == "pysyncobj":
+        listing = subprocess.check_output([sys.executable, "-m", "pip", "index", "versions", package])
+        version = re.search(r"\((.*)\)", listing.decode())[1]
+    else:
+        plan = subprocess.check_output(["micromamba", "create", "--dry-run", "--json", "-qy", "-c",
+                                        "conda-forge", "-p", options.packages / "none", package])
+        links = json.loads(plan)["actions"]["LINK"]
+        version = next(it["version"] for it in links if it["name"] == package)
+    return version, install(f"{package}={version}")
+
+
+def unpack_from_unstable(name):
+    with urllib.request.urlopen(f"{MIRROR}/dists/unstable/main/binary-amd64/Packages.xz") as index:
+        entries = lzma.decompress(index.read()).decode()
+    pattern = rf"^Package: {name}\n(?:.+\n)*?Version: (.*)-.*\n(?:.+\n)*?Filename: (.*)"
+    version, file = re.search(pattern, entries, re.M).groups()
+    directory = options.packages.resolve() / f"{name}-{version}"
+    if not directory.exists():
+        archive, _ = urllib.request.urlretrieve(f"{MIRROR}/{file}")
+        options.packages.mkdir(parents=True, exist_ok=True)
+        subprocess.run(["dpkg", "--extract", archive, directory], check=True)
+    key, path = {"etcd-server": ("bin", "bin"), "nats-server": ("bin", "sbin"),
+                 "libzookeeper-java": ("jars", "share/java")}[name]
+    return version, ["--set", f"{key}={directory}/usr/{path}"]
 
 
 def protosim(arguments, budget=math.inf):
@@ -235,6 +288,29 @@ def measure(number):
         write(number, 5, f"{label(row.control)}: {verdict}")
 
 
+def explore(system):
+    """Sweeps the newest release with each test of its system, and replaces its row of the page."""
+    package, tests = NEWEST[system]
+    version, flags = newest(package)
+    verdicts, failures, began = collections.Counter(), collections.Counter(), cpu()
+    for number, test in enumerate(tests):
+        file, *settings = test.split()
+        sweep = ["sweep", "--seeds", "0..", "--jobs", 1, "--count-failures", "--max-failures", RANGE]
+        summary = protosim(["--config", ROOT / "examples" / file, *flags, *settings, *sweep],
+                           options.minutes * 60 / len(tests))
+        (options.out / f"{system}-{number}.txt").write_text(summary)
+        summary = summary.replace(",", "")
+        for count, verdict in re.findall(r"(\d+) (passed|failed|unknown)", summary)[-3:]:
+            verdicts[verdict] += int(count)
+        for name, count in re.findall(r"^  failure +(.*) [0-9a-f]{16}.*: (\d+) seed", summary, re.M):
+            failures[name] += int(count)
+    found = ", ".join(f"{count:,} `{name}`" for name, count in sorted(failures.items()))
+    line = (f"| {system} | {version} | {(cpu() - began) / 60:.0f} | {verdicts.total():,} | "
+            f"{verdicts['unknown']:,} | {found or 'none'} |")
+    PAGE.write_text(re.sub(rf"^\| {system} \|.*", line, PAGE.read_text(), count=1, flags=re.M))
+    print(line, flush=True)
+
+
 parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("rows", nargs="*", type=int, default=list(ROWS), help="all by default")
 parser.add_argument("--protosim", default=shutil.which("protosim"), type=os.path.abspath)
@@ -242,6 +318,8 @@ parser.add_argument("--budget", type=int, default=300, help="core-seconds for a 
 parser.add_argument("--ranges", type=int, default=3, help="how many ranges of seeds")
 parser.add_argument("--control", type=int, default=300, help="core-seconds for a control")
 parser.add_argument("--shrink", type=int, default=500, help="the most runs to shrink a failure")
+parser.add_argument("--newest", nargs="*", choices=NEWEST, help="these systems, or all")
+parser.add_argument("--minutes", type=float, default=20, help="core-minutes for a newest release")
 parser.add_argument("--packages", type=Path, default=ROOT / "target/real-bugs/packages")
 parser.add_argument("--out", type=lambda it: Path(it).resolve(), default=ROOT / "target/real-bugs")
 options = parser.parse_args()
@@ -251,5 +329,9 @@ for debian_package in DEBIAN:
     require_debian(debian_package)
 options.out.mkdir(parents=True, exist_ok=True)
 cpu = open_counter()
-for chosen in options.rows:
-    measure(chosen)
+if options.newest is None:
+    for chosen in options.rows:
+        measure(chosen)
+else:
+    for chosen in options.newest or NEWEST:
+        explore(chosen)
