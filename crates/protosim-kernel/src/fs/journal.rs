@@ -36,6 +36,8 @@ pub(super) struct Operation {
     removed: Option<Ino>,
     /// Whether ext4, xfs and btrfs all have it on the disk by now, although POSIX does not say so.
     pub(super) is_implied: bool,
+    /// Whether xfs and btrfs have it on the disk, and ext4 will with the next commit of its journal.
+    awaits_ext4: bool,
 }
 
 impl Operation {
@@ -74,7 +76,7 @@ impl Tree {
             return links.into_iter().for_each(|link| self.store(link));
         }
         self.sequence += 1;
-        let (sequence, time, is_implied) = (self.sequence, clocks.monotonic, false);
+        let (sequence, time) = (self.sequence, clocks.monotonic);
         self.journal.push(Operation {
             sequence,
             time,
@@ -83,7 +85,8 @@ impl Tree {
             links,
             is_creation,
             removed,
-            is_implied,
+            is_implied: false,
+            awaits_ext4: false,
         });
     }
 
@@ -147,21 +150,44 @@ impl Tree {
             }
             index += 1;
         }
-        self.commit(|_, operation| operation.sequence <= sequence && operation.touches(directory));
+        let is_wanted = |it: &Operation| it.sequence <= sequence && it.touches(directory);
+        self.commit_ext4(self.latest(is_wanted));
+        self.commit(|_, operation| is_wanted(operation));
     }
 
     /// What `fsync` of a node does to names on ext4, xfs and btrfs: the node can be found under its
     /// path. Without `with_renames`, that may be an earlier path.
     pub(super) fn imply(&mut self, ino: Ino, sequence: u64, with_renames: bool) {
         let ancestry: Vec<_> = self.ancestry(ino).collect();
-        let chosen = self.closure(|_, operation| {
-            !operation.is_implied
-                && operation.sequence <= sequence
+        let is_wanted = |operation: &Operation| {
+            operation.sequence <= sequence
                 && (with_renames || operation.is_creation)
                 && ancestry.contains(&operation.subject)
-        });
+        };
+        self.commit_ext4(self.latest(is_wanted));
+        self.imply_all(is_wanted);
+    }
+
+    /// Notes that `fdatasync` has written to a file. On xfs and btrfs, that saves its new name too.
+    pub(super) fn imply_except_on_ext4(&mut self, ino: Ino, sequence: u64) {
+        let own = self.journal.iter_mut().filter(|it| it.subject == ino && it.sequence <= sequence);
+        own.for_each(|operation| operation.awaits_ext4 = true);
+    }
+
+    /// Notes that ext4 has committed its journal up to `sequence`.
+    pub(super) fn commit_ext4(&mut self, sequence: u64) {
+        self.imply_all(|operation| operation.awaits_ext4 && operation.sequence <= sequence);
+    }
+
+    fn imply_all(&mut self, is_wanted: impl Fn(&Operation) -> bool) {
+        let chosen = self.closure(|_, operation| !operation.is_implied && is_wanted(operation));
         for (operation, is_chosen) in self.journal.iter_mut().zip(chosen) {
             operation.is_implied |= is_chosen;
         }
+    }
+
+    /// The sequence number of the last wanted operation, or 0.
+    fn latest(&self, is_wanted: impl Fn(&Operation) -> bool) -> u64 {
+        self.journal.iter().rfind(|it| is_wanted(it)).map_or(0, |it| it.sequence)
     }
 }

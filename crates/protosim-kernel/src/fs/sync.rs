@@ -116,10 +116,17 @@ impl Vfs<'_> {
             self.tree().imply(ino, sequence, true);
             return true;
         };
+        let is_dirty = !self.tree().file(ino).changes.is_empty();
         self.flush(ino, sequence);
         // A new size needs a commit of the journal, even for `fdatasync`.
-        let with_renames = is_full || self.tree().file(ino).disk.size != size;
-        self.tree().imply(ino, sequence, with_renames);
+        let is_resized = self.tree().file(ino).disk.size != size;
+        if is_resized {
+            self.tree().commit_ext4(sequence);
+        }
+        self.tree().imply(ino, sequence, is_full || is_resized);
+        if is_dirty {
+            self.tree().imply_except_on_ext4(ino, sequence);
+        }
         let errors = self.tree().update(ino, |file| {
             file.reported_errors = file.errors;
             file.errors
