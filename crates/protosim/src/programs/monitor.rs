@@ -12,7 +12,9 @@ use std::rc::Rc;
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
-use protosim_engine::engine::{Incarnation, NodeIndex, NodeSet, Nodes, Observer, Packet, Time};
+use protosim_engine::engine::{
+    Incarnation, Input, Intervention, NodeIndex, NodeSet, Nodes, Observer, Packet, Time,
+};
 use protosim_engine::faults::Fault;
 use protosim_engine::model::{HistoryVerdict, process_of};
 use protosim_engine::run::{self, Coverage, Finding, FindingKind, Totals};
@@ -22,7 +24,7 @@ use super::capture::Tap;
 use super::draw::kind_of;
 use super::event::{Event, Violation};
 use super::history::{self, Outages};
-use super::node::{Blueprint, Message, Node};
+use super::node::{Blueprint, Message, Node, Order};
 use super::operation::{Answer, Request};
 use super::oracle::{Facts, Memory, Servers};
 use super::project::{FaultKind, Project};
@@ -288,6 +290,15 @@ impl Observer<Node> for Monitor {
             Event::Started(_) | Event::Commanded | Event::Noted(_) => {}
         }
         self.changed = now;
+    }
+
+    fn before_step(&mut self, now: Time, node: NodeIndex, _: &Node, input: &Input<'_, Node>) {
+        let Input::Command(Order::Intervene(what)) = input else { return };
+        if matches!(what, Intervention::Kill) {
+            self.notes.transcript.push(now, node, "gets SIGKILL", Sort::Remark);
+        } else if matches!(what, Intervention::Terminate | Intervention::Upgrade) {
+            self.notes.transcript.push(now, node, "gets SIGTERM", Sort::Remark);
+        }
     }
 
     fn after_step(&mut self, now: Time, node: NodeIndex, nodes: Nodes<'_, Node>) {

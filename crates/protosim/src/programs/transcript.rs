@@ -15,7 +15,7 @@ const KEPT: usize = 4096;
 const LOGS: usize = 12;
 const STARTUP: usize = 6;
 const COMMANDS: usize = 40;
-const REMARKS: usize = 6;
+const REMARKS: usize = 8;
 
 /// The most letters of a line.
 const LETTERS: usize = 150;
