@@ -146,8 +146,8 @@ def newest(package):
     if package.startswith("unstable/"):
         return unpack_from_unstable(package.removeprefix("unstable/"))
     if package == "pysyncobj":
-        listing = subprocess.check_output([sys.executable, "-m", "pip", "index", "versions", package])
-        version = re.search(r"\((.*)\)", listing.decode())[1]
+        query = [sys.executable, "-m", "pip", "index", "versions", package]
+        version = re.search(r"\((.*)\)", subprocess.check_output(query, text=True))[1]
     else:
         plan = subprocess.check_output(["micromamba", "create", "--dry-run", "--json", "-qy", "-c",
                                         "conda-forge", "-p", options.packages / "none", package])
@@ -293,16 +293,16 @@ def explore(system):
     package, tests = NEWEST[system]
     version, flags = newest(package)
     verdicts, failures, began = collections.Counter(), collections.Counter(), cpu()
+    sweep = ["sweep", "--seeds", "0..", "--jobs", 1, "--count-failures", "--max-failures", RANGE]
     for number, test in enumerate(tests):
         file, *settings = test.split()
-        sweep = ["sweep", "--seeds", "0..", "--jobs", 1, "--count-failures", "--max-failures", RANGE]
         summary = protosim(["--config", ROOT / "examples" / file, *flags, *settings, *sweep],
                            options.minutes * 60 / len(tests))
         (options.out / f"{system}-{number}.txt").write_text(summary)
         summary = summary.replace(",", "")
         for count, verdict in re.findall(r"(\d+) (passed|failed|unknown)", summary)[-3:]:
             verdicts[verdict] += int(count)
-        for name, count in re.findall(r"^  failure +(.*) [0-9a-f]{16}.*: (\d+) seed", summary, re.M):
+        for name, count in re.findall(r"  failure +(.*) [0-9a-f]{16}.*: (\d+) seed", summary):
             failures[name] += int(count)
     found = ", ".join(f"{count:,} `{name}`" for name, count in sorted(failures.items()))
     line = (f"| {system} | {version} | {(cpu() - began) / 60:.0f} | {verdicts.total():,} | "
