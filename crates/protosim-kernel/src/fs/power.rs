@@ -220,7 +220,7 @@ fn describe(tree: &Tree, operation: &Operation) -> String {
     });
     let (call, paths) = (operation.call.name(), paths.collect::<Vec<_>>().join(" to "));
     let directory = tree.display(operation.links[operation.links.len() - 1].directory);
-    format!("`{call}` of {paths} is undone: the directory {directory} was never synced")
+    format!("`{call}` of {paths} is undone: the directory {directory} was not synced afterwards")
 }
 
 /// Decides about the journal, and describes what it loses.

@@ -151,7 +151,7 @@ fn losses_name_the_file_and_the_call() {
         "/data/b lost 9 bytes: `pwrite64` at offset 4096 was never synced",
         "/data/b lost 9 bytes: `pwrite64` at offset 4096 was never synced, and the size is 4096 \
          instead of 4105",
-        "`rename` of /data/t to /data/a is undone: the directory /data was never synced",
+        "`rename` of /data/t to /data/a is undone: the directory /data was not synced afterwards",
     ];
     assert_eq!(phrases, expected.into());
 }

@@ -156,7 +156,7 @@ pub(crate) fn passes(seeds: u64) -> Result<(), String> {
 /// Checks that the default setting finds a mistake, and that the first report names the call.
 pub(crate) fn finds(mistake: Mistake) -> Result<(), String> {
     let clue = match mistake {
-        Mistake::NoSyncOfDirectory => "to /data/snapshot is undone: the directory /data was never",
+        Mistake::NoSyncOfDirectory => "to /data/snapshot is undone: the directory /data was not",
         Mistake::RetryAfterFailedSync => "`fdatasync` of /data/log fails with EIO",
         Mistake::RenameBeforeSync => "/data/snapshot lost",
         Mistake::TrustInLength | Mistake::ReplyFromUnsyncedData | Mistake::NoChecksum => "`write`",
