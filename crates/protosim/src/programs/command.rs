@@ -30,13 +30,13 @@ struct Options {
     /// Replace the value of one of the file's parameters.
     #[arg(long, value_name = "NAME=VALUE", global = true, value_parser = parse_parameter)]
     set: Vec<(String, String)>,
-    /// Draw only these of the faults that the file allows.
+    /// Inject only these kinds of faults. The file must allow them too.
     #[arg(long, value_name = "KIND,...", global = true, value_delimiter = ',')]
     only_faults: Vec<FaultKind>,
     /// Boot the cluster for each run instead of resuming a snapshot. The runs are the same.
     #[arg(long, global = true)]
     cold: bool,
-    /// The real time after which a boot or a run ends without a verdict.
+    /// The wall-clock timeout of a boot or a run, after which it ends without a verdict.
     #[arg(long, value_name = "TIME", global = true, default_value = "300s")]
     run_limit: Span,
 }
@@ -137,6 +137,9 @@ fn refuse(error: &str) -> ExitCode {
 fn short_sweep(sweep: Command) -> Command {
     let unless_given = |flag: Arg, default: &'static str, others: &[&'static str]| {
         let conditions = others.iter().map(|other| (other, ArgPredicate::IsPresent, None));
+        let help = flag.get_help().map(ToString::to_string).unwrap_or_default();
+        let help = format!("{help} [default without --{}: {default}]", others.join(" or --"));
+        let flag = flag.help(help).hide_default_value(true);
         flag.default_value(default).default_value_ifs(conditions)
     };
     // In this order, the default seeds do not count as given.

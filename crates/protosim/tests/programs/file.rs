@@ -63,3 +63,9 @@ fn shells_get_completions() {
     project.run("completions bash").has(0, &["sweep", "--durability"]);
     project.run("completions dos").has(2, &["fish"]);
 }
+
+#[test]
+fn help_says_when_the_defaults_of_a_sweep_apply() {
+    let expected = ["[default without --seeds or --duration: 1]", "without --duration: 0..100]"];
+    Project::empty("help").run("sweep --help").has(0, &expected);
+}
