@@ -367,7 +367,7 @@ const INVALID: [(&str, u64, &str); 20] = [
     ),
     ("[{\"process\":0,\"f\":\"get\",\"call\":1}", 1, "the file ends inside"),
     ("[{\"process\":0,\"f\":\"get\",\"call\":1}] 5", 1, "after the list"),
-    ("{:process 0, :type :invoke, :f :read}\n17", 2, "17 is no operation"),
+    ("{:process 0, :type :invoke, :f :read}\n17", 2, "17 is not an operation"),
     ("{:process 0, :type :walk, :f :read}", 1, "invoke, ok, fail or info"),
     ("{:process 0, :f :read}", 1, "missing"),
     ("{:process 0, :type}", 1, "a key without a value"),

@@ -388,6 +388,6 @@ pub trait SystemUnderTest: Copy + Debug + Default + Eq + Send + Sync + 'static {
         Overrides::default()
     }
 
-    /// How long a server is silent before others suspect it. Faults and runs last multiples of it.
+    /// How long a server is silent before others suspect it. Faults and runs scale with it.
     fn suspicion(cluster: &Self::Cluster) -> Span;
 }

@@ -99,7 +99,7 @@ fn read(file: &File) -> io::Result<(Backup, u8)> {
 /// Save the data of a running cluster
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Save {
-    /// The HOST:PORT in --metrics of any node
+    /// The --metrics address of any node, as HOST:PORT
     #[arg(long)]
     from: String,
     /// The file to write
@@ -169,10 +169,11 @@ impl Save {
 pub(crate) struct Restore {
     #[command(flatten)]
     identity: Identity,
-    /// A file of `backup`, or the directory of a stopped node if the others are lost
+    /// A backup file, or the data directory of a stopped node if the other nodes are lost
     #[arg(long)]
     from: PathBuf,
-    /// Lose what only the other nodes had. A directory needs this
+    /// Accept the loss of writes that only the other nodes had. Required to restore from a
+    /// directory
     #[arg(long)]
     accept_loss: bool,
 }

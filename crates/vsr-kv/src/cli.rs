@@ -27,19 +27,19 @@ enum Command {
     Local(local::Local),
     /// Create the files of a node of a new cluster, once for each machine
     Format(Identity),
-    /// Create the files of a node whose disk was lost, or that was removed and joins again. The
-    /// others must run when it starts
+    /// Create the files of a node that has lost its disk, or that rejoins after its removal. The
+    /// other nodes must be running when it starts
     Replace(Identity),
-    /// Declare that a copied directory has everything that the original had
+    /// Confirm that a copied data directory is complete and current
     AcceptCopy {
         /// The directory of the node
         #[arg(long, alias = "folder")]
         directory: PathBuf,
     },
-    /// Save the data of a running cluster, without a pause
+    /// Back up a running cluster, without pausing it
     Backup(backup::Save),
-    /// Begin a new cluster with old data: a backup, or the only disk that is left. Its only member
-    /// is this node, and others join it with `replace`
+    /// Create a new cluster from a backup, or from the only disk that is left. This node is its
+    /// only member, and others join with `replace`
     Restore(backup::Restore),
     /// Run a node
     Serve(Box<serve::Serve>),

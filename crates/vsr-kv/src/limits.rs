@@ -20,8 +20,8 @@ pub(crate) struct Limits {
     /// The maximum number of client connections
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) clients_max: u32,
-    /// The MiB of requests and replies that may wait in all connections together. Beyond it, the
-    /// connection with the most is closed
+    /// The maximum size of all pending requests and replies in MiB. When it is exceeded, the
+    /// connection that uses the most is closed
     #[arg(long, default_value_t = 128, value_parser = clap::value_parser!(u32).range(1..=2048))]
     pub(crate) client_memory_max: u32,
 }

@@ -14,11 +14,11 @@ const PASSWORD_SIZE_MAX: usize = 1024;
 /// The files with passwords.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct PasswordFiles {
-    /// A file with the password of clients. Each further line is another valid one
+    /// A file with the passwords that clients may use, one per line
     #[arg(long)]
     password_file: Option<PathBuf>,
-    /// The same for the user `admin`, who may also change the cluster and take backups. Without it,
-    /// only clients on this machine may change the cluster
+    /// A file with the passwords of the user `admin`, who may also change the cluster and take
+    /// backups. Without it, only clients on this machine may change the cluster
     #[arg(long)]
     admin_password_file: Option<PathBuf>,
 }

@@ -59,8 +59,8 @@ pub(crate) struct Serve {
     passwords: PasswordFiles,
     #[command(flatten)]
     tls: TlsFiles,
-    /// The directory may be an old copy, such as the snapshot of a virtual machine. The node votes
-    /// only after a majority of the cluster, without it, has accepted it again
+    /// Assume that the directory may be an old copy, such as a snapshot of a virtual machine. The
+    /// node votes only after a majority of the cluster, not counting itself, has accepted it again
     #[arg(long)]
     distrust_disk: bool,
     /// Stop when the standard input ends

@@ -11,38 +11,39 @@ pub struct CheckArgs {
     /// The history; `-` reads from stdin. Several files are merged by their times.
     #[arg(value_name = "FILE", required = true)]
     pub(super) files: Vec<PathBuf>,
-    /// What the system is. By default, the functions in the file decide.
+    /// The model to check against. By default, it is inferred from the functions in the file.
     #[arg(long, value_name = "MODEL")]
     model: Option<ModelArg>,
-    /// The guarantee of transactions. By default, the strongest one that the file can show.
+    /// The isolation level. Defaults to the strongest one that the file has enough information to
+    /// check.
     #[arg(long, value_name = "LEVEL")]
     pub(super) level: Option<LevelArg>,
-    /// The first value of every key, or `absent` if there is none. By default, the reads show it.
+    /// The initial value of every key, or `absent`. By default, it is inferred from the reads.
     #[arg(long, value_name = "VALUE")]
     pub(super) initial: Option<String>,
     /// What a read of nil means: an unknown value, or a missing one.
     #[arg(long, value_name = "MEANING", default_value = "unknown")]
     nil: NilArg,
-    /// The usual name of a function in the file, such as `save=write`. May be repeated.
+    /// Map a function in the file to a known one, such as `save=write`. May be repeated.
     #[arg(long, value_name = "NAME=KNOWN", value_parser = parse_function)]
     function: Vec<(String, String)>,
-    /// What a field says about an operation, such as `status:500=unknown` or `error=fail`: ok,
-    /// fail, unknown or ignore. May be repeated.
+    /// Map a field to an outcome (ok, fail, unknown or ignore), such as `status:500=unknown` or
+    /// `error=fail`. May be repeated.
     #[arg(long, value_name = "FIELD[:VALUE]=MEANING", value_parser = parse_outcome)]
     outcome: Vec<(String, Ending)>,
-    /// What shows the order of events, if their times and their lines contradict each other.
+    /// Which to trust if the timestamps contradict the order of the lines.
     #[arg(long, value_name = "ORDER")]
     order: Option<OrderArg>,
     /// Show every anomaly. The search for them, and for weaker levels, gets the whole budget.
     #[arg(long)]
     pub(super) all: bool,
-    /// A budget, may be repeated: steps for each key (1000000), time (60s, 5m), or memory (512MiB).
+    /// A limit on steps per key (1000000), time (60s, 5m) or memory (512MiB). May be repeated.
     #[arg(long, value_name = "AMOUNT", value_parser = parse_amount)]
     pub(super) budget: Vec<Amount>,
     /// The number of threads. The result does not depend on it. The default is all cores.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub(super) jobs: Option<u16>,
-    /// Write a report of the history for a browser: one file that needs no other.
+    /// Write a report of the history as a self-contained HTML file.
     #[arg(long, value_name = "FILE")]
     pub(super) report: Option<PathBuf>,
     /// The output format.
@@ -107,7 +108,7 @@ pub(super) enum LevelArg {
     /// Snapshot isolation, with the order of each process, as in dbcop.
     #[value(alias = "session-snapshot-isolation")]
     StrongSessionSnapshotIsolation,
-    /// Snapshot isolation, with the order of time.
+    /// Snapshot isolation, with real-time order.
     StrongSnapshotIsolation,
     /// PL-2.99 of Adya.
     RepeatableRead,
@@ -116,7 +117,7 @@ pub(super) enum LevelArg {
     /// Serializable, with the order of each process.
     #[value(alias = "strong-session-serializable")]
     Sequential,
-    /// Serializable, with the order of time.
+    /// Serializable, with real-time order.
     StrictSerializable,
 }
 

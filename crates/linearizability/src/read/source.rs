@@ -145,7 +145,7 @@ fn of_roots(
         let no_map = || {
             let found = tape.short(root.node);
             let remedy = "A history has an object for each operation, or for each call and return.";
-            fail(ReadErrorKind::invalid(format!("{found} is no operation"), remedy))
+            fail(ReadErrorKind::invalid(format!("{found} is not an operation"), remedy))
         };
         Ok((*root, tape.map(root.node).ok_or_else(no_map)?))
     };

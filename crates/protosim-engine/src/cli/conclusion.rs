@@ -43,13 +43,13 @@ const UNKNOWN: u8 = 20;
 /// How to report results.
 #[derive(Debug, Args)]
 pub(super) struct ConclusionArgs {
-    /// A list of known failures: a signature and a reason in each line. They are reported, but they
-    /// fail and stop nothing.
+    /// A file of known failures, with a signature and a reason on each line. They are reported, but
+    /// do not fail or stop the sweep.
     #[arg(long, value_name = "FILE")]
     pub(super) known: Option<PathBuf>,
-    /// Shrink each new failure for at most this time. Usually, a limit of simulated events ends the
-    /// search much earlier. 0s shrinks none. The default is 300s, and 0s for a slice, because
-    /// `merge` shrinks.
+    /// The time limit for shrinking each new failure; 0s turns shrinking off. A limit on simulated
+    /// events usually ends it much earlier. Defaults to 300s, or to 0s with `--partition`, where
+    /// `merge` does the shrinking.
     #[arg(long, value_name = "TIME")]
     pub(super) shrink: Option<Span>,
     /// The output format.

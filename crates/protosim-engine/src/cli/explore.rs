@@ -40,15 +40,15 @@ const PROGRESS: &str = "progress.json";
 /// The base runs, and the faults to try.
 #[derive(Debug, Args)]
 pub(super) struct ExploreArgs {
-    /// The largest number of faults in one run.
+    /// The maximum number of faults in one run.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=8))]
     faults: u32,
-    /// Only cut the power of machines: after each call that changes a file, with each of several
-    /// states of the files. With `--faults 2`, again at each such call of the recovery.
+    /// Inject only power losses: after each system call that changes a file, and with different
+    /// unsynced changes surviving. With `--faults 2`, the power also fails during the recovery.
     #[arg(long, conflicts_with = "everywhere")]
     durability: bool,
-    /// Start from these scenarios, without their random faults. Otherwise start from runs without
-    /// faults that are drawn from seeds.
+    /// Start from these scenarios, without their random faults. By default, the base runs are
+    /// fault-free runs generated from `--seeds`.
     #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with_all = ["seeds", "replicas", "clients", "requests"])]
     base: Vec<PathBuf>,
     /// The seeds of the base runs.
@@ -63,26 +63,26 @@ pub(super) struct ExploreArgs {
     /// The number of requests in drawn base runs.
     #[arg(long, value_name = "N", default_value_t = 6, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     requests: u32,
-    /// Let single faults of servers happen after every event, not only after inputs of the server
-    /// that fails. This takes much longer and should find nothing more.
+    /// Inject each server fault after every event, not only after the inputs of that server. This
+    /// takes much longer and should find nothing more.
     #[arg(long)]
     everywhere: bool,
-    /// Begin no more runs after this time: 90s, 10m, 8h.
+    /// Stop starting new runs after this time, such as 90s, 10m or 8h.
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     duration: Option<u64>,
-    /// The number of threads. All cores if left out.
+    /// The number of threads. Defaults to the number of cores.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     jobs: Option<u16>,
-    /// Begin no more runs after this many different failures.
+    /// Stop after this many distinct failures.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     max_failures: Option<u64>,
-    /// A list of known failures: a signature and a reason in each line. They are ignored.
+    /// A file of known failures to ignore, with a signature and a reason on each line.
     #[arg(long, value_name = "FILE")]
     known: Option<PathBuf>,
-    /// The directory for the files of the exploration. A new directory below `target` if left out.
+    /// The output directory. Defaults to a new directory in `target`.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
-    /// Continue the exploration in the directory of `--out`, if one has begun there.
+    /// Continue the exploration in the `--out` directory, if there is one.
     #[arg(long, requires = "out")]
     resume: bool,
     /// The output format.
@@ -332,8 +332,7 @@ fn read_progress(path: &Path, identity: u64) -> Result<Progress, CliError> {
     let progress: Progress =
         serde_json::from_str(&text).map_err(|error| usage(error.to_string()))?;
     if progress.identity != identity {
-        let message =
-            "another exploration began here: its build, its base runs or its flags differ";
+        let message = "this directory has an exploration with another build, base runs or flags";
         return Err(usage(message.to_owned()));
     }
     Ok(progress)

@@ -25,7 +25,7 @@ const COMPARED: u64 = 8;
 /// to find out whether a protocol depends on them.
 #[derive(Debug, Args)]
 pub(super) struct HashesArgs {
-    /// The seeds, without the end.
+    /// The range of seeds; the end is exclusive.
     #[arg(long, value_name = "A..B", value_parser = parse_seeds, default_value = "0..100")]
     seeds: Seeds,
     #[command(flatten)]

@@ -26,8 +26,8 @@ pub(super) struct MergeArgs {
     /// The directories of the sweeps, or of earlier results of `merge`.
     #[arg(value_name = "DIR", required = true)]
     directories: Vec<PathBuf>,
-    /// The directory for the result, which may be one of the others. A new directory below `target`
-    /// if left out.
+    /// The output directory, which may be one of the inputs. Defaults to a new directory in
+    /// `target`.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     #[command(flatten)]

@@ -67,38 +67,38 @@ enum Command {
     Run(run::RunArgs),
     /// Run many seeds on all cores.
     Sweep(sweep::SweepArgs),
-    /// Join the results of several sweeps, such as the slices of one.
+    /// Combine the results of several sweeps, or of the slices of one sweep.
     Merge(merge::MergeArgs),
     /// Run a failure, a scenario or a regression again.
     Replay(replay::ReplayArgs),
-    /// Run every schedule with at most a few faults.
+    /// Try every placement of a few faults in a short run.
     Explore(explore::ExploreArgs),
-    /// List mistakes that the test does not notice.
+    /// Break the system on purpose, and list the mistakes that the test does not notice.
     Mutate(mutate::MutateArgs),
     /// Reduce a failing scenario while it fails in the same way.
     Shrink(shrink::ShrinkArgs),
     /// List, show and validate scenario files, or print their JSON Schema.
     Scenario(scenario::ScenarioArgs),
-    /// Print how each seed runs, to compare machines and compilers.
+    /// Print the trace hash of each seed, to compare machines and compilers.
     Hashes(hashes::HashesArgs),
-    /// Check a recorded history: is it linearizable, or which isolation level does it have?
+    /// Check a recorded history for linearizability or an isolation level.
     Check(check::CheckArgs),
 }
 
 /// Flags that replace what the seed decides.
 #[derive(Clone, Copy, Debug, Default, Args)]
 struct OverrideArgs {
-    /// The number of replicas, 1 to 7. The seed decides if left out.
+    /// The number of replicas, 1 to 7. By default, the seed decides.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=7))]
     replicas: Option<u8>,
     /// The number of clients, 1 to 100.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=100))]
     clients: Option<u8>,
-    /// The number of requests of all clients together, 1 to 10000000.
+    /// The total number of requests, 1 to 10000000.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000_000))]
     requests: Option<u32>,
-    /// Which faults may happen. The default is swarm. It is mixed for a sweep that has a duration
-    /// and no seeds.
+    /// The faults to inject. Defaults to swarm, or to mixed for a sweep with `--duration` and
+    /// without `--seeds`.
     #[arg(long, value_name = "PROFILE")]
     profile: Option<ProfileName>,
 }
@@ -143,15 +143,15 @@ enum ProfileName {
     Swarm,
     /// No faults.
     Calm,
-    /// The swarm, and disk corruption that the cluster must survive.
+    /// Like swarm, plus disk corruption that the cluster must survive.
     HarshDisk,
-    /// The swarm, and unlimited disk corruption: the cluster may halt, but must not answer wrongly.
+    /// Like swarm, plus unlimited disk corruption: the cluster may halt, but not answer wrongly.
     HarshDiskBeyond,
-    /// The faults of kept scenarios, and a few of the swarm.
+    /// The faults of a stored scenario, plus a few random ones.
     Around,
-    /// One harmless condition that lasts, such as a backup that is down.
+    /// One lasting fault that should be harmless, such as a backup that is down.
     Degraded,
-    /// Each seed has one of these profiles, in the proportions that find most bugs.
+    /// Each seed picks one of the other profiles, weighted to find the most bugs.
     Mixed,
 }
 

@@ -22,12 +22,12 @@ const MISSED: u8 = 15;
 /// test stays as it is. A mistake that no run notices shows what the test does not check.
 #[derive(Debug, Args)]
 pub(super) struct MutateArgs {
-    /// The seeds, without the end.
+    /// The range of seeds; the end is exclusive.
     #[arg(long, value_name = "A..B", value_parser = parse_seeds, default_value = "0..200")]
     seeds: Seeds,
     #[command(flatten)]
     overrides: OverrideArgs,
-    /// The number of threads. All cores if left out.
+    /// The number of threads. Defaults to the number of cores.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     jobs: Option<u16>,
     /// The output format.

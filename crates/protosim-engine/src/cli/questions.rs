@@ -22,18 +22,19 @@ use crate::system::System;
 #[derive(Debug, Args)]
 #[group(conflicts_with_all = ["trace", "until", "exact", "bisect", "report", "decision"])]
 pub(super) struct Questions {
-    /// Show the state of each node at this virtual time, what it has begun, and all packets on
-    /// their way.
+    /// Show the state and the pending work of each node at this virtual time, and the packets in
+    /// flight.
     #[arg(long, value_name = "TIME", conflicts_with_all = ["follow", "without", "with"])]
     at: Option<Span>,
     /// Show all that happened to an operation, a message, a key or a node, such as `op118` or `r2`.
     #[arg(long, value_name = "WORD", conflicts_with_all = ["without", "with"])]
     follow: Option<String>,
-    /// Run it without a part, and say whether it still fails: the number of a step, `c2` for a
-    /// client, `p1` for a packet that is lost or late, or `each` for every part on its own.
+    /// Remove a part of the scenario, and report whether it still fails. PART is the number of a
+    /// step, a client such as `c2`, a lost or late packet such as `p1`, or `each` to try all parts
+    /// in turn.
     #[arg(long, value_name = "PART")]
     without: Option<String>,
-    /// Run it with one more step, such as `{"at": "1s", "do": {"crash": {"node": "r0"}}}`.
+    /// Add a step to the scenario, such as `{"at": "1s", "do": {"crash": {"node": "r0"}}}`.
     #[arg(long, value_name = "STEP")]
     with: Option<String>,
 }

@@ -37,7 +37,7 @@ pub(super) struct ReplayArgs {
     /// scenario if it has one.
     #[arg(value_name = "PATH")]
     path: PathBuf,
-    /// Print the run as it happens, with a column for each replica.
+    /// Print the run as it happens, with a column for each server.
     #[arg(long, value_name = "DETAIL")]
     trace: Option<TraceDetail>,
     /// Stop at this virtual time, such as 1500ms, and print the trace up to it.
@@ -46,15 +46,15 @@ pub(super) struct ReplayArgs {
     /// Exit with 30 unless the run equals its recording, event for event, and fails again.
     #[arg(long)]
     exact: bool,
-    /// For `git bisect run`: exit with 125 if this commit can't be judged, else by the verdict
-    /// alone.
+    /// For `git bisect run`: exit with 125 if this commit cannot be tested. Otherwise the exit code
+    /// depends only on the verdict.
     #[arg(long, conflicts_with = "exact")]
     bisect: bool,
-    /// Write a report of the run for a browser: one file that needs no other.
+    /// Write a report of the run as a self-contained HTML file.
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
-    /// Find the moment from which the failure is inevitable. It takes hundreds of runs, and at most
-    /// ten seconds.
+    /// Find the moment at which the failure became inevitable. This takes up to 480 runs, and stops
+    /// after eight seconds.
     #[arg(long, conflicts_with = "until")]
     decision: bool,
     #[command(flatten)]
@@ -265,7 +265,7 @@ impl Replayed<'_> {
         if self.args.decision {
             decide(&mut context, self.system, run);
             if context.explanation.decision.is_none() && self.outcome.finding().is_some() {
-                say("--decision: too few runs fit into its limits. A shorter scenario needs less");
+                say("--decision: this scenario is too long for enough runs. Shrink it first");
             }
         }
         write_report(self.args.report.as_deref(), self.system, run, &context)?;
@@ -312,7 +312,7 @@ impl Replayed<'_> {
         }
         if self.is_artefact() {
             if let Some(program) = self.failed_with() {
-                let words = "the failure is one of another program, so this run shows no fix";
+                let words = "the failure came from another program, so this run shows no fix";
                 line("differs", words.to_owned());
                 line("reproduce", format!("{program} replay {}", argument(self.path)));
             } else if self.is_judged_otherwise() {

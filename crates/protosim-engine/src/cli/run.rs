@@ -38,22 +38,22 @@ pub(super) struct RunArgs {
     scenario: Option<PathBuf>,
     #[command(flatten)]
     overrides: OverrideArgs,
-    /// Print the run as it happens, with a column for each replica.
+    /// Print the run as it happens, with a column for each server.
     #[arg(long, value_name = "DETAIL")]
     trace: Option<TraceDetail>,
-    /// Give up the run as unknown after this many events.
+    /// End the run without a verdict after this many events.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     events_max: Option<u64>,
     /// Write the scenario to a file before the run.
     #[arg(long, value_name = "FILE")]
     write_scenario: Option<PathBuf>,
-    /// Write a report of the run for a browser: one file that needs no other.
+    /// Write a report of the run as a self-contained HTML file.
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
     /// The output format.
     #[arg(long, value_name = "FORMAT", default_value = "human")]
     format: Format,
-    /// The directory for the files of a failure. A new directory below `target` if left out.
+    /// The output directory if the run fails. Defaults to a new directory in `target`.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
 }

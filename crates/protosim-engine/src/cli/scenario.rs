@@ -24,14 +24,14 @@ pub(super) struct ScenarioArgs {
 enum ScenarioCommand {
     /// List the titles of all scenarios in a directory and below it.
     List {
-        /// The directory. All scenarios of the protocol if left out.
+        /// The directory. Defaults to the one with the stored scenarios.
         #[arg(value_name = "DIR")]
         directory: Option<PathBuf>,
         /// The output format.
         #[arg(long, value_name = "FORMAT", default_value = "human")]
         format: Format,
     },
-    /// Show a scenario in sentences.
+    /// Describe a scenario in plain English.
     Show {
         /// The file, the directory of a failure, or `latest`.
         #[arg(value_name = "PATH")]
@@ -51,7 +51,7 @@ enum ScenarioCommand {
     },
     /// Print the JSON Schema of scenarios.
     Schema {
-        /// Print that of the records instead which `--format json` prints.
+        /// Print the schema of the output of `--format json` instead.
         #[arg(long)]
         records: bool,
     },

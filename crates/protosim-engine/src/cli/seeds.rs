@@ -77,7 +77,7 @@ fn slice_of_job(variable: impl Fn(&str) -> Option<String>) -> Result<Slice, Stri
     let set = ENGINES.into_iter().find(|(index, ..)| variable(index).is_some());
     let Some((index, of, first)) = set else {
         let names = ENGINES.map(|(index, ..)| index).join(", ");
-        return Err(format!("no engine numbers this job: {names} are not set"));
+        return Err(format!("cannot detect the slice: {names} are not set"));
     };
     let number = |name: &str| {
         let value = variable(name).ok_or_else(|| format!("{index} is set, but {name} is not"))?;

@@ -36,14 +36,14 @@ pub(super) struct ShrinkArgs {
     /// earlier, so that the result is the same on every machine.
     #[arg(long, value_name = "SPAN", default_value = "600s")]
     budget: Span,
-    /// The largest number of runs.
+    /// The maximum number of runs.
     #[arg(long, value_name = "N")]
     runs: Option<u64>,
-    /// The number of threads. All cores if left out.
+    /// The number of threads. Defaults to the number of cores.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     jobs: Option<u16>,
-    /// The file for the result. `shrunk.json` beside the scenario if left out. A report with the
-    /// extension `html` is written beside it.
+    /// The output file. Defaults to `shrunk.json` next to the scenario. An HTML report is written
+    /// next to it.
     #[arg(long, value_name = "FILE")]
     to: Option<PathBuf>,
     /// Show the cost of each pass.

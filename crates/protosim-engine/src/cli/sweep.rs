@@ -43,40 +43,40 @@ const SEEDS: Range<u64> = 0..1_000_000_000_000;
 /// The seeds, and the report of the sweep.
 #[derive(Debug, Args)]
 pub(super) struct SweepArgs {
-    /// The seeds, without the end: 0..20000. A sweep without an end, as in 0.., stops by time, by
-    /// failures, or by Ctrl-C. A sweep with a duration needs no seeds.
+    /// The range of seeds, such as 0..20000; the end is exclusive. An open range, such as 0.., runs
+    /// until `--duration`, `--max-failures` or Ctrl-C stops it. Optional with `--duration`.
     #[arg(long, value_name = "A..B", value_parser = parse_seeds, required_unless_present = "duration")]
     seeds: Option<Seeds>,
     /// Run only one slice of the seeds: slice:1/4 on the first of four machines, which also replays
     /// the regressions. `auto` reads the variables of Slurm, Kubernetes, GitLab and Buildkite.
     #[arg(long, value_name = "slice:I/N", value_parser = parse_slice)]
     partition: Option<Slice>,
-    /// Begin no more seeds after this time: 90s, 10m, 8h. Without seeds and profile, the time is
-    /// divided among all profiles.
+    /// Stop starting new seeds after this time, such as 90s, 10m or 8h. Without `--seeds` and
+    /// `--profile`, the time is divided among all profiles.
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     duration: Option<u64>,
-    /// The number of threads. All cores if left out.
+    /// The number of threads. Defaults to the number of cores.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     jobs: Option<u16>,
     #[command(flatten)]
     overrides: OverrideArgs,
-    /// Begin no more seeds after this many failures. Regressions count too.
+    /// Stop after this many failures, including those of regressions.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     max_failures: Option<u64>,
     #[command(flatten)]
     conclusion: ConclusionArgs,
-    /// The directory for the files of the sweep. A new directory below `target` if left out.
+    /// The output directory. Defaults to a new directory in `target`.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
-    /// Continue the sweep in the directory `--out`, or the last one, after it was killed or has
-    /// ended. Begins a new one if the directory `--out` has none.
+    /// Continue the sweep in the `--out` directory, or else the latest sweep. Starts a new one if
+    /// that directory has none.
     #[arg(long)]
     resume: bool,
     /// The directory of scenarios that are replayed first. Each file holds its expected result. By
     /// default, these are all scenarios of the protocol.
     #[arg(long, value_name = "DIR")]
     regressions: Option<PathBuf>,
-    /// Replay no regressions.
+    /// Skip the regressions.
     #[arg(long, conflicts_with = "regressions")]
     no_regressions: bool,
     /// Run each seed once and only count failures: no files, no regressions, and every failing seed

@@ -101,7 +101,7 @@ impl<P: Protocol> SystemUnderTest for Simple<P> {
             spec.drawn(Draw::new(Seed::new(0), client, number / clients).among(cluster.replicas))
         });
         let mut drawn = drawn.filter(|drawn| format!("{:?}", drawn.operation) == text);
-        drawn.next().ok_or_else(|| format!("`{text}` is no operation that this test draws"))
+        drawn.next().ok_or_else(|| format!("`{text}` is not an operation of this test"))
     }
 
     fn operation_text(_: &Spec<P>, drawn: &Drawn<P>) -> String {

@@ -120,7 +120,7 @@ impl Drawn {
         let places = (0..SEARCH).flat_map(|number| clients().map(move |client| (client, number)));
         let mut all = places.map(|(client, number)| Self::new(Seed::new(0), client, number));
         all.find(|drawn| drawn.text == text)
-            .ok_or_else(|| format!("`{text}` is no operation that this test draws"))
+            .ok_or_else(|| format!("`{text}` is not an operation of this test"))
     }
 }
 

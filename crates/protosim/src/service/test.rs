@@ -123,8 +123,8 @@ impl Test {
         self
     }
 
-    /// How long the service takes to notice a failure. Faults and runs last multiples of it. The
-    /// default is 500 ms.
+    /// How long the service takes to notice a failure. Faults and runs scale with it. The default
+    /// is 500 ms.
     pub const fn timeout(mut self, span: Span) -> Self {
         self.service.timeout = span;
         self

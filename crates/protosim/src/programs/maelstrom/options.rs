@@ -51,10 +51,10 @@ pub(crate) struct Options {
     /// An argument of the program. All words after `--` are such arguments too.
     #[arg(long = "arg", value_name = "WORD", allow_hyphen_values = true)]
     pub(in crate::programs) arguments: Vec<String>,
-    /// A further directory of the host that nodes can read.
+    /// An additional host directory that nodes can read.
     #[arg(long, value_name = "DIR")]
     pub(in crate::programs) visible: Vec<String>,
-    /// What clients request, and how their results are judged.
+    /// The workload: which requests clients send, and how the results are checked.
     #[arg(short, long, value_name = "NAME", default_value = "lin-kv")]
     pub(super) workload: Workload,
     /// The number of nodes, called n0, n1 and so on. Without it, they are n1 to n5.
@@ -66,10 +66,10 @@ pub(crate) struct Options {
     /// The number of clients. `3n` means three for each node.
     #[arg(long, value_name = "N", default_value = "1n")]
     concurrency: String,
-    /// The simulated seconds in which clients work and faults happen.
+    /// How long clients send requests and faults are injected, in simulated seconds.
     #[arg(long, value_name = "SECONDS", default_value = "60", value_parser = seconds)]
     pub(in crate::programs) time_limit: Span,
-    /// The requests of all clients in a second.
+    /// The total number of requests per second.
     #[arg(long, value_name = "N", default_value = "5", value_parser = millionths)]
     rate: u64,
     /// The number of seeds of a sweep without --seeds and --duration.
@@ -102,11 +102,12 @@ pub(crate) struct Options {
     /// The number of keys in use at a time [default: 1 for lin-kv, else 4].
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..=1_000))]
     pub(super) key_count: Option<u64>,
-    /// The most reads and writes of a transaction.
+    /// The maximum number of reads and writes in a transaction.
     #[arg(long, value_name = "N", default_value = "4")]
     #[arg(value_parser = value_parser!(u64).range(1..=1_000))]
     pub(super) max_txn_length: u64,
-    /// About how often transactions or `kafka` write a key, before another one replaces it.
+    /// Roughly how many writes a key gets before a new key replaces it, in transactions and
+    /// `kafka`.
     #[arg(long, value_name = "N", default_value = "16")]
     #[arg(value_parser = value_parser!(u64).range(1..=MILLION))]
     pub(super) max_writes_per_key: u64,
@@ -143,13 +144,13 @@ pub(super) enum Nemesis {
     Cut,
     /// Messages between nodes are lost, duplicated or late.
     Packets,
-    /// A node stands still.
+    /// A node is suspended.
     Pause,
     /// Wall clocks jump.
     Clock,
     /// A node gets SIGKILL, and starts again with its files.
     Kill,
-    /// One or all nodes lose their power, and what they have not synced.
+    /// One or all nodes lose power, and may lose data that they have not synced.
     PowerLoss,
 }
 
@@ -313,8 +314,8 @@ fn check_names(nodes: &[String]) -> Result<(), String> {
     for name in nodes {
         let is_plain = name.chars().all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it));
         if name.is_empty() || !is_plain || name.starts_with('c') {
-            let rule = "use letters and digits, and leave the initial `c` to clients";
-            return Err(format!("--nodes: `{name}` is no name of a node: {rule}"));
+            let rule = "use letters and digits; only names of clients start with `c`";
+            return Err(format!("--nodes: `{name}` is not a valid node name: {rule}"));
         }
         if !taken.insert(name) {
             return Err(format!("--nodes: the name `{name}` is taken"));

@@ -27,18 +27,18 @@ pub(super) type Table = BTreeMap<Text, Text>;
 #[serde(deny_unknown_fields)]
 #[schemars(title = "protosim.toml")]
 pub(super) struct Manifest {
-    /// How long the system takes to notice a failure. Faults and runs last multiples of it.
+    /// How long the system takes to notice a failure. The lengths of faults and runs scale with it.
     pub(super) timeout: Option<Spanned<Span>>,
     /// How long the system may take to become ready or to answer, without faults.
     pub(super) recovery: Option<Spanned<Span>>,
-    /// The kinds of faults that seeds draw. All, if it is missing.
+    /// The kinds of faults to inject. Defaults to all.
     pub(super) faults: Option<Vec<FaultKind>>,
-    /// Whether seeds may stop servers during their very first start. True, if it is missing.
+    /// Whether seeds may stop servers during their very first start. Defaults to true.
     pub(super) boot_faults: Option<bool>,
-    /// Whether seeds may split the segments of TCP, so that a read returns a part of a write.
+    /// Whether seeds may split TCP segments, so that a read returns a part of a write.
     #[serde(default)]
     pub(super) split_segments: bool,
-    /// Whether seeds may set the wall clock of one server wrong by up to a day.
+    /// Whether seeds may shift the wall clock of one server by up to a day.
     #[serde(default)]
     pub(super) wrong_clocks: bool,
     /// Regular expressions that no program may log.
@@ -49,17 +49,17 @@ pub(super) struct Manifest {
     /// Directories of programs, which are searched first. One `*` selects the highest version.
     #[serde(default)]
     pub(super) path: Vec<Text>,
-    /// Further directories of the host that machines can read.
+    /// Additional host directories that machines can read.
     #[serde(default)]
     pub(super) visible: Vec<Text>,
-    /// Values for placeholders such as `{name}`. Of a list, each seed draws one.
+    /// Values for placeholders such as `{name}`. Each seed picks one value of a list.
     #[serde(default)]
     pub(super) parameters: BTreeMap<String, Spanned<OneOrMany<Word>>>,
     /// How many consecutive seeds share the values of the parameters.
     pub(super) seeds_per_boot: Option<Spanned<u32>>,
-    /// The percentage of seeds that begin before the programs start. 2.5, if it is missing.
+    /// The percentage of seeds that inject faults during the first start. Defaults to 2.5.
     pub(super) boot_percent: Option<Spanned<u32>>,
-    /// Variables of all programs.
+    /// Environment variables of all programs.
     #[serde(default)]
     pub(super) environment: Table,
     /// The kinds of machines, by their names.
@@ -77,7 +77,7 @@ pub(super) struct Kind {
     /// Kinds or machines above this one that must be ready before it first starts.
     #[serde(default)]
     pub(super) after: Vec<Text>,
-    /// Further variables of its programs.
+    /// Additional environment variables of its programs.
     #[serde(default)]
     pub(super) environment: Table,
     /// Paths below `/data`, and their contents.
@@ -102,7 +102,7 @@ pub(super) struct Kind {
     pub(super) leader: Option<Text>,
     /// The kinds of faults of these machines, except `partition` and `packets`.
     pub(super) faults: Option<Spanned<Vec<FaultKind>>>,
-    /// Further regular expressions that its programs must not log.
+    /// Additional regular expressions that its programs must not log.
     #[serde(default)]
     pub(super) forbid: Vec<Text>,
     /// A command that must succeed on each of these machines at the end of a run.
@@ -144,25 +144,25 @@ pub(super) struct Workload {
     /// Sizes of values, in bytes.
     #[serde(default)]
     pub(super) sizes: Vec<Spanned<u32>>,
-    /// Commands of operators, which the client sends.
+    /// Administrative commands, which the client sends among its requests.
     #[serde(default)]
     pub(super) commands: Vec<Text>,
-    /// Scripts of operators, by their names.
+    /// Administrative scripts, by name.
     #[serde(default)]
     pub(super) scripts: Table,
     /// For `set`: an age, and the commands or scripts that make writes durable.
     pub(super) durable_after: Several<String>,
-    /// The most requests of a run.
+    /// The maximum number of requests in a run.
     pub(super) requests: Option<Spanned<u32>>,
-    /// The longest phase of faults.
+    /// The maximum length of the phase with faults.
     pub(super) duration: Option<Spanned<Span>>,
     /// How long the ready cluster runs before the snapshot.
     pub(super) warmup: Option<Spanned<Span>>,
     /// How long replicas get to converge before the final reads and checks.
     pub(super) settle: Option<Spanned<Span>>,
-    /// How long a client may take for one outcome.
+    /// How long a client may take to answer before it is restarted.
     pub(super) give_up: Option<Spanned<Span>>,
-    /// Further variables of the clients.
+    /// Additional environment variables of the clients.
     #[serde(default)]
     pub(super) environment: Table,
     /// Paths below `/data` of each client, and their contents.
@@ -212,9 +212,9 @@ pub enum FaultKind {
     PowerLoss,
     /// A restart with the other version, if there is one.
     Upgrade,
-    /// A whole machine stands still, or is slow.
+    /// A whole machine is suspended or slowed down.
     Pause,
-    /// Single threads stand still before a call.
+    /// Single threads are suspended before a system call.
     Stall,
     /// Clocks drift, and wall clocks jump.
     Clock,

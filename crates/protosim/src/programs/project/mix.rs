@@ -138,7 +138,7 @@ impl Mix {
     fn durability(&self, table: &Workload, values: &Values) -> Result<Option<Durability>> {
         let Some(texts) = &table.durable_after else { return Ok(None) };
         if self.model != Model::Set {
-            return refuse(texts, "this needs the model `set`, in which each loss shows");
+            return refuse(texts, "`durable_after` requires `model = \"set\"`");
         }
         let mut durability = Durability::default();
         for text in &texts.get_ref().0 {
@@ -146,7 +146,7 @@ impl Mix {
             if self.commands.contains(&text) || self.scripts.contains(&text) {
                 durability.commands.push(text);
             } else {
-                let unknown = |_| format!("`{text}` is no duration, command or script");
+                let unknown = |_| format!("`{text}` is not a duration, command or script");
                 durability.age = Some(at(texts, text.parse().map_err(unknown))?);
             }
         }

@@ -56,7 +56,7 @@ pub(crate) struct Project {
     /// The words that select servers in a scenario.
     pub(super) roles: Vec<&'static str>,
     pub(super) workload: Workload,
-    /// How long the system takes to suspect a machine. Faults and runs last multiples of it.
+    /// How long the system takes to suspect a machine. Faults and runs scale with it.
     pub(super) timeout: Span,
     /// How long the system may take to become ready, or to answer, when there are no faults.
     pub(super) recovery: Span,

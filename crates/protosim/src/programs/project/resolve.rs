@@ -164,7 +164,7 @@ fn servers(manifest: &Manifest) -> Result<Vec<Server<'_>>> {
             return refuse(kind, "this is a host name: use lowercase letters, digits and `-`");
         }
         if word.strip_prefix(['c', 'n', 'r']).is_some_and(|rest| rest.parse::<u8>().is_ok()) {
-            return refuse(kind, "scenarios use such names for machines by number: choose another");
+            return refuse(kind, "this name is reserved for machines in scenarios: choose another");
         }
         for index in 0..within(&table.count, 1..=small(MACHINES_MAX), 1)? {
             let name = if table.count.is_some() { format!("{word}-{index}") } else { word.clone() };
@@ -289,7 +289,7 @@ impl Resolver<'_> {
                 .iter()
                 .any(|it| matches!(it, FaultKind::Partition | FaultKind::Packets))
             {
-                return refuse(own, "only the key `faults` at the top has faults of the network");
+                return refuse(own, "network faults belong in the top-level key `faults`");
             }
             faults.clone_from(own.get_ref());
         }
@@ -336,7 +336,7 @@ impl Resolver<'_> {
         let table = spanned.get_ref();
         let programs = [&table.driver, &table.client, &table.command];
         if programs.into_iter().flatten().count() != 1 {
-            return refuse(spanned, "a workload has one of `driver`, `client` and `command`");
+            return refuse(spanned, "set exactly one of `driver`, `client` and `command`");
         }
         let count = within(&table.clients, 1..=31, if table.command.is_some() { 1 } else { 3 })?;
         if machines.len() + usize::from(count) > MACHINES_MAX {
@@ -427,7 +427,7 @@ impl Resolver<'_> {
         };
         let model = ModelName::of(table, &self.values)?;
         if !driver.has(model) {
-            return refuse(text, format!("this driver lacks the model `{}`", model.word()));
+            return refuse(text, format!("this driver does not support `{}`", model.word()));
         }
         let name = |place: &u8| &*self.servers[usize::from(*place)].name;
         let servers = workload.servers.iter().map(name).collect::<Vec<_>>().join(",");
