@@ -17,10 +17,10 @@ hostname simulate
 ip link set lo up
 ip address add 10.77.0.1/32 dev lo
 
-folder=$(mktemp -d)
-trap 'rm -rf "$folder"' EXIT
-chmod 755 "$folder"
-cd "$folder"
+directory=$(mktemp -d)
+trap 'rm -rf "$directory"' EXIT
+chmod 755 "$directory"
+cd "$directory"
 mkdir state spool shards
 head -c 1024 /dev/urandom > munge.key
 chmod 600 munge.key
@@ -28,24 +28,24 @@ cat > slurm.conf <<CONF
 ClusterName=simulate
 SlurmctldHost=simulate(10.77.0.1)
 SlurmUser=root
-AuthInfo=socket=$folder/munge.socket
+AuthInfo=socket=$directory/munge.socket
 ProctrackType=proctrack/linuxproc
 TaskPlugin=task/none
 SelectType=select/cons_tres
 SlurmdParameters=config_overrides
-StateSaveLocation=$folder/state
-SlurmdSpoolDir=$folder/spool
-SlurmctldPidFile=$folder/slurmctld.pid
-SlurmdPidFile=$folder/slurmd.pid
-SlurmctldLogFile=$folder/slurmctld.log
-SlurmdLogFile=$folder/slurmd.log
+StateSaveLocation=$directory/state
+SlurmdSpoolDir=$directory/spool
+SlurmctldPidFile=$directory/slurmctld.pid
+SlurmdPidFile=$directory/slurmd.pid
+SlurmctldLogFile=$directory/slurmctld.log
+SlurmdLogFile=$directory/slurmd.log
 NodeName=simulate NodeAddr=10.77.0.1 CPUs=4 State=UNKNOWN
 PartitionName=all Nodes=simulate Default=YES State=UP
 CONF
-export SLURM_CONF=$folder/slurm.conf
-munged --force --socket=munge.socket --key-file="$folder/munge.key" --pid-file="$folder/munged.pid" \
-  --log-file="$folder/munged.log" --seed-file="$folder/munged.seed" 2> munged.err \
-  || { cat munged.err; exit 1; }
+export SLURM_CONF=$directory/slurm.conf
+munged --force --socket=munge.socket --key-file="$directory/munge.key" \
+  --pid-file="$directory/munged.pid" --log-file="$directory/munged.log" \
+  --seed-file="$directory/munged.seed" 2> munged.err || { cat munged.err; exit 1; }
 slurmctld
 slurmd
 
