@@ -164,12 +164,11 @@ pub fn evidence(service: &dyn Service, packet: &Frame, replica_count: u8) -> Str
     let requests = prepare.entry.requests().map(|request| {
         let client = with_client_names(&request.client.to_string(), replica_count);
         match request.body {
-            [] => format!("{client} registers"),
-            body => format!("{client} {}: {}", request.request, service.format_operation(body)),
+            [] => format!(", {client} registers"),
+            body => format!(", {client} {}: {}", request.request, service.format_operation(body)),
         }
     });
-    let requests: Vec<String> = requests.collect();
-    format!("{text}, {}, checksum {}", requests.join(", "), header.checksum)
+    format!("{text}{}, checksum {}", requests.collect::<String>(), header.checksum)
 }
 
 /// An event of a node. `service` formats operations and results.
