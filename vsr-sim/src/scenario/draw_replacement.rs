@@ -107,6 +107,30 @@ fn draw_removal(scenario: &mut Scenario, stream: &mut Stream, node: NodeIndex, r
         new.why = "it joins again with a new disk".to_owned();
         scenario.steps.extend([loss, new].map(|step| step.map(Action::Fault)));
     }
+    disturb_removal(scenario, node);
+}
+
+/// While `node` is being removed, the primary may hand over, or `node` may miss its removal and
+/// return with distrust of its disk.
+fn disturb_removal(scenario: &mut Scenario, node: NodeIndex) {
+    let stream = &mut scenario.seed.stream("during removal");
+    let timeout = scenario.cluster.timeouts.suspect_primary;
+    let (fault, why) = match stream.below(4) {
+        0 => {
+            let (node, down) = (Selector::new("primary"), timeout.percent(stream.within(1, 100)));
+            (Fault::Drain { node, down }, "the primary hands over during a removal")
+        }
+        1 => {
+            scenario.cluster.distrust = Some(Distrust::Replica(node.number()));
+            let nodes = Selector::new(format!("r{}", node.number()));
+            (Fault::PowerLoss { nodes }, "a replica misses its removal")
+        }
+        _ => return,
+    };
+    let mut step = Step::on(Trigger::first(WorldEventName::Sent, "Remove"), fault);
+    step.lasts = StepDuration::For(timeout.percent(stream.within(50, 600)));
+    step.why = why.to_owned();
+    scenario.steps.push(step.map(Action::Fault));
 }
 
 /// Every third operator gives up at first, and asks again when other replicas may have failed.

@@ -258,13 +258,14 @@ impl GroundTruth {
     }
 
     /// Whether `replica` does not vote, because the log does not name its disk, or because it does
-    /// not know yet that the log does.
+    /// not know yet that the log does. A replica with a removed disk does not join: it halts.
     pub(super) fn is_joining(&self, replica: ReplicaIndex) -> bool {
         let SuperblockState { disk, is_joining, .. } = *self.superblock(replica);
+        let known = self.replica(replica);
+        let needs_identity = known.is_distrusted || known.is_outdated(disk);
         is_joining
-            || self.replica(replica).is_distrusted
             || !disk.is_none() && !self.members.names(replica, disk)
-            || self.replica(replica).is_outdated(disk)
+            || needs_identity && !self.members.excludes(replica)
     }
 
     /// The disk whose acknowledgements and promises count for `replica`.
