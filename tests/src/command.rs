@@ -30,12 +30,22 @@ fn executable(name: &str) -> String {
 }
 
 /// Builds all commands that tests run. Returns the directory of the profile.
+fn build() -> PathBuf {
+    assert!(cargo_build().status().expect("cargo runs").success(), "the command does not build");
+    profile_directory()
+}
+
+fn profile_directory() -> PathBuf {
+    let me = std::env::current_exe().expect("a test knows where it is");
+    me.parent().and_then(Path::parent).expect("a test lies in `deps`").to_owned()
+}
+
+/// The call of cargo that builds all commands that tests run.
 ///
 /// Building them one by one, without the rest of the workspace, would select other features of the
 /// dependencies, and so compile everything again.
-fn build() -> PathBuf {
-    let me = std::env::current_exe().expect("a test knows where it is");
-    let profile = me.parent().and_then(Path::parent).expect("a test lies in `deps`");
+pub(crate) fn cargo_build() -> Command {
+    let profile = profile_directory();
     let target = profile.parent().expect("a profile has a directory in the target directory");
     let mut build = Command::new(env!("CARGO"));
     build.args(["build", "--quiet", "--locked", "--workspace", "--bin", "vsr-sim"]);
@@ -44,8 +54,7 @@ fn build() -> PathBuf {
     // The profiles `dev` and `test` share a directory. Tests have the second one.
     let name = profile.file_name().filter(|name| *name != "debug");
     build.arg("--profile").arg(name.unwrap_or_else(|| "test".as_ref()));
-    assert!(build.status().expect("cargo runs").success(), "the command does not build");
-    profile.to_owned()
+    build
 }
 
 /// A command that ignores the CI system and the target directory of the calling test.

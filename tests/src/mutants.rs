@@ -1,7 +1,7 @@
 //! Mutants: each patch in `tests/planted` plants one bug in the replica, and the simulator must
 //! find it.
 //!
-//! [`MutantBuilder`] builds `vsr-sim` from a checkout, with and without a patch. The results are
+//! [`Mutants`] builds `vsr-sim` from a checkout, with and without the patches. The results are
 //! used in three ways:
 //!
 //! - [`FailureRate`] counts failures per core-second over a fixed range of seeds.
@@ -15,9 +15,10 @@ mod failure_check;
 mod failure_rate;
 mod patch;
 mod scenario_check;
+mod schema;
 mod simulator;
 
-pub use builder::{MutantBuilder, workspace};
+pub use builder::{Mutants, workspace};
 pub use detection::{Detection, Failure, Mutant, PROBE_SEEDS};
 pub use failure_check::{FAILURE_CHECK_COLUMNS, FailureCheck};
 pub use failure_rate::{FailureRate, decimal, failing_seeds, geometric_mean, ratio};

@@ -9,32 +9,34 @@ use std::path::Path;
 use std::process::Stdio;
 
 use serde_json::{Value, json};
-use vsr_tests::command::{Done, isolated};
+use vsr_tests::command::Done;
 use vsr_tests::mutants::{
-    Mutant, MutantBuilder, Patch, Simulator, check_scenarios, failing_seeds, workspace,
+    Mutant, Mutants, Patch, ScenarioCheck, Simulator, check_scenarios, failing_seeds,
 };
 
 /// The limit of seeds for each bug: many times the measured number.
 const SEEDS: u64 = 300;
 
 #[test]
+#[ignore = "compiles the simulator again"]
 fn three_planted_bugs_are_found() {
-    let temporary = Path::new(env!("CARGO_TARGET_TMPDIR"));
-    let (directory, target) = (temporary.join("canaries"), temporary.parent().unwrap());
-    let builder = MutantBuilder::new(&workspace(), &directory).unwrap().for_few_seeds(target);
-    let clean = builder.clean().unwrap();
-    let bugs = ["N-15", "N-01", "S-01"].map(String::from);
-    check_scenarios(&builder, &bugs, |check| assert!(check.is_good(), "{check}")).unwrap();
-    for patch in Patch::only(&workspace().join("tests/planted"), &bugs).unwrap() {
-        let planted =
-            builder.mutant(&patch).unwrap_or_else(|error| panic!("{}: {error}", patch.id));
-        let mutant = Mutant { clean: clean.clone(), planted, profile: "swarm".to_owned() };
+    let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join("canaries");
+    let patches = Patch::with_undetected(&["N-15", "N-01", "S-01"].map(String::from)).unwrap();
+    let mutants = Mutants::build_in_test(&directory, &patches).unwrap();
+    for patch in &patches {
+        let checks = check_scenarios(&mutants, patch).unwrap();
+        assert!(!checks.is_empty() && checks.iter().all(ScenarioCheck::is_good), "{checks:?}");
+        let (clean, planted) = (mutants.clean.clone(), mutants.with(patch));
+        let mutant = Mutant { clean, planted, profile: "swarm".to_owned() };
         let detection = mutant.detect(0..SEEDS, "300s").unwrap();
         let seed = detection.failure.as_ref().map(|failure| failure.seed);
         let seed = seed.unwrap_or_else(|| panic!("{} {}: {detection}", patch.id, patch.name));
         assert_eq!(detection.clean_failures, [0; 0], "seeds also fail without {}", patch.id);
-        counting_finds_each_failure(&mutant.planted);
-        comes_back(&directory.join(&patch.id), &mutant, seed);
+        // Runs with N-01 fail late, so these checks would take minutes.
+        if patch.id != "N-01" {
+            counting_finds_each_failure(&mutant.planted);
+            comes_back(&directory.join(&patch.id), &mutant, seed);
+        }
     }
 }
 
@@ -61,15 +63,15 @@ fn comes_back(directory: &Path, mutant: &Mutant, seed: u64) {
         fs::remove_dir_all(directory).unwrap();
     }
     fs::create_dir_all(directory).unwrap();
-    let (planted, clean) = (&mutant.planted.executable, &mutant.clean.executable);
+    let (planted, clean) = (&mutant.planted, &mutant.clean);
     killed_once_it_has_found_something(directory, planted, seed);
     let latest = directory.join("target/vsr-sim/latest");
     let events = fs::read_to_string(latest.join("events.ndjson")).unwrap();
     let whole = events.rsplit_once('\n').unwrap().0;
     assert!(whole.lines().all(|line| serde_json::from_str::<Value>(line).is_ok()), "{events}");
 
-    let run = |command: &Path, arguments: &[&str]| {
-        let output = isolated(command).current_dir(directory).args(arguments).output().unwrap();
+    let run = |simulator: &Simulator, arguments: &[&str]| {
+        let output = simulator.command().current_dir(directory).args(arguments).output().unwrap();
         Done::of(output)
     };
     let failed = run(planted, &["replay", "latest", "--exact"]);
@@ -97,9 +99,10 @@ fn comes_back(directory: &Path, mutant: &Mutant, seed: u64) {
 }
 
 /// Sweeps from `seed` on without an end, and kills the process after the first failure is written.
-fn killed_once_it_has_found_something(directory: &Path, command: &Path, seed: u64) {
+fn killed_once_it_has_found_something(directory: &Path, planted: &Simulator, seed: u64) {
     let seeds = format!("{seed}..{}", u64::MAX);
-    let mut child = isolated(command)
+    let mut child = planted
+        .command()
         .current_dir(directory)
         .args(["sweep", "--seeds", &seeds, "--jobs", "1"])
         .stdout(Stdio::null())

@@ -249,11 +249,8 @@ fn scenario_has_a_title_a_description_and_expectations() {
 /// The table may only name existing scenarios and bugs, and most scenarios must have a bug.
 #[test]
 fn most_scenarios_have_a_bug_that_breaks_them() {
-    let planted = workspace().join("tests/planted");
-    let mut ids: BTreeSet<String> = BTreeSet::new();
-    for directory in [planted.clone(), planted.join("undetected")] {
-        ids.extend(Patch::all(&directory).unwrap().into_iter().map(|patch| patch.id));
-    }
+    let patches = Patch::with_undetected(&[]).unwrap();
+    let ids: BTreeSet<String> = patches.into_iter().map(|patch| patch.id).collect();
     let mut broken = BTreeSet::new();
     let all = scenario_mutants().unwrap();
     for (path, bugs) in &all {

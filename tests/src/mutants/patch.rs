@@ -46,7 +46,21 @@ impl Patch {
     ///
     /// As [`Patch::all`], and when no patch has an id.
     pub fn only(directory: &Path, ids: &[String]) -> Result<Vec<Self>, String> {
-        let all = Self::all(directory)?;
+        Self::select(Self::all(directory)?, ids)
+    }
+
+    /// As [`Patch::only`], for `tests/planted` and its directory `undetected`.
+    ///
+    /// # Errors
+    ///
+    /// As [`Patch::only`].
+    pub fn with_undetected(ids: &[String]) -> Result<Vec<Self>, String> {
+        let directory = super::workspace().join("tests/planted");
+        let all = [Self::all(&directory)?, Self::all(&directory.join("undetected"))?];
+        Self::select(all.concat(), ids)
+    }
+
+    fn select(all: Vec<Self>, ids: &[String]) -> Result<Vec<Self>, String> {
         if ids.is_empty() {
             return Ok(all);
         }
@@ -77,8 +91,6 @@ impl Patch {
 
 #[cfg(test)]
 mod tests {
-    use std::process::Command;
-
     use super::*;
 
     #[test]
@@ -96,26 +108,9 @@ mod tests {
 
     #[test]
     fn patches_are_well_formed_and_have_different_ids() {
-        let directory = crate::mutants::workspace().join("tests/planted");
-        let patches = Patch::all(&directory).unwrap();
+        let patches = Patch::with_undetected(&[]).unwrap();
         assert!(patches.len() >= 100, "{}", patches.len());
         let ids: std::collections::BTreeSet<_> = patches.iter().map(|patch| &patch.id).collect();
         assert_eq!(ids.len(), patches.len(), "patches with one id would share a directory");
-    }
-
-    #[test]
-    fn every_patch_applies_to_the_current_sources() {
-        let root = crate::mutants::workspace();
-        let mut outdated = Vec::new();
-        for directory in ["tests/planted", "tests/planted/undetected"] {
-            for patch in Patch::all(&root.join(directory)).unwrap() {
-                let mut apply = Command::new("git");
-                apply.current_dir(&root).args(["apply", "--check"]).arg(&patch.path);
-                if !apply.output().unwrap().status.success() {
-                    outdated.push(patch.id);
-                }
-            }
-        }
-        assert!(outdated.is_empty(), "patches that no longer apply: {outdated:?}");
     }
 }

@@ -5,7 +5,7 @@ use std::{fmt, fs};
 use serde_json::Value;
 
 use super::simulator::text;
-use super::{MutantBuilder, Patch, Simulator, workspace};
+use super::{Mutants, Patch, Simulator, workspace};
 
 /// The scenarios, by directory and name, with the planted bugs that must make them fail.
 ///
@@ -200,45 +200,22 @@ impl fmt::Display for ScenarioCheck {
     }
 }
 
-/// Runs the scenarios of [`scenario_mutants`], with their bugs and without. Passes each result to
-/// `report`.
-///
-/// Runs only those with a bug in `ids`, unless that is empty.
+/// Runs the scenarios that [`scenario_mutants`] lists for `patch`, with its bug and without.
 ///
 /// # Errors
 ///
-/// When the clean sources do not compile, a scenario fails on them, or an id has no scenario.
-pub fn check_scenarios(
-    builder: &MutantBuilder,
-    ids: &[String],
-    mut report: impl FnMut(&ScenarioCheck),
-) -> Result<(), String> {
-    let all = scenario_mutants()?;
-    let scenarios_of = |id: &String| {
-        let scenarios = all.iter().filter(|(_, bugs)| bugs.contains(id));
-        scenarios.map(|(scenario, _)| scenario).collect::<Vec<_>>()
-    };
-    if let Some(id) = ids.iter().find(|id| scenarios_of(id).is_empty()) {
-        return Err(format!("no scenario must fail with {id}"));
-    }
-    let clean = builder.clean()?;
-    let directory = workspace().join("tests/planted");
-    let patches = [Patch::all(&directory)?, Patch::all(&directory.join("undetected"))?].concat();
-    for patch in patches.iter().filter(|patch| ids.is_empty() || ids.contains(&patch.id)) {
-        let scenarios = scenarios_of(&patch.id);
-        if scenarios.is_empty() {
-            continue;
+/// When a scenario fails without the bug.
+pub fn check_scenarios(mutants: &Mutants, patch: &Patch) -> Result<Vec<ScenarioCheck>, String> {
+    let mut checks = Vec::new();
+    for (scenario, _) in scenario_mutants()?.into_iter().filter(|(_, ids)| ids.contains(&patch.id))
+    {
+        if let Some(property) = violated(&mutants.clean, &scenario)? {
+            return Err(format!("{scenario} violates {property} without any bug"));
         }
-        let mutant = builder.mutant(patch);
-        for scenario in scenarios {
-            if let Some(property) = violated(&clean, scenario)? {
-                return Err(format!("{scenario} violates {property} without any bug"));
-            }
-            let property = mutant.clone().and_then(|mutant| violated(&mutant, scenario));
-            report(&ScenarioCheck { scenario: scenario.clone(), patch: patch.clone(), property });
-        }
+        let property = violated(&mutants.with(patch), &scenario);
+        checks.push(ScenarioCheck { scenario, patch: patch.clone(), property });
     }
-    Ok(())
+    Ok(checks)
 }
 
 /// The property that a scenario violates, if it fails.

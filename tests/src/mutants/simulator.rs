@@ -1,7 +1,7 @@
 //! Runs a built `vsr-sim` and reads its records.
 
 use std::path::{Path, PathBuf};
-use std::process::Output;
+use std::process::{Command, Output};
 
 use serde_json::Value;
 
@@ -12,6 +12,8 @@ use crate::command::isolated;
 pub struct Simulator {
     /// A build of `vsr-sim`.
     pub executable: PathBuf,
+    /// The id of the planted bug that it selects.
+    pub bug: Option<String>,
     /// The directory in which it runs, and to which it writes failures.
     pub directory: PathBuf,
 }
@@ -76,9 +78,17 @@ impl Simulator {
     ///
     /// When it does not start.
     pub fn output(&self, arguments: &[&str]) -> Result<Output, String> {
-        let mut command = isolated(&self.executable);
-        let output = command.current_dir(&self.directory).args(arguments).output();
+        let output = self.command().args(arguments).output();
         output.map_err(|error| format!("{}: {error}", self.executable.display()))
+    }
+
+    /// The command without arguments.
+    #[must_use]
+    pub fn command(&self) -> Command {
+        let mut command = isolated(&self.executable);
+        command.current_dir(&self.directory).env_remove("PLANTED");
+        command.envs(self.bug.iter().map(|id| ("PLANTED", id)));
+        command
     }
 }
 

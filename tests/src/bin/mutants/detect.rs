@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use clap::Args;
 use clap::builder::RangedU64ValueParser;
 use vsr_tests::mutants::{
-    Detection, FAILURE_CHECK_COLUMNS, FailureCheck, Mutant, MutantBuilder, PROBE_SEEDS, Patch,
-    Simulator, workspace,
+    Detection, FAILURE_CHECK_COLUMNS, FailureCheck, Mutant, PROBE_SEEDS, Patch, Simulator,
+    workspace,
 };
 
-use super::{head, print, say};
+use super::{build, head, print};
 
 #[derive(Debug, Args)]
 pub(super) struct DetectArgs {
@@ -33,9 +33,6 @@ pub(super) struct DetectArgs {
     /// the result with and without the bug.
     #[arg(long, value_name = "TIME")]
     shrink: Option<String>,
-    /// The directory of the patches; tests/planted if left out.
-    #[arg(long, value_name = "DIR")]
-    patches: Option<std::path::PathBuf>,
 }
 
 fn at_least_one() -> RangedU64ValueParser {
@@ -53,11 +50,12 @@ struct Row {
 
 /// Prints a row for each bug; returns whether each was found in every range.
 pub(super) fn run(args: &DetectArgs, only: &[String]) -> Result<bool, String> {
-    let directory = args.patches.clone().unwrap_or_else(|| workspace().join("tests/planted"));
-    let patches = Patch::only(&directory, only)?;
-    let builder = MutantBuilder::new(&workspace(), &workspace().join("target/mutants"))?;
-    say("building the clean simulator");
-    let clean = builder.clean()?;
+    let patches = if only.is_empty() {
+        Patch::all(&workspace().join("tests/planted"))?
+    } else {
+        Patch::with_undetected(only)?
+    };
+    let mutants = build(&workspace(), &patches)?;
     let mut columns = vec!["id".to_owned(), "planted bug".to_owned()];
     columns.extend(ranges(args).map(|seeds| format!("seeds {}..{}", seeds.start, seeds.end)));
     columns.push("violated".to_owned());
@@ -67,7 +65,7 @@ pub(super) fn run(args: &DetectArgs, only: &[String]) -> Result<bool, String> {
     print(&head(&columns));
     let mut all_good = true;
     for patch in patches {
-        let row = builder.mutant(&patch).and_then(|planted| detect(args, &clean, planted));
+        let row = detect(args, &mutants.clean, mutants.with(&patch));
         all_good &= row.as_ref().is_ok_and(Row::is_good);
         let cells = row
             .map_or_else(|error| format!("ERROR: {}", error.replace('\n', " ")), |row| row.cells());

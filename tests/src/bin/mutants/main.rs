@@ -14,11 +14,11 @@ mod rate;
 mod record;
 
 use std::io::{self, Write as _};
-use std::path::PathBuf;
+use std::path::Path;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-use vsr_tests::mutants::{MutantBuilder, check_scenarios, workspace};
+use vsr_tests::mutants::{Mutants, Patch, check_scenarios, workspace};
 
 /// Plants bugs in the replica, and measures how well the simulator finds them.
 #[derive(Debug, Parser)]
@@ -28,9 +28,6 @@ struct Cli {
     /// Only these bugs, such as N-15,V-01; all if left out.
     #[arg(long, global = true, value_name = "ID,..", value_delimiter = ',')]
     only: Vec<String>,
-    /// The directory for builds. `record` uses it.
-    #[arg(long, global = true, value_name = "DIR", default_value = "target/mutants")]
-    builds: PathBuf,
 }
 
 #[derive(Debug, Subcommand)]
@@ -42,7 +39,7 @@ enum Command {
     /// Find the share of each profile with which a sweep finds most.
     Mix(mix::MixArgs),
     /// Write docs/track-record.md.
-    Record(record::RecordArgs),
+    Record,
     /// Run the scenarios that must fail with each bug.
     Scenarios,
 }
@@ -53,8 +50,7 @@ fn main() -> ExitCode {
         Command::Rate(args) => rate::run(args, &cli.only),
         Command::Detect(args) => detect::run(args, &cli.only),
         Command::Mix(args) => mix::run(args, &cli.only),
-        Command::Record(args) => MutantBuilder::new(&workspace(), &workspace().join(&cli.builds))
-            .and_then(|builder| record::run(args, &builder, &cli.only)),
+        Command::Record => record::run(&cli.only),
         Command::Scenarios => scenarios(&cli.only),
     };
     match done {
@@ -69,14 +65,26 @@ fn main() -> ExitCode {
 
 /// Runs the scenarios; returns whether each failed with its bugs.
 fn scenarios(only: &[String]) -> Result<bool, String> {
-    let builder = MutantBuilder::new(&workspace(), &workspace().join("target/mutants"))?;
+    let patches = Patch::with_undetected(only)?;
+    let mutants = build(&workspace(), &patches)?;
     let mut is_good = true;
     print("| scenario | planted bug | violated |\n|---|---|---|");
-    check_scenarios(&builder, only, |check| {
-        print(&check.to_string());
-        is_good &= check.is_good();
-    })?;
+    for patch in &patches {
+        let checks = check_scenarios(&mutants, patch)?;
+        if checks.is_empty() && !only.is_empty() {
+            return Err(format!("no scenario must fail with {}", patch.id));
+        }
+        for check in checks {
+            print(&check.to_string());
+            is_good &= check.is_good();
+        }
+    }
     Ok(is_good)
+}
+
+fn build(checkout: &Path, patches: &[Patch]) -> Result<Mutants, String> {
+    say(&format!("building {} with {} planted bugs", checkout.display(), patches.len()));
+    Mutants::build(checkout, patches)
 }
 
 /// The head of a table with these columns.

@@ -2,11 +2,9 @@
 //! per core-second.
 
 use clap::Args;
-use vsr_tests::mutants::{
-    FailureRate, MutantBuilder, Patch, decimal, failing_seeds, geometric_mean, workspace,
-};
+use vsr_tests::mutants::{FailureRate, Patch, decimal, failing_seeds, geometric_mean, workspace};
 
-use super::{head, print, say};
+use super::{build, head, print};
 
 /// The profiles among which the seeds are divided.
 const PROFILES: [&str; 5] = ["swarm", "calm", "harsh-disk", "harsh-disk-beyond", "around"];
@@ -23,15 +21,15 @@ pub(super) struct MixArgs {
 
 /// Prints a row for each bug, and the best shares. Returns whether each bug was measured.
 pub(super) fn run(args: &MixArgs, only: &[String]) -> Result<bool, String> {
-    let builder = MutantBuilder::new(&workspace(), &workspace().join("target/mutants"))?;
-    say("building the clean simulator");
-    let clean = builder.clean()?;
-    let clean_failures = PROFILES.map(|profile| failing_seeds(&clean, &args.seeds, profile));
+    let patches = Patch::only(&workspace().join("tests/planted"), only)?;
+    let mutants = build(&workspace(), &patches)?;
+    let clean_failures =
+        PROFILES.map(|profile| failing_seeds(&mutants.clean, &args.seeds, profile));
     let columns = [&["id", "planted bug"], &PROFILES[..]].concat();
     print(&head(&columns.into_iter().map(str::to_owned).collect::<Vec<_>>()));
     let mut bugs = Vec::new();
-    for patch in Patch::only(&workspace().join("tests/planted"), only)? {
-        let mutant = builder.mutant(&patch)?;
+    for patch in patches {
+        let mutant = mutants.with(&patch);
         let mut rates = Vec::new();
         for (profile, clean_failures) in PROFILES.iter().zip(&clean_failures) {
             let (clean_failures, _) = clean_failures.as_ref().map_err(String::clone)?;

@@ -2,15 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::slice;
 
 use clap::Args;
 use vsr_tests::mutants::{
-    FailureRate, MutantBuilder, Patch, Simulator, decimal, failing_seeds, geometric_mean, ratio,
+    FailureRate, Mutants, Patch, Simulator, decimal, failing_seeds, geometric_mean, ratio,
     workspace,
 };
 
-use super::{head, print, say};
+use super::{build, head, print};
 
 const SWARM: &str = "swarm";
 const HARSH_DISK: &str = "harsh-disk";
@@ -28,26 +27,25 @@ pub(super) struct RateArgs {
 
 /// A checkout that is measured.
 struct Checkout {
-    builder: MutantBuilder,
-    patches: PathBuf,
+    mutants: Mutants,
+    patches: Vec<Patch>,
     /// By profile, the seeds that fail without any bug.
     clean_failures: BTreeMap<&'static str, BTreeSet<u64>>,
 }
 
 impl Checkout {
-    fn open(repo: &Path, seeds: &str) -> Result<Self, String> {
-        say(&format!("building {}", repo.display()));
-        let builder = MutantBuilder::new(repo, &repo.join("target/mutants"))?;
-        let clean = builder.clean()?;
-        let sweep = |profile| Ok((profile, failing_seeds(&clean, seeds, profile)?.0));
+    fn open(repo: &Path, seeds: &str, only: &[String]) -> Result<Self, String> {
+        let patches = Patch::only(&repo.join("tests/planted"), only)?;
+        let mutants = build(repo, &patches)?;
+        let sweep = |profile| Ok((profile, failing_seeds(&mutants.clean, seeds, profile)?.0));
         let clean_failures =
             [SWARM, HARSH_DISK].into_iter().map(sweep).collect::<Result<_, String>>()?;
-        Ok(Self { builder, patches: repo.join("tests/planted"), clean_failures })
+        Ok(Self { mutants, patches, clean_failures })
     }
 
-    fn mutant(&self, id: &String) -> Result<Simulator, String> {
-        let patches = Patch::only(&self.patches, slice::from_ref(id))?;
-        self.builder.mutant(&patches[0])
+    fn mutant(&self, id: &str) -> Result<Simulator, String> {
+        let patch = self.patches.iter().find(|patch| patch.id == id);
+        Ok(self.mutants.with(patch.ok_or("a checkout does not have this bug")?))
     }
 }
 
@@ -55,14 +53,14 @@ impl Checkout {
 /// checkout.
 pub(super) fn run(args: &RateArgs, only: &[String]) -> Result<bool, String> {
     let repos = if args.repos.is_empty() { vec![workspace()] } else { args.repos.clone() };
-    let checkouts = repos.iter().map(|repo| Checkout::open(repo, &args.seeds));
+    let checkouts = repos.iter().map(|repo| Checkout::open(repo, &args.seeds, only));
     let checkouts = checkouts.collect::<Result<Vec<_>, _>>()?;
     let mut columns = ["id", "planted bug", "profile"].map(str::to_owned).to_vec();
     columns.extend(repos.iter().map(|repo| repo.display().to_string()));
     print(&head(&columns));
     let (mut rows, mut is_complete) = (Vec::new(), true);
-    for Patch { id, name, .. } in Patch::only(&checkouts[0].patches, only)? {
-        let mutants: Vec<_> = checkouts.iter().map(|checkout| checkout.mutant(&id)).collect();
+    for Patch { id, name, .. } in &checkouts[0].patches {
+        let mutants: Vec<_> = checkouts.iter().map(|checkout| checkout.mutant(id)).collect();
         // Most storage bugs show only on disks with faults.
         let profiles = if id.starts_with('S') { &[SWARM, HARSH_DISK][..] } else { &[SWARM] };
         for profile in profiles {

@@ -4,114 +4,132 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use clap::Args;
 use serde_json::Value;
-use vsr_tests::mutants::{FailureRate, MutantBuilder, Patch, Simulator, failing_seeds, workspace};
+use vsr_tests::mutants::{Mutant, Mutants, Patch, check_scenarios, decimal, workspace};
 
-use super::say;
+use super::{build, say};
 
-/// The text before the tables.
-const HEAD: &str = "\
+/// The seeds that are swept for each bug. Unlike a time limit, this gives equal results everywhere.
+const SEEDS: u64 = 800;
+
+/// The cell of a bug that neither a seed nor a scenario finds.
+const NOT_FOUND: &str = "**nothing**";
+
+/// Measures bugs and updates their rows. Returns whether each bug was found that was found before.
+pub(super) fn run(only: &[String]) -> Result<bool, String> {
+    let page = workspace().join("docs/track-record.md");
+    let old = fs::read_to_string(&page).unwrap_or_default();
+    let old_row = |patch| old.lines().find(|row| row.starts_with(&first_cell(patch)));
+    let all = Patch::with_undetected(&[])?;
+    let mut rows: BTreeMap<&str, String> =
+        all.iter().filter_map(|patch| Some((&*patch.id, old_row(patch)?.to_owned()))).collect();
+    let patches = Patch::with_undetected(only)?;
+    let mutants = build(&workspace(), &patches)?;
+    if let Some(scenario) = mutants.clean.failing_scenarios(&workspace().join("scenarios"))?.first()
+    {
+        return Err(format!("{scenario} fails without any bug"));
+    }
+    let mut is_good = true;
+    for patch in &patches {
+        let row = measure(&mutants, patch)?;
+        say(&row);
+        let was_found = old_row(patch).is_some_and(|row| !row.contains(NOT_FOUND));
+        is_good &= !was_found || !row.contains(NOT_FOUND);
+        rows.insert(&patch.id, row);
+        let text = format!("{}{}\n{}", head(&rows), lines(rows.values()), found_in_vsr()?);
+        fs::write(&page, text).map_err(|error| format!("{}: {error}", page.display()))?;
+    }
+    Ok(is_good)
+}
+
+/// The text before the rows.
+fn head(rows: &BTreeMap<&str, String>) -> String {
+    let count = |text| rows.values().filter(|row| row.contains(text)).count();
+    let (all, seeds, nothing) = (rows.len(), count("| seed "), count(NOT_FOUND));
+    let (scenarios, known) = (all - seeds - nothing, count(UNDETECTED));
+    format!(
+        "\
 # Track record
 
 This page is generated. It lists the bugs that sweeps find, with the commands that show them.
 
 ```sh
-cargo run --profile fast -p vsr-tests --bin mutants -- record                   # all planted bugs: hours
-cargo run --profile fast -p vsr-tests --bin mutants -- record --only N-15,S-01  # these rows alone
+cargo run -p vsr-tests --bin mutants -- record                   # all planted bugs
+cargo run -p vsr-tests --bin mutants -- record --only N-15,S-01  # these rows alone
 ```
 
 ## Planted bugs
 
-Each row is a patch in [tests/planted](../tests/planted), with the first seed that fails, the
-violated property, and the failures per core-second of one sweep. CPU time depends on the machine.
-If no seed fails, the row has the first scenario that does. Every sweep replays all scenarios.
+Each row is a patch in [tests/planted](../tests/planted). A sweep runs the first {SEEDS} seeds in
+order, and stops at the first one that fails with the bug and passes without it. If no seed fails,
+the row names a stored scenario that does. The limit is low, so a longer sweep may find more.
 
-Seeds draw other runs when the simulator changes. `git blame` shows the commit of each row.
+| found by | planted bugs |
+|---|---:|
+| a seed | {seeds} |
+| only a scenario | {scenarios} |
+| nothing | {nothing} |
+| all | {all} |
 
-| planted bug | profile | first seed | violated | failures |
-|---|---|---:|---|---|
-";
+For the {known} bugs that are marked as undetected,
+[this page](../tests/planted/README.md#undetected-bugs) says why they are harmless or out of reach.
+`unfired-step` and `expectation` mean that a scenario did not take its expected course, and not
+that an invariant was violated.
 
-#[derive(Debug, Args)]
-pub(super) struct RecordArgs {
-    /// The seeds that are swept for each bug.
-    #[arg(long, default_value = "0..400", value_name = "A..B")]
-    seeds: String,
-    /// Write nothing. Fail if a bug that the page lists as found is not found.
-    #[arg(long)]
-    check: bool,
+The last column is the CPU time until the failure, which depends on the machine. Seeds draw other
+runs when the simulator changes.
+
+| planted bug | profile | found by | violated | core-seconds |
+|---|---|---|---|---:|
+"
+    )
 }
 
-/// Measures bugs and updates their rows. Returns whether each bug was found that was found before.
-pub(super) fn run(
-    args: &RecordArgs,
-    builder: &MutantBuilder,
-    only: &[String],
-) -> Result<bool, String> {
-    let page = workspace().join("docs/track-record.md");
-    let mut rows = rows_of(&fs::read_to_string(&page).unwrap_or_default());
-    let clean = builder.clean()?;
-    let mut clean_failures = BTreeMap::new();
-    let mut is_good = true;
-    for patch in Patch::only(&workspace().join("tests/planted"), only)? {
-        // Most storage bugs show only on disks with faults.
-        let profile = if patch.id.starts_with('S') { "harsh-disk" } else { "swarm" };
-        if !clean_failures.contains_key(profile) {
-            clean_failures.insert(profile, failing_seeds(&clean, &args.seeds, profile)?.0);
-        }
-        let mutant = builder.mutant(&patch)?;
-        let record = mutant.count_failures(&args.seeds, profile, &[])?;
-        let all = record["failures"].as_array().map_or(&[][..], Vec::as_slice);
-        let is_new = |failure: &&Value| {
-            failure["seed"].as_u64().is_some_and(|seed| !clean_failures[profile].contains(&seed))
-        };
-        let failures: Vec<&Value> = all.iter().filter(is_new).collect();
-        let rate = FailureRate {
-            failures: u64::try_from(failures.len()).expect("fewer than seeds"),
-            cpu_ns: record["cpu_ns"].as_u64().ok_or("the system reports no CPU time")?,
-        };
-        let (seed, property) = match failures.first() {
-            Some(first) => (first["seed"].to_string(), first["property"].to_string()),
-            None => first_scenario(&mutant)?,
-        };
-        let property = property.replace('"', "");
-        let name = format!("{}-{}", patch.id, patch.name);
-        let row = format!("| {name} | {profile} | {seed} | {property} | {rate} |");
-        say(&row);
-        let was_found = rows.get(&name).is_some_and(|row| !row.contains(NOT_FOUND));
-        is_good &= !was_found || seed != NOT_FOUND;
-        rows.insert(name, row);
-        if !args.check {
-            let text = format!("{HEAD}{}\n{}", lines(rows.values()), found_in_vsr()?);
-            fs::write(&page, text).map_err(|error| format!("{}: {error}", page.display()))?;
+/// Marks the patches in `tests/planted/undetected`.
+const UNDETECTED: &str = " (undetected)";
+
+fn first_cell(patch: &Patch) -> String {
+    let is_undetected = patch.path.parent().is_some_and(|parent| parent.ends_with("undetected"));
+    format!("| {}-{}{} |", patch.id, patch.name, if is_undetected { UNDETECTED } else { "" })
+}
+
+/// The row of one bug.
+fn measure(mutants: &Mutants, patch: &Patch) -> Result<String, String> {
+    // Most storage bugs show only on disks with faults.
+    let profile = if patch.id.starts_with('S') { "harsh-disk" } else { "swarm" };
+    let (clean, planted) = (mutants.clean.clone(), mutants.with(patch));
+    let detection =
+        Mutant { clean, planted, profile: profile.to_owned() }.detect(0..SEEDS, "1h")?;
+    let cells = if let Some(failure) = detection.failure {
+        let time = decimal(detection.cpu_ns / 1_000);
+        format!("seed {} | {} | {time} |", failure.seed, failure.property)
+    } else if let Some((scenario, property)) = failing_scenario(mutants, patch)? {
+        let name = scenario.rsplit('/').next().unwrap_or_default();
+        format!("[{name}](../scenarios/{scenario}.json) | {property} | |")
+    } else {
+        format!("{NOT_FOUND} | | |")
+    };
+    Ok(format!("{} {profile} | {cells}", first_cell(patch)))
+}
+
+/// A scenario that fails, by directory and name, and the violated property. Scenarios that were
+/// written for the bug come first.
+fn failing_scenario(mutants: &Mutants, patch: &Patch) -> Result<Option<(String, String)>, String> {
+    for check in check_scenarios(mutants, patch)? {
+        if let Ok(Some(property)) = check.property {
+            return Ok(Some((check.scenario, property)));
         }
     }
-    Ok(is_good)
-}
-
-/// The first seed of a bug that was not found.
-const NOT_FOUND: &str = "none";
-
-/// A link to the first scenario that fails, and the violated property.
-fn first_scenario(mutant: &Simulator) -> Result<(String, String), String> {
-    let directory = workspace().join("scenarios");
-    let Some(path) = mutant.failing_scenarios(&directory)?.into_iter().next() else {
-        return Ok((NOT_FOUND.to_owned(), String::new()));
-    };
-    let record = mutant.record(&["run", "--scenario", &path])?;
-    let path = Path::new(&path);
-    let link = path.strip_prefix(workspace()).unwrap_or(path).display();
-    let name = path.file_stem().unwrap_or_default().to_string_lossy();
-    Ok((format!("[{name}](../{link})"), record["property"].to_string()))
-}
-
-/// The rows of the first table, by the name of the bug.
-fn rows_of(page: &str) -> BTreeMap<String, String> {
-    // A row ends with a rate, or with the CPU time if no seed has failed.
-    let rows = page.lines().filter(|line| line.ends_with("/s |") || line.ends_with(" s |"));
-    let name = |row: &str| Some((row.split(' ').nth(1)?.to_owned(), row.to_owned()));
-    rows.filter_map(name).collect()
+    let (mutant, directory) = (mutants.with(patch), workspace().join("scenarios"));
+    for path in mutant.failing_scenarios(&directory)? {
+        // A scenario that is expected to fail may pass with the bug. That does not show the bug.
+        if let Some(property) = mutant.record(&["run", "--scenario", &path])?["property"].as_str() {
+            let path = Path::new(&path).with_extension("");
+            let scenario = path.strip_prefix(&directory).unwrap_or(&path).display().to_string();
+            return Ok(Some((scenario, property.to_owned())));
+        }
+    }
+    Ok(None)
 }
 
 fn lines<'a>(rows: impl Iterator<Item = &'a String>) -> String {
@@ -137,7 +155,8 @@ fn found_in_vsr() -> Result<String, String> {
     rows.sort();
     Ok(format!(
         "## Found in VSR and its checkers\n\n\
-         Sweeps found these bugs in the project itself. `vsr-sim replay FILE` runs the scenario of each.\n\n\
+         Sweeps found these bugs in the project itself. `vsr-sim replay FILE` runs the scenario of \
+         each.\n\n\
          | rule that was violated | scenario |\n|---|---|\n{}",
         lines(rows.iter())
     ))
