@@ -18,6 +18,7 @@ impl Checksum {
 
     /// The checksum of `bytes`.
     #[must_use]
+    #[inline]
     pub fn of(bytes: &[u8]) -> Self {
         Self::new(xxh3_128(bytes))
     }

@@ -44,6 +44,7 @@ pub struct SessionRecord {
 impl ClientTable {
     /// The session of `client`, if there is one.
     #[must_use]
+    #[inline]
     pub fn get(&self, client: ClientId) -> Option<&SessionRecord> {
         self.sessions.get(&client)
     }

@@ -311,6 +311,7 @@ impl Configuration {
 
     /// The quorums while no replica has been removed.
     #[must_use]
+    #[inline]
     pub const fn quorums(&self) -> Quorums {
         Quorums::of(self.replica_count)
     }
@@ -353,6 +354,7 @@ impl Configuration {
 
     /// The primary of `view`. Replicas take turns (VR Revisited 4).
     #[must_use]
+    #[inline]
     pub fn primary(&self, view: ViewNumber) -> ReplicaIndex {
         let index = view.get() % u64::from(self.replica_count);
         ReplicaIndex::new(u8::try_from(index).expect("less than the number of replicas"))

@@ -440,12 +440,14 @@ impl Effects {
     }
 
     /// Removes all effects, in order, with the bytes of their [`Effect::Write`].
+    #[inline]
     pub fn drain(&mut self) -> (Drain<'_, Effect>, &[u8]) {
         (self.list.drain(..), &self.bytes)
     }
 
     /// All effects, in order.
     #[must_use]
+    #[inline]
     pub fn as_slice(&self) -> &[Effect] {
         &self.list
     }
@@ -457,6 +459,7 @@ impl Effects {
     }
 
     /// Discards the bytes of removed writes, and frees unusually large buffers.
+    #[inline]
     pub(crate) fn begin(&mut self) {
         if self.list.is_empty() {
             self.bytes.clear();
@@ -464,10 +467,12 @@ impl Effects {
         }
     }
 
+    #[inline]
     pub(crate) fn push(&mut self, effect: Effect) {
         self.list.push(effect);
     }
 
+    #[inline]
     pub(crate) fn event(&mut self, event: Event) {
         self.list.push(Effect::Event(event));
     }

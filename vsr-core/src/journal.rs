@@ -135,12 +135,14 @@ impl Journal {
 
     /// The op-number of the head (n).
     #[must_use]
+    #[inline]
     pub const fn op(&self) -> OpNumber {
         self.op
     }
 
     /// All entries up to this one are durable.
     #[must_use]
+    #[inline]
     pub fn durable(&self) -> OpNumber {
         match self.missing.first_key_value() {
             None => self.durable_once,
@@ -197,6 +199,7 @@ impl Journal {
     /// The header at `op`, which may be the base. `None` if `op` is after the head, if the entry is
     /// no longer in memory, or if the entry is corrupt and its header unknown.
     #[must_use]
+    #[inline]
     pub fn header(&self, op: OpNumber) -> Option<&Header> {
         if op == self.base.op {
             return Some(&self.base);
@@ -218,12 +221,14 @@ impl Journal {
 
     /// The header of the head.
     #[must_use]
+    #[inline]
     pub fn head(&self) -> &Header {
         self.header(self.op).expect("the header of the head is always known")
     }
 
     /// The entry at `op`. `None` outside the log, and for missing entries.
     #[must_use]
+    #[inline]
     pub fn entry(&self, op: OpNumber) -> Option<&Arc<Entry>> {
         if op > self.op {
             return None;
@@ -428,6 +433,7 @@ impl Journal {
         if self.durable_once > before { Written::PrefixGrew } else { Written::Unchanged }
     }
 
+    #[inline]
     fn slot_of(&self, op: OpNumber) -> usize {
         // The remainder, because the number of slots is a power of two.
         let mask = self.slots.len() as u64 - 1;

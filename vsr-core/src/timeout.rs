@@ -127,6 +127,7 @@ impl Timers {
     }
 
     /// Starts `timeout` with the wait for its number of attempts.
+    #[inline]
     pub fn restart(&mut self, timeout: Timeout, now: Instant) {
         let doublings = self.attempts[timeout as usize].min(timeout.doublings_max());
         let wait = self.jitter.around(timeout.base(&self.base).times(1 << doublings));
@@ -173,11 +174,13 @@ impl Timers {
 
     /// The earliest deadline.
     #[must_use]
+    #[inline]
     pub fn deadline(&self) -> Option<Instant> {
         (self.first < NEVER).then_some(self.first)
     }
 
     /// Removes and returns a timeout that is due at `now`.
+    #[inline]
     pub fn take_due(&mut self, now: Instant) -> Option<Timeout> {
         let due = |at: &Instant| *at <= now && *at < NEVER;
         let index = self.deadlines.iter().position(due)?;

@@ -34,12 +34,14 @@ impl ViewState {
 
     /// The kind of this state, without its data.
     #[must_use]
+    #[inline]
     pub const fn status(&self) -> Status {
         self.status
     }
 
     /// The view (v) that the replica is in or changes to.
     #[must_use]
+    #[inline]
     pub const fn view(&self) -> ViewNumber {
         self.view
     }

@@ -17,6 +17,8 @@ pub(super) struct DiskUse {
     reads: u64,
     /// The corrupt headers that the replica has read. It may write them back with their sector.
     corrupt_headers: Vec<Checksum>,
+    /// The ring of headers as it was written. A write changes few of its sector's headers.
+    headers: Vec<[u8; HEADER]>,
 }
 
 impl DiskUse {
@@ -51,7 +53,7 @@ impl DiskUse {
 
     /// Checks the place of a write, and that it damages no header.
     pub(super) fn write(
-        &self,
+        &mut self,
         configuration: &Configuration,
         (zone, offset): (Zone, u64),
         bytes: &[u8],
@@ -71,9 +73,21 @@ impl DiskUse {
                 "it writes {size} bytes at {offset} of {zone:?}, where a record has {record}"
             ));
         }
-        let is_new = |corrupt| !self.corrupt_headers.contains(&corrupt);
-        if zone == Zone::Headers && corrupt_headers(bytes).any(is_new) {
-            return Err(format!("it writes a corrupt header of its own making at {offset}"));
+        if zone == Zone::Headers { self.write_headers(offset, bytes) } else { Ok(()) }
+    }
+
+    fn write_headers(&mut self, offset: u64, bytes: &[u8]) -> Result<(), String> {
+        let first = usize::try_from(offset).expect("a ring fits in memory") / HEADER;
+        let (headers, _) = bytes.as_chunks();
+        self.headers.resize(self.headers.len().max(first + headers.len()), [0; HEADER]);
+        for (old, new) in self.headers[first..].iter_mut().zip(headers) {
+            if old == new {
+                continue;
+            }
+            if corrupt_headers(new).any(|corrupt| !self.corrupt_headers.contains(&corrupt)) {
+                return Err(format!("it writes a corrupt header of its own making at {offset}"));
+            }
+            *old = *new;
         }
         Ok(())
     }

@@ -432,7 +432,7 @@ impl Observer<Node> for Monitor {
     fn write_started(&mut self, now: Time, write: &Write, _: &Disk) {
         if let Some(replica) = self.replica(write.node) {
             let (disk, place) =
-                (&self.disk_use[replica.index()], (zone_at(write.zone), write.offset));
+                (&mut self.disk_use[replica.index()], (zone_at(write.zone), write.offset));
             let used = disk.write(&self.configuration, place, &write.bytes);
             self.judge_disk_use(now, replica, used);
             self.checkers.write_started(replica);

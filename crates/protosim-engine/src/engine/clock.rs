@@ -47,6 +47,7 @@ impl Clock {
 
     /// The monotonic clock at `time`, which must not precede the last change of rate.
     #[must_use]
+    #[inline]
     pub fn local(&self, time: Time) -> LocalTime {
         let passed = time.since(self.since);
         if self.skew_ppm == 0 {
@@ -62,6 +63,7 @@ impl Clock {
     /// The first moment at which the monotonic clock shows at least `local`. [`Time::MAX`] if the
     /// clock stands still.
     #[must_use]
+    #[inline]
     pub fn world(&self, local: LocalTime) -> Time {
         let shown = local.since(self.local);
         if self.skew_ppm == STOPPED {
@@ -78,6 +80,7 @@ impl Clock {
 
     /// The wall clock at `time`.
     #[must_use]
+    #[inline]
     pub fn wall(&self, time: Time) -> WallTime {
         self.wall.plus(self.local(time).since(self.wall_since))
     }

@@ -543,11 +543,13 @@ impl<P: Process, O: Observer<P>> World<P, O> {
 }
 
 /// The first word of a trace record about a node.
+#[inline]
 const fn node_word(tag: u8, node: NodeIndex, kind: u8) -> u64 {
     u64::from_le_bytes([tag, node.number(), kind, 0, 0, 0, 0, 0])
 }
 
 /// A trace record about a node.
+#[inline]
 pub(super) const fn node_words(tag: u8, node: NodeIndex, kind: u8, more: [u64; 2]) -> [u64; 3] {
     [node_word(tag, node, kind), more[0], more[1]]
 }

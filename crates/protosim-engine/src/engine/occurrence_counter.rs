@@ -60,6 +60,7 @@ impl OccurrenceCounter {
     }
 
     /// Counts an occurrence and returns the number of earlier ones.
+    #[inline]
     pub(crate) fn count(&mut self, stream: usize, identity: u64) -> u32 {
         let epoch = self.epoch;
         let stream = &mut self.streams[stream];
@@ -98,12 +99,14 @@ impl Stream {
     }
 
     #[expect(clippy::cast_possible_truncation, reason = "masked to the number of sets")]
+    #[inline]
     const fn set(&self, identity: u64) -> usize {
         let folded = (identity >> 2) ^ (identity >> 11) ^ (identity >> 20) ^ (identity >> 32);
         folded as usize & (self.sets.len() - 1)
     }
 
     /// The first count for an identity that isn't in the table.
+    #[inline]
     fn first(&mut self, identity: u64) -> u32 {
         if self.forgotten_max.is_none_or(|forgotten| identity > forgotten) {
             return 0;

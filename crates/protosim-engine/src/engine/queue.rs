@@ -314,6 +314,7 @@ impl Wheel {
     }
 
     /// Replaces the head of a list and returns the old one.
+    #[inline]
     fn swap(&mut self, slot: usize, head: u32) -> u32 {
         self.filled[slot / 64] |= 1 << (slot % 64);
         self.words |= 1 << (slot / 64);
@@ -321,6 +322,7 @@ impl Wheel {
     }
 
     /// Removes a whole list.
+    #[inline]
     fn take(&mut self, slot: usize) -> u32 {
         self.filled[slot / 64] &= !(1 << (slot % 64));
         if self.filled[slot / 64] == 0 {
@@ -330,6 +332,7 @@ impl Wheel {
     }
 
     /// The first slot after `slot` with entries.
+    #[inline]
     fn after(&self, slot: usize) -> Option<usize> {
         let word = slot / 64;
         let rest = self.filled[word] & beyond(slot % 64);

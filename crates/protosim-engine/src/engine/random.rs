@@ -198,6 +198,7 @@ impl TryRng for Stream {
     }
 }
 
+#[inline]
 fn halves(product: u128) -> [u64; 2] {
     let bytes = product.to_be_bytes();
     let (high, low) = bytes.split_at(8);
@@ -220,6 +221,7 @@ impl Keyed {
 
     /// Hashes the identity of a packet or request into one number.
     #[must_use]
+    #[inline]
     pub fn name(self, what: u64, which: u64) -> u64 {
         let mut bytes = [0; 16];
         bytes[..8].copy_from_slice(&what.to_le_bytes());
@@ -251,6 +253,7 @@ impl Dice {
 
     /// 64 random bits.
     #[must_use]
+    #[inline]
     pub const fn lane(self, lane: u64) -> u64 {
         mix(self.state.wrapping_add((lane + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15)))
     }
@@ -263,6 +266,7 @@ impl Dice {
 
     /// A number from zero to `most`, included. It keeps the tiny bias of a single draw.
     #[must_use]
+    #[inline]
     pub fn up_to(self, lane: u64, most: u64) -> u64 {
         halves(u128::from(self.lane(lane)) * (u128::from(most) + 1))[0]
     }

@@ -76,6 +76,7 @@ const TAIL: usize = 16;
 ///
 /// Records start with a checksum of their content, so the ends distinguish two runs.
 #[must_use]
+#[inline]
 pub fn digest(bytes: &[u8]) -> u64 {
     let (Some(head), Some(tail)) = (bytes.first_chunk::<HEAD>(), bytes.last_chunk::<TAIL>()) else {
         return xxh3_64(bytes);

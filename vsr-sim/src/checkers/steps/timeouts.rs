@@ -27,19 +27,22 @@ enum Duty {
     Data,
 }
 
-const DUTIES: [(Duty, &str); 6] = [
-    (Duty::Heartbeat, "its heartbeat is overdue"),
-    (Duty::Prepare, "it does not repeat a prepare that is not committed"),
-    (Duty::Vote, "it has no working primary, and its vote or its request to join is overdue"),
-    (Duty::Promise, "it does not repeat its promise"),
-    (Duty::View, "it does not know the end of the log, and does not ask for it"),
-    (Duty::Data, "it lacks entries, and does not ask for them"),
+/// What a replica does wrong if it neglects each [`Duty`].
+const OMISSIONS: [&str; DUTIES] = [
+    "its heartbeat is overdue",
+    "it does not repeat a prepare that is not committed",
+    "it has no working primary, and its vote or its request to join is overdue",
+    "it does not repeat its promise",
+    "it does not know the end of the log, and does not ask for it",
+    "it lacks entries, and does not ask for them",
 ];
+
+const DUTIES: usize = Duty::Data as usize + 1;
 
 #[derive(Debug, Default)]
 pub(super) struct Timeouts {
     /// For each duty: since when the replica has had it and sent nothing.
-    since: [Option<Instant>; DUTIES.len()],
+    since: [Option<Instant>; DUTIES],
     /// The last operation that a backup knows to be committed in this view.
     committed: OpNumber,
     /// The last operation that it has kept after a gap.
@@ -54,9 +57,8 @@ impl Timeouts {
             return None;
         }
         self.observe(step);
-        for (duty, omitted) in DUTIES {
-            let wait = self.longest_wait(step, duty, has_voted);
-            let since = &mut self.since[duty as usize];
+        let waits = self.longest_waits(step, has_voted);
+        for ((wait, since), omitted) in waits.into_iter().zip(&mut self.since).zip(OMISSIONS) {
             let Some(wait) = wait else {
                 *since = None;
                 continue;
@@ -109,33 +111,33 @@ impl Timeouts {
         }
     }
 
-    /// How long the replica may wait at most. `None` if it does not have this duty, or may be
-    /// waiting for its disk.
-    fn longest_wait(&self, step: &Step<'_>, duty: Duty, has_voted: bool) -> Option<Duration> {
+    /// How long the replica may wait at most for each [`Duty`]. `None` if it does not have that
+    /// duty, or may be waiting for its disk.
+    fn longest_waits(&self, step: &Step<'_>, has_voted: bool) -> [Option<Duration>; DUTIES] {
         let Step { process, after, .. } = step;
         let timeouts = &process.configuration.timeouts;
         let with_jitter = |base: Duration| Duration::from_ns(base.as_ns() + base.as_ns() / 2);
         let with_backoff = |base: Duration| with_jitter(base.times(1 << BACKOFF_DOUBLINGS_MAX));
         let (is_changing, is_idle) = (after.status == Status::ViewChange, process.is_disk_idle());
         let awaits_log = is_changing && !process.view.knows_log;
-        match duty {
-            Duty::Heartbeat => step.leads().then(|| with_jitter(timeouts.send_commit)),
-            Duty::Prepare => (step.leads() && is_idle && after.commit < after.op)
-                .then(|| with_backoff(timeouts.resend_prepare)),
-            Duty::Vote if has_voted => (after.status == Status::Normal || awaits_log)
-                .then(|| with_backoff(timeouts.resend_start_view_change)),
-            Duty::Vote => (after.is_backup() && (after.votes || process.has_whole_log()))
-                .then(|| with_jitter(timeouts.suspect_primary)),
-            Duty::Promise => (awaits_log && self.has_promised)
-                .then(|| with_backoff(timeouts.resend_do_view_change)),
-            Duty::View => (awaits_log && is_idle || after.is_backup() && self.is_head_uncertain)
-                .then(|| with_backoff(timeouts.get_view)),
-            Duty::Data => {
-                let is_behind = self.committed.max(self.ahead).max(after.op) > after.durable;
-                let lacks_data = is_changing && !awaits_log || after.is_backup() && is_behind;
-                (lacks_data && is_idle).then(|| with_backoff(timeouts.repair))
-            }
-        }
+        let heartbeat = step.leads().then(|| with_jitter(timeouts.send_commit));
+        let prepare = (step.leads() && is_idle && after.commit < after.op)
+            .then(|| with_backoff(timeouts.resend_prepare));
+        let vote = if has_voted {
+            (after.status == Status::Normal || awaits_log)
+                .then(|| with_backoff(timeouts.resend_start_view_change))
+        } else {
+            (after.is_backup() && (after.votes || process.has_whole_log()))
+                .then(|| with_jitter(timeouts.suspect_primary))
+        };
+        let promise =
+            (awaits_log && self.has_promised).then(|| with_backoff(timeouts.resend_do_view_change));
+        let view = (awaits_log && is_idle || after.is_backup() && self.is_head_uncertain)
+            .then(|| with_backoff(timeouts.get_view));
+        let is_behind = self.committed.max(self.ahead).max(after.op) > after.durable;
+        let lacks_data = is_changing && !awaits_log || after.is_backup() && is_behind;
+        let data = (lacks_data && is_idle).then(|| with_backoff(timeouts.repair));
+        [heartbeat, prepare, vote, promise, view, data]
     }
 }
 

@@ -81,7 +81,7 @@ fn without_padding(mut bytes: &[u8]) -> &[u8] {
 }
 
 /// The memory of pages that the next run keeps, in bytes.
-const POOL_KEPT: usize = 4 << 20;
+const POOL_KEPT: usize = 32 << 20;
 
 impl Pool {
     /// Frees memory that most runs don't need. No page may be in use.
