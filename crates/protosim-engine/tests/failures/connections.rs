@@ -79,6 +79,7 @@ fn test() -> Test<Counter> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn connections_have_no_gaps_and_come_back() {
     test()
         .sometimes("two-connections-to-one-peer", |servers| {

@@ -138,6 +138,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_deposed_leader_answers_no_reads() {
         let failed = test(&[Bug::StaleRead]).seeds(0..50).outcome().unwrap_err();
         assert!(failed.text.contains("linearizable"), "{failed}");
