@@ -6,6 +6,7 @@ use base64::engine::general_purpose::STANDARD;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde::Serialize;
+use std::io::Write as _;
 
 const PAGE: &str = include_str!("page/page.html");
 const STYLE: &str = include_str!("page/style.css");
@@ -133,8 +134,9 @@ impl Page {
 
 /// The data as JSON, compressed by gzip, in base64.
 fn compressed(data: &impl Serialize) -> String {
+    let json = serde_json::to_vec(data).expect("the data has only texts, numbers and lists");
     let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
-    serde_json::to_writer(&mut encoder, data).expect("the data has only texts, numbers and lists");
+    encoder.write_all(&json).expect("memory takes all bytes");
     STANDARD.encode(encoder.finish().expect("memory takes all bytes"))
 }
 

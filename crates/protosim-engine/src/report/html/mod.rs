@@ -9,6 +9,8 @@ mod states;
 mod sweep;
 mod texts;
 
+use std::io::Write as _;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use flate2::Compression;
@@ -55,8 +57,9 @@ fn page(title: &str, data: &impl Serialize) -> String {
 
 /// The data as JSON, compressed by gzip, in base64. A long run repeats itself.
 fn compressed(data: &impl Serialize) -> String {
+    let json = serde_json::to_vec(data).expect("the data has only texts, numbers and lists");
     let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
-    serde_json::to_writer(&mut encoder, data).expect("the data has only texts, numbers and lists");
+    encoder.write_all(&json).expect("memory takes all bytes");
     BASE64.encode(encoder.finish().expect("memory takes all bytes"))
 }
 
