@@ -128,7 +128,7 @@ fn phases(run: &mut Run<'_>) -> Result<(), Ended> {
     let now = run.world.now();
     run.world.observer_mut().1.listener().phase_begins(now, "the faults stop");
     if has_decayed(run) {
-        run.waive("progress, nor the logs and checks of a machine whose file has decayed");
+        run.waive("progress, or the health of a machine: a fault has corrupted a file there");
     }
     run.assign_late(0);
     wait(run, |run| {
