@@ -122,8 +122,9 @@ fn failing_scenario(mutants: &Mutants, patch: &Patch) -> Result<Option<(String, 
     }
     let (mutant, directory) = (mutants.with(patch), workspace().join("scenarios"));
     for path in mutant.failing_scenarios(&directory)? {
-        // A scenario that is expected to fail may pass with the bug. That does not show the bug.
-        if let Some(property) = mutant.record(&["run", "--scenario", &path])?["property"].as_str() {
+        // Only a violation counts: not a pass where a failure is expected, nor a skipped step.
+        let record = mutant.record(&["run", "--scenario", &path]).unwrap_or_default();
+        if let Some(property) = record["property"].as_str() {
             let path = Path::new(&path).with_extension("");
             let scenario = path.strip_prefix(&directory).unwrap_or(&path).display().to_string();
             return Ok(Some((scenario, property.to_owned())));
