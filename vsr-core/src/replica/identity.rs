@@ -60,7 +60,8 @@ impl<S: StateMachine> Replica<S> {
     /// quorum. Any other client fails at the first contradiction, so the root must be certain.
     pub(super) fn may_introduce(&self, known: ClusterId) -> bool {
         let is_confirmed = self.is_primary() && self.primary.founded_at.is_none();
-        let is_durable = self.status() == Status::Normal;
+        // A new disk may follow a deposed primary, whose root its predecessor has voted against.
+        let is_durable = self.status() == Status::Normal && self.is_member();
         !self.is_log_empty() || is_confirmed || is_durable && known.is_none()
     }
 
