@@ -144,9 +144,7 @@ impl<S: StateMachine> Replica<S> {
         let Some(found) = found.filter(|_| is_useful) else { return };
         self.checkpoints.remains = Some(found.clone());
         if let Some(whole) = found.finish().filter(|it| self.may_need_checkpoint(it.header())) {
-            self.transfer = None;
-            self.keep_written(&whole);
-            self.use_fetched(effects);
+            self.use_reread(&whole, effects);
         }
     }
 }

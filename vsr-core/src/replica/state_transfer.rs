@@ -450,6 +450,14 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
+    /// Uses the replica's own checkpoint like a fetched one. The transfer of a later one goes on.
+    pub(super) fn use_reread(&mut self, own: &Checkpoint, effects: &mut Effects) {
+        let later = self.transfer.take().filter(|transfer| transfer.header.op > own.op());
+        self.keep_written(own);
+        self.use_fetched(effects);
+        self.transfer = later.or_else(|| self.transfer.take());
+    }
+
     /// Keeps a fetched checkpoint that is not needed now. The log of the next view may need it.
     pub(super) fn keep_written(&mut self, checkpoint: &Checkpoint) {
         if self.transfer.is_some() || !self.may_need_checkpoint(checkpoint.header()) {
