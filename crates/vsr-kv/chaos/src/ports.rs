@@ -3,7 +3,6 @@
 //! A node must get its ports again when it restarts. So they are outside of the range for outgoing
 //! connections, and other clusters on this machine leave them alone.
 
-use std::fs::{self, File};
 use std::io;
 use std::net::{Ipv4Addr, TcpListener};
 use std::ops::Range;
@@ -21,20 +20,17 @@ const COUNT: usize = 3 * NODES;
 #[derive(Debug)]
 pub(crate) struct Ports {
     first: u16,
-    _lock: File,
+    /// Occupies the port before `first`. Unlike a lock file, this works between users.
+    _lock: TcpListener,
 }
 
 impl Ports {
     pub(crate) fn reserve() -> io::Result<Self> {
-        let directory = std::env::temp_dir().join("vsr-chaos-ports");
-        fs::create_dir_all(&directory)?;
-        for first in ALL.step_by(COUNT) {
-            let lock = File::create(directory.join(first.to_string()))?;
-            if lock.try_lock().is_err() {
-                continue;
-            }
-            let ports = Self { first, _lock: lock };
-            if ports.numbers().all(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok()) {
+        let bind = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port));
+        for port in ALL.step_by(COUNT + 1) {
+            let Ok(lock) = bind(port) else { continue };
+            let ports = Self { first: port + 1, _lock: lock };
+            if ports.numbers().all(|port| bind(port).is_ok()) {
                 return Ok(ports);
             }
         }

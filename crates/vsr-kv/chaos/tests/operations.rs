@@ -84,7 +84,7 @@ fn node_on_a_small_volume_refuses_writes_until_the_volume_grows() -> Tested {
         mount -t tmpfs -o size=165m tmpfs "$directory"
         at="--directory $directory --index 0 --nodes $nodes"
         "$@" format $at && "$@" serve $at --listen "$listen" </dev/null &
-        cat; mount -o remount,size=400m "$directory"; wait"#;
+        cat; mount --options-mode ignore -o remount,size=400m "$directory"; wait"#;
     let is_possible = Command::new("unshare").args(["-rmp", "--fork", "true"]).status();
     if !is_possible.is_ok_and(|status| status.success()) {
         return Ok(());
