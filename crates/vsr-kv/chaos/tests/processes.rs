@@ -161,7 +161,7 @@ fn wrong_arguments_and_used_resources_are_explained() -> Tested {
     let directory = tempfile::tempdir()?;
     let new = directory.path().join("r0").display().to_string();
     let used = cluster.directory(0).display().to_string();
-    let nodes = "127.0.0.1:9,127.0.0.1:8,127.0.0.1:7";
+    let nodes = "127.0.0.1:9739,127.0.0.1:9738,127.0.0.1:9737";
     let port = format!("127.0.0.1:{}", cluster.port(0));
     let fails = |arguments: &[&str], code, text: &str| -> Tested {
         let output = vsr_kv(arguments)?;
