@@ -62,7 +62,7 @@ fn swept() -> TempDir {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, so only .ci/run runs it"]
 fn slices_in_any_order_give_the_summary_of_the_whole() {
     let directory = swept();
     let whole = merged(directory.path(), "whole");
@@ -88,7 +88,7 @@ fn slices_in_any_order_give_the_summary_of_the_whole() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, so only .ci/run runs it"]
 fn a_killed_sweep_continues_and_ends_like_one_that_was_never_killed() {
     let directory = tempfile::tempdir().unwrap();
     let sweep = "sweep --seeds 0..800 --shrink 0s --out";
@@ -129,7 +129,7 @@ fn a_killed_sweep_continues_and_ends_like_one_that_was_never_killed() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, so only .ci/run runs it"]
 fn one_signature_is_shrunk_once_and_reported_once_to_each_system() {
     let directory = swept();
     let merge = ["merge", "slice1", "slice2", "slice3", "slice4", "--out", "all", "--shrink", "5s"];
@@ -181,7 +181,7 @@ fn signatures(findings: &Value) -> Vec<String> {
 
 /// Both bugs violate the same property.
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, so only .ci/run runs it"]
 fn a_known_failure_hides_no_other_one() {
     let directory = tempfile::tempdir().unwrap();
     let both = format!("{STALE_READS},{FOLLOWER_READS}");

@@ -16,7 +16,7 @@ use vsr_sim::scenario::{Scenario, file};
 
 /// Short scenarios, with a few requests for each client. Everything else is as drawn.
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, so only .ci/run runs it"]
 fn a_thousand_drawn_scenarios_are_the_same_runs_once_they_were_written_and_read() {
     let mut runner: Runner = Runner::default();
     let overrides = Overrides { requests: Some(12), ..Overrides::default() };

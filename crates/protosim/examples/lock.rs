@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "slow"]
+    #[ignore = "slow, so only .ci/run runs it"]
     fn trusted_lease_is_found() {
         let failed = super::test(true).seeds(0..500).shrink_runs(100).outcome().unwrap_err();
         assert!(failed.to_string().contains("linearizable"), "{failed}");

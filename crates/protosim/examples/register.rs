@@ -178,14 +178,14 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "slow"]
+    #[ignore = "slow, so only .ci/run runs it"]
     fn read_that_is_not_written_back_is_found() {
         // It takes two reads during one slow write.
         assert_found(test(1).clients(6).requests(200).faults([FaultKind::Packets]), 10);
     }
 
     #[test]
-    #[ignore = "slow"]
+    #[ignore = "slow, so only .ci/run runs it"]
     fn missing_fsync_is_found() {
         assert_found(test(2), 10);
     }

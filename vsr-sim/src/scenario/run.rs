@@ -314,7 +314,7 @@ mod tests {
     /// Pruned runs have the same outcomes as complete ones, under all faults, and are rarely
     /// repeated.
     #[test]
-    #[ignore = "slow"]
+    #[ignore = "slow, so only .ci/run runs it"]
     fn pruned_runs_have_the_same_outcome_as_complete_runs() {
         let (mut complete_runner, mut pruning_runner): (Runner, Runner) = Default::default();
         pruning_runner.prune_from(0, 0);

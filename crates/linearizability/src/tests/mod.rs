@@ -199,7 +199,7 @@ fn later_contradiction_does_not_explain_an_earlier_one() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, so only .ci/run runs it"]
 fn long_set() {
     let idle = (SetInput::Contains(0), SetOutput::Is(false));
     run(|draw| assert_long(&Set::new(), &draw.set(true), &idle), "long set");

@@ -185,7 +185,7 @@ fn empty_range_of_seeds_is_no_pass() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, so only .ci/run runs it"]
 fn packets_that_multiply_are_reported() {
     // Each run has many events, so one without shrinking is enough.
     let test = test(Some(Mistake::Echo)).seeds(1..2).shrink_runs(0);

@@ -79,7 +79,7 @@ fn test() -> Test<Counter> {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, so only .ci/run runs it"]
 fn connections_have_no_gaps_and_come_back() {
     test()
         .sometimes("two-connections-to-one-peer", |servers| {

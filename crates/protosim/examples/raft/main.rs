@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "slow"]
+    #[ignore = "slow, so only .ci/run runs it"]
     fn a_deposed_leader_answers_no_reads() {
         let failed = test(&[Bug::StaleRead]).seeds(0..50).outcome().unwrap_err();
         assert!(failed.text.contains("linearizable"), "{failed}");

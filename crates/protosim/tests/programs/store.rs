@@ -112,7 +112,7 @@ fn sweep_finds_a_loss_during_recovery() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, so only .ci/run runs it"]
 fn explore_cuts_the_power_after_each_call_and_during_the_recovery() {
     let project = store("explore");
     let write = |at, value| {

@@ -130,7 +130,7 @@ impl StateMachine for Careful {
 
 /// Reading all balances reveals money that moved twice, even without faults.
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, so only .ci/run runs it"]
 fn a_bank_that_repeats_transfers_fails_the_model() {
     let sweep = vsr_sim::sweep::<Eager>().operations(BankOperations).model(specification);
     let failed = sweep.seeds(0..300).outcome().unwrap_err();
