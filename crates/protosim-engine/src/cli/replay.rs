@@ -54,7 +54,7 @@ pub(super) struct ReplayArgs {
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
     /// Find the moment at which the failure became inevitable. This takes up to 480 runs, and stops
-    /// after eight seconds.
+    /// after 8 seconds, or after 400 seconds for real programs.
     #[arg(long, conflicts_with = "until")]
     decision: bool,
     #[command(flatten)]

@@ -304,10 +304,10 @@ pub(super) fn context_of(
     FailureContext { explanation, by_seed: None, kept }
 }
 
-/// Adds the moment of decision. A slow system gets a curve of fewer runs.
+/// Adds the moment of decision. A system with expensive runs gets more time.
 pub(super) fn decide(context: &mut FailureContext, system: &System, run: (&Scenario, &Outcome)) {
-    let clock = stopwatch();
-    let is_over = || clock() >= DECISION_MAX.as_ns() || super::interrupt::is_interrupted();
-    let (explanation, runs) = (&mut context.explanation, decision::RUNS / system.run_cost());
-    explanation.decision = Decision::of(system, run, &explanation.causes, runs, &is_over);
+    let (clock, limit) = (stopwatch(), DECISION_MAX.times(system.run_cost()));
+    let is_over = || clock() >= limit.as_ns() || super::interrupt::is_interrupted();
+    let explanation = &mut context.explanation;
+    explanation.decision = Decision::of(system, run, &explanation.causes, decision::RUNS, &is_over);
 }

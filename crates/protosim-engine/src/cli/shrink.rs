@@ -119,7 +119,10 @@ pub(super) fn write(
     let context = context_of(&shrunk.scenario, system, &shrunk.outcome, to);
     let mut context = FailureContext { by_seed, ..context };
     let run = (&shrunk.scenario, &shrunk.outcome);
-    decide(&mut context, system, run);
+    // Hundreds of expensive runs would take longer than the shrinking did.
+    if system.run_cost() == 1 {
+        decide(&mut context, system, run);
+    }
     let written = file::write(to, &shrunk.scenario).map_err(CliError::from);
     let page = artefacts::write_report(&to.with_extension("html"), system, run, &context);
     let mut report = FailureReport::of(system, &shrunk.outcome, &context);

@@ -111,3 +111,10 @@ fn program_that_never_waits_ends_the_run_without_a_verdict() {
         command = 'sleep 1'\nwarmup = '100s'";
     Project::new("busy", file).run("run --seed 0 --run-limit 200ms").has(20, &["db is busy"]);
 }
+
+#[test]
+fn replay_finds_the_moment_of_decision() {
+    let project = server("decision", "test -e lock && exit 1; : > lock", "");
+    project.run_steps(&fault("kill"), "").has(13, &[]);
+    project.run("replay steps.json --decision").has(13, &["Decided at 0.010000s"]);
+}
