@@ -6,10 +6,9 @@ use axum::http::StatusCode;
 use axum::{Router, routing::get};
 use tokio::{fs, io, net::TcpListener};
 
-pub async fn serve() -> io::Result<()> {
-    let app = Router::new()
-        .route("/note", get(read).put(write))
-        .route("/safe-note", get(read_safely).put(write_safely));
+pub async fn serve(is_safe: bool) -> io::Result<()> {
+    let note = if is_safe { get(read_safely).put(write_safely) } else { get(read).put(write) };
+    let app = Router::new().route("/note", note);
     axum::serve(TcpListener::bind("0.0.0.0:8080").await?, app).await
 }
 

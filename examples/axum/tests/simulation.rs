@@ -11,8 +11,8 @@ static HTTP: LazyLock<Client> = LazyLock::new(Client::new);
 /// Writes a note, or reads it.
 type Operation = Option<String>;
 
-async fn call(server: Server, path: &str, operation: Operation) -> reqwest::Result<String> {
-    let url = format!("http://{server}:8080/{path}");
+async fn call(server: Server, operation: Operation) -> reqwest::Result<String> {
+    let url = format!("http://{server}:8080/note");
     let request = match operation {
         Some(note) => HTTP.put(url).body(note),
         None => HTTP.get(url),
@@ -26,17 +26,22 @@ fn apply(note: &mut String, operation: &Operation) -> String {
     String::new()
 }
 
-fn test(path: &'static str) -> Test {
-    let notes = |_| Executable::new(env!("CARGO_BIN_EXE_notes"));
-    service::test(notes, move |server, operation| call(server, path, operation))
+fn notes(arguments: &'static [&str]) -> Test {
+    service::test(move |_| Executable::new(env!("CARGO_BIN_EXE_notes")).args(arguments), call)
         .operations(|draw| draw.chance_ppm(500_000).then(|| format!("note {}", draw.unique())))
         .model(|_| (), apply)
 }
 
 #[test]
+#[should_panic(expected = "no order explains")]
+fn service_is_linearizable() {
+    notes(&[]).run();
+}
+
+#[test]
 fn crash_loses_a_note_that_is_not_durable() {
     // With stalls, the sweep first finds a read that sees the file while it is rewritten.
-    let test = test("note").faults([protosim::service::FaultKind::PowerLoss]);
+    let test = notes(&[]).faults([protosim::service::FaultKind::PowerLoss]);
     let failed = test.outcome().expect_err("a crash loses a note");
     let shrunk = failed.shrunk.as_ref().expect("a seed failed");
     assert!(shrunk.size.faults == 1 && shrunk.size.requests <= 3, "{failed}");
@@ -45,5 +50,5 @@ fn crash_loses_a_note_that_is_not_durable() {
 
 #[test]
 fn durable_note_survives_crashes() {
-    test("safe-note").seeds(0..20).run();
+    notes(&["--safe"]).seeds(0..20).run();
 }

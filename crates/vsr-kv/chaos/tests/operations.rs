@@ -77,6 +77,7 @@ fn probes_fail_while_commands_fail() -> Tested {
 
 /// A node on a volume that is too small for `--memory-max`. It has a mount namespace of its own.
 #[test]
+#[ignore = "needs user namespaces, so only .ci/run runs it"]
 fn node_on_a_small_volume_refuses_writes_until_the_volume_grows() -> Tested {
     /// Formats and serves in `$1`, and grows the volume when the standard input ends.
     const NODE: &str = r#"
@@ -85,10 +86,6 @@ fn node_on_a_small_volume_refuses_writes_until_the_volume_grows() -> Tested {
         at="--directory $directory --index 0 --nodes $nodes"
         "$@" format $at && "$@" serve $at --listen "$listen" </dev/null &
         cat; mount --options-mode ignore -o remount,size=400m "$directory"; wait"#;
-    let is_possible = Command::new("unshare").args(["-rmp", "--fork", "true"]).status();
-    if !is_possible.is_ok_and(|status| status.success()) {
-        return Ok(());
-    }
     let directory = tempfile::tempdir()?;
     let listeners = [TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?];
     let [clients, nodes] = [listeners[0].local_addr()?, listeners[1].local_addr()?];
