@@ -73,8 +73,8 @@ the row names a stored scenario that does. The limit is low, so a longer sweep m
 
 For the {known} bugs that are marked as undetected,
 [this page](../tests/planted/README.md#undetected-bugs) says why they are harmless or out of reach.
-`unfired-step` and `expectation` mean that a scenario did not take its expected course, and not
-that an invariant was violated.
+`unfired-step` and `expectation` mean that a scenario did not run as its file expects, not that
+an invariant was violated.
 
 The last column is the CPU time until the failure, which depends on the machine. Seeds draw other
 runs when the simulator changes.

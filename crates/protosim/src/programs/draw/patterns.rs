@@ -77,7 +77,7 @@ impl Plan {
             self.steps.clear();
         }
         if boot && self.has_elections() && self.stream.chance_ppm(EVEN_PPM) {
-            self.lost_founder();
+            self.lost_initial_member();
         } else if boot {
             let latest = Project::get().timeout.min(self.duration).as_ns();
             let (at, node) = (self.stream.magnitude(100_000, latest), self.server());
@@ -111,7 +111,7 @@ impl Plan {
 
     /// The first leader of a new cluster is gone before the others have heard of it. They may found
     /// the cluster again.
-    fn lost_founder(&mut self) {
+    fn lost_initial_member(&mut self) {
         let leader = Selector::new("leader");
         let mut step = Step::on(event("Leads", 1, None), apart(leader.clone()));
         if self.stream.chance_ppm(EVEN_PPM) {
