@@ -210,7 +210,14 @@ impl Machine {
     /// Whether a TCP socket listens on this port.
     #[must_use]
     pub fn is_listening(&self, port: u16) -> bool {
-        net::is_listening(&self.kernel, port)
+        net::listeners(&self.kernel, port).next().is_some()
+    }
+
+    /// Whether this TCP port has listeners, and all of them are bound to a loopback address.
+    #[must_use]
+    pub fn is_loopback_only(&self, port: u16) -> bool {
+        let mut addresses = net::listeners(&self.kernel, port);
+        self.is_listening(port) && addresses.all(|it| it.ip().to_canonical().is_loopback())
     }
 
     /// Switches [`Event::Call`] on or off. It does not change the run.

@@ -38,7 +38,7 @@ pub use packet::Packet;
 pub(crate) use pipe::{
     PipeEnd, close as close_pipe, open_fifo, readiness as pipe_readiness, size as pipe_size,
 };
-pub(crate) use tcp::{deadline, expire, is_listening};
+pub(crate) use tcp::{deadline, expire, listeners};
 
 /// The sockets and pipes of a machine. A power loss replaces it by a new one.
 #[derive(Clone, Debug, Default)]

@@ -142,9 +142,9 @@ impl Layer {
     }
 }
 
-/// Whether a TCP socket listens on this port.
-pub(crate) fn is_listening(kernel: &Kernel, port: u16) -> bool {
-    on_port(&kernel.net.tcp.listeners, port).next().is_some()
+/// The addresses at which TCP sockets listen on this port.
+pub(crate) fn listeners(kernel: &Kernel, port: u16) -> impl Iterator<Item = SocketAddr> {
+    on_port(&kernel.net.tcp.listeners, port).map(|key| kernel.net.tcp.sockets[key].local)
 }
 
 /// When [`expire`] has work.
@@ -382,7 +382,7 @@ fn start(kernel: &mut Kernel, key: Key, name: &[u8]) -> Result<(), Errno> {
             let is_bound = |key| layer.sockets[key].bound.port() != 0;
             is_new(layer, *port)
                 && !on_port(&layer.ports, *port).any(is_bound)
-                && !is_listening(kernel, *port)
+                && listeners(kernel, *port).next().is_none()
         }),
         _ => is_new(&kernel.net.tcp, port).then_some(port),
     };

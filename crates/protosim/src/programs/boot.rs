@@ -131,12 +131,8 @@ fn advance(world: &mut Watched<Programs>, span: Span) -> Result<(), Verdict> {
 
 fn failed(finding: Finding) -> Verdict {
     let project = Project::get();
-    let command = match project.maelstrom() {
-        Some(_) => Some("maelstrom ..."),
-        None => project.has_file().then_some("run"),
-    };
-    let more = command
-        .map(|it| format!(" To see more: protosim {it} --seed 0 --logs - --strace calls.txt"));
+    let more = (project.has_file() || project.maelstrom().is_some())
+        .then_some(" To see more, replay it with `--logs -` or `--strace calls.txt`.");
     let (message, more) = (&finding.message, more.unwrap_or_default());
     let message = format!("{message}\n\nThis happens in the boot, before any fault.{more}");
     Verdict::Fail(Box::new(Finding { message, at: Time::ZERO, ..finding }))

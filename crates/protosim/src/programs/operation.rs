@@ -118,16 +118,24 @@ impl Output {
     }
 }
 
-/// The line with which a client ends an operation.
+/// The line with which a client ends an operation. Go capitalizes the names of untagged fields.
 #[derive(Debug, Deserialize)]
 pub(super) struct Reply {
+    #[serde(alias = "Outcome")]
     outcome: String,
-    #[serde(default)]
-    value: Value,
-    #[serde(default)]
+    /// `None` if the field is missing, rather than `null`.
+    #[serde(default, alias = "Value", deserialize_with = "present")]
+    value: Option<Value>,
+    #[serde(default, alias = "Error")]
     error: Value,
-    #[serde(default)]
+    #[serde(default, alias = "Commands")]
     commands: Value,
+    #[serde(flatten)]
+    others: Map<String, Value>,
+}
+
+fn present<'de, D: serde::Deserializer<'de>>(field: D) -> Result<Option<Value>, D::Error> {
+    Value::deserialize(field).map(Some)
 }
 
 impl Reply {
@@ -137,12 +145,27 @@ impl Reply {
         Vec::deserialize(&self.commands).unwrap_or_else(|_| untimed())
     }
 
+    /// Many encoders omit an empty value. But next to an unknown field, it is probably misspelled,
+    /// and an empty read would look like a loss of data.
+    fn value_of(&self, operation: &Operation) -> Result<&Value, String> {
+        const ECHOED: [&str; 6] = ["f", "key", "server", "id", "seed", "size"];
+        let unknown = self.others.keys().find(|name| !ECHOED.contains(&name.as_str()));
+        match (&self.value, unknown, operation) {
+            (None, Some(name), Operation::Read(_) | Operation::ReadAll) => {
+                Err(format!("the result of `{operation}` belongs in `value`, not in `{name}`"))
+            }
+            (value, ..) => Ok(value.as_ref().unwrap_or(&Value::Null)),
+        }
+    }
+
     /// The answer, or the reason why the outcome is unknown. The outer error says what a valid
     /// reply looks like.
     pub(super) fn read(&self, operation: &Operation) -> Result<Result<Answer, String>, String> {
         let error = text_of(&self.error).unwrap_or_default();
         match &*self.outcome {
-            "ok" => operation.output(&self.value).map(|output| Ok(Answer::Ok(output))),
+            "ok" => {
+                operation.output(self.value_of(operation)?).map(|output| Ok(Answer::Ok(output)))
+            }
             "fail" => Ok(Ok(Answer::Failed(error))),
             "unknown" => Ok(Err(error)),
             _ => Err("`outcome` must be `ok`, `fail` or `unknown`".to_owned()),

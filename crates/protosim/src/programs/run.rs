@@ -276,6 +276,7 @@ fn stuck(run: &mut Run<'_>) -> Option<Finding> {
         if node.client.is_none() || node.is_busy() {
             message += &node.computer.supervisor.account().1;
         }
+        message.extend(node.computer.supervisor.unreachable(&node.computer.machine));
     }
     let (kind, message) = (FindingKind::NoProgress, message.replace("\n\n\n", "\n\n"));
     let property = "requests-answered";

@@ -469,6 +469,13 @@ impl Supervisor {
         (format!("{}{error}", self.plan.kind), text)
     }
 
+    /// A paragraph about a port of `ready` to which other machines cannot connect, if there is one.
+    pub(super) fn unreachable(&self, machine: &Machine) -> Option<String> {
+        let port = self.plan.ready.ports.iter().find(|port| machine.is_loopback_only(**port))?;
+        let (name, remedy) = (&self.plan.name, "For other machines, it must listen on 0.0.0.0.");
+        Some(format!("\n\nPort {port} of {name} is open only on loopback. {remedy}"))
+    }
+
     /// The first condition of readiness that the machine does not meet.
     pub(super) fn missing(&self, machine: &Machine) -> String {
         let ready = &self.plan.ready;

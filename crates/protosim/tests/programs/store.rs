@@ -49,7 +49,8 @@ fn server() {
         let value = fs::read_to_string(key).ok().and_then(|value| value.parse::<i64>().ok());
         writeln!(stream, "{}", json!(value))
     };
-    for stream in TcpListener::bind("0.0.0.0:7000").unwrap().incoming() {
+    let host = std::env::var("STORE_HOST").unwrap_or_else(|_| "0.0.0.0".to_owned());
+    for stream in TcpListener::bind((host, 7000)).unwrap().incoming() {
         stream.and_then(serve).ok();
     }
 }
@@ -103,6 +104,14 @@ fn sweep_finds_a_missing_sync_and_its_regression_passes_with_the_fix() {
     project.run(&format!("check --initial absent {}", history.display())).has(11, &[]);
     project.write("protosim.toml", project.read("protosim.toml") + "# edited");
     project.run("replay latest").has(11, &["changed     protosim.toml"]);
+}
+
+#[test]
+fn report_names_a_server_that_listens_on_loopback() {
+    let project = store("loopback");
+    let host = "[environment]\nSTORE_HOST = '127.0.0.1'";
+    project.write("protosim.toml", project.read("protosim.toml").replace("[environment]", host));
+    project.run("run --seed 0 --profile calm").has(12, &["7000 of store is open only on loopback"]);
 }
 
 #[test]

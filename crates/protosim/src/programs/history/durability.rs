@@ -53,13 +53,20 @@ pub(super) fn judge(promise: &Durability, outages: &Outages, entries: &[Entry]) 
             violation(entries, ("durable", place), &reason, others)
         };
         if let Some(element) = unexpected(entries, read, elements) {
-            return fail("an invented element", format!("a read has {element}"), Vec::new());
+            let add = entries.iter().position(|it| it.input == Operation::Add(element));
+            let why = match add.and_then(|add| entries[add].output()) {
+                Some(Answer::Failed(_)) => ", although the client said `fail` for its add",
+                _ if elements.iter().filter(|it| **it == element).count() > 1 => " twice",
+                _ => ", which no client has added yet",
+            };
+            let reason = format!("a read has {element}{why}");
+            return fail("an invented element", reason, add.into_iter().collect());
         }
         let has = |add: &Added| elements.binary_search(&add.element).is_ok();
         for add in adds.iter().filter(|add| add.returned < read.call && !has(add)) {
             let lacks = format!("a read lacks {}", add.element);
             if add.stop > read.returned() {
-                let reason = format!("{lacks}, although no server has stopped");
+                let reason = format!("{lacks}, although no server has stopped since its add");
                 return fail("a loss without a stop", reason, vec![add.index]);
             }
             if let Some(sync) = entries.iter().position(|it| is_sync(promise, it, add)) {
