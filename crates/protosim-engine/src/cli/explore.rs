@@ -363,6 +363,7 @@ fn text_of(record: &ExploreRecord<'_>, plan: &ExplorePlan, ignores_known: bool) 
     if record.complete && record.failures.is_empty() && record.unknown == 0 {
         let what = if ignores_known { "has a new failure" } else { "violates an invariant" };
         writeln!(text, "\n  None of these schedules {what}.").ok();
+        writeln!(text, "  Other base runs have other schedules: try more `--seeds`.").ok();
     }
     text
 }

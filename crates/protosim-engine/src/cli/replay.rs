@@ -8,7 +8,7 @@ use super::questions::Questions;
 use super::run::{TraceDetail, context_of, decide, print_lines, write_report};
 use super::{CliError, Format, print, print_record, resolve, say, stopwatch};
 use crate::command::argument;
-use crate::engine::{Span, Time};
+use crate::engine::{Seed, Span, Time};
 use crate::format::{count, time};
 use crate::report::event_at::event_at;
 use crate::report::json::{Explained, ReplayFields, RunRecord, exit_code_of_run};
@@ -37,6 +37,9 @@ pub(super) struct ReplayArgs {
     /// scenario if it has one.
     #[arg(value_name = "PATH")]
     path: PathBuf,
+    /// Run the same steps under another seed, which changes delays and the order of threads.
+    #[arg(long, value_name = "N", conflicts_with = "exact")]
+    seed: Option<Seed>,
     /// Print the run as it happens, with a column for each server.
     #[arg(long, value_name = "DETAIL")]
     trace: Option<TraceDetail>,
@@ -79,11 +82,12 @@ fn replay(args: &ReplayArgs, system: &System) -> Result<u8, CliError> {
     // Only the full scenario has a recording.
     let names: &[&str] = if args.exact { &[SCENARIO] } else { &[SHRUNK, SCENARIO] };
     let path = resolve(system, &args.path, names)?;
-    let scenario: Scenario = file::read(&path, system)?;
+    let mut scenario: Scenario = file::read(&path, system)?;
+    scenario.seed = args.seed.unwrap_or(scenario.seed);
     if args.questions.answer(&scenario, system, args.format)? {
         return Ok(0);
     }
-    let recording = recording_of(&path)?;
+    let recording = recording_of(&path)?.filter(|_| args.seed.is_none());
     if args.exact && recording.is_none() {
         let words = format!("{}: no recording beside it", text::path(&path));
         return Err(CliError::Usage(words));
@@ -262,6 +266,10 @@ impl Replayed<'_> {
     fn report(&self, wall_ns: u64) -> Result<(), CliError> {
         let run = (self.scenario, &self.outcome);
         let mut context = context_of(self.scenario, self.system, &self.outcome, self.path);
+        if self.args.seed.is_some() {
+            // The suggested commands would use the seed of the file.
+            context.kept = None;
+        }
         if self.args.decision {
             decide(&mut context, self.system, run);
             if context.explanation.decision.is_none() && self.outcome.finding().is_some() {
@@ -329,7 +337,13 @@ impl Replayed<'_> {
             }
         } else {
             match regressions::unmet(self.system, self.path, self.scenario, &self.outcome) {
-                None => line("as expected", self.scenario.expect.to_string()),
+                None => {
+                    line("as expected", self.scenario.expect.to_string());
+                    if regressions::variants(self.scenario, self.system).next().is_some() {
+                        let words = "this is one timing. A sweep replays a regression with many";
+                        line("caveat", words.to_owned());
+                    }
+                }
                 Some(unmet) => {
                     line("expected", unmet.expected);
                     line("found", unmet.found);

@@ -190,6 +190,11 @@ impl Listener for Moment {
         let node = &mut self.nodes[node.index()];
         node.fields = Fields::default();
         process.inspect(&mut node.fields);
+        if node.fields == Fields::default()
+            && let Some(state) = process.state_text().filter(|state| !state.is_empty())
+        {
+            node.fields.add("state", state);
+        }
     }
 
     fn fault_begins(&mut self, _: Time, fault: &Fault, nodes: NodeSet) {

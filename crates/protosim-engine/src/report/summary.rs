@@ -48,6 +48,9 @@ pub struct Regressions {
 pub struct Unmet {
     /// Its file.
     pub path: String,
+    /// The seed of the run, if it is not that of the file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seed: Option<Seed>,
     /// Its title: the rule that it shows.
     #[serde(default)]
     pub title: String,

@@ -262,14 +262,17 @@ pub fn commands(
 /// The report of a regression with another result than expected.
 #[must_use]
 pub fn unmet(system: &System, unmet: &Unmet) -> String {
-    let Unmet { path, title, expected, found, message, causes, .. } = unmet;
+    let Unmet { path, seed, title, expected, found, message, causes, .. } = unmet;
     let (program, replay) = (system.names().command, argument(Path::new(path)));
     let mut text = format!("FAIL  regression {path}\n");
-    push_finding(&mut text, title);
+    if !title.is_empty() {
+        push_finding(&mut text, &format!("Title: {title}"));
+    }
     push_finding(&mut text, message);
     push_lines(&mut text, causes);
     let verdicts = format!("\n  expected    {expected}\n  found       {found}\n");
-    text + &verdicts + &format!("\n  reproduce   {program} replay {replay}\n")
+    let seed = seed.map_or_else(String::new, |seed| format!(" --seed {}", seed.number()));
+    text + &verdicts + &format!("\n  reproduce   {program} replay {replay}{seed}\n")
 }
 
 /// Further contents of the report of a sweep.

@@ -5,18 +5,22 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use crate::engine::Seed;
 use crate::explain::Explanation;
 use crate::format::signature;
 use crate::report::json::exit_code_of_run;
 use crate::report::summary::{Regressions, Unmet};
 use crate::report::text;
 use crate::run::{Outcome, Verdict};
-use crate::scenario::Scenario;
 use crate::scenario::file::{self, FileError};
+use crate::scenario::{Action, Expect, Scenario};
 use crate::system::System;
 
 /// The exit code of a run that passes but should fail.
 const UNEXPECTED: u8 = 10;
+
+/// The number of [`variants`]. They almost always hit a window that one seed in six hits.
+const VARIANTS: u64 = 24;
 
 /// All scenario files in a directory and below it, sorted by name.
 ///
@@ -57,18 +61,37 @@ pub fn read_all(
     if errors.is_empty() { Ok(scenarios) } else { Err(errors) }
 }
 
-/// Runs the scenarios. Verdict, property and signature must match. Trace hashes are ignored,
-/// because every change of the code changes them.
+/// The same steps under other seeds, for a shrunk failure of real programs.
+///
+/// Any edit of a program, even a new log line, shifts its threads and packets. A fault at a fixed
+/// time may then miss its window, and the regression would pass with the bug still there. A scenario
+/// that expects more than a pass has no variants, because that may depend on its seed.
+pub fn variants(scenario: &Scenario, system: &System) -> impl Iterator<Item = Scenario> {
+    let expects_more = scenario.expect != Expect::default()
+        || scenario.steps.iter().any(|step| matches!(step.action, Action::Expect(_)));
+    let varies = system.runs_programs() && scenario.shrunk_from.is_some() && !expects_more;
+    (1..=if varies { VARIANTS } else { 0 }).map(|offset| {
+        let seed = Seed::new(scenario.seed.number().wrapping_add(offset));
+        Scenario { seed, ..scenario.clone() }
+    })
+}
+
+/// Runs the scenarios and their [`variants`]. Verdict, property and signature must match. Trace
+/// hashes are ignored, because every change of the code changes them.
 #[must_use]
 pub fn replay(scenarios: &[(PathBuf, Scenario)], system: &System) -> Regressions {
     let mut runner = system.runner();
     let mut regressions = Regressions::default();
-    for (path, scenario) in scenarios {
-        let outcome = runner.run(scenario);
+    for (path, kept) in scenarios {
         regressions.replayed += 1;
-        let Some(mut unmet) = unmet(system, path, scenario, &outcome) else { continue };
-        unmet.causes = text::explanation(&Explanation::of(system, scenario, &outcome));
-        regressions.unmet.push(unmet);
+        let mut all = std::iter::once(kept.clone()).chain(variants(kept, system));
+        regressions.unmet.extend(all.find_map(|scenario| {
+            let outcome = runner.run(&scenario);
+            let unmet = unmet(system, path, &scenario, &outcome)?;
+            let causes = text::explanation(&Explanation::of(system, &scenario, &outcome));
+            let seed = (scenario.seed != kept.seed).then_some(scenario.seed);
+            Some(Unmet { causes, seed, ..unmet })
+        }));
     }
     regressions
 }
@@ -96,6 +119,7 @@ pub fn unmet(
     };
     Some(Unmet {
         path: text::path(path),
+        seed: None,
         title: scenario.title.clone(),
         expected: scenario.expect.to_string(),
         found,

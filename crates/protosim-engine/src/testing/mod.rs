@@ -31,6 +31,7 @@ use crate::scenario::{Overrides, Profile, Scenario, file};
 use crate::search::explore::{ExplorePlan, drawn_bases, explore};
 use crate::search::moments::Places;
 use crate::search::mutate::mutate;
+use crate::search::regressions::variants;
 use crate::search::review::Review;
 use crate::search::shrink::Shrunk;
 use crate::search::sweep::{Drawn, Subject, SweepPlan, run_twice, sweep};
@@ -252,6 +253,12 @@ impl Sweep {
             let outcome = self.run_once(&scenario);
             if !is_pass(&outcome) {
                 return Err(reporter.failed(&scenario, &outcome, Some(&path)));
+            }
+            for variant in variants(&scenario, &self.system) {
+                let outcome = self.system.runner().run(&variant);
+                if outcome.verdict != Verdict::Pass {
+                    return Err(reporter.failed_variant(&variant, &outcome, &path));
+                }
             }
         }
         if seeds.is_empty() {

@@ -80,6 +80,20 @@ impl Reporter<'_> {
         failed
     }
 
+    /// The report of the regression at `kept`, which did not pass under another seed.
+    pub(super) fn failed_variant(
+        &self,
+        variant: &Scenario,
+        outcome: &Outcome,
+        kept: &Path,
+    ) -> Failed {
+        let path = self.environment.out.join("variants").join(kept.file_name().unwrap_or_default());
+        let mut failed = self.failed(variant, outcome, Some(&path));
+        line(&mut failed.text, "regression", &kept.display().to_string());
+        write(&mut failed.text, &path, variant, "other seed");
+        failed
+    }
+
     /// The report of the failure that shrinks to the smallest scenario. The runs are not repeated
     /// for it, because a nondeterministic one may pass this time.
     pub(super) fn smallest(&self, runs: &[(Scenario, Outcome)]) -> Failed {

@@ -102,6 +102,8 @@ fn client_must_keep_to_the_protocol() {
     client(r#"echo '{"outcome": "done"}'"#).has(13, &["`outcome` must be `ok`, `fail` or"]);
     client(r#"echo '{"outcome": "ok", "value": 0}'"#).has(11, &["no order explains"]);
     client(r#"echo '{"outcome": "fail", "error": "full"}'"#).has(12, &["`read`: full"]);
+    client(r#"echo '{"Outcome": "ok", "Value": 0}'"#).has(11, &["no order explains"]);
+    client(r#"echo '{"outcome": "ok", "val": 0}'"#).has(13, &["in `value`, not in `val`"]);
     client("sleep 1000").has(12, &["no flushed line of JSON with an outcome within 1s"]);
 }
 
@@ -113,8 +115,29 @@ fn program_that_never_waits_ends_the_run_without_a_verdict() {
 }
 
 #[test]
-fn replay_finds_the_moment_of_decision() {
+fn replay_shows_the_moment_of_decision_and_the_states_of_machines() {
     let project = server("decision", "test -e lock && exit 1; : > lock", "");
     project.run_steps(&fault("kill"), "").has(13, &[]);
     project.run("replay steps.json --decision").has(13, &["Decided at 0.010000s"]);
+    project.run("replay steps.json --at 5ms").has(0, &["ready"]);
+}
+
+#[test]
+fn sweep_replays_a_shrunk_regression_under_other_seeds() {
+    // One restart in four fails.
+    let script = "test -e lock && test $(od -An -N1 -tu1 /dev/urandom) -lt 64 && exit 1; : > lock";
+    let project = server("variants", script, "");
+    std::fs::create_dir(project.0.join("regressions")).unwrap();
+    let steps = fault("kill") + r#", {"at": "3s", "do": {"heal": {}}}"#;
+    let passes = |seed| {
+        let file =
+            format!(r#"{{"format": 1, "seed": {seed}, "shrunk_from": 0, "steps": [{steps}]}}"#);
+        project.write("regressions/kept.json", file);
+        project.run("replay regressions/kept.json").0 == 0
+    };
+    assert!((0..20).any(passes));
+    let sweep = project.run("sweep --seeds 0..1 --profile calm");
+    sweep.has(13, &["FAIL  regression"]);
+    let command = sweep.1.lines().find_map(|line| line.split_once("reproduce   protosim "));
+    project.run(command.expect(&sweep.1).1).has(13, &["on db exits with code 1"]);
 }
