@@ -2,6 +2,8 @@
 
 pub mod leases;
 
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use axum::http::StatusCode;
 use axum::{Router, routing::get};
 use tokio::{fs, io, net::TcpListener};
@@ -34,9 +36,12 @@ async fn write_safely(note: String) -> StatusCode {
 
 /// Replaces the file by one that is complete and durable.
 async fn replace(note: String) -> io::Result<()> {
-    fs::write("new-note", note).await?;
-    fs::File::open("new-note").await?.sync_all().await?;
-    fs::rename("new-note", "note").await?;
+    // Concurrent requests must not share a temporary file.
+    static NEXT: AtomicU64 = AtomicU64::new(0);
+    let temporary = format!("note-{}", NEXT.fetch_add(1, Ordering::Relaxed));
+    fs::write(&temporary, note).await?;
+    fs::File::open(&temporary).await?.sync_all().await?;
+    fs::rename(&temporary, "note").await?;
     sync_names().await
 }
 

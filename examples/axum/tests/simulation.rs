@@ -50,5 +50,5 @@ fn crash_loses_a_note_that_is_not_durable() {
 
 #[test]
 fn durable_note_survives_crashes() {
-    notes(&["--safe"]).seeds(0..20).run();
+    notes(&["--safe"]).regressions("regressions").seeds(0..20).run();
 }
