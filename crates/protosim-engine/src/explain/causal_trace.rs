@@ -116,6 +116,8 @@ pub(super) struct CausalTrace {
     pub(super) entries: Vec<Entry>,
     /// The entry at which the faults stop.
     pub(super) healed: Option<usize>,
+    /// The last fault that stopped servers: its time, and these servers.
+    pub(super) last_stop: Option<(Time, NodeSet)>,
     kinds: &'static [&'static str],
     steps: [&'static str; 2],
     /// The number of events that are not recorded.
@@ -128,7 +130,7 @@ pub(super) struct CausalTrace {
     packets: BTreeMap<PacketName, (usize, usize)>,
     last_sent: Option<PacketName>,
     /// A packet that is longer on its way is late, whatever held it back.
-    late: Span,
+    pub(super) late: Span,
     /// The step of the scenario that has just begun.
     step: Option<usize>,
 }
@@ -158,6 +160,7 @@ impl CausalTrace {
             servers,
             entries: Vec::new(),
             healed: None,
+            last_stop: None,
             kinds: system.names().kinds.messages,
             steps: system.names().steps,
             skipped: events.saturating_sub(EVENTS_MAX),
@@ -478,6 +481,15 @@ impl Listener for CausalTrace {
 
     fn fault_begins(&mut self, now: Time, fault: &Fault, nodes: NodeSet) {
         let part = self.step.take().map(Part::Step);
+        if let Fault::Crash { .. }
+        | Fault::PowerLoss { .. }
+        | Fault::Kill { .. }
+        | Fault::Terminate { .. }
+        | Fault::Upgrade { .. } = fault
+            && now <= self.until
+        {
+            self.last_stop = Some((now, nodes));
+        }
         if matches!(fault, Fault::Crash { .. } | Fault::PowerLoss { .. } | Fault::Restart { .. }) {
             // Each crash has an entry already.
             let crashes = self.entries.iter_mut().rev().take_while(|entry| entry.at == now);

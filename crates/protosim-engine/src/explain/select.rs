@@ -31,6 +31,7 @@ pub(super) struct Subject<'a> {
     pub(super) servers: NodeSet,
     /// Whether the cluster makes no progress.
     pub(super) is_waiting: bool,
+    runs_programs: bool,
 }
 
 impl<'a> Subject<'a> {
@@ -42,6 +43,7 @@ impl<'a> Subject<'a> {
             operations: system.operations_in(finding, message),
             servers: named.filter(|number| *number < servers).map(NodeIndex::new).collect(),
             is_waiting: finding.kind.is_slowness(),
+            runs_programs: system.runs_programs(),
         }
     }
 
@@ -117,6 +119,9 @@ pub(super) fn causes(
         selection.differences(nearest);
     }
     selection.turns();
+    if subject.runs_programs {
+        selection.interrupted_work();
+    }
     selection.changes();
     selection.earlier_requests();
     selection.selected
@@ -202,6 +207,30 @@ impl Selection<'_> {
             (incidents, strays) = (Vec::new(), Vec::new());
         }
         incidents.into_iter().chain(strays).for_each(|place| self.add(place));
+    }
+
+    /// The work that the last stop has cut short: the latest request, and the steps after it.
+    /// Programs show no state, so only their packets say how far they had come.
+    fn interrupted_work(&mut self) {
+        let Some((at, nodes)) = self.trace.last_stop else { return };
+        let entries = &self.trace.entries;
+        let is_stopped = |entry: &Entry| entry.node.is_some_and(|node| nodes.contains(node));
+        // After `SIGTERM`, a program works until it exits or is killed.
+        let end = entries.iter().position(|it| {
+            it.at > at && is_stopped(it) && relevances(it).any(|it| it == Relevance::Turn)
+        });
+        let steps = self.latest(usize::MAX, |place, it| {
+            let is_recent = it.at.plus(self.trace.late) >= at && end.is_none_or(|end| place < end);
+            let is_alive = it.at <= at || it.acts();
+            is_recent && is_alive && is_stopped(it) && matches!(it.sort, Sort::Packet { .. })
+        });
+        let is_request = |place: &usize| {
+            entries[*place].trigger.is_none_or(|it| entries[it].sort == Sort::Request)
+        };
+        if let Some(request) = steps.iter().position(is_request) {
+            self.add(steps[request]);
+            steps[..request].iter().take(3).for_each(|place| self.add(*place));
+        }
     }
 
     /// What a cluster without progress does again and again, and the last thing before that.

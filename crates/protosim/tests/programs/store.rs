@@ -107,6 +107,21 @@ fn sweep_finds_a_missing_sync_and_its_regression_passes_with_the_fix() {
 }
 
 #[test]
+fn report_shows_the_request_that_a_stop_interrupts() {
+    // The failure itself names no request, and later requests follow the interrupted one.
+    let project = store("interrupted");
+    project.write("protosim.toml", project.read("protosim.toml") + "check = 'false'");
+    let request =
+        |at, text| json!({"at": at, "do": {"request": {"from": "c0", "operation": text}}});
+    let sync = json!({"moment": "event", "kind": "Syncing"});
+    let kill = json!({"on": sync, "do": {"kill": {"node": "store"}}, "for": "1s"});
+    let steps =
+        [kill, request("10ms", "write k0 7"), request("3s", "read k1"), request("4s", "read k1")];
+    let done = project.run_steps(&steps.map(|step| step.to_string()).join(","), "");
+    done.has(10, &[r#"> 7000 "{\"f\":\"write\""#]);
+}
+
+#[test]
 fn report_names_a_server_that_listens_on_loopback() {
     let project = store("loopback");
     let host = "[environment]\nSTORE_HOST = '127.0.0.1'";
