@@ -49,7 +49,7 @@ pub(super) struct ConclusionArgs {
     pub(super) known: Option<PathBuf>,
     /// The time limit for shrinking each new failure; 0s turns shrinking off. A limit on simulated
     /// events usually ends it much earlier. Defaults to 300s, or to 0s with `--partition`, where
-    /// `merge` does the shrinking.
+    /// `merge` does the shrinking. Confirming and explaining the result takes a few more runs.
     #[arg(long, value_name = "TIME")]
     pub(super) shrink: Option<Span>,
     /// The output format.

@@ -223,7 +223,7 @@ impl Operation {
     }
 
     /// An operation that changes the data, unless the workload has none. No drawn operation and no
-    /// other `attempt` has its value.
+    /// other `attempt` has its value, except in a counter, whose amounts may be limited.
     pub(super) fn last_change(mix: &Mix, attempt: usize) -> Option<Self> {
         let (key, value) = (Key(0), 1_000_005 + 10 * i64::try_from(attempt).ok()?);
         mix.functions.iter().find_map(|function| match function {
@@ -234,6 +234,7 @@ impl Operation {
             | Function::Release => None,
             Function::Acquire => Some(Self::Acquire(value)),
             Function::Write => Some(Self::Write(key, value)),
+            Function::Add if mix.model == Model::Counter => Some(Self::Add(1)),
             Function::Add => Some(Self::Add(value)),
             Function::Txn => Some(Self::Transaction(vec![(key, Some(value))])),
         })

@@ -410,9 +410,13 @@ impl Supervisor {
             Purpose::Workload => self.fail(FindingKind::Safety, "workload", &task, &how, ""),
             Purpose::Check => self.fail(FindingKind::Safety, "check", &task, &how, ""),
             Purpose::Service(_) => {
-                let hint =
-                    "\n\nA program must stay in the foreground. If it may exit, set `restart`.";
-                let hint = if is_success && !self.plan.ready.is_introduced { hint } else { "" };
+                let hint = if self.plan.ready.is_introduced {
+                    ""
+                } else if is_success {
+                    "\n\nA program must stay in the foreground. If it may exit, set `restart`."
+                } else {
+                    "\n\nIf it exits on purpose, and relies on a supervisor, set `restart`."
+                };
                 self.fail(FindingKind::Panic, "no-crash", &task, &how, hint);
             }
         }

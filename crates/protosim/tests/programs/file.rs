@@ -69,3 +69,16 @@ fn help_says_when_the_defaults_of_a_sweep_apply() {
     let expected = ["[default without --seeds or --duration: 1]", "without --duration: 0..100]"];
     Project::empty("help").run("sweep --help").has(0, &expected);
 }
+
+#[test]
+fn machines_see_the_interpreter_of_a_script() {
+    // As in a virtual environment of Python, a link leads to an installation somewhere else.
+    let shell = Project::empty("installation").0.join("sh");
+    std::fs::copy("/bin/sh", &shell).unwrap();
+    let project = Project::new("script", "machines.db.run = '{dir}/serve'");
+    std::os::unix::fs::symlink(&shell, project.0.join("link")).unwrap();
+    project.write("serve", format!("#!{}/link\nexec sleep 1000", project.0.display()));
+    std::fs::set_permissions(project.0.join("serve"), shell.metadata().unwrap().permissions())
+        .unwrap();
+    project.run_steps("", "").has(0, &[]);
+}

@@ -141,3 +141,16 @@ fn sweep_replays_a_shrunk_regression_under_other_seeds() {
     let command = sweep.1.lines().find_map(|line| line.split_once("reproduce   protosim "));
     project.run(command.expect(&sweep.1).1).has(13, &["on db exits with code 1"]);
 }
+
+#[test]
+fn counter_gets_only_small_amounts() {
+    let keys = r#"[workload]
+model = 'counter'
+clients = 1
+client = '''total=0; while read line; do
+    case $line in *add*) amount=${line##*:}; amount=${amount%?};; *) amount=0;; esac
+    test $amount -le 9 || exit 1
+    echo '{"outcome": "ok", "value":' $((total += amount)) '}'
+done'''"#;
+    server("amounts", "true", keys).run("run --seed 0 --profile calm").has(0, &[]);
+}

@@ -118,8 +118,17 @@ impl Lookup {
         paths.filter(|path| path.is_absolute() && self.has(path)).collect()
     }
 
-    /// Finds a program, and makes it visible.
+    /// Finds a program, and makes it visible, with its interpreter if it is a script.
     fn find(&mut self, program: &str) -> Result<PathBuf, String> {
+        let found = self.find_file(program)?;
+        if let Some(interpreter) = interpreter(&self.on_host(&found)) {
+            // The setup of a machine may still create it.
+            self.find_file(&interpreter).ok();
+        }
+        Ok(found)
+    }
+
+    fn find_file(&mut self, program: &str) -> Result<PathBuf, String> {
         let found = if program.contains('/') {
             let path: PathBuf = self.directory.join(program).components().collect();
             Some(path)
@@ -192,6 +201,15 @@ fn name(words: &[String]) -> String {
         INTERPRETERS.contains(&program.trim_end_matches(|it: char| !it.is_alphabetic()));
     let script = words.find(|word| !word.starts_with('-')).filter(|it| !it.contains(' '));
     script.filter(|_| is_interpreter).map_or(program, base)
+}
+
+/// The program after `#!` or `#!/usr/bin/env`, if the file is a script.
+fn interpreter(path: &Path) -> Option<String> {
+    let mut header = Vec::new();
+    File::open(path).ok()?.take(256).read_to_end(&mut header).ok()?;
+    let header = String::from_utf8_lossy(header.strip_prefix(b"#!")?);
+    let mut words = header.lines().next()?.split_whitespace();
+    words.find(|word| !word.ends_with("/env") && !word.starts_with('-')).map(str::to_owned)
 }
 
 /// Refuses a file that is neither a script nor an executable for Linux on x86-64.
