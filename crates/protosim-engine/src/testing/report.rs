@@ -117,6 +117,7 @@ impl Reporter<'_> {
     }
 
     /// Shrinks the failure of a seed, writes it down, and reports it.
+    #[expect(clippy::print_stdout, reason = "the output of the test")]
     fn shrink(
         &self,
         failed: &mut Failed,
@@ -125,6 +126,8 @@ impl Reporter<'_> {
         finding: &Finding,
     ) {
         let directory = artefacts::failure_directory(&self.environment.out, scenario, finding, "");
+        // A test that is killed while it shrinks has at least named its seed.
+        println!("seed {} violates {}: shrinking", scenario.seed.number(), finding.property);
         let budget = Budget { runs_max: self.sweep.shrink_runs, ..Budget::default() };
         match shrink(scenario, &self.sweep.system, self.sweep.jobs, budget) {
             Ok(shrunk) => {

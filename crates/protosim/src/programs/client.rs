@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use protosim_engine::engine::process::identity_of_text;
 use protosim_engine::engine::{Mutation, Seed, Span};
 use protosim_engine::run::FindingKind;
+use protosim_kernel::Packet;
 use serde_json::Value;
 
 use super::event::Event;
@@ -30,6 +31,9 @@ const FIRST_FINAL: u32 = 1_000;
 
 /// The most final reads that go to each single server.
 const READS_PER_SERVER: usize = 8;
+
+/// An error this soon after a refused connection reports that refusal, and not a timeout.
+const REFUSAL_REPORTED: Span = Span::from_ms(10);
 
 const fn for_any_server(operation: Operation) -> Request {
     Request { operation, server: None }
@@ -61,6 +65,18 @@ struct Open {
     is_final: bool,
     /// Whether the client will get the operation once more, for [`Mutation::ExecutedTwice`].
     repeats: bool,
+    traffic: Traffic,
+}
+
+/// How far a request has come, as the packets of its machine show.
+#[derive(Clone, Copy, Debug)]
+enum Traffic {
+    None,
+    Connecting,
+    /// Its last attempt to connect was refused at this time.
+    Refused(u64),
+    /// It may have reached a server.
+    Sent,
 }
 
 /// Times are nanoseconds since the start of the run.
@@ -218,7 +234,8 @@ impl Client {
         self.work.next += u32::from(!is_final);
         let repeats = self.settings.mutation == Some(Mutation::ExecutedTwice);
         self.send(&request);
-        self.open = Some(Open { request: request.clone(), is_final, repeats });
+        self.open =
+            Some(Open { request: request.clone(), is_final, repeats, traffic: Traffic::None });
         self.deadline = Some(now + workload.give_up.as_ns());
         Some(Event::Invoked(number, request))
     }
@@ -266,6 +283,17 @@ impl Client {
         self.open.as_ref().is_some_and(|open| open.request.operation.is_chore())
     }
 
+    /// Sees a packet that its machine sends or receives.
+    pub(super) fn on_packet(&mut self, now: u64, packet: &Packet) {
+        let Some(Open { traffic, .. }) = &mut self.open else { return };
+        *traffic = match (*traffic, Packet::KINDS[usize::from(packet.kind())]) {
+            (Traffic::Sent, _) | (_, "SynAck" | "Data" | "Datagram") => Traffic::Sent,
+            (_, "Syn") => Traffic::Connecting,
+            (Traffic::Connecting, "Reset") => Traffic::Refused(now),
+            (traffic, _) => traffic,
+        };
+    }
+
     /// Takes the reply in `line`.
     pub(super) fn on_reply(&mut self, now: u64, reply: &Reply, line: &str) -> Option<Event> {
         let outcome = match &mut self.open {
@@ -296,7 +324,13 @@ impl Client {
 
     /// Ends the open request with an answer, or with the reason why there is none.
     fn end(&mut self, now: u64, mut outcome: Result<Answer, String>) -> Event {
-        let Open { request, is_final, .. } = self.open.take().expect("a request is open");
+        let Open { request, is_final, traffic, .. } = self.open.take().expect("a request is open");
+        // A function in Rust has one kind of error, so it cannot say `fail` itself.
+        if let (Model::Own, Traffic::Refused(at)) = (self.mix.model, traffic)
+            && now - at <= REFUSAL_REPORTED.as_ns()
+        {
+            outcome = Ok(outcome.unwrap_or_else(Answer::Failed));
+        }
         let is_drawn_final = is_final && self.mix.model == Model::Own;
         self.drawn_finals += u32::from(is_drawn_final);
         if let Ok(Answer::Ok(output)) = &mut outcome {
@@ -320,7 +354,7 @@ impl Client {
             }
         }
         self.plan(now);
-        if is_drawn_final && outcome.is_ok() {
+        if is_drawn_final && matches!(outcome, Ok(Answer::Ok(_))) {
             self.deadline = self.deadline.map(|_| now);
         }
         outcome.map_or_else(Event::GaveUp, Event::Returned)

@@ -60,7 +60,7 @@ pub(super) fn judge(model: Model, seen: &[Seen<Request, Answer>], steps: u64) ->
             model::judge(&Counter { initial: Some(0) }, &convert(&entries, counter), steps)
         }
         Model::Lock => model::judge(&Lock::default(), &convert(&entries, lock), steps),
-        Model::Own => oracle::judge(entries, steps),
+        Model::Own => oracle::judge(&entries, steps),
         Model::Watch => watch::judge(&entries),
         Model::ListAppend(level) => transactions::judge(&entries, level, &Wording, accesses),
     }

@@ -143,7 +143,10 @@ impl Node {
             machine.receive(error);
         }
         match (input, &mut self.client) {
-            (Input::Message { message, .. }, _) => {
+            (Input::Message { message, .. }, client) => {
+                if let Some(client) = client {
+                    client.on_packet(elapsed, &message.packet);
+                }
                 match peer.as_mut().filter(|_| maelstrom::is_message(&message.packet)) {
                     Some(peer) => supervisor.events.extend(peer.receive(elapsed, &message.packet)),
                     None => machine.receive(message.packet),
@@ -214,7 +217,12 @@ impl Node {
     fn on_event(&mut self, event: kernel::Event, (uptime, elapsed): (u64, u64)) -> Option<Packet> {
         let Computer { machine, supervisor, peer, .. } = &mut self.computer;
         match event {
-            kernel::Event::Packet(packet) => return Some(packet),
+            kernel::Event::Packet(packet) => {
+                if let Some(client) = &mut self.client {
+                    client.on_packet(elapsed, &packet);
+                }
+                return Some(packet);
+            }
             kernel::Event::Line { stream: Stream::Assertions, text, .. } => {
                 supervisor.events.extend(assertions::read(&supervisor.plan.name, &text));
             }

@@ -19,6 +19,9 @@ use super::project::Project;
 /// How many draws are compared with the text of an operation that names none.
 const SEARCH: u32 = 20_000;
 
+/// The steps of the search that may excuse a violation: see [`judge`].
+const RECHECK_STEPS: u64 = 20_000;
+
 /// What clients have requested, and the JSON of their answers.
 pub(crate) type Calls = Vec<linearizability::Operation<Draw, String>>;
 
@@ -128,14 +131,46 @@ pub(super) fn output(json: &str) -> Option<Output> {
     Some(Output::Value { text: requests().answer(json)?, json: json.to_owned() })
 }
 
-pub(super) fn judge(entries: Vec<Entry>, steps: u64) -> HistoryVerdict {
-    let call = |Entry { id, process, call, input, completion }| {
-        let Operation::Drawn(drawn) = input else { unreachable!("the test draws all operations") };
-        let completion = completion.map(|Completion { at, output }| match output {
-            Answer::Ok(Output::Value { json, .. }) => Completion { at, output: json },
-            Answer::Ok(_) | Answer::Failed(_) => unreachable!("its client answers with values"),
-        });
+/// Judges a history as if the requests whose connection was refused had no effect. A dozen unknown
+/// outcomes would have more orders than any search can try.
+///
+/// A library might still send such a request later. So a violation stands only if a short search
+/// finds no order with these requests either.
+pub(super) fn judge(entries: &[Entry], steps: u64) -> HistoryVerdict {
+    // The evidence refers to operations by their position. So a refused one stays in the history,
+    // and begins after all others have ended.
+    let mut verdict = requests().judge(calls(entries, i64::MAX - 1), steps);
+    if let HistoryVerdict::NotLinearizable(_, finding) = &mut verdict
+        && entries.iter().any(|entry| matches!(entry.output(), Some(Answer::Failed(_))))
+    {
+        match requests().judge(calls(entries, 0), steps.min(RECHECK_STEPS)) {
+            pass @ (HistoryVerdict::Linearizable(_) | HistoryVerdict::Holds) => return pass,
+            HistoryVerdict::NotLinearizable(..) => {}
+            HistoryVerdict::Unknown(_) => {
+                finding.message += "\n\nThis assumes that no client sends a request after it has \
+                                    reported a refused connection for it.";
+            }
+        }
+    }
+    verdict
+}
+
+/// The history, in which refused requests may take effect from the time `refused_from` on.
+fn calls(entries: &[Entry], refused_from: i64) -> Calls {
+    let call = |entry: &Entry| {
+        let &Entry { id, process, call, input: Operation::Drawn(ref drawn), .. } = entry else {
+            unreachable!("the test draws all operations")
+        };
+        let (process, call, completion) = match entry.output() {
+            None => (process, call, None),
+            Some(Answer::Ok(Output::Value { json, .. })) => {
+                (process, call, Some(Completion { at: entry.returned(), output: json.clone() }))
+            }
+            // It never ends, so it needs a process of its own.
+            Some(Answer::Failed(_)) => (process | (id + 1) << 32, call.max(refused_from), None),
+            Some(Answer::Ok(_)) => unreachable!("its client answers with values"),
+        };
         linearizability::Operation { id, process, call, input: draw(drawn.id), completion }
     };
-    requests().judge(entries.into_iter().map(call).collect(), steps)
+    entries.iter().map(call).collect()
 }

@@ -80,8 +80,8 @@ pub trait Requester<R, A> {
 /// What the function of a client returns: `Result<A, E>` with any `E` that has `Display`, or with
 /// the feature `tokio` a future of that.
 ///
-/// After an error, the request may have taken effect or not. So a refusal that certainly had no
-/// effect is better an answer, which the model then judges.
+/// After an error, the request may have taken effect or not, unless its connection was refused. If
+/// the server itself rejects a request, return that as an answer, which the model then judges.
 #[diagnostic::on_unimplemented(
     note = "a client returns `Result<Answer, E>`, where `E` has `Display`",
     note = "an async client needs the feature `tokio` of protosim"

@@ -7,6 +7,7 @@ mod counter;
 mod failures;
 mod ordinary;
 mod properties;
+mod refusals;
 
 use std::convert::Infallible;
 
