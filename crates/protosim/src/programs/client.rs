@@ -303,6 +303,12 @@ impl Client {
                 self.send(&request);
                 return None;
             }
+            // A function in Rust has one kind of error, so it cannot say `fail` itself.
+            Some(Open { request, traffic: Traffic::Refused(at), .. })
+                if self.mix.model == Model::Own && now - *at <= REFUSAL_REPORTED.as_ns() =>
+            {
+                reply.read(&request.operation).map(|it| Ok(it.unwrap_or_else(Answer::Failed)))
+            }
             Some(open) => reply.read(&open.request.operation),
             None => Err("a client writes one outcome for each operation".to_owned()),
         };
@@ -324,13 +330,7 @@ impl Client {
 
     /// Ends the open request with an answer, or with the reason why there is none.
     fn end(&mut self, now: u64, mut outcome: Result<Answer, String>) -> Event {
-        let Open { request, is_final, traffic, .. } = self.open.take().expect("a request is open");
-        // A function in Rust has one kind of error, so it cannot say `fail` itself.
-        if let (Model::Own, Traffic::Refused(at)) = (self.mix.model, traffic)
-            && now - at <= REFUSAL_REPORTED.as_ns()
-        {
-            outcome = Ok(outcome.unwrap_or_else(Answer::Failed));
-        }
+        let Open { request, is_final, .. } = self.open.take().expect("a request is open");
         let is_drawn_final = is_final && self.mix.model == Model::Own;
         self.drawn_finals += u32::from(is_drawn_final);
         if let Ok(Answer::Ok(output)) = &mut outcome {

@@ -143,14 +143,12 @@ pub(super) fn judge(entries: &[Entry], steps: u64) -> HistoryVerdict {
     if let HistoryVerdict::NotLinearizable(_, finding) = &mut verdict
         && entries.iter().any(|entry| matches!(entry.output(), Some(Answer::Failed(_))))
     {
-        match requests().judge(calls(entries, 0), steps.min(RECHECK_STEPS)) {
-            pass @ (HistoryVerdict::Linearizable(_) | HistoryVerdict::Holds) => return pass,
-            HistoryVerdict::NotLinearizable(..) => {}
-            HistoryVerdict::Unknown(_) => {
-                finding.message += "\n\nThis assumes that no client sends a request after it has \
-                                    reported a refused connection for it.";
-            }
+        let recheck = requests().judge(calls(entries, 0), steps.min(RECHECK_STEPS));
+        if !matches!(recheck, HistoryVerdict::Unknown(_)) {
+            return recheck;
         }
+        finding.message += "\n\nThis assumes that no client sends a request after it has reported \
+                            a refused connection for it.";
     }
     verdict
 }

@@ -55,3 +55,16 @@ fn client_may_send_a_refused_request_later() {
     };
     test(u8::MAX, call).run();
 }
+
+#[test]
+fn client_that_retries_for_too_long_is_restarted() {
+    let call = |server, _| {
+        if std::fs::File::create_new("started").is_ok() {
+            while take(server, 81).is_err() {
+                std::thread::sleep(std::time::Duration::from_millis(9));
+            }
+        }
+        take(server, 80)
+    };
+    test(u8::MAX, call).run();
+}
