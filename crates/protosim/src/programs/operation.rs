@@ -145,12 +145,12 @@ impl Reply {
         Vec::deserialize(&self.commands).unwrap_or_else(|_| untimed())
     }
 
-    /// Many encoders omit an empty value. But next to an unknown field, it is probably misspelled,
-    /// and an empty read would look like a loss of data.
+    /// Many encoders omit an empty value. But if the result has a wrong name, an empty read would
+    /// look like a loss of data.
     fn value_of(&self, operation: &Operation) -> Result<&Value, String> {
-        const ECHOED: [&str; 6] = ["f", "key", "server", "id", "seed", "size"];
-        let unknown = self.others.keys().find(|name| !ECHOED.contains(&name.as_str()));
-        match (&self.value, unknown, operation) {
+        const WRONG: [&str; 6] = ["val", "values", "result", "data", "output", "elements"];
+        let wrong = self.others.keys().find(|name| WRONG.contains(&&*name.to_lowercase()));
+        match (&self.value, wrong, operation) {
             (None, Some(name), Operation::Read(_) | Operation::ReadAll) => {
                 Err(format!("the result of `{operation}` belongs in `value`, not in `{name}`"))
             }
