@@ -48,7 +48,8 @@ pub(super) fn report(
     if let Some(regressions) = regressions {
         tests.push(Test::passed("regressions"));
         for unmet in &regressions.unmet {
-            let message = format!("expected {}, found {}", unmet.expected, unmet.found);
+            let mut message = format!("expected {}, found {}", unmet.expected, unmet.found);
+            message.extend(unmet.seed.map(|seed| format!(" with --seed {}", seed.number())));
             tests.push(Test::failed(unmet.path.clone(), &message, None));
         }
     }

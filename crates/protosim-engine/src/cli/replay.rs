@@ -315,6 +315,9 @@ impl Replayed<'_> {
         if let Some(seed) = self.scenario.shrunk_from {
             line("shrunk from", format!("seed {}", seed.number()));
         }
+        if let Some(seed) = self.args.seed {
+            line("run with", format!("seed {}", seed.number()));
+        }
         for change in self.changes() {
             line("changed", change);
         }

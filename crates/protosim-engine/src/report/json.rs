@@ -201,6 +201,9 @@ pub struct SweepRecord {
     findings: Vec<FindingRecord>,
     regressions: u64,
     regressions_unmet: Vec<String>,
+    /// Those of them that need another seed than their own, each with the value for `replay --seed`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    regression_seeds: BTreeMap<String, u64>,
     interrupted: bool,
     /// Seeds that were planned and not run.
     missing: Vec<String>,
@@ -406,6 +409,9 @@ impl SweepRecord {
             findings: ending.findings,
             regressions: ending.regressions.map_or(0, |regressions| regressions.replayed),
             regressions_unmet: ending.regressions.map(unmet).unwrap_or_default(),
+            regression_seeds: (ending.regressions.iter().flat_map(|it| &it.unmet))
+                .filter_map(|unmet| Some((unmet.path.clone(), unmet.seed?.number())))
+                .collect(),
             interrupted: ending.is_interrupted,
             missing: ending.missing,
             faults: Fault::NAMES.into_iter().zip(summary.faults.0).collect(),

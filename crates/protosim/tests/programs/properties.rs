@@ -138,6 +138,8 @@ fn sweep_replays_a_shrunk_regression_under_other_seeds() {
     assert!((0..20).any(passes));
     let sweep = project.run("sweep --seeds 0..1 --profile calm");
     sweep.has(13, &["FAIL  regression"]);
+    let record = project.run("sweep --seeds 0..1 --profile calm --format json").record();
+    sweep.has(13, &[&format!("--seed {}", record["regression_seeds"]["regressions/kept.json"])]);
     let command = sweep.1.lines().find_map(|line| line.split_once("reproduce   protosim "));
     project.run(command.expect(&sweep.1).1).has(13, &["on db exits with code 1"]);
 }
