@@ -203,6 +203,11 @@ fn recover(file: &File, draws: &Draws) -> (Image, Option<String>) {
         } + " was never synced";
         if size != file.cache.size {
             phrase += &format!(", and the size is {size} instead of {}", file.cache.size);
+        } else if matches!(change.edit, Edit::Write(..))
+            && change.edit.range().end <= size
+            && image.read(change.edit.range()).iter().all(|byte| *byte == 0)
+        {
+            phrase += ", and reads as zeros";
         }
         if let Some(tear) = draws.tear.filter(|tear| tear.offset <= size) {
             phrase += &format!(", and a sector is torn at offset {}{STRICT_ONLY}", tear.offset);

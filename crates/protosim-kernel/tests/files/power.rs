@@ -148,7 +148,7 @@ fn losses_name_the_file_and_the_call() {
         outcomes("a 100, b 4096", "write t 0 9, fsync t, rename t a, write b 4096 9", false);
     let phrases: BTreeSet<_> = outcomes.iter().flat_map(|it| &it.1).map(String::as_str).collect();
     let expected = [
-        "/data/b lost 9 bytes: `pwrite64` at offset 4096 was never synced",
+        "/data/b lost 9 bytes: `pwrite64` at offset 4096 was never synced, and reads as zeros",
         "/data/b lost 9 bytes: `pwrite64` at offset 4096 was never synced, and the size is 4096 \
          instead of 4105",
         "`rename` of /data/t to /data/a is undone: the directory /data was not synced afterwards",
