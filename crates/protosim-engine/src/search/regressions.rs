@@ -149,7 +149,7 @@ pub fn skipped_steps(scenario: &Scenario, outcome: &Outcome) -> Option<String> {
         .then(|| lines.collect::<String>() + "A written step must be executed: change or remove it")
 }
 
-/// A verdict in the words of [`Expect`](crate::scenario::Expect).
+/// A verdict in the words of [`Expect`].
 fn verdict_text(verdict: &Verdict) -> String {
     match verdict {
         Verdict::Pass => "pass".to_owned(),
