@@ -205,6 +205,8 @@ impl fmt::Display for ReplicaIndex {
 
 /// A client (c, VR Revisited 4.1): a random number of each client process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+// The alignment of a `u128` would enlarge every message, and make it slower to move.
+#[repr(Rust, packed(8))]
 pub struct ClientId(u128);
 
 impl ClientId {
@@ -228,6 +230,6 @@ impl ClientId {
 
 impl fmt::Display for ClientId {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "c{:x}", self.0)
+        write!(formatter, "c{:x}", self.get())
     }
 }
