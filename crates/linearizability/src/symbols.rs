@@ -46,7 +46,8 @@ impl Symbols {
     ///
     /// When there are more than 2^32 - 1 symbols.
     pub fn intern(&mut self, text: &[u8]) -> Symbol {
-        if let Some(symbol) = self.find(text) {
+        let hash = hash_of(text);
+        if let Some(symbol) = self.find_hashed(text, hash) {
             return symbol;
         }
         let number =
@@ -54,17 +55,17 @@ impl Symbols {
         self.bytes.extend_from_slice(text);
         self.ends.push(self.bytes.len());
         let (bytes, ends) = (&self.bytes, &self.ends);
-        self.table
-            .insert_unique(hash_of(text), number, |&other| hash_of(slice(bytes, ends, other)));
+        self.table.insert_unique(hash, number, |&other| hash_of(slice(bytes, ends, other)));
         Symbol(number)
     }
 
     /// The symbol of `text`, if it exists.
     pub fn find(&self, text: &[u8]) -> Option<Symbol> {
-        self.table
-            .find(hash_of(text), |&number| self.bytes(Symbol(number)) == text)
-            .copied()
-            .map(Symbol)
+        self.find_hashed(text, hash_of(text))
+    }
+
+    fn find_hashed(&self, text: &[u8], hash: u64) -> Option<Symbol> {
+        self.table.find(hash, |&number| self.bytes(Symbol(number)) == text).copied().map(Symbol)
     }
 
     /// The bytes of `symbol`.
