@@ -97,6 +97,8 @@ impl Stream {
     ///
     /// # Panics
     /// If `bound` is zero.
+    // A fault plan draws in hundreds of places, and a copy in each is slow to compile.
+    #[inline(never)]
     pub fn below(&mut self, bound: u64) -> u64 {
         assert!(bound > 0);
         // Lemire's method: the high half of the product is the sample. The low half identifies the
@@ -124,6 +126,7 @@ impl Stream {
     ///
     /// # Panics
     /// If `low` is zero or exceeds `high`.
+    #[inline(never)]
     pub fn magnitude(&mut self, low: u64, high: u64) -> u64 {
         assert!(low > 0);
         assert!(low <= high);
@@ -160,6 +163,7 @@ impl Stream {
     ///
     /// # Panics
     /// If all weights are zero.
+    #[inline(never)]
     pub fn pick_weighted<'a, T>(&mut self, things: &'a [(u32, T)]) -> &'a T {
         let sum = things.iter().map(|(weight, _)| u64::from(*weight)).sum();
         let mut rest = self.below(sum);
