@@ -3,5 +3,5 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    vsr_kv::run(std::env::args_os())
+    vsr_kv::run(std::env::args_os().collect())
 }
