@@ -482,9 +482,16 @@ impl Disk {
     /// copies have then been overwritten by a newer version.
     fn newest_superblock(&self) -> SuperblockState {
         let known = || self.copies.iter().filter_map(|copy| copy.known.as_ref());
-        let Some(first) = known().next() else { return SuperblockState::default() };
-        if known().all(|other| other.version == first.version) {
-            return *first;
+        let Some(last) = known().max_by_key(|it| it.sequence) else {
+            return SuperblockState::default();
+        };
+        // The usual case: the copies hold one version, or one and its parent.
+        let is_latest = |other: &SuperblockState| {
+            other.version == last.version
+                || other.version == last.parent && other.sequence < last.sequence
+        };
+        if known().all(is_latest) {
+            return *last;
         }
         let copies =
             |one: &SuperblockState| known().filter(|other| other.version == one.version).count();
