@@ -164,7 +164,7 @@ impl Sweep {
     ///
     /// # Errors
     ///
-    /// When a run fails or has no verdict, with the first failing schedule.
+    /// With the first schedule that fails, or else the first one without a verdict.
     #[expect(clippy::disallowed_types, reason = "the threads share the first failure")]
     pub fn explore(&self, faults: u32) -> Result<u64, Failed> {
         let environment =
@@ -184,18 +184,19 @@ impl Sweep {
             done: 0,
         };
         let runs = AtomicU64::new(0);
-        let failed = std::sync::Mutex::new(None::<(u64, Scenario, Outcome)>);
+        let failed = std::sync::Mutex::new(None::<((bool, u64), Scenario, Outcome)>);
         explore(&self.system, &bases, &plan, &|explored| {
             runs.fetch_add(1, Ordering::Relaxed);
             if explored.outcome.verdict == Verdict::Pass {
                 return true;
             }
             let mut first = failed.lock().expect("no thread panics while it holds the lock");
-            if first.as_ref().is_none_or(|(number, ..)| explored.number < *number) {
-                *first =
-                    Some((explored.number, explored.scenario.clone(), explored.outcome.clone()));
+            let is_unknown = explored.outcome.finding().is_none();
+            let rank = (is_unknown, explored.number);
+            if first.as_ref().is_none_or(|(best, ..)| rank < *best) {
+                *first = Some((rank, explored.scenario.clone(), explored.outcome.clone()));
             }
-            false
+            is_unknown
         });
         match failed.into_inner().expect("all threads have ended") {
             Some((_, scenario, outcome)) => Err(reporter.smallest(&[(scenario, outcome)])),
@@ -278,6 +279,10 @@ impl Sweep {
         let mut failed: Vec<Outcome> = failed.iter().collect();
         if failed.is_empty() {
             return self.check_coverage(summary);
+        }
+        if summary.failed > 0 {
+            // An earlier seed without a verdict must not hide a failure.
+            failed.retain(|outcome| outcome.finding().is_some());
         }
         // All smaller seeds were run too, so the smallest failures don't depend on the speed of
         // threads.

@@ -1,10 +1,11 @@
 //! Failures of real code become findings, with their place.
 
 use std::io;
+use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
 
 use protosim::Profile;
-use protosim::service::{self, Executable, FaultKind, Machine};
+use protosim::service::{self, Executable, FaultKind, Machine, Server};
 
 use crate::{alone, assert_reports, rest};
 
@@ -108,4 +109,45 @@ fn machine_that_takes_another_path_through_the_test_is_noticed() {
         test().run();
     }
     assert_reports(&test().outcome().unwrap_err(), &["builds another test"]);
+}
+
+/// A server that fails at its second start, and a model that leaves all other runs undecided.
+fn without_verdicts() -> service::Test {
+    let serve = |_| std::fs::create_dir("lock").map(|()| -> () { rest() });
+    let test = service::test(serve, |_, ()| io::Result::Ok(())).operations(|_| ());
+    let test = test.model(|()| (), |(): &mut (), ()| std::panic::resume_unwind(Box::new("")));
+    test.clients(1).faults([FaultKind::Kill]).shrink_runs(5)
+}
+
+#[test]
+fn seed_without_a_verdict_does_not_pass() {
+    assert_reports(&without_verdicts().seeds(3..4).outcome().unwrap_err(), &["UNKNOWN"]);
+}
+
+#[test]
+fn seed_without_a_verdict_does_not_hide_a_later_failure() {
+    assert_reports(&without_verdicts().seeds(3..20).outcome().unwrap_err(), &["no-crash"]);
+}
+
+#[test]
+fn schedule_without_a_verdict_does_not_end_an_exploration() {
+    // Only a crash after the third request finds the lock.
+    let serve = |_| -> io::Result<()> {
+        assert!(!std::fs::exists("lock")?, "the lock is stale");
+        let listener = TcpListener::bind("0.0.0.0:7000")?;
+        listener.incoming().take(3).for_each(drop);
+        std::fs::File::create("lock")?.sync_all()?;
+        listener.incoming().for_each(drop);
+        Ok(())
+    };
+    let call = |server: Server, ()| io::Result::Ok(TcpStream::connect(server.port(7000)).is_ok());
+    let model = |(): &(), (): &(), is_connected: Option<&bool>| {
+        if is_connected != Some(&true) {
+            std::panic::resume_unwind(Box::new(""));
+        }
+        vec![()]
+    };
+    let test = service::test(serve, call).operations(|_| ()).nondeterministic_model(|()| (), model);
+    let failed = test.clients(1).seeds(0..1).jobs(1).shrink_runs(1).explore(1).unwrap_err();
+    assert_reports(&failed, &["the lock is stale"]);
 }
