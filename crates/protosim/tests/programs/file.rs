@@ -82,3 +82,12 @@ fn machines_see_the_interpreter_of_a_script() {
         .unwrap();
     project.run_steps("", "").has(0, &[]);
 }
+
+#[test]
+fn directory_from_the_path_of_the_host_shadows_no_program_of_the_system() {
+    let file = r#"machines.db.run = "own-shell -c 'own-shell -c : && exec sleep 1000'""#;
+    let project = Project::new("shadow", file);
+    std::os::unix::fs::symlink("/bin/sh", project.0.join("own-shell")).unwrap();
+    std::os::unix::fs::symlink("/bin/false", project.0.join("sleep")).unwrap();
+    project.run_with(&[("PATH", &project.0)], "run --seed 0 --profile calm").has(0, &[]);
+}

@@ -44,7 +44,12 @@ impl Project {
     }
 
     fn run(&self, arguments: &str) -> Done {
+        self.run_with(&[], arguments)
+    }
+
+    fn run_with(&self, variables: &[(&str, &Path)], arguments: &str) -> Done {
         let mut command = Command::new(env!("CARGO_BIN_EXE_protosim"));
+        command.envs(variables.iter().copied());
         command.args(arguments.split(' ')).current_dir(&self.0).env_remove("CARGO_TARGET_DIR");
         let output = command.output().unwrap();
         let text = String::from_utf8_lossy(&[output.stderr, output.stdout].concat()).into_owned();

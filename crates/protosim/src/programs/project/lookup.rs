@@ -23,15 +23,23 @@ pub(super) struct Lookup {
     directory: PathBuf,
     /// The unpacked image that replaces the host's `/`.
     root: Option<PathBuf>,
-    /// The `PATH` of the machines.
+    /// The directories of the key `path`.
     path: Vec<PathBuf>,
+    /// The directories of the host's `PATH` in which a program was found.
+    discovered: Vec<PathBuf>,
     visible: BTreeSet<PathBuf>,
 }
 
 impl Lookup {
     pub(super) fn new(directory: &Path, root: Option<PathBuf>) -> Self {
         let visible = BTreeSet::from([directory.to_owned()]);
-        Self { directory: directory.to_owned(), root, path: Vec::new(), visible }
+        Self {
+            directory: directory.to_owned(),
+            root,
+            path: Vec::new(),
+            discovered: Vec::new(),
+            visible,
+        }
     }
 
     /// Lets machines read a directory of the host.
@@ -64,8 +72,13 @@ impl Lookup {
 
     /// The `PATH` of the machines.
     pub(super) fn path(&self) -> String {
-        let own = self.path.iter().map(|directory| directory.display().to_string());
-        own.chain(SYSTEM_PATH.map(str::to_owned)).collect::<Vec<_>>().join(":")
+        self.searched().map(Path::to_string_lossy).collect::<Vec<_>>().join(":")
+    }
+
+    /// Discovered directories come last, so that their other programs shadow none of the system.
+    fn searched(&self) -> impl Iterator<Item = &Path> {
+        let [own, discovered] = [&self.path, &self.discovered].map(|it| it.iter().map(Path::new));
+        own.chain(SYSTEM_PATH.map(Path::new)).chain(discovered)
     }
 
     /// The directories that machines see in addition to those of the system.
@@ -113,8 +126,8 @@ impl Lookup {
     pub(super) fn candidates(&self, program: &str) -> Vec<PathBuf> {
         let of_host = std::env::var_os("PATH").filter(|_| self.root.is_none());
         let of_host: Vec<_> = of_host.iter().flat_map(std::env::split_paths).collect();
-        let directories = self.path.iter().cloned().chain(SYSTEM_PATH.map(PathBuf::from));
-        let paths = directories.chain(of_host).map(|directory| directory.join(program));
+        let directories = self.searched().chain(of_host.iter().map(Path::new));
+        let paths = directories.map(|directory| directory.join(program));
         paths.filter(|path| path.is_absolute() && self.has(path)).collect()
     }
 
@@ -145,12 +158,10 @@ impl Lookup {
         {
             self.show_installation(directory);
         }
-        let is_searched = |it: &Path| SYSTEM_PATH.iter().any(|system| it == Path::new(system));
-        if let Some(directory) =
-            found.parent().filter(|it| !program.contains('/') && !is_searched(it))
-            && !self.path.iter().any(|known| known == directory)
+        if let Some(directory) = found.parent().filter(|_| !program.contains('/'))
+            && !self.searched().any(|known| known == directory)
         {
-            self.path.push(directory.to_owned());
+            self.discovered.push(directory.to_owned());
         }
         Ok(found)
     }
