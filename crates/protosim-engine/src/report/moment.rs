@@ -20,7 +20,62 @@ pub struct Moment {
     nodes: Vec<Node>,
     /// The packets on their way, with the number of the copy.
     packets: BTreeMap<(PacketName, u8), Packet>,
-    faults: Vec<(Fault, String)>,
+    /// The faults whose steps have not ended, and the nodes that they still affect.
+    faults: Vec<(Fault, NodeSet)>,
+}
+
+/// The lasting effect of a fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Effect {
+    Network,
+    Down,
+    Impaired,
+}
+
+impl Effect {
+    /// `None` for a fault that strikes once.
+    const fn of(fault: &Fault) -> Option<Self> {
+        match fault {
+            Fault::Partition { .. }
+            | Fault::Cut { .. }
+            | Fault::Isolate { .. }
+            | Fault::Rates { .. }
+            | Fault::Hold { .. }
+            | Fault::Delay {} => Some(Self::Network),
+            Fault::Crash { .. } | Fault::PowerLoss { .. } => Some(Self::Down),
+            Fault::Drain { .. }
+            | Fault::Kill { .. }
+            | Fault::Terminate { .. }
+            | Fault::Upgrade { .. }
+            | Fault::Pause { .. }
+            | Fault::Sleep { .. }
+            | Fault::SlowProcess { .. }
+            | Fault::Skew { .. }
+            | Fault::SlowDisk { .. }
+            | Fault::HangDisk { .. }
+            | Fault::WriteError { .. }
+            | Fault::ReadError { .. }
+            | Fault::Misread { .. }
+            | Fault::FullDisk { .. }
+            | Fault::Stall { places: Some(_), .. } => Some(Self::Impaired),
+            Fault::Stall { places: None, .. }
+            | Fault::Heal {}
+            | Fault::Restart { .. }
+            | Fault::Lose { .. }
+            | Fault::WallAhead { .. }
+            | Fault::WallBack { .. }
+            | Fault::WallSet { .. }
+            | Fault::Decay { .. }
+            | Fault::Rot { .. }
+            | Fault::LoseWrite { .. }
+            | Fault::MisdirectWrite { .. }
+            | Fault::FailFlush { .. }
+            | Fault::WipeDisk { .. }
+            | Fault::ReplaceDisk { .. }
+            | Fault::CopyDisk { .. }
+            | Fault::RestoreDisk { .. } => None,
+        }
+    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -106,13 +161,21 @@ impl Moment {
             });
         let mut packets: Vec<_> = packets.collect();
         packets.sort_by_key(|packet| packet.sent_ns);
+        let faults = self.faults.iter().filter(|(_, nodes)| !nodes.is_empty());
         MomentRecord {
             format: super::json::FORMAT,
             kind: "moment",
             at_ns: at.as_ns(),
             nodes: nodes.collect(),
             packets,
-            faults: self.faults.iter().map(|(_, text)| text.clone()).collect(),
+            faults: faults.map(|(it, nodes)| format::fault(it, *nodes, self.servers)).collect(),
+        }
+    }
+
+    /// Frees the nodes `healed` from all faults with this effect.
+    fn lift(&mut self, effect: Effect, healed: NodeSet) {
+        for (_, nodes) in self.faults.iter_mut().filter(|(it, _)| Effect::of(it) == Some(effect)) {
+            *nodes = nodes.difference(healed);
         }
     }
 
@@ -198,7 +261,19 @@ impl Listener for Moment {
     }
 
     fn fault_begins(&mut self, _: Time, fault: &Fault, nodes: NodeSet) {
-        self.faults.push((fault.clone(), format::fault(fault, nodes, self.servers)));
+        if Effect::of(fault).is_some() {
+            self.faults.push((fault.clone(), nodes));
+        } else if matches!(fault, Fault::Heal {}) {
+            self.lift(Effect::Network, nodes);
+        } else if matches!(fault, Fault::Restart { .. }) {
+            self.lift(Effect::Down, nodes);
+        }
+    }
+
+    fn faults_stop(&mut self, healed: NodeSet) {
+        self.faults.retain(|(fault, _)| Effect::of(fault) != Some(Effect::Network));
+        self.lift(Effect::Down, healed);
+        self.lift(Effect::Impaired, healed);
     }
 
     fn fault_ends(&mut self, _: Time, fault: &Fault) {

@@ -179,6 +179,7 @@ impl<'a, G: Driven> Driver<'a, G> {
         self.scheduler.disarm(self.world);
         self.active.fill(None);
         self.injector.heal(self.world, healed);
+        self.world.observer_mut().1.listener().faults_stop(healed);
     }
 
     /// Runs until the next check after the faults have stopped.

@@ -217,6 +217,11 @@ pub trait Listener: Any + Send {
         let _ = (now, fault);
     }
 
+    /// All faults of the network and of the nodes `healed` end, without [`Self::fault_ends`].
+    fn faults_stop(&mut self, healed: NodeSet) {
+        let _ = healed;
+    }
+
     /// A step that is no fault is done: a request is sent, or an expectation is met.
     fn step_done(&mut self, now: Time, text: &str) {
         let _ = (now, text);
@@ -344,6 +349,11 @@ impl<A: Listener, B: Listener> Listener for (A, B) {
     fn fault_ends(&mut self, now: Time, fault: &Fault) {
         self.0.fault_ends(now, fault);
         self.1.fault_ends(now, fault);
+    }
+
+    fn faults_stop(&mut self, healed: NodeSet) {
+        self.0.faults_stop(healed);
+        self.1.faults_stop(healed);
     }
 
     fn step_done(&mut self, now: Time, text: &str) {

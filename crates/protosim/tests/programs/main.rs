@@ -6,6 +6,7 @@
 mod file;
 mod maelstrom;
 mod properties;
+mod questions;
 mod settings;
 mod store;
 
