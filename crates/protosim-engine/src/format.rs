@@ -22,7 +22,7 @@ pub fn server(number: u8) -> String {
 }
 
 /// A selector with the name of its server, if it is one by number.
-fn word(selector: &Selector) -> String {
+pub(crate) fn word(selector: &Selector) -> String {
     let number = selector.word().strip_prefix('r').and_then(|digits| digits.parse().ok());
     number.map_or_else(|| selector.to_string(), server)
 }

@@ -15,7 +15,7 @@ use crate::report::json::FORMAT;
 use crate::report::moment::Moment;
 use crate::run::Verdict;
 use crate::scenario::{Scenario, file};
-use crate::search::shrink::without;
+use crate::search::shrink::without::{self, Part};
 use crate::system::System;
 
 /// Questions about the run. They replace its report.
@@ -95,7 +95,11 @@ impl Questions {
         };
         let parts = without::parts(&whole);
         let wanted: Vec<_> = match self.without.as_deref() {
-            None => return report("with", &Value::Null, &whole, system, format),
+            None => {
+                let (name, text) = ("with".to_owned(), String::new());
+                let part = Part { name, content: Value::Null, text, rest: whole };
+                return report(&part, system, format);
+            }
             Some("each") => parts.iter().collect(),
             Some(name) => parts.iter().filter(|part| part.name == name).collect(),
         };
@@ -105,9 +109,7 @@ impl Questions {
             let text = format!("--without: no such part. This scenario has {names}");
             return Err(CliError::Usage(text));
         }
-        wanted
-            .into_iter()
-            .try_for_each(|part| report(&part.name, &part.content, &part.rest, system, format))
+        wanted.into_iter().try_for_each(|part| report(part, system, format))
     }
 }
 
@@ -123,14 +125,9 @@ fn with_step(scenario: &Scenario, step: &str, system: &System) -> Result<Scenari
         .map_err(|errors| refuse(errors.into_iter().map(|error| error.message).collect()))
 }
 
-fn report(
-    part: &str,
-    content: &Value,
-    scenario: &Scenario,
-    system: &System,
-    format: Format,
-) -> Result<(), CliError> {
-    let outcome = system.runner().run(scenario);
+fn report(part: &Part, system: &System, format: Format) -> Result<(), CliError> {
+    let Part { name, content, text, rest } = part;
+    let outcome = system.runner().run(rest);
     let (verdict, result) = match &outcome.verdict {
         Verdict::Pass => ("pass", "passes".to_owned()),
         Verdict::Unknown(_) => ("unknown", "has no verdict".to_owned()),
@@ -143,15 +140,14 @@ fn report(
         return print_record(&VariantRecord {
             format: FORMAT,
             kind: "variant",
-            part: part.to_owned(),
+            part: name.clone(),
             content: content.clone(),
             verdict,
             property: finding.map(|finding| finding.property),
             at_ns: finding.map(|finding| finding.at.as_ns()),
         });
     }
-    let content = if content.is_null() { String::new() } else { content.to_string() };
-    print(&(format!("  {part:<5} {result:<44} {content}").trim_end().to_owned() + "\n"))
+    print(&(format!("  {name:<5} {result:<44} {text}").trim_end().to_owned() + "\n"))
 }
 
 fn show_moment(

@@ -1,8 +1,9 @@
 //! A scenario in sentences, for readers who don't want to run it.
 
+use crate::engine::PacketFault;
 use crate::faults::{Fault, Gate, Selector, Settled, Step, StepDuration, Trigger, WorldEventName};
-use crate::format::count;
-use crate::scenario::{Action, Scenario};
+use crate::format::{count, word};
+use crate::scenario::{Action, NamedPacketFault, Scenario};
 
 /// The title of a scenario, or its origin if it has none.
 #[must_use]
@@ -88,11 +89,23 @@ pub fn step<E: std::fmt::Display>(step: &Step<Action<E>>) -> String {
     text
 }
 
+/// A packet, and what happens to it.
+pub(crate) fn packet_fault(packet: &NamedPacketFault) -> String {
+    let NamedPacketFault { from, to, kind, identity, nth, fault } = packet;
+    let nth = if *nth > 0 { format!(" (repetition {nth})") } else { String::new() };
+    let fault = match fault {
+        PacketFault::Lost => "is lost",
+        PacketFault::Late { by } => &format!("is {by} late"),
+        PacketFault::Twice { .. } => "is duplicated",
+    };
+    format!("{kind} {identity} from {} to {}{nth} {fault}", word(from), word(to))
+}
+
 fn on(on: &Trigger) -> String {
     let kind = on.kind.as_deref().unwrap_or_default();
-    let who = on.node.as_ref().map_or("any node", Selector::word);
+    let who = on.node.as_ref().map_or_else(|| "any node".to_owned(), word);
     let peer = |preposition: &str| {
-        on.peer.as_ref().map_or_else(String::new, |peer| format!(" {preposition} {peer}"))
+        on.peer.as_ref().map_or_else(String::new, |peer| format!(" {preposition} {}", word(peer)))
     };
     let mut text = match on.moment {
         WorldEventName::Sent => format!("{who} sends a {kind}{}", peer("to")),
@@ -132,7 +145,7 @@ fn fault(fault: &Fault) -> String {
 fn value_text(value: &serde_json::Value) -> String {
     use serde_json::Value;
     match value {
-        Value::String(text) => text.clone(),
+        Value::String(text) => word(&Selector::new(text)),
         Value::Array(items) if items.iter().all(Value::is_array) && !items.is_empty() => {
             let sides: Vec<String> =
                 items.iter().map(|side| format!("{{{}}}", value_text(side))).collect();

@@ -32,3 +32,9 @@ fn moment_lists_no_fault_that_has_ended() {
         assert_eq!(done.has(0, &[]).record()["faults"], faults, "at {at}");
     }
 }
+
+#[test]
+fn omitted_steps_are_sentences_with_the_names_of_machines() {
+    let done = project("without").run("replay steps.json --without each");
+    done.has(0, &["at 0.100000s: crash db\n", "terminate db, for 9s\n"]);
+}

@@ -1,8 +1,9 @@
 //! The parts of a scenario, and the scenario without each of them.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::remove;
+use crate::report::sentences;
 use crate::scenario::Scenario;
 
 /// A part of a scenario.
@@ -12,6 +13,8 @@ pub struct Part {
     pub name: String,
     /// The part as in a scenario file. Null for a client.
     pub content: Value,
+    /// The part in words. Empty for a client.
+    pub text: String,
     /// The scenario without it.
     pub rest: Scenario,
 }
@@ -20,20 +23,20 @@ pub struct Part {
 #[must_use]
 pub fn parts(scenario: &Scenario) -> Vec<Part> {
     let mut parts = Vec::new();
+    let mut add = |name, content, text, rest: Option<Scenario>| {
+        parts.extend(rest.map(|rest| Part { name, content, text, rest }));
+    };
     for (place, step) in scenario.steps.iter().enumerate() {
         let rest = remove::steps(scenario, place..place + 1);
-        parts.push(((place + 1).to_string(), serde_json::to_value(step).ok(), rest));
+        add((place + 1).to_string(), json!(step), sentences::step(step), rest);
     }
     for (place, fault) in scenario.packet_faults.iter().enumerate() {
         let rest = remove::packet_faults(scenario, place..place + 1);
-        parts.push((format!("p{}", place + 1), serde_json::to_value(fault).ok(), rest));
+        add(format!("p{}", place + 1), json!(fault), sentences::packet_fault(fault), rest);
     }
     for client in 0..usize::from(scenario.cluster.clients()) {
         let rest = remove::clients(scenario, client..client + 1);
-        parts.push((format!("c{client}"), None, rest));
+        add(format!("c{client}"), Value::Null, String::new(), rest);
     }
-    let part = |(name, content, rest): (String, Option<Value>, Option<Scenario>)| {
-        Some(Part { name, content: content.unwrap_or_default(), rest: rest? })
-    };
-    parts.into_iter().filter_map(part).collect()
+    parts
 }
