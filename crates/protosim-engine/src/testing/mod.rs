@@ -12,17 +12,18 @@
 //! | `..._TRACE=grid` | with a single seed or scenario: prints the run, with a column for each replica |
 
 mod environment;
+mod progress;
 mod report;
 
 use std::fmt;
 use std::fs;
 use std::ops::{ControlFlow, Range};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Sender, channel};
 use std::thread;
 
 use self::environment::{Environment, Selection};
+use self::progress::Progress;
 use self::report::Reporter;
 use crate::engine::Seed;
 use crate::report::summary::Summary;
@@ -183,10 +184,11 @@ impl Sweep {
             jobs: self.jobs,
             done: 0,
         };
-        let runs = AtomicU64::new(0);
+        let (progress, stages) = (Progress::new(), plan.stages());
         let failed = std::sync::Mutex::new(None::<((bool, u64), Scenario, Outcome)>);
         explore(&self.system, &bases, &plan, &|explored| {
-            runs.fetch_add(1, Ordering::Relaxed);
+            let (number, stage) = (explored.stage + 1, stages[explored.stage]);
+            progress.count(format_args!("at stage {number} of {}: {stage}", stages.len()));
             if explored.outcome.verdict == Verdict::Pass {
                 return true;
             }
@@ -200,7 +202,7 @@ impl Sweep {
         });
         match failed.into_inner().expect("all threads have ended") {
             Some((_, scenario, outcome)) => Err(reporter.smallest(&[(scenario, outcome)])),
-            None => Ok(runs.into_inner()),
+            None => Ok(progress.runs()),
         }
     }
 
@@ -274,7 +276,11 @@ impl Sweep {
         let shrunk = if self.system.run_cost() > 1 { 1 } else { FAILURES_MAX };
         let failures_max = u64::try_from(shrunk).unwrap_or(u64::MAX);
         let plan = SweepPlan { seeds, jobs: self.jobs, failures_max, ..SweepPlan::default() };
-        let summary = sweep(&subject, &plan, &|| 0, &|_| ControlFlow::Continue(()));
+        let progress = Progress::new();
+        let summary = sweep(&subject, &plan, &|| 0, &|outcome| {
+            progress.count(format_args!("at seed {} of {:?}", outcome.seed.number(), plan.seeds));
+            ControlFlow::Continue(())
+        });
         drop(subject);
         let mut failed: Vec<Outcome> = failed.iter().collect();
         if failed.is_empty() {

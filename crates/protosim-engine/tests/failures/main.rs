@@ -7,6 +7,7 @@ mod endless;
 mod late_request;
 mod lost_write;
 mod needed_servers;
+mod output;
 mod repeated_request;
 mod reported;
 mod waiting;
