@@ -96,6 +96,13 @@ impl SweepArgs {
         self.overrides.settings(default)
     }
 
+    /// Whether a person runs the few seeds that a sweep of programs has by default.
+    fn is_first_look(&self) -> bool {
+        self.seeds.as_ref().is_some_and(|seeds| seeds.0 == (0..100))
+            && self.partition.is_none()
+            && self.conclusion.format == Format::Human
+    }
+
     /// The seeds of the whole sweep, and of this part of it.
     fn seeds(&self) -> Result<(Seeds, Seeds), CliError> {
         let whole = self.seeds.clone().unwrap_or(Seeds(SEEDS));
@@ -160,6 +167,10 @@ pub(super) fn run(args: &SweepArgs, system: &System) -> Result<u8, CliError> {
         nondeterministic,
     };
     let exit_code = conclusion.conclude(directory.as_ref())?;
+    if exit_code == 0 && args.is_first_look() {
+        let (command, flags) = (system.names().command, args.settings(system).flags());
+        print(&text::search_longer(&format!("{command} sweep --duration 10m{flags}")))?;
+    }
     warn_of(error.map_or(Ok(()), Err));
     Ok(exit_code)
 }

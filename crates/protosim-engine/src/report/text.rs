@@ -111,6 +111,11 @@ fn next_steps(system: &System, context: &FailureContext) -> String {
     )
 }
 
+/// Recommends `command` after a short sweep has passed.
+pub(crate) fn search_longer(command: &str) -> String {
+    format!("\nMany bugs take thousands of seeds. Next, search longer:\n\n  {command}\n")
+}
+
 /// The faults that happened, with their counters.
 fn fault_counts(faults: &FaultCounts) -> String {
     let happened: Vec<String> = Fault::NAMES

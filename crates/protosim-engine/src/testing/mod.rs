@@ -141,10 +141,15 @@ impl Sweep {
     #[track_caller]
     #[expect(clippy::print_stdout, reason = "the output of the test")]
     pub fn run(self) {
-        match self.outcome() {
+        let environment = Environment::of_process(self.system.names().name);
+        let environment = environment.unwrap_or_else(|error| panic!("{error}"));
+        match self.outcome_in(&environment) {
             // A single seed has reported itself.
             Ok(summary) if summary.seeds == 1 => {}
-            Ok(summary) => println!("{}", report::passed(&summary)),
+            Ok(summary) => {
+                let reporter = Reporter { sweep: &self, environment: &environment };
+                println!("{}{}", report::passed(&summary), reporter.next_step(&summary));
+            }
             Err(failed) => panic!("{failed}"),
         }
     }

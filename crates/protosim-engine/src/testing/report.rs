@@ -40,6 +40,16 @@ pub(super) struct Reporter<'a> {
 }
 
 impl Reporter<'_> {
+    /// The command to try after a short sweep has passed.
+    pub(super) fn next_step(&self, summary: &Summary) -> String {
+        if summary.seeds > super::SEEDS.end || self.environment.selection.is_some() {
+            return String::new();
+        }
+        let start = self.sweep.seeds.end;
+        let seeds = format!("{start}..{}", start.saturating_add(5_000));
+        text::search_longer(&self.environment.command_with(&[("SEED", &seeds)]))
+    }
+
     /// Prints the result of a single run that passed.
     #[expect(clippy::print_stdout, reason = "the output of the test")]
     pub(super) fn print_pass(&self, scenario: &Scenario, outcome: &Outcome) {

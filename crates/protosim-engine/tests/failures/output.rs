@@ -60,3 +60,8 @@ fn long_exploration_shows_progress_although_output_is_captured() {
         echo(slow).explore(1).expect("it passes");
     });
 }
+
+#[test]
+fn short_sweep_that_passes_recommends_more_seeds() {
+    assert_prints(&["--nocapture"], "PROTOSIM_SEED=2..5002 cargo test", || echo(|| ()).run());
+}

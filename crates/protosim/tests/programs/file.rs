@@ -71,6 +71,13 @@ fn help_says_when_the_defaults_of_a_sweep_apply() {
 }
 
 #[test]
+fn default_sweep_that_passes_recommends_a_longer_one() {
+    let project = Project::new("longer", "machines.db.run = 'sleep 1000'");
+    let parts = ["PASS  100 seeds", "--only-faults kill sweep --duration 10m --profile calm"];
+    project.run("sweep --only-faults kill --profile calm").has(0, &parts);
+}
+
+#[test]
 fn machines_see_the_interpreter_of_a_script() {
     // As in a virtual environment of Python, a link leads to an installation somewhere else.
     let shell = Project::empty("installation").0.join("sh");
