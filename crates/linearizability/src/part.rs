@@ -208,7 +208,7 @@ impl<'a, M: Model> Part<'a, M> {
         if engine == Engine::Plain {
             return plain.run(&mut space, usize::MAX, meter);
         }
-        search_all(&problem, &mut space, &mut plain, engine, meter)
+        search_all(&problem, &mut space, &mut plain, || begin().0, engine, meter)
     }
 }
 
@@ -245,7 +245,9 @@ fn decide_queue(
     match sorted {
         Zones::Order(order) => Outcome::Order(order),
         Zones::Impossible(core) => Outcome::Impossible { core: Some(core), level: None },
-        Zones::Undecided => search_all(problem, &mut space, &mut plain, engine, meter),
+        Zones::Undecided => {
+            search_all(problem, &mut space, &mut plain, || QueueSpace::new(steps), engine, meter)
+        }
     }
 }
 
@@ -254,6 +256,7 @@ fn search_all<S: Space>(
     problem: &Problem,
     space: &mut S,
     plain: &mut Plain<'_>,
+    fresh: impl FnOnce() -> S,
     engine: Engine,
     meter: &mut Meter<'_>,
 ) -> Outcome {
@@ -262,6 +265,8 @@ fn search_all<S: Space>(
     {
         return outcome;
     }
+    // The states of the plain search may have used up the memory.
+    *space = fresh();
     search(problem, space, engine, meter)
 }
 

@@ -288,3 +288,37 @@ fn relaxing_a_read_can_make_another_write_relevant() {
     let history = History::from_operations(operations.collect()).unwrap();
     assert!(!assert_agreement(&KeyValue::new(symbols), &history));
 }
+
+/// Appends to a list, and returns its length. Each order of operations has a state of its own.
+struct Tickets;
+
+impl Model for Tickets {
+    type State = Vec<u64>;
+    type Input = u64;
+    type Output = usize;
+    type Key = ();
+
+    fn key(&self, _: &u64) {}
+
+    fn initial(&self, (): &()) -> Vec<u64> {
+        Vec::new()
+    }
+
+    fn step(&self, list: &Vec<u64>, item: &u64, length: Option<&usize>, next: &mut Vec<Vec<u64>>) {
+        if length.is_none_or(|length| *length == list.len() + 1) {
+            next.push([list, &[*item][..]].concat());
+        }
+    }
+}
+
+#[test]
+fn plain_search_leaves_its_memory_to_the_other_searches() {
+    // One of twelve pending operations has happened. The plain search begins with all of them.
+    let operation = |id: u64| {
+        let completion = (id == 12).then_some(Completion { at: 20, output: 2 });
+        Operation { id, process: id, call: id.cast_signed(), input: id, completion }
+    };
+    let history = History::from_operations((0..=12).map(operation).collect()).unwrap();
+    let verdict = check(&Tickets, &history, &Budget { steps: 1 << 20, bytes: 1 << 20, stop: None });
+    assert!(matches!(verdict, Verdict::Linearizable(_)), "{verdict:?}");
+}
