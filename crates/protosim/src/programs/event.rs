@@ -22,6 +22,7 @@ pub(super) const KINDS: &[&str] = &[
     "Other",
     CRASH_POINT,
     "Commanded",
+    "Renamed",
 ];
 
 #[derive(Clone, Debug)]
@@ -46,6 +47,8 @@ pub(crate) enum Event {
     Syncing(String),
     /// A power loss can leave other files now than before. The words name the call.
     CrashPoint(String),
+    /// The machine is at the crash point after a rename.
+    Renamed,
     /// The facts of the server have changed, as the words say. These are all of them.
     Shown(String, Facts),
     /// Any other change of the machine.
@@ -102,6 +105,7 @@ impl Event {
             Self::Logged(line) => format!("logs {}", output::message(line)),
             Self::Syncing(path) => format!("begins to sync {path}"),
             Self::CrashPoint(words) => format!("is at the moment {words}"),
+            Self::Renamed => "has renamed a file".to_owned(),
             Self::Shown(text, _) | Self::Noted(text) | Self::Aborted(text) => text.clone(),
             Self::Mark { name, is_reached: true } => format!("reaches {name}"),
             Self::Mark { name, is_reached: false } => format!("declares {name}"),
@@ -120,6 +124,7 @@ impl Event {
             Self::Logged(_)
             | Self::Syncing(_)
             | Self::CrashPoint(_)
+            | Self::Renamed
             | Self::Commanded
             | Self::Sent(_)
             | Self::Ready
@@ -148,6 +153,7 @@ impl process::Event for Event {
             | Self::Aborted(_) => 8,
             Self::CrashPoint(_) => 9,
             Self::Commanded => 10,
+            Self::Renamed => 11,
         };
         (kind, identity_of_text(&self.text()))
     }

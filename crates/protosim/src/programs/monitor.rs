@@ -261,7 +261,7 @@ impl Observer<Node> for Monitor {
                 }
             }
             // An idle server may sync for ever.
-            Event::Syncing(_) | Event::CrashPoint(_) => return,
+            Event::Syncing(_) | Event::CrashPoint(_) | Event::Renamed => return,
             Event::Invoked(..) | Event::Returned(_) => self.on_client_event(now, node, event),
             Event::GaveUp(_) => {
                 self.on_client_event(now, node, event);

@@ -194,7 +194,10 @@ impl SystemUnderTest for Programs {
     }
 
     fn is_minor(event: &Event) -> bool {
-        matches!(event, Event::Mark { .. } | Event::CrashPoint(_) | Event::Commanded)
+        matches!(
+            event,
+            Event::Mark { .. } | Event::CrashPoint(_) | Event::Renamed | Event::Commanded
+        )
     }
 
     fn state_text(node: &Node) -> Option<String> {

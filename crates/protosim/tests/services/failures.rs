@@ -41,6 +41,23 @@ fn server_that_never_starts_is_found() {
 }
 
 #[test]
+fn loss_that_needs_two_interrupted_rotations_is_found() {
+    // A start ignores `old`, so the next rotation overwrites it. `lost` records that.
+    let serve = |_| -> io::Result<()> {
+        assert!(!std::fs::exists("lost")?, "two rotations in a row were interrupted");
+        loop {
+            std::thread::sleep(Duration::from_millis(500));
+            (0..20).try_for_each(|_| std::fs::write("log", "entry"))?;
+            let old = if std::fs::exists("old")? { "lost" } else { "old" };
+            std::fs::rename("log", old)?;
+            std::fs::remove_file(old)?;
+        }
+    };
+    let failed = alone(serve).faults([FaultKind::Kill]).seeds(0..30).outcome().unwrap_err();
+    assert_reports(&failed, &["two rotations in a row"]);
+}
+
+#[test]
 fn server_may_end_under_a_supervisor() {
     alone(|_| std::thread::sleep(Duration::from_secs(1))).restart().seeds(0..3).run();
 }

@@ -321,6 +321,21 @@ impl Plan {
         }
     }
 
+    /// A server stops at a rename, and at the same one after each restart. So a compaction or the
+    /// rotation of a log meets the remains of the last one.
+    pub(super) fn interrupted_compactions(&mut self) {
+        if !self.stream.chance_ppm(EVEN_PPM) {
+            return;
+        }
+        let (node, nth) = (self.server(), *self.stream.pick(&[1, 1, 1, 2, 3]));
+        let mut gate = Gate::Start;
+        for _ in 0..self.stream.within(2, 5) {
+            let step = Step::on(event("Renamed", nth, Some(node.clone())), self.stop(node.clone()));
+            self.push_for(Step { gate, ..step }, 2, 10, "a server stops just after a rename");
+            gate = Gate::After(Span::ZERO);
+        }
+    }
+
     /// One server stops, or all do. That is mostly while the clients are idle.
     fn at_any_time(&mut self) {
         let at = Time::from_ns(self.stream.below(self.duration.as_ns()));
