@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Compares the last commit with another one: the CPU time of a clean release build, and of sweeps.
 # Usage: bench/build-times.sh COMMIT
-# Both sides run at the same time, on one core each, so that they meet the same load.
+# Both sides run at the same time, so that they meet the same load. Sweeps even share one core.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 other=$(git rev-parse --verify "${1:?usage: bench/build-times.sh COMMIT}")
@@ -28,7 +28,8 @@ for side in "$other" HEAD; do
   (cd "$scratch/$side" && cargo fetch --quiet --locked)
 done
 compare build cargo build --quiet --jobs 1 --release -p vsr-sim -p vsr-kv
+core=$(taskset -cp $$ | grep -oE '[0-9]+$')
 for profile in swarm swarm swarm mixed mixed mixed; do
-  compare "sweep $profile" target/release/vsr-sim sweep --jobs 1 --seeds 0..800 \
-    --no-regressions --profile $profile
+  compare "sweep $profile" taskset -c "$core" target/release/vsr-sim sweep --jobs 1 \
+    --seeds 0..3000 --no-regressions --profile $profile
 done
