@@ -6,7 +6,7 @@
 
 use libfuzzer_sys::fuzz_target;
 use protosim_engine::report::sentences;
-use protosim_engine::scenario::file;
+use protosim_harness::scenario::file;
 use vsr_sim::cluster::service::AnyService;
 
 fuzz_target!(|input: &[u8]| {

@@ -1,8 +1,8 @@
 //! Runs every scenario in `scenarios/regressions` as its own test. Each must match its expectation.
 
-use protosim_engine::scenario::file;
-use protosim_engine::search::regressions;
 use protosim_engine::sut::SystemUnderTest as _;
+use protosim_harness::scenario::file;
+use protosim_harness::search::regressions;
 use vsr_sim::Vsr;
 use vsr_sim::cluster::service::AnyService;
 use vsr_tests::mutants::workspace;

@@ -7,5 +7,5 @@ use vsr_sim::cluster::service::AnyService;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> std::process::ExitCode {
-    protosim_engine::cli::main(&vsr_sim::system(AnyService::default()))
+    protosim_harness::cli::main(&vsr_sim::system(AnyService::default()))
 }

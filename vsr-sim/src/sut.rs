@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use protosim_engine::Fields;
 use protosim_engine::engine::{Mutation, NodeIndex, Process as _, Seed, Span};
 use protosim_engine::faults::TriggerContext;
+use protosim_engine::fields::Fields;
 use protosim_engine::format::numbers_in;
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::names::{NodeNames, Party};

@@ -53,7 +53,7 @@ impl fmt::Display for Value {
     }
 }
 
-/// The fields of a server, in the order in which [`Protocol::inspect`](crate::Protocol::inspect)
+/// The fields of a server, in the order in which `Protocol::inspect`
 /// adds them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Fields(Vec<(&'static str, Value)>);

@@ -1,6 +1,6 @@
 //! The interface between the framework and a kind of cluster.
 //!
-//! A small protocol implements [`Protocol`](crate::Protocol) and becomes a system under test
+//! A small protocol implements `Protocol` and becomes a system under test
 //! through `Simple`. A large one, such as Viewstamped Replication, implements [`SystemUnderTest`]
 //! and brings its own clients, checkers and sections of the scenario file.
 

@@ -62,8 +62,9 @@
 //!
 //! # Stability
 //!
-//! The items on this page follow semantic versioning. They are implemented in `protosim-engine`,
-//! whose other items may change in any release, even if a field or a method here leads to them.
+//! The items on this page follow semantic versioning. They are implemented in `protosim-engine` and
+//! `protosim-harness`, whose other items may change in any release, even if a field or a method
+//! here leads to them.
 //!
 //! # Sources
 //!
@@ -83,21 +84,21 @@ pub use programs::main;
 
 // The trait.
 pub use protosim_engine::engine::{Boot, DiskError, Incarnation, NodeIndex, Token};
-pub use protosim_engine::protocol::{Fields, Input, Output, Protocol, Request, Value};
+pub use protosim_harness::protocol::{Fields, Input, Output, Protocol, Request, Value};
 
 // Time and randomness.
 pub use protosim_engine::engine::{LocalTime, Seed, Span, Stream, Time, WallTime};
 
 // The builder.
-pub use protosim_engine::protocol::{
+pub use protosim_engine::scenario::Profile;
+pub use protosim_harness::protocol::{
     Access, Accesses, Draw, Level, Servers, Test, Unmodelled, Untested, same, test,
 };
-pub use protosim_engine::scenario::Profile;
 
 // The results.
 pub use protosim_engine::engine::Mutation;
 pub use protosim_engine::report::summary::Summary;
 pub use protosim_engine::run::{Finding, FindingKind, Outcome, Verdict};
-pub use protosim_engine::search::review::{Detection, Review, Tried};
-pub use protosim_engine::search::shrink::Shrunk;
-pub use protosim_engine::testing::Failed;
+pub use protosim_harness::search::review::{Detection, Review, Tried};
+pub use protosim_harness::search::shrink::Shrunk;
+pub use protosim_harness::testing::Failed;

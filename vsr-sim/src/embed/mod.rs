@@ -81,14 +81,14 @@ pub use self::operations::Operations;
 pub(crate) use self::reply_log::reply_log;
 use self::service::Embedded;
 use crate::cluster::service::AnyService;
-pub use protosim_engine::Draw;
 use protosim_engine::model::{Whole, sequential};
+pub use protosim_harness::Draw;
 
 /// A sweep over clusters of `vsr-core`.
-pub type Sweep = protosim_engine::testing::Sweep;
+pub type Sweep = protosim_harness::testing::Sweep;
 
 /// The reason why a sweep failed.
-pub type Failed = protosim_engine::testing::Failed;
+pub type Failed = protosim_harness::testing::Failed;
 
 /// Tests the service `S`. [`operations`](ServiceBuilder::operations) comes next.
 #[must_use]

@@ -13,8 +13,8 @@ use crate::cluster::history::{Codec, KeptHistory, StreamedHistory};
 use crate::cluster::service::{
     Assignment, HistoryRecorder, Machine, Script, Service, StreamingChecker,
 };
-use protosim_engine::Draw;
 use protosim_engine::engine::random::Seed;
+use protosim_harness::Draw;
 
 /// The separator between the text of an operation and its bytes.
 const BYTES: &str = "0x";

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use protosim_engine::engine::{Mutation, Seed, Span};
 use protosim_engine::run::Verdict;
-use protosim_engine::scenario::file::write_atomically;
 use protosim_engine::sut::Runner as _;
+use protosim_harness::scenario::file::write_atomically;
 use vsr_core::state_machine::StateMachine;
 
 use super::service::Embedded;
@@ -15,7 +15,7 @@ use crate::cluster::service::AnyService;
 use crate::scenario::run::Runner;
 use crate::scenario::{Overrides, Profile, draw};
 use protosim_engine::model::{Whole, nondeterministic, sequential};
-use protosim_engine::search::review::Detection;
+use protosim_harness::search::review::Detection;
 
 /// A sum of bytes.
 #[derive(Debug, Default)]

@@ -35,7 +35,8 @@ pub use cluster::{Cluster, TimeoutSpans};
 pub use epilogue::Branch;
 pub use fork::{Fork, Meeting};
 pub use protosim_engine::engine::Seed;
-pub use protosim_engine::scenario::{Clocks, Expect, FORMAT, Overrides, Profile, file};
+pub use protosim_engine::scenario::{Clocks, Expect, FORMAT, Overrides, Profile};
+pub use protosim_harness::scenario::file;
 pub use upgrade::Upgrade;
 pub use wrong_disk::WrongDisk;
 

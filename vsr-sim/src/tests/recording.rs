@@ -1,8 +1,8 @@
 //! Recordings of runs, and the first difference between two of them.
 
 use protosim_engine::engine::{Seed, Time};
-use protosim_engine::search::recording::{Divergence, EventHash, Recorder, Recording};
 use protosim_engine::sut::Runner as _;
+use protosim_harness::search::recording::{Divergence, EventHash, Recorder, Recording};
 
 use crate::scenario::run::Runner;
 use crate::scenario::{Overrides, Scenario, draw, parse};

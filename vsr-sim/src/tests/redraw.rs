@@ -3,7 +3,7 @@
 use protosim_engine::engine::{Seed, Time};
 use protosim_engine::run::Verdict;
 use protosim_engine::scenario::{Overrides, Redraw, Scenario};
-use protosim_engine::search::recording::{EventHash, Recorder};
+use protosim_harness::search::recording::{EventHash, Recorder};
 
 use crate::cluster::service::AnyService;
 

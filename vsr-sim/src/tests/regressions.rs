@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use protosim_engine::search::regressions;
+use protosim_harness::search::regressions;
 
 use crate::cluster::service::AnyService;
 use crate::scenario::parse;

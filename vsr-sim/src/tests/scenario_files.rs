@@ -2,7 +2,7 @@
 
 use protosim_engine::engine::Seed;
 
-use protosim_engine::scenario::readable;
+use protosim_harness::scenario::readable;
 
 use crate::cluster::service::AnyService;
 use crate::scenario::{Overrides, draw, file, parse};

@@ -1,6 +1,6 @@
 //! Shrinking VSR scenarios.
 
-use protosim_engine::search::shrink::{Budget, End, NotShrunk, Shrunk, shrink};
+use protosim_harness::search::shrink::{Budget, End, NotShrunk, Shrunk, shrink};
 
 use crate::cluster::service::AnyService;
 use crate::scenario::parse;

@@ -51,7 +51,7 @@ pub struct SharedText(Arc<std::sync::Mutex<Vec<u8>>>);
 
 impl SharedText {
     /// The text so far.
-    pub(crate) fn bytes(&self) -> MutexGuard<'_, Vec<u8>> {
+    pub fn bytes(&self) -> MutexGuard<'_, Vec<u8>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

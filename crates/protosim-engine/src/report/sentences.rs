@@ -90,7 +90,7 @@ pub fn step<E: std::fmt::Display>(step: &Step<Action<E>>) -> String {
 }
 
 /// A packet, and what happens to it.
-pub(crate) fn packet_fault(packet: &NamedPacketFault) -> String {
+pub fn packet_fault(packet: &NamedPacketFault) -> String {
     let NamedPacketFault { from, to, kind, identity, nth, fault } = packet;
     let nth = if *nth > 0 { format!(" (repetition {nth})") } else { String::new() };
     let fault = match fault {

@@ -112,7 +112,7 @@ fn next_steps(system: &System, context: &FailureContext) -> String {
 }
 
 /// Recommends `command` after a short sweep has passed.
-pub(crate) fn search_longer(command: &str) -> String {
+pub fn search_longer(command: &str) -> String {
     format!("\nMany bugs take thousands of seeds. Next, search longer:\n\n  {command}\n")
 }
 

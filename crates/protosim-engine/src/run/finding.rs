@@ -64,7 +64,7 @@ pub struct Finding {
 }
 
 /// The places of invariants begin with this word, and go on with the input of a step.
-pub(crate) const STEP: &str = "on ";
+pub const STEP: &str = "on ";
 
 impl Finding {
     /// Groups failures: a hash of the property and its place, independent of the seed.

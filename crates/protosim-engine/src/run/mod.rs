@@ -21,7 +21,7 @@ pub use coverage::{Coverage, NOT_SIMULATED};
 pub use driven::{Driven, Monitor, Totals, Watched, Work};
 pub use driver::{Driver, Ended, QUIET_TIMEOUTS};
 pub use event::{ClientEvent, Relevance};
-pub(crate) use finding::STEP;
+pub use finding::STEP;
 pub use finding::{Finding, FindingKind};
 pub(crate) use listener::downcast;
 pub use listener::{EventView, Listener, MessageView, NodeView, PacketView, Stimulus};

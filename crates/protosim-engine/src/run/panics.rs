@@ -152,12 +152,10 @@ fn with_active_run<T>(change: impl FnOnce(&mut ActiveRun) -> T) -> Option<T> {
 /// The path of a file from the directory of its package on, unless the file belongs to the
 /// simulator.
 fn file_under_test(file: &str) -> Option<&str> {
-    let simulator = file!().strip_suffix("run/panics.rs").unwrap_or("protosim-engine/src/");
-    if file.starts_with(simulator) {
-        return None;
-    }
     let package = file.rfind("/src/").and_then(|end| file[..end].rfind('/'));
-    Some(package.map_or(file, |start| &file[start + 1..]))
+    let file = package.map_or(file, |start| &file[start + 1..]);
+    let is_own = file.starts_with("protosim-engine") || file.starts_with("protosim-harness");
+    (!is_own).then_some(file)
 }
 
 #[cfg(test)]
@@ -170,6 +168,7 @@ mod tests {
         assert_eq!(file_under_test("vsr-core/src/x.rs"), Some("vsr-core/src/x.rs"));
         assert_eq!(file_under_test("src/bank.rs"), Some("src/bank.rs"));
         assert_eq!(file_under_test(file!()), None);
+        assert_eq!(file_under_test("/registry/src/a/protosim-harness-0.2.0/src/x.rs"), None);
     }
 
     #[test]

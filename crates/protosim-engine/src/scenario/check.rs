@@ -21,7 +21,7 @@ use crate::system::System;
 const UPTIME_MAX: Span = Span::from_secs(100 * 365 * 24 * 3_600);
 
 /// All invalid values in `scenario`.
-pub(super) fn problems(scenario: &Scenario, system: &System) -> Vec<Problem> {
+pub fn problems(scenario: &Scenario, system: &System) -> Vec<Problem> {
     let mut problems = Vec::new();
     let mut check = Check {
         scenario,

@@ -3,11 +3,8 @@
 
 pub mod action;
 pub mod around;
-mod check;
-pub mod file;
+pub mod check;
 pub mod packet_faults;
-pub mod readable;
-pub mod schema;
 pub(crate) mod sections;
 pub mod source_location;
 mod typed;

@@ -30,7 +30,9 @@ impl Path {
         self.with(Segment::Item(place))
     }
 
-    pub(crate) fn variant(&self, name: &str) -> Self {
+    /// The path of a variant of this enum.
+    #[must_use]
+    pub fn variant(&self, name: &str) -> Self {
         self.with(Segment::Variant(name.to_owned()))
     }
 
@@ -57,7 +59,7 @@ impl From<&serde_path_to_error::Path> for Path {
 
 /// The part of a field that a path points to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Part {
+pub enum Part {
     /// What follows the name of a field.
     Value,
     /// The name of the field.
@@ -68,14 +70,16 @@ pub(crate) enum Part {
 
 /// A line and a column in characters, both starting at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Place {
-    pub(crate) line: usize,
-    pub(crate) column: usize,
+pub struct Place {
+    /// The line.
+    pub line: usize,
+    /// The column.
+    pub column: usize,
 }
 
 impl Place {
     /// The place of the byte at `offset`.
-    pub(crate) fn of(text: &str, offset: usize) -> Self {
+    pub fn of(text: &str, offset: usize) -> Self {
         let before = &text[..text.floor_char_boundary(offset)];
         let line = before.bytes().filter(|byte| *byte == b'\n').count() + 1;
         let start = before.rfind('\n').map_or(0, |place| place + 1);
@@ -90,7 +94,7 @@ impl fmt::Display for Place {
 }
 
 /// The place of the value at `path`, or of the last value on the way to it that exists.
-pub(crate) fn locate(text: &str, path: &Path, part: Part) -> Place {
+pub fn locate(text: &str, path: &Path, part: Part) -> Place {
     let mut scanner = Scanner { text, offset: 0 };
     scanner.skip_space();
     let mut found = scanner.offset;

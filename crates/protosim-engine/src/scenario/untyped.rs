@@ -105,7 +105,7 @@ impl SectionTypes {
     }
 
     /// Calls `action`, which may read or describe scenarios with these sections.
-    pub(super) fn during<T>(self, action: impl FnOnce() -> T) -> T {
+    pub fn during<T>(self, action: impl FnOnce() -> T) -> T {
         let before = TYPES.replace(Some(self));
         let result = action();
         TYPES.set(before);

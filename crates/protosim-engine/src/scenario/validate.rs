@@ -13,10 +13,13 @@ pub const DURATION_MAX: Span = Span::from_secs(10_000_000);
 
 /// One invalid value.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Problem {
-    pub(super) path: Path,
-    pub(super) part: Part,
-    pub(super) message: String,
+pub struct Problem {
+    /// The field or item that has the value.
+    pub path: Path,
+    /// Whether the name of the field or its value is wrong.
+    pub part: Part,
+    /// What is wrong.
+    pub message: String,
 }
 
 /// Collects the invalid values of a scenario.

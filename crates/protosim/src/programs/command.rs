@@ -7,10 +7,11 @@ use std::process::ExitCode;
 use clap::builder::{ArgPredicate, Resettable};
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches as _, ValueEnum};
 use clap_complete::Shell;
+use protosim_engine::command;
 use protosim_engine::engine::Span;
 use protosim_engine::sut::SystemUnderTest as _;
 use protosim_engine::system::System;
-use protosim_engine::{cli, command};
+use protosim_harness::cli;
 
 use super::capture::Capture;
 use super::maelstrom::{Invocation, statistics};

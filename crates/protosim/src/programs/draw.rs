@@ -9,8 +9,8 @@ use protosim_engine::engine::{LinkRates, NodeIndex, Seed, Span, Stream, Time};
 use protosim_engine::faults::{self, Fault, Gate, Selector, Step, StepDuration, SwarmConfig};
 use protosim_engine::faults::{Trigger, TriggerTemplate, WorldEventName};
 use protosim_engine::names::NodeNames;
-use protosim_engine::protocol::Workload;
 use protosim_engine::scenario::{Action, Overrides, Profile, Scenario};
+use protosim_harness::protocol::Workload;
 
 use self::patterns::Theme;
 use super::cluster::Cluster;

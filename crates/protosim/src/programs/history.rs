@@ -10,9 +10,9 @@ use linearizability::{KeyValue, KeyValueCall, KeyValueInput, KeyValueOutput, Sym
 use protosim_engine::engine::Time;
 use protosim_engine::format;
 use protosim_engine::model::{self, HistoryVerdict};
-use protosim_engine::protocol::transactions;
 use protosim_engine::run::{Finding, FindingKind};
 use protosim_engine::sut::{ClientEvent, Seen};
+use protosim_harness::protocol::transactions;
 
 pub(super) use self::durability::Outages;
 use super::operation::{Answer, Key, Operation, Output, Request};

@@ -10,7 +10,7 @@ use std::fmt;
 use linearizability::Completion;
 use protosim_engine::engine::{Seed, Span, Time};
 use protosim_engine::model::HistoryVerdict;
-use protosim_engine::protocol::{Draw, DrawId};
+use protosim_harness::protocol::{Draw, DrawId};
 
 use super::history::Entry;
 use super::operation::{Answer, Operation, Output};

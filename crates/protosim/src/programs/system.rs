@@ -2,17 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use protosim_engine::Fields;
 use protosim_engine::engine::{Mutation, NodeIndex, Seed, Span};
 use protosim_engine::faults::{Fault, TriggerContext};
+use protosim_engine::fields::Fields;
 use protosim_engine::format::{count, counted};
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::names::{NodeNames, Party, with_server};
-use protosim_engine::protocol::{Expectation, Workload};
 use protosim_engine::run::{self, Driven, Finding, FindingKind, Outcome, Watched};
 use protosim_engine::scenario::validate::Validation;
 use protosim_engine::scenario::{Overrides, Profile, Scenario};
 use protosim_engine::sut::{ClientEvent, Relevance, Seen, Subject, SystemUnderTest};
+use protosim_harness::protocol::{Expectation, Workload};
 use serde_json::{Map, Value, json};
 
 use super::client::Work;

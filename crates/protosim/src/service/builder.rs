@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use linearizability::{Completion, History, Operation};
 use protosim_engine::model::{HistoryVerdict, judge, nondeterministic, sequential};
-use protosim_engine::protocol::{Accesses, Draw, Level, transactions};
+use protosim_harness::protocol::{Accesses, Draw, Level, transactions};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

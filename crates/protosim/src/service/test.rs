@@ -15,7 +15,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use protosim_engine::system::System;
-use protosim_engine::testing::Sweep;
+use protosim_harness::testing::Sweep;
 
 use super::guest::{self, Role, Turn};
 use super::program::Version;

@@ -7,7 +7,6 @@ use crate::faults::Fault;
 use crate::format::signature;
 use crate::report::summary::{Failure, Summary};
 use crate::report::text::{self, SweepContext};
-use crate::search::artefacts::{self, REPORT};
 use crate::system::System;
 
 /// The data of the page. Seeds are texts, because JavaScript rounds numbers above 2^53.
@@ -56,16 +55,18 @@ struct Group {
 }
 
 /// The page of a sweep. Its file belongs into the directory of the sweep. `flags` returns the flags
-/// with which `run --seed` repeats a seed, each after a space.
+/// with which `run --seed` repeats a seed, each after a space, and `link` the relative URL of a
+/// failure's report.
 #[must_use]
 pub fn sweep(
     system: &System,
     summary: &Summary,
     context: &SweepContext<'_>,
     flags: &dyn Fn(Seed) -> String,
+    link: fn(&Failure) -> String,
 ) -> String {
     let title = format!("{} sweep", system.names().name);
-    super::page(&title, &page_of(system, summary, context, flags))
+    super::page(&title, &page_of(system, summary, context, flags, link))
 }
 
 fn page_of<'a>(
@@ -73,11 +74,12 @@ fn page_of<'a>(
     summary: &'a Summary,
     context: &SweepContext<'_>,
     flags: &dyn Fn(Seed) -> String,
+    link: fn(&Failure) -> String,
 ) -> Page<'a> {
     let mut groups: Vec<Group> = summary
         .failures
         .iter()
-        .map(|(group, kept)| group_of(system, summary.failures_by_signature[group], kept))
+        .map(|(group, kept)| group_of(system, summary.failures_by_signature[group], kept, link))
         .collect();
     groups.sort_by_key(|group| std::cmp::Reverse(group.count));
     let number = |seed: Seed| seed.number().to_string();
@@ -116,12 +118,11 @@ fn page_of<'a>(
     }
 }
 
-fn group_of(system: &System, count: u64, kept: &[Failure]) -> Group {
+fn group_of(system: &System, count: u64, kept: &[Failure], link: fn(&Failure) -> String) -> Group {
     let Failure { finding, replicas, .. } = &kept[0];
     let seed = |failure: &Failure| {
-        let directory = artefacts::failure_name(failure.seed, &failure.finding, &failure.flags);
         let number = failure.seed.number().to_string();
-        (number, failure.events, format!("failures/{directory}/{REPORT}"))
+        (number, failure.events, link(failure))
     };
     Group {
         property: finding.property,

@@ -9,9 +9,9 @@ use linearizability::{KeyValue, KeyValueCall, KeyValueInput, KeyValueOutput};
 use protosim_engine::engine::Time;
 use protosim_engine::format::{self, count};
 use protosim_engine::model::{self, HistoryVerdict};
-use protosim_engine::protocol::transactions::{self, Accesses};
 use protosim_engine::run::{Finding, FindingKind};
 use protosim_engine::sut::{ClientEvent, Seen};
+use protosim_harness::protocol::transactions::{self, Accesses};
 use serde_json::{Value, json};
 
 use super::call::{Body, Call, Entries, Reply, Verb};

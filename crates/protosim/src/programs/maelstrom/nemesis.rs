@@ -5,11 +5,11 @@
 
 use protosim_engine::engine::{LinkRates, NodeIndex, RateChange, Seed, Span, Stream, Time};
 use protosim_engine::faults::{Fault, Selector, Step, StepDuration, Trigger, WorldEventName};
-use protosim_engine::protocol::Workload;
 use protosim_engine::run::Watched;
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
 use protosim_engine::scenario::{Action, Overrides, Profile, Scenario};
+use protosim_harness::protocol::Workload;
 
 use super::options::{Distribution, Nemesis};
 use super::{NODES, SERVICES, test};

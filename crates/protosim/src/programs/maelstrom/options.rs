@@ -353,7 +353,7 @@ mod tests {
 
     fn parse(line: &str) -> Invocation {
         let words = line.split(' ').map(str::to_owned).collect();
-        Invocation::parse(words, &protosim_engine::cli::command("protosim")).unwrap()
+        Invocation::parse(words, &protosim_harness::cli::command("protosim")).unwrap()
     }
 
     #[test]

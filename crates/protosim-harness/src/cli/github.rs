@@ -1,0 +1,95 @@
+//! Annotations and the job summary of GitHub Actions.
+
+use std::fs::File;
+use std::io::Write as _;
+
+use protosim_engine::report::text;
+
+use super::found::Found;
+use super::say;
+
+/// GitHub shows at most this many errors of a step.
+const ANNOTATIONS_MAX: usize = 10;
+
+/// The longest report in the job summary, in bytes. GitHub rejects a summary above 1 MiB.
+const REPORT_MAX: usize = 100_000;
+
+/// Whether the process is a step of GitHub Actions.
+pub(super) fn is_active() -> bool {
+    variable("GITHUB_ACTIONS").as_deref() == Some("true")
+}
+
+#[expect(clippy::disallowed_methods, reason = "the engine describes the job in variables")]
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok()
+}
+
+/// Writes one annotation for each new signature and each regression, and the job summary.
+///
+/// `regressions` are the reports of regressions with another result than expected. `sweep` is the
+/// report of the whole sweep.
+pub(super) fn report(name: &str, found: &[Found], regressions: &[String], sweep: &str) {
+    let new = found.iter().filter(|found| found.record.known.is_none());
+    let findings = new.clone().map(|found| {
+        let title = format!("{name}: {} {}", found.record.property, found.record.signature);
+        annotation(&title, found.report.as_deref().unwrap_or(&found.record.message))
+    });
+    let regressions_unmet =
+        regressions.iter().map(|report| annotation(&format!("{name}: regression"), report));
+    for line in regressions_unmet.chain(findings).take(ANNOTATIONS_MAX) {
+        // GitHub reads both streams, and stdout may have records.
+        say(&line);
+    }
+    let Some(path) = variable("GITHUB_STEP_SUMMARY") else { return };
+    let reports = regressions.iter().chain(new.filter_map(|found| found.report.as_ref()));
+    let text = summary(name, reports, sweep);
+    let written = File::options().create(true).append(true).open(&path);
+    if let Err(error) = written.and_then(|mut file| file.write_all(text.as_bytes())) {
+        say(&format!("warning: no job summary: {path}: {error}"));
+    }
+}
+
+/// The command of GitHub Actions that shows an error.
+fn annotation(title: &str, message: &str) -> String {
+    let escape = |text: &str| text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A");
+    let title = escape(title).replace(':', "%3A").replace(',', "%2C");
+    format!("::error title={title}::{}", escape(message.trim_end()))
+}
+
+/// The job summary in Markdown.
+fn summary<'a>(name: &str, reports: impl Iterator<Item = &'a String>, sweep: &str) -> String {
+    let mut text = format!("### {name}\n\n{}", fenced(sweep));
+    for report in reports {
+        text.push_str(&fenced(text::start(report, REPORT_MAX)));
+    }
+    text
+}
+
+/// A block of code. Its fence is longer than any other one in the text.
+fn fenced(text: &str) -> String {
+    let longest = text.split(|letter| letter != '`').map(str::len).max().unwrap_or_default();
+    let fence = "`".repeat(longest.max(2) + 1);
+    format!("{fence}text\n{}\n{fence}\n\n", text.trim_end())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_annotation_is_one_line_whatever_the_message() {
+        assert_eq!(
+            annotation("raft: a,b", "50% lost:\r\n  c0, c1\n::set-output::x\n"),
+            "::error title=raft%3A a%2Cb::50%25 lost:%0D%0A  c0, c1%0A::set-output::x"
+        );
+    }
+
+    #[test]
+    fn a_fence_is_longer_than_those_in_the_text() {
+        assert_eq!(fenced("a\n"), "```text\na\n```\n\n");
+        assert_eq!(
+            fenced("````\n# no title\n````"),
+            "`````text\n````\n# no title\n````\n`````\n\n"
+        );
+    }
+}

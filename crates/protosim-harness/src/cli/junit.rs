@@ -1,0 +1,144 @@
+//! The result of a sweep as `JUnit` XML, which most CI systems show.
+
+use std::io;
+use std::time::Duration;
+
+use protosim_engine::report::summary::{Regressions, Summary};
+use quick_xml::Writer;
+use quick_xml::events::{BytesDecl, BytesText, Event};
+
+use super::found::Found;
+
+/// A test and its result.
+struct Test {
+    name: String,
+    /// The element that says why the test did not pass, its message, and its text.
+    problem: Option<(&'static str, String, String)>,
+    output: Option<String>,
+}
+
+impl Test {
+    fn passed(name: &str) -> Self {
+        Self { name: name.to_owned(), problem: None, output: None }
+    }
+
+    fn failed(name: String, message: &str, report: Option<&str>) -> Self {
+        let first = message.lines().next().unwrap_or_default().to_owned();
+        let problem = Some((FAILURE, first, report.unwrap_or(message).to_owned()));
+        Self { name, problem, output: None }
+    }
+}
+
+const FAILURE: &str = "failure";
+const ERROR: &str = "error";
+const SKIPPED: &str = "skipped";
+
+/// The results of a sweep. Each signature is one test, and so is each regression that has another
+/// result than expected.
+///
+/// `is_incomplete` says that some seeds have no verdict.
+pub(super) fn report(
+    name: &str,
+    summary: &Summary,
+    regressions: Option<&Regressions>,
+    found: &[Found],
+    (is_incomplete, wall_ns): (bool, u64),
+) -> String {
+    let mut tests = Vec::new();
+    if let Some(regressions) = regressions {
+        tests.push(Test::passed("regressions"));
+        for unmet in &regressions.unmet {
+            let mut message = format!("expected {}, found {}", unmet.expected, unmet.found);
+            message.extend(unmet.seed.map(|seed| format!(" with --seed {}", seed.number())));
+            tests.push(Test::failed(unmet.path.clone(), &message, None));
+        }
+    }
+    let incomplete = "some seeds were not run, or have no verdict".to_owned();
+    tests.push(Test {
+        name: "seeds".to_owned(),
+        problem: is_incomplete.then(|| (ERROR, incomplete, String::new())),
+        output: Some(format!("{} seeds, {} passed", summary.seeds, summary.passed)),
+    });
+    for Found { record, report } in found {
+        let name = format!("{} {}", record.property, record.signature);
+        tests.push(match &record.known {
+            None => Test::failed(name, &record.message, report.as_deref()),
+            Some(reason) => {
+                let problem = (SKIPPED, format!("known failure: {reason}"), String::new());
+                Test { name, problem: Some(problem), output: None }
+            }
+        });
+    }
+    let bytes = write(name, wall_ns, &tests).expect("the report is written to memory");
+    String::from_utf8(bytes).expect("the report is made of text")
+}
+
+fn write(name: &str, wall_ns: u64, tests: &[Test]) -> io::Result<Vec<u8>> {
+    let count = |kind| {
+        let is_of_kind =
+            |test: &&Test| test.problem.as_ref().is_some_and(|(element, ..)| *element == kind);
+        tests.iter().filter(is_of_kind).count().to_string()
+    };
+    let [all, skipped] = [tests.len().to_string(), count(SKIPPED)];
+    let [failures, errors] = [FAILURE, ERROR].map(count);
+    let counts = [
+        ("name", name),
+        ("tests", &all),
+        ("skipped", &skipped),
+        ("failures", &failures),
+        ("errors", &errors),
+    ];
+    let time = Duration::from_nanos(wall_ns);
+    let time = format!("{}.{:03}", time.as_secs(), time.subsec_millis());
+    let mut writer = Writer::new_with_indent(Vec::new(), b' ', 4);
+    writer.write_event(Event::Decl(BytesDecl::new("1.0", Some("UTF-8"), None)))?;
+    writer.create_element("testsuites").with_attributes(counts).write_inner_content(|writer| {
+        let suite = writer.create_element("testsuite").with_attributes(counts);
+        let suite = suite.with_attribute(("time", &*time));
+        suite.write_inner_content(|writer| {
+            tests.iter().try_for_each(|test| write_test(writer, test))
+        })?;
+        Ok(())
+    })?;
+    Ok(writer.into_inner())
+}
+
+fn write_test(writer: &mut Writer<Vec<u8>>, test: &Test) -> io::Result<()> {
+    let case = writer.create_element("testcase").with_attribute(("name", &*printable(&test.name)));
+    case.write_inner_content(|writer| {
+        if let Some((kind, message, text)) = &test.problem {
+            let problem = writer.create_element(*kind);
+            let problem = problem.with_attribute(("message", &*printable(message)));
+            problem.write_text_content(BytesText::new(&printable(text)))?;
+        }
+        if let Some(output) = &test.output {
+            writer.create_element("system-out").write_text_content(BytesText::new(output))?;
+        }
+        Ok(())
+    })?;
+    Ok(())
+}
+
+/// The text without control characters, which XML cannot contain.
+fn printable(text: &str) -> String {
+    text.chars().filter(|letter| !letter.is_control() || matches!(letter, '\n' | '\t')).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failure_is_counted_and_escaped() {
+        let failed = Test::failed("a < b".to_owned(), "first \u{1b}&\nsecond", None);
+        let text = String::from_utf8(write("x", 1_002_000_000, &[failed]).unwrap()).unwrap();
+        for part in [
+            r#"tests="1" skipped="0" failures="1" errors="0" time="1.002""#,
+            r#"<testcase name="a &lt; b">"#,
+            r#"<failure message="first &amp;">first &amp;"#,
+            "\nsecond</failure>",
+        ] {
+            assert!(text.contains(part), "{part} is missing in {text}");
+        }
+    }
+}

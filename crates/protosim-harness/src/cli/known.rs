@@ -1,0 +1,54 @@
+//! The list of known failures.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use protosim_engine::report::text;
+
+use super::CliError;
+
+/// Signatures, and why they are still open.
+pub(super) type Known = BTreeMap<u64, String>;
+
+/// Reads a list: each line has a signature and a reason. Lines that begin with `#` are comments.
+pub(super) fn read(path: Option<&Path>) -> Result<Known, CliError> {
+    let Some(path) = path else { return Ok(Known::new()) };
+    let refuse = |words: String| CliError::Usage(format!("{}:{words}", text::path(path)));
+    let list = std::fs::read_to_string(path).map_err(|error| refuse(format!(" {error}")))?;
+    parse(&list).map_err(|line| {
+        refuse(format!("{line}: expected a signature of 16 hexadecimal digits and a reason"))
+    })
+}
+
+/// Returns the number of the first invalid line if there is one.
+fn parse(list: &str) -> Result<Known, usize> {
+    let mut known = Known::new();
+    for (line, number) in list.lines().zip(1_usize..) {
+        let line = line.trim();
+        if line.is_empty() || line.starts_with('#') {
+            continue;
+        }
+        let (digits, reason) = line.split_once(char::is_whitespace).ok_or(number)?;
+        let is_signature =
+            digits.len() == 16 && digits.bytes().all(|digit| digit.is_ascii_hexdigit());
+        let signature = u64::from_str_radix(digits, 16).ok().filter(|_| is_signature);
+        known.insert(signature.ok_or(number)?, reason.trim().to_owned());
+    }
+    Ok(known)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_line_has_a_signature_and_a_reason() {
+        let list = "# open bugs\n\n00000000000000ff  the leader waits too long\n";
+        assert_eq!(parse(list), Ok(Known::from([(255, "the leader waits too long".to_owned())])));
+        for (list, line) in
+            [("00000000000000ff", 1), ("\n+0000000000000ff x", 2), ("00000000000000ff x\nff x", 2)]
+        {
+            assert_eq!(parse(list), Err(line), "{list}");
+        }
+    }
+}

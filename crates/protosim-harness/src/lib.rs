@@ -1,0 +1,13 @@
+//! The test harness of `protosim`: sweeps, shrinking, scenario files, tests and commands.
+//!
+//! This crate makes no promise of stability. Tests import the crate `protosim` instead.
+
+#[cfg(feature = "cli")]
+pub mod cli;
+pub mod protocol;
+pub mod scenario;
+pub mod search;
+pub mod testing;
+
+pub use protocol::{Draw, Fields, Input, Output, Protocol, Request, Servers, Test, same, test};
+pub use protosim_engine::engine::{Boot, LocalTime, Span, Stream, Token};

@@ -1,0 +1,153 @@
+//! The definition of a test: operations, the sequential model, invariants and coverage marks.
+
+use std::any::Any;
+use std::fmt;
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+
+use protosim_engine::engine::{Boot, Span};
+use protosim_engine::model::HistoryVerdict;
+use protosim_engine::scenario::{Overrides, Profile, Scenario};
+use protosim_engine::sut::SystemUnderTest as _;
+use protosim_engine::system::System;
+
+use super::node::{Drawn, Node};
+use super::{Draw, Protocol, Servers, Simple};
+use crate::search::regressions;
+
+/// The history of a protocol's clients.
+pub(super) type History<P> =
+    linearizability::History<<P as Protocol>::Operation, <P as Protocol>::Answer>;
+
+pub(super) type DrawOperation<P> = dyn Fn(&mut Draw) -> <P as Protocol>::Operation + Send + Sync;
+
+/// Judges a history, with a limit on the steps of the checker.
+pub(super) type Judge<P> = dyn Fn(&History<P>, u64) -> HistoryVerdict + Send + Sync;
+
+/// Checks all servers after a step of one of them, with the memory of the invariant.
+type Check<P> = dyn Fn(&mut dyn Any, &Servers<'_, P>) -> Result<(), String> + Send + Sync;
+
+/// Decides whether the servers are in an interesting state.
+type Mark<P> = dyn Fn(&Servers<'_, P>) -> bool + Send + Sync;
+
+/// An invariant over all servers of a run.
+pub(super) struct Invariant<P: Protocol> {
+    pub(super) name: &'static str,
+    /// Makes the memory of the invariant at the start of a run.
+    pub(super) memory: fn() -> Box<dyn Any>,
+    pub(super) check: Box<Check<P>>,
+}
+
+/// A property that must hold some time after the faults have stopped.
+pub(super) struct Eventual<P: Protocol> {
+    pub(super) name: &'static str,
+    pub(super) within: Span,
+    pub(super) check: Box<EventualCheck<P>>,
+}
+
+type EventualCheck<P> = dyn Fn(&Servers<'_, P>) -> Result<(), String> + Send + Sync;
+
+/// Starts a server: see [`Protocol::boot`].
+pub(super) type BootServer<P> = dyn Fn(u8, u8, &Boot) -> P + Send + Sync;
+
+/// Everything that a run needs besides the scenario.
+pub(super) struct Rules<P: Protocol> {
+    pub(super) boot: Box<BootServer<P>>,
+    pub(super) draw: Box<DrawOperation<P>>,
+    pub(super) judge: Box<Judge<P>>,
+    pub(super) always: Vec<Invariant<P>>,
+    pub(super) eventually: Vec<Eventual<P>>,
+    pub(super) sometimes: Vec<(&'static str, Box<Mark<P>>)>,
+    /// Whether all servers are healed when the faults stop, instead of a random majority.
+    pub(super) heals_all: bool,
+    pub(super) timing: Timing,
+    /// Settings of the test that apply to every scenario.
+    pub(super) fixed: Overrides,
+    /// The scenarios in the directory of regressions, once they are needed.
+    pub(super) regressions: OnceLock<Vec<Scenario<Simple<P>>>>,
+}
+
+/// The time scales of a test. All defaults are multiples of [`Protocol::TIMEOUT`].
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Timing {
+    /// The longest way of a packet, if the test limits it.
+    pub(super) latency_max: Option<Span>,
+    /// When a client sends its request again.
+    pub(super) retry: Span,
+    /// When a client gives its request up.
+    pub(super) give_up: Option<Span>,
+    /// How long the healed servers may take to answer all requests.
+    pub(super) progress: Span,
+}
+
+impl Timing {
+    pub(super) fn of<P: Protocol>() -> Self {
+        Self {
+            latency_max: None,
+            retry: P::TIMEOUT.percent(50).max(Span::from_ns(1)),
+            give_up: None,
+            progress: P::TIMEOUT.times(200),
+        }
+    }
+}
+
+impl<P: Protocol> Rules<P> {
+    /// The settings of the command line, completed by those of the test.
+    pub(super) fn overrides(&self, given: &Overrides) -> Overrides {
+        let is_given = given.profile != Profile::default();
+        Overrides {
+            replicas: given.replicas.or(self.fixed.replicas),
+            clients: given.clients.or(self.fixed.clients),
+            requests: given.requests.or(self.fixed.requests),
+            profile: if is_given { given.profile } else { self.fixed.profile },
+        }
+    }
+}
+
+/// The definition of a test. Copies share it.
+pub struct Spec<P: Protocol>(Option<Arc<Rules<P>>>);
+
+impl<P: Protocol> Spec<P> {
+    pub(super) fn new(rules: Rules<P>) -> Self {
+        Self(Some(Arc::new(rules)))
+    }
+
+    pub(super) fn rules(&self) -> &Rules<P> {
+        self.0
+            .as_deref()
+            .expect("only listeners start without rules, and they get them before a run")
+    }
+
+    /// The scenarios in the directory of regressions. Sweeps report those that cannot be read.
+    pub(super) fn regressions(&self) -> &[Scenario<Simple<P>>] {
+        self.rules().regressions.get_or_init(|| {
+            let system = System::new::<Simple<P>>(self.clone());
+            let directory = Path::new(Simple::<P>::REGRESSIONS);
+            let read = regressions::read_all(directory, &system).unwrap_or_default();
+            read.into_iter().map(|(_, scenario)| scenario.typed()).collect()
+        })
+    }
+
+    pub(super) fn drawn(&self, mut draw: Draw) -> Drawn<P> {
+        let operation = (self.rules().draw)(&mut draw);
+        Drawn { id: draw.id(), operation, server: None }
+    }
+}
+
+impl<P: Protocol> Clone for Spec<P> {
+    fn clone(&self) -> Self {
+        Self(self.0.clone())
+    }
+}
+
+impl<P: Protocol> Default for Spec<P> {
+    fn default() -> Self {
+        Self(None)
+    }
+}
+
+impl<P: Protocol> fmt::Debug for Spec<P> {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "Spec({})", std::any::type_name::<Node<P>>())
+    }
+}

@@ -1,0 +1,86 @@
+//! Judges the transactions of a protocol's clients.
+
+use std::fmt::Write as _;
+
+use linearizability::transactions::{
+    Access, Anomaly, History, Level, Names, Outcome, Transaction, Verdict, check,
+};
+use linearizability::{Evidence, Operation};
+use protosim_engine::engine::Time;
+use protosim_engine::format;
+use protosim_engine::model::HistoryVerdict;
+use protosim_engine::run::{Finding, FindingKind};
+
+/// The keys and accesses of a transaction. An error has those of one that aborted.
+pub type Accesses = Result<Vec<(u64, Access)>, Vec<(u64, Access)>>;
+
+/// Whether the transactions satisfy the level.
+pub fn judge<I, O>(
+    operations: &[Operation<I, O>],
+    level: Level,
+    names: &dyn Names,
+    accesses: impl Fn(&I, Option<&O>) -> Accesses,
+) -> HistoryVerdict {
+    let mut order: Vec<usize> = (0..operations.len()).collect();
+    order.sort_by_key(|&index| (operations[index].call, operations[index].returned()));
+    let mut history = History::new();
+    for &index in &order {
+        let Operation { id, process, call, ref input, .. } = operations[index];
+        let (outcome, accesses) = match accesses(input, operations[index].output()) {
+            Err(accesses) => (Outcome::Aborted, accesses),
+            Ok(accesses) if operations[index].is_pending() => (Outcome::Unknown, accesses),
+            Ok(accesses) => (Outcome::Committed(operations[index].returned()), accesses),
+        };
+        let transaction = Transaction { id, process, call, outcome, accesses };
+        if let Err(error) = history.add(transaction) {
+            return HistoryVerdict::Unknown(error.to_string());
+        }
+    }
+    match check(&history, level) {
+        Verdict::Holds => HistoryVerdict::Holds,
+        Verdict::Unknown(reason) => HistoryVerdict::Unknown(reason),
+        Verdict::Violated(anomaly) => {
+            let mut members: Vec<usize> =
+                anomaly.transactions().into_iter().map(|place| order[place]).collect();
+            members.sort_unstable();
+            let last = members.iter().copied().max_by_key(|&index| operations[index].returned());
+            let last = last.expect("an anomaly has a transaction");
+            let evidence = Evidence {
+                unplaced: last,
+                reason: format!("{}: {}", anomaly.name(), anomaly.meaning(&history)),
+                operations: members,
+                is_sufficient: true,
+                attempts: Vec::new(),
+                is_complete: true,
+                concurrent: Vec::new(),
+                longest: Vec::new(),
+            };
+            let finding = Finding {
+                kind: FindingKind::NotLinearizable,
+                property: level.name(),
+                place: String::new(),
+                message: text(&history, &anomaly, names),
+                at: Time::from_ns(operations[last].returned().unsigned_abs()),
+            };
+            HistoryVerdict::NotLinearizable(Box::new(evidence), Box::new(finding))
+        }
+    }
+}
+
+/// The transactions, and why each of them must come before the next one.
+fn text(history: &History, anomaly: &Anomaly, names: &dyn Names) -> String {
+    let mut text = format!("{}: {}\n", anomaly.name(), anomaly.meaning(history));
+    for (number, transaction) in (1..).zip(anomaly.transactions()) {
+        let time = |at: i64| format::time(Time::from_ns(at.unsigned_abs()));
+        let (call, returned) = history.times(transaction);
+        let returned = returned.map_or_else(|| "never".to_owned(), time);
+        let [client, ..] = history.process(transaction).to_le_bytes();
+        let words = history.describe(transaction, names);
+        write!(text, "\n    {} .. {returned}  c{client}  T{number}: {words}", time(call)).ok();
+    }
+    text.push('\n');
+    for reason in anomaly.reasons(history, names) {
+        write!(text, "\n    {reason}").ok();
+    }
+    text
+}

@@ -1,0 +1,254 @@
+//! Reads and writes scenario files. Unknown fields are errors, and every error has a line and a
+//! column.
+
+use std::fmt;
+use std::fs;
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+
+use protosim_engine::scenario::check::problems;
+use protosim_engine::scenario::source_location::{self, Part, Place};
+use protosim_engine::scenario::untyped::Sections;
+use protosim_engine::scenario::{FORMAT, Scenario};
+use protosim_engine::system::System;
+use serde::{Deserialize, Serialize};
+use serde_json::error::Category;
+
+/// Why a scenario could not be read or written.
+#[derive(Debug)]
+pub enum FileError {
+    /// The file system refused.
+    Io {
+        /// The file.
+        path: PathBuf,
+        /// What the operating system reported.
+        error: io::Error,
+    },
+    /// The text is no valid scenario.
+    Invalid {
+        /// The file.
+        path: PathBuf,
+        /// The error and its place.
+        error: Invalid,
+    },
+}
+
+/// An error in the text of a scenario.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Invalid {
+    /// The line, starting at 1.
+    pub line: usize,
+    /// The column in characters, starting at 1.
+    pub column: usize,
+    /// The error.
+    pub message: String,
+}
+
+impl fmt::Display for Invalid {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}:{}: {}", self.line, self.column, self.message)
+    }
+}
+
+impl std::error::Error for Invalid {}
+
+impl Invalid {
+    fn at(place: Place, message: String) -> Self {
+        Self { line: place.line, column: place.column, message }
+    }
+}
+
+impl fmt::Display for FileError {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Io { path, error } => write!(formatter, "{}: {error}", path.display()),
+            Self::Invalid { path, error } => write!(formatter, "{}:{error}", path.display()),
+        }
+    }
+}
+
+impl std::error::Error for FileError {}
+
+/// Reads a scenario.
+///
+/// # Errors
+///
+/// When the file cannot be read or contains no scenario.
+pub fn read(path: &Path, system: &System) -> Result<Scenario, FileError> {
+    check(path, system).map_err(|mut errors| errors.swap_remove(0))
+}
+
+/// As [`read`], but returns all errors in the order of the file.
+///
+/// # Errors
+///
+/// As [`read`]: at least one error.
+pub fn check(path: &Path, system: &System) -> Result<Scenario, Vec<FileError>> {
+    let io = |error| vec![FileError::Io { path: path.to_owned(), error }];
+    let bytes = fs::read(path).map_err(io)?;
+    let invalid = |error| FileError::Invalid { path: path.to_owned(), error };
+    let text = text_in(&bytes).map_err(|error| vec![invalid(error)])?;
+    parse(text, system).map_err(|errors| errors.into_iter().map(invalid).collect())
+}
+
+/// The text of a file.
+///
+/// # Errors
+///
+/// When the bytes are not valid UTF-8.
+pub fn text_in(bytes: &[u8]) -> Result<&str, Invalid> {
+    std::str::from_utf8(bytes).map_err(|error| {
+        let before = String::from_utf8_lossy(&bytes[..error.valid_up_to()]);
+        let message = "invalid UTF-8".to_owned();
+        Invalid::at(Place::of(&before, before.len()), message)
+    })
+}
+
+/// Parses a scenario.
+///
+/// # Errors
+///
+/// All errors in order. If the text does not parse, only the first one.
+pub fn parse(text: &str, system: &System) -> Result<Scenario, Vec<Invalid>> {
+    refuse_foreign(text).map_err(|error| vec![error])?;
+    let mut reader = serde_json::Deserializer::from_str(text);
+    let scenario: Scenario = (system.section_types())
+        .during(|| serde_path_to_error::deserialize(&mut reader))
+        .map_err(|error| vec![malformed(text, &error)])?;
+    reader.end().map_err(|error| vec![syntax(text, &error)])?;
+    let mut errors: Vec<Invalid> = problems(&scenario, system)
+        .into_iter()
+        .map(|problem| {
+            Invalid::at(source_location::locate(text, &problem.path, problem.part), problem.message)
+        })
+        .collect();
+    errors.sort_by_key(|error| (error.line, error.column));
+    if errors.is_empty() { Ok(scenario) } else { Err(errors) }
+}
+
+/// Refuses text that is not JSON, and other formats before their unknown fields.
+fn refuse_foreign(text: &str) -> Result<(), Invalid> {
+    #[derive(Deserialize)]
+    struct Head {
+        format: u64,
+    }
+    let format = match serde_json::from_str(text) {
+        Ok(Head { format }) => format,
+        Err(error) if error.is_data() => return Ok(()),
+        Err(error) => return Err(syntax(text, &error)),
+    };
+    if format == u64::from(FORMAT) {
+        return Ok(());
+    }
+    let message = if format > u64::from(FORMAT) {
+        format!("format {format} is newer than format {FORMAT}: use a newer version")
+    } else {
+        format!("format {format} is not supported: use format {FORMAT}")
+    };
+    Err(Invalid::at(
+        source_location::locate(
+            text,
+            &source_location::Path::default().field("format"),
+            Part::Value,
+        ),
+        message,
+    ))
+}
+
+/// An error of the deserializer, located at the value that caused it.
+fn malformed(text: &str, error: &serde_path_to_error::Error<serde_json::Error>) -> Invalid {
+    let inner = error.inner();
+    match inner.classify() {
+        Category::Syntax | Category::Eof | Category::Io => syntax(text, inner),
+        Category::Data => {
+            let message = message_of(inner);
+            let path = source_location::Path::from(error.path());
+            let place = match message.split('`').collect::<Vec<_>>()[..] {
+                // The deserializer has left a field when it finds the duplicate.
+                ["duplicate field ", name, ..] => {
+                    source_location::locate(text, &path.field(name), Part::SecondName)
+                }
+                ["unknown field ", ..] => source_location::locate(text, &path, Part::Name),
+                // The deserializer does not enter an unknown variant.
+                ["unknown variant ", name, ..] => {
+                    source_location::locate(text, &path.variant(name), Part::Name)
+                }
+                _ => source_location::locate(text, &path, Part::Value),
+            };
+            Invalid::at(place, message)
+        }
+    }
+}
+
+/// An error in the JSON syntax.
+fn syntax(text: &str, error: &serde_json::Error) -> Invalid {
+    let message = message_of(error);
+    if error.is_eof() {
+        let message = match text.trim() {
+            "" => "the file is empty".to_owned(),
+            _ => format!("the file ends too early: {message}"),
+        };
+        return Invalid::at(Place::of(text, text.len()), message);
+    }
+    Invalid { line: error.line().max(1), column: error.column().max(1), message }
+}
+
+/// The error without its place.
+fn message_of(error: &serde_json::Error) -> String {
+    let message = error.to_string();
+    let place = format!(" at line {} column {}", error.line(), error.column());
+    message.strip_suffix(&place).unwrap_or(&message).to_owned()
+}
+
+/// Whether the scenario can be written to a file and read back unchanged.
+#[must_use]
+pub fn is_readable(scenario: &Scenario, system: &System) -> bool {
+    parse(&text_of(scenario), system).is_ok_and(|read| read == *scenario)
+}
+
+/// The text of a scenario.
+#[must_use]
+pub fn text_of<S: Sections>(scenario: &Scenario<S>) -> String
+where
+    Scenario<S>: Serialize,
+{
+    let mut text = serde_json::to_string_pretty(scenario)
+        .expect("a scenario has neither strange keys nor anything that fails");
+    text.push('\n');
+    text
+}
+
+/// Writes a scenario. The file is complete or unchanged.
+///
+/// # Errors
+///
+/// When the file system refuses.
+pub fn write(path: &Path, scenario: &Scenario) -> Result<(), FileError> {
+    write_atomically(path, text_of(scenario).as_bytes())
+        .map_err(|error| FileError::Io { path: path.to_owned(), error })
+}
+
+/// Writes a file atomically, and creates the directories above it.
+///
+/// # Errors
+///
+/// When the file system refuses.
+pub fn write_atomically(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    if let Some(directory) = path.parent().filter(|parent| !parent.as_os_str().is_empty()) {
+        fs::create_dir_all(directory)?;
+    }
+    let mut name = path.file_name().unwrap_or_default().to_owned();
+    name.push(format!(".{}.tmp", std::process::id()));
+    let beside = path.with_file_name(name);
+    let written = fs::File::create(&beside)
+        .and_then(|mut file| {
+            file.write_all(bytes)?;
+            file.sync_all()
+        })
+        .and_then(|()| fs::rename(&beside, path));
+    if written.is_err() {
+        // The first error matters more.
+        fs::remove_file(&beside).ok();
+    }
+    written
+}

@@ -1,0 +1,110 @@
+//! Writes a scenario for people: one step on a line, and no field that has its default value.
+
+use std::collections::BTreeMap;
+
+use protosim_engine::scenario::Scenario;
+use protosim_engine::system::System;
+use serde_json::value::RawValue;
+
+use crate::scenario::file;
+
+/// The fields that are written even if they have their default value.
+const ALWAYS: [&str; 3] = ["format", "seed", "expect"];
+
+/// The text of a scenario without its default values. Parsing it returns an equal scenario.
+///
+/// Only the system under test knows the defaults of its sections. So each field is left out on
+/// trial, which parses the scenario once for each field.
+#[must_use]
+pub fn text_of(scenario: &Scenario, system: &System) -> String {
+    let mut document = Json::parse(&file::text_of(scenario));
+    let is_equal =
+        |document: &Json| file::parse(&document.line(), system).is_ok_and(|read| read == *scenario);
+    prune(&mut document, &mut Vec::new(), &is_equal);
+    document.page()
+}
+
+/// Removes each field below `path` without which the document still `is_equal`.
+fn prune(document: &mut Json, path: &mut Vec<usize>, is_equal: &dyn Fn(&Json) -> bool) {
+    for place in (0..document.children_at(path).len()).rev() {
+        let child = document.children_at(path).remove(place);
+        let is_optional = |name: &String| !(path.is_empty() && ALWAYS.contains(&name.as_str()));
+        if child.name.as_ref().is_some_and(is_optional) && is_equal(document) {
+            continue;
+        }
+        document.children_at(path).insert(place, child);
+        path.push(place);
+        prune(document, path, is_equal);
+        path.pop();
+    }
+}
+
+/// A JSON value that keeps the order of its fields, unlike [`serde_json::Value`].
+struct Json {
+    /// The name of the field, if the parent is an object.
+    name: Option<String>,
+    shape: Shape,
+    children: Vec<Self>,
+}
+
+enum Shape {
+    Scalar(String),
+    Array,
+    Object,
+}
+
+impl Json {
+    fn parse(text: &str) -> Self {
+        let (shape, children) = if let Ok(items) = serde_json::from_str::<Vec<&RawValue>>(text) {
+            (Shape::Array, items.iter().map(|item| Self::parse(item.get())).collect())
+        } else if let Ok(fields) = serde_json::from_str::<BTreeMap<String, &RawValue>>(text) {
+            // Raw values are slices of the text, so their addresses give their order.
+            let mut fields: Vec<_> = fields.into_iter().collect();
+            fields.sort_by_key(|(_, value)| value.get().as_ptr());
+            let field = |(name, value): (String, &RawValue)| Self {
+                name: Some(name),
+                ..Self::parse(value.get())
+            };
+            (Shape::Object, fields.into_iter().map(field).collect())
+        } else {
+            (Shape::Scalar(text.to_owned()), Vec::new())
+        };
+        Self { name: None, shape, children }
+    }
+
+    fn children_at(&mut self, path: &[usize]) -> &mut Vec<Self> {
+        path.iter().fold(&mut self.children, |children, place| &mut children[*place].children)
+    }
+
+    fn label(&self) -> String {
+        self.name
+            .as_deref()
+            .map_or_else(String::new, |name| format!("{}: ", serde_json::json!(name)))
+    }
+
+    fn joined(&self, separator: &str, text_of: fn(&Self) -> String) -> String {
+        self.children.iter().map(text_of).collect::<Vec<_>>().join(separator)
+    }
+
+    fn line(&self) -> String {
+        let (label, inside) = (self.label(), self.joined(", ", Self::line));
+        match &self.shape {
+            Shape::Scalar(text) => label + text,
+            Shape::Array => format!("{label}[{inside}]"),
+            Shape::Object if inside.is_empty() => label + "{}",
+            Shape::Object => format!("{label}{{ {inside} }}"),
+        }
+    }
+
+    /// A line for each field of the document, and for each item of its long lists.
+    fn page(&self) -> String {
+        let field = |field: &Self| {
+            let line = field.line();
+            if !matches!(field.shape, Shape::Array) || line.len() < 80 {
+                return line;
+            }
+            format!("{}[\n    {}\n  ]", field.label(), field.joined(",\n    ", Self::line))
+        };
+        format!("{{\n  {}\n}}\n", self.joined(",\n  ", field))
+    }
+}

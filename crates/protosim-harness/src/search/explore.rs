@@ -1,0 +1,525 @@
+//! Runs every schedule with at most a few faults.
+//!
+//! The search starts from short runs without random faults. It changes one event at a time: a
+//! packet is lost, late or duplicated, a server crashes, a disk hangs, or a server hears nothing
+//! for so long that its timeouts fire first. With two faults, the search repeats this for every run
+//! with one fault, and so on. Faults are ordered by time, so each set of faults runs once.
+//!
+//! The number of schedules grows quickly with the number of faults. So a [`Stage`] with several
+//! faults has fewer places and fewer kinds of faults.
+//!
+//! An exploration of durability has only power losses: one at each crash point of each machine, for
+//! each of several states of its files. A further one strikes at each later crash point of that
+//! machine, and so during its recovery. ALICE (Pillai et al., OSDI 2014) finds bugs this way.
+
+#![expect(clippy::disallowed_types, reason = "the threads take schedules from one list")]
+
+use std::fmt;
+use std::ops::Range;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, mpsc};
+use std::thread;
+
+use protosim_engine::engine::{NodeIndex, NodeSet, PacketFault, PacketName, Seed, Span, Time};
+use protosim_engine::faults::plan::CRASH_POINT;
+use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration, Trigger, WorldEventName};
+use protosim_engine::run::{Listener, Outcome, Unfired, Verdict};
+use protosim_engine::scenario::{Action, Expect, NamedPacketFault, Overrides, Profile, Scenario};
+use protosim_engine::system::{Runner, System};
+
+use super::moments::{CrashPoint, Moments, Places};
+
+/// How many later inputs of the receiver a packet may fall behind, one place at a time.
+const OVERTAKEN_MAX: usize = 6;
+
+/// The longer delays of a packet, in failure detection timeouts. The last one outlives the next
+/// leaders.
+const DELAYS: [u64; 2] = [2, 8];
+
+/// How long a recovery may take, in failure detection timeouts.
+const RECOVERY_TIMEOUTS: u64 = 30;
+
+/// How many schedules a thread takes at once.
+const BATCH: usize = 16;
+
+/// One fault of a schedule.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Deviation {
+    /// The time of the fault, or of the packet that it hits.
+    at: Time,
+    change: Change,
+}
+
+impl Deviation {
+    /// What this fault does to writes under way, if it is a crash during a write.
+    const fn writes(&self) -> Option<Writes> {
+        match self.change {
+            Change::Node { what: NodeFault::Crash(writes), .. } => writes,
+            Change::Node { .. } | Change::Packet(..) | Change::PowerLoss { .. } => None,
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Change {
+    /// `state` is an index into the crash states of the cluster.
+    PowerLoss {
+        point: CrashPoint,
+        state: usize,
+    },
+    Packet(PacketName, PacketFault),
+    Node {
+        node: NodeIndex,
+        what: NodeFault,
+        lasts: Span,
+    },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum NodeFault {
+    /// Without writes under way, the crash has only one result.
+    Crash(Option<Writes>),
+    /// The node hears nothing, so its timeouts fire before any message arrives.
+    Deaf,
+    /// The node can't communicate in either direction.
+    Isolated,
+    HungDisk,
+}
+
+/// What a crash does to the writes under way.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Writes {
+    Kept,
+    Lost,
+    Torn,
+}
+
+/// The extent of an exploration.
+#[derive(Clone, Copy, Debug)]
+pub struct ExplorePlan {
+    /// The largest number of faults in a run.
+    pub faults_max: u32,
+    /// Whether the faults are power losses at crash points, and nothing else.
+    pub is_about_durability: bool,
+    /// Where faults may happen in runs with one fault.
+    pub places: Places,
+    /// The number of threads.
+    pub jobs: usize,
+    /// The number of schedules to skip, because an earlier exploration has run them.
+    pub done: u64,
+}
+
+/// A schedule and its result.
+#[derive(Debug)]
+pub struct Explored<'a> {
+    /// The number of this schedule, from 0. All schedules before it have begun.
+    pub number: u64,
+    /// The index of the stage in [`ExplorePlan::stages`].
+    pub stage: usize,
+    /// The schedule that was run, with its faults.
+    pub scenario: &'a Scenario,
+    /// The result.
+    pub outcome: &'a Outcome,
+}
+
+/// A part of an exploration: all schedules with this many faults.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Stage {
+    /// The number of faults.
+    pub faults: u32,
+    /// What they hit.
+    pub target: Target,
+}
+
+/// What the faults of a stage hit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Target {
+    /// All faults hit servers.
+    Servers,
+    /// At least one fault hits a packet.
+    Packets,
+    /// All faults are power losses of one machine at its crash points.
+    CrashPoints,
+}
+
+impl ExplorePlan {
+    /// The stages, in order.
+    #[must_use]
+    pub fn stages(&self) -> Vec<Stage> {
+        let up_to = |most, target| (1..=most).map(move |faults| Stage { faults, target });
+        if self.is_about_durability {
+            return up_to(self.faults_max, Target::CrashPoints).collect();
+        }
+        let packets = up_to(self.faults_max.min(2), Target::Packets);
+        up_to(self.faults_max, Target::Servers).chain(packets).collect()
+    }
+}
+
+impl fmt::Display for Stage {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (self.faults, self.target) {
+            (1, Target::Servers) => formatter.write_str("1 fault of a server"),
+            (1, Target::Packets) => formatter.write_str("1 fault of a packet"),
+            (1, Target::CrashPoints) => formatter.write_str("1 power loss"),
+            (faults, Target::Servers) => write!(formatter, "{faults} faults of servers"),
+            (faults, Target::Packets) => {
+                write!(formatter, "{faults} faults, at least one of a packet")
+            }
+            (faults, Target::CrashPoints) => {
+                write!(formatter, "{faults} power losses of a machine")
+            }
+        }
+    }
+}
+
+/// Makes a scenario the start of an exploration: without random faults, and without the
+/// expectations of its author.
+///
+/// # Errors
+///
+/// When the scenario does not pass.
+pub fn base(system: &System, scenario: &Scenario) -> Result<Scenario, Box<Outcome>> {
+    let mut base = scenario.clone();
+    base.decide(system.names().kinds, Vec::new());
+    base.expect = Expect::default();
+    base.disk = base.disk.without_faults();
+    let steps = StepTimes(vec![None; base.steps.len()]);
+    let (outcome, StepTimes(times)) = system.runner().run_watched(&base, steps);
+    if !matches!(outcome.verdict, Verdict::Pass) {
+        return Err(Box::new(outcome));
+    }
+    // With another fault, the trigger of a request may never come.
+    for (step, time) in base.steps.iter_mut().zip(times) {
+        if let (Action::Request(_), Some(time)) = (&step.action, time) {
+            (step.gate, step.on) = (Gate::At(time), None);
+        }
+    }
+    base.steps.retain(|step| !matches!(step.action, Action::Expect(_)));
+    Ok(base)
+}
+
+/// Short runs without faults, drawn from seeds.
+///
+/// # Errors
+///
+/// When a run without faults does not pass.
+pub fn drawn_bases(
+    system: &System,
+    seeds: Range<u64>,
+    overrides: Overrides,
+) -> Result<Vec<Scenario>, Box<Outcome>> {
+    let overrides = Overrides { profile: Profile::Calm, ..overrides };
+    seeds.map(|seed| base(system, &system.draw(Seed::new(seed), &overrides))).collect()
+}
+
+/// Records when each step happened.
+#[derive(Debug, Default)]
+struct StepTimes(Vec<Option<Time>>);
+
+impl Listener for StepTimes {
+    fn step_begins(&mut self, now: Time, step: usize, _: NodeSet) {
+        self.0[step] = Some(now);
+    }
+}
+
+/// Runs all schedules of `plan` from these bases. Each thread reports its results to `watch`, which
+/// returns whether the exploration continues. Returns whether it is complete.
+///
+/// # Panics
+///
+/// When the simulator itself panics.
+pub fn explore(
+    system: &System,
+    bases: &[Scenario],
+    plan: &ExplorePlan,
+    watch: &(dyn Fn(&Explored<'_>) -> bool + Sync),
+) -> bool {
+    let is_stopped = AtomicBool::new(false);
+    let jobs = plan.jobs.max(1);
+    let (sender, receiver) = mpsc::sync_channel::<Vec<Schedule>>(2 * jobs);
+    let receiver = Mutex::new(receiver);
+    let work = || {
+        let mut runner = system.runner();
+        let next = || receiver.lock().expect("no thread panics while it holds the lock").recv();
+        while let Ok(batch) = next() {
+            for Schedule { number, stage, base, faults } in batch {
+                if is_stopped.load(Ordering::Relaxed) {
+                    break;
+                }
+                let scenario = with_faults(system, &bases[base], &faults);
+                let mut outcome = runner.run(&scenario);
+                let is_missed = |it: &Unfired| it.step >= bases[base].steps.len();
+                if plan.is_about_durability
+                    && outcome.verdict == Verdict::Pass
+                    && outcome.unfired.iter().any(is_missed)
+                {
+                    outcome.verdict = Verdict::Unknown("a crash point was not reached".to_owned());
+                }
+                let explored = Explored { number, stage, scenario: &scenario, outcome: &outcome };
+                if !watch(&explored) {
+                    is_stopped.store(true, Ordering::Relaxed);
+                }
+            }
+        }
+    };
+    thread::scope(|scope| {
+        for _ in 0..jobs {
+            scope.spawn(work);
+        }
+        let mut schedules = Schedules::new(system, bases, plan);
+        while !is_stopped.load(Ordering::Relaxed) {
+            let batch: Vec<Schedule> = schedules.by_ref().take(BATCH).collect();
+            if batch.is_empty() || sender.send(batch).is_err() {
+                break;
+            }
+        }
+        drop(sender);
+    });
+    !is_stopped.into_inner()
+}
+
+#[derive(Debug)]
+struct Schedule {
+    number: u64,
+    stage: usize,
+    base: usize,
+    faults: Vec<Deviation>,
+}
+
+/// Lists all schedules in order: those of the first stage from all bases, and so on.
+struct Schedules<'a> {
+    system: &'a System,
+    bases: &'a [Scenario],
+    plan: &'a ExplorePlan,
+    runner: Runner,
+    stages: Vec<Stage>,
+    stage: usize,
+    base: usize,
+    /// The faults of the run whose successors are on top of `choices`.
+    prefix: Vec<Deviation>,
+    /// For each fault of a schedule: the remaining choices.
+    choices: Vec<std::vec::IntoIter<Deviation>>,
+    number: u64,
+}
+
+impl<'a> Schedules<'a> {
+    fn new(system: &'a System, bases: &'a [Scenario], plan: &'a ExplorePlan) -> Self {
+        let runner = system.runner();
+        let mut schedules = Self {
+            system,
+            bases,
+            plan,
+            runner,
+            stages: plan.stages(),
+            stage: 0,
+            base: 0,
+            prefix: Vec::new(),
+            choices: Vec::new(),
+            number: 0,
+        };
+        schedules.begin_base();
+        while schedules.number < plan.done && schedules.next().is_some() {}
+        schedules
+    }
+
+    fn begin_base(&mut self) {
+        if self.base < self.bases.len() {
+            let choices = self.successors();
+            self.choices.push(choices);
+        }
+    }
+
+    /// Runs the prefix, and lists the faults that may follow it.
+    fn successors(&mut self) -> std::vec::IntoIter<Deviation> {
+        let scenario = with_faults(self.system, &self.bases[self.base], &self.prefix);
+        let stage = self.stages[self.stage];
+        let places = if stage.faults == 1 { self.plan.places } else { Places::Changes };
+        let moments = Moments::new(&scenario, places);
+        let (outcome, moments) = self.runner.run_watched(&scenario, moments);
+        if outcome.finding().is_some() {
+            return Vec::new().into_iter();
+        }
+        let last = self.prefix.last();
+        if stage.target == Target::CrashPoints {
+            return power_losses(&moments, scenario.cluster.crash_states().len(), last).into_iter();
+        }
+        let timeout = self.system.suspicion(&scenario);
+        // A scenario has one result for all its crashes.
+        let writes = self.prefix.iter().find_map(Deviation::writes);
+        let mut deviations = server_faults(&moments, stage, timeout);
+        if stage.target == Target::Packets {
+            deviations.extend(packet_faults(&moments, timeout));
+        }
+        deviations.sort_unstable();
+        deviations.retain(|deviation| {
+            let is_compatible =
+                writes.is_none() || deviation.writes().is_none_or(|it| Some(it) == writes);
+            is_compatible && last.is_none_or(|last| deviation > last)
+        });
+        deviations.into_iter()
+    }
+}
+
+impl Iterator for Schedules<'_> {
+    type Item = Schedule;
+
+    fn next(&mut self) -> Option<Schedule> {
+        while self.base < self.bases.len() {
+            let Some(choices) = self.choices.last_mut() else {
+                self.base += 1;
+                if self.base == self.bases.len() && self.stage + 1 < self.stages.len() {
+                    (self.base, self.stage) = (0, self.stage + 1);
+                }
+                self.begin_base();
+                continue;
+            };
+            let Some(deviation) = choices.next() else {
+                self.choices.pop();
+                self.prefix.pop();
+                continue;
+            };
+            self.prefix.push(deviation);
+            let Stage { faults, target } = self.stages[self.stage];
+            if self.prefix.len() < faults as usize {
+                let choices = self.successors();
+                self.choices.push(choices);
+                continue;
+            }
+            let faults = self.prefix.clone();
+            self.prefix.pop();
+            let hits_packet = |fault: &Deviation| matches!(fault.change, Change::Packet(..));
+            if target == Target::Packets && !faults.iter().any(hits_packet) {
+                // An earlier stage has run it.
+                continue;
+            }
+            self.number += 1;
+            let (number, stage, base) = (self.number - 1, self.stage, self.base);
+            return Some(Schedule { number, stage, base, faults });
+        }
+        None
+    }
+}
+
+/// All power losses in a run, or those that may follow `last`. A scenario has one state for all.
+fn power_losses(moments: &Moments, states: usize, last: Option<&Deviation>) -> Vec<Deviation> {
+    let follows = |point: &CrashPoint, state| match last.map(|last| &last.change) {
+        Some(Change::PowerLoss { point: last, state: kept }) => {
+            (point.node, state) == (last.node, *kept) && point.at > last.at
+        }
+        _ => true,
+    };
+    let all =
+        moments.crash_points().iter().flat_map(|it| (0..states).map(move |state| (it, state)));
+    all.filter(|(point, state)| follows(point, *state))
+        .map(|(point, state)| Deviation {
+            at: point.at,
+            change: Change::PowerLoss { point: point.clone(), state },
+        })
+        .collect()
+}
+
+/// All faults of packets in a run.
+fn packet_faults(moments: &Moments, timeout: Span) -> Vec<Deviation> {
+    let mut deviations = Vec::new();
+    for packet in moments.packets() {
+        let mut add = |fault| {
+            let change = Change::Packet(packet.name, fault);
+            deviations.push(Deviation { at: packet.sent, change });
+        };
+        add(PacketFault::Lost);
+        let Some(arrives) = packet.arrives else { continue };
+        for later in moments.inputs_after(packet.name.to, arrives).take(OVERTAKEN_MAX) {
+            add(PacketFault::Late { by: later.since(arrives).plus(Span::from_ns(1)) });
+        }
+        for delay in DELAYS {
+            add(PacketFault::Late { by: timeout.times(delay) });
+            add(PacketFault::Twice { late: timeout.times(delay) });
+        }
+    }
+    deviations
+}
+
+/// All faults of servers in a run. With three or more faults, only those that last for long.
+fn server_faults(moments: &Moments, stage: Stage, timeout: Span) -> Vec<Deviation> {
+    let mut deviations = Vec::new();
+    for place in moments.places() {
+        let mut add = |what, lasts| {
+            let change = Change::Node { node: place.node, what, lasts };
+            deviations.push(Deviation { at: place.at.plus(Span::from_ns(1)), change });
+        };
+        add(NodeFault::Isolated, timeout.times(4));
+        if stage.faults > 2 {
+            add(NodeFault::Crash(place.is_writing.then_some(Writes::Kept)), timeout.times(4));
+            continue;
+        }
+        let outcomes: &[Option<Writes>] = match place.is_writing {
+            true => &[Some(Writes::Kept), Some(Writes::Lost), Some(Writes::Torn)],
+            false => &[None],
+        };
+        for writes in outcomes {
+            add(NodeFault::Crash(*writes), timeout.percent(20));
+            add(NodeFault::Crash(*writes), timeout.times(4));
+        }
+        if place.is_writing {
+            add(NodeFault::HungDisk, timeout.times(3));
+        }
+        add(NodeFault::Deaf, timeout.times(2));
+    }
+    deviations
+}
+
+/// The base run with these faults.
+fn with_faults(system: &System, base: &Scenario, faults: &[Deviation]) -> Scenario {
+    let mut scenario = base.clone();
+    let (names, kinds) = (scenario.names(), system.names().kinds);
+    for Deviation { at, change } in faults {
+        let (node, what, lasts) = match change {
+            Change::Packet(name, fault) => {
+                scenario.packet_faults.push(NamedPacketFault::of(names, kinds, name, *fault));
+                continue;
+            }
+            Change::PowerLoss { point, state } => {
+                let timeout = system.suspicion(base);
+                scenario.cluster = base.cluster.crash_states().swap_remove(*state);
+                // The next power loss needs time to come.
+                scenario.duration = scenario.duration.plus(timeout.times(RECOVERY_TIMEOUTS));
+                let step = power_loss(point, names.name(point.node), timeout.percent(20));
+                scenario.steps.push(step.map(Action::Fault));
+                continue;
+            }
+            Change::Node { node, what, lasts } => (names.name(*node), what, lasts),
+        };
+        let fault = match what {
+            NodeFault::Crash(writes) => {
+                let disk = &mut scenario.disk;
+                let all = 1_000_000;
+                (disk.crash_kept_ppm, disk.crash_lost_ppm) = match writes {
+                    Some(Writes::Kept) => (all, 0),
+                    Some(Writes::Lost) => (0, all),
+                    Some(Writes::Torn) => (0, 0),
+                    None => (disk.crash_kept_ppm, disk.crash_lost_ppm),
+                };
+                Fault::Crash { node }
+            }
+            NodeFault::Deaf => Fault::Cut { from: Selector::new("all"), to: node },
+            NodeFault::Isolated => Fault::Isolate { node },
+            NodeFault::HungDisk => Fault::HangDisk { node, zone: None },
+        };
+        scenario.steps.push(Step {
+            gate: Gate::At(*at),
+            on: None,
+            action: fault.into(),
+            lasts: StepDuration::For(*lasts),
+            why: String::new(),
+        });
+    }
+    scenario
+}
+
+fn power_loss(point: &CrashPoint, node: Selector, lasts: Span) -> Step {
+    let (text, nth) = (Some(point.words.to_string()), point.nth);
+    let first = Trigger::first(WorldEventName::Event, CRASH_POINT);
+    let on = Trigger { text, nth, node: Some(node.clone()), ..first };
+    let why = format!("power fails {}", point.words);
+    Step { lasts: StepDuration::For(lasts), why, ..Step::on(on, Fault::Crash { node }) }
+}

@@ -1,0 +1,234 @@
+//! Mutation testing: does a test notice the mistakes that its servers make on purpose?
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::mpsc::channel;
+use std::thread;
+
+use protosim_engine::engine::{Mutation, Seed};
+use protosim_engine::run::Outcome;
+use protosim_engine::system::System;
+
+use super::review::{Detection, Review, Tried, mistake};
+use super::settings::Settings;
+
+/// Runs `seeds` with each mistake until the test notices it. `done` gets the results in the order
+/// of the mistakes, each as soon as it is known. They do not depend on the number of threads.
+///
+/// # Errors
+///
+/// When all seeds fail without a mistake, with the command that shows one.
+///
+/// # Panics
+///
+/// When the simulator itself panics.
+pub fn mutate(
+    system: &System,
+    settings: Settings,
+    seeds: &Range<u64>,
+    jobs: usize,
+    done: &mut dyn FnMut(&Tried),
+) -> Result<Review, String> {
+    let seeds: Vec<Seed> = seeds.clone().map(Seed::new).collect();
+    let mut originals = Vec::new();
+    let original = |seed: &Seed| run(system, settings, *seed);
+    in_parallel(&seeds, jobs, original, &mut |outcome| originals.push(outcome));
+    let failing: Vec<Seed> =
+        originals.iter().filter(|it| it.finding().is_some()).map(|it| it.seed).collect();
+    let command = failing.first().map(|seed| {
+        let (command, flags) = (system.names().command, settings.of(*seed).flags());
+        format!("{command} run --seed {}{flags}", seed.number())
+    });
+    if let Some(command) = command.as_ref().filter(|_| failing.len() == seeds.len()) {
+        return Err(format!("all seeds fail without a mistake, so repair that first: {command}"));
+    }
+    let failing = command.map(|command| (failing.len() as u64, command));
+    let mut review = Review { seeds: seeds.len() as u64, failing, tried: Vec::new() };
+    let try_one = |mutation: &Mutation| try_mistake(system, settings, *mutation, &originals);
+    in_parallel(&system.mutations(), jobs, try_one, &mut |tried| {
+        done(&tried);
+        review.tried.push(tried);
+    });
+    Ok(review)
+}
+
+fn run(system: &System, settings: Settings, seed: Seed) -> Outcome {
+    system.runner().run(&system.draw(seed, &settings.of(seed)))
+}
+
+/// Repeats the runs of `originals` with one mistake.
+///
+/// A mistake changes the course of a run, so a bug of the code itself may appear in another seed. A
+/// property that fails without the mistake thus counts only if it fails clearly more often with it.
+fn try_mistake(
+    system: &System,
+    settings: Settings,
+    mutation: Mutation,
+    originals: &[Outcome],
+) -> Tried {
+    let mutant = system.with(mutation);
+    let known = || originals.iter().filter_map(Outcome::finding).map(|finding| finding.property);
+    let (mut runs, mut changed, mut broken, mut repaired) = (0, 0, 0, 0);
+    let (mut failure, mut is_new) = (None, false);
+    for original in originals {
+        let outcome = run(&mutant, settings, original.seed);
+        runs += 1;
+        changed += u64::from(outcome.trace_hash != original.trace_hash);
+        match (original.finding(), outcome.finding()) {
+            (None, Some(finding)) => {
+                broken += 1;
+                is_new = known().all(|property| property != finding.property);
+                if is_new {
+                    failure = Some(outcome);
+                    break;
+                }
+                failure.get_or_insert(outcome);
+            }
+            (Some(_), None) => repaired += 1,
+            (None, None) | (Some(_), Some(_)) => {}
+        }
+    }
+    let detection = if is_new || is_clearly_more(broken, repaired) {
+        Detection::Noticed
+    } else if broken > 0 {
+        Detection::Unclear
+    } else if changed > 0 || is_always_made(mutation, system) {
+        Detection::Missed
+    } else {
+        Detection::NoEffect
+    };
+    let failure = failure.filter(|_| detection == Detection::Noticed);
+    Tried { mutation, mistake: mistake(mutation, system), detection, runs, changed, failure }
+}
+
+/// A sign test: whether more seeds begin to fail than to pass, by three standard deviations.
+const fn is_clearly_more(broken: u64, repaired: u64) -> bool {
+    broken.saturating_sub(repaired).pow(2) > 9 * (broken + repaired)
+}
+
+/// Whether each run with requests makes this mistake. If no run changes, the operations are weak.
+fn is_always_made(mutation: Mutation, system: &System) -> bool {
+    let is_repeated = mutation == Mutation::ExecutedTwice && !system.runs_programs();
+    system.has_clients() && (is_repeated || mutation == Mutation::EarlierAnswer)
+}
+
+/// Applies `work` to all items on several threads. `done` gets the results in the order of the
+/// items.
+fn in_parallel<T: Sync, R: Send>(
+    items: &[T],
+    jobs: usize,
+    work: impl Fn(&T) -> R + Sync,
+    done: &mut dyn FnMut(R),
+) {
+    let (next, (sender, results)) = (AtomicUsize::new(0), channel());
+    thread::scope(|scope| {
+        for _ in 0..jobs.max(1) {
+            let (next, work, sender) = (&next, &work, sender.clone());
+            scope.spawn(move || {
+                loop {
+                    let place = next.fetch_add(1, Ordering::Relaxed);
+                    let Some(item) = items.get(place) else { return };
+                    if sender.send((place, work(item))).is_err() {
+                        return;
+                    }
+                }
+            });
+        }
+        drop(sender);
+        // Results that wait for an earlier one.
+        let (mut early, mut awaited) = (BTreeMap::new(), 0);
+        for (place, result) in results {
+            early.insert(place, result);
+            while let Some(result) = early.remove(&awaited) {
+                awaited += 1;
+                done(result);
+            }
+        }
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::{Detection, Review, is_clearly_more};
+    use crate::protocol::{Input, Output, Protocol, Test, test};
+    use crate::{Boot, LocalTime};
+    use protosim_engine::engine::Mutation;
+    use protosim_engine::scenario::Profile;
+
+    /// A counter on a single server: the last request and the last answer of each client, and the
+    /// count.
+    #[derive(Debug, Default)]
+    struct Counter(BTreeMap<u64, (u32, u64)>, u64);
+
+    impl Protocol for Counter {
+        type Message = ();
+        type Operation = u64;
+        type Answer = u64;
+
+        fn boot(_: u8, _: u8, _: &Boot) -> Self {
+            Self::default()
+        }
+
+        fn step(&mut self, _: LocalTime, input: Input<'_, Self>, out: &mut Output<'_, '_, Self>) {
+            let Input::Request { request, operation } = input else { return };
+            let (last, answer) = self.0.entry(request.client).or_default();
+            if *last < request.number {
+                self.1 += operation;
+                (*last, *answer) = (request.number, self.1);
+            }
+            out.answer(request, *answer);
+        }
+    }
+
+    const WRONG_ANSWERS: [Mutation; 2] = [Mutation::ExecutedTwice, Mutation::EarlierAnswer];
+
+    fn count(count: &mut u64, step: &u64) -> u64 {
+        *count += step;
+        *count
+    }
+
+    fn review(test: Test<Counter>) -> Review {
+        test.servers(1).profile(Profile::Calm).seeds(0..10).mutate().unwrap()
+    }
+
+    /// The mistakes that are missed. The counter has no clock.
+    fn missed(test: Test<Counter>) -> Vec<Mutation> {
+        review(test).missed().map(|tried| tried.mutation).collect()
+    }
+
+    #[test]
+    fn operations_that_change_nothing_hide_mistakes() {
+        let adding = |step| test::<Counter>().operations(move |_| step).model(|_| (), count);
+        assert_eq!(missed(adding(1)), []);
+        assert_eq!(missed(adding(0)), WRONG_ANSWERS);
+        let text = review(adding(0)).to_string();
+        assert!(text.contains("does not notice that requests are executed twice"), "{text}");
+    }
+
+    #[test]
+    fn a_test_without_a_model_misses_wrong_answers() {
+        let adding = test::<Counter>().operations(|_| 1);
+        let test = adding.nondeterministic_model(|_| (), |(): &(), _, _| vec![()]);
+        assert_eq!(missed(test), WRONG_ANSWERS);
+    }
+
+    /// The counter forgets everything in a crash, so some seeds fail by themselves.
+    #[test]
+    fn a_bug_of_the_code_does_not_count_as_a_noticed_mistake() {
+        let test = test::<Counter>().operations(|_| 1).model(|_| (), count);
+        let review = test.servers(1).seeds(0..60).mutate().unwrap();
+        assert!(review.failing.is_some(), "{review}");
+        let of = |mutation| review.of(mutation).unwrap().detection;
+        assert_eq!(of(Mutation::ExecutedTwice), Detection::Noticed, "{review}");
+        assert_eq!(of(Mutation::DiskLost), Detection::NoEffect, "{review}");
+    }
+
+    #[test]
+    fn chance_is_not_clearly_more() {
+        assert!(is_clearly_more(10, 0) && is_clearly_more(60, 20));
+        assert!(!is_clearly_more(9, 0) && !is_clearly_more(30, 20) && !is_clearly_more(0, 50));
+    }
+}

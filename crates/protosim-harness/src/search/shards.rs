@@ -1,0 +1,308 @@
+//! The results of sweeps on disk, which `merge` joins and `--resume` continues.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+
+use protosim_engine::engine::Seed;
+use protosim_engine::report::summary::{Regressions, Summary};
+use protosim_engine::scenario::Overrides;
+use protosim_engine::system::System;
+use serde::{Deserialize, Serialize};
+
+use super::settings::Settings;
+
+/// The file with the results, in the directory of a sweep.
+pub const RESULTS: &str = "results.json";
+
+/// The version of the file.
+const FORMAT: u32 = 1;
+
+/// How many seeds identify a build.
+const BUILD_SEEDS: u64 = 8;
+
+/// How many events of each of these seeds count.
+const BUILD_EVENTS: u64 = 10_000;
+
+/// The results of consecutive seeds. Apart from times, they are a function of the build, the
+/// settings and the seeds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Shard {
+    /// The [`build_of`] the program.
+    pub build: String,
+    /// The settings of the seeds.
+    pub settings: Settings,
+    /// The seeds of this shard.
+    pub seeds: Range<u64>,
+    /// The seeds of all shards of the sweep.
+    pub whole: Range<u64>,
+    /// Whether the shard ended by itself: after its last seed, by its time, or by its failures.
+    pub is_finished: bool,
+    /// The wall time, in nanoseconds.
+    pub wall_ns: u64,
+    /// The CPU time, in nanoseconds. Zero if the system does not report it.
+    pub cpu_ns: u64,
+    /// The result of the regressions. Only the first shard replays them.
+    pub regressions: Option<Regressions>,
+    /// The summary of the first seeds, without a gap.
+    pub summary: Summary,
+}
+
+impl Shard {
+    /// The seeds that are done.
+    #[must_use]
+    pub const fn done(&self) -> Range<u64> {
+        self.seeds.start..self.seeds.start + self.summary.seeds
+    }
+
+    /// The seeds that need no further run.
+    const fn settled(&self) -> Range<u64> {
+        if self.is_finished { self.seeds.start..self.seeds.end } else { self.done() }
+    }
+
+    fn labelled_summary(&self) -> Summary {
+        let mut summary = self.summary.clone();
+        for failure in summary.failures.values_mut().flatten() {
+            failure.flags = self.settings.of(failure.seed).flags();
+        }
+        summary
+    }
+}
+
+/// The results of any number of shards, ordered by build, settings and seeds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Results {
+    format: u32,
+    /// Shards of which no two have a seed in common, unless builds or settings differ.
+    pub shards: Vec<Shard>,
+}
+
+/// Why results cannot be read or joined.
+#[derive(Debug)]
+pub enum ResultsError {
+    /// The file system refused.
+    Io(PathBuf, std::io::Error),
+    /// The file has other contents.
+    Invalid(PathBuf, String),
+    /// Two shards have some seeds in common, and each has seeds that the other one lacks.
+    Overlap(Range<u64>, Range<u64>),
+    /// The same seeds gave different runs.
+    Differ(Range<u64>),
+}
+
+impl std::fmt::Display for ResultsError {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Io(path, error) => write!(formatter, "{}: {error}", path.display()),
+            Self::Invalid(path, error) => write!(formatter, "{}: {error}", path.display()),
+            Self::Overlap(one, other) => write!(
+                formatter,
+                "the seeds {}..{} and {}..{} overlap: merge shards of one partition",
+                one.start, one.end, other.start, other.end
+            ),
+            Self::Differ(Range { start, end }) => write!(
+                formatter,
+                "two shards ran the seeds {start}..{end} differently: the protocol is not \
+                 deterministic, or they come from different builds"
+            ),
+        }
+    }
+}
+
+impl std::error::Error for ResultsError {}
+
+impl Results {
+    /// Joins shards in any order. Of two shards with the same seeds, one counts.
+    ///
+    /// # Errors
+    ///
+    /// When shards overlap in a part, or contradict each other.
+    pub fn join(mut shards: Vec<Shard>) -> Result<Self, ResultsError> {
+        shards.sort_by(|one, other| {
+            let rank = |shard: &Shard| (shard.settings, shard.done().start);
+            let longer_first = other.done().end.cmp(&one.done().end);
+            let finished_first = other.is_finished.cmp(&one.is_finished);
+            let order = one.build.cmp(&other.build).then(rank(one).cmp(&rank(other)));
+            // Times decide last, so that the result does not depend on the order of the input.
+            let times = (one.wall_ns, one.cpu_ns).cmp(&(other.wall_ns, other.cpu_ns));
+            order.then(longer_first).then(finished_first).then(times)
+        });
+        let mut joined: Vec<Shard> = Vec::new();
+        for mut shard in shards {
+            let same = |last: &&mut Shard| {
+                (&last.build, last.settings) == (&shard.build, shard.settings)
+                    && shard.done().start < last.done().end
+            };
+            let Some(last) = joined.last_mut().filter(same) else {
+                joined.push(shard);
+                continue;
+            };
+            let (mine, theirs) = (last.done(), shard.done());
+            if theirs.end > mine.end {
+                return Err(ResultsError::Overlap(mine, theirs));
+            }
+            if mine == theirs && last.summary.trace_hash != shard.summary.trace_hash {
+                return Err(ResultsError::Differ(mine));
+            }
+            last.regressions = last.regressions.take().or_else(|| shard.regressions.take());
+        }
+        Ok(Self { format: FORMAT, shards: joined })
+    }
+
+    /// Reads the results in `directory`.
+    ///
+    /// # Errors
+    ///
+    /// When the file cannot be read.
+    pub fn read(directory: &Path) -> Result<Self, ResultsError> {
+        let path = directory.join(RESULTS);
+        let text = match fs::read_to_string(&path) {
+            Ok(text) => text,
+            Err(error) => return Err(ResultsError::Io(path, error)),
+        };
+        let results: Self = match serde_json::from_str(&text) {
+            Ok(results) => results,
+            Err(error) => return Err(ResultsError::Invalid(path, error.to_string())),
+        };
+        if results.format != FORMAT {
+            let format = results.format;
+            let message = format!("format {format} is not supported: use format {FORMAT}");
+            return Err(ResultsError::Invalid(path, message));
+        }
+        Ok(results)
+    }
+
+    /// The summary of all shards.
+    #[must_use]
+    pub fn summary(&self) -> Summary {
+        let mut whole = Summary::default();
+        for shard in &self.shards {
+            whole.merge(shard.labelled_summary());
+        }
+        whole
+    }
+
+    /// The result of the regressions, if any shard replayed them.
+    #[must_use]
+    pub fn regressions(&self) -> Option<Regressions> {
+        let mut all = self.shards.iter().filter_map(|shard| shard.regressions.as_ref());
+        let mut joined = all.next()?.clone();
+        for other in all {
+            joined.replayed = joined.replayed.max(other.replayed);
+            joined.unmet.extend(other.unmet.iter().cloned());
+        }
+        joined.unmet.sort_by(|one, other| one.path.cmp(&other.path));
+        joined.unmet.dedup_by(|one, other| one.path == other.path);
+        Some(joined)
+    }
+
+    /// The flags with which `run --seed` repeats a seed, each after a space.
+    #[must_use]
+    pub fn flags_of(&self, seed: Seed) -> String {
+        let mut shards = self.shards.iter();
+        let shard = shards.find(|shard| shard.done().contains(&seed.number()));
+        shard.map_or_else(String::new, |shard| shard.settings.of(seed).flags())
+    }
+
+    /// The planned seeds that no shard has run, such as `100..200 --profile calm`. A shard is
+    /// absent, or was killed.
+    #[must_use]
+    pub fn missing(&self) -> Vec<String> {
+        let mut sweeps: BTreeMap<_, Vec<Range<u64>>> = BTreeMap::new();
+        for shard in &self.shards {
+            let whole = (shard.whole.start, shard.whole.end);
+            sweeps.entry((shard.settings, whole)).or_default().push(shard.settled());
+        }
+        let mut missing = Vec::new();
+        for ((settings, (start, end)), mut settled) in sweeps {
+            settled.sort_by_key(|range| range.start);
+            settled.push(end..end);
+            let mut next = start;
+            for range in settled {
+                if next < range.start {
+                    // A sweep without an end has no last seed.
+                    let end = Some(range.start).filter(|end| *end < u64::MAX);
+                    let end = end.map_or_else(String::new, |end| end.to_string());
+                    missing.push(format!("{next}..{end}{}", settings.flags()));
+                }
+                next = next.max(range.end);
+            }
+        }
+        missing
+    }
+
+    /// The wall time and the CPU time of all shards, in nanoseconds.
+    #[must_use]
+    pub fn times(&self) -> (u64, u64) {
+        self.shards.iter().fold((0, 0), |(wall, cpu), shard| {
+            (wall.saturating_add(shard.wall_ns), cpu.saturating_add(shard.cpu_ns))
+        })
+    }
+}
+
+/// Identifies a build by how it runs a few seeds. It is equal on all machines.
+#[must_use]
+pub fn build_of(system: &System) -> String {
+    let mut runner = system.runner();
+    runner.limit_events(BUILD_EVENTS);
+    let hashes = (0..BUILD_SEEDS.div_ceil(system.run_cost()))
+        .map(|seed| runner.run(&system.draw(Seed::new(seed), &Overrides::default())).trace_hash);
+    format!("{:032x}", hashes.fold(0, u128::wrapping_add))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A shard of 0..100 that has run `done` seeds from `start` on.
+    fn shard(start: u64, end: u64, done: u64) -> Shard {
+        let summary =
+            Summary { seeds: done, trace_hash: u128::from(start + done), ..Summary::default() };
+        Shard {
+            build: "a".to_owned(),
+            settings: Settings::default(),
+            seeds: start..end,
+            whole: 0..100,
+            is_finished: start + done == end,
+            wall_ns: 7,
+            cpu_ns: 7,
+            regressions: (start == 0).then(Regressions::default),
+            summary,
+        }
+    }
+
+    #[test]
+    fn shards_join_in_any_order_and_count_once() {
+        let parts = [shard(0, 30, 30), shard(30, 60, 30), shard(60, 100, 40)];
+        let whole = Results::join(parts.to_vec()).unwrap();
+        assert_eq!((whole.summary().seeds, whole.missing()), (100, vec![]));
+        for order in [[2, 0, 1, 0], [1, 1, 2, 0], [0, 2, 1, 2]] {
+            let again = Results::join(order.map(|part| parts[part].clone()).to_vec()).unwrap();
+            assert_eq!(again, whole);
+            let twice = [again.shards, whole.shards.clone()].concat();
+            assert_eq!(Results::join(twice).unwrap(), whole, "joining is idempotent");
+        }
+    }
+
+    #[test]
+    fn missing_seeds_are_named() {
+        let joined = Results::join(vec![shard(60, 100, 40), shard(0, 30, 10)]).unwrap();
+        assert_eq!(joined.summary().seeds, 50);
+        assert_eq!(joined.missing(), ["10..60"]);
+        let resumed = [joined.shards, vec![shard(0, 30, 30), shard(30, 60, 30)]].concat();
+        assert_eq!(Results::join(resumed).unwrap().missing(), [""; 0]);
+    }
+
+    #[test]
+    fn shards_of_two_partitions_and_contradictions_are_errors() {
+        let overlap = Results::join(vec![shard(0, 30, 30), shard(20, 60, 40)]);
+        assert!(matches!(overlap, Err(ResultsError::Overlap(..))), "{overlap:?}");
+        let mut other = shard(0, 30, 30);
+        other.summary.trace_hash += 1;
+        let differ = Results::join(vec![shard(0, 30, 30), other.clone()]);
+        assert!(matches!(differ, Err(ResultsError::Differ(..))), "{differ:?}");
+        other.build.push('b');
+        assert_eq!(Results::join(vec![shard(0, 30, 30), other]).unwrap().shards.len(), 2);
+    }
+}

@@ -1,0 +1,144 @@
+//! Removes steps that only prepare the failure: by making another server the leader, or by shifting
+//! later events in time. None of them can go alone.
+
+use protosim_engine::engine::Time;
+use protosim_engine::faults::{Fault, Gate, Selector, StepDuration};
+use protosim_engine::scenario::{Action, Scenario, UntypedStep};
+
+use super::names::{numbered, rename_nodes};
+use super::remove::{self, reseeded};
+use super::search::Candidates;
+
+/// The most faults that are tried as the whole cause of a failure.
+const LAST_FAULTS: usize = 4;
+
+/// Pairs are removed from scenarios with at most this many steps.
+const PAIRS_AMONG: usize = 16;
+
+/// How many other seeds to try for each step.
+const SEEDS: u64 = 12;
+
+/// The scenario whose steps wait for times instead of events: all at once, or one of them. An event
+/// may no longer happen when other steps are gone.
+pub(super) fn times_alone(scenario: &Scenario) -> Candidates<'_, Scenario> {
+    let all = 0..scenario.steps.len();
+    let parts = std::iter::once(all.clone()).chain(all.map(|place| place..place + 1));
+    Box::new(parts.map(|part| {
+        let mut scenario = scenario.clone();
+        for step in &mut scenario.steps[part] {
+            if let (Gate::At(time), Some(_)) = (step.gate, &step.on) {
+                (step.gate, step.on) = (Gate::At(Time::from_ns(time.as_ns() + 2)), None);
+            }
+        }
+        scenario
+    }))
+}
+
+/// The scenario without its last steps: half of them, a quarter, and so on.
+pub(super) fn without_end(scenario: &Scenario) -> Candidates<'_, Scenario> {
+    let all = scenario.steps.len();
+    let counts = std::iter::successors(Some(all / 2), |count| Some(count / 2));
+    let counts = counts.take_while(|count| *count > 0);
+    Box::new(counts.filter_map(move |count| remove::steps(scenario, all - count..all)))
+}
+
+/// The scenario with only its last faults or without one of them, in which two servers may change
+/// their roles.
+pub(super) fn other_servers(scenario: &Scenario) -> Candidates<'_, Scenario> {
+    let servers = scenario.cluster.servers();
+    let singles = faults(scenario).into_iter().map(|place| without(scenario, &[place]));
+    Box::new(last_faults(scenario).chain(singles).flat_map(move |fewer| {
+        let pairs = (0..servers).flat_map(|one| (0..one).map(move |other| (one, other)));
+        std::iter::once((0, 0)).chain(pairs).map(move |pair| swapped(&fewer, pair))
+    }))
+}
+
+/// The scenario with one of its faults, at whose end the last request begins. Other faults may only
+/// keep a server in the state that it has for a moment after a restart.
+pub(super) fn request_after_fault(scenario: &Scenario) -> Candidates<'_, Scenario> {
+    let all = faults(scenario);
+    let kept = if all.len() + scenario.packet_faults.len() > 1 { all.clone() } else { Vec::new() };
+    Box::new(kept.into_iter().rev().filter_map(move |kept| {
+        let step = &scenario.steps[kept];
+        let (Gate::At(begin), StepDuration::For(span)) = (step.gate, &step.lasts) else {
+            return None;
+        };
+        let others: Vec<usize> = all.iter().copied().filter(|place| *place != kept).collect();
+        let mut fewer = Scenario { packet_faults: Vec::new(), ..without(scenario, &others) };
+        let is_request = |step: &&mut UntypedStep| matches!(step.action, Action::Request(_));
+        fewer.steps.iter_mut().rfind(is_request)?.gate = Gate::At(begin.plus(*span));
+        Some(fewer)
+    }))
+}
+
+/// The scenario with none of its faults or with a single one, the last one first.
+pub(super) fn one_fault(scenario: &Scenario) -> Candidates<'_, Scenario> {
+    let all = faults(scenario);
+    let kept = std::iter::once(None).chain(all.clone().into_iter().rev().map(Some));
+    Box::new(kept.map(move |kept| {
+        let others: Vec<usize> = all.iter().copied().filter(|place| Some(*place) != kept).collect();
+        Scenario { packet_faults: Vec::new(), ..without(scenario, &others) }
+    }))
+}
+
+/// The scenario whose power losses leave nothing to chance. Otherwise, what one of them loses
+/// depends on all that came before, and little of that can go.
+pub(super) fn plain_power_losses(scenario: &Scenario) -> Candidates<'_, Scenario> {
+    let is_loss = |step: &UntypedStep| {
+        matches!(step.action.fault(), Some(Fault::Crash { .. } | Fault::PowerLoss { .. }))
+    };
+    let has_loss = scenario.steps.iter().any(is_loss);
+    let clusters = scenario.cluster.plainer().into_iter().filter(move |_| has_loss);
+    Box::new(clusters.map(|cluster| Scenario { cluster, ..scenario.clone() }))
+}
+
+/// The scenario without two of its steps.
+pub(super) fn without_pairs(scenario: &Scenario) -> Candidates<'_, Scenario> {
+    let count = Some(scenario.steps.len()).filter(|count| *count <= PAIRS_AMONG).unwrap_or(0);
+    let pairs = (0..count).flat_map(|one| (0..one).map(move |other| [other, one]));
+    Box::new(pairs.map(|pair| without(scenario, &pair)))
+}
+
+/// The scenario with only its last faults, or without one step or packet fault, under other seeds.
+/// The more a run costs, the fewer seeds are tried.
+pub(super) fn other_seeds(scenario: &Scenario, run_cost: u64) -> Candidates<'_, Scenario> {
+    let packet_faults = (0..scenario.packet_faults.len())
+        .map(|place| remove::packet_faults(scenario, place..place + 1));
+    let steps = (0..scenario.steps.len()).map(|place| remove::steps(scenario, place..place + 1));
+    let fewer = last_faults(scenario).chain(packet_faults.chain(steps).flatten());
+    Box::new(fewer.flat_map(move |fewer| reseeded(fewer, SEEDS.div_ceil(run_cost))))
+}
+
+/// The places of the faults among the steps.
+fn faults(scenario: &Scenario) -> Vec<usize> {
+    let is_fault = |place: &usize| scenario.steps[*place].action.fault().is_some();
+    (0..scenario.steps.len()).filter(is_fault).collect()
+}
+
+/// The scenario with none of its faults, with the last one, the last two, and so on.
+fn last_faults(scenario: &Scenario) -> impl Iterator<Item = Scenario> {
+    let all = faults(scenario);
+    (0..all.len().min(LAST_FAULTS + 1)).map(move |kept| Scenario {
+        packet_faults: Vec::new(),
+        ..without(scenario, &all[..all.len() - kept])
+    })
+}
+
+/// The scenario without the steps at these places, which are sorted.
+fn without(scenario: &Scenario, places: &[usize]) -> Scenario {
+    let mut scenario = scenario.clone();
+    for place in places.iter().rev() {
+        scenario.steps.remove(*place);
+    }
+    scenario
+}
+
+fn swapped(scenario: &Scenario, (one, other): (u8, u8)) -> Scenario {
+    let mut scenario = scenario.clone();
+    rename_nodes(&mut scenario, &|word| match numbered(word, 'r') {
+        Some(number) if number == one => Some(Selector::new(format!("r{other}"))),
+        Some(number) if number == other => Some(Selector::new(format!("r{one}"))),
+        Some(_) | None => Some(word.clone()),
+    });
+    scenario
+}

@@ -1,0 +1,80 @@
+//! The size of a run: what happens in it, rather than what its scenario could do.
+
+use std::fmt;
+
+use protosim_engine::engine::{NodeIndex, NodeSet, Time};
+use protosim_engine::faults::Fault;
+use protosim_engine::format::counted;
+use protosim_engine::run::{ClientEvent, EventView, Listener};
+use protosim_engine::scenario::Scenario;
+use protosim_engine::system::System;
+
+use super::recorded;
+
+/// The size of a run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Size {
+    /// Faults that happened: steps, packets that were lost, duplicated or delayed, and one more if
+    /// disks fail or lag by chance.
+    pub faults: u64,
+    /// Requests of clients.
+    pub requests: u64,
+    /// Events of the engine.
+    pub events: u64,
+}
+
+#[derive(Debug, Default)]
+struct Counting {
+    faults: u64,
+    requests: u64,
+    has_healed: bool,
+    /// The clients that gave up a request after the faults had stopped.
+    refused: NodeSet,
+    /// Their requests since then.
+    retries: u64,
+}
+
+impl Listener for Counting {
+    fn event(&mut self, _: Time, node: NodeIndex, event: &dyn EventView) {
+        match event.client_event() {
+            Some(ClientEvent::Invoked(())) if self.refused.contains(node) => self.retries += 1,
+            Some(ClientEvent::Invoked(())) => self.requests += 1,
+            Some(ClientEvent::Restarted) if self.has_healed => self.refused.insert(node),
+            Some(ClientEvent::Restarted | ClientEvent::Returned(_)) | None => {}
+        }
+    }
+
+    fn phase_begins(&mut self, _: Time, _: &str) {
+        self.has_healed = true;
+    }
+
+    fn fault_begins(&mut self, _: Time, _: &Fault, _: NodeSet) {
+        self.faults += 1;
+    }
+}
+
+impl Size {
+    /// Runs `scenario` and measures it.
+    #[must_use]
+    pub fn of(system: &System, scenario: &Scenario) -> Self {
+        let mut runner = system.runner();
+        let (_, packet_faults) = runner.run_recorded(scenario);
+        let (outcome, meter) = runner.run_watched(scenario, Counting::default());
+        let by_chance = recorded::fails_by_chance(&scenario.disk);
+        // Clients ask a cluster that is stuck again and again. That is the failure, not its cause.
+        let is_stuck = outcome.finding().is_some_and(|it| it.kind.is_slowness());
+        Self {
+            faults: meter.faults + packet_faults.len() as u64 + u64::from(by_chance),
+            requests: meter.requests + if is_stuck { 0 } else { meter.retries },
+            events: outcome.counters.events,
+        }
+    }
+}
+
+impl fmt::Display for Size {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { faults, requests, events } = *self;
+        let (events, faults) = (counted(events, "event"), counted(faults, "fault"));
+        write!(formatter, "{events}, {faults} and {}", counted(requests, "request"))
+    }
+}

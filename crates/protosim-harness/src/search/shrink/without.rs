@@ -1,0 +1,42 @@
+//! The parts of a scenario, and the scenario without each of them.
+
+use protosim_engine::report::sentences;
+use protosim_engine::scenario::Scenario;
+use serde_json::{Value, json};
+
+use super::remove;
+
+/// A part of a scenario.
+#[derive(Clone, Debug)]
+pub struct Part {
+    /// The number of a step, `p` and the number of a packet fault, or the name of a client.
+    pub name: String,
+    /// The part as in a scenario file. Null for a client.
+    pub content: Value,
+    /// The part in words. Empty for a client.
+    pub text: String,
+    /// The scenario without it.
+    pub rest: Scenario,
+}
+
+/// All parts that can be left out. Steps and packet faults count from 1.
+#[must_use]
+pub fn parts(scenario: &Scenario) -> Vec<Part> {
+    let mut parts = Vec::new();
+    let mut add = |name, content, text, rest: Option<Scenario>| {
+        parts.extend(rest.map(|rest| Part { name, content, text, rest }));
+    };
+    for (place, step) in scenario.steps.iter().enumerate() {
+        let rest = remove::steps(scenario, place..place + 1);
+        add((place + 1).to_string(), json!(step), sentences::step(step), rest);
+    }
+    for (place, fault) in scenario.packet_faults.iter().enumerate() {
+        let rest = remove::packet_faults(scenario, place..place + 1);
+        add(format!("p{}", place + 1), json!(fault), sentences::packet_fault(fault), rest);
+    }
+    for client in 0..usize::from(scenario.cluster.clients()) {
+        let rest = remove::clients(scenario, client..client + 1);
+        add(format!("c{client}"), Value::Null, String::new(), rest);
+    }
+    parts
+}
