@@ -14,7 +14,6 @@ use crate::header::Header;
 use crate::number::{OpNumber, ViewNumber};
 
 /// The content of a slot in one of the rings.
-#[expect(clippy::large_enum_variant, reason = "few values exist at a time, and none is kept")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SlotContent {
     /// An intact entry or header for this slot, from this lap of the ring or an earlier one.
@@ -48,7 +47,6 @@ pub struct NextEntry {
 }
 
 /// The decision about a slot.
-#[expect(clippy::large_enum_variant, reason = "few values exist at a time, and none is kept")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SlotDecision {
     /// Both rings have the entry.
