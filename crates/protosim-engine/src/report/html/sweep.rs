@@ -54,9 +54,10 @@ struct Group {
     seeds: Vec<(String, u64, String)>,
 }
 
-/// The page of a sweep. Its file belongs into the directory of the sweep. `flags` returns the flags
-/// with which `run --seed` repeats a seed, each after a space, and `link` the relative URL of a
-/// failure's report.
+/// The page of a sweep. Its file belongs into the directory of the sweep.
+///
+/// `flags` returns the flags with which `run --seed` repeats a seed, each after a space. `link`
+/// returns the relative URL of a failure's report.
 #[must_use]
 pub fn sweep(
     system: &System,
