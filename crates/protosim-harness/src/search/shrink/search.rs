@@ -304,10 +304,6 @@ impl<'a, S: Reducible> Search<'a, S> {
                 self.end = End::Spent;
                 return None;
             }
-            if (self.budget.is_over)() {
-                self.end = End::Stopped;
-                return None;
-            }
             let trials = self.try_all(&chunk);
             let mut good = None;
             for ((place, case), trial) in chunk.into_iter().zip(trials) {
@@ -316,7 +312,10 @@ impl<'a, S: Reducible> Search<'a, S> {
                     self.seen.remove(&self.subject.key(&case));
                     continue;
                 }
-                let (trial, cost) = trial.expect("all before the first good one are tried");
+                let Some((trial, cost)) = trial else {
+                    self.end = End::Stopped;
+                    return None;
+                };
                 self.runs += 1;
                 self.spent += cost;
                 match trial {
@@ -334,15 +333,15 @@ impl<'a, S: Reducible> Search<'a, S> {
         }
     }
 
-    /// Runs candidates in parallel, at least up to the first one that fails in the same way.
+    /// Runs candidates in parallel, until one fails in the same way or the time is over.
     fn try_all(&self, chunk: &[(usize, S::Case)]) -> Vec<Option<(Trial, u64)>> {
         let cost_max = self.cost.saturating_mul(COST_FACTOR).saturating_add(COST_SPARE);
         let (next, good) = (AtomicUsize::new(0), AtomicUsize::new(usize::MAX));
-        let subject = self.subject;
+        let (subject, is_over) = (self.subject, self.budget.is_over);
         let work = || {
             let mut runner = subject.runner();
             let mut done = Vec::new();
-            loop {
+            while !is_over() {
                 let place = next.fetch_add(1, Ordering::Relaxed);
                 let Some((_, case)) = chunk.get(place) else { return done };
                 if place > good.load(Ordering::Relaxed) {
@@ -354,6 +353,7 @@ impl<'a, S: Reducible> Search<'a, S> {
                 }
                 done.push((place, trial));
             }
+            done
         };
         let mut trials = vec![None; chunk.len()];
         let mut note = |done: Vec<(usize, (Trial, u64))>| {
@@ -476,6 +476,14 @@ mod tests {
             assert_eq!(search(3, budget), (best, runs, others, end));
         }
         // A limit in seconds would find less on a busy machine.
+    }
+
+    #[test]
+    fn no_run_starts_after_the_time_is_over() {
+        let asked = AtomicUsize::new(0);
+        let is_over = || asked.fetch_add(1, Ordering::Relaxed) >= 20;
+        let (_, runs, _, end) = search(1, Budget { is_over: &is_over, ..Budget::default() });
+        assert!(end == End::Stopped && runs <= 20, "{runs} runs");
     }
 
     #[test]
