@@ -96,6 +96,8 @@ struct Node {
     before_crash: Option<Fields>,
     /// The entry of that restart.
     restart: Option<usize>,
+    /// The words of the crash point at which its last step has ended.
+    crash_point: Option<String>,
     /// The writes under way, oldest first.
     writes: Vec<OpenWrite>,
 }
@@ -113,6 +115,7 @@ struct OpenWrite {
 #[derive(Debug)]
 pub(super) struct CausalTrace {
     pub(super) servers: u8,
+    pub(super) runs_programs: bool,
     pub(super) entries: Vec<Entry>,
     /// The entry at which the faults stop.
     pub(super) healed: Option<usize>,
@@ -158,6 +161,7 @@ impl CausalTrace {
         let (servers, clients) = (scenario.cluster.servers(), scenario.cluster.clients());
         Self {
             servers,
+            runs_programs: system.runs_programs(),
             entries: Vec::new(),
             healed: None,
             last_stop: None,
@@ -219,6 +223,7 @@ impl CausalTrace {
     fn begin(&mut self, at: Time, node: NodeIndex, sort: Sort, what: &str, trigger: Option<usize>) {
         let place = self.push(at, Some(node), sort, format!("{} {what}", self.name(node)));
         self.nodes[node.index()].current = place;
+        self.nodes[node.index()].crash_point = None;
         if let Some(place) = place {
             self.entries[place].trigger = trigger;
         }
@@ -452,8 +457,10 @@ impl Listener for CausalTrace {
             Some(ClientEvent::Returned(()) | ClientEvent::Restarted) => {
                 self.begin(now, node, Sort::Answer, &event.text(), trigger);
             }
-            // A crash names its own crash point, and the others explain nothing.
-            None if event.crash_point().is_some() => {}
+            // A stop names its own crash point, and the others explain nothing.
+            None if let Some(words) = event.crash_point() => {
+                self.nodes[node.index()].crash_point = Some(words.to_owned());
+            }
             None => {
                 let entry = self.current(node).expect("the node has an entry");
                 entry.events.push((event.text(), event.relevance()));
@@ -503,6 +510,11 @@ impl Listener for CausalTrace {
         } else if let Some(place) = self.push(now, None, Sort::Fault, self.fault_text(fault, nodes))
         {
             self.entries[place].part = part;
+            if matches!(fault, Fault::Kill { .. } | Fault::Terminate { .. } | Fault::Upgrade { .. })
+            {
+                let words = nodes.iter().filter_map(|it| self.nodes[it.index()].crash_point.take());
+                self.entries[place].events = words.map(|it| (it, Relevance::Routine)).collect();
+            }
         }
     }
 

@@ -31,7 +31,6 @@ pub(super) struct Subject<'a> {
     pub(super) servers: NodeSet,
     /// Whether the cluster makes no progress.
     pub(super) is_waiting: bool,
-    runs_programs: bool,
 }
 
 impl<'a> Subject<'a> {
@@ -43,7 +42,6 @@ impl<'a> Subject<'a> {
             operations: system.operations_in(finding, message),
             servers: named.filter(|number| *number < servers).map(NodeIndex::new).collect(),
             is_waiting: finding.kind.is_slowness(),
-            runs_programs: system.runs_programs(),
         }
     }
 
@@ -118,10 +116,10 @@ pub(super) fn causes(
     if let Some(nearest) = nearest {
         selection.differences(nearest);
     }
-    selection.turns();
-    if subject.runs_programs {
+    if trace.runs_programs {
         selection.interrupted_work();
     }
+    selection.turns();
     selection.changes();
     selection.earlier_requests();
     selection.selected
@@ -227,9 +225,22 @@ impl Selection<'_> {
         let is_request = |place: &usize| {
             entries[*place].trigger.is_none_or(|it| entries[it].sort == Sort::Request)
         };
-        if let Some(request) = steps.iter().position(is_request) {
-            self.add(steps[request]);
-            steps[..request].iter().take(3).for_each(|place| self.add(*place));
+        let (request, work) = match steps.iter().position(is_request) {
+            Some(request) => (Some(steps[request]), &steps[..request]),
+            // A database gets its work from another server, which has the request.
+            None => {
+                let Some(sent) = steps.first().and_then(|it| entries[*it].trigger) else { return };
+                let request = self.latest(1, |place, it| {
+                    let is_recent = place <= sent && it.at.plus(self.trace.late) >= at;
+                    let is_packet = matches!(it.sort, Sort::Packet { .. });
+                    is_recent && is_packet && it.node == entries[sent].node && is_request(&place)
+                });
+                (request.first().copied(), &steps[..])
+            }
+        };
+        if let Some(request) = request {
+            self.add(request);
+            work.iter().take(3).for_each(|place| self.add(*place));
         }
     }
 

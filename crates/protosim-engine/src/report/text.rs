@@ -251,6 +251,9 @@ pub fn commands(
             ("reproduce", format!("{program} replay {replay}")),
             ("look", format!("{program} replay {replay} --trace grid")),
         ]);
+        if system.runs_programs() {
+            commands.push(("logs", format!("{program} replay {replay} --logs -")));
+        }
         let at = outcome.finding().map(|finding| finding.at);
         commands.extend(at.map(|at| ("state", format!("{program} replay {replay} --at {at}"))));
         if scenario.ends_with("shrunk.json") {
@@ -389,7 +392,8 @@ fn reached(summary: &Summary, is_verbose: bool) -> Vec<(&'static str, String)> {
     } else {
         let faults: u64 = summary.faults.iter().sum();
         let kinds = summary.faults.iter().filter(|times| **times > 0).count();
-        lines.push(("faults", format!("{}, in {kinds} kinds (-v lists them)", count(faults))));
+        let kinds = counted(kinds as u64, "kind");
+        lines.push(("faults", format!("{}, in {kinds} (-v lists them)", count(faults))));
     }
     let marks = summary.coverage.iter().count();
     let unreached = summary.coverage.iter().filter(|(_, times)| *times == 0);

@@ -261,10 +261,9 @@ impl Node {
             kernel::Event::Syncing(path) => supervisor.events.push(Event::Syncing(path)),
             kernel::Event::CrashPoint(words) => {
                 self.crash_point = Some(words.clone());
-                supervisor
-                    .events
-                    .extend(words.starts_with("after `rename").then_some(Event::Renamed));
+                let renamed = words.starts_with("after `rename").then_some(Event::Renamed);
                 supervisor.events.push(Event::CrashPoint(words));
+                supervisor.events.extend(renamed);
             }
             kernel::Event::Held { thread, call, span } => {
                 let span = format::seconds(Span::from_ns(span));

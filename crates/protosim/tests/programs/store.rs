@@ -31,6 +31,11 @@ fn server() {
         stream.set_read_timeout(TIMEOUT)?;
         let mut line = String::new();
         BufReader::new(&stream).read_line(&mut line)?;
+        if let Ok(address) = std::env::var("STORE_BACKEND") {
+            let mut backend = TcpStream::connect(address)?;
+            backend.write_all(line.as_bytes())?;
+            return stream.write_all(io::read_to_string(backend)?.as_bytes());
+        }
         let request: Value = serde_json::from_str(&line)?;
         let key = request["key"].as_str().unwrap();
         if request["f"] == "write" {
@@ -117,8 +122,19 @@ fn report_shows_the_request_that_a_stop_interrupts() {
     let kill = json!({"on": sync, "do": {"kill": {"node": "store"}}, "for": "1s"});
     let steps =
         [kill, request("10ms", "write k0 7"), request("3s", "read k1"), request("4s", "read k1")];
-    let done = project.run_steps(&steps.map(|step| step.to_string()).join(","), "");
+    let steps = steps.map(|step| step.to_string()).join(",");
+    let done = project.run_steps(&steps, "");
     done.has(10, &[r#"> 7000 "{\"f\":\"write\""#]);
+
+    // The same with a database behind the server.
+    let file = project.read("protosim.toml");
+    let run = file.lines().find(|line| line.starts_with("run")).unwrap();
+    let db = format!("environment.STORE_BACKEND = 'db:7000'\n[machines.db]\n{run}\n[workload]");
+    project.write("protosim.toml", file.replace("[workload]", &db));
+    let done = project.run_steps(&steps.replace("store", "db"), "");
+    for hop in ["store ← c0", "db ← store"] {
+        assert!(done.1.lines().any(|it| it.contains(hop) && it.contains("write")), "{}", done.1);
+    }
 }
 
 #[test]
