@@ -222,6 +222,13 @@ impl Conclusion<'_> {
         if budget == 0 || interrupt::is_interrupted() {
             return self.describe(failure, &scenario, &kept, by_seed);
         }
+        if self.system.runs_programs() {
+            let (seed, property) = (failure.seed.number(), failure.finding.property);
+            let budget = Span::from_ns(budget);
+            say(&format!(
+                "seed {seed} violates {property}: shrinking it for up to {budget}, or until Ctrl-C"
+            ));
+        }
         let stopwatch = stopwatch();
         let is_over = || interrupt::is_interrupted() || stopwatch() >= budget;
         let limits = Budget { is_over: &is_over, ..Budget::default() };

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::CliError;
+use super::{CliError, say};
 
 /// The exit code of an interrupted command.
 pub(super) const INTERRUPTED: u8 = 130;
@@ -16,6 +16,7 @@ pub(super) fn listen() -> Result<(), CliError> {
         if IS_INTERRUPTED.swap(true, Ordering::Relaxed) {
             std::process::exit(INTERRUPTED.into());
         }
+        say("stopping after the current runs: press Ctrl-C again to exit at once");
     };
     ctrlc::set_handler(handler).map_err(|error| CliError::Internal(error.to_string()))
 }

@@ -204,7 +204,7 @@ fn summary(shrunk: &Shrunk, wall_ns: u64) -> String {
         match shrunk.end {
             End::Shortest => "",
             End::Spent => ". Shrink it again for a shorter one",
-            End::Stopped => ". The time ran out: continue with `shrink`",
+            End::Stopped => ". It stopped early: continue with `shrink`",
         }
     );
     for (name, times) in &shrunk.others {
