@@ -73,8 +73,7 @@ pub(super) fn scenario(seed: Seed, overrides: &Overrides) -> Scenario<Programs> 
     if is_young {
         plan.young_protocol(think_max);
     }
-    // Services in Rust restart quickly, so they can afford many stops.
-    if theme == Theme::Focus && !project.has_file() && project.maelstrom().is_none() {
+    if theme == Theme::Focus && project.maelstrom().is_none() {
         plan.interrupted_compactions();
     }
     if is_calm || !project.faults.contains(&FaultKind::Packets) || !is_lossy {

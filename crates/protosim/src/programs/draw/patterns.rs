@@ -58,6 +58,9 @@ const PATTERNS: [(u32, Pattern); 9] = [
 /// How many patterns are tried for one that fits the cluster and its file.
 const ATTEMPTS: usize = 16;
 
+/// The share of focused runs of programs with stops at renames.
+const RENAMES_PPM: u32 = 300_000;
+
 /// The share of runs with a wrong clock, and its greatest error.
 const WRONG_CLOCK_PPM: u32 = 100_000;
 const WRONG_CLOCK_MAX: Span = Span::from_secs(86_400);
@@ -324,12 +327,15 @@ impl Plan {
     /// A server stops at a rename, and at the same one after each restart. So a compaction or the
     /// rotation of a log meets the remains of the last one.
     pub(super) fn interrupted_compactions(&mut self) {
-        if !self.stream.chance_ppm(EVEN_PPM) {
+        // Services in Rust restart quickly, so they can afford more stops.
+        let (ppm, least, most) =
+            if Project::get().has_file() { (RENAMES_PPM, 1, 3) } else { (EVEN_PPM, 2, 5) };
+        if !self.stream.chance_ppm(ppm) {
             return;
         }
         let (node, nth) = (self.server(), *self.stream.pick(&[1, 1, 1, 2, 3]));
         let mut gate = Gate::Start;
-        for _ in 0..self.stream.within(2, 5) {
+        for _ in 0..self.stream.within(least, most) {
             let step = Step::on(event("Renamed", nth, Some(node.clone())), self.stop(node.clone()));
             self.push_for(Step { gate, ..step }, 2, 10, "a server stops just after a rename");
             gate = Gate::After(Span::ZERO);
