@@ -102,7 +102,7 @@ fn unknown_is_never_reported_as_a_pass() {
     context.is_interrupted = true;
     let text = text::sweep(&Summary::default(), &context);
     assert!(text.starts_with("INTERRUPTED  0 seeds"), "{text}");
-    let unmet = Regressions { replayed: 1, unmet: vec![Unmet::default()] };
+    let unmet = Regressions { replayed: 1, unmet: vec![Unmet::default()], stale: Vec::new() };
     context.regressions = Some(&unmet);
     let text = text::sweep(&Summary::default(), &context);
     assert!(text.starts_with("FAIL  0 seeds"), "{text}");

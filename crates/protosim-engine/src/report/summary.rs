@@ -41,6 +41,9 @@ pub struct Regressions {
     pub replayed: u64,
     /// The scenarios with another result than expected.
     pub unmet: Vec<Unmet>,
+    /// The files of programs that passed without one of their faults. They may test nothing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stale: Vec<String>,
 }
 
 /// A scenario with another result than expected.
@@ -73,7 +76,11 @@ impl Regressions {
     #[must_use]
     pub fn text(&self) -> String {
         match self.unmet.len() {
-            0 => format!("{} replayed, all as expected", self.replayed),
+            0 if self.stale.is_empty() => format!("{} replayed, all as expected", self.replayed),
+            0 => {
+                let stale = self.stale.join(", ");
+                format!("{} replayed, but faults did not strike in {stale}", self.replayed)
+            }
             unmet => format!("{} replayed, {unmet} not as expected", self.replayed),
         }
     }

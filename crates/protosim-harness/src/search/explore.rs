@@ -21,8 +21,7 @@ use std::sync::{Mutex, mpsc};
 use std::thread;
 
 use protosim_engine::engine::{NodeIndex, NodeSet, PacketFault, PacketName, Seed, Span, Time};
-use protosim_engine::faults::plan::CRASH_POINT;
-use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration, Trigger, WorldEventName};
+use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration};
 use protosim_engine::run::{Listener, Outcome, Unfired, Verdict};
 use protosim_engine::scenario::{Action, Expect, NamedPacketFault, Overrides, Profile, Scenario};
 use protosim_engine::system::{Runner, System};
@@ -517,9 +516,7 @@ fn with_faults(system: &System, base: &Scenario, faults: &[Deviation]) -> Scenar
 }
 
 fn power_loss(point: &CrashPoint, node: Selector, lasts: Span) -> Step {
-    let (text, nth) = (Some(point.words.to_string()), point.nth);
-    let first = Trigger::first(WorldEventName::Event, CRASH_POINT);
-    let on = Trigger { text, nth, node: Some(node.clone()), ..first };
+    let on = point.trigger(node.clone());
     let why = format!("power fails {}", point.words);
     Step { lasts: StepDuration::For(lasts), why, ..Step::on(on, Fault::Crash { node }) }
 }

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use protosim_engine::engine::{Incarnation, NodeIndex, PacketName, Resolution, Time, Write};
+use protosim_engine::faults::plan::CRASH_POINT;
+use protosim_engine::faults::{Selector, Trigger, WorldEventName};
 use protosim_engine::run::{EventView, Listener, NodeView, PacketView};
 use protosim_engine::scenario::Scenario;
 
@@ -46,6 +48,18 @@ pub(super) struct CrashPoint {
     pub(super) words: Arc<str>,
     /// The number of the node's crash points with these words, up to this one.
     pub(super) nth: u32,
+}
+
+impl CrashPoint {
+    /// The trigger that waits for it from the start of a run. `node` is the name of its node.
+    pub(super) fn trigger(&self, node: Selector) -> Trigger {
+        Trigger {
+            text: Some(self.words.to_string()),
+            node: Some(node),
+            nth: self.nth,
+            ..Trigger::first(WorldEventName::Event, CRASH_POINT)
+        }
+    }
 }
 
 /// A server during the run.

@@ -85,14 +85,17 @@ pub fn replay(scenarios: &[(PathBuf, Scenario)], system: &System) -> Regressions
     let mut regressions = Regressions::default();
     for (path, kept) in scenarios {
         regressions.replayed += 1;
+        let mut is_stale = system.runs_programs();
         let mut all = std::iter::once(kept.clone()).chain(variants(kept, system));
         regressions.unmet.extend(all.find_map(|scenario| {
             let outcome = runner.run(&scenario);
+            is_stale &= outcome.verdict == Verdict::Pass && !outcome.unfired.is_empty();
             let unmet = unmet(system, path, &scenario, &outcome)?;
             let causes = text::explanation(&Explanation::of(system, &scenario, &outcome));
             let seed = (scenario.seed != kept.seed).then_some(scenario.seed);
             Some(Unmet { causes, seed, ..unmet })
         }));
+        regressions.stale.extend(is_stale.then(|| text::path(path)));
     }
     regressions
 }

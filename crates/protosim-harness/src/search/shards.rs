@@ -190,6 +190,9 @@ impl Results {
         let mut joined = all.next()?.clone();
         for other in all {
             joined.replayed = joined.replayed.max(other.replayed);
+            joined.stale.extend_from_slice(&other.stale);
+            joined.stale.sort();
+            joined.stale.dedup();
             joined.unmet.extend(other.unmet.iter().cloned());
         }
         joined.unmet.sort_by(|one, other| one.path.cmp(&other.path));

@@ -156,3 +156,43 @@ client = '''total=0; while read line; do
 done'''"#;
     server("amounts", "true", keys).run("run --seed 0 --profile calm").has(0, &[]);
 }
+
+/// A server that cannot start after a stop between its two changes of `file`.
+fn fragile(name: &str, file: &str) -> Project {
+    let script = format!(
+        "for f in *.tmp; do test -s $f && exit 1; done; sleep 1.5; f={file}; echo x > $f; : > $f"
+    );
+    let project = server(name, &script, "");
+    let on = r#"{"moment": "event", "kind": "CrashPoint", "nth": 2}"#;
+    let kill = format!(r#"{{"on": {on}, "do": {{"kill": {{"node": "r0"}}}}, "for": "1s"}}"#);
+    let steps = kill + r#", {"at": "4s", "do": {"heal": {}}}"#;
+    project.run_steps(&steps, "").has(13, &["kill {db}: after `write` of /data/"]);
+    std::fs::create_dir(project.0.join("regressions")).unwrap();
+    project.run("shrink steps.json --to regressions/kept.json");
+    project
+}
+
+#[test]
+fn shrunk_stop_finds_its_crash_point_after_an_edit() {
+    let project = fragile("anchored", "a.tmp");
+    project.write("protosim.toml", project.read("protosim.toml").replace("1.5", "1.4"));
+    project.run("replay regressions/kept.json").has(13, &["on db exits with code 1"]);
+    project.write("protosim.toml", project.read("protosim.toml").replace("a.tmp", "b.tmp"));
+    let sweep = project.run("sweep --seeds 0..1 --profile calm");
+    sweep.has(0, &["but faults did not strike in regressions/kept.json"]);
+}
+
+#[test]
+fn shrunk_stop_does_not_wait_for_a_file_with_a_random_name() {
+    let project = fragile("unanchored", "$(od -An -N4 -tu4 /dev/urandom | tr -d ' ').tmp");
+    assert!(!project.read("regressions/kept.json").contains(r#""text""#));
+}
+
+#[test]
+fn seeds_stop_a_server_at_its_rare_rename() {
+    let script = "test -e new && exit 1; sleep 1.5
+        for i in $(seq 300); do echo >> old; done; mv old new; rm new";
+    let project = server("renames", script, "faults = ['kill']");
+    let sweep = project.run("sweep --seeds 0..60 --max-failures 1 --shrink 0s");
+    sweep.has(13, &["kill {db}: after `rename"]);
+}

@@ -4,6 +4,7 @@
 //! the seed. Then it replaces chance by lists: which packets were lost, and when each step
 //! happened. It thins out the lists, and finally writes the steps as plainly as possible.
 
+mod crash_points;
 mod names;
 mod recorded;
 mod remove;
@@ -126,6 +127,10 @@ fn reduce(
     search.reduce_once(&[simplify("plain triggers", simplify::plain_triggers)]);
     search.reduce(&last_passes());
     let mut best = search.best().clone();
+    if system.runs_programs() {
+        let fails = |case: &_| subject.run(&mut subject.runner(), case, u64::MAX).0 == Trial::Same;
+        crash_points::anchor(system, &mut best, fails);
+    }
     best.shrunk_from.get_or_insert(scenario.seed);
     best.cluster.record();
     let outcome = confirm(system, &best, finding)?;
