@@ -1,4 +1,4 @@
-"""The Flask application of the reader of docs/programs-guide.md, for .ci/guides."""
+"""The Flask application that docs/programs-guide.md assumes, for .ci/guides."""
 
 import os
 

@@ -204,6 +204,9 @@ pub struct SweepRecord {
     /// Those of them that need another seed than their own, each with the value for `replay --seed`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     regression_seeds: BTreeMap<String, u64>,
+    /// Regressions of programs that passed although a fault did not strike.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    regressions_stale: Vec<String>,
     interrupted: bool,
     /// Seeds that were planned and not run.
     missing: Vec<String>,
@@ -412,6 +415,7 @@ impl SweepRecord {
             regression_seeds: (ending.regressions.iter().flat_map(|it| &it.unmet))
                 .filter_map(|unmet| Some((unmet.path.clone(), unmet.seed?.number())))
                 .collect(),
+            regressions_stale: ending.regressions.map(|it| it.stale.clone()).unwrap_or_default(),
             interrupted: ending.is_interrupted,
             missing: ending.missing,
             faults: Fault::NAMES.into_iter().zip(summary.faults.0).collect(),

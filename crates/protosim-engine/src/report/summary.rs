@@ -41,7 +41,7 @@ pub struct Regressions {
     pub replayed: u64,
     /// The scenarios with another result than expected.
     pub unmet: Vec<Unmet>,
-    /// The files of programs that passed without one of their faults. They may test nothing.
+    /// Regressions of programs that passed although a fault did not strike. They may test nothing.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stale: Vec<String>,
 }

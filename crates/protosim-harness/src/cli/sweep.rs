@@ -169,7 +169,7 @@ pub(super) fn run(args: &SweepArgs, system: &System) -> Result<u8, CliError> {
         nondeterministic,
     };
     let exit_code = conclusion.conclude(directory.as_ref())?;
-    if exit_code == 0 && args.is_first_look() {
+    if exit_code == 0 && system.runs_programs() && args.is_first_look() {
         let (command, flags) = (system.names().command, args.settings(system).flags());
         print(&text::search_longer(&format!("{command} sweep --duration 10m{flags}")))?;
     }

@@ -264,11 +264,16 @@ impl Sweep {
             if !is_pass(&outcome) {
                 return Err(reporter.failed(&scenario, &outcome, Some(&path)));
             }
+            let mut is_stale = self.system.runs_programs() && !outcome.unfired.is_empty();
             for variant in variants(&scenario, &self.system) {
                 let outcome = self.system.runner().run(&variant);
                 if outcome.verdict != Verdict::Pass {
                     return Err(reporter.failed_variant(&variant, &outcome, &path));
                 }
+                is_stale &= !outcome.unfired.is_empty();
+            }
+            if is_stale {
+                progress::say(&format!("warning: faults did not strike in {}\n", path.display()));
             }
         }
         if seeds.is_empty() {

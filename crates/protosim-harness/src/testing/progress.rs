@@ -16,6 +16,11 @@ use protosim_engine::format::counted;
 /// The time between two lines. A shorter test prints none.
 const PERIOD_SECONDS: u64 = 10;
 
+/// Writes to stderr. `cargo test` would swallow the output of `eprint`.
+pub(super) fn say(text: &str) {
+    stderr().write_all(text.as_bytes()).ok();
+}
+
 /// Counts the runs of all threads.
 pub(super) struct Progress {
     test: String,
@@ -39,8 +44,7 @@ impl Progress {
         let period = seconds / PERIOD_SECONDS;
         if self.printed.fetch_max(period, Ordering::Relaxed) < period {
             let line = format!("{}: {} in {seconds} s, {place}\n", self.test, counted(runs, "run"));
-            // `cargo test` would swallow the output of `eprint`.
-            stderr().write_all(line.as_bytes()).ok();
+            say(&line);
         }
     }
 

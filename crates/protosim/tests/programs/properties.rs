@@ -175,11 +175,16 @@ fn fragile(name: &str, file: &str) -> Project {
 #[test]
 fn shrunk_stop_finds_its_crash_point_after_an_edit() {
     let project = fragile("anchored", "a.tmp");
-    project.write("protosim.toml", project.read("protosim.toml").replace("1.5", "1.4"));
-    project.run("replay regressions/kept.json").has(13, &["on db exits with code 1"]);
-    project.write("protosim.toml", project.read("protosim.toml").replace("a.tmp", "b.tmp"));
+    let file = project.read("protosim.toml");
+    for sleep in ["1.4", "1.9"] {
+        project.write("protosim.toml", file.replace("1.5", sleep));
+        project.run("replay regressions/kept.json").has(13, &["on db exits with code 1"]);
+    }
+    project.write("protosim.toml", file.replace("a.tmp", "b.tmp"));
     let sweep = project.run("sweep --seeds 0..1 --profile calm");
     sweep.has(0, &["but faults did not strike in regressions/kept.json"]);
+    let record = project.run("sweep --seeds 0..1 --profile calm --format json").record();
+    assert_eq!(record["regressions_stale"][0], "regressions/kept.json");
 }
 
 #[test]

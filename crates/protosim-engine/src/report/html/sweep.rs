@@ -54,7 +54,7 @@ struct Group {
     seeds: Vec<(String, u64, String)>,
 }
 
-/// The page of a sweep. Its file belongs into the directory of the sweep.
+/// The page of a sweep. Its file belongs in the directory of the sweep.
 ///
 /// `flags` returns the flags with which `run --seed` repeats a seed, each after a space. `link`
 /// returns the relative URL of a failure's report.

@@ -3,6 +3,8 @@
 //! The window between two system calls is a few microseconds wide, and any edit of a program moves
 //! it. A stop that waits for ``after `rename` of /data/log`` still finds it, and says what matters.
 
+use std::cell::LazyCell;
+
 use protosim_engine::engine::{Seed, Span};
 use protosim_engine::faults::{Fault, Gate};
 use protosim_engine::scenario::Scenario;
@@ -10,33 +12,42 @@ use protosim_engine::system::System;
 
 use crate::search::moments::{Moments, Places};
 
-/// How long before a stop its crash point may be.
-const DISTANCE_MAX: Span = Span::from_ms(1);
+/// A failure is narrow if its stop must come within this time after a crash point.
+const WINDOW: Span = Span::from_ms(1);
 
-/// The most stops that are tried, the last one first. Each costs up to two runs.
+/// The most stops that are tried, the last one first. Each costs up to three runs.
 const STOPS_MAX: usize = 3;
 
-/// Lets stops at a time wait for their crash point instead, if the scenario then still `fails`.
+/// Replaces the times of stops with their crash points, where the failure is narrow and the scenario
+/// still `fails`. It has no budget: slow programs use theirs up, and need this as much as others.
 pub(super) fn anchor(system: &System, scenario: &mut Scenario, fails: impl Fn(&Scenario) -> bool) {
-    let moments = Moments::new(scenario, Places::default());
-    let (names, moments) = (scenario.names(), system.runner().run_watched(scenario, moments).1);
-    let triggers = scenario.steps.iter().enumerate().rev().filter_map(|(place, step)| {
+    let timed = scenario.clone();
+    let moments = LazyCell::new(|| {
+        system.runner().run_watched(&timed, Moments::new(&timed, Places::default())).1
+    });
+    let stops = timed.steps.iter().enumerate().rev().filter_map(|(place, step)| {
         let (Gate::At(at), None, Some(Fault::Crash { node } | Fault::Kill { node })) =
             (step.gate, &step.on, step.action.fault())
         else {
             return None;
         };
         let mut points = moments.crash_points().iter();
-        let point = points.rfind(|it| it.at <= at && names.name(it.node) == *node)?;
-        (at.since(point.at) <= DISTANCE_MAX).then(|| (place, point.trigger(node.clone())))
+        let point = points.rfind(|it| it.at <= at && timed.names().name(it.node) == *node)?;
+        (at.since(point.at) <= WINDOW).then(|| (place, at, point.trigger(node.clone())))
     });
-    let triggers: Vec<_> = triggers.take(STOPS_MAX).collect();
-    for (place, trigger) in triggers {
-        let mut anchored = scenario.clone();
-        (anchored.steps[place].gate, anchored.steps[place].on) = (Gate::Start, Some(trigger));
-        // A file with a random name is no anchor, which another seed reveals.
-        let seed = Seed::new(scenario.seed.number().wrapping_add(1));
-        if fails(&anchored) && fails(&Scenario { seed, ..anchored.clone() }) {
+    // The crash point comes later in a program that has become slower.
+    let duration = timed.duration.plus(system.suspicion(&timed));
+    for (place, at, trigger) in stops.take(STOPS_MAX) {
+        let with = |gate, on| {
+            let mut changed = Scenario { duration, ..scenario.clone() };
+            (changed.steps[place].gate, changed.steps[place].on) = (gate, on);
+            changed
+        };
+        let later = with(Gate::At(at.plus(WINDOW)), None);
+        let anchored = with(Gate::Start, Some(trigger));
+        // A second seed rules out files with random names.
+        let seed = Seed::new(timed.seed.number().wrapping_add(1));
+        if !fails(&later) && fails(&anchored) && fails(&Scenario { seed, ..anchored.clone() }) {
             *scenario = anchored;
         }
     }

@@ -333,7 +333,7 @@ impl<'a, S: Reducible> Search<'a, S> {
         }
     }
 
-    /// Runs candidates in parallel, until one fails in the same way or the time is over.
+    /// Runs candidates in parallel, until one fails in the same way or time runs out.
     fn try_all(&self, chunk: &[(usize, S::Case)]) -> Vec<Option<(Trial, u64)>> {
         let cost_max = self.cost.saturating_mul(COST_FACTOR).saturating_add(COST_SPARE);
         let (next, good) = (AtomicUsize::new(0), AtomicUsize::new(usize::MAX));
