@@ -168,3 +168,21 @@ fn schedule_without_a_verdict_does_not_end_an_exploration() {
     let failed = test.clients(1).seeds(0..1).jobs(1).shrink_runs(1).explore(1).unwrap_err();
     assert_reports(&failed, &["the lock is stale"]);
 }
+
+#[test]
+fn regression_whose_fault_does_not_strike_gets_a_warning() {
+    // The test runs again in a child process, whose output it can read.
+    // Neither that process nor its simulated machines have the variables of Cargo.
+    let directory = format!("{}/stale", env!("CARGO_TARGET_TMPDIR"));
+    if std::env::var_os("CARGO").is_none() {
+        return alone(|_| -> () { rest() }).regressions(directory).seeds(0..1).run();
+    }
+    let step = r#"{"on": {"moment": "event", "kind": "Renamed"}, "do": {"kill": {"node": "r0"}}}"#;
+    let scenario = format!(r#"{{"format": 1, "shrunk_from": 0, "steps": [{step}]}}"#);
+    std::fs::create_dir_all(&directory).unwrap();
+    std::fs::write(format!("{directory}/kept.json"), scenario).unwrap();
+    let mut child = std::process::Command::new(std::env::current_exe().unwrap());
+    let output = child.arg("does_not_strike").env_remove("CARGO").output().unwrap();
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && said.contains("faults did not strike"), "{output:?}");
+}
