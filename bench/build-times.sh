@@ -14,7 +14,8 @@ TIMEFORMAT='%U %S'
 compare() {
   local jobs=()
   for side in "$other" HEAD; do
-    (cd "$scratch/$side" && time "${@:2}" >/dev/null 2>&3) 3>&2 2>"$scratch/$side.time" &
+    (cd "$scratch/$side" && time "${@:2}" >/dev/null 2>&3) \
+      3> >(grep -v ' seeds, 0 failed$' >&2) 2>"$scratch/$side.time" &
     jobs+=($!)
   done
   for job in "${jobs[@]}"; do wait "$job"; done
