@@ -132,7 +132,7 @@ pub trait SystemUnderTest: Copy + Debug + Default + Eq + Send + Sync + 'static {
     type Node: Process<Event: 'static>;
 
     /// The service that the servers run. A scenario file does not contain it.
-    type Service: Clone + Debug + Default + Send + Sync + 'static;
+    type Service: Clone + Debug + Send + Sync + 'static;
 
     /// The section `cluster` of a scenario.
     type Cluster: Cluster;

@@ -157,7 +157,7 @@ impl Run<'_> {
     fn end_failure(&mut self, fault: &Fault, id: FaultId) {
         let hung: NodeSet = self.core.iter().filter(|node| self.is_hung(*node)).collect();
         let driver = &mut self.driver;
-        driver.injector.end(driver.world, id);
+        driver.progress.injector.end(driver.world, id);
         let now = driver.world.now();
         driver.world.observer_mut().1.listener().fault_ends(now, fault);
         for node in hung.iter() {

@@ -75,14 +75,14 @@ pub struct Observation {
     pub identity: Option<u64>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Breakpoint {
     id: BreakpointId,
     pattern: Pattern,
     left: u32,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Breakpoints {
     /// By kind of event: the kinds that some breakpoint waits for.
     masks: [u64; MOMENTS],

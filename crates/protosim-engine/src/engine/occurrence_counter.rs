@@ -4,7 +4,7 @@
 //! of its last thousand identities or so. Other streams don't affect it, and memory stays bounded.
 
 /// Counts occurrences by stream and identity.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct OccurrenceCounter {
     streams: Vec<Stream>,
     /// Increasing it clears all streams.
@@ -14,7 +14,7 @@ pub(crate) struct OccurrenceCounter {
 /// The counts of one stream: a hash table of small sets, up to [`SETS_MAX`].
 ///
 /// Identities mostly increase. Neighbours share a set, so accesses are mostly sequential.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Stream {
     sets: Vec<Set>,
     epoch: u32,

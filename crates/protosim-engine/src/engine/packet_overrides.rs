@@ -37,7 +37,7 @@ fn is_zero(span: &Span) -> bool {
 }
 
 /// The decided faults in order of packets. A packet may be both late and duplicated.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct PacketOverrides {
     faults: Vec<(PacketName, PacketFault)>,
 }
@@ -89,7 +89,7 @@ impl PacketOverrides {
 }
 
 /// Records packet faults between `start` and `take`.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct PacketFaultRecorder {
     recorded: Option<Vec<(PacketName, PacketFault)>>,
 }

@@ -293,6 +293,21 @@ pub enum Effect<P: Process> {
     },
 }
 
+// Derived, this would need `P: Clone`.
+impl<P: Process<Event: Clone>> Clone for Effect<P> {
+    fn clone(&self) -> Self {
+        match *self {
+            Self::Send { to, ref message } => Self::Send { to, message: message.clone() },
+            Self::Write { token, zone, offset, ref bytes } => {
+                Self::Write { token, zone, offset, bytes: bytes.clone() }
+            }
+            Self::Read { token, zone, offset, size } => Self::Read { token, zone, offset, size },
+            Self::Event(ref event) => Self::Event(event.clone()),
+            Self::Stop { restart_after } => Self::Stop { restart_after },
+        }
+    }
+}
+
 /// The effects of one step in order, and a pool of write buffers.
 #[derive(Debug)]
 pub struct Effects<P: Process> {
@@ -330,6 +345,14 @@ impl<P: Process> Default for Effects<P> {
 }
 
 impl<P: Process> Effects<P> {
+    /// The same effects, without the pool.
+    pub(super) fn copy(&self) -> Self
+    where
+        P::Event: Clone,
+    {
+        Self { list: self.list.clone(), cost: self.cost, digest: self.digest, ..Self::default() }
+    }
+
     /// Removes the first effect.
     pub fn pop(&mut self) -> Option<Effect<P>> {
         self.list.pop_front()

@@ -25,7 +25,7 @@ const NONE: u32 = u32::MAX;
 ///
 /// Invariants: no entry is older than the last one removed. `due` holds exactly the entries up to
 /// the end of the fine slot `cursor`.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Queue<T: Copy> {
     /// The entries of the slot at the cursor, in descending order.
     due: Vec<Entry<T>>,
@@ -291,7 +291,7 @@ const fn slot_of(ns: u64, shift: u32) -> usize {
 }
 
 /// The heads of 4096 linked lists, and a bit mask of those with entries.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Wheel {
     heads: Box<[u32; SLOTS]>,
     filled: [u64; SLOTS / 64],

@@ -2,7 +2,7 @@
 
 /// A list of values. A key is valid from [`Slab::insert`] to [`Slab::take`] and may be reused
 /// afterwards.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Slab<T> {
     slots: Vec<Option<T>>,
     vacant: Vec<u32>,

@@ -9,7 +9,7 @@ const STATE: usize = 2;
 /// A 128-bit hash over a sequence of words. It is the same on every machine.
 ///
 /// Words are collected into blocks. Each block is hashed together with the hash before it.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Trace {
     block: Box<[[u8; 8]; BLOCK]>,
     filled: usize,

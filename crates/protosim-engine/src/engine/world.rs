@@ -293,6 +293,42 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         world
     }
 
+    /// A copy of this world that runs independently, with the same trace hash so far. `fork`
+    /// copies a process.
+    #[must_use]
+    pub fn fork(
+        &mut self,
+        blueprint: P::Blueprint,
+        observer: O,
+        mut fork: impl FnMut(&mut P) -> P,
+    ) -> Self
+    where
+        P: Process<Command: Clone, Event: Clone>,
+    {
+        let node = |node: &mut Node<P>| Node {
+            process: node.process.as_mut().map(&mut fork),
+            undo: node.undo.clone(),
+            backlog: node.backlog.clone(),
+            ..*node
+        };
+        Self {
+            blueprint,
+            observer,
+            nodes: self.nodes.iter_mut().map(node).collect(),
+            queue: self.queue.clone(),
+            network: self.network.clone(),
+            disk: self.disk.clone(),
+            commands: self.commands.clone(),
+            effects: self.effects.copy(),
+            pulse: Arc::default(),
+            breakpoints: self.breakpoints.clone(),
+            trace: self.trace.clone(),
+            panicked: self.panicked.clone(),
+            read_buffer: ReadBuffer::default(),
+            ..*self
+        }
+    }
+
     /// Draws the outcomes of all later packets, disk requests and processes from another seed.
     pub fn reseed(&mut self, seed: Seed) {
         self.seed = seed;

@@ -88,7 +88,7 @@ impl Undo {
 }
 
 /// The active faults of a world.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Injector {
     limits: Limits,
     on: Vec<(FaultId, Undo)>,

@@ -31,7 +31,7 @@ pub enum SchedulerEvent {
 ///
 /// Waiting steps cost almost nothing. They are breakpoints of the world or timers in an ordered
 /// set.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Scheduler {
     steps: Vec<StepTriggers>,
     /// The timers by time, and by step at equal times.
@@ -54,7 +54,7 @@ pub struct SettleWait {
 }
 
 /// The triggers of a step, with names resolved.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct StepTriggers {
     /// A hash of the action. It names the step's randomness, which must not change if another step
     /// is removed.
@@ -85,7 +85,7 @@ enum TimerKind {
 }
 
 /// A trigger that a step waits for.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Wait {
     watch: BreakpointId,
     step: usize,

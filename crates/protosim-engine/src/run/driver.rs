@@ -63,16 +63,23 @@ pub struct Driver<'a, G: Driven> {
     pub world: &'a mut Watched<G>,
     /// Finds nodes by role.
     pub roles: G::Roles,
+    /// How far the scenario has come.
+    pub progress: Progress<G::Operation>,
+    service: &'a G::Service,
+}
+
+/// All that a [`Driver`] remembers. With a copy of this and of its world, a run can be resumed.
+#[derive(Clone, Debug)]
+pub struct Progress<O> {
     /// The active faults.
     pub injector: Injector,
-    service: &'a G::Service,
     scheduler: Scheduler,
     /// By step: its active fault.
     active: Vec<Option<FaultId>>,
     steps: Vec<StepState>,
     faults: FaultCounts,
     waived: Vec<&'static str>,
-    assignments: Vec<Assignment<G::Operation>>,
+    assignments: Vec<Assignment<O>>,
     suspicion: Span,
     until: Option<Time>,
     /// The change of the seed that is still to come.
@@ -83,8 +90,7 @@ pub struct Driver<'a, G: Driven> {
 
 impl<G: Driven> fmt::Debug for Driver<'_, G> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut driver = formatter.debug_struct("Driver");
-        driver.field("steps", &self.steps).field("faults", &self.faults).finish_non_exhaustive()
+        formatter.debug_struct("Driver").field("progress", &self.progress).finish_non_exhaustive()
     }
 }
 
@@ -111,12 +117,8 @@ impl<'a, G: Driven> Driver<'a, G> {
             let until = share(scenario, client);
             Assignment { until, listed: Vec::new(), told: None }
         };
-        Self {
-            scenario,
-            world,
-            roles: G::roles(scenario.names()),
+        let progress = Progress {
             injector: Injector::new(Limits { servers, down_max }),
-            service,
             scheduler,
             active: vec![None; scenario.steps.len()],
             steps: vec![StepState::Waiting; scenario.steps.len()],
@@ -127,7 +129,19 @@ impl<'a, G: Driven> Driver<'a, G> {
             until,
             redraw: scenario.redraw,
             omissions: None,
-        }
+        };
+        Self::resume(scenario, service, world, progress)
+    }
+
+    /// Continues a run from the [`Self::progress`] of an earlier driver.
+    #[must_use]
+    pub fn resume(
+        scenario: &'a Scenario<G>,
+        service: &'a G::Service,
+        world: &'a mut Watched<G>,
+        progress: Progress<G::Operation>,
+    ) -> Self {
+        Self { scenario, world, roles: G::roles(scenario.names()), progress, service }
     }
 
     /// The clients and their nodes.
@@ -166,19 +180,25 @@ impl<'a, G: Driven> Driver<'a, G> {
     /// When the run ends.
     pub fn run_faults(&mut self) -> Result<(), Ended> {
         self.assign();
-        let percent =
-            if self.scheduler.settling().is_empty() { LOOK_PERCENT } else { SETTLING_LOOK_PERCENT };
-        let end = Time::ZERO.plus(self.scenario.duration);
-        self.advance(self.world.now().plus(self.suspicion.percent(percent)).min(end))?;
+        self.advance(self.next_check())?;
         self.settle();
         Ok(())
     }
 
+    /// When the driver has to check the fault phase again.
+    #[must_use]
+    pub fn next_check(&self) -> Time {
+        let percent =
+            if self.progress.scheduler.settling().is_empty() { LOOK_PERCENT } else { SETTLING_LOOK_PERCENT };
+        let end = Time::ZERO.plus(self.scenario.duration);
+        self.world.now().plus(self.progress.suspicion.percent(percent)).min(end)
+    }
+
     /// Stops scheduled steps, heals `healed`, and leaves the other nodes broken and cut off.
     pub fn stop_faults(&mut self, healed: NodeSet) {
-        self.scheduler.disarm(self.world);
-        self.active.fill(None);
-        self.injector.heal(self.world, healed);
+        self.progress.scheduler.disarm(self.world);
+        self.progress.active.fill(None);
+        self.progress.injector.heal(self.world, healed);
         self.world.observer_mut().1.listener().faults_stop(healed);
     }
 
@@ -188,7 +208,7 @@ impl<'a, G: Driven> Driver<'a, G> {
     ///
     /// When the run ends.
     pub fn run_on(&mut self) -> Result<(), Ended> {
-        self.advance(self.world.now().plus(self.suspicion.percent(LOOK_PERCENT)))
+        self.advance(self.world.now().plus(self.progress.suspicion.percent(LOOK_PERCENT)))
     }
 
     /// Runs until `time`, unless it is over.
@@ -205,7 +225,7 @@ impl<'a, G: Driven> Driver<'a, G> {
     pub fn assign_late(&mut self, late: u32) {
         for (client, _) in self.clients() {
             let next = self.next_operation(client);
-            let assignment = &mut self.assignments[usize::from(client)];
+            let assignment = &mut self.progress.assignments[usize::from(client)];
             let listed = match u32::try_from(assignment.listed.len()) {
                 Ok(0) | Err(_) => 0,
                 Ok(count) => share(self.scenario, client) + count,
@@ -218,7 +238,7 @@ impl<'a, G: Driven> Driver<'a, G> {
     /// Lets `client` continue until its operation number `until`, from the next
     /// [`Self::assign`] on.
     pub fn set_until(&mut self, client: u8, until: u32) {
-        self.assignments[usize::from(client)].until = until;
+        self.progress.assignments[usize::from(client)].until = until;
     }
 
     /// Tells each client its last operation, unless its process knows it.
@@ -229,7 +249,7 @@ impl<'a, G: Driven> Driver<'a, G> {
             }
             let next = self.next_operation(client);
             let incarnation = self.world.incarnation(node);
-            let assignment = &mut self.assignments[usize::from(client)];
+            let assignment = &mut self.progress.assignments[usize::from(client)];
             let until = assignment.until;
             if assignment.told != Some((until, incarnation)) {
                 assignment.told = Some((until, incarnation));
@@ -243,7 +263,7 @@ impl<'a, G: Driven> Driver<'a, G> {
     #[must_use]
     pub fn clients_are_done(&self) -> bool {
         let is_told = |(client, node): (u8, NodeIndex)| {
-            let told = self.assignments[usize::from(client)].told;
+            let told = self.progress.assignments[usize::from(client)].told;
             self.world.state(node) == NodeState::Up
                 && told.is_some_and(|(_, process)| process == self.world.incarnation(node))
         };
@@ -253,7 +273,7 @@ impl<'a, G: Driven> Driver<'a, G> {
     /// Whether clients have sent all their requests and wait for none.
     fn all_is_answered(&self) -> bool {
         self.clients().all(|(client, node)| {
-            self.next_operation(client) >= self.assignments[usize::from(client)].until
+            self.next_operation(client) >= self.progress.assignments[usize::from(client)].until
                 && !self.world.process(node).is_some_and(G::is_busy)
         })
     }
@@ -268,14 +288,14 @@ impl<'a, G: Driven> Driver<'a, G> {
     ///
     /// When the run ends.
     pub fn advance(&mut self, limit: Time) -> Result<(), Ended> {
-        if let Some(redraw) = self.redraw.take_if(|redraw| redraw.after < limit) {
+        if let Some(redraw) = self.progress.redraw.take_if(|redraw| redraw.after < limit) {
             self.advance(redraw.after)?;
             self.draw_again(redraw);
         }
-        let until = self.until.filter(|until| *until < limit);
+        let until = self.progress.until.filter(|until| *until < limit);
         loop {
             let limit = until.unwrap_or(limit);
-            match self.scheduler.run_until(self.world, limit, &mut self.roles) {
+            match self.progress.scheduler.run_until(self.world, limit, &mut self.roles) {
                 SchedulerEvent::Begin(step, context) => self.begin_step(step, &context)?,
                 SchedulerEvent::End(step) => self.end_step(step),
                 SchedulerEvent::BreakpointHit(_) => unreachable!("only the scheduler waits"),
@@ -303,8 +323,8 @@ impl<'a, G: Driven> Driver<'a, G> {
         let seed = self.scenario.seed.derive("redraw", seed.number());
         self.world.reseed(seed);
         let is_fault = |step: usize| matches!(self.scenario.steps[step].action, Action::Fault(_));
-        self.scheduler.reseed(after, seed, &is_fault);
-        self.omissions = Some(seed.stream("omitted faults"));
+        self.progress.scheduler.reseed(after, seed, &is_fault);
+        self.progress.omissions = Some(seed.stream("omitted faults"));
     }
 
     fn begin_step(&mut self, step: usize, context: &TriggerContext) -> Result<(), Ended> {
@@ -320,18 +340,18 @@ impl<'a, G: Driven> Driver<'a, G> {
     }
 
     fn begin_fault(&mut self, step: usize, fault: &Fault, context: &TriggerContext) {
-        if self.omissions.as_mut().is_some_and(|stream| stream.below(2) == 0) {
-            self.steps[step] = StepState::Done;
-            return self.scheduler.give_up(self.world, step);
+        if self.progress.omissions.as_mut().is_some_and(|stream| stream.below(2) == 0) {
+            self.progress.steps[step] = StepState::Done;
+            return self.progress.scheduler.give_up(self.world, step);
         }
         match self.inject(fault, context, Some(step)) {
             Ok(id) => {
-                self.steps[step] = StepState::Done;
-                self.active[step] = id;
+                self.progress.steps[step] = StepState::Done;
+                self.progress.active[step] = id;
             }
             Err(skipped) => {
-                self.steps[step] = StepState::Skipped(skipped);
-                self.scheduler.give_up(self.world, step);
+                self.progress.steps[step] = StepState::Skipped(skipped);
+                self.progress.scheduler.give_up(self.world, step);
             }
         }
     }
@@ -347,8 +367,8 @@ impl<'a, G: Driven> Driver<'a, G> {
         context: &TriggerContext,
         step: Option<usize>,
     ) -> Result<Option<FaultId>, Skipped> {
-        let (id, nodes) = self.injector.inject(self.world, fault, context, &mut self.roles)?;
-        self.faults[fault.index()] += 1;
+        let (id, nodes) = self.progress.injector.inject(self.world, fault, context, &mut self.roles)?;
+        self.progress.faults[fault.index()] += 1;
         let now = self.world.now();
         let (monitor, watch) = self.world.observer_mut();
         let listener = watch.listener();
@@ -361,8 +381,8 @@ impl<'a, G: Driven> Driver<'a, G> {
     }
 
     fn end_step(&mut self, step: usize) {
-        let Some(id) = self.active[step].take() else { return };
-        self.injector.end(self.world, id);
+        let Some(id) = self.progress.active[step].take() else { return };
+        self.progress.injector.end(self.world, id);
         let now = self.world.now();
         let listener = self.world.observer_mut().1.listener();
         listener.step_ends(now, step);
@@ -391,7 +411,7 @@ impl<'a, G: Driven> Driver<'a, G> {
             Err(error) => return self.violated(step, "unfired-step", &error),
         };
         for (client, _) in self.clients().filter(|(_, node)| selected.contains(*node)) {
-            let assignment = &mut self.assignments[usize::from(client)];
+            let assignment = &mut self.progress.assignments[usize::from(client)];
             assignment.listed.push(operation.clone());
             assignment.until += 1;
         }
@@ -419,7 +439,7 @@ impl<'a, G: Driven> Driver<'a, G> {
 
     /// A request or an expectation is done.
     fn report_step(&mut self, step: usize, nodes: NodeSet, description: &str) {
-        self.steps[step] = StepState::Done;
+        self.progress.steps[step] = StepState::Done;
         let now = self.world.now();
         let listener = self.world.observer_mut().1.listener();
         listener.step_begins(now, step, nodes);
@@ -445,8 +465,8 @@ impl<'a, G: Driven> Driver<'a, G> {
     /// Records that a property does not apply to this run, such as "progress: all disks are lost".
     /// Reports show it, and sweeps count it.
     pub fn waive(&mut self, what: &'static str) {
-        if !self.waived.contains(&what) {
-            self.waived.push(what);
+        if !self.progress.waived.contains(&what) {
+            self.progress.waived.push(what);
         }
     }
 
@@ -478,9 +498,9 @@ impl<'a, G: Driven> Driver<'a, G> {
             let action = &self.scenario.steps[*step].action;
             let may_skip =
                 self.scenario.expect.may_skip_requests && matches!(action, Action::Request(_));
-            self.steps[*step] == StepState::Waiting && action.must_happen() && !may_skip
+            self.progress.steps[*step] == StepState::Waiting && action.must_happen() && !may_skip
         };
-        let Some(step) = (0..self.steps.len()).find(missing) else { return Ok(()) };
+        let Some(step) = (0..self.progress.steps.len()).find(missing) else { return Ok(()) };
         let expected = &self.scenario.steps[step];
         let missing = match expected.gate {
             Gate::Settled(Settled::Answered) => "not all requests were answered",
@@ -509,9 +529,9 @@ impl<'a, G: Driven> Driver<'a, G> {
             requests,
             view_changes,
             virtual_time: self.world.now().since(Time::ZERO),
-            faults: self.faults,
+            faults: self.progress.faults,
             unfired: self.unfired(),
-            waived: self.waived,
+            waived: self.progress.waived,
             coverage: coverage.with_engine(self.world),
             replicas: self.scenario.cluster.servers(),
             clients: self.scenario.cluster.clients(),
@@ -526,7 +546,7 @@ impl<'a, G: Driven> Driver<'a, G> {
             StepState::Skipped(skipped) => Some(Unfired { step, skipped: Some(*skipped) }),
             StepState::Done => None,
         };
-        self.steps.iter().enumerate().filter_map(unfired).collect()
+        self.progress.steps.iter().enumerate().filter_map(unfired).collect()
     }
 
     /// Whether the fault phase need not wait for any step.
@@ -535,28 +555,28 @@ impl<'a, G: Driven> Driver<'a, G> {
     /// steps that need a settled cluster. Without one, it waits for all steps.
     fn steps_are_done(&self) -> bool {
         if self.scenario.workload.is_none() {
-            return self.scheduler.is_finished();
+            return self.progress.scheduler.is_finished();
         }
-        self.scenario.steps.iter().zip(&self.steps).all(|(step, state)| {
+        self.scenario.steps.iter().zip(&self.progress.steps).all(|(step, state)| {
             let is_awaited = step.action.must_happen() || matches!(step.gate, Gate::Settled(_));
             !is_awaited || *state != StepState::Waiting
         })
     }
 
     /// Triggers the steps that wait for a settled cluster, if it has settled.
-    fn settle(&mut self) {
+    pub fn settle(&mut self) {
         let now = self.world.now();
-        for place in (0..self.scheduler.settling().len()).rev() {
-            let wait = self.scheduler.settling()[place];
+        for place in (0..self.progress.scheduler.settling().len()).rev() {
+            let wait = self.progress.scheduler.settling()[place];
             let has_settled = match wait.settled {
                 Settled::Answered => self.all_is_answered(),
                 Settled::Quiet => {
                     let since = self.world.observer().0.changed().max(wait.since);
-                    now.since(since) >= self.suspicion.times(QUIET_TIMEOUTS)
+                    now.since(since) >= self.progress.suspicion.times(QUIET_TIMEOUTS)
                 }
             };
             if has_settled {
-                self.scheduler.settle(wait.step, now);
+                self.progress.scheduler.settle(wait.step, now);
             }
         }
     }

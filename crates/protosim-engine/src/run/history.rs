@@ -60,22 +60,11 @@ pub trait ClientHistory: Debug {
     fn judge(&self, steps: u64) -> HistoryVerdict;
 }
 
-impl<G: SystemUnderTest> Default for History<G> {
-    fn default() -> Self {
-        Self {
-            service: G::Service::default(),
-            processes: 0,
-            clients: BTreeMap::new(),
-            operations: Vec::new(),
-            seen: Vec::new(),
-        }
-    }
-}
-
 impl<G: SystemUnderTest> History<G> {
     /// An empty history of clients of `service`.
     pub(super) fn new(service: &G::Service) -> Self {
-        Self { service: service.clone(), ..Self::default() }
+        let (clients, operations, seen) = Default::default();
+        Self { service: service.clone(), processes: 0, clients, operations, seen }
     }
 
     fn line(&self, entry: &Entry<G>) -> Map<String, Value> {

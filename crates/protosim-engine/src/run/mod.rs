@@ -19,7 +19,7 @@ pub mod watchdog;
 pub use controls::Controls;
 pub use coverage::{Coverage, NOT_SIMULATED};
 pub use driven::{Driven, Monitor, Totals, Watched, Work};
-pub use driver::{Driver, Ended, QUIET_TIMEOUTS};
+pub use driver::{Driver, Ended, Progress, QUIET_TIMEOUTS};
 pub use event::{ClientEvent, Relevance};
 pub use finding::STEP;
 pub use finding::{Finding, FindingKind};

@@ -15,6 +15,8 @@ use crate::sut::SystemUnderTest;
 
 /// The place of a listener in a run. A run without a listener pays almost nothing for it.
 pub struct Watch<G: SystemUnderTest> {
+    /// The listener until the run begins, and whether the history is recorded.
+    waiting: Option<(Box<dyn Listener>, bool)>,
     watching: Option<Box<Watching<G>>>,
     /// Takes the place of an absent listener.
     nobody: (),
@@ -30,7 +32,7 @@ struct Watching<G: SystemUnderTest> {
 
 impl<G: SystemUnderTest> Default for Watch<G> {
     fn default() -> Self {
-        Self { watching: None, nobody: () }
+        Self { waiting: None, watching: None, nobody: () }
     }
 }
 
@@ -44,9 +46,7 @@ impl<G: SystemUnderTest> Watch<G> {
     /// Lets `listener` watch a run. Records the clients' history too if `has_history` is set.
     #[must_use]
     pub fn new(listener: Box<dyn Listener>, has_history: bool) -> Self {
-        let (service, history) = (G::Service::default(), History::default());
-        let watching = Watching { listener, service, history, has_history };
-        Self { watching: Some(Box::new(watching)), ..Self::default() }
+        Self { waiting: Some((listener, has_history)), ..Self::default() }
     }
 
     /// The listener, to tell it what the world does not know.
@@ -57,18 +57,19 @@ impl<G: SystemUnderTest> Watch<G> {
         }
     }
 
-    /// Whether the same scenario may run again: see [`Listener::is_repeatable`].
+    /// Before its first run, whether the same scenario may run again: see [`Listener::is_repeatable`].
     #[must_use]
     pub fn is_repeatable(&self) -> bool {
-        self.watching.as_ref().is_none_or(|it| it.listener.is_repeatable() && !it.has_history)
+        self.waiting.as_ref().is_none_or(|(it, has_history)| it.is_repeatable() && !has_history)
     }
 
     /// A run of `service` is about to begin.
     pub fn run_begins(&mut self, service: &G::Service) {
-        if let Some(watching) = &mut self.watching {
-            watching.service = service.clone();
-            watching.history = History::new(service);
-            watching.listener.run_begins();
+        let earlier = self.watching.take().map(|it| (it.listener, it.has_history));
+        if let Some((mut listener, has_history)) = earlier.or_else(|| self.waiting.take()) {
+            listener.run_begins();
+            let (service, history) = (service.clone(), History::new(service));
+            self.watching = Some(Box::new(Watching { listener, service, history, has_history }));
         }
     }
 

@@ -6,7 +6,7 @@ use super::pages::{Pages, Pool, SECTOR_SIZE, in_sector, sector_number, sector_of
 use crate::engine::random::Dice;
 
 /// The actual content of a sector.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct CorruptSector {
     bytes: Box<[u8; SECTOR_SIZE]>,
     /// Reads fail until the whole sector is written.
@@ -14,7 +14,7 @@ struct CorruptSector {
 }
 
 /// All corrupt sectors, by the index of the zone and the number of the sector.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct CorruptSectors {
     sectors: BTreeMap<(usize, usize), CorruptSector>,
 }

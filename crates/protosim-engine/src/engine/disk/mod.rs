@@ -46,7 +46,7 @@ use super::time::{Span, Time};
 pub type DiskContent = Vec<(Zone, u64, Vec<u8>)>;
 
 /// The disks of all nodes.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Disk {
     rates: DiskRates,
     /// The healthy content, by node and zone.
@@ -80,7 +80,7 @@ pub struct Disk {
 }
 
 /// A write that reaches the disk after its process has crashed.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Late {
     slot: u32,
     node: NodeIndex,

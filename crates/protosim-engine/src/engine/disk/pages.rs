@@ -41,7 +41,7 @@ pub(super) const fn sector_offset(sector: usize) -> u64 {
 }
 
 /// A pool of pages for all disks, reused in later runs.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Pool {
     pages: Vec<Page>,
     free: Vec<u32>,
@@ -49,7 +49,7 @@ pub(super) struct Pool {
 
 /// The beginning of a page, which zeros follow. Most records are much shorter than a sector, so
 /// this saves memory and copying.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Page(Vec<u8>);
 
 impl Page {
@@ -140,7 +140,7 @@ impl ReadBuffer {
 }
 
 /// The pages of a zone, without those that were never written.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Pages {
     pages: Vec<Option<std::num::NonZeroU32>>,
 }

@@ -6,7 +6,7 @@ use crate::engine::random::Dice;
 use crate::engine::time::Time;
 
 /// A write under way.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Write {
     /// The node of the disk.
     pub node: NodeIndex,
@@ -64,7 +64,7 @@ impl WriteFault {
 }
 
 /// A read under way.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Read {
     pub(crate) node: NodeIndex,
     pub(crate) incarnation: Incarnation,
