@@ -33,18 +33,14 @@ pub struct Machine {
     jobs: u32,
 }
 
-/// A stopped machine from which any number of runs can start, one at a time.
+/// A stopped machine from which any number of runs can start.
 #[derive(Debug)]
 pub struct Snapshot(Machine);
 
 impl Snapshot {
-    /// A copy of the machine. Its previous copy must have been dropped.
+    /// A [fork](Machine::fork) of the machine.
     pub fn resume(&mut self) -> Machine {
-        Machine {
-            kernel: self.0.kernel.clone(),
-            platform: self.0.platform.duplicate(),
-            jobs: self.0.jobs,
-        }
+        self.0.fork()
     }
 }
 
@@ -53,6 +49,15 @@ impl Machine {
     #[must_use]
     pub fn new(config: Config, seed: u64, platform: Box<dyn Platform>) -> Self {
         Self { kernel: Kernel::new(config, Seed(seed)), platform, jobs: 0 }
+    }
+
+    /// An independent copy. With equal inputs, both go on as this machine alone would have.
+    ///
+    /// A process is copied when one of the two first uses it. Shared memory is copied whenever
+    /// another fork of the same machine has run in between, so long stretches are cheaper.
+    #[must_use]
+    pub fn fork(&mut self) -> Self {
+        Self { kernel: self.kernel.clone(), platform: self.platform.duplicate(), jobs: self.jobs }
     }
 
     /// Stops the machine for good, so that runs can start from its state.

@@ -203,8 +203,7 @@ pub trait Platform: Debug {
     /// only at the end of the file, or `None` if the host refuses.
     fn read_host(&mut self, path: &str, offset: u64, bytes: &mut [u8]) -> Option<usize>;
 
-    /// Makes a platform with copies of all address spaces, under the same identifiers, and with the
-    /// shared memory as it was at the first call. The original must not run any more, and its
-    /// previous copy must have been dropped.
+    /// Makes an independent platform with copies of the shared memory and of all address spaces,
+    /// under the same identifiers.
     fn duplicate(&mut self) -> Box<dyn Platform>;
 }

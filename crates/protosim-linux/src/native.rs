@@ -30,6 +30,7 @@ use self::affinity::Affinity;
 use self::family::Family;
 use self::files::HostFiles;
 use self::platform::Processes;
+use self::shared_memory::SharedMemory;
 use self::stub::Stub;
 use crate::{Options, SpinLoop};
 
@@ -61,24 +62,22 @@ impl Host {
         let (options, affinity) = (Rc::new(options), RefCell::default());
         let mut host =
             Self { options, files, loops: Rc::default(), executable, affinity, traps_cpuid: false };
-        host.traps_cpuid = host.first_stub()?.letter().greeting.traps_cpuid == 1;
+        host.traps_cpuid = host.first_stub()?.0.letter().greeting.traps_cpuid == 1;
         Ok(host)
     }
 
-    fn first_stub(&self) -> Result<Stub, String> {
+    fn first_stub(&self) -> Result<(Stub, SharedMemory), String> {
         let affinity = self.affinity.borrow().upgrade().unwrap_or_else(|| Rc::new(Affinity::new()));
         self.affinity.replace(Rc::downgrade(&affinity));
-        let family = Family::new(Rc::clone(&self.options), affinity)
+        let (family, shared) = Family::new(Rc::clone(&self.options), affinity)
+            .and_then(|family| Ok((family, SharedMemory::new()?)))
             .map_err(|error| format!("cannot create shared memory: {error}"))?;
-        Stub::spawn(Rc::new(family), &self.executable)
+        Ok((Stub::spawn(Rc::new(family), &shared, &self.executable)?, shared))
     }
 
     pub(crate) fn platform(&self) -> Result<Box<dyn Platform>, String> {
-        Ok(Box::new(Processes::new(
-            self.first_stub()?,
-            Rc::clone(&self.files),
-            Rc::clone(&self.loops),
-        )))
+        let (stub, shared) = self.first_stub()?;
+        Ok(Box::new(Processes::new(stub, shared, Rc::clone(&self.files), Rc::clone(&self.loops))))
     }
 
     pub(crate) fn spin_loops(&self) -> RefMut<'_, Vec<SpinLoop>> {

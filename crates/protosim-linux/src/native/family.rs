@@ -15,7 +15,6 @@ use nix::unistd::Pid;
 use super::affinity::Affinity;
 use super::mailbox::{MAILBOX_SIZE, Mailbox};
 use super::memory_file;
-use super::shared_memory::SharedMemory;
 use crate::Options;
 
 /// The simulator's mapping of one mailbox.
@@ -37,7 +36,6 @@ impl Drop for Slot {
 pub(super) struct Family {
     pub(super) options: Rc<Options>,
     pub(super) mailboxes: File,
-    pub(super) shared: SharedMemory,
     slot_count: Cell<u64>,
     free: RefCell<Vec<Slot>>,
     /// Killed processes. Their mailboxes are free when they are gone.
@@ -50,7 +48,6 @@ impl Family {
         Ok(Self {
             options,
             mailboxes: memory_file("protosim-mailboxes")?,
-            shared: SharedMemory::new()?,
             slot_count: Cell::new(0),
             free: RefCell::default(),
             dying: RefCell::default(),

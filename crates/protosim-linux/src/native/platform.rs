@@ -17,7 +17,7 @@ use protosim_kernel::platform::{
 use super::family::Family;
 use super::files::HostFiles;
 use super::mailbox::{Request, SHARED_FD};
-use super::shared_memory::Image;
+use super::shared_memory::{SharedFile, SharedMemory};
 use super::stub::Stub;
 use super::{backtrace, execute, vdso};
 use crate::SpinLoop;
@@ -45,14 +45,14 @@ pub(super) struct Processes {
     /// Whether the excerpts of the current space still equal its memory.
     has_excerpts: bool,
     vector_size: u64,
-    /// The shared memory of a snapshot.
-    image: Option<Image>,
+    shared: SharedMemory,
     failure: Option<String>,
 }
 
 impl Processes {
     pub(super) fn new(
         mut empty: Stub,
+        shared: SharedMemory,
         files: Rc<RefCell<HostFiles>>,
         loops: Rc<RefCell<Vec<SpinLoop>>>,
     ) -> Self {
@@ -71,7 +71,7 @@ impl Processes {
             current: None,
             has_excerpts: false,
             vector_size: greeting.vector_size.max(VECTOR_SIZE),
-            image: None,
+            shared,
             failure: prepared.err(),
         }
     }
@@ -85,8 +85,9 @@ impl Processes {
     /// Carries out all waiting requests.
     fn flush(&mut self) {
         self.has_excerpts = false;
-        if let Some(space) = self.current.take().filter(|_| self.failure.is_none()) {
-            self.failure = self.spaces[&space].borrow_mut().flush().err();
+        if let Some(space) = self.current {
+            self.with(space, Stub::flush);
+            self.current = None;
         }
     }
 
@@ -100,6 +101,7 @@ impl Processes {
             self.flush();
             self.current = Some(space);
         }
+        self.note(self.shared.swap_in().map(drop));
         if self.failure.is_some() {
             return None;
         }
@@ -120,10 +122,16 @@ impl Processes {
         self.has_excerpts = false;
     }
 
-    fn note(&mut self, result: io::Result<()>) {
-        if let Err(error) = result {
+    fn with_shared<T: Default>(&mut self, work: impl FnOnce(&SharedFile) -> io::Result<T>) -> T {
+        self.flush();
+        self.note(self.shared.swap_in().and_then(work))
+    }
+
+    fn note<T: Default>(&mut self, result: io::Result<T>) -> T {
+        result.unwrap_or_else(|error| {
             self.failure.get_or_insert_with(|| format!("cannot use shared memory: {error}"));
-        }
+            T::default()
+        })
     }
 }
 
@@ -258,23 +266,19 @@ impl Platform for Processes {
     }
 
     fn read_shared(&mut self, offset: u64, bytes: &mut [u8]) {
-        self.flush();
-        self.note(self.family.shared.0.read_exact_at(bytes, offset));
+        self.with_shared(|shared| shared.file.read_exact_at(bytes, offset));
     }
 
     fn write_shared(&mut self, offset: u64, bytes: &[u8]) {
-        self.flush();
-        self.note(self.family.shared.0.write_all_at(bytes, offset));
+        self.with_shared(|shared| shared.file.write_all_at(bytes, offset));
     }
 
     fn clear_shared(&mut self, range: Range<u64>) {
-        self.flush();
-        self.note(self.family.shared.clear(range));
+        self.with_shared(|shared| shared.clear(range));
     }
 
     fn used_shared(&mut self, range: Range<u64>) -> Vec<Range<u64>> {
-        self.flush();
-        self.family.shared.used(range)
+        self.with_shared(|shared| Ok(shared.used(range)))
     }
 
     fn host_file(&mut self, path: &str) -> Option<HostFile> {
@@ -290,19 +294,10 @@ impl Platform for Processes {
     }
 
     fn duplicate(&mut self) -> Box<dyn Platform> {
-        assert_eq!(
-            Rc::strong_count(&self.empty),
-            1 + self.spaces.values().filter(|stub| Rc::ptr_eq(stub, &self.empty)).count(),
-            "the previous copy of a snapshot must be dropped first"
-        );
         self.flush();
-        // The processes of the previous copy sleep, but their memory should be free before the
-        // next.
+        // The memory of dropped copies should be free before the next one needs its own.
         self.family.reap(None);
-        let result = match &self.image {
-            Some(image) => self.family.shared.restore(image),
-            None => self.family.shared.save().map(|image| self.image = Some(image)),
-        };
+        let (shared, result) = self.shared.fork();
         self.note(result);
         Box::new(Self {
             family: Rc::clone(&self.family),
@@ -310,7 +305,7 @@ impl Platform for Processes {
             loops: Rc::clone(&self.loops),
             empty: Rc::clone(&self.empty),
             spaces: self.spaces.clone(),
-            image: None,
+            shared,
             failure: self.failure.clone(),
             ..*self
         })

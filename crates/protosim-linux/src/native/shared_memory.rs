@@ -1,9 +1,15 @@
-//! The memory that the processes of a machine can share: one sparse file.
+//! The memory that the processes of a machine can share.
+//!
+//! A real process keeps its mappings when it forks, so a machine and all its forks map the same
+//! sparse file. They never run at the same time. The file holds the memory of the one that has run
+//! last, and that of the others is swapped out.
 
+use std::cell::RefCell;
 use std::fs::File;
 use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
+use std::rc::{Rc, Weak};
 
 use nix::fcntl::{FallocateFlags, fallocate};
 use nix::unistd::{Whence, lseek};
@@ -12,30 +18,62 @@ use super::memory_file;
 
 const SIZE: u64 = 1 << 56;
 
-#[derive(Debug)]
-pub(super) struct SharedMemory(pub(super) File);
+/// The used parts of the file with their offsets, in order.
+type Image = Rc<[(u64, Vec<u8>)]>;
 
-/// The used parts of a [`SharedMemory`] with their offsets, in order.
+/// A machine's memory while it is swapped out.
+type Swap = RefCell<Option<Image>>;
+
+/// The shared memory of one machine.
 #[derive(Debug)]
-pub(super) struct Image(Vec<(u64, Vec<u8>)>);
+pub(super) struct SharedMemory {
+    file: Rc<SharedFile>,
+    swap: Rc<Swap>,
+}
 
 impl SharedMemory {
     pub(super) fn new() -> io::Result<Self> {
-        let file = memory_file("protosim-shared")?;
+        let (file, swap) = (memory_file("protosim-shared")?, Rc::default());
         file.set_len(SIZE)?;
-        Ok(Self(file))
+        let resident = RefCell::new(Rc::downgrade(&swap));
+        Ok(Self { file: Rc::new(SharedFile { file, resident }), swap })
     }
 
+    /// Makes the file hold this machine's memory, until another machine does the same.
+    pub(super) fn swap_in(&self) -> io::Result<&SharedFile> {
+        if let Some(image) = self.swap.take() {
+            self.file.swap_out()?;
+            self.file.restore(&image)?;
+            self.file.resident.replace(Rc::downgrade(&self.swap));
+        }
+        Ok(&self.file)
+    }
+
+    /// An independent copy. It is free of cost if this memory is swapped out.
+    pub(super) fn fork(&self) -> (Self, io::Result<()>) {
+        let result = if self.swap.borrow().is_none() { self.file.swap_out() } else { Ok(()) };
+        (Self { file: Rc::clone(&self.file), swap: Rc::new(Swap::clone(&self.swap)) }, result)
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct SharedFile {
+    pub(super) file: File,
+    /// Where the contents go when another machine needs the file.
+    resident: RefCell<Weak<Swap>>,
+}
+
+impl SharedFile {
     pub(super) fn clear(&self, range: Range<u64>) -> io::Result<()> {
         let flags = FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_KEEP_SIZE;
         if !range.is_empty() {
-            fallocate(&self.0, flags, range.start as i64, (range.end - range.start) as i64)?;
+            fallocate(&self.file, flags, range.start as i64, (range.end - range.start) as i64)?;
         }
         Ok(())
     }
 
     pub(super) fn used(&self, range: Range<u64>) -> Vec<Range<u64>> {
-        let seek = |from: u64, whence| lseek(&self.0, from as i64, whence).ok().map(|to| to as u64);
+        let seek = |from, whence| lseek(&self.file, from as i64, whence).ok().map(|to| to as u64);
         let mut next = range.start;
         let parts = std::iter::from_fn(|| {
             let start = seek(next, Whence::SeekData).filter(|start| *start < range.end)?;
@@ -45,20 +83,23 @@ impl SharedMemory {
         parts.collect()
     }
 
-    pub(super) fn save(&self) -> io::Result<Image> {
+    fn swap_out(&self) -> io::Result<()> {
+        let Some(swap) = self.resident.borrow().upgrade() else { return Ok(()) };
         let parts = self.used(0..SIZE).into_iter().map(|part| {
             let mut bytes = vec![0; (part.end - part.start) as usize];
-            self.0.read_exact_at(&mut bytes, part.start).map(|()| (part.start, bytes))
+            self.file.read_exact_at(&mut bytes, part.start).map(|()| (part.start, bytes))
         });
-        parts.collect::<io::Result<_>>().map(Image)
+        swap.replace(Some(parts.collect::<io::Result<_>>()?));
+        self.resident.take();
+        Ok(())
     }
 
     /// Overwrites the pages of the image in place, so that Linux need not allocate them again.
-    pub(super) fn restore(&self, image: &Image) -> io::Result<()> {
+    fn restore(&self, image: &Image) -> io::Result<()> {
         let mut end = 0;
-        for (offset, bytes) in &image.0 {
+        for (offset, bytes) in image.iter() {
             self.clear(end..*offset)?;
-            self.0.write_all_at(bytes, *offset)?;
+            self.file.write_all_at(bytes, *offset)?;
             end = offset + bytes.len() as u64;
         }
         self.clear(end..SIZE)

@@ -19,6 +19,7 @@ use nix::unistd::Pid;
 use super::breakpoints::Breakpoints;
 use super::family::{Family, Slot};
 use super::mailbox::{Bell, Letter, REQUEST_DATA, Request};
+use super::shared_memory::SharedMemory;
 
 /// The most bytes that one request can carry.
 const CHUNK: usize = 1 << 17;
@@ -46,7 +47,11 @@ pub(super) struct Stub {
 
 impl Stub {
     /// Starts the first stub of a family.
-    pub(super) fn spawn(family: Rc<Family>, executable: &File) -> Result<Self, String> {
+    pub(super) fn spawn(
+        family: Rc<Family>,
+        shared: &SharedMemory,
+        executable: &File,
+    ) -> Result<Self, String> {
         let start = || {
             let slot = family.slot()?;
             // SAFETY: no process has this mailbox yet.
@@ -56,7 +61,7 @@ impl Stub {
                 .arg0("protosim-stub")
                 .env_clear()
                 .stdin(family.mailboxes.try_clone()?)
-                .stdout(family.shared.0.try_clone()?)
+                .stdout(shared.swap_in()?.file.try_clone()?)
                 .stderr(Stdio::null())
                 .process_group(0)
                 .spawn()?;
@@ -197,7 +202,8 @@ impl Stub {
         if bell.ring() {
             futex(bell, libc::FUTEX_WAKE, 1);
         }
-        self.wait(on_tick)?;
+        // A process that ran on could change the shared memory of another machine.
+        self.wait(on_tick).inspect_err(|_| _ = kill(self.pid, Signal::SIGKILL))?;
         let letter = self.letter();
         if letter.result < 0 {
             return Err(refusal(requests.get(letter.request_count as usize), letter.result));

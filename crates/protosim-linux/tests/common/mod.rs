@@ -43,13 +43,17 @@ pub(crate) fn run_until(machine: &mut Machine, is_last: impl Fn(&Event) -> bool)
         let new = machine.run();
         let is_over = new.iter().any(&is_last);
         events.extend(new);
-        let Some(monotonic) = machine.deadline().filter(|next| !is_over && *next < end) else {
+        if is_over || machine.deadline().is_some_and(|next| next >= end) || !advance(machine) {
             return events;
-        };
-        let now = machine.clocks();
-        machine
-            .set_clocks(Clocks { monotonic, realtime: now.realtime + monotonic - now.monotonic });
+        }
     }
+}
+
+/// Sets the clocks to the machine's deadline. Returns false if it has none.
+pub(crate) fn advance(machine: &mut Machine) -> bool {
+    let (Some(monotonic), now) = (machine.deadline(), machine.clocks()) else { return false };
+    machine.set_clocks(Clocks { monotonic, realtime: now.realtime + monotonic - now.monotonic });
+    true
 }
 
 /// Runs until a job has ended, and returns its lines, followed by how it ended unless with code 0.

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, HashSet};
 use std::hint::black_box;
+use std::os::fd::AsRawFd as _;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::time::{Duration, SystemTime};
 
@@ -15,11 +16,12 @@ pub(crate) const TESTS: &[Test] = named![
     equal_seeds_give_equal_runs,
     trace_does_not_change_the_run,
     run_from_a_snapshot_equals_a_cold_one,
+    forks_go_on_independently,
     counting_spin_loop_repeats_once_it_is_known,
     held_thread_is_overtaken,
     crash_has_a_backtrace,
 ];
-pub(crate) const GUESTS: &[Guest] = named![observe, serve, count_while_waiting, race, crash];
+pub(crate) const GUESTS: &[Guest] = named![observe, serve, share, count_while_waiting, race, crash];
 
 /// Prints everything that differs between two real runs.
 fn observe(_: &[String]) {
@@ -110,6 +112,57 @@ fn run_from_a_snapshot_equals_a_cold_one() {
         let resumed = finish(snapshot.resume(), seed);
         assert!(resumed.0.contains("1 105 2 \"x\""), "{}", resumed.0);
         assert_eq!(resumed, finish(boot().0, seed));
+    }
+}
+
+/// Two processes with two threads each count in every kind of memory.
+fn share(_: &[String]) {
+    std::fs::write("file", [0; 4096]).unwrap();
+    let file = std::fs::File::options().read(true).write(true).open("file").unwrap();
+    let (shared, private, zeros) = (libc::MAP_SHARED, libc::MAP_PRIVATE, libc::MAP_ANONYMOUS);
+    let counters =
+        [shared, shared | zeros, private, private | zeros, private].map(|flags| unsafe {
+            &*libc::mmap(std::ptr::null_mut(), 4096, 3, flags, file.as_raw_fd(), 0)
+                .cast::<AtomicU64>()
+        });
+    unsafe { libc::fork() };
+    let count = || {
+        for _ in 0..10 {
+            std::thread::sleep(Duration::from_millis(1));
+            // The last mapping is only read, so it follows the file.
+            counters[..4].iter().for_each(|counter| _ = counter.fetch_add(1, SeqCst));
+            println!("{counters:?} {}", std::fs::read("file").unwrap()[0]);
+        }
+    };
+    std::thread::scope(|scope| (scope.spawn(count), count()).1);
+}
+
+fn forks_go_on_independently() {
+    let boot = || {
+        let mut machine = machine_with(Options::default(), 7);
+        start(&mut machine, &["share"]);
+        (machine, Vec::new())
+    };
+    let (mut straight, _) = boot();
+    let expected = (common::run_until(&mut straight, |_| false), straight.hash());
+    assert!(format!("{expected:?}").contains("[40, 40, 2"), "{expected:?}");
+    let (mut live, mut ended) = (vec![boot()], 0);
+    for turn in 0.. {
+        let index = turn * turn / 7 % live.len();
+        let (machine, events) = &mut live[index];
+        events.extend(machine.run());
+        if !common::advance(machine) {
+            assert_eq!((events.clone(), machine.hash()), expected);
+            live.remove(index);
+            ended += 1;
+        } else if turn % 5 == 0 && turn < 200 {
+            let copy = (machine.fork().snapshot().resume(), events.clone());
+            live.push(copy);
+            live.drain(..usize::from(live.len() > 4));
+        }
+        if live.is_empty() {
+            return assert!(ended >= 4);
+        }
     }
 }
 
