@@ -14,6 +14,7 @@ fn outcome(verdict: Verdict) -> Outcome {
     Outcome {
         seed: Seed::new(42),
         verdict,
+        further: Vec::new(),
         trace_hash: 1,
         counters: Counters { events: 31_204, ..Counters::default() },
         requests: 90,

@@ -524,6 +524,7 @@ impl<'a, G: Driven> Driver<'a, G> {
         let outcome = Outcome {
             seed: self.scenario.reported_seed(),
             verdict,
+            further: Vec::new(),
             trace_hash: self.world.trace_hash(),
             counters: *self.world.counters(),
             requests,

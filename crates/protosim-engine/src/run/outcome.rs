@@ -68,6 +68,8 @@ pub struct Outcome {
     pub seed: Seed,
     /// Pass, fail, or unknown if a budget ran out.
     pub verdict: Verdict,
+    /// The other properties that a failed run violated, beside the one in the verdict.
+    pub further: Vec<Finding>,
     /// The hash of everything that happened.
     pub trace_hash: u128,
     /// Counters of the engine.

@@ -254,6 +254,7 @@ mod tests {
             Outcome {
                 seed,
                 verdict,
+                further: Vec::new(),
                 trace_hash: 0,
                 counters,
                 requests: 1,
