@@ -302,8 +302,8 @@ def explore(system):
         summary = summary.replace(",", "")
         for count, verdict in re.findall(r"(\d+) (passed|failed|unknown)", summary)[-3:]:
             verdicts[verdict] += int(count)
-        for name, count in re.findall(r"  failure +(.*) [0-9a-f]{16}.*: (\d+) seed", summary):
-            failures[name] += int(count)
+        for name, count in re.findall(r"  failure +(.*) [0-9a-f]{16}.*: (\d+ )?seed", summary):
+            failures[name] += int(count or 1)
     found = ", ".join(f"{count:,} `{name}`" for name, count in sorted(failures.items()))
     line = (f"| {system} | {version} | {(cpu() - began) / 60:.0f} | {verdicts.total():,} | "
             f"{verdicts['unknown']:,} | {found or 'none'} |")

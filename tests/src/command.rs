@@ -11,8 +11,8 @@ use std::sync::OnceLock;
 /// When the build fails.
 #[must_use]
 pub fn vsr_sim() -> &'static Path {
-    static BUILT: OnceLock<PathBuf> = OnceLock::new();
-    BUILT.get_or_init(|| build().join(executable("vsr-sim")))
+    static PATH: OnceLock<PathBuf> = OnceLock::new();
+    PATH.get_or_init(|| build().join(executable("vsr-sim")))
 }
 
 /// Builds an example of `protosim` in the same way.
@@ -30,8 +30,12 @@ fn executable(name: &str) -> String {
 }
 
 /// Builds all commands that tests run. Returns the directory of the profile.
+///
+/// Cargo runs only once, so it never replaces a command that another test is running.
 fn build() -> PathBuf {
-    assert!(cargo_build().status().expect("cargo runs").success(), "the command does not build");
+    static IS_BUILT: OnceLock<bool> = OnceLock::new();
+    let is_built = IS_BUILT.get_or_init(|| cargo_build().status().expect("cargo runs").success());
+    assert!(is_built, "the command does not build");
     profile_directory()
 }
 

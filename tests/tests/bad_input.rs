@@ -133,31 +133,12 @@ fn validate_reports_each_bad_file_once() {
     assert!(said[0].starts_with("error: bad.json:1:16: unknown field `sed`"), "{}", done.said);
     assert!(said[1].starts_with("error: worse.json:1:2: the file ends too early"), "{}", done.said);
     assert!(said[2].starts_with("error: nowhere.json: "), "{}", done.said);
-
-    let list = run_in(directory.path(), &["scenario", "list", "."]);
-    assert_eq!((list.code, list.printed.as_str()), (2, "./good.json  Nothing happens.\n"));
-    assert_eq!(list.said.lines().count(), 2, "{}", list.said);
-    let list = run_in(directory.path(), &["scenario", "list"]);
-    assert_eq!(
-        (list.code, list.said.as_str()),
-        (0, "no scenarios: there is no directory `scenarios`\n")
-    );
 }
 
 #[test]
-fn scenarios_are_listed_and_shown() {
+fn scenarios_are_shown() {
     let root = vsr_tests::mutants::workspace();
-    let list = run_in(&root, &["scenario", "list"]);
-    assert_eq!((list.code, list.said.as_str()), (0, ""));
     let durable = "scenarios/regressions/replied-write-is-durable.json";
-    let is_listed = |line: &str| {
-        line.starts_with(durable)
-            && line.ends_with("  A write with a reply survives a power loss of all replicas.")
-    };
-    assert!(list.printed.lines().any(is_listed), "{}", list.printed);
-    let records = run_in(&root, &["scenario", "list", "--format", "json"]);
-    assert_eq!(records.printed.lines().count(), list.printed.lines().count());
-    assert_eq!(records.record()["kind"], "scenario");
     let show = run_in(&root, &["scenario", "show", durable]);
     assert_eq!((show.code, show.said.as_str()), (0, ""));
     assert!(
@@ -167,8 +148,7 @@ fn scenarios_are_listed_and_shown() {
     );
     assert!(show.printed.ends_with("\n  expect pass\n"), "{}", show.printed);
     for (arguments, words) in [
-        (&["scenario", "list", "nowhere"][..], "nowhere"),
-        (&["scenario", "show", "nowhere.json"], "nowhere.json: no scenario"),
+        (&["scenario", "show", "nowhere.json"][..], "nowhere.json: no scenario"),
         (&["scenario", "validate"], "FILE"),
         (&["scenario"], "Usage"),
     ] {

@@ -142,7 +142,7 @@ fn one_signature_is_shrunk_once_and_reported_once_to_each_system() {
     let signatures = signatures(&findings);
     let error = "::error title=raft merge%3A linearizable ";
     assert_eq!(done.said.matches(error).count(), signatures.len());
-    assert_eq!(done.said.lines().count(), signatures.len(), "{}", done.said);
+    assert_eq!(done.said.matches(": shrinking it ").count(), signatures.len(), "{}", done.said);
     assert!(fs::read_to_string(step).unwrap().contains("\n  Shrunk from "));
     let tests = fs::read_to_string(directory.path().join("all/junit.xml")).unwrap();
     let (all, failed) = (signatures.len() + 1, signatures.len());

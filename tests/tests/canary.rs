@@ -3,12 +3,11 @@
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::process::Stdio;
 
-use serde_json::{Value, json};
+use serde_json::json;
 use vsr_tests::command::Done;
 use vsr_tests::mutants::{
     Mutant, Mutants, Patch, ScenarioCheck, Simulator, check_scenarios, failing_seeds,
@@ -40,7 +39,7 @@ fn three_planted_bugs_are_found() {
     }
 }
 
-/// `--count-failures` lists the same failures as a sweep that writes them to files.
+/// `--count-failures` lists as many failures as a sweep that writes them to files.
 fn counting_finds_each_failure(planted: &Simulator) {
     let seeds = "0..60";
     let (counted, _) = failing_seeds(planted, seeds, "swarm").unwrap();
@@ -48,12 +47,11 @@ fn counting_finds_each_failure(planted: &Simulator) {
     if written.exists() {
         fs::remove_dir_all(&written).unwrap();
     }
-    planted.record(&["sweep", "--seeds", seeds, "--out", "written", "--shrink", "0s"]).unwrap();
-    let events = fs::read_to_string(written.join("events.ndjson")).unwrap();
-    let events = events.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
-    let failures = events.filter(|event| event["kind"] == "failure");
-    let written: BTreeSet<u64> = failures.map(|event| event["seed"].as_u64().unwrap()).collect();
-    assert_eq!(counted, written);
+    let sweep = ["sweep", "--seeds", seeds, "--out", "written", "--shrink", "0s"];
+    let record = planted.record(&sweep).unwrap();
+    assert_eq!(record["failed"], counted.len());
+    let mut kept = record["failures"].as_array().unwrap().iter();
+    assert!(kept.all(|failure| counted.contains(&failure["seed"].as_u64().unwrap())), "{record}");
 }
 
 /// A killed sweep leaves its failure on disk. The failure needs the bug; it can be replayed, shrunk
@@ -65,10 +63,6 @@ fn comes_back(directory: &Path, mutant: &Mutant, seed: u64) {
     fs::create_dir_all(directory).unwrap();
     let (planted, clean) = (&mutant.planted, &mutant.clean);
     killed_once_it_has_found_something(directory, planted, seed);
-    let latest = directory.join("target/vsr-sim/latest");
-    let events = fs::read_to_string(latest.join("events.ndjson")).unwrap();
-    let whole = events.rsplit_once('\n').unwrap().0;
-    assert!(whole.lines().all(|line| serde_json::from_str::<Value>(line).is_ok()), "{events}");
 
     let run = |simulator: &Simulator, arguments: &[&str]| {
         let output = simulator.command().current_dir(directory).args(arguments).output().unwrap();

@@ -156,7 +156,7 @@ fn bad_input_is_refused_with_one_clear_message() {
         (&["--seed", "x"], "a seed is a number"),
         (&["--seed", "-1"], "unexpected argument '-1'"),
         (&["--seed", "18446744073709551616"], "a seed is a number"),
-        (&[], "nothing to run"),
+        (&["run"], "nothing to run\nhint: give a seed"),
         (&["sweep", "--seeds", "5..5"], "the range is empty"),
         (&["sweep", "--seeds", "6..5"], "the range is empty"),
         (&["sweep", "--seeds", "6"], "two numbers"),

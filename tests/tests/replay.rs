@@ -37,6 +37,13 @@ fn replay(directory: &Path, arguments: &[&str]) -> Done {
     run_in(directory, &[&["replay"], arguments].concat())
 }
 
+/// The command that reproduces a failure, with the option that the line `label` recommends.
+fn advised(done: &Done, label: &str) -> Vec<String> {
+    let line = done.printed.lines().find(|line| line.starts_with(&format!("  {label} "))).unwrap();
+    let option = line.split('`').nth(1).unwrap().split(' ').map(str::to_owned);
+    done.command("reproduce").into_iter().chain(option).collect()
+}
+
 #[test]
 fn the_commands_that_a_failure_prints_bring_it_back() {
     let (directory, failure, done) = failed();
@@ -45,17 +52,18 @@ fn the_commands_that_a_failure_prints_bring_it_back() {
     let first = |done: &Done| done.printed.lines().next().unwrap().to_owned();
     assert_eq!(first(&again), first(&done));
     assert!(again.printed.contains("as recorded "), "{}", again.printed);
-    let look = run_in(directory.path(), &done.command("look"));
+    assert_eq!(done.printed.matches("/failures/").count(), 1, "the path appears once: {done:?}");
+    let look = run_in(directory.path(), &advised(&done, "look"));
     assert_eq!(look.code, 10);
     let trace = fs::read_to_string(failure.join("trace.txt")).unwrap();
     assert!(look.printed.starts_with(&trace), "the trace that was kept is the one that is shown");
-    // The file to keep exists and fails by itself.
-    let keep = format!("cp {}/scenario.json ", done.command("reproduce")[1]);
-    assert!(done.printed.contains(&keep), "{}", done.printed);
-    let shrunk = run_in(
-        directory.path(),
-        &[&done.command("shrink")[..], &["--runs".into(), "200".into()]].concat(),
+    let file = &done.command("reproduce")[1];
+    let record = replay(directory.path(), &[file, "--format", "json"]).record();
+    assert!(
+        record["commands"]["keep"].as_str().unwrap().contains(&format!("cp {file} ")),
+        "{record}"
     );
+    let shrunk = run_in(directory.path(), &["shrink", file, "--runs", "200"]);
     assert_eq!(shrunk.code, 10);
     let again = run_in(directory.path(), &shrunk.command("reproduce"));
     assert_eq!(again.code, 10, "{}", again.printed);
@@ -65,7 +73,7 @@ fn the_commands_that_a_failure_prints_bring_it_back() {
 #[test]
 fn replay_answers_questions_about_a_run() {
     let (directory, _, done) = failed();
-    let state = run_in(directory.path(), &done.command("state"));
+    let state = run_in(directory.path(), &advised(&done, "state"));
     assert_eq!(state.code, 0, "{state:?}");
     assert!(state.printed.contains("At 0.060000s") && state.printed.contains("  r0   "));
     let moment =
@@ -77,20 +85,13 @@ fn replay_answers_questions_about_a_run() {
     let parts: Vec<_> = each.printed.lines().map(|line| line.split_whitespace().next()).collect();
     assert_eq!(parts, [Some("1"), Some("c0"), Some("c1")], "{each:?}");
     assert!(each.printed.starts_with("  1     passes "), "{each:?}");
-    let other = r#"{ "at": "5ms", "do": { "expect": { "nodes": "r0", "view": 8 } } }"#;
-    let with = ["latest", "--with", other, "--format", "json"];
-    let record = replay(directory.path(), &with).record();
+    let record =
+        replay(directory.path(), &["latest", "--without", "c1", "--format", "json"]).record();
     let found = (&record["verdict"], &record["property"], &record["at_ns"]);
-    assert_eq!(found, (&"fail".into(), &"expectation".into(), &5_000_000.into()));
-
-    let followed = replay(directory.path(), &["latest", "--follow", "op2"]);
-    assert!(followed.printed.lines().count() > 3, "{followed:?}");
-    assert!(followed.printed.lines().all(|line| line.contains("op2")), "{followed:?}");
-    for (option, value) in [("--without", "2"), ("--with", "{}"), ("--follow", "op99999")] {
-        let refused = replay(directory.path(), &["latest", option, value]);
-        assert_eq!(refused.code, 2, "{refused:?}");
-        assert!(refused.said.starts_with(&format!("error: {option}: ")), "{refused:?}");
-    }
+    assert_eq!(found, (&"fail".into(), &"expectation".into(), &60_000_000.into()));
+    let refused = replay(directory.path(), &["latest", "--without", "2"]);
+    let said = "error: --without: no such part\nhint: this scenario has 1, c0, c1\n";
+    assert_eq!((refused.code, refused.said.as_str()), (2, said));
     // A question has no verdict to compare.
     assert_eq!(replay(directory.path(), &["latest", "--at", "1s", "--exact"]).code, 2);
 }
@@ -118,12 +119,6 @@ fn a_directory_of_a_failure_holds_all_about_it() {
     let summary = fs::read_to_string(latest.join("summary.json")).unwrap();
     let summary: serde_json::Value = serde_json::from_str(&summary).unwrap();
     assert_eq!((&summary["kind"], &summary["exit_code"]), (&"run".into(), &10.into()));
-    let events = fs::read_to_string(latest.join("events.ndjson")).unwrap();
-    let kinds: Vec<_> = events
-        .lines()
-        .map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap()["kind"].clone())
-        .collect();
-    assert_eq!(kinds, ["begun", "failure"]);
 }
 
 #[test]

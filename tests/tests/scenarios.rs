@@ -199,7 +199,7 @@ fn tell(directory: &str, name: &str) {
     let transcript = Transcript::of(&scenario.clone().untyped());
     let (outcome, transcript) = Runner::default().run_watched(&scenario, transcript);
     let trace = transcript.lines().join("\n");
-    assert!(scenario.expect.is_met(&outcome.verdict), "{:?}\n{trace}", outcome.verdict);
+    assert!(scenario.expect.is_met(&outcome), "{:?}\n{trace}", outcome.verdict);
     assert_eq!(outcome.unfired, [], "a step that does nothing tells nothing\n{trace}");
     let lines = transcript.lines().len();
     assert!(lines <= LINES_MAX, "{lines} lines are two scenarios\n{trace}");

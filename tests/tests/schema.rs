@@ -266,7 +266,6 @@ fn every_record_is_one_by_the_published_schema() {
         "sweep --seeds 0..2 --out swept",
         "merge swept --out merged",
         "explore --seeds 0..1 --requests 1 --clients 1 --duration 1s --out explored",
-        "scenario list kept",
         "check failed/failures/*/history.jsonl",
         "mutate --seeds 0..1 --requests 5",
     ] {
@@ -279,9 +278,6 @@ fn every_record_is_one_by_the_published_schema() {
         let words = [words, vec!["--format".to_owned(), "json".to_owned()]].concat();
         lines.push_str(&run_in(directory.path(), &words).printed);
     }
-    for events in ["failed/events.ndjson", "swept/events.ndjson"] {
-        lines.push_str(&fs::read_to_string(directory.path().join(events)).unwrap());
-    }
     let mut kinds = Vec::new();
     for line in lines.lines() {
         let mut record: Value = serde_json::from_str(line).unwrap();
@@ -292,8 +288,5 @@ fn every_record_is_one_by_the_published_schema() {
     }
     // `mutate` prints a record for each mistake.
     kinds.dedup();
-    let commands =
-        ["run", "replay", "shrink", "sweep", "merge", "explore", "scenario", "check", "mutate"];
-    assert_eq!(kinds[..commands.len()], commands);
-    assert_eq!(kinds[commands.len()..], ["begun", "failure", "begun"]);
+    assert_eq!(kinds, ["run", "replay", "shrink", "sweep", "merge", "explore", "check", "mutate"]);
 }

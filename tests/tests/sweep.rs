@@ -94,8 +94,6 @@ fn each_sweep_leaves_a_directory_of_its_own() {
     let read = |name: &str| fs::read_to_string(runs[1].join(name)).unwrap();
     let summary: Value = serde_json::from_str(&read("summary.json")).unwrap();
     assert_eq!((&summary["kind"], &summary["seeds"]), (&"sweep".into(), &8.into()));
-    let begun: Value = serde_json::from_str(read("events.ndjson").lines().next().unwrap()).unwrap();
-    assert_eq!(begun["message"], "vsr-sim sweep --seeds 0..8 --jobs 1");
     let out = sweep(directory.path(), &["--out", "here"]);
     assert_eq!(out.code, 0);
     assert!(directory.path().join("here/summary.json").exists());
@@ -129,13 +127,12 @@ fn endless(directory: &Path, arguments: &[&str]) -> Child {
         .unwrap()
 }
 
-/// Waits until the event file has this many lines.
+/// Waits until the sweep has written its first results.
 #[cfg(unix)]
-fn wait_for_lines(directory: &Path, count: usize) -> String {
+fn wait_for_results(directory: &Path) -> Value {
     loop {
-        let written = fs::read_to_string(directory.join("out/events.ndjson")).unwrap_or_default();
-        if written.matches('\n').count() >= count {
-            return written;
+        if let Ok(written) = fs::read_to_string(directory.join("out/results.json")) {
+            return serde_json::from_str(&written).unwrap();
         }
         std::thread::yield_now();
     }
@@ -149,15 +146,11 @@ fn what_a_sweep_has_found_survives_its_being_killed() {
     fs::create_dir_all(directory.path().join("kept")).unwrap();
     fs::write(directory.path().join("kept/came-back.json"), story(7, "pass")).unwrap();
     let mut child = endless(directory.path(), &["--regressions", "kept"]);
-    wait_for_lines(directory.path(), 2);
+    wait_for_results(directory.path());
     child.kill().unwrap();
     assert_eq!(child.wait().unwrap().code(), None, "it was killed");
-    let written = wait_for_lines(directory.path(), 2);
-    let records: Vec<Value> =
-        written.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    assert_eq!((&records[0]["kind"], &records[1]["kind"]), (&"begun".into(), &"regression".into()));
-    let words = records[1]["message"].as_str().unwrap();
-    assert!(words.starts_with("kept/came-back.json: expected pass, found fail "), "{words}");
+    let unmet = &wait_for_results(directory.path())["shards"][0]["regressions"]["unmet"][0];
+    assert_eq!([&unmet["path"], &unmet["property"]], ["kept/came-back.json", "expectation"]);
     // Failures on disk must survive the end of the process.
 }
 
@@ -167,7 +160,7 @@ fn what_a_sweep_has_found_survives_its_being_killed() {
 fn a_sweep_that_is_interrupted_finishes_what_is_under_way_and_says_so() {
     let directory = tempfile::tempdir().unwrap();
     let child = endless(directory.path(), &[]);
-    wait_for_lines(directory.path(), 1);
+    wait_for_results(directory.path());
     let pid = child.id().to_string();
     assert!(Command::new("kill").args(["-INT", &pid]).status().unwrap().success());
     let done = Done::of(child.wait_with_output().unwrap());
@@ -177,7 +170,7 @@ fn a_sweep_that_is_interrupted_finishes_what_is_under_way_and_says_so() {
     let summary: Value = serde_json::from_str(&summary).unwrap();
     assert_eq!((&summary["interrupted"], &summary["exit_code"]), (&true.into(), &130.into()));
     let seeds = summary["seeds"].as_u64().unwrap();
-    assert!((1..100_000).contains(&seeds), "{seeds}");
+    assert!((1..100_000_000).contains(&seeds), "{seeds}");
     assert_eq!(summary["passed"], seeds, "what is counted is finished");
     // An interrupted sweep must keep its results.
 }

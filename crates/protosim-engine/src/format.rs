@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-use crate::engine::disk::DiskIncidentKind;
+use crate::engine::disk::{DiskIncidentKind, Resolution};
 use crate::engine::{NodeIndex, NodeSet, Span, Time};
 use crate::faults::{Fault, Selector};
 
@@ -65,6 +65,18 @@ pub const fn incident(kind: DiskIncidentKind) -> &'static str {
         DiskIncidentKind::ReadFailed => "a read fails",
         DiskIncidentKind::ReadMisdirected => "a read returns another sector",
         DiskIncidentKind::Wiped => "the disk loses its content",
+    }
+}
+
+/// What a crash did to a write to `zone`, after the name of the node.
+pub(crate) fn resolution(how: Resolution, zone: &str) -> String {
+    match how {
+        Resolution::Kept => format!("kept its write to {zone}"),
+        Resolution::Lost => format!("lost its write to {zone}"),
+        Resolution::Late => format!("has a late write to {zone}"),
+        Resolution::Torn { new, old } => {
+            format!("tore its write to {zone}: {new} sectors new, {old} old")
+        }
     }
 }
 

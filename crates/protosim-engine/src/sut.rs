@@ -9,10 +9,11 @@ use std::fmt::Debug;
 
 use serde_json::{Map, Value};
 
+use crate::capabilities::Capabilities;
 use crate::engine::{Mutation, PacketFault, PacketName, Process, Seed, Span, Time};
 use crate::faults::Fault;
 use crate::fields::Fields;
-use crate::format::count;
+use crate::format::{count, counted};
 use crate::model::HistoryVerdict;
 use crate::names::Party;
 use crate::run::history::History;
@@ -117,9 +118,8 @@ pub trait SystemUnderTest: Copy + Debug + Default + Eq + Send + Sync + 'static {
     /// The mistakes that the nodes make themselves, in addition to those of the engine.
     const MUTATIONS: &'static [Mutation] = &[];
 
-    /// Whether the nodes are machines with programs. Their clients repeat no request, and the
-    /// engine's mistakes, which concern its messages and disks, do not reach them.
-    const RUNS_PROGRAMS: bool = false;
+    /// How its runs behave, and what it offers to the user.
+    const CAPABILITIES: Capabilities = Capabilities::DEFAULT;
 
     /// Roughly how many times more a run costs than one of a state machine. It divides the runs
     /// that the shrinker and the search for nondeterminism can afford in any case.
@@ -172,15 +172,16 @@ pub trait SystemUnderTest: Copy + Debug + Default + Eq + Send + Sync + 'static {
     /// and what was checked.
     fn overview(service: &Self::Service, outcome: &Outcome) -> Vec<(&'static str, String)> {
         let _ = service;
+        let replicas = counted(outcome.replicas.into(), "replica");
         vec![
-            ("cluster", format!("{} replicas, {} clients", outcome.replicas, outcome.clients)),
+            ("cluster", format!("{replicas}, {}", counted(outcome.clients.into(), "client"))),
             ("requests", format!("{} answered, history linearizable", count(outcome.requests))),
         ]
     }
 
     /// Whether a scenario may contain this kind of fault.
     fn has_fault(fault: &Fault) -> bool {
-        !fault.needs_programs()
+        !fault.is_delegated()
     }
 
     /// What the runs so far have depended on apart from their scenarios and this program, as names

@@ -8,6 +8,7 @@ use std::fmt::Debug;
 use std::ops::Deref;
 use std::sync::Arc;
 
+use crate::capabilities::Capabilities;
 use crate::command;
 use crate::engine::process::{Kinds, Process as _};
 use crate::engine::{Mutation, PacketFault, PacketName, Seed, Span, Time};
@@ -160,8 +161,8 @@ pub trait Interface: Debug + Send + Sync {
     /// See [`SystemUnderTest::operations_in`].
     fn operations_in(&self, finding: &Finding, message: &str) -> BTreeSet<u64>;
 
-    /// See [`SystemUnderTest::RUNS_PROGRAMS`].
-    fn runs_programs(&self) -> bool;
+    /// See [`SystemUnderTest::CAPABILITIES`].
+    fn capabilities(&self) -> Capabilities;
 
     /// The mistakes that the servers can make on purpose.
     fn mutations(&self) -> Vec<Mutation>;
@@ -348,14 +349,15 @@ impl<G: SystemUnderTest> Interface for Typed<G> {
         G::operations_in(finding, message)
     }
 
-    fn runs_programs(&self) -> bool {
-        G::RUNS_PROGRAMS
+    fn capabilities(&self) -> Capabilities {
+        G::CAPABILITIES
     }
 
     fn mutations(&self) -> Vec<Mutation> {
         let kinds = (0..).take(G::Node::MESSAGE_KINDS.len());
         let to_servers = kinds.filter(|kind| G::ends_of(*kind).1 != Party::Client);
-        let of_engine = Mutation::of_engine(to_servers).filter(|_| !G::RUNS_PROGRAMS);
+        let of_engine =
+            Mutation::of_engine(to_servers).filter(|_| G::CAPABILITIES.has_engine_mutations);
         of_engine.chain(G::MUTATIONS.iter().copied()).collect()
     }
 

@@ -51,14 +51,14 @@ fn main() -> ExitCode {
             .model(|()| (), |(): &mut (), ()| ());
         return test.servers(1).clients(1).profile(Profile::Calm).main();
     }
-    let directory = format!("{}/{}", env!("CARGO_TARGET_TMPDIR"), std::process::id());
+    let directory = tempfile::tempdir().expect("a directory for the sweep");
     let program = std::env::current_exe().expect("a test knows where it is");
     let sweep = Command::new(program)
-        .args(["sweep", "--seeds", "1..9", "--out", &directory])
+        .args(["sweep", "--seeds", "1..9", "--out"])
+        .arg(directory.path())
         .env(SWEEP, "1")
         .output()
         .expect("the test starts again");
-    std::fs::remove_dir_all(&directory).expect("the sweep writes files");
     let printed = String::from_utf8_lossy(&sweep.stdout);
     assert_eq!(sweep.status.code(), Some(14), "{printed}");
     assert!(printed.contains("Another process ran the same scenario differently."), "{printed}");

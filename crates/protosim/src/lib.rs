@@ -92,8 +92,9 @@ pub use protosim_engine::engine::{LocalTime, Seed, Span, Stream, Time, WallTime}
 // The builder.
 pub use protosim_engine::scenario::Profile;
 pub use protosim_harness::protocol::{
-    Access, Accesses, Draw, Level, Servers, Test, Unmodelled, Untested, same, test,
+    Access, Accesses, Draw, Level, Servers, Test, Untested, same, test,
 };
+pub use protosim_harness::testing::Unmodelled;
 
 // The results.
 pub use protosim_engine::engine::Mutation;

@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::fs;
 use std::io::{self, Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::os::unix::fs::MetadataExt as _;
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::Arc;
@@ -17,6 +17,7 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 use tempfile::TempDir;
+use test_ports::Ports;
 
 type Tested<T = ()> = Result<T, Box<dyn Error>>;
 
@@ -31,16 +32,15 @@ struct Cluster {
     directory: TempDir,
     /// For each node: the ports for clients, for nodes and for HTTP.
     ports: Vec<[u16; 3]>,
+    _reserved: Ports,
 }
 
 impl Cluster {
     fn format(count: usize) -> Tested<Self> {
-        let listeners: Vec<_> =
-            (0..3 * count).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<_, _>>()?;
-        let ports = listeners.iter().map(|listener| Ok(listener.local_addr()?.port()));
-        let ports = ports.collect::<io::Result<Vec<_>>>()?.as_chunks().0.to_vec();
-        drop(listeners);
-        let cluster = Self { nodes: Vec::new(), directory: tempfile::tempdir()?, ports };
+        let reserved = Ports::reserve()?;
+        let ports = reserved.numbers().collect::<Vec<_>>().as_chunks().0[..count].to_vec();
+        let directory = tempfile::tempdir()?;
+        let cluster = Self { nodes: Vec::new(), directory, ports, _reserved: reserved };
         for node in 0..count {
             cluster.succeed(&format!("format {}", cluster.place(node)))?;
         }

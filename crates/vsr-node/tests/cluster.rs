@@ -8,6 +8,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use tempfile::TempDir;
+use test_ports::Ports;
 use vsr_node::storage::{self, Files, Memory};
 use vsr_node::transport::{Inbox, Local, LocalNode, Tcp, TcpClient, Transport};
 use vsr_node::vsr_core::configuration::Configuration;
@@ -44,6 +45,7 @@ struct Cluster {
     directory: TempDir,
     addresses: Vec<String>,
     nodes: Vec<Option<Node>>,
+    _ports: Ports,
 }
 
 impl Cluster {
@@ -57,13 +59,11 @@ impl Cluster {
 
     fn format() -> Result<Self, Box<dyn Error>> {
         let configuration = Configuration::of(3);
-        let listeners: Vec<_> =
-            (0..3).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<_, _>>()?;
-        let addresses = listeners.iter().map(|listener| Ok(listener.local_addr()?.to_string()));
-        let addresses = addresses.collect::<Result<_, std::io::Error>>()?;
-        drop(listeners);
+        let ports = Ports::reserve()?;
+        let addresses = ports.numbers().take(3).map(|port| format!("127.0.0.1:{port}")).collect();
         let directory = tempfile::tempdir()?;
-        let cluster = Self { configuration, directory, addresses, nodes: vec![None, None, None] };
+        let nodes = vec![None, None, None];
+        let cluster = Self { configuration, directory, addresses, nodes, _ports: ports };
         for me in configuration.replicas() {
             let files = Files::create(cluster.path(me), &configuration)?;
             storage::format(&configuration, me, &files)?;

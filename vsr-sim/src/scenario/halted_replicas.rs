@@ -102,7 +102,9 @@ impl Run<'_> {
             }
             *time > now
         });
-        for node in due.into_iter().filter(|node| !self.driver.progress.injector.is_kept_down(*node)) {
+        for node in
+            due.into_iter().filter(|node| !self.driver.progress.injector.is_kept_down(*node))
+        {
             self.driver.world.restart(node);
         }
     }

@@ -16,6 +16,8 @@ fn reports_expected_and_actual_verdict() {
         regressions::replay(
             &[(PathBuf::from("a.json"), scenario.untyped())],
             &crate::system(AnyService::default()),
+            1,
+            &|outcome| outcome,
         )
     };
     let regressions = replay(r#"{"verdict":"pass"}"#);

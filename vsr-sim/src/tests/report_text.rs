@@ -5,8 +5,9 @@ use protosim_engine::engine::{Seed, Span, Time};
 use protosim_engine::explain::decision::Decision;
 use protosim_engine::explain::{Cause, Explanation, Passing};
 use protosim_engine::report::summary::{Regressions, Summary, Unmet};
-use protosim_engine::report::text::{self, FailureContext, Kept, SweepContext};
+use protosim_engine::report::text::{self, FailureContext, NextStep, SweepContext};
 use protosim_engine::run::{Coverage, FaultCounts, Finding, FindingKind, Outcome, Verdict};
+use protosim_harness::search::report::Launcher as _;
 
 use crate::cluster::service::AnyService;
 
@@ -48,6 +49,9 @@ fn failure_report_has_verdict_evidence_and_commands() {
     let crash = cause(1_201, "r0 crashes", &[]);
     let effects = ["commits op118", "commit 117→118", "sends Reply v2 req7 op118 done to c1"];
     let curve = vec![(0, 3), (1_201_000_000, 19)];
+    let system = crate::system(AnyService::default());
+    let (outcome, path) = (outcome(Verdict::Fail(Box::new(finding))), "f/s.json".as_ref());
+    let reproduce = NextStep::new("reproduce", system.by_file(path, None));
     let context = FailureContext {
         explanation: Explanation {
             title: String::new(),
@@ -56,11 +60,9 @@ fn failure_report_has_verdict_evidence_and_commands() {
             passing: Some(Passing { part: "1".to_owned(), without: crash, instead: Vec::new() }),
             decision: Some(Decision { at_ns: Some(1_201_000_000), runs: 20, curve }),
         },
-        by_seed: Some("vsr-sim --seed 42".to_owned()),
-        kept: Some(Kept { replay: "f".to_owned(), scenario: "f/s.json".to_owned() }),
+        next_steps: [vec![reproduce], system.next_steps(path, &outcome)].concat(),
     };
-    let system = crate::system(AnyService::default());
-    let text = text::run(&system, &outcome(Verdict::Fail(Box::new(finding))), 0, &context);
+    let text = text::run(&system, &outcome, 0, &context);
     let expected = "\
 FAIL  seed 42  agreement  after 1.847 s of virtual time, 31,204 events
 
@@ -78,12 +80,11 @@ FAIL  seed 42  agreement  after 1.847 s of virtual time, 31,204 events
   Decided at 1.201000s: 19 of 20 runs fail that branch off there, and 3 from 0.000000s.
   The run passes without `r0 crashes` at 1.201000s.
 
-  by seed     vsr-sim --seed 42
-  reproduce   PROGRAM replay f
-  look        PROGRAM replay f --trace grid
-  state       PROGRAM replay f --at 1.847000s
-  shrink      PROGRAM shrink f
-  keep        mkdir -p scenarios/regressions && cp f/s.json scenarios/regressions/NAME.json
+  reproduce   PROGRAM replay f/s.json
+  look        add `--trace grid` to watch the run
+  state       add `--at 1.847000s` to see the state of each node
+  shrink      replace `replay` by `shrink` to find a shorter run
+  keep        copy the file to scenarios/regressions/, where each sweep replays it
 ";
     assert_eq!(text, expected.replace("PROGRAM", system.names().command));
 }
@@ -93,7 +94,7 @@ fn unknown_is_never_reported_as_a_pass() {
     let outcome = outcome(Verdict::Unknown("the log of r0 is full".to_owned()));
     let text =
         text::run(&crate::system(AnyService::default()), &outcome, 0, &FailureContext::default());
-    assert!(text.starts_with("UNKNOWN  seed 42  a budget ran out: the log of r0 is full\n"));
+    assert!(text.starts_with("UNKNOWN  seed 42  no verdict: the log of r0 is full\n"));
     let mut summary = Summary::default();
     summary.add(&outcome, 1);
     let mut context = SweepContext { wall_ns: 1_000, jobs: 1, ..Default::default() };
@@ -104,7 +105,15 @@ fn unknown_is_never_reported_as_a_pass() {
     let text = text::sweep(&Summary::default(), &context);
     assert!(text.starts_with("INTERRUPTED  0 seeds"), "{text}");
     let unmet = Regressions { replayed: 1, unmet: vec![Unmet::default()], stale: Vec::new() };
-    context.regressions = Some(&unmet);
+    context.regressions = Some(unmet);
     let text = text::sweep(&Summary::default(), &context);
     assert!(text.starts_with("FAIL  0 seeds"), "{text}");
+}
+
+#[test]
+fn regression_that_only_costs_too_much_fails_a_sweep() {
+    let unmet = vec![Unmet { exit_code: FindingKind::Cost.exit_code(), ..Unmet::default() }];
+    let regressions = Some(Regressions { replayed: 1, unmet, stale: Vec::new() });
+    let context = SweepContext { regressions, ..SweepContext::default() };
+    assert_eq!(context.exit_code(&Summary::default()), 16);
 }

@@ -2,7 +2,9 @@
 
 use crate::scenario::parse;
 use crate::scenario::run::Runner;
+use protosim_engine::format::signature;
 use protosim_engine::run::{Outcome, Verdict};
+use protosim_engine::scenario::{Expect, ExpectedVerdict};
 use protosim_engine::sut::Runner as _;
 
 /// A scenario with three replicas and two clients without a workload.
@@ -205,16 +207,16 @@ fn final_state_can_be_expected() {
 #[test]
 fn expected_failure_matches_only_the_same_failure() {
     let outcome = steps(r#"{"at":"50ms","do":{"expect":{"nodes":"r0","view":1}}}"#);
-    let expect = crate::scenario::Expect::<crate::scenario::expectation::Expectation>::failure(
-        outcome.finding().unwrap(),
-    );
-    assert!(expect.is_met(&outcome.verdict));
+    let expect = Expect::<()> {
+        verdict: ExpectedVerdict::Fail,
+        signature: outcome.finding().map(|finding| signature(finding.signature())),
+        ..Expect::default()
+    };
+    let with = |verdict| Outcome { verdict, ..outcome.clone() };
+    assert!(expect.is_met(&outcome));
     let other = steps(r#"{"at":"50ms","do":{"expect":{"nodes":"r0","view":2}}}"#);
-    assert!(!expect.is_met(&other.verdict));
-    assert!(!expect.is_met(&Verdict::Pass));
-    assert!(!expect.is_met(&Verdict::Unknown("time".to_owned())));
-    assert!(
-        crate::scenario::Expect::<crate::scenario::expectation::Expectation>::default()
-            .is_met(&Verdict::Pass)
-    );
+    assert!(!expect.is_met(&other));
+    assert!(!expect.is_met(&with(Verdict::Pass)));
+    assert!(!expect.is_met(&with(Verdict::Unknown("time".to_owned()))));
+    assert!(Expect::<()>::default().is_met(&with(Verdict::Pass)));
 }

@@ -115,7 +115,7 @@ struct OpenWrite {
 #[derive(Debug)]
 pub(super) struct CausalTrace {
     pub(super) servers: u8,
-    pub(super) runs_programs: bool,
+    pub(super) defers_work: bool,
     pub(super) entries: Vec<Entry>,
     /// The entry at which the faults stop.
     pub(super) healed: Option<usize>,
@@ -161,7 +161,7 @@ impl CausalTrace {
         let (servers, clients) = (scenario.cluster.servers(), scenario.cluster.clients());
         Self {
             servers,
-            runs_programs: system.runs_programs(),
+            defers_work: system.capabilities().defers_work,
             entries: Vec::new(),
             healed: None,
             last_stop: None,

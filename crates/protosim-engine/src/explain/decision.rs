@@ -95,8 +95,9 @@ impl Decision {
                 other.redraw = Some(Redraw { after: Time::from_ns(*at), seed: Seed::new(rounds) });
                 let outcome = runner.run(&other);
                 events += outcome.counters.events;
-                *failed +=
-                    u64::from(outcome.finding().is_some_and(|it| it.property == finding.property));
+                if outcome.findings().any(|found| found.property == finding.property) {
+                    *failed += 1;
+                }
             }
             (curve, rounds) = (next, rounds + 1);
         }

@@ -116,7 +116,7 @@ pub(super) fn causes(
     if let Some(nearest) = nearest {
         selection.differences(nearest);
     }
-    if trace.runs_programs {
+    if trace.defers_work {
         selection.interrupted_work();
     }
     selection.turns();

@@ -23,8 +23,7 @@ pub(super) fn cause(trace: &CausalTrace, place: usize, shown: &BTreeSet<usize>) 
         what += &format!(" (sent at {})", format::time(trace.entries[sender].at));
     }
     let is_client = matches!(entry.sort, Sort::Request | Sort::Answer);
-    // A program often reacts to a packet in a later step.
-    let is_silent = trace.runs_programs && !entry.acts();
+    let is_silent = trace.defers_work && !entry.acts();
     let effects = if is_client || is_silent { Vec::new() } else { effects(trace, entry, shown) };
     Cause { at: entry.at, node: entry.node, what, effects }
 }

@@ -469,9 +469,9 @@ impl Fault {
         }
     }
 
-    /// Whether only a machine that runs programs can have it.
+    /// Whether the engine cannot inject it, and leaves it to the node.
     #[must_use]
-    pub const fn needs_programs(&self) -> bool {
+    pub const fn is_delegated(&self) -> bool {
         matches!(
             self,
             Self::Kill { .. }

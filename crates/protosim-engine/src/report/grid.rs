@@ -45,24 +45,14 @@ impl Grid {
     /// A trace of a cluster with this many servers.
     #[must_use]
     pub fn new(out: Box<dyn Write + Send>, detail: Detail, servers: u8) -> Self {
-        Self::with_columns(out, detail, servers, servers)
-    }
-
-    /// A trace without the columns of the servers.
-    #[must_use]
-    pub fn without_columns(out: Box<dyn Write + Send>, detail: Detail, servers: u8) -> Self {
-        Self::with_columns(out, detail, servers, 0)
-    }
-
-    fn with_columns(out: Box<dyn Write + Send>, detail: Detail, servers: u8, columns: u8) -> Self {
         let mut grid = Self {
             out: Some(out),
             detail,
-            columns: vec!["-".to_owned(); columns.into()],
+            columns: vec!["-".to_owned(); servers.into()],
             pending: Vec::new(),
             servers,
         };
-        let names = (0..columns).map(format::server);
+        let names = (0..servers).map(format::server);
         let header = line("time", "event", names);
         grid.write(&header);
         grid
@@ -168,15 +158,7 @@ impl Listener for Grid {
         zone: &'static str,
         how: Resolution,
     ) {
-        let what = match how {
-            Resolution::Kept => format!("kept its write to {zone}"),
-            Resolution::Lost => format!("lost its write to {zone}"),
-            Resolution::Late => format!("has a late write to {zone}"),
-            Resolution::Torn { new, old } => {
-                format!("tore its write to {zone}: {new} sectors new, {old} old")
-            }
-        };
-        self.note(now, write.node, &what);
+        self.note(now, write.node, &format::resolution(how, zone));
     }
 
     fn node_crashed(&mut self, now: Time, node: NodeIndex, _: &dyn NodeView) {

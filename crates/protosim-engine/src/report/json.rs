@@ -1,18 +1,19 @@
 //! Records for programs: one JSON object a line, each with a format version and a kind.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::summary::{Regressions, Summary};
-use super::text::{FailureContext, commands};
+use super::summary::Summary;
+use super::text::{FailureContext, SweepContext};
 use crate::engine::random::Seed;
 use crate::explain::Cause;
 use crate::explain::decision::Decision;
 use crate::faults::Fault;
 use crate::format::signature;
 use crate::run::{Finding, Outcome, Verdict};
+use crate::scenario::Overrides;
 use crate::system::System;
 
 /// The version of the records. Fields are added within a version, never changed.
@@ -55,6 +56,9 @@ pub struct RunRecord {
 /// The explanation of a failure in a record.
 #[derive(Clone, Debug, Default, Serialize, JsonSchema)]
 pub struct Explained {
+    /// The other properties that the run violated.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    further: Vec<FurtherRecord>,
     /// The events that led to a failure, oldest first, and the violation.
     causes: Vec<String>,
     /// The most similar run that passes.
@@ -67,6 +71,14 @@ pub struct Explained {
     commands: BTreeMap<&'static str, String>,
 }
 
+/// A violated property beside the one in the verdict.
+#[derive(Clone, Debug, Serialize, JsonSchema)]
+struct FurtherRecord {
+    property: &'static str,
+    signature: String,
+    message: String,
+}
+
 /// A run that lacks one fault of the failing run, and passes.
 #[derive(Clone, Debug, Serialize, JsonSchema)]
 struct PassingRecord {
@@ -75,7 +87,7 @@ struct PassingRecord {
     /// That fault, as in `causes`.
     fault: String,
     /// Its first events that a cluster which waits forever never reaches.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     instead: Vec<String>,
 }
 
@@ -84,7 +96,13 @@ impl Explained {
     #[must_use]
     pub fn of(system: &System, outcome: &Outcome, context: &FailureContext) -> Self {
         let explanation = &context.explanation;
+        let further = outcome.further.iter().map(|finding| FurtherRecord {
+            property: finding.property,
+            signature: signature(finding.signature()),
+            message: system.readable(&finding.message, outcome.replicas),
+        });
         Self {
+            further: further.collect(),
             causes: explanation.sentences(),
             passing: explanation.passing.as_ref().map(|passing| PassingRecord {
                 without: passing.part.clone(),
@@ -92,7 +110,7 @@ impl Explained {
                 instead: passing.instead.iter().map(Cause::sentence).collect(),
             }),
             decision: explanation.decision.clone(),
-            commands: commands(system, outcome, context).into_iter().collect(),
+            commands: context.commands().collect(),
         }
     }
 }
@@ -149,21 +167,20 @@ pub struct FindingRecord {
     /// The explanation of that scenario, or else of the shortest run. Known failures have none.
     #[serde(flatten)]
     pub explained: Option<Explained>,
+    /// The same as a report for people.
+    #[serde(skip)]
+    pub report: Option<String>,
 }
 
 impl FailureRecord {
-    /// The record of a failed run; `None` if it did not fail.
+    /// The record of a finding of `seed`, which was drawn with these overrides.
     #[must_use]
-    pub fn of(outcome: &Outcome) -> Option<Self> {
-        outcome.finding().map(|finding| Self::new(outcome.seed, finding, ""))
-    }
-
-    fn new(seed: Seed, finding: &Finding, flags: &str) -> Self {
+    pub fn new(seed: Seed, finding: &Finding, overrides: &Overrides) -> Self {
         Self {
             seed: seed.number(),
             property: finding.property,
             signature: signature(finding.signature()),
-            flags: flags.trim_start().to_owned(),
+            flags: overrides.flags().trim_start().to_owned(),
         }
     }
 }
@@ -192,7 +209,6 @@ pub struct SweepRecord {
     messages: u64,
     requests: u64,
     view_changes: u64,
-    seeds_of_three: u64,
     /// The sum of the trace hashes of all runs.
     trace_hash: String,
     /// The shortest failures of each signature.
@@ -204,7 +220,7 @@ pub struct SweepRecord {
     /// Those of them that need another seed than their own, each with the value for `replay --seed`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     regression_seeds: BTreeMap<String, u64>,
-    /// Regressions of programs that passed although a fault did not strike.
+    /// Regressions that passed although a fault did not strike.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     regressions_stale: Vec<String>,
     interrupted: bool,
@@ -214,122 +230,35 @@ pub struct SweepRecord {
     coverage: BTreeMap<&'static str, u64>,
 }
 
-/// A line of `events.ndjson`.
-#[derive(Debug, Serialize, JsonSchema)]
-pub struct EventRecord {
-    format: u32,
-    #[schemars(extend("enum" = ["begun", "progress", "unknown", "failure", "regression"]))]
-    kind: &'static str,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    seed: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    property: Option<&'static str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    signature: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    message: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    done: Option<u64>,
-}
-
-impl EventRecord {
-    const fn new(kind: &'static str) -> Self {
-        Self {
-            format: FORMAT,
-            kind,
-            seed: None,
-            property: None,
-            signature: None,
-            message: None,
-            done: None,
-        }
-    }
-
-    /// A command began.
-    #[must_use]
-    pub fn begun(words: String) -> Self {
-        Self { message: Some(words), ..Self::new("begun") }
-    }
-
-    /// The number of seeds that are done.
-    #[must_use]
-    pub const fn progress(done: u64) -> Self {
-        let mut record = Self::new("progress");
-        record.done = Some(done);
-        record
-    }
-
-    /// A seed failed or has no verdict. `None` if it passed.
-    #[must_use]
-    pub fn of(outcome: &Outcome) -> Option<Self> {
-        let seed = Some(outcome.seed.number());
-        match &outcome.verdict {
-            Verdict::Pass => None,
-            Verdict::Unknown(what) => {
-                Some(Self { seed, message: Some(what.clone()), ..Self::new("unknown") })
-            }
-            Verdict::Fail(finding) => Some(Self {
-                seed,
-                property: Some(finding.property),
-                signature: Some(signature(finding.signature())),
-                message: Some(finding.message.clone()),
-                ..Self::new("failure")
-            }),
-        }
-    }
-
-    /// A regression has another result than expected.
-    #[must_use]
-    pub fn regression(words: String) -> Self {
-        Self { message: Some(words), ..Self::new("regression") }
-    }
-}
-
-/// The exit code of a run's verdict.
-#[must_use]
-pub const fn exit_code_of_run(verdict: &Verdict) -> u8 {
-    match verdict {
-        Verdict::Pass => 0,
-        Verdict::Fail(finding) => finding.kind.exit_code(),
-        Verdict::Unknown(_) => 20,
-    }
-}
-
-/// The exit code of a sweep: the most severe one of all seeds. Known signatures do not count.
-#[must_use]
-pub fn exit_code_of_sweep(summary: &Summary, known: &BTreeSet<u64>) -> u8 {
-    match summary.worst(known) {
-        Some(finding) => finding.kind.exit_code(),
-        None if summary.unknown > 0 => 20,
-        None => 0,
-    }
-}
-
 /// The more severe of two exit codes.
 #[must_use]
 pub fn worse(one: u8, other: u8) -> u8 {
-    const ORDER: [u8; 8] = [1, 14, 10, 11, 13, 12, 15, 20];
+    const ORDER: [u8; 9] = [1, 14, 10, 11, 13, 12, 15, 16, 20];
     let rank = |code| ORDER.iter().position(|other| *other == code).unwrap_or(ORDER.len());
     if rank(other) < rank(one) { other } else { one }
 }
 
 impl RunRecord {
-    /// The record of `outcome`, which took `wall_ns` and whose scenario was written to a file of
-    /// this name, if it was.
+    /// The record of `outcome`, which took `wall_ns`. `scenario` is its file, if it has one.
     #[must_use]
-    pub fn of(outcome: &Outcome, wall_ns: u64, scenario: Option<String>) -> Self {
+    pub fn of(
+        outcome: &Outcome,
+        wall_ns: u64,
+        scenario: Option<String>,
+        explained: Explained,
+    ) -> Self {
         let finding = outcome.finding();
-        let (verdict, reason) = match &outcome.verdict {
-            Verdict::Pass => ("pass", None),
-            Verdict::Fail(finding) => ("fail", Some(finding.message.clone())),
-            Verdict::Unknown(what) => ("unknown", Some(what.clone())),
+        let reason = match &outcome.verdict {
+            Verdict::Pass => None,
+            Verdict::Fail(finding) => Some(finding.message.clone()),
+            Verdict::Unknown(what) => Some(what.clone()),
         };
         Self {
             format: FORMAT,
             kind: "run",
             seed: outcome.seed.number(),
-            verdict,
-            exit_code: exit_code_of_run(&outcome.verdict),
+            verdict: outcome.verdict.name(),
+            exit_code: outcome.verdict.exit_code(),
             trace_hash: format!("{:032x}", outcome.trace_hash),
             events: outcome.counters.events,
             messages: outcome.counters.sent,
@@ -342,15 +271,9 @@ impl RunRecord {
             signature: finding.map(|finding| signature(finding.signature())),
             message: reason,
             scenario,
-            explained: Explained::default(),
+            explained,
             replay: None,
         }
-    }
-
-    /// The same, with what led to a failure, and the commands that help next.
-    #[must_use]
-    pub fn explained(self, explained: Explained) -> Self {
-        Self { explained, ..self }
     }
 
     /// The same, of a replay that exits with `exit_code`.
@@ -360,35 +283,20 @@ impl RunRecord {
     }
 }
 
-/// The fields of a sweep's record besides its summary.
-#[derive(Debug, Default)]
-pub struct Ending<'a> {
-    /// How long it took.
-    pub wall_ns: u64,
-    /// CPU time of the process in nanoseconds, if the system reports it.
-    pub cpu_ns: Option<u64>,
-    /// The code with which the command exits: 0 if everything passed.
-    pub exit_code: u8,
-    /// The results of the regressions, if there are any.
-    pub regressions: Option<&'a Regressions>,
-    /// Whether it was ended before its time.
-    pub is_interrupted: bool,
-    /// The planned seeds that were not run.
-    pub missing: Vec<String>,
-    /// The failures, by signature.
-    pub findings: Vec<FindingRecord>,
-}
-
 impl SweepRecord {
     /// The record of a command that ends with a summary: `sweep` or `merge`.
     #[must_use]
-    pub fn of(kind: &'static str, summary: &Summary, ending: Ending<'_>) -> Self {
-        let unmet = |regressions: &Regressions| {
-            regressions.unmet.iter().map(|unmet| unmet.path.clone()).collect()
-        };
+    pub fn of(
+        kind: &'static str,
+        summary: &Summary,
+        context: &SweepContext,
+        findings: Vec<FindingRecord>,
+    ) -> Self {
+        let regressions = context.regressions.clone().unwrap_or_default();
+        let unmet = regressions.unmet.iter();
         let kept = summary.failures.values().flatten();
         let failures =
-            kept.map(|failure| FailureRecord::new(failure.seed, &failure.finding, &failure.flags));
+            kept.map(|kept| FailureRecord::new(kept.seed, &kept.finding, &kept.overrides));
         let record = Self {
             format: FORMAT,
             kind,
@@ -399,25 +307,24 @@ impl SweepRecord {
             skipped: summary.skipped.clone(),
             failed: summary.failed,
             unknown: summary.unknown,
-            exit_code: ending.exit_code,
-            wall_ns: ending.wall_ns,
-            cpu_ns: ending.cpu_ns,
+            exit_code: context.exit_code(summary),
+            wall_ns: context.wall_ns,
+            cpu_ns: context.cpu_ns,
             events: summary.events,
             messages: summary.messages,
             requests: summary.requests,
             view_changes: summary.view_changes,
-            seeds_of_three: summary.seeds_of_three,
             trace_hash: format!("{:032x}", summary.trace_hash),
             failures: Vec::new(),
-            findings: ending.findings,
-            regressions: ending.regressions.map_or(0, |regressions| regressions.replayed),
-            regressions_unmet: ending.regressions.map(unmet).unwrap_or_default(),
-            regression_seeds: (ending.regressions.iter().flat_map(|it| &it.unmet))
+            findings,
+            regressions: regressions.replayed,
+            regressions_unmet: unmet.clone().map(|unmet| unmet.path.clone()).collect(),
+            regression_seeds: unmet
                 .filter_map(|unmet| Some((unmet.path.clone(), unmet.seed?.number())))
                 .collect(),
-            regressions_stale: ending.regressions.map(|it| it.stale.clone()).unwrap_or_default(),
-            interrupted: ending.is_interrupted,
-            missing: ending.missing,
+            regressions_stale: regressions.stale,
+            interrupted: context.is_interrupted,
+            missing: context.missing.clone(),
             faults: Fault::NAMES.into_iter().zip(summary.faults.0).collect(),
             coverage: summary.coverage.iter().collect(),
         };

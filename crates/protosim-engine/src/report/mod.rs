@@ -1,6 +1,5 @@
 //! Reports about runs, for people and for programs.
 
-pub mod confidence;
 pub mod event_at;
 pub mod grid;
 pub mod html;

@@ -2,7 +2,7 @@
 
 use crate::engine::PacketFault;
 use crate::faults::{Fault, Gate, Selector, Settled, Step, StepDuration, Trigger, WorldEventName};
-use crate::format::{count, word};
+use crate::format::{counted, word};
 use crate::scenario::{Action, NamedPacketFault, Scenario};
 
 /// The title of a scenario, or its origin if it has none.
@@ -31,15 +31,13 @@ pub fn scenario(scenario: &Scenario) -> String {
     let cluster = &scenario.cluster;
     let asked = scenario.workload.as_ref().map_or_else(
         || "without a workload".to_owned(),
-        |workload| format!("with {} requests", count(workload.requests().into())),
+        |workload| format!("with {}", counted(workload.requests().into(), "request")),
     );
-    let (replicas, clients) = (cluster.servers(), cluster.clients());
-    line(format!(
-        "  {replicas} replicas; {clients} clients {asked}; at most {}",
-        scenario.duration
-    ));
+    let replicas = counted(cluster.servers().into(), "replica");
+    let clients = counted(cluster.clients().into(), "client");
+    line(format!("  {replicas}; {clients} {asked}; at most {}", scenario.duration));
     if !scenario.packet_faults.is_empty() {
-        line(format!("  {} packet faults", scenario.packet_faults.len()));
+        line(format!("  {}", counted(scenario.packet_faults.len() as u64, "packet fault")));
     }
     if !scenario.steps.is_empty() {
         line(String::new());

@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::confidence::{self, Situations};
 use crate::engine::Seed;
 use crate::faults::Fault;
+use crate::format::count;
 use crate::run::{Coverage, FaultCounts, Finding, Outcome, Verdict};
+use crate::scenario::Overrides;
 
 /// How many seeds of each signature are kept. The shortest runs are kept.
 pub const SEEDS_PER_SIGNATURE: usize = 4;
@@ -18,20 +19,29 @@ const UNKNOWNS_KEPT: usize = 8;
 /// How many of the slowest seeds are kept.
 const SLOWEST_KEPT: usize = 5;
 
-/// A failing seed.
+/// A sweep with fewer seeds gives no confidence.
+const CONFIDENCE_SEEDS_MIN: u64 = 100;
+
+/// The signatures of known failures, and why each is still open.
+pub type Known = BTreeMap<u64, String>;
+
+/// A finding of a failing seed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failure {
-    /// Repeats the run, together with the flags.
+    /// Repeats the run, together with the overrides.
     pub seed: Seed,
     /// The number of events of its run.
     pub events: u64,
     /// The violation.
     pub finding: Finding,
+    /// The signatures of the run's findings that come before this one.
+    #[serde(default)]
+    pub earlier: Vec<u64>,
     /// The number of servers.
     pub replicas: u8,
-    /// The flags with which `run --seed` repeats it, each after a space.
+    /// The settings with which the seed was drawn.
     #[serde(skip)]
-    pub flags: String,
+    pub overrides: Overrides,
 }
 
 /// The result of replaying the regressions.
@@ -41,7 +51,7 @@ pub struct Regressions {
     pub replayed: u64,
     /// The scenarios with another result than expected.
     pub unmet: Vec<Unmet>,
-    /// Regressions of programs that passed although a fault did not strike. They may test nothing.
+    /// Regressions that passed although a fault did not strike. They may test nothing.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stale: Vec<String>,
 }
@@ -57,6 +67,9 @@ pub struct Unmet {
     /// Its title: the rule that it shows.
     #[serde(default)]
     pub title: String,
+    /// The first violated property.
+    #[serde(default)]
+    pub property: Option<String>,
     /// The expected verdict.
     pub expected: String,
     /// The actual verdict.
@@ -121,21 +134,20 @@ pub struct Summary {
     /// The sum of all trace hashes. Two sweeps that have it in common ran the same runs.
     #[serde(with = "hexadecimal")]
     pub trace_hash: u128,
-    /// Seeds whose cluster had three replicas or more.
-    pub seeds_of_three: u64,
     /// How often each fault was injected.
     #[serde(with = "by_name")]
     pub faults: FaultCounts,
     /// The coverage marks that were reached.
     pub coverage: Coverage,
-    /// How rare the situations were that runs reached.
+    /// How many seeds reached each mark.
     #[serde(default)]
-    pub situations: Situations,
+    pub seeds_by_mark: Coverage,
     /// The wall times of the slowest seeds in nanoseconds, in ascending order.
     pub slowest: BTreeSet<(u64, Seed)>,
     /// How many seeds took at least 2^n µs, and less than twice that.
     pub durations: [u64; 32],
-    /// The shortest failures of each signature.
+    /// The shortest failures of each signature. A run counts for each of its findings, so that no
+    /// list of known failures can hide one behind another.
     pub failures: BTreeMap<u64, Vec<Failure>>,
     /// How many seeds failed with each signature.
     pub failures_by_signature: BTreeMap<u64, u64>,
@@ -159,14 +171,13 @@ impl Summary {
         self.view_changes += outcome.view_changes;
         self.virtual_ns += u128::from(outcome.virtual_time.as_ns());
         self.trace_hash = self.trace_hash.wrapping_add(outcome.trace_hash);
-        self.seeds_of_three += u64::from(outcome.replicas >= 3);
         self.add_faults(&outcome.faults);
         self.coverage.merge(&outcome.coverage);
-        self.situations.add(&outcome.coverage);
+        let reached = outcome.coverage.iter().map(|(mark, times)| (mark, times.min(1)));
+        self.seeds_by_mark.merge(&Coverage::new(reached));
         let doublings = (wall_ns / 1_000).max(1).ilog2().min(31);
         self.durations[doublings as usize] += 1;
         self.slowest.insert((wall_ns, outcome.seed));
-        self.trim_slowest();
         match &outcome.verdict {
             Verdict::Pass => {
                 self.passed += 1;
@@ -177,21 +188,26 @@ impl Summary {
             Verdict::Unknown(what) => {
                 self.unknown += 1;
                 self.unknowns.insert(outcome.seed, what.clone());
-                self.trim_unknowns();
             }
-            Verdict::Fail(finding) => {
-                self.failed += 1;
-                let signature = finding.signature();
-                *self.failures_by_signature.entry(signature).or_default() += 1;
-                self.keep(Failure {
-                    seed: outcome.seed,
-                    events: outcome.counters.events,
-                    finding: (**finding).clone(),
-                    replicas: outcome.replicas,
-                    flags: String::new(),
-                });
-            }
+            Verdict::Fail(_) => self.failed += 1,
         }
+        let mut earlier = Vec::new();
+        for finding in outcome.findings() {
+            if earlier.contains(&finding.signature()) {
+                continue;
+            }
+            *self.failures_by_signature.entry(finding.signature()).or_default() += 1;
+            self.keep(Failure {
+                seed: outcome.seed,
+                events: outcome.counters.events,
+                finding: finding.clone(),
+                earlier: earlier.clone(),
+                replicas: outcome.replicas,
+                overrides: Overrides::default(),
+            });
+            earlier.push(finding.signature());
+        }
+        self.trim();
     }
 
     fn add_faults(&mut self, more: &FaultCounts) {
@@ -200,13 +216,10 @@ impl Summary {
         }
     }
 
-    fn trim_slowest(&mut self) {
+    fn trim(&mut self) {
         while self.slowest.len() > SLOWEST_KEPT {
             self.slowest.pop_first();
         }
-    }
-
-    fn trim_unknowns(&mut self) {
         while self.unknowns.len() > UNKNOWNS_KEPT {
             self.unknowns.pop_last();
         }
@@ -214,24 +227,32 @@ impl Summary {
 
     fn keep(&mut self, failure: Failure) {
         let kept = self.failures.entry(failure.finding.signature()).or_default();
-        let rank = |one: &Failure, other: &Failure| {
-            let order = (one.events, one.seed).cmp(&(other.events, other.seed));
-            order.then_with(|| one.flags.cmp(&other.flags))
-        };
-        let place = kept.partition_point(|other| rank(other, &failure).is_lt());
-        if kept.get(place).is_some_and(|other| rank(other, &failure).is_eq()) {
-            // Another build ran the same seed.
-            return;
+        let rank = |failure: &Failure| (failure.events, failure.seed, failure.overrides);
+        // Another build may have run the same seed.
+        if let Err(index) = kept.binary_search_by_key(&rank(&failure), rank) {
+            kept.insert(index, failure);
+            kept.truncate(SEEDS_PER_SIGNATURE);
         }
-        kept.insert(place, failure);
-        kept.truncate(SEEDS_PER_SIGNATURE);
     }
 
-    /// What the sweep is worth, if no seed failed.
+    /// What the sweep is worth, if all seeds passed.
+    ///
+    /// If a share `p` of all seeds failed, `n` seeds would pass with a chance of `(1 - p)^n`. That
+    /// is less than 5 % from `p = 3 / n` on (the rule of three).
     #[must_use]
     pub fn confidence(&self) -> Option<String> {
-        let is_quiet = self.passed == self.seeds;
-        is_quiet.then(|| confidence::of_quiet_sweep(self.seeds, &self.situations)).flatten()
+        (self.passed == self.seeds && self.seeds >= CONFIDENCE_SEEDS_MIN).then(|| {
+            format!("95 % sure that fewer than 1 in {} seeds fails", count(self.seeds / 3))
+        })
+    }
+
+    /// The marks that the fewest seeds have reached, and the number of these seeds.
+    #[must_use]
+    pub fn rarest(&self, count: usize) -> Vec<(&'static str, u64)> {
+        let mut marks: Vec<_> = self.seeds_by_mark.iter().filter(|(_, seeds)| *seeds > 0).collect();
+        marks.sort_by_key(|(mark, seeds)| (*seeds, *mark));
+        marks.truncate(count);
+        marks
     }
 
     /// Adds another part of the sweep. The order of the parts does not matter.
@@ -249,12 +270,10 @@ impl Summary {
         self.view_changes += other.view_changes;
         self.virtual_ns += other.virtual_ns;
         self.trace_hash = self.trace_hash.wrapping_add(other.trace_hash);
-        self.seeds_of_three += other.seeds_of_three;
         self.add_faults(&other.faults);
         self.coverage.merge(&other.coverage);
-        self.situations.merge(other.situations);
+        self.seeds_by_mark.merge(&other.seeds_by_mark);
         self.slowest.extend(other.slowest);
-        self.trim_slowest();
         for (mine, more) in self.durations.iter_mut().zip(other.durations) {
             *mine += more;
         }
@@ -265,16 +284,7 @@ impl Summary {
             *self.failures_by_signature.entry(signature).or_default() += count;
         }
         self.unknowns.extend(other.unknowns);
-        self.trim_unknowns();
-    }
-
-    /// The most severe finding whose signature is not in `known`. It decides the exit code.
-    #[must_use]
-    pub fn worst(&self, known: &BTreeSet<u64>) -> Option<&Finding> {
-        let new = self.failures.iter().filter(|(signature, _)| !known.contains(signature));
-        new.filter_map(|(_, kept)| kept.first())
-            .map(|failure| &failure.finding)
-            .min_by_key(|finding| finding.kind)
+        self.trim();
     }
 }
 
@@ -309,5 +319,19 @@ mod by_name {
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<FaultCounts, D::Error> {
         let counts = BTreeMap::<String, u64>::deserialize(from)?;
         Ok(FaultCounts(Fault::NAMES.map(|name| counts.get(name).copied().unwrap_or_default())))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn confidence_follows_the_rule_of_three_and_needs_only_passes() {
+        let confidence =
+            |seeds, passed| Summary { seeds, passed, ..Summary::default() }.confidence();
+        let expected = "95 % sure that fewer than 1 in 333 seeds fails";
+        assert_eq!(confidence(1_000, 1_000).as_deref(), Some(expected));
+        assert_eq!((confidence(99, 99), confidence(1_000, 999)), (None, None));
     }
 }

@@ -2,18 +2,18 @@
 //! commands to copy.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
-use std::path::Path;
 
-use super::confidence;
-use super::summary::{Regressions, Summary, Unmet};
-use crate::command::argument;
-use crate::engine::Time;
+use super::json::worse;
+use super::summary::{Known, Regressions, Summary, Unmet};
+use crate::engine::{Seed, Time};
 use crate::explain::{Cause, Explanation};
 use crate::faults::Fault;
 use crate::format::{count, counted, seconds, signature, time, wall};
-use crate::run::{FaultCounts, Finding, NOT_SIMULATED, Outcome, Verdict};
-use crate::system::{Names, System};
+use crate::run::{FaultCounts, Finding, FindingKind, NOT_SIMULATED, Outcome, Verdict};
+use crate::system::System;
+
+/// The exit code of an interrupted command.
+pub const INTERRUPTED: u8 = 130;
 
 /// The width of a line without its indentation, if its parts are short enough.
 const COLUMNS: usize = 96;
@@ -33,10 +33,7 @@ fn virtual_time(ns: u128) -> String {
 
 /// The number of steps that did nothing, and perhaps the reasons.
 fn skipped(reasons: &BTreeMap<String, u64>, is_verbose: bool) -> String {
-    let all = match reasons.values().sum() {
-        1 => "1 step".to_owned(),
-        steps => format!("{} steps", count(steps)),
-    };
+    let all = counted(reasons.values().sum(), "step");
     if !is_verbose {
         return all + " (-v says why)";
     }
@@ -44,49 +41,43 @@ fn skipped(reasons: &BTreeMap<String, u64>, is_verbose: bool) -> String {
     all + &reasons.collect::<String>()
 }
 
+/// A line with a label and a value.
+#[must_use]
+pub fn row(label: &str, value: &str) -> String {
+    format!("  {label:<11} {value}").trim_end().to_owned() + "\n"
+}
+
 /// The report of a run that passed.
 fn passed(system: &System, outcome: &Outcome, wall_ns: u64) -> String {
-    let mut text = String::new();
     let counters = &outcome.counters;
-    let dropped: u64 = counters.dropped.iter().sum();
-    let mut line = |line: String| {
-        text.push_str(&line);
-        text.push('\n');
-    };
+    let took = if wall_ns > 0 { format!(", in {}", wall(wall_ns)) } else { String::new() };
     let but = if outcome.waived.is_empty() { "" } else { ", with caveats" };
-    line(format!(
-        "PASS  seed {}  after {} of virtual time, {} events, in {}{but}",
+    let mut text = format!(
+        "PASS  seed {}  after {} of virtual time, {}{took}{but}\n\n",
         outcome.seed.number(),
         seconds(outcome.virtual_time),
-        count(counters.events),
-        wall(wall_ns)
-    ));
-    line(String::new());
+        counted(counters.events, "event"),
+    );
+    let mut line = |label: &str, value: String| text += &format!("  {label:<10} {value}\n");
     for (label, value) in system.overview(outcome) {
-        line(format!("  {label:<10} {value}"));
+        line(label, value);
     }
-    line(format!(
-        "  messages   {} sent, {} dropped, {} duplicated",
-        count(counters.sent),
-        count(dropped),
-        count(counters.duplicated)
-    ));
-    line(format!("  faults     {}", fault_counts(&outcome.faults)));
+    let [sent, dropped, duplicated] =
+        [counters.sent, counters.dropped.iter().sum(), counters.duplicated].map(count);
+    line("messages", format!("{sent} sent, {dropped} dropped, {duplicated} duplicated"));
+    line("faults", fault_counts(&outcome.faults));
     if counters.crashes > 0 && counters.writes > 0 {
-        line(format!(
-            "  crashes    {}, {} of them with a write in flight",
-            count(counters.crashes),
-            count(counters.crashes_while_writing)
-        ));
+        let [all, writing] = [counters.crashes, counters.crashes_while_writing].map(count);
+        line("crashes", format!("{all}, {writing} of them with a write in flight"));
     }
     if outcome.view_changes > 0 {
-        line(format!("  views      {} view changes", count(outcome.view_changes)));
+        line("views", counted(outcome.view_changes, "view change"));
     }
     if !outcome.unfired.is_empty() {
-        line(format!("  skipped    {}", skipped(&outcome.skipped(), true)));
+        line("skipped", skipped(&outcome.skipped(), true));
     }
-    outcome.caveats().for_each(|what| line(format!("  caveat     {what}")));
-    line(format!("  trace      {:032x}", outcome.trace_hash));
+    outcome.caveats().for_each(|what| line("caveat", what));
+    line("trace", format!("{:032x}", outcome.trace_hash));
     text + &not_simulated(outcome)
 }
 
@@ -97,18 +88,6 @@ fn not_simulated(outcome: &Outcome) -> String {
         .not_simulated()
         .map(|all| format!("  {NOT_SIMULATED}{all}\n"))
         .unwrap_or_default()
-}
-
-/// Commands to try after a seed has passed.
-fn next_steps(system: &System, context: &FailureContext) -> String {
-    let Some(by_seed) = &context.by_seed else { return String::new() };
-    let command = system.names().command;
-    format!(
-        "\nNext, watch this run here or in a browser, or search many seeds for a failure:\n\n\
-         \x20 {by_seed} --trace grid\n\
-         \x20 {by_seed} --report run.html\n\
-         \x20 {command} sweep --duration 1m\n"
-    )
 }
 
 /// Recommends `command` after a short sweep has passed.
@@ -132,63 +111,82 @@ fn fault_counts(faults: &FaultCounts) -> String {
 pub struct FailureContext {
     /// The events that led to it.
     pub explanation: Explanation,
-    /// The command that runs the seed again.
-    pub by_seed: Option<String>,
-    /// Where it was kept.
-    pub kept: Option<Kept>,
+    /// What the user can do next.
+    pub next_steps: Vec<NextStep>,
 }
 
-/// Where a failure was kept, quoted for a command line.
+/// A command that reproduces, explains or keeps a failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Kept {
-    /// The argument of `replay` and `shrink`: a directory or a file.
-    pub replay: String,
-    /// The file with the scenario.
-    pub scenario: String,
+pub struct NextStep {
+    /// Its purpose, in a word or two.
+    pub label: &'static str,
+    /// The complete command, for records and web pages.
+    pub command: String,
+    /// What a terminal shows instead, so that a long path appears only once.
+    pub advice: Option<String>,
 }
 
-/// The report of a run.
+impl NextStep {
+    /// A step whose command is shown in full.
+    #[must_use]
+    pub const fn new(label: &'static str, command: String) -> Self {
+        Self { label, command, advice: None }
+    }
+
+    /// A step that a terminal shows as `advice`.
+    #[must_use]
+    pub const fn advised(label: &'static str, command: String, advice: String) -> Self {
+        Self { label, command, advice: Some(advice) }
+    }
+}
+
+impl FailureContext {
+    /// The label and the complete command of each next step.
+    pub(super) fn commands(&self) -> impl Iterator<Item = (&'static str, String)> {
+        self.next_steps.iter().map(|step| (step.label, step.command.clone()))
+    }
+}
+
+/// The report of a run. A wall time of zero is left out.
 #[must_use]
 pub fn run(system: &System, outcome: &Outcome, wall_ns: u64, context: &FailureContext) -> String {
-    match &outcome.verdict {
-        Verdict::Pass => passed(system, outcome, wall_ns) + &next_steps(system, context),
-        Verdict::Unknown(budget) => {
-            let mut text =
-                format!("UNKNOWN  seed {}  a budget ran out: {budget}\n", outcome.seed.number());
-            push_commands(&mut text, system, outcome, context);
-            text
-        }
-        Verdict::Fail(finding) => {
-            let mut text = format!(
-                "FAIL  seed {}  {}  after {} of virtual time, {} events\n",
-                outcome.seed.number(),
-                finding.property,
-                seconds(finding.at.since(Time::ZERO)),
-                count(outcome.counters.events)
-            );
-            let message = system.readable(&finding.message, outcome.replicas);
-            push_finding(&mut text, &message);
-            push_lines(&mut text, &explanation(&context.explanation));
-            push_commands(&mut text, system, outcome, context);
-            text
-        }
+    let seed = outcome.seed.number();
+    let mut text = match &outcome.verdict {
+        Verdict::Pass => return passed(system, outcome, wall_ns),
+        Verdict::Unknown(reason) => format!("UNKNOWN  seed {seed}  no verdict: {reason}\n"),
+        Verdict::Fail(finding) => format!(
+            "FAIL  seed {seed}  {}  after {} of virtual time, {}\n",
+            finding.property,
+            seconds(finding.at.since(Time::ZERO)),
+            counted(outcome.counters.events, "event")
+        ),
+    };
+    text += &paragraph(&findings(system, outcome));
+    text += &paragraph(&explanation(&context.explanation).join("\n"));
+    text += &format!("\n{}", not_simulated(outcome));
+    for NextStep { label, command, advice } in &context.next_steps {
+        text += &row(label, advice.as_ref().unwrap_or(command));
     }
+    text
 }
 
-fn push_finding(text: &mut String, message: &str) {
-    push_lines(text, &message.lines().map(str::to_owned).collect::<Vec<_>>());
+/// The messages of all findings of a run. Those after the first one name their properties.
+#[must_use]
+pub fn findings(system: &System, outcome: &Outcome) -> String {
+    let message = |finding: &Finding| system.readable(&finding.message, outcome.replicas);
+    let mut text = outcome.finding().map(message).unwrap_or_default();
+    for finding in &outcome.further {
+        let (property, at) = (finding.property, time(finding.at));
+        text += &format!("\n\nAlso violated: {property}, at {at}\n{}", message(finding));
+    }
+    text
 }
 
-/// Appends an indented paragraph, unless it is empty.
-fn push_lines(text: &mut String, lines: &[String]) {
-    if !lines.is_empty() {
-        text.push('\n');
-    }
-    for line in lines {
-        let indent = if line.is_empty() { "" } else { "  " };
-        // Writing to a string never fails.
-        writeln!(text, "{indent}{line}").ok();
-    }
+/// The text indented, after an empty line. An empty text stays empty.
+fn paragraph(text: &str) -> String {
+    let indent = |line: &str| if line.is_empty() { "\n".to_owned() } else { format!("  {line}\n") };
+    let lines: String = text.lines().map(indent).collect();
+    if lines.is_empty() { lines } else { format!("\n{lines}") }
 }
 
 /// The lines of an explanation.
@@ -227,117 +225,109 @@ fn cause(cause: &Cause) -> Vec<String> {
     lines
 }
 
-fn push_commands(text: &mut String, system: &System, outcome: &Outcome, context: &FailureContext) {
-    text.push('\n');
-    *text += &not_simulated(outcome);
-    for (label, command) in commands(system, outcome, context) {
-        // Writing to a string never fails.
-        writeln!(text, "  {label:<11} {command}").ok();
-    }
-}
-
-/// The commands that reproduce, explain and keep a failure, each with a label.
+/// The report of a regression with another result than expected. `command` repeats its run.
 #[must_use]
-pub fn commands(
-    system: &System,
-    outcome: &Outcome,
-    context: &FailureContext,
-) -> Vec<(&'static str, String)> {
-    let by_seed = context.by_seed.iter().map(|command| ("by seed", command.clone()));
-    let mut commands: Vec<_> = by_seed.collect();
-    if let Some(Kept { replay, scenario }) = &context.kept {
-        let Names { command: program, regressions: directory, .. } = system.names();
-        commands.extend([
-            ("reproduce", format!("{program} replay {replay}")),
-            ("look", format!("{program} replay {replay} --trace grid")),
-        ]);
-        if system.runs_programs() {
-            commands.push(("logs", format!("{program} replay {replay} --logs -")));
-        }
-        let at = outcome.finding().map(|finding| finding.at);
-        commands.extend(at.map(|at| ("state", format!("{program} replay {replay} --at {at}"))));
-        if scenario.ends_with("shrunk.json") {
-            commands.push(("needs", format!("{program} replay {replay} --without each")));
-        } else {
-            commands.push(("shrink", format!("{program} shrink {replay}")));
-        }
-        commands
-            .push(("keep", format!("mkdir -p {directory} && cp {scenario} {directory}/NAME.json")));
-    }
-    commands
-}
-
-/// The report of a regression with another result than expected.
-#[must_use]
-pub fn unmet(system: &System, unmet: &Unmet) -> String {
-    let Unmet { path, seed, title, expected, found, message, causes, .. } = unmet;
-    let (program, replay) = (system.names().command, argument(Path::new(path)));
+pub fn unmet(unmet: &Unmet, command: &str) -> String {
+    let Unmet { path, title, expected, found, message, causes, .. } = unmet;
     let mut text = format!("FAIL  regression {path}\n");
     if !title.is_empty() {
-        push_finding(&mut text, &format!("Title: {title}"));
+        text += &paragraph(&format!("Title: {title}"));
     }
-    push_finding(&mut text, message);
-    push_lines(&mut text, causes);
-    let verdicts = format!("\n  expected    {expected}\n  found       {found}\n");
-    let seed = seed.map_or_else(String::new, |seed| format!(" --seed {}", seed.number()));
-    text + &verdicts + &format!("\n  reproduce   {program} replay {replay}{seed}\n")
+    text += &(paragraph(message) + &paragraph(&causes.join("\n")));
+    let (expected, found) = (row("expected", expected), row("found", found));
+    format!("{text}\n{expected}{found}\n{}", row("reproduce", command))
 }
 
-/// Further contents of the report of a sweep.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct SweepContext<'a> {
+/// The results of a sweep apart from its summary.
+#[derive(Clone, Debug, Default)]
+pub struct SweepContext {
     /// The wall time of the sweep.
     pub wall_ns: u64,
+    /// Its CPU time, if the operating system reports it.
+    pub cpu_ns: Option<u64>,
     /// The number of threads. Zero for the joined results of several sweeps.
     pub jobs: usize,
     /// The result of the regressions, if there are any.
-    pub regressions: Option<&'a Regressions>,
+    pub regressions: Option<Regressions>,
     /// Whether the sweep was interrupted.
     pub is_interrupted: bool,
     /// Whether to show all counters.
     pub is_verbose: bool,
-    /// The known failures: their signatures, and why they are open.
-    pub known: Option<&'a BTreeMap<u64, String>>,
+    /// The known failures.
+    pub known: Known,
     /// The planned seeds that were not run.
-    pub missing: &'a [String],
+    pub missing: Vec<String>,
+    /// A failing seed that ran differently when its files were written.
+    pub nondeterministic: Option<Seed>,
 }
 
-impl SweepContext<'_> {
-    fn known(&self, signature: u64) -> Option<&str> {
-        self.known?.get(&signature).map(String::as_str)
+impl SweepContext {
+    /// The regressions with another result than expected.
+    #[must_use]
+    pub fn unmet(&self) -> &[Unmet] {
+        self.regressions.as_ref().map_or(&[], |regressions| &regressions.unmet)
+    }
+
+    /// The exit codes of the regressions and the findings that fail the sweep.
+    fn failures(&self, summary: &Summary) -> impl Iterator<Item = u8> {
+        let new = summary.failures.iter().filter(|(key, _)| !self.known.contains_key(key));
+        let codes = new.map(|(_, kept)| kept[0].finding.kind.exit_code());
+        let differs = self.nondeterministic.map(|_| FindingKind::Nondeterminism.exit_code());
+        codes.chain(differs).chain(self.unmet().iter().map(|unmet| unmet.exit_code))
+    }
+
+    /// Whether some seeds were not run, or have no verdict.
+    #[must_use]
+    pub const fn is_incomplete(&self, summary: &Summary) -> bool {
+        summary.unknown > 0 || !self.missing.is_empty()
+    }
+
+    /// The exit code of the sweep: that of its most severe failure that is not known.
+    #[must_use]
+    pub fn exit_code(&self, summary: &Summary) -> u8 {
+        let otherwise = if self.is_incomplete(summary) { Verdict::UNKNOWN } else { 0 };
+        if self.is_interrupted {
+            INTERRUPTED
+        } else {
+            self.failures(summary).fold(otherwise, worse)
+        }
+    }
+
+    /// The verdict of the sweep, in one word. `KNOWN` means that each run has only known failures.
+    pub(super) fn verdict(&self, summary: &Summary) -> &'static str {
+        if self.failures(summary).next().is_some() {
+            "FAIL"
+        } else if self.is_interrupted {
+            "INTERRUPTED"
+        } else if self.is_incomplete(summary) {
+            "UNKNOWN"
+        } else if summary.passed == 0 && summary.failed > 0 {
+            "KNOWN"
+        } else {
+            "PASS"
+        }
     }
 }
 
 /// The report of a sweep: the verdict and the figures. Each failure has its own report.
 #[must_use]
-pub fn sweep(summary: &Summary, context: &SweepContext<'_>) -> String {
-    let SweepContext { wall_ns, jobs, regressions, is_interrupted, is_verbose, .. } = *context;
+pub fn sweep(summary: &Summary, context: &SweepContext) -> String {
+    let SweepContext { wall_ns, jobs, is_interrupted, is_verbose, .. } = *context;
     let mut text = String::new();
-    let mut line = |label: &str, value: String| {
-        text.push_str(&format!("  {label:<14} {value}\n"));
-    };
-    line(
-        "simulated",
-        format!(
-            "{} of virtual time · {} requests · {} messages{}",
-            virtual_time(summary.virtual_ns),
-            count(summary.requests),
-            count(summary.messages),
-            match summary.view_changes {
-                0 => String::new(),
-                changes => format!(" · {} view changes", count(changes)),
-            }
-        ),
-    );
-    line(
-        "verdicts",
-        format!(
-            "{} passed · {} failed · {} unknown",
-            count(summary.passed),
-            count(summary.failed),
-            count(summary.unknown)
-        ),
-    );
+    let mut line = |label: &str, value: String| text += &format!("  {label:<14} {value}\n");
+    let mut simulated = vec![
+        format!("{} of virtual time", virtual_time(summary.virtual_ns)),
+        counted(summary.requests, "request"),
+        counted(summary.messages, "message"),
+    ];
+    if summary.view_changes > 0 {
+        simulated.push(counted(summary.view_changes, "view change"));
+    }
+    line("simulated", simulated.join(" · "));
+    let are_known = summary.failures.keys().all(|signature| context.known.contains_key(signature));
+    let known = if summary.failed > 0 && are_known { ", all with known failures" } else { "" };
+    let [passed, failed, unknown] = [summary.passed, summary.failed, summary.unknown].map(count);
+    line("verdicts", format!("{passed} passed · {failed} failed{known} · {unknown} unknown"));
     if summary.with_caveats > 0 {
         line("caveats", format!("{} of the passed seeds", count(summary.with_caveats)));
     }
@@ -350,29 +340,45 @@ pub fn sweep(summary: &Summary, context: &SweepContext<'_>) -> String {
     for (label, value) in reached(summary, is_verbose) {
         line(label, value);
     }
-    if let Some(regressions) = regressions {
+    if let Some(regressions) = &context.regressions {
         line("regressions", regressions.text());
     }
     if is_interrupted {
         line("interrupted", "seeds that had begun are finished, the others are skipped".to_owned());
     }
-    for seeds in context.missing {
+    for seeds in &context.missing {
         line("not run", format!("seeds {seeds}"));
     }
     if let Some((ns, seed)) = summary.slowest.last() {
         line("slowest", format!("seed {} in {}", seed.number(), wall(*ns)));
     }
-    push_seeds(&mut text, summary, context);
+    if let Some(seed) = context.nondeterministic {
+        line("failure", format!("seed {} gave two different runs", seed.number()));
+    }
+    for (seed, reason) in &summary.unknowns {
+        line("unknown", format!("seed {}: {reason}", seed.number()));
+    }
+    for group in summary.failures.keys() {
+        match context.known.get(group) {
+            None => line("failure", failure(summary, *group)),
+            Some(why) => line("known failure", format!("{} ({why})", failure(summary, *group))),
+        }
+    }
     let rate = match u128::from(summary.seeds) * 60_000_000_000 / u128::from(wall_ns.max(1)) {
         slow @ ..300 => format!("{slow} seeds/min"),
         fast => format!("{} seeds/s", fast / 60),
     };
-    let (verdict, seeds) = (verdict(summary, context), counted(summary.seeds, "seed"));
+    let (verdict, seeds) = (context.verdict(summary), counted(summary.seeds, "seed"));
     let speed = match jobs {
         0 => " of all sweeps".to_owned(),
         _ => format!(" on {} ({rate})", counted(jobs as u64, "thread")),
     };
-    format!("{verdict}  {seeds} in {}{speed}\n\n{text}", wall(wall_ns))
+    let but = match verdict {
+        "KNOWN" => ": no seed passed, but no failure is new",
+        "PASS" if summary.failed > 0 => ", apart from known failures",
+        _ => "",
+    };
+    format!("{verdict}  {seeds} in {}{speed}{but}\n\n{text}", wall(wall_ns))
 }
 
 /// What the runs have reached, as labels and values.
@@ -387,13 +393,18 @@ fn reached(summary: &Summary, is_verbose: bool) -> Vec<(&'static str, String)> {
         for (place, marks) in reached.chunks(4).enumerate() {
             lines.push((if place == 0 { "reached" } else { "" }, marks.join(" · ")));
         }
-        let rarest = confidence::rarest_text(&summary.situations);
-        lines.extend((!rarest.is_empty()).then_some(("reached least", rarest)));
+        let rarest = summary.rarest(4).into_iter();
+        let rarest: Vec<String> =
+            rarest.map(|(mark, seeds)| format!("{mark} {}", counted(seeds, "seed"))).collect();
+        if !rarest.is_empty() {
+            lines.push(("reached least", rarest.join(" · ")));
+        }
     } else {
         let faults: u64 = summary.faults.iter().sum();
         let kinds = summary.faults.iter().filter(|times| **times > 0).count();
         let kinds = counted(kinds as u64, "kind");
-        lines.push(("faults", format!("{}, in {kinds} (-v lists them)", count(faults))));
+        let text = format!("{} of {kinds} (-v lists them)", count(faults));
+        lines.push(("faults", if faults == 0 { "none".to_owned() } else { text }));
     }
     let marks = summary.coverage.iter().count();
     let unreached = summary.coverage.iter().filter(|(_, times)| *times == 0);
@@ -412,56 +423,15 @@ fn reached(summary: &Summary, is_verbose: bool) -> Vec<(&'static str, String)> {
     lines
 }
 
-/// The verdict of a sweep, in one word.
-pub(super) fn verdict(summary: &Summary, context: &SweepContext<'_>) -> &'static str {
-    let is_unmet = context.regressions.is_some_and(|regressions| !regressions.unmet.is_empty());
-    let is_new = |signature: &u64| context.known(*signature).is_none();
-    if is_unmet || summary.failures.keys().any(is_new) {
-        "FAIL"
-    } else if context.is_interrupted {
-        "INTERRUPTED"
-    } else if summary.unknown > 0 || !context.missing.is_empty() {
-        "UNKNOWN"
-    } else {
-        "PASS"
-    }
-}
-
-/// The seeds that did not pass, grouped by signature.
-fn push_seeds(text: &mut String, summary: &Summary, context: &SweepContext<'_>) {
-    for (seed, budget) in &summary.unknowns {
-        // Writing to a string never fails.
-        writeln!(text, "  unknown        seed {}: {budget}", seed.number()).ok();
-    }
-    for (group, kept) in &summary.failures {
-        let seeds: Vec<String> =
-            kept.iter().map(|failure| failure.seed.number().to_string()).collect();
-        let (label, known) = match context.known(*group) {
-            None => ("failure", String::new()),
-            Some(known) => ("known failure", format!(" ({known})")),
-        };
-        let Finding { property, place, .. } = &kept[0].finding;
-        let place = if place.is_empty() { String::new() } else { format!(" ({place})") };
-        // Writing to a string never fails.
-        writeln!(
-            text,
-            "  {label:<14} {property} {}{place}: {}, such as {}{known}",
-            signature(*group),
-            counted(summary.failures_by_signature[group], "seed"),
-            seeds.join(" ")
-        )
-        .ok();
-    }
-}
-
-/// The start of a text, with at most `bytes` bytes.
-#[must_use]
-pub fn start(text: &str, bytes: usize) -> &str {
-    &text[..text.floor_char_boundary(bytes)]
-}
-
-/// A path for people.
-#[must_use]
-pub fn path(path: &Path) -> String {
-    path.display().to_string()
+/// The failures with the signature `group`, in one line.
+fn failure(summary: &Summary, group: u64) -> String {
+    let kept = &summary.failures[&group];
+    let seeds: Vec<String> = kept.iter().map(|failure| failure.seed.number().to_string()).collect();
+    let Finding { property, place, .. } = &kept[0].finding;
+    let place = if place.is_empty() { String::new() } else { format!(" ({place})") };
+    let seeds = match summary.failures_by_signature[&group] {
+        1 => format!("seed {}", seeds[0]),
+        all => format!("{} seeds, such as {}", count(all), seeds.join(" ")),
+    };
+    format!("{property} {}{place}: {seeds}", signature(group))
 }

@@ -62,7 +62,7 @@ impl Transcript {
     #[must_use]
     pub fn of(scenario: &Scenario) -> Self {
         let servers = scenario.cluster.servers();
-        let names = (0..servers).map(|server| format!("r{server}"));
+        let names = (0..servers).map(format::server);
         Self {
             servers,
             reasons: scenario.steps.iter().map(|step| step.why.clone()).collect(),
@@ -204,15 +204,7 @@ impl Listener for Transcript {
         zone: &'static str,
         how: Resolution,
     ) {
-        let text = match how {
-            Resolution::Kept => format!("kept its write to {zone}"),
-            Resolution::Lost => format!("lost its write to {zone}"),
-            Resolution::Late => format!("has a late write to {zone}"),
-            Resolution::Torn { new, old } => {
-                format!("tore its write to {zone}: {new} sectors new, {old} old")
-            }
-        };
-        self.note_node(now, write.node, &text);
+        self.note_node(now, write.node, &format::resolution(how, zone));
     }
 
     fn node_crashed(&mut self, now: Time, node: NodeIndex, _: &dyn NodeView) {

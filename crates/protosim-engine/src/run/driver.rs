@@ -188,8 +188,11 @@ impl<'a, G: Driven> Driver<'a, G> {
     /// When the driver has to check the fault phase again.
     #[must_use]
     pub fn next_check(&self) -> Time {
-        let percent =
-            if self.progress.scheduler.settling().is_empty() { LOOK_PERCENT } else { SETTLING_LOOK_PERCENT };
+        let percent = if self.progress.scheduler.settling().is_empty() {
+            LOOK_PERCENT
+        } else {
+            SETTLING_LOOK_PERCENT
+        };
         let end = Time::ZERO.plus(self.scenario.duration);
         self.world.now().plus(self.progress.suspicion.percent(percent)).min(end)
     }
@@ -367,7 +370,8 @@ impl<'a, G: Driven> Driver<'a, G> {
         context: &TriggerContext,
         step: Option<usize>,
     ) -> Result<Option<FaultId>, Skipped> {
-        let (id, nodes) = self.progress.injector.inject(self.world, fault, context, &mut self.roles)?;
+        let (id, nodes) =
+            self.progress.injector.inject(self.world, fault, context, &mut self.roles)?;
         self.progress.faults[fault.index()] += 1;
         let now = self.world.now();
         let (monitor, watch) = self.world.observer_mut();

@@ -1,6 +1,6 @@
 //! The outcome of a run: the verdict, and what reports need.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Deref, DerefMut};
 
 use super::{Coverage, Finding};
@@ -17,6 +17,31 @@ pub enum Verdict {
     Fail(Box<Finding>),
     /// A budget ran out before the verdict was known.
     Unknown(String),
+}
+
+impl Verdict {
+    /// The exit code of a run without a verdict.
+    pub const UNKNOWN: u8 = 20;
+
+    /// `pass`, `fail` or `unknown`.
+    #[must_use]
+    pub const fn name(&self) -> &'static str {
+        match self {
+            Self::Pass => "pass",
+            Self::Fail(_) => "fail",
+            Self::Unknown(_) => "unknown",
+        }
+    }
+
+    /// The exit code of a command with this verdict.
+    #[must_use]
+    pub const fn exit_code(&self) -> u8 {
+        match self {
+            Self::Pass => 0,
+            Self::Fail(finding) => finding.kind.exit_code(),
+            Self::Unknown(_) => Self::UNKNOWN,
+        }
+    }
 }
 
 /// How often each fault was injected, by [`Fault::index`].
@@ -101,7 +126,7 @@ impl Outcome {
     pub fn equals(&self, other: &Self) -> bool {
         let is_judged_alike = match (&self.verdict, &other.verdict) {
             // The message may contain an address, or anything else that varies.
-            (Verdict::Fail(mine), Verdict::Fail(theirs)) => mine.signature() == theirs.signature(),
+            (Verdict::Fail(_), Verdict::Fail(_)) => self.signatures() == other.signatures(),
             (mine, theirs) => mine == theirs,
         };
         is_judged_alike && self.trace_hash == other.trace_hash && self.coverage == other.coverage
@@ -130,5 +155,25 @@ impl Outcome {
             Verdict::Fail(finding) => Some(finding),
             Verdict::Pass | Verdict::Unknown(_) => None,
         }
+    }
+
+    /// All violated properties, that of the verdict first.
+    pub fn findings(&self) -> impl Iterator<Item = &Finding> {
+        self.finding().into_iter().chain(&self.further)
+    }
+
+    /// The signatures of all findings.
+    #[must_use]
+    pub fn signatures(&self) -> BTreeSet<u64> {
+        self.findings().map(Finding::signature).collect()
+    }
+
+    /// The same run with the first wanted finding as its verdict. `None` if it has no such finding.
+    #[must_use]
+    pub fn led_by(&self, is_wanted: impl Fn(&Finding) -> bool) -> Option<Self> {
+        let index = self.findings().position(is_wanted)?;
+        let mut further: Vec<Finding> = self.findings().cloned().collect();
+        let verdict = Verdict::Fail(Box::new(further.remove(index)));
+        Some(Self { verdict, further, ..self.clone() })
     }
 }

@@ -21,7 +21,7 @@ use crate::engine::world::UPTIME;
 use crate::engine::{DiskRates, Kinds, LinkRates, PacketFault, PacketName, Seed, Span, Time};
 use crate::faults::{Fault, Step};
 use crate::names::NodeNames;
-use crate::run::{Finding, Verdict};
+use crate::run::{Finding, Outcome, Verdict};
 
 pub use action::{Action, Request};
 pub use packet_faults::NamedPacketFault;
@@ -329,30 +329,19 @@ pub enum ExpectedVerdict {
 }
 
 impl<E> Expect<E> {
-    /// Expects the same failure again.
+    /// Whether the run has the expected result. An expected failure excuses no other finding.
     #[must_use]
-    pub fn failure(finding: &Finding) -> Self {
-        Self {
-            verdict: ExpectedVerdict::Fail,
-            property: Some(finding.property.to_owned()),
-            signature: Some(format!("{:016x}", finding.signature())),
-            ..Self::default()
-        }
-    }
-
-    /// Whether the verdict is the expected one.
-    #[must_use]
-    pub fn is_met(&self, verdict: &Verdict) -> bool {
-        match (self.verdict, verdict) {
-            (ExpectedVerdict::Pass, Verdict::Pass) => true,
-            (ExpectedVerdict::Fail, Verdict::Fail(finding)) => {
-                let signature = format!("{:016x}", finding.signature());
-                self.property.as_deref().is_none_or(|property| property == finding.property)
-                    && self.signature.as_ref().is_none_or(|expected| *expected == signature)
+    pub fn is_met(&self, outcome: &Outcome) -> bool {
+        let is_expected = |finding: &Finding| {
+            let signature = crate::format::signature(finding.signature());
+            self.property.as_deref().is_none_or(|property| property == finding.property)
+                && self.signature.as_ref().is_none_or(|expected| *expected == signature)
+        };
+        match self.verdict {
+            ExpectedVerdict::Pass => outcome.verdict == Verdict::Pass,
+            ExpectedVerdict::Fail => {
+                outcome.finding().is_some() && outcome.findings().all(is_expected)
             }
-            (ExpectedVerdict::Pass, Verdict::Fail(_))
-            | (ExpectedVerdict::Fail, Verdict::Pass)
-            | (_, Verdict::Unknown(_)) => false,
         }
     }
 

@@ -80,13 +80,13 @@ impl Validation<'_> {
 
     /// The nodes that `selector` can name. Reports a word that names none.
     pub fn nodes(&mut self, path: &Path, selector: &Selector) -> Option<NodeSet> {
-        let NodeNames { servers, clients, .. } = self.names;
+        let servers = crate::format::counted(self.names.servers.into(), "replica");
+        let clients = crate::format::counted(self.names.clients.into(), "client");
         match self.names.possible(selector) {
             None => self.refuse(path, format!("`{selector}` names no nodes")),
-            Some(nodes) if nodes.is_empty() => self.refuse(
-                path,
-                format!("the cluster has no `{selector}`: {servers} replicas, {clients} clients"),
-            ),
+            Some(nodes) if nodes.is_empty() => {
+                self.refuse(path, format!("the cluster has no `{selector}`: {servers}, {clients}"));
+            }
             Some(nodes) => return Some(nodes),
         }
         None

@@ -3,37 +3,13 @@
 use std::io::{self, Write};
 
 use anstyle::{AnsiColor, Style};
-use clap::ValueEnum;
 use protosim_engine::faults::Fault;
 
-/// When to print in color.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub(super) enum Color {
-    /// On a terminal, unless `NO_COLOR` is set.
-    #[default]
-    Auto,
-    /// Even if the output is not a terminal.
-    Always,
-    /// Plain text, even on a terminal.
-    Never,
-}
-
-impl Color {
-    /// Applies the choice to everything that this process prints from now on.
-    pub(super) fn apply(self) {
-        match self {
-            Self::Auto => anstream::ColorChoice::Auto,
-            Self::Always => anstream::ColorChoice::AlwaysAnsi,
-            Self::Never => anstream::ColorChoice::Never,
-        }
-        .write_global();
-    }
-}
-
 /// Words that begin a report, and their colors.
-const VERDICTS: [(&str, AnsiColor); 4] = [
+const VERDICTS: [(&str, AnsiColor); 5] = [
     ("PASS", AnsiColor::Green),
     ("FAIL", AnsiColor::Red),
+    ("KNOWN", AnsiColor::Yellow),
     ("UNKNOWN", AnsiColor::Yellow),
     ("INTERRUPTED", AnsiColor::Yellow),
 ];
@@ -75,7 +51,7 @@ fn painted(line: &str) -> String {
     }
 }
 
-/// Stdout, with colors if the user wants them.
+/// Stdout, with colors on a terminal. `NO_COLOR` and `CLICOLOR_FORCE` change that.
 #[derive(Debug, Default)]
 pub(super) struct Painted {
     /// The line that has begun.

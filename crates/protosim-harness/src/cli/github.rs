@@ -3,9 +3,8 @@
 use std::fs::File;
 use std::io::Write as _;
 
-use protosim_engine::report::text;
+use protosim_engine::report::json::FindingRecord;
 
-use super::found::Found;
 use super::say;
 
 /// GitHub shows at most this many errors of a step.
@@ -28,11 +27,11 @@ fn variable(name: &str) -> Option<String> {
 ///
 /// `regressions` are the reports of regressions with another result than expected. `sweep` is the
 /// report of the whole sweep.
-pub(super) fn report(name: &str, found: &[Found], regressions: &[String], sweep: &str) {
-    let new = found.iter().filter(|found| found.record.known.is_none());
+pub(super) fn report(name: &str, found: &[FindingRecord], regressions: &[String], sweep: &str) {
+    let new = found.iter().filter(|found| found.known.is_none());
     let findings = new.clone().map(|found| {
-        let title = format!("{name}: {} {}", found.record.property, found.record.signature);
-        annotation(&title, found.report.as_deref().unwrap_or(&found.record.message))
+        let title = format!("{name}: {} {}", found.property, found.signature);
+        annotation(&title, found.report.as_deref().unwrap_or(&found.message))
     });
     let regressions_unmet =
         regressions.iter().map(|report| annotation(&format!("{name}: regression"), report));
@@ -60,7 +59,7 @@ fn annotation(title: &str, message: &str) -> String {
 fn summary<'a>(name: &str, reports: impl Iterator<Item = &'a String>, sweep: &str) -> String {
     let mut text = format!("### {name}\n\n{}", fenced(sweep));
     for report in reports {
-        text.push_str(&fenced(text::start(report, REPORT_MAX)));
+        text.push_str(&fenced(&report[..report.floor_char_boundary(REPORT_MAX)]));
     }
     text
 }

@@ -3,20 +3,21 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
+use std::sync::OnceLock;
 
 use clap::Args;
-use protosim_engine::engine::{Seed, Time};
+use protosim_engine::engine::Seed;
 use protosim_engine::format::signature;
-use protosim_engine::run::{Finding, FindingKind, Outcome, Verdict};
-use protosim_engine::system::{Runner, System};
+use protosim_engine::run::{FindingKind, Outcome};
+use protosim_engine::system::System;
 
 use super::seeds::{Seeds, parse_seeds};
 use super::{CliError, OverrideArgs, ProfileName, print};
 use crate::search::settings::Settings;
-use crate::search::sweep::{Drawn, Subject};
+use crate::search::sweep::nondeterministic;
 
-/// How many seeds of a sweep also run in another process.
+/// How many seeds of a sweep also run in another process, if runs are cheap.
 const COMPARED: u64 = 8;
 
 /// The seeds to run.
@@ -46,109 +47,65 @@ pub(super) fn run(args: &HashesArgs, system: &System) -> Result<u8, CliError> {
 
 /// The trace hash and the verdict.
 fn text_of(outcome: &Outcome) -> String {
-    let verdict = match &outcome.verdict {
-        Verdict::Pass => "pass".to_owned(),
-        Verdict::Unknown(_) => "unknown".to_owned(),
-        Verdict::Fail(finding) => format!("fail {}", signature(finding.signature())),
-    };
-    format!("{:032x} {verdict}", outcome.trace_hash)
+    let signatures = outcome.signatures().into_iter().map(|each| format!(" {}", signature(each)));
+    format!(
+        "{:032x} {}{}",
+        outcome.trace_hash,
+        outcome.verdict.name(),
+        signatures.collect::<String>()
+    )
 }
 
-/// Another process of this program that runs some seeds of a sweep.
+/// Another process of this program, which runs some seeds of a sweep again.
 #[derive(Debug)]
-pub(super) struct OtherProcess(Option<Child>);
+pub(super) struct OtherProcess<'a> {
+    system: &'a System,
+    settings: Settings,
+    seeds: Range<u64>,
+    /// The line of each seed, once the sweep has reached the first one.
+    lines: OnceLock<BTreeMap<u64, String>>,
+}
 
-impl OtherProcess {
-    /// Starts to run the first of these seeds.
-    pub(super) fn start(system: &System, seeds: &Range<u64>, settings: Settings) -> Self {
-        let Range { start, end } = *seeds;
-        Self::of(
-            system,
-            start..end.min(start.saturating_add(COMPARED / system.run_cost())),
-            settings,
-        )
+impl<'a> OtherProcess<'a> {
+    /// The more a run costs, the longer a sweep of `all` must be to pay for the process.
+    pub(super) fn new(system: &'a System, settings: Settings, all: &Range<u64>) -> Self {
+        let start = all.start.saturating_add(system.run_cost() - 1);
+        let end = all.end.min(start.saturating_add(COMPARED.div_ceil(system.run_cost())));
+        Self { system, settings, seeds: start..end, lines: OnceLock::new() }
     }
 
-    fn of(system: &System, Range { start, end }: Range<u64>, settings: Settings) -> Self {
-        if start == end {
-            return Self(None);
-        }
-        let seeds = format!("{start}..{end}");
-        let child = std::env::current_exe().and_then(|program| {
-            Command::new(program)
-                .args(system.options())
-                .args(["hashes", "--seeds", &seeds])
-                .args(settings.flags().split_whitespace())
-                .stdin(Stdio::null())
-                .stdout(Stdio::piped())
-                .stderr(Stdio::null())
-                .spawn()
-        });
-        // Without a second process, the sweep compares less.
-        Self(child.ok())
-    }
-
-    /// The line of each seed, once the process has ended.
-    pub(super) fn finish(self) -> BTreeMap<u64, String> {
-        let output = self.0.and_then(|child| child.wait_with_output().ok());
+    /// `None` if the process fails. The sweep then compares less.
+    fn run(&self) -> Option<BTreeMap<u64, String>> {
+        let output = Command::new(std::env::current_exe().ok()?)
+            .args(self.system.options())
+            .args(["hashes", "--seeds", &format!("{:?}", self.seeds)])
+            .args(self.settings.flags().split_whitespace())
+            .stderr(Stdio::null())
+            .output();
         // The last line of a killed process may be incomplete.
-        let output = output.filter(|output| output.status.success());
-        let text = output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned());
+        let output = output.ok().filter(|output| output.status.success())?;
         let of_line = |line: &str| {
             let (seed, text) = line.split_once(' ')?;
             Some((seed.parse().ok()?, text.to_owned()))
         };
-        text.unwrap_or_default().lines().filter_map(of_line).collect()
-    }
-}
-
-/// The seeds of a sweep. A seed fails if another process ran it differently.
-#[derive(Debug)]
-pub(super) struct Compared {
-    pub(super) drawn: Drawn,
-    /// The lines of the other process.
-    pub(super) others: BTreeMap<u64, String>,
-    /// The first seed of the sweep.
-    pub(super) start: u64,
-}
-
-impl Subject for Compared {
-    type Runner = Runner;
-
-    fn runner(&self) -> Self::Runner {
-        self.drawn.runner()
+        Some(String::from_utf8_lossy(&output.stdout).lines().filter_map(of_line).collect())
     }
 
-    fn run(&self, runner: &mut Self::Runner, seed: Seed) -> Outcome {
-        let (Drawn { system, settings }, number) = (&self.drawn, seed.number());
-        let outcome = self.drawn.run(runner, seed);
-        // Where another process is costly, only a sweep of some length pays for it.
-        if system.run_cost() > COMPARED && number - self.start == system.run_cost() - 1 {
-            let other = OtherProcess::of(system, number..number + 1, *settings).finish();
-            return compare(outcome, other.get(&number));
+    /// The outcome, or a failure if the other process has another one.
+    pub(super) fn compare(&self, outcome: Outcome) -> Outcome {
+        // A run that differs within this process has a better report already.
+        let is_reported = outcome.findings().any(|found| found.kind == FindingKind::Nondeterminism);
+        if is_reported || !self.seeds.contains(&outcome.seed.number()) {
+            return outcome;
         }
-        compare(outcome, self.others.get(&number))
+        let lines = self.lines.get_or_init(|| self.run().unwrap_or_default());
+        if lines.get(&outcome.seed.number()).is_none_or(|other| *other == text_of(&outcome)) {
+            return outcome;
+        }
+        let message = "Another process ran the same scenario differently.\n\n\
+            A process must not depend on its environment: on addresses, on hash keys that are \
+            drawn once, on variables, on the time or on files.\n\n\
+            To see the first event that differs, reproduce the failure with `--exact`.";
+        nondeterministic(outcome, "in another process", message.to_owned())
     }
-}
-
-/// The outcome, or a failure if another process had another one.
-fn compare(outcome: Outcome, other: Option<&String>) -> Outcome {
-    // A run that differs within this process has a better report already.
-    let is_reported =
-        outcome.finding().is_some_and(|finding| finding.kind == FindingKind::Nondeterminism);
-    if is_reported || other.is_none_or(|other| *other == text_of(&outcome)) {
-        return outcome;
-    }
-    let message = "Another process ran the same scenario differently.\n\n\
-        A process must not depend on its environment: on addresses, on hash keys that are drawn \
-        once, on variables, on the time or on files.\n\n\
-        To see the first event that differs, reproduce the failure with `--exact`.";
-    let finding = Finding {
-        kind: FindingKind::Nondeterminism,
-        property: "deterministic",
-        place: "in another process".to_owned(),
-        message: message.to_owned(),
-        at: Time::ZERO.plus(outcome.virtual_time),
-    };
-    Outcome { verdict: Verdict::Fail(Box::new(finding)), ..outcome }
 }

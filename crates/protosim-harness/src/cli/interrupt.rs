@@ -2,10 +2,9 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::{CliError, say};
+use protosim_engine::report::text::INTERRUPTED;
 
-/// The exit code of an interrupted command.
-pub(super) const INTERRUPTED: u8 = 130;
+use super::{CliError, say};
 
 static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
@@ -18,7 +17,7 @@ pub(super) fn listen() -> Result<(), CliError> {
         }
         say("stopping after the current runs: press Ctrl-C again to exit at once");
     };
-    ctrlc::set_handler(handler).map_err(|error| CliError::Internal(error.to_string()))
+    ctrlc::set_handler(handler).map_err(CliError::internal)
 }
 
 /// Whether a signal has arrived.

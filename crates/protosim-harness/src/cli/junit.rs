@@ -3,11 +3,11 @@
 use std::io;
 use std::time::Duration;
 
-use protosim_engine::report::summary::{Regressions, Summary};
+use protosim_engine::report::json::FindingRecord;
+use protosim_engine::report::summary::Summary;
+use protosim_engine::report::text::SweepContext;
 use quick_xml::Writer;
 use quick_xml::events::{BytesDecl, BytesText, Event};
-
-use super::found::Found;
 
 /// A test and its result.
 struct Test {
@@ -35,17 +35,14 @@ const SKIPPED: &str = "skipped";
 
 /// The results of a sweep. Each signature is one test, and so is each regression that has another
 /// result than expected.
-///
-/// `is_incomplete` says that some seeds have no verdict.
 pub(super) fn report(
     name: &str,
     summary: &Summary,
-    regressions: Option<&Regressions>,
-    found: &[Found],
-    (is_incomplete, wall_ns): (bool, u64),
+    context: &SweepContext,
+    found: &[FindingRecord],
 ) -> String {
     let mut tests = Vec::new();
-    if let Some(regressions) = regressions {
+    if let Some(regressions) = &context.regressions {
         tests.push(Test::passed("regressions"));
         for unmet in &regressions.unmet {
             let mut message = format!("expected {}, found {}", unmet.expected, unmet.found);
@@ -56,20 +53,20 @@ pub(super) fn report(
     let incomplete = "some seeds were not run, or have no verdict".to_owned();
     tests.push(Test {
         name: "seeds".to_owned(),
-        problem: is_incomplete.then(|| (ERROR, incomplete, String::new())),
+        problem: context.is_incomplete(summary).then(|| (ERROR, incomplete, String::new())),
         output: Some(format!("{} seeds, {} passed", summary.seeds, summary.passed)),
     });
-    for Found { record, report } in found {
+    for record in found {
         let name = format!("{} {}", record.property, record.signature);
         tests.push(match &record.known {
-            None => Test::failed(name, &record.message, report.as_deref()),
+            None => Test::failed(name, &record.message, record.report.as_deref()),
             Some(reason) => {
                 let problem = (SKIPPED, format!("known failure: {reason}"), String::new());
                 Test { name, problem: Some(problem), output: None }
             }
         });
     }
-    let bytes = write(name, wall_ns, &tests).expect("the report is written to memory");
+    let bytes = write(name, context.wall_ns, &tests).expect("the report is written to memory");
     String::from_utf8(bytes).expect("the report is made of text")
 }
 

@@ -1,23 +1,32 @@
 //! The list of known failures.
 
-use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::PathBuf;
 
-use protosim_engine::report::text;
+use clap::Args;
+use protosim_engine::report::summary::Known;
 
 use super::CliError;
 
-/// Signatures, and why they are still open.
-pub(super) type Known = BTreeMap<u64, String>;
+/// The file of known failures.
+#[derive(Debug, Args)]
+pub(super) struct KnownArgs {
+    /// A file of known failures, with a signature and a reason on each line. A run is excused if
+    /// all its findings are known.
+    #[arg(long, value_name = "FILE")]
+    known: Option<PathBuf>,
+}
 
-/// Reads a list: each line has a signature and a reason. Lines that begin with `#` are comments.
-pub(super) fn read(path: Option<&Path>) -> Result<Known, CliError> {
-    let Some(path) = path else { return Ok(Known::new()) };
-    let refuse = |words: String| CliError::Usage(format!("{}:{words}", text::path(path)));
-    let list = std::fs::read_to_string(path).map_err(|error| refuse(format!(" {error}")))?;
-    parse(&list).map_err(|line| {
-        refuse(format!("{line}: expected a signature of 16 hexadecimal digits and a reason"))
-    })
+impl KnownArgs {
+    /// Reads the list. Lines that begin with `#` are comments.
+    pub(super) fn read(&self) -> Result<Known, CliError> {
+        let Some(path) = &self.known else { return Ok(Known::new()) };
+        let refuse = |message: String| CliError::usage(format!("{}:{message}", path.display()));
+        let list = std::fs::read_to_string(path).map_err(|error| refuse(format!(" {error}")))?;
+        parse(&list).map_err(|line| {
+            refuse(format!("{line}: expected a signature of 16 hexadecimal digits and a reason"))
+                .hint("a sweep prints each signature after the name of its property")
+        })
+    }
 }
 
 /// Returns the number of the first invalid line if there is one.

@@ -3,18 +3,18 @@
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::thread;
 
 use clap::Args;
 use protosim_engine::command::argument;
-use protosim_engine::report::json::EventRecord;
-use protosim_engine::report::text;
+use protosim_engine::report::text::SweepContext;
 use protosim_engine::system::System;
 
-use super::conclusion::{Conclusion, ConclusionArgs, MERGE, warn_of};
-use super::{CliError, NONDETERMINISM, command_line, date, interrupt, known, say};
-use crate::search::artefacts::{self, Directory, README, REPORT, SCENARIO};
-use crate::search::shards::{RESULTS, Results, ResultsError};
+use super::conclusion::{Conclusion, ConclusionArgs};
+use super::directory::Directory;
+use super::{CliError, interrupt};
+use crate::search::artefacts::{self, README, SCENARIO};
+use crate::search::parallel::cores;
+use crate::search::shards::{RESULTS, Results};
 
 /// The sweeps to join.
 ///
@@ -36,61 +36,45 @@ pub(super) struct MergeArgs {
 
 /// Runs the command. Returns its exit code.
 pub(super) fn run(args: &MergeArgs, system: &System) -> Result<u8, CliError> {
-    let known = known::read(args.conclusion.known.as_deref())?;
+    let context = args.conclusion.context()?;
     if let Some(out) = &args.out
         && out.join(RESULTS).exists()
         && !args.directories.contains(out)
     {
-        let out = text::path(out);
-        let words = format!("{out} has other results: merge it too, or choose a new directory");
-        return Err(CliError::Usage(words));
+        let error = CliError::usage(format!("{} has other results", out.display()));
+        return Err(error.hint("merge it too, or choose a new directory"));
     }
     let mut shards = Vec::new();
     for directory in &args.directories {
-        let results =
-            Results::read(directory).map_err(|error| CliError::Usage(error.to_string()))?;
-        shards.extend(results.shards);
+        shards.extend(Results::read(directory)?.shards);
     }
-    let results = match Results::join(shards) {
-        Err(error @ ResultsError::Differ(_)) => {
-            say(&format!("error: {error}"));
-            return Ok(NONDETERMINISM);
-        }
-        joined => joined?,
-    };
+    let results = Results::join(shards)?;
     interrupt::listen()?;
-    let mut directory = Directory::create(system, args.out.as_deref(), &date(), MERGE)?;
-    directory.note(&EventRecord::begun(command_line(system)))?;
-    warn_of(collect_failures(&results, &args.directories, &directory));
-    directory.write_record(RESULTS, &results)?;
+    let directory = Directory::create(system, args.out.as_deref(), "merge");
+    directory.warn(collect_failures(&results, &args.directories, &directory.path));
+    let written = directory.write_record(RESULTS, &results);
+    written.ok_or_else(|| CliError::internal("cannot write the results"))?;
     let conclusion = Conclusion {
-        kind: MERGE,
+        kind: "merge",
         system,
         results: &results,
-        known: &known,
+        directory: &directory,
         args: &args.conclusion,
         is_slice: false,
-        jobs: thread::available_parallelism().map_or(1, usize::from),
-        nondeterministic: None,
+        jobs: cores(),
     };
-    conclusion.conclude(Some(&directory))
+    conclusion.conclude(SweepContext { missing: results.missing(), ..context })
 }
 
 /// Copies the shortest failures of each signature, and a failure that is already shrunk.
-fn collect_failures(results: &Results, from: &[PathBuf], to: &Directory) -> io::Result<()> {
+fn collect_failures(results: &Results, from: &[PathBuf], to: &Path) -> io::Result<()> {
     for (signature, failures) in results.summary().failures {
         let shrunk = from.iter().find_map(|from| artefacts::shrunk_failure(from, signature));
-        if let Some(shrunk) = shrunk {
-            copy(&shrunk, to.path())?;
-        }
-        for failure in failures {
-            let target = artefacts::directory_in_sweep(to, &failure);
-            let name = target.file_name().unwrap_or_default();
-            let kept = from.iter().map(|from| from.join(artefacts::FAILURES).join(name));
-            if let Some(kept) = kept.into_iter().find(|kept| kept.join(SCENARIO).is_file()) {
-                copy(&kept, to.path())?;
-            }
-        }
+        let shortest = failures.iter().filter_map(|failure| {
+            let mut paths = from.iter().map(|from| from.join(artefacts::directory_of(failure)));
+            paths.find(|path| path.join(SCENARIO).is_file())
+        });
+        shrunk.into_iter().chain(shortest).try_for_each(|failure| copy(&failure, to))?;
     }
     Ok(())
 }
@@ -102,13 +86,12 @@ fn copy(failure: &Path, to: &Path) -> io::Result<()> {
         return Ok(());
     }
     fs::create_dir_all(&to)?;
-    for entry in fs::read_dir(failure)? {
-        let path = entry?.path();
+    let [old, new] = [failure, &to].map(|directory| argument(&directory.join(SCENARIO)));
+    for path in artefacts::entries(failure) {
         let name = path.file_name().unwrap_or_default();
-        if name == README || name == REPORT {
-            // Their commands name the directory.
-            let text = fs::read_to_string(&path)?;
-            fs::write(to.join(name), text.replace(&argument(failure), &argument(&to)))?;
+        if name == README {
+            // Its commands name the scenario.
+            fs::write(to.join(name), fs::read_to_string(&path)?.replace(&old, &new))?;
         } else if path.is_file() {
             fs::copy(&path, to.join(name))?;
         }

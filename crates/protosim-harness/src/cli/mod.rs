@@ -4,15 +4,14 @@
 mod check;
 mod color;
 mod conclusion;
+mod directory;
+mod error;
 mod explore;
-mod failure_writer;
-mod found;
 mod github;
 mod hashes;
 mod interrupt;
 mod junit;
 mod known;
-mod list_record;
 mod merge;
 mod mutate;
 mod questions;
@@ -25,43 +24,30 @@ mod seeds;
 mod shrink;
 mod sweep;
 
-use std::fmt;
+use std::ffi::OsString;
 use std::io::{self, Write as _};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use clap::error::ErrorKind;
-use clap::parser::ValueSource;
-use clap::{
-    ArgMatches, Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand, ValueEnum,
-};
-use protosim_engine::command::argument;
+use clap::{ArgMatches, Args, CommandFactory as _, FromArgMatches as _, Parser, ValueEnum};
 use protosim_engine::engine::Seed;
 use protosim_engine::engine::random::NoSeed;
-use protosim_engine::report::text;
 use protosim_engine::run::panics;
 use protosim_engine::scenario::{Overrides, Profile};
 use protosim_engine::system::System;
 
-use self::color::{Color, Painted};
-use crate::search::artefacts;
+use self::color::Painted;
+pub use self::error::CliError;
 use crate::search::settings::Settings;
+use crate::search::{artefacts, parallel};
+
+/// The command of a line that names none.
+const DEFAULT: &str = "run";
 
 /// Simulates clusters under faults. Each run is a function of its seed and ends with a verdict.
 #[derive(Debug, Parser)]
-#[command(version)]
-struct Cli {
-    #[command(subcommand)]
-    command: Option<Command>,
-    #[command(flatten)]
-    run: run::RunArgs,
-    /// When to print in color.
-    #[arg(long, value_name = "WHEN", global = true, default_value = "auto")]
-    color: Color,
-}
-
-#[derive(Debug, Subcommand)]
+#[command(version, disable_help_subcommand = true)]
 enum Command {
     /// Run one seed or one scenario file (the default command).
     Run(run::RunArgs),
@@ -77,9 +63,10 @@ enum Command {
     Mutate(mutate::MutateArgs),
     /// Reduce a failing scenario while it fails in the same way.
     Shrink(shrink::ShrinkArgs),
-    /// List, show and validate scenario files, or print their JSON Schema.
+    /// Show, validate and format scenario files, or print their JSON Schema.
     Scenario(scenario::ScenarioArgs),
     /// Print the trace hash of each seed, to compare machines and compilers.
+    #[command(hide = true)]
     Hashes(hashes::HashesArgs),
     /// Check a recorded history for linearizability or an isolation level.
     Check(check::CheckArgs),
@@ -108,12 +95,12 @@ impl OverrideArgs {
     fn check(&self, system: &System) -> Result<(), CliError> {
         let mut all = self.settings(ProfileName::Swarm).all();
         all.try_for_each(|overrides| system.check_overrides(&overrides))
-            .map_err(CliError::Usage)?;
+            .map_err(CliError::usage)?;
         let flags =
             [("--clients", self.clients.is_some()), ("--requests", self.requests.is_some())];
         match flags.iter().find(|(_, is_given)| *is_given && !system.has_clients()) {
             Some((flag, _)) => {
-                Err(CliError::Usage(format!("this test has no clients: leave out {flag}")))
+                Err(CliError::usage("this test has no clients").hint(format!("leave out {flag}")))
             }
             None => Ok(()),
         }
@@ -155,14 +142,99 @@ enum ProfileName {
     Mixed,
 }
 
+/// The number of threads.
+#[derive(Clone, Copy, Debug, Args)]
+struct Jobs {
+    /// The number of threads. Defaults to the number of cores.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
+    jobs: Option<u16>,
+}
+
+impl Jobs {
+    fn count(self) -> usize {
+        self.jobs.map_or_else(parallel::cores, usize::from)
+    }
+}
+
+/// When a search stops, and where it keeps its results.
+#[derive(Debug, Args)]
+struct SearchArgs {
+    /// Start no further run after this time, such as 90s, 10m or 8h.
+    #[arg(long, value_name = "TIME", value_parser = seeds::parse_duration)]
+    duration: Option<u64>,
+    /// Stop after this many failures.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    max_failures: Option<u64>,
+    #[command(flatten)]
+    jobs: Jobs,
+    /// The output directory. Defaults to a new directory in `target`.
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+    /// Continue the search in the `--out` directory if there is one, or else the latest search.
+    #[arg(long)]
+    resume: bool,
+}
+
+impl SearchArgs {
+    /// Whether no further run may begin, after `wall_ns`.
+    fn is_over(&self, wall_ns: u64) -> bool {
+        interrupt::is_interrupted() || self.duration.is_some_and(|duration| wall_ns >= duration)
+    }
+
+    /// The directory that the user has chosen, and the file `state` in it if the search resumes.
+    fn directory(
+        &self,
+        system: &System,
+        state: &str,
+    ) -> Result<(Option<PathBuf>, Option<PathBuf>), CliError> {
+        let latest = std::fs::canonicalize(artefacts::root(system).join(artefacts::LATEST));
+        let directory = self.out.clone().or_else(|| latest.ok().filter(|_| self.resume));
+        let state = directory.as_ref().map(|path| path.join(state)).filter(|path| path.exists());
+        match &directory {
+            Some(path) if state.is_some() && !self.resume => Err(CliError::usage(format!(
+                "{} has the results of another search",
+                path.display()
+            ))
+            .hint("add --resume to continue it, or choose a new directory")),
+            _ if state.is_none() && self.resume && self.out.is_none() => {
+                Err(CliError::usage("there is no search to resume")
+                    .hint("name its directory with --out"))
+            }
+            Some(_) | None => Ok((directory, state)),
+        }
+    }
+}
+
 /// The output format.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Format {
-    /// Text.
-    #[default]
     Human,
-    /// One JSON object per line.
     Json,
+}
+
+/// Where results go.
+#[derive(Clone, Copy, Debug, Args)]
+struct Output {
+    /// Print text, or one JSON object per line.
+    #[arg(long, value_name = "FORMAT", default_value = "human")]
+    format: Format,
+}
+
+impl Output {
+    /// Writes a result to stdout, as a record or as text.
+    fn print(self, record: &impl serde::Serialize, text: &str) -> Result<(), CliError> {
+        match self.format {
+            Format::Human => print(text),
+            Format::Json => {
+                print(&(serde_json::to_string(record).map_err(io::Error::from)? + "\n"))
+            }
+        }
+    }
+
+    /// Writes text that no record has.
+    fn print_text(self, text: &str) -> Result<(), CliError> {
+        if self.format == Format::Human { print(text) } else { Ok(()) }
+    }
 }
 
 /// Parses a seed: a decimal number, or a hexadecimal one after 0x.
@@ -171,69 +243,53 @@ fn parse_seed(text: &str) -> Result<u64, String> {
     Ok(seed.number())
 }
 
-/// Why a command has no result.
-#[derive(Debug)]
-enum CliError {
-    /// The arguments or files are invalid: exit code 2.
-    Usage(String),
-    /// Something else failed: exit code 1.
-    Internal(String),
-}
-
-impl fmt::Display for CliError {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Usage(message) | Self::Internal(message) => write!(formatter, "error: {message}"),
-        }
-    }
-}
-
-impl From<io::Error> for CliError {
-    fn from(error: io::Error) -> Self {
-        Self::Internal(error.to_string())
-    }
-}
-
 /// Runs the command that the process was started with. Returns the exit code.
 #[must_use]
 pub fn main(system: &System) -> ExitCode {
-    run(&parse(command(system.names().name)), system)
+    run(&parse(command(system.names().name), std::env::args_os().skip(1).collect()), system)
 }
 
 /// The subcommands and flags, for a program that adds its own. It then calls [`parse`] and
 /// [`run()`].
 #[must_use]
 pub fn command(name: &'static str) -> clap::Command {
-    Cli::command().name(name)
+    Command::command().name(name).bin_name(name)
 }
 
-/// Reads the arguments of the process, or exits. Only global flags may precede a subcommand.
+/// Reads the `words` after the name of the program, or exits.
+///
+/// Each option belongs to a subcommand, but may precede it. Without a subcommand, it is `run`.
 #[must_use]
-pub fn parse(mut command: clap::Command) -> ArgMatches {
-    let matches = command.get_matches_mut();
-    let is_given = |flag: &&clap::Arg| {
-        let is_own =
-            !flag.is_global_set() && matches.try_contains_id(flag.get_id().as_str()).is_ok();
-        is_own && matches.value_source(flag.get_id().as_str()) == Some(ValueSource::CommandLine)
+pub fn parse(command: clap::Command, mut words: Vec<OsString>) -> ArgMatches {
+    let default = command.find_subcommand(DEFAULT).expect("every system has this command");
+    let takes_value = |word: &str| {
+        let mut options =
+            default.get_arguments().filter(|option| option.get_action().takes_values());
+        word.strip_prefix("--")
+            .is_some_and(|name| options.any(|option| option.get_long() == Some(name)))
     };
-    let misplaced = command.get_arguments().find(is_given).map(ToString::to_string);
-    if let (Some(flag), Some(name)) = (misplaced, matches.subcommand_name()) {
-        let message = format!("'{flag}' cannot be used before the subcommand '{name}'");
-        command.error(ErrorKind::ArgumentConflict, message).exit();
+    let mut index = 0;
+    while let Some(word) =
+        words.get(index).and_then(|word| word.to_str()).filter(|word| word.starts_with('-'))
+    {
+        index += if takes_value(word) { 2 } else { 1 };
     }
-    matches
+    if index < words.len() {
+        words[..=index].rotate_right(1);
+    } else if !words
+        .iter()
+        .all(|word| ["-h", "--help", "-V", "--version"].iter().any(|own| word == own))
+    {
+        words.insert(0, DEFAULT.into());
+    }
+    command.no_binary_name(true).get_matches_from(words)
 }
 
 /// Runs the command in `matches`. Returns the exit code.
 #[must_use]
 pub fn run(matches: &ArgMatches, system: &System) -> ExitCode {
-    let cli = match Cli::from_arg_matches(matches) {
-        Ok(cli) => cli,
-        Err(error) => error.exit(),
-    };
-    cli.color.apply();
     panics::install();
-    let work = || match cli.command.unwrap_or(Command::Run(cli.run)) {
+    let work = || match Command::from_arg_matches(matches).unwrap_or_else(|error| error.exit()) {
         Command::Run(args) => run::run(&args, system),
         Command::Sweep(args) => sweep::run(&args, system),
         Command::Merge(args) => merge::run(&args, system),
@@ -248,29 +304,8 @@ pub fn run(matches: &ArgMatches, system: &System) -> ExitCode {
     // The world catches panics of the code under test, so this one is a bug of the simulator. It
     // has printed its message.
     let done = catch_unwind(AssertUnwindSafe(work))
-        .unwrap_or_else(|_| Err(CliError::Internal("the simulator panicked".to_owned())));
-    match done {
-        Ok(code) => ExitCode::from(code),
-        Err(error) => {
-            say(&error.to_string());
-            ExitCode::from(match error {
-                CliError::Usage(_) => USAGE,
-                CliError::Internal(_) => 1,
-            })
-        }
-    }
-}
-
-/// Returns wall time in nanoseconds since this call. It is the only clock of the program, and no
-/// run depends on it.
-#[expect(
-    clippy::disallowed_methods,
-    clippy::disallowed_types,
-    reason = "reports show how long a command took, and `--duration` limits a sweep"
-)]
-fn stopwatch() -> impl Fn() -> u64 + Sync {
-    let begin = std::time::Instant::now();
-    move || u64::try_from(begin.elapsed().as_nanos()).unwrap_or(u64::MAX)
+        .unwrap_or_else(|_| Err(CliError::internal("the simulator panicked")));
+    done.unwrap_or_else(|error| error.report()).into()
 }
 
 /// CPU time that this process and its ended children have used, user and system, in nanoseconds.
@@ -291,30 +326,6 @@ fn cpu_ns() -> Option<u64> {
     None
 }
 
-/// The exit code of invalid arguments or files.
-pub const USAGE: u8 = 2;
-
-/// The exit code when one scenario gives two different runs.
-const NONDETERMINISM: u8 = 14;
-
-/// The date and the time of day as a part of a file name.
-#[expect(
-    clippy::disallowed_methods,
-    clippy::disallowed_types,
-    reason = "directories are named after the time at which they were created"
-)]
-fn date() -> String {
-    let now = std::time::SystemTime::now();
-    humantime::format_rfc3339_seconds(now).to_string().replace(':', "-")
-}
-
-/// The command line of this process.
-fn command_line(system: &System) -> String {
-    let words = std::env::args_os().skip(1);
-    let name = system.names().name.to_owned();
-    words.fold(name, |line, word| line + " " + &argument(word.as_ref()))
-}
-
 /// Writes text to stdout. A closed pipe is no error.
 fn print(text: &str) -> Result<(), CliError> {
     let mut out = Painted::default();
@@ -327,18 +338,10 @@ fn print(text: &str) -> Result<(), CliError> {
 /// Finds the scenario at a path: a file, the directory of a failure, or `latest`. In a directory,
 /// it has one of these `names`.
 fn resolve(system: &System, path: &Path, names: &[&str]) -> Result<PathBuf, CliError> {
-    artefacts::resolve(system, path, names).map_err(|searched| {
-        let searched = text::path(&searched);
-        CliError::Usage(format!("{}: no scenario found (searched {searched})", text::path(path)))
+    artefacts::resolve(system, path, names).ok_or_else(|| {
+        CliError::usage(format!("{}: no scenario found", path.display()))
+            .hint("give a scenario file, or `latest` after a command that has failed")
     })
-}
-
-/// Writes one record to stdout.
-fn print_record(record: &impl serde::Serialize) -> Result<(), CliError> {
-    let mut text =
-        serde_json::to_string(record).map_err(|error| CliError::Internal(error.to_string()))?;
-    text.push('\n');
-    print(&text)
 }
 
 /// Writes a line to stderr.
@@ -353,7 +356,7 @@ mod tests {
 
     #[test]
     fn clap_accepts_the_command_line() {
-        Cli::command().debug_assert();
+        Command::command().debug_assert();
     }
 
     #[test]

@@ -1,7 +1,5 @@
 //! `mutate`: which mistakes does the test not notice?
 
-use std::thread;
-
 use clap::Args;
 use protosim_engine::report::json::FORMAT;
 use protosim_engine::system::System;
@@ -9,7 +7,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::seeds::{Seeds, parse_seeds};
-use super::{CliError, Format, OverrideArgs, ProfileName, print, print_record};
+use super::{CliError, Jobs, Output, OverrideArgs, ProfileName};
 use crate::search::mutate::mutate;
 use crate::search::review::{Detection, Tried};
 
@@ -27,12 +25,10 @@ pub(super) struct MutateArgs {
     seeds: Seeds,
     #[command(flatten)]
     overrides: OverrideArgs,
-    /// The number of threads. Defaults to the number of cores.
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
-    jobs: Option<u16>,
-    /// The output format.
-    #[arg(long, value_name = "FORMAT", default_value = "human")]
-    format: Format,
+    #[command(flatten)]
+    jobs: Jobs,
+    #[command(flatten)]
+    output: Output,
 }
 
 /// What became of one mistake, as a JSON record.
@@ -58,27 +54,20 @@ pub(super) struct MutateRecord {
 pub(super) fn run(args: &MutateArgs, system: &System) -> Result<u8, CliError> {
     args.overrides.check(system)?;
     let settings = args.overrides.settings(ProfileName::Swarm);
-    let cores = || thread::available_parallelism().map_or(1, usize::from);
-    let jobs = args.jobs.map_or_else(cores, usize::from);
-    let is_human = matches!(args.format, Format::Human);
-    if is_human {
-        print("The servers make one mistake after the other on purpose. Does a run fail?\n\n")?;
-    }
+    let output = args.output;
+    output.print_text(
+        "The servers make one mistake after the other on purpose. Does a run fail?\n\n",
+    )?;
     let mut printed = Ok(());
     let mut report = |tried: &Tried| {
         if printed.is_ok() {
-            printed = match args.format {
-                Format::Human => print(&format!("{tried}\n")),
-                Format::Json => print_record(&record_of(tried)),
-            };
+            printed = output.print(&record_of(tried), &format!("{tried}\n"));
         }
     };
-    let review =
-        mutate(system, settings, &args.seeds.0, jobs, &mut report).map_err(CliError::Usage)?;
+    let review = mutate(system, settings, &args.seeds.0, args.jobs.count(), &mut report);
+    let review = review.map_err(CliError::usage)?;
     printed?;
-    if is_human {
-        print(&review.conclusion())?;
-    }
+    output.print_text(&review.conclusion())?;
     Ok(if review.missed().count() > 0 { MISSED } else { 0 })
 }
 

@@ -1,15 +1,14 @@
 //! The JSON Schema of all records.
 
 use linearizability::command::CheckRecord;
-use protosim_engine::report::json::{EventRecord, RunRecord, SweepRecord};
+use protosim_engine::report::json::{RunRecord, SweepRecord};
 use protosim_engine::report::moment::MomentRecord;
 use schemars::{JsonSchema, schema_for};
 use serde_json::Value;
 
 use super::explore::ExploreRecord;
-use super::list_record::ListRecord;
 use super::mutate::MutateRecord;
-use super::questions::{FollowRecord, VariantRecord};
+use super::questions::VariantRecord;
 use super::shrink::ShrinkRecord;
 
 /// A record that a command prints or writes. Its `kind` decides which fields it has. Later versions
@@ -20,15 +19,12 @@ use super::shrink::ShrinkRecord;
 enum Record {
     Run(RunRecord),
     Sweep(SweepRecord),
-    Event(EventRecord),
     Explore(ExploreRecord<'static>),
     Mutate(MutateRecord),
     Shrink(ShrinkRecord),
     Check(Box<CheckRecord>),
-    Scenario(ListRecord),
     Moment(MomentRecord),
     Variant(VariantRecord),
-    Follow(FollowRecord),
 }
 
 pub(super) fn schema() -> Value {

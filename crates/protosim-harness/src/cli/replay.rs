@@ -5,22 +5,26 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use protosim_engine::command::argument;
 use protosim_engine::engine::{Seed, Span, Time};
-use protosim_engine::format::{count, time};
+use protosim_engine::explain::decision;
+use protosim_engine::format::{count, counted, time};
 use protosim_engine::report::event_at::event_at;
-use protosim_engine::report::json::{Explained, ReplayFields, RunRecord, exit_code_of_run};
-use protosim_engine::report::text;
-use protosim_engine::report::transcript::Transcript;
-use protosim_engine::run::{Outcome, Verdict};
+use protosim_engine::report::json::{ReplayFields, RunRecord};
+use protosim_engine::report::summary::Unmet;
+use protosim_engine::report::text::row;
+use protosim_engine::run::Verdict;
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
 
 use super::questions::Questions;
-use super::run::{TraceDetail, context_of, decide, print_lines, write_report};
-use super::{CliError, Format, print, print_record, resolve, say, stopwatch};
+use super::run::{TraceDetail, Views};
+use super::shrink::decide;
+use super::{CliError, resolve, say};
 use crate::scenario::file;
 use crate::search::artefacts::{ENVIRONMENT, EVENTS, PROGRAM, SCENARIO, SHRUNK};
+use crate::search::clock::Stopwatch;
 use crate::search::recording::{Divergence, Recorder, Recording};
 use crate::search::regressions;
+use crate::search::report::{Launcher as _, Report};
 
 /// The exit code when a replay differs from its recording.
 const DIVERGED: u8 = 30;
@@ -41,9 +45,8 @@ pub(super) struct ReplayArgs {
     /// Run the same steps under another seed, which changes delays and the order of threads.
     #[arg(long, value_name = "N", conflicts_with = "exact")]
     seed: Option<Seed>,
-    /// Print the run as it happens, with a column for each server.
-    #[arg(long, value_name = "DETAIL")]
-    trace: Option<TraceDetail>,
+    #[command(flatten)]
+    views: Views,
     /// Stop at this virtual time, such as 1500ms, and print the trace up to it.
     #[arg(long, value_name = "TIME")]
     until: Option<Span>,
@@ -54,25 +57,18 @@ pub(super) struct ReplayArgs {
     /// depends only on the verdict.
     #[arg(long, conflicts_with = "exact")]
     bisect: bool,
-    /// Write a report of the run as a self-contained HTML file.
-    #[arg(long, value_name = "FILE")]
-    report: Option<PathBuf>,
-    /// Find the moment at which the failure became inevitable. This takes up to 480 runs, and stops
-    /// after 8 seconds, or after 400 seconds for real programs.
+    /// Find the moment at which the failure became inevitable. This takes up to 480 runs.
     #[arg(long, conflicts_with = "until")]
     decision: bool,
     #[command(flatten)]
     questions: Questions,
-    /// The output format.
-    #[arg(long, value_name = "FORMAT", default_value = "human")]
-    format: Format,
 }
 
 /// Runs the command. Returns its exit code.
 pub(super) fn run(args: &ReplayArgs, system: &System) -> Result<u8, CliError> {
     match replay(args, system) {
         Err(error) if args.bisect => {
-            say(&error.to_string());
+            error.report();
             Ok(NOT_JUDGED)
         }
         done => done,
@@ -85,20 +81,57 @@ fn replay(args: &ReplayArgs, system: &System) -> Result<u8, CliError> {
     let path = resolve(system, &args.path, names)?;
     let mut scenario: Scenario = file::read(&path, system)?;
     scenario.seed = args.seed.unwrap_or(scenario.seed);
-    if args.questions.answer(&scenario, system, args.format)? {
+    if args.questions.answer(&scenario, system, args.views.output)? {
         return Ok(0);
     }
     let recording = recording_of(&path)?.filter(|_| args.seed.is_none());
     if args.exact && recording.is_none() {
-        let words = format!("{}: no recording beside it", text::path(&path));
-        return Err(CliError::Usage(words));
+        let error = CliError::usage(format!("{}: no recording beside it", path.display()));
+        return Err(error.hint("--exact needs the directory of a failure"));
     }
-    let clock = stopwatch();
-    let (outcome, mine) = run_recorded(args, &scenario, system);
-    let wall_ns = clock();
-    let comparison = recording.map(|theirs| compare(args, &scenario, system, mine, theirs));
-    let replayed = Replayed { args, system, path: &path, scenario: &scenario, outcome, comparison };
-    replayed.report(wall_ns)?;
+    let stopwatch = Stopwatch::start();
+    let mut runner = system.runner();
+    runner.stop_at(args.until.map(|until| Time::ZERO.plus(until)));
+    let (outcome, recorder) =
+        match args.views.trace.or_else(|| args.until.map(|_| TraceDetail::Grid)) {
+            None => runner.run_watched(&scenario, Recorder::default()),
+            Some(detail) => detail.run(&mut runner, &scenario, Recorder::default()),
+        };
+    let wall_ns = stopwatch.ns();
+    let mine = recorder.finish(outcome.trace_hash);
+    let replayed = Replayed {
+        args,
+        system,
+        path: &path,
+        verdict: outcome.verdict.clone(),
+        unmet: regressions::unmet(system, &path, &scenario, &outcome),
+        comparison: recording.map(|theirs| compare(args, &scenario, system, mine, theirs)),
+    };
+    let mut report = Report::new(system, system, scenario, outcome);
+    report.note = replayed.judged(&report.scenario);
+    if report.outcome.finding().is_some() {
+        // The suggested commands would use the seed of the file.
+        if args.seed.is_none() {
+            report.add_file(&path);
+        }
+        if args.decision {
+            decide(&mut report, system, decision::RUNS);
+            if report.context.explanation.decision.is_none() {
+                say("warning: this scenario is too long for --decision\nhint: shrink it first");
+            }
+        }
+    }
+    let record = RunRecord::of(
+        &report.outcome,
+        wall_ns,
+        Some(path.display().to_string()),
+        report.explained(),
+    );
+    args.views.show(
+        &report,
+        &record.of_replay(replayed.fields(), replayed.exit_code()),
+        wall_ns,
+    )?;
     Ok(replayed.exit_code())
 }
 
@@ -108,35 +141,10 @@ fn recording_of(scenario: &Path) -> Result<Option<Recording>, CliError> {
     if scenario.file_name().is_none_or(|name| name != SCENARIO) || !path.exists() {
         return Ok(None);
     }
-    let refuse = |words: String| CliError::Usage(format!("{}:{words}", text::path(&path)));
+    let refuse = |message: String| CliError::usage(format!("{}:{message}", path.display()));
     let bytes = std::fs::read(&path).map_err(|error| refuse(format!(" {error}")))?;
     let text = file::text_in(&bytes).map_err(|error| refuse(error.to_string()))?;
     Recording::parse(text).map(Some).map_err(|error| refuse(error.to_string()))
-}
-
-fn run_recorded(args: &ReplayArgs, scenario: &Scenario, system: &System) -> (Outcome, Recording) {
-    let until = args.until.map(|until| Time::from_ns(until.as_ns()));
-    let trace = args.trace.or_else(|| args.until.map(|_| TraceDetail::Grid));
-    let grid = trace.map(|detail| detail.grid(scenario.cluster.servers()));
-    let mut runner = system.runner();
-    runner.stop_at(until);
-    let recorder = Recorder::default();
-    let (outcome, recorder) = match grid {
-        None => runner.run_watched(scenario, recorder),
-        Some(Some(grid)) => {
-            let (outcome, (recorder, mut grid)) = runner.run_watched(scenario, (recorder, grid));
-            grid.finish();
-            (outcome, recorder)
-        }
-        Some(None) => {
-            let listeners = (recorder, Transcript::of(scenario));
-            let (outcome, (recorder, transcript)) = runner.run_watched(scenario, listeners);
-            print_lines(&transcript);
-            (outcome, recorder)
-        }
-    };
-    let recording = recorder.finish(outcome.trace_hash);
-    (outcome, recording)
 }
 
 /// The result of comparing a replay with its recording.
@@ -197,8 +205,9 @@ struct Replayed<'a> {
     args: &'a ReplayArgs,
     system: &'a System,
     path: &'a Path,
-    scenario: &'a Scenario,
-    outcome: Outcome,
+    verdict: Verdict,
+    /// How the run differs from what its scenario expects.
+    unmet: Option<Unmet>,
     comparison: Option<Comparison>,
 }
 
@@ -214,7 +223,7 @@ impl Replayed<'_> {
         let theirs = std::fs::read_to_string(self.path.with_file_name(PROGRAM)).ok()?;
         let theirs = theirs.trim_end();
         let is_other = theirs != self.system.names().command;
-        (is_other && self.outcome.verdict == Verdict::Pass).then(|| theirs.to_owned())
+        (is_other && self.verdict == Verdict::Pass).then(|| theirs.to_owned())
     }
 
     /// The processor and the programs that are not those of the failure.
@@ -241,54 +250,19 @@ impl Replayed<'_> {
     /// Whether each event is as recorded, but the run passes. Only failures are recorded.
     fn is_judged_otherwise(&self) -> bool {
         let is_equal = |comparison: &Comparison| comparison.difference.is_none();
-        self.outcome.verdict == Verdict::Pass && self.comparison.as_ref().is_some_and(is_equal)
+        self.verdict == Verdict::Pass && self.comparison.as_ref().is_some_and(is_equal)
     }
 
     fn exit_code(&self) -> u8 {
-        let verdict = &self.outcome.verdict;
-        if self.args.exact && self.differs() || !self.args.bisect && self.failed_with().is_some() {
-            return DIVERGED;
-        }
-        match verdict {
-            Verdict::Unknown(_) if self.args.bisect => NOT_JUDGED,
-            Verdict::Pass | Verdict::Fail(_) | Verdict::Unknown(_)
-                if self.args.bisect || self.is_artefact() =>
-            {
-                exit_code_of_run(verdict)
-            }
-            Verdict::Pass | Verdict::Fail(_) | Verdict::Unknown(_) => {
-                let unmet =
-                    regressions::unmet(self.system, self.path, self.scenario, &self.outcome);
-                unmet.map_or(0, |unmet| unmet.exit_code)
-            }
-        }
-    }
-
-    fn report(&self, wall_ns: u64) -> Result<(), CliError> {
-        let run = (self.scenario, &self.outcome);
-        let mut context = context_of(self.scenario, self.system, &self.outcome, self.path);
-        if self.args.seed.is_some() {
-            // The suggested commands would use the seed of the file.
-            context.kept = None;
-        }
-        if self.args.decision {
-            decide(&mut context, self.system, run);
-            if context.explanation.decision.is_none() && self.outcome.finding().is_some() {
-                say("--decision: this scenario is too long for enough runs. Shrink it first");
-            }
-        }
-        write_report(self.args.report.as_deref(), self.system, run, &context)?;
-        match self.args.format {
-            Format::Json => {
-                let path = Some(text::path(self.path));
-                let record = RunRecord::of(&self.outcome, wall_ns, path);
-                let record = record.explained(Explained::of(self.system, &self.outcome, &context));
-                print_record(&record.of_replay(self.fields(), self.exit_code()))
-            }
-            Format::Human => {
-                print(&text::run(self.system, &self.outcome, wall_ns, &context))?;
-                print(&self.judged())
-            }
+        let ReplayArgs { exact, bisect, .. } = *self.args;
+        if exact && self.differs() || !bisect && self.failed_with().is_some() {
+            DIVERGED
+        } else if bisect && matches!(self.verdict, Verdict::Unknown(_)) {
+            NOT_JUDGED
+        } else if bisect || self.is_artefact() {
+            self.verdict.exit_code()
+        } else {
+            self.unmet.as_ref().map_or(0, |unmet| unmet.exit_code)
         }
     }
 
@@ -296,8 +270,7 @@ impl Replayed<'_> {
         let difference =
             self.comparison.as_ref().and_then(|comparison| comparison.difference.as_ref());
         ReplayFields {
-            expected: regressions::unmet(self.system, self.path, self.scenario, &self.outcome)
-                .is_none(),
+            expected: self.unmet.is_none(),
             exact: self.comparison.as_ref().map(|_| !self.differs()),
             diverged_at_event: difference.map(|difference| difference.event),
             diverged_at_ns: difference.and_then(|difference| difference.at).map(Time::as_ns),
@@ -307,62 +280,52 @@ impl Replayed<'_> {
     }
 
     /// The comparison with the expected result and with the recording.
-    fn judged(&self) -> String {
-        let mut text = String::from("\n");
-        let mut line = |label: &str, words: String| {
-            text.push_str(format!("  {label:<11} {words}").trim_end());
-            text.push('\n');
-        };
-        if let Some(seed) = self.scenario.shrunk_from {
-            line("shrunk from", format!("seed {}", seed.number()));
+    fn judged(&self, scenario: &Scenario) -> String {
+        let mut text = String::new();
+        let mut line = |label, value: &str| text += &row(label, value);
+        if let Some(seed) = scenario.shrunk_from {
+            line("shrunk from", &format!("seed {}", seed.number()));
         }
         if let Some(seed) = self.args.seed {
-            line("run with", format!("seed {}", seed.number()));
+            line("run with", &format!("seed {}", seed.number()));
         }
-        for change in self.changes() {
-            line("changed", change);
-        }
+        self.changes().iter().for_each(|change| line("changed", change));
         if self.is_artefact() {
             if let Some(program) = self.failed_with() {
-                let words = "the failure came from another program, so this run shows no fix";
-                line("differs", words.to_owned());
-                line("reproduce", format!("{program} replay {}", argument(self.path)));
+                line("differs", "the failure came from another program, so this run shows no fix");
+                line("reproduce", &format!("{program} replay {}", argument(self.path)));
             } else if self.is_judged_otherwise() {
-                let words = "the same events passed: the test has changed, or is not deterministic";
-                line("differs", words.to_owned());
-            } else if self.outcome.verdict == Verdict::Pass {
-                let words = "this scenario no longer fails. A new sweep shows whether others do";
-                line("passes", words.to_owned());
-                line("next", format!("{} sweep --duration 1m", self.system.names().command));
+                line(
+                    "differs",
+                    "the same events passed: the test has changed, or is not deterministic",
+                );
+            } else if self.verdict == Verdict::Pass {
+                line(
+                    "passes",
+                    "this scenario no longer fails. A new sweep shows whether others do",
+                );
+                line("next", &format!("{} sweep --duration 1m", self.system.names().command));
             }
-            if self.path.ends_with(SHRUNK) {
-                let full = argument(&self.path.with_file_name(SCENARIO));
-                line("full run", format!("{} replay {full}", self.system.names().command));
+            if self.path.ends_with(SHRUNK) && self.verdict == Verdict::Pass {
+                line("full run", &self.system.by_file(&self.path.with_file_name(SCENARIO), None));
             }
+        } else if let Some(unmet) = &self.unmet {
+            line("expected", &unmet.expected);
+            line("found", &unmet.found);
         } else {
-            match regressions::unmet(self.system, self.path, self.scenario, &self.outcome) {
-                None => {
-                    line("as expected", self.scenario.expect.to_string());
-                    if regressions::variants(self.scenario, self.system).next().is_some() {
-                        let words = "this is one timing. A sweep replays a regression with many";
-                        line("caveat", words.to_owned());
-                    }
-                }
-                Some(unmet) => {
-                    line("expected", unmet.expected);
-                    line("found", unmet.found);
-                }
+            line("as expected", &scenario.expect.to_string());
+            if regressions::variants(scenario, self.system).next().is_some() {
+                line("caveat", "this is one timing. A sweep replays a regression with many");
             }
         }
-        if let Some(Comparison { events, difference }) = &self.comparison {
-            match difference {
-                None => line("as recorded", format!("{} events", count(*events as u64))),
-                Some(difference) => {
-                    line("differs", difference.summary());
-                    for text in difference.text.lines() {
-                        line("", text.to_owned());
-                    }
-                }
+        match &self.comparison {
+            None => {}
+            Some(Comparison { events, difference: None }) => {
+                line("as recorded", &counted(*events as u64, "event"))
+            }
+            Some(Comparison { difference: Some(difference), .. }) => {
+                line("differs", &difference.summary());
+                difference.text.lines().for_each(|text| line("", text));
             }
         }
         text

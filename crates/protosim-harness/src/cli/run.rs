@@ -1,61 +1,74 @@
 //! `run`: one seed or one scenario file, and its verdict.
 
 use std::io::{self, Write as _};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use protosim_engine::command::argument;
-use protosim_engine::engine::{Seed, Span};
-use protosim_engine::explain::Explanation;
-use protosim_engine::explain::decision::{self, Decision};
+use protosim_engine::engine::Seed;
 use protosim_engine::report::grid::{Detail, Grid};
-use protosim_engine::report::json::{EventRecord, Explained, RunRecord, exit_code_of_run};
-use protosim_engine::report::text::{self, FailureContext};
+use protosim_engine::report::json::RunRecord;
 use protosim_engine::report::transcript::Transcript;
-use protosim_engine::run::{Finding, Outcome};
+use protosim_engine::run::{Listener, Outcome, Verdict};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::{Runner, System};
 
 use super::color::Painted;
-use super::{CliError, Format, NONDETERMINISM, OverrideArgs, ProfileName};
-use super::{command_line, date, parse_seed, print, print_record, say, stopwatch};
-use crate::scenario::file::{self, FileError};
-use crate::search::artefacts::{self, Directory, Evidence, SCENARIO, SUMMARY};
-use crate::search::regressions::skipped_steps;
-use crate::search::settings::Settings;
-
-/// After this time, the moment of decision begins no further run.
-const DECISION_MAX: Span = Span::from_secs(8);
+use super::directory::Directory;
+use super::{CliError, Output, OverrideArgs, ProfileName};
+use crate::scenario::file;
+use crate::search::artefacts::{SCENARIO, SUMMARY};
+use crate::search::clock::Stopwatch;
+use crate::search::regressions::{SKIPPED_HINT, skipped_steps};
+use crate::search::report::{Launcher as _, Report};
 
 /// The scenario, and the report of its run.
 #[derive(Debug, Args)]
 pub(super) struct RunArgs {
     /// The seed of the run: a number such as 42 or 0x2a.
-    #[arg(long, value_name = "N", value_parser = parse_seed)]
-    seed: Option<u64>,
+    #[arg(long, value_name = "N")]
+    seed: Option<Seed>,
     /// Run this scenario file instead of a seed.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["seed", "replicas", "clients", "requests", "profile"])]
     scenario: Option<PathBuf>,
     #[command(flatten)]
     overrides: OverrideArgs,
-    /// Print the run as it happens, with a column for each server.
-    #[arg(long, value_name = "DETAIL")]
-    trace: Option<TraceDetail>,
+    #[command(flatten)]
+    views: Views,
     /// End the run without a verdict after this many events.
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, hide = true, value_parser = clap::value_parser!(u64).range(1..))]
     events_max: Option<u64>,
     /// Write the scenario to a file before the run.
     #[arg(long, value_name = "FILE")]
     write_scenario: Option<PathBuf>,
-    /// Write a report of the run as a self-contained HTML file.
-    #[arg(long, value_name = "FILE")]
-    report: Option<PathBuf>,
-    /// The output format.
-    #[arg(long, value_name = "FORMAT", default_value = "human")]
-    format: Format,
     /// The output directory if the run fails. Defaults to a new directory in `target`.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
+}
+
+/// The ways to look at a run.
+#[derive(Debug, Args)]
+pub(super) struct Views {
+    /// Print the run as it happens, with a column for each server.
+    #[arg(long, value_name = "DETAIL")]
+    pub(super) trace: Option<TraceDetail>,
+    /// Write a report of the run as a self-contained HTML file.
+    #[arg(long, value_name = "FILE")]
+    report: Option<PathBuf>,
+    #[command(flatten)]
+    pub(super) output: Output,
+}
+
+impl Views {
+    /// Prints the result of a run, and writes the web page if the user has asked for it.
+    pub(super) fn show(
+        &self,
+        report: &Report<'_>,
+        record: &RunRecord,
+        wall_ns: u64,
+    ) -> Result<(), CliError> {
+        self.output.print(record, &report.text(wall_ns))?;
+        Ok(self.report.iter().try_for_each(|path| report.write_page(path))?)
+    }
 }
 
 /// How much a trace shows.
@@ -70,244 +83,91 @@ pub(super) enum TraceDetail {
     Steps,
 }
 
-impl From<FileError> for CliError {
-    fn from(error: FileError) -> Self {
-        let is_usage = match &error {
-            FileError::Invalid { .. } => true,
-            FileError::Io { error, .. } => {
-                let missing = [io::ErrorKind::NotFound, io::ErrorKind::InvalidData];
-                missing.contains(&error.kind())
-            }
-        };
-        let message = error.to_string();
-        if is_usage { Self::Usage(message) } else { Self::Internal(message) }
-    }
-}
-
 /// Runs the command. Returns its exit code.
 pub(super) fn run(args: &RunArgs, system: &System) -> Result<u8, CliError> {
     args.overrides.check(system)?;
     let settings = args.overrides.settings(ProfileName::Swarm);
     let scenario: Scenario = match (&args.scenario, args.seed) {
         (Some(path), _) => file::read(path, system)?,
-        (None, Some(seed)) => {
-            let seed = Seed::new(seed);
-            system.draw(seed, &settings.of(seed))
-        }
+        (None, Some(seed)) => system.draw(seed, &settings.of(seed)),
         (None, None) => {
-            let message = "nothing to run: give a seed (--seed 42) or a scenario (--scenario FILE)";
-            return Err(CliError::Usage(message.to_owned()));
+            let hint = "give a seed (--seed 42) or a scenario (--scenario FILE)";
+            return Err(CliError::usage("nothing to run").hint(hint));
         }
     };
     if let Some(path) = &args.write_scenario {
         file::write(path, &scenario)?;
     }
-    let clock = stopwatch();
-    let outcome = match args.trace {
-        None => limited(args.events_max, system).run(&scenario),
-        Some(detail) => run_traced(&scenario, system, detail, args.events_max),
-    };
-    let wall_ns = clock();
-    if let Some((path, steps)) = args.scenario.as_ref().zip(skipped_steps(&scenario, &outcome)) {
-        return Err(CliError::Usage(format!("{}: {steps}", text::path(path))));
-    }
-    let by_seed = args.seed.map(|seed| command_of_seed(system, Seed::new(seed), settings));
-    let failure = outcome.finding().map(|finding| {
-        let evidence = Evidence::collect(system, &scenario, &outcome);
-        Failure {
-            scenario: &scenario,
-            outcome: &outcome,
-            finding,
-            evidence,
-            by_seed: by_seed.clone(),
-            flags: settings.of(scenario.seed).flags(),
-        }
-    });
-    let Some(failure) = failure else {
-        let context = FailureContext { by_seed, ..FailureContext::default() };
-        report(args, system, (&outcome, wall_ns), &context, None)?;
-        write_report(args.report.as_deref(), system, (&scenario, &outcome), &context)?;
-        return Ok(exit_code_of_run(&outcome.verdict));
-    };
-    let is_same = failure.evidence.is_same(&outcome);
-    let (context, path, written) = failure.write(args, system, wall_ns);
-    report(args, system, (&outcome, wall_ns), &context, path)?;
-    write_report(args.report.as_deref(), system, (&scenario, &outcome), &context)?;
-    if let Err(error) = written {
-        say(&format!("warning: the files of this failure were not written: {error}"));
-    }
-    if !is_same {
-        say("the same scenario gave two different runs");
-        return Ok(NONDETERMINISM);
-    }
-    Ok(exit_code_of_run(&outcome.verdict))
-}
-
-fn report(
-    args: &RunArgs,
-    system: &System,
-    (outcome, wall_ns): (&Outcome, u64),
-    context: &FailureContext,
-    path: Option<String>,
-) -> Result<(), CliError> {
-    match args.format {
-        Format::Json => print_record(
-            &RunRecord::of(outcome, wall_ns, path)
-                .explained(Explained::of(system, outcome, context)),
-        ),
-        Format::Human => print(&text::run(system, outcome, wall_ns, context)),
-    }
-}
-
-/// The report of a failure, for people and for programs.
-#[derive(Debug)]
-pub(super) struct FailureReport {
-    pub(super) text: String,
-    /// Both sides of the contradiction.
-    pub(super) message: String,
-    pub(super) explained: Explained,
-}
-
-impl FailureReport {
-    pub(super) fn of(system: &System, outcome: &Outcome, context: &FailureContext) -> Self {
-        let text = text::run(system, outcome, 0, context);
-        let message = outcome.finding().map(|it| system.readable(&it.message, outcome.replicas));
-        let message = message.unwrap_or_default();
-        Self { text, message, explained: Explained::of(system, outcome, context) }
-    }
-}
-
-/// Writes the report that the user asked for, if any.
-pub(super) fn write_report(
-    path: Option<&Path>,
-    system: &System,
-    run: (&Scenario, &Outcome),
-    context: &FailureContext,
-) -> Result<(), CliError> {
-    let Some(path) = path else { return Ok(()) };
-    Ok(artefacts::write_report(path, system, run, context)?)
-}
-
-/// A failed run.
-struct Failure<'a> {
-    scenario: &'a Scenario,
-    outcome: &'a Outcome,
-    finding: &'a Finding,
-    evidence: Evidence,
-    by_seed: Option<String>,
-    flags: String,
-}
-
-impl Failure<'_> {
-    /// Writes the files of the failure. The report works without them, so an error doesn't hide the
-    /// finding.
-    fn write(
-        self,
-        args: &RunArgs,
-        system: &System,
-        wall_ns: u64,
-    ) -> (FailureContext, Option<String>, io::Result<()>) {
-        let explanation = Explanation::of(system, self.scenario, self.outcome);
-        let mut context = FailureContext { explanation, by_seed: self.by_seed, kept: None };
-        let mut path = None;
-        let written = Directory::create(system, args.out.as_deref(), &date(), "run").and_then(
-            |mut directory| {
-                directory.note(&EventRecord::begun(command_line(system)))?;
-                if let Some(record) = EventRecord::of(self.outcome) {
-                    directory.note(&record)?;
-                }
-                let place = artefacts::failure_directory(
-                    directory.path(),
-                    self.scenario,
-                    self.finding,
-                    &self.flags,
-                );
-                let kept =
-                    FailureContext { kept: Some(artefacts::kept_at(&place)), ..context.clone() };
-                self.evidence.write(&place, self.scenario, &kept)?;
-                let scenario = text::path(&place.join(SCENARIO));
-                let record = RunRecord::of(self.outcome, wall_ns, Some(scenario.clone()));
-                directory.write_record(SUMMARY, &record)?;
-                (context, path) = (kept, Some(scenario));
-                Ok(())
-            },
-        );
-        (context, path, written)
-    }
-}
-
-/// A runner that gives up after `events_max` events, if that is given.
-fn limited(events_max: Option<u64>, system: &System) -> Runner {
+    let stopwatch = Stopwatch::start();
     let mut runner = system.runner();
-    if let Some(most) = events_max {
-        runner.limit_events(most);
+    if let Some(count) = args.events_max {
+        runner.limit_events(count);
     }
-    runner
-}
-
-fn run_traced(
-    scenario: &Scenario,
-    system: &System,
-    detail: TraceDetail,
-    events_max: Option<u64>,
-) -> Outcome {
-    let mut runner = limited(events_max, system);
-    let Some(grid) = detail.grid(scenario.cluster.servers()) else {
-        let (outcome, transcript) = runner.run_watched(scenario, Transcript::of(scenario));
-        print_lines(&transcript);
-        return outcome;
+    let outcome = match args.views.trace {
+        None => runner.run(&scenario),
+        Some(detail) => detail.run(&mut runner, &scenario, ()).0,
     };
-    let (outcome, mut grid) = runner.run_watched(scenario, grid);
-    grid.finish();
-    outcome
+    let wall_ns = stopwatch.ns();
+    if let Some((path, steps)) = args.scenario.as_ref().zip(skipped_steps(&scenario, &outcome)) {
+        return Err(CliError::usage(format!("{}: {steps}", path.display())).hint(SKIPPED_HINT));
+    }
+    let overrides = settings.of(scenario.seed);
+    let mut report = Report::new(system, system, scenario, outcome);
+    if let Some(seed) = args.seed {
+        report.add_seed(&overrides);
+        if report.outcome.verdict == Verdict::Pass {
+            report.note = next_commands(system, &system.by_seed(seed, &overrides));
+        }
+    }
+    let directory =
+        report.outcome.finding().map(|_| Directory::create(system, args.out.as_deref(), "run"));
+    let kept = directory.as_ref().and_then(|directory| directory.keep(&mut report, &overrides));
+    let file = kept.as_ref().map(|(path, _)| path.join(SCENARIO).display().to_string());
+    let record = RunRecord::of(&report.outcome, wall_ns, file, report.explained());
+    if let Some(directory) = directory {
+        directory.write_record(SUMMARY, &record);
+    }
+    args.views.show(&report, &record, wall_ns)?;
+    if kept.is_some_and(|(_, is_same)| !is_same) {
+        return Err(CliError::nondeterminism("the same scenario gave two different runs"));
+    }
+    Ok(report.outcome.verdict.exit_code())
 }
 
-/// Writes a trace to stdout.
-pub(super) fn print_lines(transcript: &Transcript) {
-    for line in transcript.lines() {
-        // The reader may have closed the other end.
-        writeln!(Painted::default(), "{line}").ok();
-    }
+/// Commands to try after the command `by_seed` has passed.
+fn next_commands(system: &System, by_seed: &str) -> String {
+    format!(
+        "Next, watch this run here or in a browser, or search many seeds for a failure:\n\n\
+         \x20 {by_seed} --trace grid\n\
+         \x20 {by_seed} --report run.html\n\
+         \x20 {} sweep --duration 1m\n",
+        system.names().command
+    )
 }
 
 impl TraceDetail {
-    /// A trace to stdout with a column for each server. `None` for [`TraceDetail::Steps`].
-    pub(super) fn grid(self, servers: u8) -> Option<Grid> {
+    /// Runs `scenario` with `listener`, and prints its trace.
+    pub(super) fn run<L: Listener>(
+        self,
+        runner: &mut Runner,
+        scenario: &Scenario,
+        listener: L,
+    ) -> (Outcome, L) {
         let detail = match self {
             Self::Grid => Detail::Grid,
             Self::Full => Detail::Full,
-            Self::Steps => return None,
+            Self::Steps => {
+                let listeners = (listener, Transcript::of(scenario));
+                let (outcome, (listener, transcript)) = runner.run_watched(scenario, listeners);
+                // The reader may have closed the other end.
+                writeln!(Painted::default(), "{}", transcript.lines().join("\n")).ok();
+                return (outcome, listener);
+            }
         };
-        Some(Grid::new(Box::new(io::BufWriter::new(Painted::default())), detail, servers))
+        let out = Box::new(io::BufWriter::new(Painted::default()));
+        let grid = Grid::new(out, detail, scenario.cluster.servers());
+        let (outcome, (listener, mut grid)) = runner.run_watched(scenario, (listener, grid));
+        grid.finish();
+        (outcome, listener)
     }
-}
-
-/// The command that runs a seed, with every flag that differs from its default.
-pub(super) fn command_of_seed(system: &System, seed: Seed, settings: Settings) -> String {
-    let command = system.names().command;
-    format!("{command} run --seed {}{}", seed.number(), settings.of(seed).flags())
-}
-
-/// The explanation of a failure whose scenario is at `path`.
-pub(super) fn context_of(
-    scenario: &Scenario,
-    system: &System,
-    outcome: &Outcome,
-    path: &Path,
-) -> FailureContext {
-    if outcome.finding().is_none() {
-        return FailureContext::default();
-    }
-    let explanation = Explanation::of(system, scenario, outcome);
-    let path = argument(path);
-    let kept = Some(text::Kept { replay: path.clone(), scenario: path });
-    FailureContext { explanation, by_seed: None, kept }
-}
-
-/// Adds the moment of decision. A system with expensive runs gets more time.
-pub(super) fn decide(context: &mut FailureContext, system: &System, run: (&Scenario, &Outcome)) {
-    let (clock, limit) = (stopwatch(), DECISION_MAX.times(system.run_cost()));
-    let is_over = || clock() >= limit.as_ns() || super::interrupt::is_interrupted();
-    let explanation = &mut context.explanation;
-    explanation.decision = Decision::of(system, run, &explanation.causes, decision::RUNS, &is_over);
 }

@@ -1,6 +1,5 @@
 //! Parses the seeds, the slice and the duration of a sweep.
 
-use std::fmt;
 use std::ops::Range;
 
 use protosim_engine::format::count;
@@ -34,12 +33,6 @@ impl Seeds {
             ));
         }
         Ok(Self(seeds))
-    }
-}
-
-impl fmt::Display for Seeds {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{}..{}", self.0.start, self.0.end)
     }
 }
 

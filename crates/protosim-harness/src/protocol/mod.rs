@@ -40,7 +40,7 @@ use self::shell::Shell;
 pub use self::spec::Spec;
 use self::step_kind::StepKind;
 pub use self::sut::Simple;
-pub use self::test::{Test, Unmodelled, Untested, same, test};
+pub use self::test::{Test, Untested, same, test};
 pub use self::transactions::Accesses;
 use protosim_engine::engine::process::{Context, Effect};
 use protosim_engine::engine::{Boot, DiskError, LocalTime, NodeIndex, Span, Token, WallTime, Zone};

@@ -59,7 +59,8 @@ pub struct Monitor<P: Protocol> {
     requests: u64,
     /// When a leader changed, or a request was sent or answered.
     changed: Time,
-    finding: Option<Box<Finding>>,
+    /// The violations of the first step that has any.
+    pub(super) findings: Vec<Finding>,
     /// The server that took the last step.
     latest: NodeIndex,
     /// When the faults stopped.
@@ -90,7 +91,7 @@ impl<P: Protocol> Monitor<P> {
             leader_changes: 0,
             requests: 0,
             changed: Time::ZERO,
-            finding: None,
+            findings: Vec::new(),
             latest: NodeIndex::new(0),
             healed: None,
         }
@@ -104,10 +105,6 @@ impl<P: Protocol> Monitor<P> {
     pub(super) const fn servers<'a>(&self, now: Time, nodes: Nodes<'a, Node<P>>) -> Servers<'a, P> {
         let Self { servers: count, latest, healed, .. } = *self;
         Servers { nodes, count, latest, now, healed }
-    }
-
-    pub(super) fn finding(&self) -> Option<&Finding> {
-        self.finding.as_deref()
     }
 
     pub(super) fn answers(&self, client: u8) -> (u64, Option<&P::Answer>) {
@@ -146,6 +143,9 @@ impl<P: Protocol> Monitor<P> {
     }
 
     fn check_invariants(&mut self, servers: &Servers<'_, P>, step: StepKind) {
+        if !self.findings.is_empty() {
+            return;
+        }
         for (invariant, memory) in self.spec.rules().always.iter().zip(&mut self.memories) {
             let check = || (invariant.check)(&mut **memory, servers);
             let (kind, message) = match catch_unwind(AssertUnwindSafe(check)) {
@@ -157,14 +157,12 @@ impl<P: Protocol> Monitor<P> {
                 }
             };
             let name = format::node(self.latest, self.servers);
-            self.finding.get_or_insert_with(|| {
-                Box::new(Finding {
-                    kind,
-                    property: invariant.name,
-                    place: step.to_string(),
-                    message: format!("after a step of {name}: {message}"),
-                    at: servers.now,
-                })
+            self.findings.push(Finding {
+                kind,
+                property: invariant.name,
+                place: step.to_string(),
+                message: format!("after a step of {name}: {message}"),
+                at: servers.now,
             });
         }
     }
@@ -172,7 +170,9 @@ impl<P: Protocol> Monitor<P> {
 
 impl<P: Protocol> protosim_engine::run::Monitor<Simple<P>> for Monitor<P> {
     fn report(&mut self, finding: Finding) {
-        self.finding.get_or_insert_with(|| Box::new(finding));
+        if self.findings.is_empty() {
+            self.findings.push(finding);
+        }
     }
 
     fn next_operation(&self, client: u8) -> u32 {
@@ -285,6 +285,6 @@ impl<P: Protocol> Observer<Node<P>> for Monitor<P> {
     }
 
     fn stops(&self) -> bool {
-        self.finding.is_some()
+        !self.findings.is_empty()
     }
 }

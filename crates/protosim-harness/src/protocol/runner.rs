@@ -73,9 +73,11 @@ impl<P: Protocol> sut::Runner<Simple<P>> for Runner<P> {
             verdict(&mut driver, ended, check_steps)
         });
         let verdict = verdict.unwrap_or_else(|panic| panic.verdict(driver.world.now()));
-        let finished = driver.finish(verdict, &mut self.controls);
+        let mut further = driver.world.observer().0.findings.clone();
+        let (outcome, watch) = driver.finish(verdict, &mut self.controls);
         drop(guard);
-        finished
+        further.retain(|other| outcome.finding().is_some_and(|first| first != other));
+        (Outcome { further, ..outcome }, watch)
     }
 }
 
@@ -224,7 +226,8 @@ fn verdict<P: Protocol>(
 ) -> Verdict {
     let fail = |finding| Verdict::Fail(Box::new(finding));
     let panicked = driver.panic_finding();
-    if let Some(finding) = panicked.or_else(|| driver.world.observer().0.finding().cloned()) {
+    if let Some(finding) = panicked.or_else(|| driver.world.observer().0.findings.first().cloned())
+    {
         return fail(finding);
     }
     match (driver.world.observer_mut().0.judge(check_steps), ended) {

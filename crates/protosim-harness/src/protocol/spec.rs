@@ -6,7 +6,6 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 use protosim_engine::engine::{Boot, Span};
-use protosim_engine::model::HistoryVerdict;
 use protosim_engine::scenario::{Overrides, Profile, Scenario};
 use protosim_engine::sut::SystemUnderTest as _;
 use protosim_engine::system::System;
@@ -14,15 +13,9 @@ use protosim_engine::system::System;
 use super::node::{Drawn, Node};
 use super::{Draw, Protocol, Servers, Simple};
 use crate::search::regressions;
-
-/// The history of a protocol's clients.
-pub(super) type History<P> =
-    linearizability::History<<P as Protocol>::Operation, <P as Protocol>::Answer>;
+use crate::testing::Judge;
 
 pub(super) type DrawOperation<P> = dyn Fn(&mut Draw) -> <P as Protocol>::Operation + Send + Sync;
-
-/// Judges a history, with a limit on the steps of the checker.
-pub(super) type Judge<P> = dyn Fn(&History<P>, u64) -> HistoryVerdict + Send + Sync;
 
 /// Checks all servers after a step of one of them, with the memory of the invariant.
 type Check<P> = dyn Fn(&mut dyn Any, &Servers<'_, P>) -> Result<(), String> + Send + Sync;
@@ -54,7 +47,7 @@ pub(super) type BootServer<P> = dyn Fn(u8, u8, &Boot) -> P + Send + Sync;
 pub(super) struct Rules<P: Protocol> {
     pub(super) boot: Box<BootServer<P>>,
     pub(super) draw: Box<DrawOperation<P>>,
-    pub(super) judge: Box<Judge<P>>,
+    pub(super) judge: Judge<P::Operation, P::Answer>,
     pub(super) always: Vec<Invariant<P>>,
     pub(super) eventually: Vec<Eventual<P>>,
     pub(super) sometimes: Vec<(&'static str, Box<Mark<P>>)>,

@@ -2,23 +2,18 @@
 
 use std::any::Any;
 use std::fmt::{self, Debug};
-use std::hash::Hash;
-use std::ops::Range;
-use std::path::PathBuf;
 use std::sync::OnceLock;
 
-use linearizability::transactions::Level;
 use protosim_engine::engine::{Boot, Span};
-use protosim_engine::model::{HistoryVerdict, judge, nondeterministic, sequential};
+use protosim_engine::model::HistoryVerdict;
 use protosim_engine::report::summary::Summary;
 use protosim_engine::scenario::{Overrides, Profile};
 use protosim_engine::system::System;
 
-use super::spec::{BootServer, DrawOperation, Eventual, Invariant, Judge, Rules, Timing};
-use super::transactions::{self, Accesses};
+use super::spec::{BootServer, DrawOperation, Eventual, Invariant, Rules, Timing};
 use super::{Draw, Protocol, Servers, Simple, Spec};
 use crate::search::review::Review;
-use crate::testing::{Failed, Sweep};
+use crate::testing::{Failed, Judge, Options, Sweep, Unmodelled};
 
 /// Tests a protocol. [`operations`](Untested::operations) comes next.
 #[must_use]
@@ -31,12 +26,6 @@ pub struct Untested<P> {
     boot: Box<BootServer<P>>,
 }
 
-/// A protocol whose model is not known yet.
-pub struct Unmodelled<P: Protocol> {
-    boot: Box<BootServer<P>>,
-    draw: Box<DrawOperation<P>>,
-}
-
 impl<P: Protocol> Untested<P> {
     /// Starts servers with `boot` instead of [`Protocol::boot`], with the same arguments. So one
     /// protocol can run in several configurations.
@@ -47,80 +36,26 @@ impl<P: Protocol> Untested<P> {
     }
 
     /// Draws what clients request. The result must depend on nothing but the draw.
-    #[must_use]
     pub fn operations(
         self,
         draw: impl Fn(&mut Draw) -> P::Operation + Send + Sync + 'static,
-    ) -> Unmodelled<P> {
-        Unmodelled { boot: self.boot, draw: Box::new(draw) }
+    ) -> Unmodelled<P::Operation, P::Answer, Test<P>> {
+        Unmodelled::new(|judge| self.finish(Box::new(draw), judge))
     }
 
     /// The cluster has no clients, as with membership or gossip. [`Test::always`] and
     /// [`Test::eventually`] say what must hold.
     pub fn no_clients(self) -> Test<P> {
         let draw = |_: &mut Draw| unreachable!("the cluster has no clients");
-        let mut test = Unmodelled { boot: self.boot, draw: Box::new(draw) }
-            .judge(Box::new(|_, _| HistoryVerdict::Holds));
+        let mut test = self.finish(Box::new(draw), Box::new(|_, _| HistoryVerdict::Holds));
         test.rules.fixed.clients = Some(0);
         test
     }
-}
 
-impl<P: Protocol> Unmodelled<P> {
-    /// The sequential specification, against which the clients' history is checked.
-    ///
-    /// `key` finds the independent part that an operation belongs to, such as the key of a store.
-    /// `step` applies an operation to that part and returns the answer.
-    pub fn model<K, T>(
-        self,
-        key: impl Fn(&P::Operation) -> K + Send + Sync + 'static,
-        step: impl Fn(&mut T, &P::Operation) -> P::Answer + Send + Sync + 'static,
-    ) -> Test<P>
-    where
-        K: Clone + Ord + Debug + 'static,
-        T: Default + Clone + Eq + Hash + Debug + 'static,
-    {
-        let model = sequential(key, step);
-        self.judge(Box::new(move |history, steps| judge(&model, history, steps)))
-    }
-
-    /// As [`Self::model`], for a service that may behave in several ways, such as a lock that can
-    /// expire at any time.
-    ///
-    /// `step` returns each state that the service may be in after it gave this answer, and none if
-    /// it must not give it. Without an answer, the client does not know what happened.
-    pub fn nondeterministic_model<K, T>(
-        self,
-        key: impl Fn(&P::Operation) -> K + Send + Sync + 'static,
-        step: impl Fn(&T, &P::Operation, Option<&P::Answer>) -> Vec<T> + Send + Sync + 'static,
-    ) -> Test<P>
-    where
-        K: Clone + Ord + Debug + 'static,
-        T: Default + Clone + Eq + Hash + Debug + 'static,
-    {
-        let model = nondeterministic(key, step);
-        self.judge(Box::new(move |history, steps| judge(&model, history, steps)))
-    }
-
-    /// Clients request transactions, which must satisfy an isolation level.
-    ///
-    /// `accesses` returns the keys that a transaction reads and writes. Without an answer, the
-    /// reads don't matter. An error has the accesses of a transaction that aborted. Appended
-    /// elements and written values must be unique for their key, such as [`Draw::unique`].
-    pub fn transactions(
-        self,
-        level: Level,
-        accesses: impl Fn(&P::Operation, Option<&P::Answer>) -> Accesses + Send + Sync + 'static,
-    ) -> Test<P> {
-        self.judge(Box::new(move |history, _| {
-            transactions::judge(history.operations(), level, &(), &accesses)
-        }))
-    }
-
-    fn judge(self, judge: Box<Judge<P>>) -> Test<P> {
+    fn finish(self, draw: Box<DrawOperation<P>>, judge: Judge<P::Operation, P::Answer>) -> Test<P> {
         let rules = Rules {
             boot: self.boot,
-            draw: self.draw,
+            draw,
             judge,
             always: Vec::new(),
             eventually: Vec::new(),
@@ -130,7 +65,7 @@ impl<P: Protocol> Unmodelled<P> {
             fixed: Overrides::default(),
             regressions: OnceLock::new(),
         };
-        Test { rules, sweep: Sweep::new(System::new::<Simple<P>>(Spec::default())) }
+        Test { rules, options: Options::default() }
     }
 }
 
@@ -138,7 +73,7 @@ impl<P: Protocol> Unmodelled<P> {
 #[must_use = "a test that does not run finds nothing"]
 pub struct Test<P: Protocol> {
     rules: Rules<P>,
-    sweep: Sweep,
+    options: Options,
 }
 
 impl<P: Protocol> Test<P> {
@@ -225,12 +160,6 @@ impl<P: Protocol> Test<P> {
         self
     }
 
-    /// The seeds, without the end. The default is 0 to 200.
-    pub fn seeds(mut self, seeds: Range<u64>) -> Self {
-        self.sweep = self.sweep.seeds(seeds);
-        self
-    }
-
     /// The number of servers, 1 to 7. The seed decides by default.
     ///
     /// The shrinker keeps a number of servers or clients that a test sets.
@@ -257,23 +186,7 @@ impl<P: Protocol> Test<P> {
         self
     }
 
-    /// The largest number of runs for shrinking one failure.
-    pub fn shrink_runs(mut self, count: u64) -> Self {
-        self.sweep = self.sweep.shrink_runs(count);
-        self
-    }
-
-    /// The number of threads. The default is the number of cores.
-    pub fn jobs(mut self, count: usize) -> Self {
-        self.sweep = self.sweep.jobs(count);
-        self
-    }
-
-    /// A directory of scenarios that failed once. They run first, and each must pass.
-    pub fn regressions(mut self, directory: impl Into<PathBuf>) -> Self {
-        self.sweep = self.sweep.regressions(directory);
-        self
-    }
+    crate::option_setters!(200, 2000);
 
     /// Runs the test.
     ///
@@ -322,8 +235,8 @@ impl<P: Protocol> Test<P> {
     }
 
     fn into_sweep(self) -> Sweep {
-        let sweep = self.sweep.clone();
-        sweep.system(self.into_system())
+        let options = self.options.clone();
+        Sweep::with_options(self.into_system(), options)
     }
 
     fn into_system(self) -> System {
@@ -359,14 +272,8 @@ impl<P> Debug for Untested<P> {
     }
 }
 
-impl<P: Protocol> Debug for Unmodelled<P> {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("Unmodelled")
-    }
-}
-
 impl<P: Protocol> Debug for Test<P> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("Test").field("sweep", &self.sweep).finish_non_exhaustive()
+        formatter.debug_struct("Test").field("options", &self.options).finish_non_exhaustive()
     }
 }

@@ -75,20 +75,10 @@ impl std::error::Error for FileError {}
 ///
 /// When the file cannot be read or contains no scenario.
 pub fn read(path: &Path, system: &System) -> Result<Scenario, FileError> {
-    check(path, system).map_err(|mut errors| errors.swap_remove(0))
-}
-
-/// As [`read`], but returns all errors in the order of the file.
-///
-/// # Errors
-///
-/// As [`read`]: at least one error.
-pub fn check(path: &Path, system: &System) -> Result<Scenario, Vec<FileError>> {
-    let io = |error| vec![FileError::Io { path: path.to_owned(), error }];
-    let bytes = fs::read(path).map_err(io)?;
+    let bytes = fs::read(path).map_err(|error| FileError::Io { path: path.to_owned(), error })?;
     let invalid = |error| FileError::Invalid { path: path.to_owned(), error };
-    let text = text_in(&bytes).map_err(|error| vec![invalid(error)])?;
-    parse(text, system).map_err(|errors| errors.into_iter().map(invalid).collect())
+    let text = text_in(&bytes).map_err(invalid)?;
+    parse(text, system).map_err(|mut errors| invalid(errors.swap_remove(0)))
 }
 
 /// The text of a file.

@@ -12,21 +12,17 @@
 //! each of several states of its files. A further one strikes at each later crash point of that
 //! machine, and so during its recovery. ALICE (Pillai et al., OSDI 2014) finds bugs this way.
 
-#![expect(clippy::disallowed_types, reason = "the threads take schedules from one list")]
-
 use std::fmt;
-use std::ops::Range;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, mpsc};
-use std::thread;
+use std::ops::{ControlFlow, Range};
 
-use protosim_engine::engine::{NodeIndex, NodeSet, PacketFault, PacketName, Seed, Span, Time};
+use protosim_engine::engine::{NodeIndex, PacketFault, PacketName, Seed, Span, Time};
 use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration};
-use protosim_engine::run::{Listener, Outcome, Unfired, Verdict};
+use protosim_engine::run::{Outcome, Unfired, Verdict};
 use protosim_engine::scenario::{Action, Expect, NamedPacketFault, Overrides, Profile, Scenario};
 use protosim_engine::system::{Runner, System};
 
-use super::moments::{CrashPoint, Moments, Places};
+use super::moments::{CrashPoint, Moments, Places, StepTimes};
+use super::parallel::in_order;
 
 /// How many later inputs of the receiver a packet may fall behind, one place at a time.
 const OVERTAKEN_MAX: usize = 6;
@@ -38,12 +34,9 @@ const DELAYS: [u64; 2] = [2, 8];
 /// How long a recovery may take, in failure detection timeouts.
 const RECOVERY_TIMEOUTS: u64 = 30;
 
-/// How many schedules a thread takes at once.
-const BATCH: usize = 16;
-
 /// One fault of a schedule.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Deviation {
+struct Deviation {
     /// The time of the fault, or of the packet that it hits.
     at: Time,
     change: Change,
@@ -105,20 +98,18 @@ pub struct ExplorePlan {
     /// The number of threads.
     pub jobs: usize,
     /// The number of schedules to skip, because an earlier exploration has run them.
-    pub done: u64,
+    pub done: usize,
 }
 
 /// A schedule and its result.
 #[derive(Debug)]
-pub struct Explored<'a> {
-    /// The number of this schedule, from 0. All schedules before it have begun.
-    pub number: u64,
+pub struct Explored {
     /// The index of the stage in [`ExplorePlan::stages`].
     pub stage: usize,
     /// The schedule that was run, with its faults.
-    pub scenario: &'a Scenario,
+    pub scenario: Scenario,
     /// The result.
-    pub outcome: &'a Outcome,
+    pub outcome: Outcome,
 }
 
 /// A part of an exploration: all schedules with this many faults.
@@ -182,14 +173,14 @@ pub fn base(system: &System, scenario: &Scenario) -> Result<Scenario, Box<Outcom
     base.decide(system.names().kinds, Vec::new());
     base.expect = Expect::default();
     base.disk = base.disk.without_faults();
-    let steps = StepTimes(vec![None; base.steps.len()]);
-    let (outcome, StepTimes(times)) = system.runner().run_watched(&base, steps);
+    let (outcome, times) = system.runner().run_watched(&base, StepTimes::default());
     if !matches!(outcome.verdict, Verdict::Pass) {
         return Err(Box::new(outcome));
     }
     // With another fault, the trigger of a request may never come.
-    for (step, time) in base.steps.iter_mut().zip(times) {
-        if let (Action::Request(_), Some(time)) = (&step.action, time) {
+    for (index, (time, _)) in times.begun {
+        let step = &mut base.steps[index];
+        if matches!(step.action, Action::Request(_)) {
             (step.gate, step.on) = (Gate::At(time), None);
         }
     }
@@ -211,191 +202,86 @@ pub fn drawn_bases(
     seeds.map(|seed| base(system, &system.draw(Seed::new(seed), &overrides))).collect()
 }
 
-/// Records when each step happened.
-#[derive(Debug, Default)]
-struct StepTimes(Vec<Option<Time>>);
-
-impl Listener for StepTimes {
-    fn step_begins(&mut self, now: Time, step: usize, _: NodeSet) {
-        self.0[step] = Some(now);
-    }
-}
-
-/// Runs all schedules of `plan` from these bases. Each thread reports its results to `watch`, which
-/// returns whether the exploration continues. Returns whether it is complete.
-///
-/// # Panics
-///
-/// When the simulator itself panics.
-pub fn explore(
+/// Runs all schedules of `plan` from these bases: those of the first stage from all bases, and so
+/// on. `done` gets the results in this order, and may end the exploration.
+pub fn explore<B>(
     system: &System,
     bases: &[Scenario],
     plan: &ExplorePlan,
-    watch: &(dyn Fn(&Explored<'_>) -> bool + Sync),
-) -> bool {
-    let is_stopped = AtomicBool::new(false);
-    let jobs = plan.jobs.max(1);
-    let (sender, receiver) = mpsc::sync_channel::<Vec<Schedule>>(2 * jobs);
-    let receiver = Mutex::new(receiver);
-    let work = || {
-        let mut runner = system.runner();
-        let next = || receiver.lock().expect("no thread panics while it holds the lock").recv();
-        while let Ok(batch) = next() {
-            for Schedule { number, stage, base, faults } in batch {
-                if is_stopped.load(Ordering::Relaxed) {
-                    break;
-                }
-                let scenario = with_faults(system, &bases[base], &faults);
-                let mut outcome = runner.run(&scenario);
-                let is_missed = |it: &Unfired| it.step >= bases[base].steps.len();
-                if plan.is_about_durability
-                    && outcome.verdict == Verdict::Pass
-                    && outcome.unfired.iter().any(is_missed)
-                {
-                    outcome.verdict = Verdict::Unknown("a crash point was not reached".to_owned());
-                }
-                let explored = Explored { number, stage, scenario: &scenario, outcome: &outcome };
-                if !watch(&explored) {
-                    is_stopped.store(true, Ordering::Relaxed);
-                }
-            }
-        }
-    };
-    thread::scope(|scope| {
-        for _ in 0..jobs {
-            scope.spawn(work);
-        }
-        let mut schedules = Schedules::new(system, bases, plan);
-        while !is_stopped.load(Ordering::Relaxed) {
-            let batch: Vec<Schedule> = schedules.by_ref().take(BATCH).collect();
-            if batch.is_empty() || sender.send(batch).is_err() {
-                break;
-            }
-        }
-        drop(sender);
+    done: impl FnMut(Explored) -> ControlFlow<B>,
+) -> ControlFlow<B> {
+    let all = plan.stages().into_iter().enumerate().flat_map(|(index, stage)| {
+        let places = if stage.faults == 1 { plan.places } else { Places::Changes };
+        bases.iter().flat_map(move |base| {
+            let schedules = Schedules { system, base, stage, places }.after(Vec::new());
+            schedules.map(move |faults| (index, base, faults))
+        })
     });
-    !is_stopped.into_inner()
+    let run = |runner: &mut Runner, (stage, base, faults): (usize, &Scenario, Vec<Deviation>)| {
+        let scenario = with_faults(system, base, &faults);
+        let mut outcome = runner.run(&scenario);
+        let is_missed = |unfired: &Unfired| unfired.step >= base.steps.len();
+        if plan.is_about_durability
+            && outcome.verdict == Verdict::Pass
+            && outcome.unfired.iter().any(is_missed)
+        {
+            outcome.verdict = Verdict::Unknown("a crash point was not reached".to_owned());
+        }
+        Explored { stage, scenario, outcome }
+    };
+    in_order(all.skip(plan.done), plan.jobs, || system.runner(), run, done)
 }
 
-#[derive(Debug)]
-struct Schedule {
-    number: u64,
-    stage: usize,
-    base: usize,
-    faults: Vec<Deviation>,
-}
-
-/// Lists all schedules in order: those of the first stage from all bases, and so on.
+/// The schedules of one stage from one base.
+#[derive(Clone, Copy)]
 struct Schedules<'a> {
     system: &'a System,
-    bases: &'a [Scenario],
-    plan: &'a ExplorePlan,
-    runner: Runner,
-    stages: Vec<Stage>,
-    stage: usize,
-    base: usize,
-    /// The faults of the run whose successors are on top of `choices`.
-    prefix: Vec<Deviation>,
-    /// For each fault of a schedule: the remaining choices.
-    choices: Vec<std::vec::IntoIter<Deviation>>,
-    number: u64,
+    base: &'a Scenario,
+    stage: Stage,
+    places: Places,
 }
 
 impl<'a> Schedules<'a> {
-    fn new(system: &'a System, bases: &'a [Scenario], plan: &'a ExplorePlan) -> Self {
-        let runner = system.runner();
-        let mut schedules = Self {
-            system,
-            bases,
-            plan,
-            runner,
-            stages: plan.stages(),
-            stage: 0,
-            base: 0,
-            prefix: Vec::new(),
-            choices: Vec::new(),
-            number: 0,
-        };
-        schedules.begin_base();
-        while schedules.number < plan.done && schedules.next().is_some() {}
-        schedules
-    }
-
-    fn begin_base(&mut self) {
-        if self.base < self.bases.len() {
-            let choices = self.successors();
-            self.choices.push(choices);
+    /// All schedules that begin with `prefix`.
+    fn after(self, prefix: Vec<Deviation>) -> Box<dyn Iterator<Item = Vec<Deviation>> + Send + 'a> {
+        if prefix.len() < self.stage.faults as usize {
+            let successors = self.successors(&prefix).into_iter();
+            return Box::new(
+                successors.flat_map(move |next| self.after([&prefix[..], &[next]].concat())),
+            );
         }
+        // An earlier stage has run the schedules that hit no packet.
+        let hits_packet = |fault: &Deviation| matches!(fault.change, Change::Packet(..));
+        let is_new = self.stage.target != Target::Packets || prefix.iter().any(hits_packet);
+        Box::new(is_new.then_some(prefix).into_iter())
     }
 
-    /// Runs the prefix, and lists the faults that may follow it.
-    fn successors(&mut self) -> std::vec::IntoIter<Deviation> {
-        let scenario = with_faults(self.system, &self.bases[self.base], &self.prefix);
-        let stage = self.stages[self.stage];
-        let places = if stage.faults == 1 { self.plan.places } else { Places::Changes };
-        let moments = Moments::new(&scenario, places);
-        let (outcome, moments) = self.runner.run_watched(&scenario, moments);
+    /// Runs `prefix`, and lists the faults that may follow it.
+    fn successors(self, prefix: &[Deviation]) -> Vec<Deviation> {
+        let scenario = with_faults(self.system, self.base, prefix);
+        let moments = Moments::new(&scenario, self.places);
+        let (outcome, moments) = self.system.runner().run_watched(&scenario, moments);
         if outcome.finding().is_some() {
-            return Vec::new().into_iter();
+            return Vec::new();
         }
-        let last = self.prefix.last();
-        if stage.target == Target::CrashPoints {
-            return power_losses(&moments, scenario.cluster.crash_states().len(), last).into_iter();
+        let last = prefix.last();
+        if self.stage.target == Target::CrashPoints {
+            return power_losses(&moments, scenario.cluster.crash_states().len(), last);
         }
         let timeout = self.system.suspicion(&scenario);
         // A scenario has one result for all its crashes.
-        let writes = self.prefix.iter().find_map(Deviation::writes);
-        let mut deviations = server_faults(&moments, stage, timeout);
-        if stage.target == Target::Packets {
+        let writes = prefix.iter().find_map(Deviation::writes);
+        let mut deviations = server_faults(&moments, self.stage, timeout);
+        if self.stage.target == Target::Packets {
             deviations.extend(packet_faults(&moments, timeout));
         }
         deviations.sort_unstable();
         deviations.retain(|deviation| {
             let is_compatible =
-                writes.is_none() || deviation.writes().is_none_or(|it| Some(it) == writes);
+                writes.is_none() || deviation.writes().is_none_or(|own| Some(own) == writes);
             is_compatible && last.is_none_or(|last| deviation > last)
         });
-        deviations.into_iter()
-    }
-}
-
-impl Iterator for Schedules<'_> {
-    type Item = Schedule;
-
-    fn next(&mut self) -> Option<Schedule> {
-        while self.base < self.bases.len() {
-            let Some(choices) = self.choices.last_mut() else {
-                self.base += 1;
-                if self.base == self.bases.len() && self.stage + 1 < self.stages.len() {
-                    (self.base, self.stage) = (0, self.stage + 1);
-                }
-                self.begin_base();
-                continue;
-            };
-            let Some(deviation) = choices.next() else {
-                self.choices.pop();
-                self.prefix.pop();
-                continue;
-            };
-            self.prefix.push(deviation);
-            let Stage { faults, target } = self.stages[self.stage];
-            if self.prefix.len() < faults as usize {
-                let choices = self.successors();
-                self.choices.push(choices);
-                continue;
-            }
-            let faults = self.prefix.clone();
-            self.prefix.pop();
-            let hits_packet = |fault: &Deviation| matches!(fault.change, Change::Packet(..));
-            if target == Target::Packets && !faults.iter().any(hits_packet) {
-                // An earlier stage has run it.
-                continue;
-            }
-            self.number += 1;
-            let (number, stage, base) = (self.number - 1, self.stage, self.base);
-            return Some(Schedule { number, stage, base, faults });
-        }
-        None
+        deviations
     }
 }
 

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use protosim_engine::engine::{Incarnation, NodeIndex, PacketName, Resolution, Time, Write};
+use protosim_engine::engine::{
+    Incarnation, NodeIndex, NodeSet, PacketName, Resolution, Time, Write,
+};
 use protosim_engine::faults::plan::CRASH_POINT;
 use protosim_engine::faults::{Selector, Trigger, WorldEventName};
 use protosim_engine::run::{EventView, Listener, NodeView, PacketView};
@@ -59,6 +61,23 @@ impl CrashPoint {
             nth: self.nth,
             ..Trigger::first(WorldEventName::Event, CRASH_POINT)
         }
+    }
+}
+
+/// When each step of a scenario happened, and which nodes it affected.
+#[derive(Debug, Default)]
+pub(super) struct StepTimes {
+    pub(super) begun: BTreeMap<usize, (Time, NodeSet)>,
+    pub(super) ended: BTreeMap<usize, Time>,
+}
+
+impl Listener for StepTimes {
+    fn step_begins(&mut self, now: Time, step: usize, nodes: NodeSet) {
+        self.begun.insert(step, (now, nodes));
+    }
+
+    fn step_ends(&mut self, now: Time, step: usize) {
+        self.ended.insert(step, now);
     }
 }
 

@@ -1,15 +1,13 @@
 //! Mutation testing: does a test notice the mistakes that its servers make on purpose?
 
-use std::collections::BTreeMap;
-use std::ops::Range;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::mpsc::channel;
-use std::thread;
+use std::ops::{ControlFlow, Range};
 
 use protosim_engine::engine::{Mutation, Seed};
 use protosim_engine::run::Outcome;
 use protosim_engine::system::System;
 
+use super::parallel::in_order;
+use super::report::Launcher as _;
 use super::review::{Detection, Review, Tried, mistake};
 use super::settings::Settings;
 
@@ -19,10 +17,6 @@ use super::settings::Settings;
 /// # Errors
 ///
 /// When all seeds fail without a mistake, with the command that shows one.
-///
-/// # Panics
-///
-/// When the simulator itself panics.
 pub fn mutate(
     system: &System,
     settings: Settings,
@@ -30,26 +24,37 @@ pub fn mutate(
     jobs: usize,
     done: &mut dyn FnMut(&Tried),
 ) -> Result<Review, String> {
-    let seeds: Vec<Seed> = seeds.clone().map(Seed::new).collect();
     let mut originals = Vec::new();
-    let original = |seed: &Seed| run(system, settings, *seed);
-    in_parallel(&seeds, jobs, original, &mut |outcome| originals.push(outcome));
-    let failing: Vec<Seed> =
-        originals.iter().filter(|it| it.finding().is_some()).map(|it| it.seed).collect();
-    let command = failing.first().map(|seed| {
-        let (command, flags) = (system.names().command, settings.of(*seed).flags());
-        format!("{command} run --seed {}{flags}", seed.number())
-    });
-    if let Some(command) = command.as_ref().filter(|_| failing.len() == seeds.len()) {
+    let original = |(): &mut (), seed| run(system, settings, Seed::new(seed));
+    let _flow = in_order(
+        seeds.clone(),
+        jobs,
+        || (),
+        original,
+        |outcome| {
+            originals.push(outcome);
+            ControlFlow::<()>::Continue(())
+        },
+    );
+    let failing: Vec<&Outcome> = originals.iter().filter(|run| run.finding().is_some()).collect();
+    let command = failing.first().map(|run| system.by_seed(run.seed, &settings.of(run.seed)));
+    if let Some(command) = command.as_ref().filter(|_| failing.len() == originals.len()) {
         return Err(format!("all seeds fail without a mistake, so repair that first: {command}"));
     }
     let failing = command.map(|command| (failing.len() as u64, command));
-    let mut review = Review { seeds: seeds.len() as u64, failing, tried: Vec::new() };
-    let try_one = |mutation: &Mutation| try_mistake(system, settings, *mutation, &originals);
-    in_parallel(&system.mutations(), jobs, try_one, &mut |tried| {
-        done(&tried);
-        review.tried.push(tried);
-    });
+    let mut review = Review { seeds: originals.len() as u64, failing, tried: Vec::new() };
+    let try_one = |(): &mut (), mutation| try_mistake(system, settings, mutation, &originals);
+    let _flow = in_order(
+        system.mutations().into_iter(),
+        jobs,
+        || (),
+        try_one,
+        |tried| {
+            done(&tried);
+            review.tried.push(tried);
+            ControlFlow::<()>::Continue(())
+        },
+    );
     Ok(review)
 }
 
@@ -68,7 +73,7 @@ fn try_mistake(
     originals: &[Outcome],
 ) -> Tried {
     let mutant = system.with(mutation);
-    let known = || originals.iter().filter_map(Outcome::finding).map(|finding| finding.property);
+    let known = || originals.iter().flat_map(Outcome::findings).map(|finding| finding.property);
     let (mut runs, mut changed, mut broken, mut repaired) = (0, 0, 0, 0);
     let (mut failure, mut is_new) = (None, false);
     for original in originals {
@@ -109,43 +114,7 @@ const fn is_clearly_more(broken: u64, repaired: u64) -> bool {
 
 /// Whether each run with requests makes this mistake. If no run changes, the operations are weak.
 fn is_always_made(mutation: Mutation, system: &System) -> bool {
-    let is_repeated = mutation == Mutation::ExecutedTwice && !system.runs_programs();
-    system.has_clients() && (is_repeated || mutation == Mutation::EarlierAnswer)
-}
-
-/// Applies `work` to all items on several threads. `done` gets the results in the order of the
-/// items.
-fn in_parallel<T: Sync, R: Send>(
-    items: &[T],
-    jobs: usize,
-    work: impl Fn(&T) -> R + Sync,
-    done: &mut dyn FnMut(R),
-) {
-    let (next, (sender, results)) = (AtomicUsize::new(0), channel());
-    thread::scope(|scope| {
-        for _ in 0..jobs.max(1) {
-            let (next, work, sender) = (&next, &work, sender.clone());
-            scope.spawn(move || {
-                loop {
-                    let place = next.fetch_add(1, Ordering::Relaxed);
-                    let Some(item) = items.get(place) else { return };
-                    if sender.send((place, work(item))).is_err() {
-                        return;
-                    }
-                }
-            });
-        }
-        drop(sender);
-        // Results that wait for an earlier one.
-        let (mut early, mut awaited) = (BTreeMap::new(), 0);
-        for (place, result) in results {
-            early.insert(place, result);
-            while let Some(result) = early.remove(&awaited) {
-                awaited += 1;
-                done(result);
-            }
-        }
-    });
+    system.has_clients() && system.capabilities().certain_mutations.contains(&mutation)
 }
 
 #[cfg(test)]

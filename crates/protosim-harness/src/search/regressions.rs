@@ -3,22 +3,27 @@
 
 use std::fs;
 use std::io;
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
 use protosim_engine::engine::Seed;
 use protosim_engine::explain::Explanation;
 use protosim_engine::format::signature;
-use protosim_engine::report::json::exit_code_of_run;
 use protosim_engine::report::summary::{Regressions, Unmet};
 use protosim_engine::report::text;
 use protosim_engine::run::{Outcome, Verdict};
 use protosim_engine::scenario::{Action, Expect, Scenario};
-use protosim_engine::system::System;
+use protosim_engine::system::{Runner, System};
 
+use super::parallel::in_order;
+use super::sweep::{Judge, run_twice};
 use crate::scenario::file::{self, FileError};
 
 /// The exit code of a run that passes but should fail.
 const UNEXPECTED: u8 = 10;
+
+/// The remedy for [`skipped_steps`].
+pub const SKIPPED_HINT: &str = "a written step must be executed: change or remove it";
 
 /// The number of [`variants`]. They almost always hit a window that one seed in six hits.
 const VARIANTS: u64 = 24;
@@ -43,26 +48,17 @@ pub fn files_in(directory: &Path) -> Result<Vec<PathBuf>, FileError> {
     Ok(files)
 }
 
-/// Reads all scenarios in a directory.
+/// Reads all scenarios in a directory and below it.
 ///
 /// # Errors
 ///
-/// The first error of each file that cannot be read.
-pub fn read_all(
-    directory: &Path,
-    system: &System,
-) -> Result<Vec<(PathBuf, Scenario)>, Vec<FileError>> {
-    let (mut scenarios, mut errors) = (Vec::new(), Vec::new());
-    for path in files_in(directory).map_err(|error| vec![error])? {
-        match file::read(&path, system) {
-            Ok(scenario) => scenarios.push((path, scenario)),
-            Err(error) => errors.push(error),
-        }
-    }
-    if errors.is_empty() { Ok(scenarios) } else { Err(errors) }
+/// That of the first file that cannot be read.
+pub fn read_all(directory: &Path, system: &System) -> Result<Vec<(PathBuf, Scenario)>, FileError> {
+    let read = |path: PathBuf| file::read(&path, system).map(|scenario| (path, scenario));
+    files_in(directory)?.into_iter().map(read).collect()
 }
 
-/// The same steps under other seeds, for a shrunk failure of real programs.
+/// The same steps under other seeds, for a shrunk failure whose timing is fragile.
 ///
 /// Any edit of a program, even a new log line, shifts its threads and packets. A fault at a fixed
 /// time may then miss its window, and the regression would pass with the bug still there. A scenario
@@ -70,7 +66,8 @@ pub fn read_all(
 pub fn variants(scenario: &Scenario, system: &System) -> impl Iterator<Item = Scenario> {
     let expects_more = scenario.expect != Expect::default()
         || scenario.steps.iter().any(|step| matches!(step.action, Action::Expect(_)));
-    let varies = system.runs_programs() && scenario.shrunk_from.is_some() && !expects_more;
+    let is_fragile = system.capabilities().has_fragile_timing;
+    let varies = is_fragile && scenario.shrunk_from.is_some() && !expects_more;
     (1..=if varies { VARIANTS } else { 0 }).map(|offset| {
         let seed = Seed::new(scenario.seed.number().wrapping_add(offset));
         Scenario { seed, ..scenario.clone() }
@@ -80,24 +77,53 @@ pub fn variants(scenario: &Scenario, system: &System) -> impl Iterator<Item = Sc
 /// Runs the scenarios and their [`variants`]. Verdict, property and signature must match. Trace
 /// hashes are ignored, because every change of the code changes them.
 #[must_use]
-pub fn replay(scenarios: &[(PathBuf, Scenario)], system: &System) -> Regressions {
-    let mut runner = system.runner();
-    let mut regressions = Regressions::default();
-    for (path, kept) in scenarios {
-        regressions.replayed += 1;
-        let mut is_stale = system.runs_programs();
-        let mut all = std::iter::once(kept.clone()).chain(variants(kept, system));
-        regressions.unmet.extend(all.find_map(|scenario| {
-            let outcome = runner.run(&scenario);
+pub fn replay(
+    scenarios: &[(PathBuf, Scenario)],
+    system: &System,
+    jobs: usize,
+    judge: Judge<'_>,
+) -> Regressions {
+    let replay_one = |runner: &mut Runner, (path, kept): &(PathBuf, Scenario)| {
+        let mut is_stale = system.capabilities().has_fragile_timing;
+        for scenario in std::iter::once(kept.clone()).chain(variants(kept, system)) {
+            let seed = Some(scenario.seed).filter(|seed| *seed != kept.seed);
+            let outcome = judge(match seed {
+                None => run_twice(system, runner, &scenario),
+                Some(_) => runner.run(&scenario),
+            });
+            if let Some(unmet) = unmet(system, path, &scenario, &outcome) {
+                let causes = text::explanation(&Explanation::of(system, &scenario, &outcome));
+                return Replayed::Unmet(Box::new(Unmet { causes, seed, ..unmet }));
+            }
             is_stale &= outcome.verdict == Verdict::Pass && !outcome.unfired.is_empty();
-            let unmet = unmet(system, path, &scenario, &outcome)?;
-            let causes = text::explanation(&Explanation::of(system, &scenario, &outcome));
-            let seed = (scenario.seed != kept.seed).then_some(scenario.seed);
-            Some(Unmet { causes, seed, ..unmet })
-        }));
-        regressions.stale.extend(is_stale.then(|| text::path(path)));
-    }
+        }
+        if is_stale { Replayed::Stale(path.display().to_string()) } else { Replayed::AsExpected }
+    };
+    let mut regressions = Regressions::default();
+    let _flow = in_order(
+        scenarios.iter(),
+        jobs,
+        || system.runner(),
+        replay_one,
+        |replayed| {
+            regressions.replayed += 1;
+            match replayed {
+                Replayed::AsExpected => {}
+                Replayed::Stale(path) => regressions.stale.push(path),
+                Replayed::Unmet(unmet) => regressions.unmet.push(*unmet),
+            }
+            ControlFlow::<()>::Continue(())
+        },
+    );
     regressions
+}
+
+/// The result of one regression.
+enum Replayed {
+    AsExpected,
+    /// The file passed, but a fault did not strike under any seed.
+    Stale(String),
+    Unmet(Box<Unmet>),
 }
 
 /// The difference between the expected and the actual verdict, if there is one.
@@ -108,21 +134,22 @@ pub fn unmet(
     scenario: &Scenario,
     outcome: &Outcome,
 ) -> Option<Unmet> {
-    let (verdict, skipped) = (&outcome.verdict, skipped_steps(scenario, outcome));
-    if scenario.expect.is_met(verdict) && skipped.is_none() {
+    let skipped = skipped_steps(scenario, outcome);
+    if scenario.expect.is_met(outcome) && skipped.is_none() {
         return None;
     }
-    let exit_code = match exit_code_of_run(verdict) {
+    let exit_code = match outcome.verdict.exit_code() {
         0 => UNEXPECTED,
         code => code,
     };
-    let found = verdict_text(verdict) + if skipped.is_some() { " with skipped steps" } else { "" };
-    let message = match verdict {
-        Verdict::Fail(finding) => system.readable(&finding.message, scenario.cluster.servers()),
-        Verdict::Pass | Verdict::Unknown(_) => skipped.unwrap_or_default(),
+    let found = verdict_text(outcome) + if skipped.is_some() { " with skipped steps" } else { "" };
+    let message = match skipped {
+        Some(steps) => format!("{steps}\nhint: {SKIPPED_HINT}"),
+        None => text::findings(system, outcome),
     };
     Some(Unmet {
-        path: text::path(path),
+        path: path.display().to_string(),
+        property: outcome.finding().map(|finding| finding.property.to_owned()),
         seed: None,
         title: scenario.title.clone(),
         expected: scenario.expect.to_string(),
@@ -147,19 +174,19 @@ pub fn skipped_steps(scenario: &Scenario, outcome: &Outcome) -> Option<String> {
             "" => String::new(),
             why => format!(" ({why})"),
         };
-        format!("step {}{why} did nothing: {}\n", unfired.step + 1, unfired.reason())
+        format!("step {}{why} did nothing: {}", unfired.step + 1, unfired.reason())
     });
     (outcome.verdict == Verdict::Pass && !is_drawn && !outcome.unfired.is_empty())
-        .then(|| lines.collect::<String>() + "A written step must be executed: change or remove it")
+        .then(|| lines.collect::<Vec<_>>().join("\n"))
 }
 
 /// A verdict in the words of [`Expect`].
-fn verdict_text(verdict: &Verdict) -> String {
-    match verdict {
-        Verdict::Pass => "pass".to_owned(),
-        Verdict::Fail(finding) => {
-            format!("fail {} {}", finding.property, signature(finding.signature()))
-        }
-        Verdict::Unknown(budget) => format!("unknown: a budget ran out ({budget})"),
+fn verdict_text(outcome: &Outcome) -> String {
+    if let Verdict::Unknown(reason) = &outcome.verdict {
+        return format!("unknown: {reason}");
     }
+    let findings = outcome.findings();
+    let findings =
+        findings.map(|found| format!(" {} {}", found.property, signature(found.signature())));
+    outcome.verdict.name().to_owned() + &findings.collect::<Vec<_>>().join(",")
 }

@@ -27,7 +27,7 @@ const BUILD_EVENTS: u64 = 10_000;
 
 /// The results of consecutive seeds. Apart from times, they are a function of the build, the
 /// settings and the seeds.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shard {
     /// The [`build_of`] the program.
     pub build: String,
@@ -64,7 +64,7 @@ impl Shard {
     fn labelled_summary(&self) -> Summary {
         let mut summary = self.summary.clone();
         for failure in summary.failures.values_mut().flatten() {
-            failure.flags = self.settings.of(failure.seed).flags();
+            failure.overrides = self.settings.of(failure.seed);
         }
         summary
     }
@@ -81,9 +81,7 @@ pub struct Results {
 /// Why results cannot be read or joined.
 #[derive(Debug)]
 pub enum ResultsError {
-    /// The file system refused.
-    Io(PathBuf, std::io::Error),
-    /// The file has other contents.
+    /// The file cannot be read, or has other contents.
     Invalid(PathBuf, String),
     /// Two shards have some seeds in common, and each has seeds that the other one lacks.
     Overlap(Range<u64>, Range<u64>),
@@ -94,18 +92,13 @@ pub enum ResultsError {
 impl std::fmt::Display for ResultsError {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Io(path, error) => write!(formatter, "{}: {error}", path.display()),
             Self::Invalid(path, error) => write!(formatter, "{}: {error}", path.display()),
-            Self::Overlap(one, other) => write!(
-                formatter,
-                "the seeds {}..{} and {}..{} overlap: merge shards of one partition",
-                one.start, one.end, other.start, other.end
-            ),
-            Self::Differ(Range { start, end }) => write!(
-                formatter,
-                "two shards ran the seeds {start}..{end} differently: the protocol is not \
-                 deterministic, or they come from different builds"
-            ),
+            Self::Overlap(one, other) => {
+                write!(formatter, "the seeds {one:?} and {other:?} overlap")
+            }
+            Self::Differ(seeds) => {
+                write!(formatter, "two sweeps ran the seeds {seeds:?} differently")
+            }
         }
     }
 }
@@ -157,18 +150,12 @@ impl Results {
     /// When the file cannot be read.
     pub fn read(directory: &Path) -> Result<Self, ResultsError> {
         let path = directory.join(RESULTS);
-        let text = match fs::read_to_string(&path) {
-            Ok(text) => text,
-            Err(error) => return Err(ResultsError::Io(path, error)),
-        };
-        let results: Self = match serde_json::from_str(&text) {
-            Ok(results) => results,
-            Err(error) => return Err(ResultsError::Invalid(path, error.to_string())),
-        };
+        let invalid = |message: String| ResultsError::Invalid(path.clone(), message);
+        let text = fs::read_to_string(&path).map_err(|error| invalid(error.to_string()))?;
+        let results: Self =
+            serde_json::from_str(&text).map_err(|error| invalid(error.to_string()))?;
         if results.format != FORMAT {
-            let format = results.format;
-            let message = format!("format {format} is not supported: use format {FORMAT}");
-            return Err(ResultsError::Invalid(path, message));
+            return Err(invalid(format!("format {} is not supported", results.format)));
         }
         Ok(results)
     }
@@ -233,14 +220,6 @@ impl Results {
             }
         }
         missing
-    }
-
-    /// The wall time and the CPU time of all shards, in nanoseconds.
-    #[must_use]
-    pub fn times(&self) -> (u64, u64) {
-        self.shards.iter().fold((0, 0), |(wall, cpu), shard| {
-            (wall.saturating_add(shard.wall_ns), cpu.saturating_add(shard.cpu_ns))
-        })
     }
 }
 

@@ -7,6 +7,11 @@ use std::thread;
 
 use protosim_engine::engine::Seed;
 use protosim_engine::engine::random::NoSeed;
+use protosim_engine::report::text::NextStep;
+use protosim_engine::run::Outcome;
+use protosim_engine::scenario::Overrides;
+
+use crate::search::report::Launcher;
 
 /// The settings from the environment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -19,7 +24,7 @@ pub(super) struct Environment {
     prefix: String,
     /// The command that runs this test.
     command: String,
-    /// The directory for failures.
+    /// The directory for the failures of this test, and of no other one.
     pub(super) out: PathBuf,
 }
 
@@ -32,8 +37,8 @@ pub(super) enum Selection {
     Seeds(Range<u64>),
     /// As many seeds as the test has, from this one on.
     From(u64),
-    /// The scenario in this file.
-    Scenario(PathBuf),
+    /// The scenario in this file, under its own seed or another one.
+    Scenario(PathBuf, Option<Seed>),
 }
 
 impl Environment {
@@ -64,13 +69,15 @@ impl Environment {
         let prefix = name.to_uppercase().replace('-', "_");
         let [seed, scenario, trace] =
             ["SEED", "SCENARIO", "TRACE"].map(|name| format!("{prefix}_{name}"));
-        let selection = match (variable(&seed), variable(&scenario)) {
-            (Some(_), Some(_)) => return Err(format!("set {seed} or {scenario}, not both")),
-            (Some(text), None) => {
-                Some(parse_seeds(&text).map_err(|error| format!("{seed}={text}: {error}"))?)
+        let parse =
+            |text: String| parse_seeds(&text).map_err(|why| format!("{seed}={text}: {why}"));
+        let selection = match (variable(&seed).map(parse).transpose()?, variable(&scenario)) {
+            (selection, None) => selection,
+            (None, Some(path)) => Some(Selection::Scenario(path.into(), None)),
+            (Some(Selection::Seed(seed)), Some(path)) => {
+                Some(Selection::Scenario(path.into(), Some(seed)))
             }
-            (None, Some(path)) => Some(Selection::Scenario(path.into())),
-            (None, None) => None,
+            (Some(_), Some(_)) => return Err(format!("with {scenario}, {seed} must be one seed")),
         };
         let is_traced = match variable(&trace).as_deref() {
             None => false,
@@ -82,12 +89,15 @@ impl Environment {
         // name is `main`.
         let package = variable("CARGO_PKG_NAME").map(|name| format!("-p {name}"));
         let test = thread.filter(|name| *name != "main").map(str::to_owned);
-        for word in package.into_iter().chain(test) {
+        for word in package.into_iter().chain(test.clone()) {
             command.push(' ');
             command.push_str(&word);
         }
         let target = executable.and_then(target_of).unwrap_or_else(|| PathBuf::from("target"));
-        Ok(Self { selection, is_traced, prefix, command, out: target.join(name) })
+        let mut out = target.join(name);
+        out.extend(executable.and_then(Path::file_stem));
+        out.extend(test.iter().flat_map(|test| test.split("::")));
+        Ok(Self { selection, is_traced, prefix, command, out })
     }
 
     /// The command that runs this test with some variables, named without their prefix.
@@ -100,11 +110,34 @@ impl Environment {
     }
 }
 
+impl Launcher for Environment {
+    /// The test knows its own overrides.
+    fn by_seed(&self, seed: Seed, _: &Overrides) -> String {
+        self.command_with(&[("SEED", &format!("{:#x}", seed.number()))])
+    }
+
+    fn by_file(&self, path: &Path, seed: Option<Seed>) -> String {
+        let path = path.display().to_string();
+        match seed {
+            None => self.command_with(&[("SCENARIO", &path)]),
+            Some(seed) => {
+                self.command_with(&[("SCENARIO", &path), ("SEED", &seed.number().to_string())])
+            }
+        }
+    }
+
+    fn next_steps(&self, path: &Path, _: &Outcome) -> Vec<NextStep> {
+        let trace = format!("{}_TRACE=grid", self.prefix);
+        let command = format!("{trace} {}", self.by_file(path, None));
+        vec![NextStep::advised("look", command, format!("also set {trace} to watch the run"))]
+    }
+}
+
 fn parse_seeds(text: &str) -> Result<Selection, String> {
     let seed = |text: &str| text.parse::<Seed>().map_err(|error: NoSeed| error.to_string());
     if text == "random" {
         let start = random_start();
-        say(&format!("random start: seed {start}"));
+        super::say(&format!("random start: seed {start}"));
         return Ok(Selection::From(start));
     }
     match text.split_once("..") {
@@ -122,11 +155,6 @@ fn parse_seeds(text: &str) -> Result<Selection, String> {
 fn random_start() -> u64 {
     let now = std::time::SystemTime::now().duration_since(std::time::SystemTime::UNIX_EPOCH);
     now.map_or(0, |time| time.as_secs() * 1_000_000 + u64::from(time.subsec_micros()))
-}
-
-#[expect(clippy::print_stdout, reason = "the output of the test")]
-fn say(text: &str) {
-    println!("{text}");
 }
 
 /// The target directory of an executable such as `target/debug/deps/bank-1f2e`.
@@ -153,7 +181,7 @@ mod tests {
     fn variables_select_what_to_run() {
         let plain = read(&[("CARGO_PKG_NAME", "bank")], "tests::survives").unwrap();
         assert_eq!((&plain.selection, plain.is_traced), (&None, false));
-        assert_eq!(plain.out, Path::new("/home/me/bank/target/vsr-sim"));
+        assert_eq!(plain.out, Path::new("/home/me/bank/target/vsr-sim/bank-1f2e/tests/survives"));
         assert_eq!(
             plain.command_with(&[("SEED", "0x2a")]),
             "VSR_SIM_SEED=0x2a cargo test -p bank tests::survives"
@@ -170,7 +198,9 @@ mod tests {
         let random = read(&[("VSR_SIM_SEED", "random")], "main").unwrap();
         assert!(matches!(random.selection, Some(Selection::From(start)) if start > 0));
         let scenario = read(&[("VSR_SIM_SCENARIO", "a.json")], "main").unwrap();
-        assert_eq!(scenario.selection, Some(Selection::Scenario("a.json".into())));
+        assert_eq!(scenario.selection, Some(Selection::Scenario("a.json".into(), None)));
+        let other = read(&[("VSR_SIM_SCENARIO", "a.json"), ("VSR_SIM_SEED", "7")], "main").unwrap();
+        assert_eq!(other.selection, Some(Selection::Scenario("a.json".into(), Some(Seed::new(7)))));
     }
 
     #[test]
@@ -181,7 +211,7 @@ mod tests {
             refused(&[("VSR_SIM_TRACE", "all")]),
             "VSR_SIM_TRACE=all: the only value is `grid`"
         );
-        let both = refused(&[("VSR_SIM_SEED", "1"), ("VSR_SIM_SCENARIO", "a.json")]);
-        assert!(both.ends_with("not both"), "{both}");
+        let both = refused(&[("VSR_SIM_SEED", "1..3"), ("VSR_SIM_SCENARIO", "a.json")]);
+        assert!(both.ends_with("must be one seed"), "{both}");
     }
 }

@@ -8,87 +8,70 @@
 //! | `..._SEED=0x2a` | runs this seed alone |
 //! | `..._SEED=500..2000` | runs these seeds |
 //! | `..._SEED=random` | runs as many seeds as usual, from a random start, which is printed |
-//! | `..._SCENARIO=FILE` | runs this scenario alone, such as the shrunk one of a failure |
+//! | `..._SCENARIO=FILE` | runs this scenario alone, under its own seed or that of `..._SEED` |
 //! | `..._TRACE=grid` | with a single seed or scenario: prints the run, with a column for each replica |
 
 mod environment;
-mod progress;
-mod report;
+mod failure;
+mod options;
+mod unmodelled;
 
-use std::fmt;
-use std::fs;
+use std::io::{Write as _, stderr};
 use std::ops::{ControlFlow, Range};
-use std::path::{Path, PathBuf};
-use std::sync::mpsc::{Sender, channel};
+use std::path::Path;
 use std::thread;
 
 use protosim_engine::engine::Seed;
-use protosim_engine::report::summary::Summary;
-use protosim_engine::run::{Outcome, Verdict, panics};
+use protosim_engine::format::{count, counted};
+use protosim_engine::report::summary::{Known, Summary};
+use protosim_engine::report::text;
+use protosim_engine::run::{NOT_SIMULATED, Outcome, Verdict, panics};
 use protosim_engine::scenario::{Overrides, Profile, Scenario};
-use protosim_engine::system::{Runner, System};
+use protosim_engine::system::System;
 
 use self::environment::{Environment, Selection};
-use self::progress::Progress;
-use self::report::Reporter;
+pub use self::failure::Failed;
+use self::failure::Reporter;
+pub use self::options::Options;
+pub use self::unmodelled::{Judge, Unmodelled};
 use crate::scenario::file;
-use crate::search::explore::{ExplorePlan, drawn_bases, explore};
+use crate::search::clock::{PROGRESS, Stopwatch};
+use crate::search::explore::{ExplorePlan, Explored, drawn_bases, explore};
 use crate::search::moments::Places;
 use crate::search::mutate::mutate;
-use crate::search::regressions::variants;
+use crate::search::regressions;
+use crate::search::report::Launcher as _;
 use crate::search::review::Review;
-use crate::search::shrink::Shrunk;
-use crate::search::sweep::{Drawn, Subject, SweepPlan, run_twice, sweep};
-
-/// The default seeds.
-const SEEDS: Range<u64> = 0..200;
-
-/// The default number of runs for shrinking one failure.
-const SHRINK_RUNS: u64 = 2_000;
+use crate::search::sweep::{SweepPlan, run_twice, sweep};
 
 /// The base runs of an exploration, and the requests in each.
 const EXPLORED_BASES: u64 = 5;
 const EXPLORED_REQUESTS: u32 = 6;
 
 /// How many failing seeds are shrunk, if runs are cheap. The smallest result is reported.
-const FAILURES_MAX: usize = 3;
+const FAILURES_MAX: u64 = 3;
 
 /// A sweep over seeds, started by [`run`](Self::run).
 #[derive(Clone, Debug)]
 #[must_use = "a sweep that does not run finds nothing"]
 pub struct Sweep {
     system: System,
-    seeds: Range<u64>,
     overrides: Overrides,
-    shrink_runs: u64,
-    jobs: usize,
-    regressions: Option<PathBuf>,
+    options: Options,
 }
 
 impl Sweep {
     /// A sweep over clusters that run `system`.
     pub fn new(system: System) -> Self {
-        Self {
-            system,
-            seeds: SEEDS,
-            overrides: Overrides::default(),
-            shrink_runs: SHRINK_RUNS,
-            jobs: thread::available_parallelism().map_or(1, usize::from),
-            regressions: None,
-        }
+        Self::with_options(system, Options::default())
     }
 
-    /// Sets the system that the servers run.
-    pub fn system(mut self, system: System) -> Self {
-        self.system = system;
-        self
+    /// The same, with the options of another builder.
+    pub fn with_options(system: System, options: Options) -> Self {
+        Self { system, overrides: Overrides::default(), options }
     }
 
-    /// The seeds, without the end. The default is 0 to 200.
-    pub const fn seeds(mut self, seeds: Range<u64>) -> Self {
-        self.seeds = seeds;
-        self
-    }
+    crate::option_setters!(200, 2000);
 
     /// The number of replicas, 1 to 7. The seed decides by default.
     pub const fn replicas(mut self, count: u8) -> Self {
@@ -114,26 +97,6 @@ impl Sweep {
         self
     }
 
-    /// The largest number of runs for shrinking one failure. The result is the same on every
-    /// machine.
-    pub const fn shrink_runs(mut self, count: u64) -> Self {
-        self.shrink_runs = count;
-        self
-    }
-
-    /// The number of threads. The default is the number of cores.
-    pub const fn jobs(mut self, count: usize) -> Self {
-        self.jobs = count;
-        self
-    }
-
-    /// A directory of scenarios (`*.json`) that failed once. They run first, and each must pass.
-    /// The path is relative to the package.
-    pub fn regressions(mut self, directory: impl Into<PathBuf>) -> Self {
-        self.regressions = Some(directory.into());
-        self
-    }
-
     /// Runs the sweep and prints a line about it.
     ///
     /// # Panics
@@ -141,19 +104,24 @@ impl Sweep {
     /// When a seed fails, when a budget runs out before the verdict is known, when no request is
     /// answered, or when the settings are invalid.
     #[track_caller]
-    #[expect(clippy::print_stdout, reason = "the output of the test")]
     pub fn run(self) {
-        let environment = Environment::of_process(self.system.names().name);
-        let environment = environment.unwrap_or_else(|error| panic!("{error}"));
-        match self.outcome_in(&environment) {
-            // A single seed has reported itself.
-            Ok(summary) if summary.seeds == 1 => {}
-            Ok(summary) => {
-                let reporter = Reporter { sweep: &self, environment: &environment };
-                println!("{}{}", report::passed(&summary), reporter.next_step(&summary));
-            }
+        let environment = self.environment().unwrap_or_else(|failed| panic!("{failed}"));
+        let summary = match self.outcome_in(&environment) {
+            Ok(summary) => summary,
             Err(failed) => panic!("{failed}"),
+        };
+        let mut text = passed(&summary);
+        match environment.selection {
+            // A single run has reported itself.
+            Some(Selection::Seed(_) | Selection::Scenario(..)) => return,
+            None if summary.seeds <= Options::default().seeds.end => {
+                let start = self.options.seeds.end;
+                let seeds = format!("{start}..{}", start.saturating_add(5_000));
+                text += &text::search_longer(&environment.command_with(&[("SEED", &seeds)]));
+            }
+            None | Some(Selection::Seeds(_) | Selection::From(_)) => {}
         }
+        say(&text);
     }
 
     /// Runs the sweep, and returns the summary instead of panicking.
@@ -162,9 +130,7 @@ impl Sweep {
     ///
     /// Where [`Self::run`] panics.
     pub fn outcome(&self) -> Result<Summary, Failed> {
-        self.outcome_in(
-            &Environment::of_process(self.system.names().name).map_err(Failed::because)?,
-        )
+        self.outcome_in(&self.environment()?)
     }
 
     /// Runs every schedule with at most `faults` faults, starting from the first five seeds without
@@ -173,43 +139,38 @@ impl Sweep {
     /// # Errors
     ///
     /// With the first schedule that fails, or else the first one without a verdict.
-    #[expect(clippy::disallowed_types, reason = "the threads share the first failure")]
     pub fn explore(&self, faults: u32) -> Result<u64, Failed> {
-        let environment =
-            Environment::of_process(self.system.names().name).map_err(Failed::because)?;
-        panics::install();
-        let reporter = Reporter { sweep: self, environment: &environment };
+        let environment = self.environment()?;
         let requests = self.overrides.requests.or(Some(EXPLORED_REQUESTS));
-        let overrides = Overrides { requests, ..self.overrides };
-        let seeds = self.seeds.start..self.seeds.end.min(self.seeds.start + EXPLORED_BASES);
-        let bases = drawn_bases(&self.system, seeds, overrides)
-            .map_err(|_| Failed::because("a run without faults does not pass".to_owned()))?;
+        let Range { start, end } = self.options.seeds;
+        let seeds = start..end.min(start + EXPLORED_BASES);
+        let bases = drawn_bases(&self.system, seeds, Overrides { requests, ..self.overrides })
+            .map_err(|_| Failed::because("a run without faults does not pass"))?;
         let plan = ExplorePlan {
             faults_max: faults,
             is_about_durability: false,
             places: Places::default(),
-            jobs: self.jobs,
+            jobs: self.options.jobs,
             done: 0,
         };
-        let (progress, stages) = (Progress::new(), plan.stages());
-        let failed = std::sync::Mutex::new(None::<((bool, u64), Scenario, Outcome)>);
-        explore(&self.system, &bases, &plan, &|explored| {
-            let (number, stage) = (explored.stage + 1, stages[explored.stage]);
-            progress.count(format_args!("at stage {number} of {}: {stage}", stages.len()));
-            if explored.outcome.verdict == Verdict::Pass {
-                return true;
+        let stages = plan.stages();
+        let mut progress = Progress::start();
+        let mut unknown = None;
+        let flow = explore(&self.system, &bases, &plan, |Explored { stage, scenario, outcome }| {
+            progress
+                .count(|| format!("stage {} of {}: {}", stage + 1, stages.len(), stages[stage]));
+            match outcome.verdict {
+                Verdict::Fail(_) => return ControlFlow::Break((scenario, outcome)),
+                Verdict::Unknown(_) if unknown.is_none() => unknown = Some((scenario, outcome)),
+                Verdict::Unknown(_) | Verdict::Pass => {}
             }
-            let mut first = failed.lock().expect("no thread panics while it holds the lock");
-            let is_unknown = explored.outcome.finding().is_none();
-            let rank = (is_unknown, explored.number);
-            if first.as_ref().is_none_or(|(best, ..)| rank < *best) {
-                *first = Some((rank, explored.scenario.clone(), explored.outcome.clone()));
-            }
-            is_unknown
+            ControlFlow::Continue(())
         });
-        match failed.into_inner().expect("all threads have ended") {
-            Some((_, scenario, outcome)) => Err(reporter.smallest(&[(scenario, outcome)])),
-            None => Ok(progress.runs()),
+        match flow.break_value().or(unknown) {
+            Some(run) => {
+                Err(Reporter { sweep: self, environment: &environment }.smallest(vec![run]))
+            }
+            None => Ok(progress.runs),
         }
     }
 
@@ -220,95 +181,109 @@ impl Sweep {
     /// When all seeds fail without a mistake.
     pub fn mutate(&self) -> Result<Review, Failed> {
         panics::install();
-        mutate(&self.system, self.overrides.into(), &self.seeds, self.jobs, &mut |_| {})
+        let Options { seeds, jobs, .. } = &self.options;
+        mutate(&self.system, self.overrides.into(), seeds, *jobs, &mut |_| {})
             .map_err(Failed::because)
     }
 
-    fn outcome_in(&self, environment: &Environment) -> Result<Summary, Failed> {
+    fn environment(&self) -> Result<Environment, Failed> {
         panics::install();
+        Environment::of_process(self.system.names().name).map_err(Failed::because)
+    }
+
+    fn outcome_in(&self, environment: &Environment) -> Result<Summary, Failed> {
         let reporter = Reporter { sweep: self, environment };
+        let Range { start, end } = self.options.seeds;
         match &environment.selection {
-            Some(Selection::Seed(seed)) => self.one(&reporter, &self.drawn(*seed)?, None),
-            Some(Selection::Scenario(path)) => self.one(&reporter, &self.read(path)?, Some(path)),
-            Some(Selection::Seeds(seeds)) => self.all(&reporter, seeds.clone()),
-            Some(Selection::From(start)) => {
-                let count = self.seeds.end.saturating_sub(self.seeds.start);
-                self.all(&reporter, *start..start.saturating_add(count))
+            Some(Selection::Seed(seed)) => self.one(&reporter, self.drawn(*seed)?, None),
+            Some(Selection::Scenario(path, seed)) => {
+                let kept = file::read(path, &self.system).map_err(Failed::because)?;
+                self.one(
+                    &reporter,
+                    Scenario { seed: seed.unwrap_or(kept.seed), ..kept },
+                    Some(path),
+                )
             }
-            None => self.all(&reporter, self.seeds.clone()),
+            Some(Selection::Seeds(seeds)) => self.all(&reporter, seeds.clone()),
+            Some(Selection::From(first)) => {
+                self.all(&reporter, *first..first.saturating_add(end.saturating_sub(start)))
+            }
+            None => self.all(&reporter, start..end),
         }
     }
 
-    /// Runs the scenario that the environment selects.
+    /// Runs the scenario that the environment selects. `path` is its file, unless it was drawn.
     fn one(
         &self,
         reporter: &Reporter<'_>,
-        scenario: &Scenario,
+        scenario: Scenario,
         path: Option<&Path>,
     ) -> Result<Summary, Failed> {
-        let outcome = self.run_once(scenario);
-        if is_pass(&outcome) {
-            reporter.print_pass(scenario, &outcome);
-            let mut summary = Summary::default();
-            summary.add(&outcome, 0);
-            return Ok(summary);
+        let outcome =
+            require_answers(run_twice(&self.system, &mut self.system.runner(), &scenario));
+        let mut summary = Summary::default();
+        summary.add(&outcome, 0);
+        match path {
+            None if outcome.verdict != Verdict::Pass => {
+                Err(reporter.smallest(vec![(scenario, outcome)]))
+            }
+            _ => reporter.single(scenario, outcome, path).map(|()| summary),
         }
-        Err(reporter.failed(scenario, &outcome, path))
     }
 
     /// Runs the regressions, then all seeds.
     fn all(&self, reporter: &Reporter<'_>, seeds: Range<u64>) -> Result<Summary, Failed> {
-        for path in self.regression_files()? {
-            let scenario = self.read(&path)?;
-            let outcome = self.run_once(&scenario);
-            if !is_pass(&outcome) {
-                return Err(reporter.failed(&scenario, &outcome, Some(&path)));
-            }
-            let mut is_stale = self.system.runs_programs() && !outcome.unfired.is_empty();
-            for variant in variants(&scenario, &self.system) {
-                let outcome = self.system.runner().run(&variant);
-                if outcome.verdict != Verdict::Pass {
-                    return Err(reporter.failed_variant(&variant, &outcome, &path));
-                }
-                is_stale &= !outcome.unfired.is_empty();
-            }
-            if is_stale {
-                progress::say(&format!("warning: faults did not strike in {}\n", path.display()));
-            }
-        }
+        self.replay_regressions(reporter.environment)?;
         if seeds.is_empty() {
-            let Range { start, end } = seeds;
-            return Err(Failed::because(format!("nothing to run: {start}..{end} has no seeds")));
+            return Err(Failed::because(format!("nothing to run: {seeds:?} has no seeds")));
         }
         self.drawn(Seed::new(seeds.start))?;
-        let (failing, failed) = channel();
-        let settings = self.overrides.into();
-        let drawn = Drawn { system: self.system.clone(), settings };
-        let subject = Reporting { drawn, failing };
-        let shrunk = if self.system.run_cost() > 1 { 1 } else { FAILURES_MAX };
-        let failures_max = u64::try_from(shrunk).unwrap_or(u64::MAX);
-        let plan = SweepPlan { seeds, jobs: self.jobs, failures_max, ..SweepPlan::default() };
-        let progress = Progress::new();
-        let summary = sweep(&subject, &plan, &|| 0, &|outcome| {
-            progress.count(format_args!("at seed {} of {:?}", outcome.seed.number(), plan.seeds));
-            ControlFlow::Continue(())
+        let plan = SweepPlan {
+            seeds,
+            settings: self.overrides.into(),
+            jobs: self.options.jobs,
+            failures_max: FAILURES_MAX.div_ceil(self.system.run_cost()),
+            known: &Known::new(),
+            is_over: &|| false,
+            judge: &require_answers,
+        };
+        let mut summary = Summary::default();
+        let mut progress = Progress::start();
+        let mut failed = Vec::new();
+        let mut unknown = None;
+        sweep(&self.system, &plan, &mut |outcome, wall_ns| {
+            progress.count(|| format!("seed {} of {:?}", outcome.seed.number(), plan.seeds));
+            summary.add(&outcome, wall_ns);
+            match outcome.verdict {
+                Verdict::Fail(_) => failed.push(outcome),
+                Verdict::Unknown(_) if unknown.is_none() => unknown = Some(outcome),
+                Verdict::Unknown(_) | Verdict::Pass => {}
+            }
         });
-        drop(subject);
-        let mut failed: Vec<Outcome> = failed.iter().collect();
+        // An earlier seed without a verdict must not hide a failure.
+        if failed.is_empty() {
+            failed.extend(unknown);
+        }
         if failed.is_empty() {
             return self.check_coverage(summary);
         }
-        if summary.failed > 0 {
-            // An earlier seed without a verdict must not hide a failure.
-            failed.retain(|outcome| outcome.finding().is_some());
+        let with_scenario = |run: Outcome| (self.system.draw(run.seed, &self.overrides), run);
+        Err(reporter.smallest(failed.into_iter().map(with_scenario).collect()))
+    }
+
+    fn replay_regressions(&self, environment: &Environment) -> Result<(), Failed> {
+        let Some(directory) = &self.options.regressions else { return Ok(()) };
+        let scenarios = regressions::read_all(directory, &self.system).map_err(Failed::because)?;
+        let replayed =
+            regressions::replay(&scenarios, &self.system, self.options.jobs, &require_answers);
+        if let Some(unmet) = replayed.unmet.first() {
+            let report = text::unmet(unmet, &environment.by_file(unmet.path.as_ref(), unmet.seed));
+            return Err(Failed::because(format!("\n{report}\nregressions: {}\n", replayed.text())));
         }
-        // All smaller seeds were run too, so the smallest failures don't depend on the speed of
-        // threads.
-        failed.sort_unstable_by_key(|outcome| outcome.seed);
-        failed.truncate(shrunk);
-        let drawn: Result<Vec<_>, Failed> =
-            failed.into_iter().map(|outcome| Ok((self.drawn(outcome.seed)?, outcome))).collect();
-        Err(reporter.smallest(&drawn?))
+        if !replayed.stale.is_empty() {
+            say_at_once(&format!("warning: regressions: {}", replayed.text()));
+        }
+        Ok(())
     }
 
     /// Fails a sweep that never reached one of its marks.
@@ -319,13 +294,9 @@ impl Sweep {
         if missed.is_empty() {
             return Ok(summary);
         }
-        let seeds = protosim_engine::format::count(summary.seeds);
+        let seeds = count(summary.seeds);
         let missed = missed.join("`, `");
         Err(Failed::because(format!("{seeds} seeds passed, but never reached `{missed}`")))
-    }
-
-    fn run_once(&self, scenario: &Scenario) -> Outcome {
-        run_twice(&self.system, &mut self.system.runner(), scenario)
     }
 
     /// The scenario of a seed, unless the settings are invalid.
@@ -336,71 +307,62 @@ impl Sweep {
             Err(errors) => Err(Failed::because(format!("invalid settings: {}", errors[0].message))),
         }
     }
+}
 
-    fn read(&self, path: &Path) -> Result<Scenario, Failed> {
-        file::read(path, &self.system).map_err(|error| Failed::because(error.to_string()))
+/// Takes the pass from a run whose clients have no answered request.
+fn require_answers(mut outcome: Outcome) -> Outcome {
+    if outcome.verdict == Verdict::Pass && outcome.requests == 0 && outcome.clients > 0 {
+        let reason = "no request was answered, so the run proves nothing";
+        outcome.verdict = Verdict::Unknown(reason.to_owned());
+    }
+    outcome
+}
+
+/// A line about a sweep that passed.
+fn passed(summary: &Summary) -> String {
+    let mut text = format!(
+        "PASS  {}, {} answered, {}",
+        counted(summary.seeds, "seed"),
+        counted(summary.requests, "request"),
+        counted(summary.faults.iter().sum(), "fault")
+    );
+    for (caveat, seeds) in &summary.caveats {
+        text += &format!("\n  caveat in {}: {caveat}", counted(*seeds, "seed"));
+    }
+    text.extend(summary.coverage.not_simulated().map(|all| format!("\n  {NOT_SIMULATED}{all}")));
+    text
+}
+
+/// Shows that a long test is still at work.
+struct Progress {
+    whole: Stopwatch,
+    line: Stopwatch,
+    runs: u64,
+}
+
+impl Progress {
+    fn start() -> Self {
+        Self { whole: Stopwatch::start(), line: Stopwatch::start(), runs: 0 }
     }
 
-    fn regression_files(&self) -> Result<Vec<PathBuf>, Failed> {
-        let Some(directory) = &self.regressions else { return Ok(Vec::new()) };
-        let failed = |error| Failed::because(format!("{}: {error}", directory.display()));
-        let mut paths = Vec::new();
-        for entry in fs::read_dir(directory).map_err(failed)? {
-            paths.push(entry.map_err(failed)?.path());
+    /// Counts a run. `position` says how far the search has come.
+    fn count(&mut self, position: impl Fn() -> String) {
+        self.runs += 1;
+        if self.line.lap(PROGRESS) {
+            let test = thread::current().name().unwrap_or("test").to_owned();
+            let (runs, seconds) = (counted(self.runs, "run"), self.whole.ns() / 1_000_000_000);
+            say_at_once(&format!("{test}: {runs} in {seconds} s, at {}", position()));
         }
-        paths.retain(|path| path.extension().is_some_and(|extension| extension == "json"));
-        paths.sort();
-        Ok(paths)
     }
 }
 
-/// Whether the run passed. A run whose clients have no answered request proves nothing.
-const fn is_pass(outcome: &Outcome) -> bool {
-    matches!(outcome.verdict, Verdict::Pass) && (outcome.requests > 0 || outcome.clients == 0)
+/// Prints a line that `cargo test` shows if the test fails.
+#[expect(clippy::print_stdout, reason = "the output of the test")]
+fn say(text: &str) {
+    println!("{text}");
 }
 
-/// The reason why a sweep failed.
-#[derive(Clone, Debug)]
-pub struct Failed {
-    /// The report, with commands that reproduce the failure.
-    pub text: String,
-    /// The shrunk scenario, if a seed failed.
-    pub shrunk: Option<Box<Shrunk>>,
-}
-
-impl Failed {
-    const fn because(text: String) -> Self {
-        Self { text, shrunk: None }
-    }
-}
-
-impl fmt::Display for Failed {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(&self.text)
-    }
-}
-
-impl std::error::Error for Failed {}
-
-/// Drawn scenarios that report each run without a pass.
-struct Reporting {
-    drawn: Drawn,
-    failing: Sender<Outcome>,
-}
-
-impl Subject for Reporting {
-    type Runner = Runner;
-
-    fn runner(&self) -> Self::Runner {
-        self.drawn.runner()
-    }
-
-    fn run(&self, runner: &mut Self::Runner, seed: Seed) -> Outcome {
-        let outcome = self.drawn.run(runner, seed);
-        if !is_pass(&outcome) {
-            // The receiver lives longer than the sweep.
-            self.failing.send(outcome.clone()).ok();
-        }
-        outcome
-    }
+/// Prints a line that `cargo test` does not capture.
+fn say_at_once(text: &str) {
+    stderr().write_all(format!("{text}\n").as_bytes()).ok();
 }

@@ -57,7 +57,7 @@ fn long_exploration_shows_progress_although_output_is_captured() {
                 WAIT.call_once(|| thread::sleep(Duration::from_secs(10)));
             }
         };
-        echo(slow).explore(1).expect("it passes");
+        echo(slow).jobs(2).explore(1).expect("it passes");
     });
 }
 

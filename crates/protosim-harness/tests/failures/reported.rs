@@ -2,6 +2,7 @@
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "the server only counts")]
 
+use protosim_harness::scenario::file::write_atomically;
 use protosim_harness::{Boot, Input, LocalTime, Output, Protocol, Span, Token};
 
 /// Reports how often its timer has come.
@@ -38,16 +39,32 @@ const SCENARIO: &str = r#"{
         {"at": "31ms", "do": {"expect": {"nodes": "r0", "up": false}}}
     ]}"#;
 
+/// Runs the test with one regression, in the file `name`.
+fn run_with(name: &str, scenario: &str) -> Result<(), String> {
+    let directory = tempfile::tempdir().expect("a directory for the scenario");
+    write_atomically(&directory.path().join(name), scenario.as_bytes()).expect("it is written");
+    let test = protosim_harness::test::<Ticks>().no_clients().seeds(0..1);
+    test.regressions(directory.path()).outcome().map(drop).map_err(|failed| failed.text)
+}
+
+#[test]
+fn regression_in_a_subdirectory_runs_too() {
+    let failing = SCENARIO.replace("29ms", "32ms");
+    let error = run_with("deep/late.json", &failing).expect_err("r0 is down by then");
+    assert!(error.contains("late.json") && error.contains("PROTOSIM_SCENARIO="), "{error}");
+}
+
+#[test]
+fn regression_must_have_the_result_that_it_expects() {
+    let expecting = SCENARIO.replace("\"steps\"", r#""expect": {"verdict": "fail"}, "steps""#);
+    run_with("open.json", &expecting.replace("29ms", "32ms")).expect("it fails as it says");
+    let error = run_with("gone.json", &expecting).expect_err("it passes");
+    assert!(error.contains("expected    fail\n  found       pass"), "{error}");
+}
+
 #[test]
 fn step_waits_for_an_event_in_the_words_of_the_protocol() {
-    let directory = format!("{}/reported", env!("CARGO_TARGET_TMPDIR"));
-    let run = |scenario: &str| {
-        std::fs::create_dir_all(&directory).expect("a directory for the scenario");
-        std::fs::write(format!("{directory}/crash.json"), scenario)
-            .expect("the scenario is written");
-        let test = protosim_harness::test::<Ticks>().no_clients().seeds(0..1);
-        test.regressions(&directory).outcome().map_err(|failed| failed.to_string())
-    };
+    let run = |scenario: &str| run_with("crash.json", scenario);
     run(SCENARIO).expect("the steps happen as they say");
     let error = run(&SCENARIO.replace("tick 3", "tick 300")).expect_err("it never ticks so often");
     assert!(error.contains("r0"), "{error}");

@@ -1,5 +1,6 @@
 //! The command line: of `protosim`, of `protosim maelstrom`, and of a test in Rust.
 
+use std::ffi::OsString;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -11,7 +12,7 @@ use protosim_engine::command;
 use protosim_engine::engine::Span;
 use protosim_engine::sut::SystemUnderTest as _;
 use protosim_engine::system::System;
-use protosim_harness::cli;
+use protosim_harness::cli::{self, CliError};
 
 use super::capture::Capture;
 use super::maelstrom::{Invocation, statistics};
@@ -21,7 +22,10 @@ use super::system::Programs;
 const FILE: &str = "protosim.toml";
 const MAELSTROM: &str = "maelstrom";
 
-/// Options that all commands take.
+/// The only shared command that needs no cluster.
+const CHECK: &str = "check";
+
+/// The options of all commands that need the cluster.
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Cluster")]
 struct Options {
@@ -35,7 +39,7 @@ struct Options {
     #[arg(long, value_name = "KIND,...", global = true, value_delimiter = ',')]
     only_faults: Vec<FaultKind>,
     /// Boot the cluster for each run instead of resuming a snapshot. The runs are the same.
-    #[arg(long, global = true)]
+    #[arg(long, global = true, hide = true)]
     cold: bool,
     /// The wall-clock timeout of a boot or a run, after which it ends without a verdict.
     #[arg(long, value_name = "TIME", global = true, default_value = "300s")]
@@ -66,12 +70,17 @@ fn parse_parameter(text: &str) -> Result<(String, String), String> {
 
 /// The commands that work with a file and with the options of Maelstrom.
 fn commands() -> Command {
-    Options::augment_args(for_programs(cli::command("protosim")))
+    let with_cluster = |command: Command| match command.get_name() {
+        CHECK => command,
+        _ => with::<Options>(command),
+    };
+    for_programs(cli::command("protosim"))
         .about("Runs a cluster of unmodified Linux programs under faults, reproducibly.")
         .long_about(None)
         .mut_subcommand("sweep", short_sweep)
-        .mut_subcommand("run", with_capture)
-        .mut_subcommand("replay", with_capture)
+        .mut_subcommands(with_cluster)
+        .mut_subcommand("run", with::<Capture>)
+        .mut_subcommand("replay", with::<Capture>)
 }
 
 /// Takes out of the help what only protocols have. A user who tries it gets an explanation.
@@ -101,13 +110,17 @@ fn all_commands() -> Command {
 /// Runs the command that the process was started with.
 #[must_use]
 pub fn main() -> ExitCode {
-    let mut words = std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned());
-    let done = if words.next().is_some_and(|word| word == MAELSTROM) {
-        maelstrom(words.collect(), commands())
+    let words = words();
+    let done = if words.first().is_some_and(|word| word == MAELSTROM) {
+        maelstrom(words[1..].iter().map(|word| word.to_string_lossy().into_owned()).collect())
     } else {
-        run(&cli::parse(all_commands()))
+        run(&cli::parse(all_commands(), words))
     };
-    done.unwrap_or_else(|error| refuse(&error))
+    done.unwrap_or_else(|error| error.report().into())
+}
+
+fn words() -> Vec<OsString> {
+    std::env::args_os().skip(1).collect()
 }
 
 /// The same for a test in Rust, whose programs depend on these variables.
@@ -115,23 +128,26 @@ pub(crate) fn service_main(
     cluster: Result<(Service, Executables), String>,
     variables: &[&str],
 ) -> ExitCode {
-    let hide = |flag: Arg| flag.hide(true);
-    let matches = cli::parse(commands().mut_arg("config", hide).mut_arg("set", hide));
-    let done = cluster.and_then(|(service, executables)| {
-        let options = Options::from_arg_matches(&matches).map_err(|error| error.to_string())?;
-        if options.config != Path::new(FILE) || !options.set.is_empty() {
-            return Err(format!("this test has no {FILE}: leave out --config and --set"));
+    let hide = |flag: Arg| match flag.get_id().as_str() {
+        "config" | "set" => flag.hide(true),
+        _ => flag,
+    };
+    let matches = cli::parse(commands().mut_subcommands(|command| command.mut_args(hide)), words());
+    let run = || {
+        let (service, executables) = cluster.map_err(CliError::usage)?;
+        let mut words = Vec::new();
+        if let Some((options, flags)) = options(&matches)? {
+            if options.config != Path::new(FILE) || !options.set.is_empty() {
+                let error = CliError::usage(format!("this test has no {FILE}"));
+                return Err(error.hint("leave out --config and --set"));
+            }
+            Project::load_service(service, &executables, flags).map_err(CliError::usage)?;
+            words = options.words();
         }
-        Project::load_service(service, &executables, flags(&matches, &options)?)?;
         let command = command::complete("cargo run --", variables);
-        Ok(cli::run(&matches, &System::with_command::<Programs>((), command, options.words())))
-    });
-    done.unwrap_or_else(|error| refuse(&error))
-}
-
-fn refuse(error: &str) -> ExitCode {
-    writeln!(io::stderr(), "error: {error}").ok();
-    ExitCode::from(cli::USAGE)
+        Ok(cli::run(&matches, &System::with_command::<Programs>((), command, words)))
+    };
+    run().unwrap_or_else(|error| error.report().into())
 }
 
 /// Runs are slow, so a sweep that is not told its length is short, and ends at the first failure.
@@ -151,40 +167,48 @@ fn short_sweep(sweep: Command) -> Command {
         })
 }
 
-fn with_capture(command: Command) -> Command {
+/// Adds the options `A`, whose documentation would replace that of the command.
+fn with<A: Args>(command: Command) -> Command {
     let about = command.get_about().cloned().unwrap_or_default();
-    Capture::augment_args(command).about(about).long_about(None)
+    let long_about = Resettable::from(command.get_long_about().cloned());
+    A::augment_args(command).about(about).long_about(long_about)
 }
 
-fn run(matches: &ArgMatches) -> Result<ExitCode, String> {
-    let options = Options::from_arg_matches(matches).map_err(|error| error.to_string())?;
+fn run(matches: &ArgMatches) -> Result<ExitCode, CliError> {
     match matches.subcommand() {
-        Some(("init", _)) => return init(&options.config),
+        Some(("init", _)) => return init(),
         Some(("schema", _)) => return print(project::schema().as_bytes()),
         Some(("completions", matches)) => {
-            let (shell, mut script) = (matches.get_one::<Shell>("shell"), Vec::new());
-            let shell = *shell.expect("it is required");
+            let shell = *matches.get_one::<Shell>("shell").expect("it is required");
+            let mut script = Vec::new();
             clap_complete::generate(shell, &mut all_commands(), "protosim", &mut script);
             return print(&script);
         }
-        Some((MAELSTROM, _)) => return Err(format!("`{MAELSTROM}` must be the first word")),
-        // These need no cluster.
-        Some(("check", _)) => {}
-        _ => Project::load(&options.config, flags(matches, &options)?)?,
+        Some((MAELSTROM, _)) => return Err(CliError::usage("`maelstrom` must be the first word")),
+        _ => {}
     }
-    Ok(cli::run(matches, &System::with_options::<Programs>((), options.words())))
+    let mut words = Vec::new();
+    if let Some((options, flags)) = options(matches)? {
+        Project::load(&options.config, flags).map_err(CliError::usage)?;
+        words = options.words();
+    }
+    Ok(cli::run(matches, &System::with_options::<Programs>((), words)))
 }
 
-/// Runs one of `commands` on the cluster that the options of Maelstrom among `words` describe.
-fn maelstrom(words: Vec<String>, commands: Command) -> Result<ExitCode, String> {
-    let Invocation { test, mut words, command } = Invocation::parse(words, &commands)?;
-    let commands = commands.no_binary_name(true).bin_name("protosim maelstrom --bin FILE");
-    let matches = commands.get_matches_from(command);
-    let options = Options::from_arg_matches(&matches).map_err(|error| error.to_string())?;
-    if !options.words().is_empty() {
-        return Err(format!("`protosim {MAELSTROM}` has no {FILE}, only options"));
+/// Runs a command on the cluster that the options of Maelstrom among `words` describe.
+fn maelstrom(words: Vec<String>) -> Result<ExitCode, CliError> {
+    let commands = commands().bin_name("protosim maelstrom --bin FILE");
+    let Invocation { test, mut words, command } =
+        Invocation::parse(words, &commands).map_err(CliError::usage)?;
+    let matches = cli::parse(commands, command.into_iter().map(OsString::from).collect());
+    if let Some((options, flags)) = options(&matches)? {
+        if !options.words().is_empty() {
+            return Err(CliError::usage(format!(
+                "`protosim {MAELSTROM}` has no {FILE}, only options"
+            )));
+        }
+        Project::load_maelstrom(test, &words, flags).map_err(CliError::usage)?;
     }
-    Project::load_maelstrom(test, &words, flags(&matches, &options)?)?;
     words.insert(0, MAELSTROM.to_owned());
     let code = cli::run(&matches, &System::with_options::<Programs>((), words));
     // After a failure, the runs of the shrinker would count too.
@@ -196,47 +220,52 @@ fn maelstrom(words: Vec<String>, commands: Command) -> Result<ExitCode, String> 
     Ok(code)
 }
 
-/// The settings that concern the cluster. It also creates the files that a run should fill.
-fn flags(matches: &ArgMatches, options: &Options) -> Result<Flags, String> {
-    let (command, mut outputs) =
-        (matches.subcommand(), vec!["target".into(), Programs::REGRESSIONS.into()]);
-    if let Some(("run" | "replay", matches)) = command {
-        let capture = Capture::from_arg_matches(matches).map_err(|it| it.to_string())?;
+/// The options of the subcommand, unless it needs no cluster. It also creates the files that a run
+/// should fill.
+fn options(matches: &ArgMatches) -> Result<Option<(Options, Flags)>, CliError> {
+    let Some((name, matches)) = matches.subcommand().filter(|(name, _)| *name != CHECK) else {
+        return Ok(None);
+    };
+    let options = Options::from_arg_matches(matches).map_err(CliError::usage)?;
+    let mut outputs = vec!["target".into(), Programs::REGRESSIONS.into()];
+    if let "run" | "replay" = name {
+        let capture = Capture::from_arg_matches(matches).map_err(CliError::usage)?;
         outputs.extend(capture.paths().cloned());
-        capture.request()?;
+        capture.request().map_err(CliError::usage)?;
     }
-    let jobs = command.and_then(|(_, it)| it.try_get_one::<u16>("jobs").ok()?.copied());
-    let (parameters, jobs) =
-        (options.set.clone(), jobs.map_or_else(|| Flags::default().jobs, usize::from));
-    Ok(Flags {
-        parameters,
+    let jobs = matches.try_get_one::<u16>("jobs").ok().flatten();
+    let flags = Flags {
+        parameters: options.set.clone(),
         faults: options.only_faults.clone(),
         outputs,
         is_cold: options.cold,
-        jobs,
+        jobs: jobs.map_or_else(|| Flags::default().jobs, |jobs| usize::from(*jobs)),
         run_limit: options.run_limit,
-    })
+    };
+    Ok(Some((options, flags)))
 }
 
-fn print(bytes: &[u8]) -> Result<ExitCode, String> {
-    io::stdout().write_all(bytes).map(|()| ExitCode::SUCCESS).map_err(|error| error.to_string())
+fn print(bytes: &[u8]) -> Result<ExitCode, CliError> {
+    io::stdout().write_all(bytes)?;
+    Ok(ExitCode::SUCCESS)
 }
 
-fn init(config: &Path) -> Result<ExitCode, String> {
+fn init() -> Result<ExitCode, CliError> {
     let schema = project::schema();
     let files = [
-        (config.to_owned(), include_str!("../../template/protosim.toml")),
-        (config.with_file_name("protosim.schema.json"), &schema),
-        (config.with_file_name("server.py"), include_str!("../../template/server.py")),
-        (config.with_file_name("client.py"), include_str!("../../template/client.py")),
+        (FILE, include_str!("../../template/protosim.toml")),
+        ("protosim.schema.json", &schema),
+        ("server.py", include_str!("../../template/server.py")),
+        ("client.py", include_str!("../../template/client.py")),
     ];
-    if let Some((path, _)) = files.iter().find(|(path, _)| path.exists()) {
-        return Err(format!("{} exists: run this in an empty directory", path.display()));
+    if let Some((name, _)) = files.iter().find(|(name, _)| Path::new(name).exists()) {
+        return Err(
+            CliError::usage(format!("{name} exists")).hint("run this in an empty directory")
+        );
     }
-    for (path, text) in &files {
-        std::fs::write(path, text).map_err(|error| format!("{}: {error}", path.display()))?;
-        writeln!(io::stdout(), "wrote {}", path.display()).ok();
+    for (name, text) in files {
+        std::fs::write(name, text).map_err(|error| CliError::usage(format!("{name}: {error}")))?;
+        writeln!(io::stdout(), "wrote {name}").ok();
     }
-    writeln!(io::stdout(), "\nThe server has a bug. Find it with: protosim sweep").ok();
-    Ok(ExitCode::SUCCESS)
+    print(b"\nThe server has a bug. Find it with: protosim sweep\n")
 }

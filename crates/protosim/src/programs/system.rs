@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use protosim_engine::capabilities::{Capabilities, ReplayOption};
 use protosim_engine::engine::{Mutation, NodeIndex, Seed, Span};
 use protosim_engine::faults::{Fault, TriggerContext};
 use protosim_engine::fields::Fields;
@@ -40,7 +41,17 @@ impl SystemUnderTest for Programs {
         Mutation::ExecutedTwice,
         Mutation::EarlierAnswer,
     ];
-    const RUNS_PROGRAMS: bool = true;
+    const CAPABILITIES: Capabilities = Capabilities {
+        has_fragile_timing: true,
+        defers_work: true,
+        has_engine_mutations: false,
+        certain_mutations: &[Mutation::EarlierAnswer],
+        replay_options: &[ReplayOption {
+            label: "logs",
+            arguments: "--logs -",
+            purpose: "read the output of the programs",
+        }],
+    };
     const RUN_COST: u64 = 50;
     const STEP_TEXTS: [&'static str; 2] = ["runs", "runs"];
 

@@ -7,8 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use linearizability::{Completion, History, Operation};
-use protosim_engine::model::{HistoryVerdict, judge, nondeterministic, sequential};
-use protosim_harness::protocol::{Accesses, Draw, Level, transactions};
+use protosim_engine::model::HistoryVerdict;
+use protosim_harness::protocol::Draw;
+use protosim_harness::testing::{Judge, Unmodelled};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -18,7 +19,6 @@ use super::{Machine, Main, Reply, Server, Test, guest};
 use crate::programs::{Calls, Requests};
 
 type DrawOperation<O> = Arc<dyn Fn(&mut Draw) -> O + Send + Sync>;
-type Judge<O, A> = Box<dyn Fn(&History<O, A>, u64) -> HistoryVerdict + Send + Sync>;
 
 /// The program of a client. It gets the number of servers, and the time for a request.
 type Client<O> = Box<dyn FnOnce(DrawOperation<O>, u8, Duration)>;
@@ -77,78 +77,29 @@ pub struct Untested<O, A> {
     answer: PhantomData<fn(A)>,
 }
 
-/// A service whose model is not known yet.
-#[must_use]
-pub struct Unmodelled<O, A> {
-    service: Untested<O, A>,
-    draw: DrawOperation<O>,
-}
-
 impl<O, A> Untested<O, A> {
     /// Draws what clients request. The result must depend on nothing but the draw.
     pub fn operations(
         self,
         draw: impl Fn(&mut Draw) -> O + Send + Sync + 'static,
-    ) -> Unmodelled<O, A> {
-        Unmodelled { service: self, draw: Arc::new(draw) }
+    ) -> Unmodelled<O, A, Test>
+    where
+        O: Clone + Debug + Eq + Hash + 'static,
+        A: Clone + Debug + Eq + Hash + DeserializeOwned + 'static,
+    {
+        let Self { versions, client, .. } = self;
+        let draw: DrawOperation<O> = Arc::new(draw);
+        Unmodelled::new(move |judge| {
+            let requests = Box::new(Typed { draw: Arc::clone(&draw), judge });
+            let client = Box::new(move |servers, give_up| client(draw, servers, give_up));
+            Test::new(versions, Some((client, requests)))
+        })
     }
 
     /// The cluster has no clients, as with membership or gossip. Panics, [`Test::always`] and
     /// [`Test::eventually`] judge it.
     pub fn no_clients(self) -> Test {
         Test::new(self.versions, None)
-    }
-}
-
-impl<O, A> Unmodelled<O, A>
-where
-    O: Clone + Debug + Eq + Hash + 'static,
-    A: Clone + Debug + Eq + Hash + DeserializeOwned + 'static,
-{
-    /// The sequential specification, as in [`crate::Unmodelled::model`].
-    pub fn model<K, T>(
-        self,
-        key: impl Fn(&O) -> K + Send + Sync + 'static,
-        step: impl Fn(&mut T, &O) -> A + Send + Sync + 'static,
-    ) -> Test
-    where
-        K: Clone + Ord + Debug + 'static,
-        T: Default + Clone + Eq + Hash + Debug + 'static,
-    {
-        let model = sequential(key, step);
-        self.judge(Box::new(move |history, steps| judge(&model, history, steps)))
-    }
-
-    /// A specification with choices, as in [`crate::Unmodelled::nondeterministic_model`].
-    pub fn nondeterministic_model<K, T>(
-        self,
-        key: impl Fn(&O) -> K + Send + Sync + 'static,
-        step: impl Fn(&T, &O, Option<&A>) -> Vec<T> + Send + Sync + 'static,
-    ) -> Test
-    where
-        K: Clone + Ord + Debug + 'static,
-        T: Default + Clone + Eq + Hash + Debug + 'static,
-    {
-        let model = nondeterministic(key, step);
-        self.judge(Box::new(move |history, steps| judge(&model, history, steps)))
-    }
-
-    /// An isolation level, as in [`crate::Unmodelled::transactions`].
-    pub fn transactions(
-        self,
-        level: Level,
-        accesses: impl Fn(&O, Option<&A>) -> Accesses + Send + Sync + 'static,
-    ) -> Test {
-        self.judge(Box::new(move |history, _| {
-            transactions::judge(history.operations(), level, &(), &accesses)
-        }))
-    }
-
-    fn judge(self, judge: Judge<O, A>) -> Test {
-        let Self { service: Untested { versions, client, .. }, draw } = self;
-        let requests = Box::new(Typed { draw: Arc::clone(&draw), judge });
-        let client = Box::new(move |servers, give_up| client(draw, servers, give_up));
-        Test::new(versions, Some((client, requests)))
     }
 }
 
@@ -185,11 +136,5 @@ impl<O: Debug, A: Debug + DeserializeOwned> Requests for Typed<O, A> {
 impl<O, A> Debug for Untested<O, A> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("Untested")
-    }
-}
-
-impl<O, A> Debug for Unmodelled<O, A> {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("Unmodelled")
     }
 }

@@ -45,8 +45,9 @@ mod machine;
 mod program;
 mod test;
 
-pub use self::builder::{Unmodelled, Untested, test, test_upgrade};
+pub use self::builder::{Untested, test, test_upgrade};
 pub use self::machine::{Machine, Server};
 pub use self::program::{Main, Reply};
 pub use self::test::Test;
+pub use crate::Unmodelled;
 pub use crate::programs::{Executable, FaultKind, Servers};

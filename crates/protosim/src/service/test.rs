@@ -7,7 +7,6 @@
 )]
 
 use std::fmt::{self, Debug, Display};
-use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -15,16 +14,13 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use protosim_engine::system::System;
-use protosim_harness::testing::Sweep;
+use protosim_harness::testing::{Options, Sweep};
 
 use super::guest::{self, Role, Turn};
 use super::program::Version;
 use super::{Executable, FaultKind, Machine, Servers};
 use crate::programs::{self, Executables, Flags, Oracle, Programs, Project, Requests, Service};
 use crate::{Failed, Profile, Review, Span, Summary};
-
-/// The default of [`Test::shrink_runs`].
-const SHRINK_RUNS: u64 = 500;
 
 /// The program of a client. It gets the number of servers, and the time for a request.
 type Client = Box<dyn FnOnce(u8, Duration)>;
@@ -39,10 +35,7 @@ pub struct Test {
     client: Option<Client>,
     service: Service,
     variables: Vec<&'static str>,
-    seeds: Range<u64>,
-    shrink_runs: u64,
-    jobs: usize,
-    regressions: Option<PathBuf>,
+    options: Options,
 }
 
 impl Test {
@@ -56,10 +49,7 @@ impl Test {
             client,
             service: Service::new(Oracle { requests, ..Oracle::default() }),
             variables: Vec::new(),
-            seeds: 0..100,
-            shrink_runs: SHRINK_RUNS,
-            jobs: Flags::default().jobs,
-            regressions: None,
+            options: Options { seeds: 0..100, shrink_runs: 500, ..Options::default() },
         }
     }
 
@@ -176,29 +166,7 @@ impl Test {
         self
     }
 
-    /// The seeds, without the end. The default is 0 to 100.
-    pub const fn seeds(mut self, seeds: Range<u64>) -> Self {
-        self.seeds = seeds;
-        self
-    }
-
-    /// The largest number of runs for shrinking a failure. The default is 500.
-    pub const fn shrink_runs(mut self, count: u64) -> Self {
-        self.shrink_runs = count;
-        self
-    }
-
-    /// The number of runs at a time. The default is the number of cores.
-    pub const fn jobs(mut self, count: usize) -> Self {
-        self.jobs = count;
-        self
-    }
-
-    /// A directory of scenarios that failed once. They run first, and each must pass.
-    pub fn regressions(mut self, directory: impl Into<PathBuf>) -> Self {
-        self.regressions = Some(directory.into());
-        self
-    }
+    protosim_harness::option_setters!(100, 500);
 
     /// Runs the test. The tests of one process take turns.
     ///
@@ -257,18 +225,15 @@ impl Test {
     }
 
     /// The sweep, and what keeps other tests from replacing its cluster.
-    fn sweep(mut self, turn: Turn) -> Result<(Sweep, impl Sized), Failed> {
+    fn sweep(self, turn: Turn) -> Result<(Sweep, impl Sized), Failed> {
         static TURNS: Mutex<()> = Mutex::new(());
-        let (seeds, regressions) = (self.seeds.clone(), self.regressions.take());
-        let (shrink_runs, jobs) = (self.shrink_runs, self.jobs.max(1));
+        let options = self.options.clone();
         let refuse = |text| Failed { text, shrunk: None };
         let (service, executables) = self.into_cluster(turn).map_err(refuse)?;
         let guard = TURNS.lock().unwrap_or_else(PoisonError::into_inner);
-        let flags = Flags { jobs, ..Flags::default() };
+        let flags = Flags { jobs: options.jobs.max(1), ..Flags::default() };
         Project::load_service(service, &executables, flags).map_err(refuse)?;
-        let sweep = Sweep::new(System::new::<Programs>(()));
-        let sweep = sweep.seeds(seeds).shrink_runs(shrink_runs).jobs(jobs);
-        Ok((regressions.into_iter().fold(sweep, Sweep::regressions), guard))
+        Ok((Sweep::with_options(System::new::<Programs>(()), options), guard))
     }
 
     /// On a simulated machine, it takes its role instead, and never returns.
@@ -325,6 +290,6 @@ fn property<E: Display>(check: impl FnOnce() -> Result<(), E>) -> Result<(), Str
 
 impl Debug for Test {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("Test").field("seeds", &self.seeds).finish_non_exhaustive()
+        formatter.debug_struct("Test").field("options", &self.options).finish_non_exhaustive()
     }
 }

@@ -43,7 +43,7 @@ fn settings_that_cannot_apply_are_refused() {
     project.run("sweep --profile degraded").has(2, &["does not apply to programs"]);
     project.run("sweep --replicas 5").has(2, &["set `count`"]);
     project.run("sweep --set size=5").has(2, &["no parameter `size`"]);
-    project.run("--seed 1 sweep").has(2, &["before the subcommand"]);
+    project.run("--seed 1 sweep").has(2, &["unexpected argument '--seed'"]);
     let wipe = r#"{"at": "1s", "do": {"copy-disk": {"node": "db"}}}"#;
     project.run_steps(wipe, "").has(2, &["`copy-disk` does not apply"]);
 }
@@ -53,7 +53,7 @@ fn init_overwrites_nothing() {
     let project = Project::empty("init");
     project.run("init").has(0, &["wrote protosim.toml"]);
     project.write("protosim.toml", "mine");
-    project.run("init").has(2, &["protosim.toml exists"]);
+    project.run("init").has(2, &["protosim.toml exists\nhint: run this in"]);
     assert_eq!(project.read("protosim.toml"), "mine");
 }
 
@@ -62,6 +62,21 @@ fn shells_get_completions() {
     let project = Project::empty("completions");
     project.run("completions bash").has(0, &["sweep", "--durability"]);
     project.run("completions dos").has(2, &["fish"]);
+}
+
+#[test]
+fn each_command_lists_only_its_own_options() {
+    let project = Project::empty("options");
+    for (command, foreign) in [
+        ("init --help", "--config"),
+        ("check --help", "--set"),
+        ("--help", "--seed"),
+        ("run --help", "--cold"),
+    ] {
+        let help = project.run(command);
+        assert!(!help.has(0, &[]).1.contains(foreign), "{}", help.1);
+    }
+    project.run("sweep --help").has(0, &["--config"]);
 }
 
 #[test]

@@ -23,8 +23,11 @@ struct Project(PathBuf);
 struct Done(i32, String);
 
 impl Project {
+    /// Each test has its own directory, so `name` only tells apart the projects of one test.
     fn empty(name: &str) -> Self {
-        let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join("programs").join(name);
+        let test = std::thread::current().name().unwrap().replace("::", "/");
+        let directory =
+            Path::new(env!("CARGO_TARGET_TMPDIR")).join("programs").join(test).join(name);
         fs::remove_dir_all(&directory).ok();
         fs::create_dir_all(&directory).unwrap();
         Self(directory)
@@ -52,6 +55,7 @@ impl Project {
         let mut command = Command::new(env!("CARGO_BIN_EXE_protosim"));
         command.envs(variables.iter().copied());
         command.args(arguments.split(' ')).current_dir(&self.0).env_remove("CARGO_TARGET_DIR");
+        command.env_remove("GITHUB_ACTIONS");
         let output = command.output().unwrap();
         let text = String::from_utf8_lossy(&[output.stderr, output.stdout].concat()).into_owned();
         Done(output.status.code().unwrap(), text)

@@ -109,9 +109,11 @@ fn client_must_keep_to_the_protocol() {
 
 #[test]
 fn program_that_never_waits_ends_the_run_without_a_verdict() {
-    let file = "[machines.db]\nrun = 'dd if=/dev/zero of=/dev/null bs=1'\n[workload]\n\
-        command = 'sleep 1'\nwarmup = '100s'";
-    Project::new("busy", file).run("run --seed 0 --run-limit 200ms").has(20, &["db is busy"]);
+    // With one machine, the message is the same wherever a busy host lets the limit pass.
+    let project = Project::new("busy", "machines.db.run = 'dd if=/dev/zero of=/dev/null bs=1'");
+    let steps = r#"[{"at": "100s", "do": {"heal": {}}}]"#;
+    project.write("long.json", format!(r#"{{"format": 1, "duration": "200s", "steps": {steps}}}"#));
+    project.run("run --scenario long.json --run-limit 200ms").has(20, &["db is busy"]);
 }
 
 #[test]

@@ -173,7 +173,7 @@ fn schedule_without_a_verdict_does_not_end_an_exploration() {
 fn regression_whose_fault_does_not_strike_gets_a_warning() {
     // The test runs again in a child process, whose output it can read.
     // Neither that process nor its simulated machines have the variables of Cargo.
-    let directory = format!("{}/stale", env!("CARGO_TARGET_TMPDIR"));
+    let directory = format!("{}/{}/stale", env!("CARGO_TARGET_TMPDIR"), module_path!());
     if std::env::var_os("CARGO").is_none() {
         return alone(|_| -> () { rest() }).regressions(directory).seeds(0..1).run();
     }

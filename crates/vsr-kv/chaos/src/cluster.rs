@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
+use test_ports::Ports;
 
 use crate::client::{Connection, REPLY_MAX, Reply};
-use crate::ports::Ports;
 
 /// The number of nodes.
 pub const NODES: usize = 3;

@@ -8,7 +8,6 @@ mod cluster;
 mod faults;
 mod history;
 mod load;
-mod ports;
 
 pub use client::{Connection, Reply};
 pub use cluster::{Cluster, NODES};

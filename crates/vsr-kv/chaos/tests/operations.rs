@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::fs;
 use std::io::{Read as _, Write as _};
-use std::net::{TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::process::{Command, Output, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -87,9 +87,9 @@ fn node_on_a_small_volume_refuses_writes_until_the_volume_grows() -> Tested {
         "$@" format $at && "$@" serve $at --listen "$listen" </dev/null &
         cat; mount --options-mode ignore -o remount,size=400m "$directory"; wait"#;
     let directory = tempfile::tempdir()?;
-    let listeners = [TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?];
-    let [clients, nodes] = [listeners[0].local_addr()?, listeners[1].local_addr()?];
-    drop(listeners);
+    let ports = test_ports::Ports::reserve()?;
+    let mut addresses = ports.numbers().map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
+    let [clients, nodes] = std::array::from_fn(|_| addresses.next().expect("nine ports"));
     let mut node = Command::new("unshare");
     node.args(["-rmp", "--kill-child", "--fork", "sh", "-c", NODE, "node"]).arg(directory.path());
     node.args([clients.to_string(), nodes.to_string()])

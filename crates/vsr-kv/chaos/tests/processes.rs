@@ -161,7 +161,9 @@ fn wrong_arguments_and_used_resources_are_explained() -> Tested {
     let directory = tempfile::tempdir()?;
     let new = directory.path().join("r0").display().to_string();
     let used = cluster.directory(0).display().to_string();
-    let nodes = "127.0.0.1:9739,127.0.0.1:9738,127.0.0.1:9737";
+    let ports = test_ports::Ports::reserve()?;
+    let nodes: Vec<_> = ports.numbers().take(3).map(|port| format!("127.0.0.1:{port}")).collect();
+    let nodes = &*nodes.join(",");
     let port = format!("127.0.0.1:{}", cluster.port(0));
     let fails = |arguments: &[&str], code, text: &str| -> Tested {
         let output = vsr_kv(arguments)?;

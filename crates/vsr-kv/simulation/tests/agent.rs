@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::fs;
 use std::io::{Read as _, Write as _};
-use std::net::{TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
 use std::thread;
 use std::time::Duration;
@@ -13,8 +13,10 @@ use std::time::Duration;
 fn completed_order_is_not_obeyed_again_after_a_restart() -> Result<(), Box<dyn Error>> {
     let directory = tempfile::tempdir()?;
     fs::write(directory.path().join("agent.json"), r#"{"unit":null,"last":[0,{"Ok":""}]}"#)?;
-    for (number, lines) in [(2, "1"), (2, "1"), (1, "1"), (3, "2")] {
-        let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+    let ports = test_ports::Ports::reserve()?;
+    let orders = [(2, "1"), (2, "1"), (1, "1"), (3, "2")];
+    for ((number, lines), port) in orders.into_iter().zip(ports.numbers()) {
+        let address = SocketAddr::from(([127, 0, 0, 1], port));
         let mut agent = Command::new(env!("CARGO_BIN_EXE_vsr-operator"));
         agent.args(["agent", &address.to_string(), "vsr-kv", "kv:7379"]).current_dir(&directory);
         let mut agent = agent.spawn()?;

@@ -175,7 +175,7 @@ fn a_transfer_that_is_done_again_after_a_restart_is_found_and_comes_back() {
     let again = test(me, &[(name, path)]);
     assert!(again.status.success(), "{again:?}");
     assert!(told("by seed ").trim().starts_with("VSR_SIM_SEED=0x"), "{failed}");
-    assert!(told("look ").trim().starts_with("VSR_SIM_TRACE=grid VSR_SIM_SCENARIO="), "{failed}");
+    assert!(told("look ").trim().starts_with("also set VSR_SIM_TRACE=grid "), "{failed}");
     let right = test("the_bank_survives", &[(name, path), ("VSR_SIM_TRACE", "grid")]);
     let looked = said(&right);
     assert!(right.status.success() && looked.contains("PASS  seed "), "{right:?}");
@@ -186,7 +186,7 @@ fn a_transfer_that_is_done_again_after_a_restart_is_found_and_comes_back() {
 
 /// A kept failure runs before all seeds.
 fn keep(path: &Path) {
-    let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join("regressions");
+    let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join("bank-regressions");
     fs::create_dir_all(&directory).expect("a directory for tests");
     fs::copy(path, directory.join("done-again.json")).expect("the file that was told");
     let careful = vsr_sim::sweep::<Careful>().operations(BankOperations).model(specification);

@@ -5,8 +5,8 @@ use serde::Serialize;
 use crate::engine::Seed;
 use crate::faults::Fault;
 use crate::format::signature;
-use crate::report::summary::{Failure, Summary};
-use crate::report::text::{self, SweepContext};
+use crate::report::summary::{Failure, Regressions, Summary};
+use crate::report::text::SweepContext;
 use crate::system::System;
 
 /// The data of the page. Seeds are texts, because JavaScript rounds numbers above 2^53.
@@ -62,21 +62,10 @@ struct Group {
 pub fn sweep(
     system: &System,
     summary: &Summary,
-    context: &SweepContext<'_>,
+    context: &SweepContext,
     flags: &dyn Fn(Seed) -> String,
     link: fn(&Failure) -> String,
 ) -> String {
-    let title = format!("{} sweep", system.names().name);
-    super::page(&title, &page_of(system, summary, context, flags, link))
-}
-
-fn page_of<'a>(
-    system: &System,
-    summary: &'a Summary,
-    context: &SweepContext<'_>,
-    flags: &dyn Fn(Seed) -> String,
-    link: fn(&Failure) -> String,
-) -> Page<'a> {
     let mut groups: Vec<Group> = summary
         .failures
         .iter()
@@ -91,9 +80,9 @@ fn page_of<'a>(
         .iter()
         .map(|(seed, budget)| (number(*seed), budget.as_str(), command(*seed)));
     let slowest = summary.slowest.iter().map(|(ns, seed)| (number(*seed), *ns, command(*seed)));
-    Page {
+    let page = Page {
         kind: "sweep",
-        verdict: text::verdict(summary, context),
+        verdict: context.verdict(summary),
         subject: system.names().name,
         wall_ns: context.wall_ns,
         jobs: context.jobs,
@@ -108,15 +97,16 @@ fn page_of<'a>(
         requests: summary.requests,
         view_changes: summary.view_changes,
         virtual_s: u64::try_from(summary.virtual_ns / 1_000_000_000).unwrap_or(u64::MAX),
-        regressions: context.regressions.map(|regressions| regressions.text()),
+        regressions: context.regressions.as_ref().map(Regressions::text),
         confidence: summary.confidence(),
-        rarest: summary.situations.rarest().into_iter().take(8).collect(),
+        rarest: summary.rarest(8),
         groups,
         faults: Fault::NAMES.into_iter().zip(summary.faults.0).collect(),
         coverage: summary.coverage.iter().collect(),
         slowest: slowest.collect(),
         durations: &summary.durations,
-    }
+    };
+    super::page(&format!("{} sweep", system.names().name), &page)
 }
 
 fn group_of(system: &System, count: u64, kept: &[Failure], link: fn(&Failure) -> String) -> Group {

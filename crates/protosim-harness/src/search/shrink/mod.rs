@@ -9,7 +9,7 @@ mod names;
 mod recorded;
 mod remove;
 mod renumber;
-pub mod search;
+mod search;
 mod shortcuts;
 mod simplify;
 mod size;
@@ -20,12 +20,12 @@ use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_128;
 
 pub use self::search::{Budget, End};
-use self::search::{Candidates, Effort, Pass, Reducible, Search, Trial, Way};
+use self::search::{Candidates, Reducible, Search, Trial};
 pub use self::size::Size;
 use crate::scenario::file;
 use protosim_engine::explain::Explanation;
-use protosim_engine::run::{Finding, Outcome, Verdict};
-use protosim_engine::scenario::{Overrides, Scenario};
+use protosim_engine::run::{Finding, Outcome};
+use protosim_engine::scenario::Scenario;
 use protosim_engine::system::{Runner, System};
 
 /// How often the shrunk scenario must fail in the same way.
@@ -42,9 +42,7 @@ const EVENTS_LEAST: u64 = 2_000_000;
 /// a long one can need seconds.
 const QUICK_CHECK: u64 = 200_000;
 
-/// The names of all passes that remove servers or clients begin with these words.
-const REPLICAS: &str = "replicas";
-const CLIENTS: &str = "clients";
+type Pass<'a> = search::Pass<'a, Scenario>;
 
 /// A shrunk scenario.
 #[derive(Clone, Debug)]
@@ -65,21 +63,20 @@ pub struct Shrunk {
     pub end: End,
     /// Other failures among the candidates, and how many candidates had them.
     pub others: BTreeMap<String, u64>,
-    /// The cost and success of each pass.
-    pub efforts: BTreeMap<&'static str, Effort>,
 }
 
 /// Why a scenario was not shrunk.
 #[derive(Clone, Debug)]
 pub enum NotShrunk {
-    /// It does not fail.
+    /// It has no finding that is wanted.
     Passes(Box<Outcome>),
     /// The same scenario gave different runs. The simulator or the code under test is not
     /// deterministic.
     Differs,
 }
 
-/// Shrinks `scenario` on `jobs` threads. The events of all candidates together are limited, too.
+/// Shrinks `scenario` on `jobs` threads, while it has the first of its findings that `is_wanted`.
+/// The events of all candidates together are limited, too.
 ///
 /// # Errors
 ///
@@ -87,12 +84,15 @@ pub enum NotShrunk {
 pub fn shrink(
     scenario: &Scenario,
     system: &System,
+    is_wanted: &dyn Fn(&Finding) -> bool,
     jobs: usize,
     budget: Budget<'_>,
 ) -> Result<Shrunk, NotShrunk> {
     let before = system.runner().run(scenario);
-    let Some(finding) = before.finding() else { return Err(NotShrunk::Passes(Box::new(before))) };
-    let (system, finding) = (system.clone(), finding.clone());
+    let Some(finding) = before.findings().find(|finding| is_wanted(finding)).cloned() else {
+        return Err(NotShrunk::Passes(Box::new(before)));
+    };
+    let system = system.clone();
     let quick = SameFailure { system, finding, check_steps: QUICK_CHECK };
     let is_quick = || quick.run(&mut quick.runner(), scenario, u64::MAX).0 == Trial::Same;
     match reduce(&quick, (scenario, before.clone()), jobs, budget) {
@@ -117,33 +117,35 @@ fn reduce(
     let events_max = events.saturating_mul(EVENTS_FACTOR).max(EVENTS_LEAST / system.run_cost());
     let budget = Budget { cost_max: budget.cost_max.min(events_max), ..budget };
     let mut search = Search::new(subject, (scenario.clone(), events), jobs, budget);
-    if system.runs_programs() {
-        reduce_programs(system, &mut search);
+    let is_fragile = system.capabilities().has_fragile_timing;
+    if is_fragile {
+        reduce_fragile(system, &mut search);
     } else {
-        search.reduce(&allowed(system, while_by_chance(system)));
+        search.reduce(&while_by_chance(system));
         search.reduce_once(&chance_to_lists(system));
-        search.reduce(&allowed(system, while_by_lists(system)));
+        search.reduce(&while_by_lists(system));
     }
-    search.reduce_once(&[simplify("plain triggers", simplify::plain_triggers)]);
+    search.reduce_once(&[simplify(simplify::plain_triggers)]);
     search.reduce(&last_passes());
-    let mut best = search.best().clone();
-    if system.runs_programs() {
+    let Search { mut best, runs, end, others, .. } = search;
+    if is_fragile {
         let fails = |case: &_| subject.run(&mut subject.runner(), case, u64::MAX).0 == Trial::Same;
         crash_points::anchor(system, &mut best, fails);
     }
     best.shrunk_from.get_or_insert(scenario.seed);
     best.cluster.record();
     let outcome = confirm(system, &best, finding)?;
-    describe(system, &mut best, &outcome);
+    let explanation = Explanation::of(system, &best, &outcome);
+    best.description = explanation.sentences();
+    best.title = explanation.title;
     Ok(Shrunk {
         size: Size::of(system, &best),
         size_before: Size::of(system, scenario),
         scenario: best,
         outcome,
-        runs: search.runs(),
-        end: search.end(),
-        others: search.others().clone(),
-        efforts: search.efforts().clone(),
+        runs,
+        end,
+        others,
         before,
     })
 }
@@ -173,20 +175,15 @@ impl Reducible for SameFailure {
         runner.limit_events(cost_max);
         runner.limit_check(self.check_steps);
         let outcome = runner.run(case);
-        let trial = match &outcome.verdict {
-            Verdict::Fail(finding) if finding.is_form_of(&self.finding) => {
+        let trial = match outcome.finding() {
+            _ if outcome.findings().any(|finding| finding.is_form_of(&self.finding)) => {
                 // A scenario that no file can hold is useless.
                 if file::is_readable(case, &self.system) { Trial::Same } else { Trial::Fine }
             }
             // The change has made the scenario impossible, which says nothing about the system.
-            Verdict::Fail(finding) if finding.property == "unfired-step" => Trial::Fine,
-            Verdict::Fail(finding) if finding.place.is_empty() => {
-                Trial::Other(finding.property.to_owned())
-            }
-            Verdict::Fail(finding) => {
-                Trial::Other(format!("{} ({})", finding.property, finding.place))
-            }
-            Verdict::Pass | Verdict::Unknown(_) => Trial::Fine,
+            None | Some(Finding { property: "unfired-step", .. }) => Trial::Fine,
+            Some(finding) if finding.place.is_empty() => Trial::Other(finding.property.to_owned()),
+            Some(finding) => Trial::Other(format!("{} ({})", finding.property, finding.place)),
         };
         (trial, outcome.counters.events)
     }
@@ -195,60 +192,45 @@ impl Reducible for SameFailure {
 /// Runs the scenario several times. Returns the outcome if all runs are equal and fail by
 /// `finding`.
 fn confirm(system: &System, scenario: &Scenario, finding: &Finding) -> Result<Outcome, NotShrunk> {
-    let run = |_| system.runner().run(scenario);
-    let mut outcomes: Vec<Outcome> = (0..CONFIRMATIONS).map(run).collect();
-    let is_same = |outcome: &Outcome| {
-        let is_form = outcome.finding().is_some_and(|found| found.is_form_of(finding));
-        is_form && outcome.equals(&outcomes[0])
-    };
-    if !outcomes.iter().all(is_same) {
-        return Err(NotShrunk::Differs);
-    }
-    Ok(outcomes.swap_remove(0))
+    let outcome = system.runner().run(scenario);
+    let is_stable = (1..CONFIRMATIONS).all(|_| system.runner().run(scenario).equals(&outcome));
+    let same = outcome.led_by(|found| found.is_form_of(finding));
+    same.filter(|_| is_stable).ok_or(NotShrunk::Differs)
 }
 
-/// Gives the scenario a title and a description of its run.
-fn describe(system: &System, scenario: &mut Scenario, outcome: &Outcome) {
-    let explanation = Explanation::of(system, scenario, outcome);
-    scenario.description = explanation.sentences();
-    scenario.title = explanation.title;
+fn simplify<'a>(
+    candidates: impl for<'c> Fn(&'c Scenario) -> Candidates<'c, Scenario> + 'a,
+) -> Pass<'a> {
+    Pass::Simplify(Box::new(candidates))
 }
 
-fn simplify(
-    name: &'static str,
-    candidates: impl for<'a> Fn(&'a Scenario) -> Candidates<'a, Scenario> + 'static,
-) -> Pass<Scenario> {
-    Pass { name, way: Way::Simplify(Box::new(candidates)) }
-}
-
-fn thin(
-    name: &'static str,
+fn thin<'a>(
     length: fn(&Scenario) -> usize,
-    without: impl Fn(&Scenario, std::ops::Range<usize>) -> Option<Scenario> + 'static,
-) -> Pass<Scenario> {
-    Pass { name, way: Way::Thin { length, without: Box::new(without) } }
+    without: impl Fn(&Scenario, std::ops::Range<usize>) -> Option<Scenario> + 'a,
+) -> Pass<'a> {
+    Pass::Thin(length, Box::new(without))
 }
 
-fn steps() -> Pass<Scenario> {
-    thin("steps", |scenario| scenario.steps.len(), remove::steps)
+fn steps<'a>() -> Pass<'a> {
+    thin(|scenario| scenario.steps.len(), remove::steps)
 }
 
-fn packet_faults() -> Pass<Scenario> {
-    thin("packet faults", |scenario| scenario.packet_faults.len(), remove::packet_faults)
+fn packet_faults<'a>() -> Pass<'a> {
+    thin(|scenario| scenario.packet_faults.len(), remove::packet_faults)
 }
 
-fn clients() -> Pass<Scenario> {
-    thin(CLIENTS, client_count, remove::clients)
+fn requests(system: &System) -> Pass<'_> {
+    thin(renumber::request_count, |scenario, part| {
+        renumber::without_requests(system, scenario, part)
+    })
 }
 
-/// The passes without those that change what the test fixes.
-fn allowed(system: &System, mut passes: Vec<Pass<Scenario>>) -> Vec<Pass<Scenario>> {
-    let Overrides { replicas, clients, .. } = system.fixed();
-    passes.retain(|pass| {
-        (replicas.is_none() || !pass.name.starts_with(REPLICAS))
-            && (clients.is_none() || !pass.name.starts_with(CLIENTS))
-    });
-    passes
+fn servers(system: &System) -> Pass<'_> {
+    simplify(remove::some_servers).unless_fixed(system.fixed().replicas)
+}
+
+fn clients(system: &System) -> Pass<'_> {
+    thin(client_count, remove::clients).unless_fixed(system.fixed().clients)
 }
 
 fn client_count(scenario: &Scenario) -> usize {
@@ -256,109 +238,99 @@ fn client_count(scenario: &Scenario) -> usize {
 }
 
 /// Passes while steps wait for events, and packets are lost by chance.
-fn while_by_chance(system: &System) -> Vec<Pass<Scenario>> {
-    let system = system.clone();
+fn while_by_chance(system: &System) -> Vec<Pass<'_>> {
     vec![
-        simplify("steps that never happened", move |scenario| recorded::fired(&system, scenario)),
+        simplify(|scenario| recorded::fired(system, scenario)),
         steps(),
-        simplify("no random faults", simplify::calm),
-        simplify(REPLICAS, remove::some_servers),
-        clients(),
-        simplify("smaller cluster", simplify::smaller_cluster),
-        simplify("requests", simplify::fewer_requests),
-        simplify("earlier events", simplify::earlier),
-        simplify("default values", simplify::defaults),
-        simplify("plain workload", simplify::plain_workload),
-        simplify("duration", simplify::shorter_run),
+        simplify(simplify::calm),
+        servers(system),
+        clients(system),
+        simplify(simplify::smaller_cluster),
+        simplify(simplify::fewer_requests),
+        simplify(simplify::earlier),
+        simplify(simplify::defaults),
+        simplify(simplify::plain_workload),
+        simplify(simplify::shorter_run),
     ]
 }
 
 /// Passes that replace chance by lists of packet faults, of times, and of requests.
-fn chance_to_lists(system: &System) -> Vec<Pass<Scenario>> {
-    let (one, two, three) = (system.clone(), system.clone(), system.clone());
+fn chance_to_lists(system: &System) -> Vec<Pass<'_>> {
     vec![
-        simplify("packet faults listed", move |scenario| recorded::packet_faults(&one, scenario)),
-        simplify("times listed", move |scenario| recorded::times(&two, scenario)),
-        simplify("requests listed", move |scenario| recorded::requests(&three, scenario)),
+        simplify(|scenario| recorded::packet_faults(system, scenario)),
+        simplify(|scenario| recorded::times(system, scenario)),
+        simplify(|scenario| recorded::requests(system, scenario)),
     ]
 }
 
 /// Passes while each step has its time, and each lost packet its name.
-fn while_by_lists(system: &System) -> Vec<Pass<Scenario>> {
-    let (one, two) = (system.clone(), system.clone());
+fn while_by_lists(system: &System) -> Vec<Pass<'_>> {
     vec![
-        thin("requests, renumbered", renumber::request_count, move |scenario, part| {
-            renumber::without_requests(&one, scenario, part)
-        }),
+        requests(system),
         packet_faults(),
         steps(),
-        clients(),
-        thin("clients, renumbered", client_count, move |scenario, part| {
-            renumber::without_clients(&two, scenario, part)
-        }),
-        simplify("smaller cluster", simplify::smaller_cluster),
-        simplify("requests", simplify::fewer_requests),
-        simplify(REPLICAS, remove::some_servers),
-        simplify("no random faults", simplify::calm),
-        simplify("plain workload", simplify::plain_workload),
-        simplify("slow disks by name", simplify::slow_disk_by_name),
-        simplify("even latencies", simplify::even),
-        simplify("single nodes", simplify::single_nodes),
-        simplify("duration", simplify::shorter_run),
-        simplify("no late requests", simplify::without_late_requests),
-        simplify("packet faults, other seeds", remove::fates_reseeded),
-        simplify("steps, other seeds", remove::steps_reseeded),
-        simplify("clients, other seeds", remove::clients_reseeded),
+        clients(system),
+        thin(client_count, |scenario, part| renumber::without_clients(system, scenario, part))
+            .unless_fixed(system.fixed().clients),
+        simplify(simplify::smaller_cluster),
+        simplify(simplify::fewer_requests),
+        servers(system),
+        simplify(simplify::calm),
+        simplify(simplify::plain_workload),
+        simplify(simplify::slow_disk_by_name),
+        simplify(simplify::even),
+        simplify(simplify::single_nodes),
+        simplify(simplify::shorter_run),
+        simplify(simplify::without_late_requests),
+        simplify(remove::fates_reseeded),
+        simplify(remove::steps_reseeded),
+        simplify(remove::clients_reseeded).unless_fixed(system.fixed().clients),
     ]
 }
 
-/// The order of passes for programs, whose runs are slow. Their failures depend on the moment of a
-/// request, which other seeds rarely hit again. So lists come first, and other seeds last.
-fn reduce_programs(system: &System, search: &mut Search<'_, SameFailure>) {
-    let (one, two, three) = (system.clone(), system.clone(), system.clone());
+/// The order of passes where timing is fragile. Such a failure depends on the moment of a request,
+/// which other seeds rarely hit again. So lists come first, and other seeds last.
+fn reduce_fragile(system: &System, search: &mut Search<'_, SameFailure>) {
     search.reduce_once(&[
-        simplify("steps that never happened", move |scenario| recorded::fired(&one, scenario)),
-        simplify("no random faults", simplify::calm),
+        simplify(|scenario| recorded::fired(system, scenario)),
+        simplify(simplify::calm),
     ]);
     search.reduce_once(&chance_to_lists(system));
     // Most failures need one fault and the requests in their evidence. A few runs test that guess,
     // and make all later ones short.
     search.reduce_once(&[
-        simplify("times alone", |scenario| Box::new(shortcuts::times_alone(scenario).take(1))),
-        simplify("requests of the evidence", move |scenario| recorded::evidence(&three, scenario)),
-        simplify("plain power losses", shortcuts::plain_power_losses),
-        simplify("one fault", shortcuts::one_fault),
+        simplify(|scenario| Box::new(shortcuts::times_alone(scenario).take(1))),
+        simplify(|scenario| recorded::evidence(system, scenario)),
+        simplify(shortcuts::plain_power_losses),
+        simplify(shortcuts::one_fault),
     ]);
-    let cheap = vec![
-        simplify("times alone", shortcuts::times_alone),
-        simplify("last steps", shortcuts::without_end),
-        simplify("duration", simplify::shorter_run),
-        thin("faults", remove::fault_count, remove::faults),
+    let cheap = [
+        simplify(shortcuts::times_alone),
+        simplify(shortcuts::without_end),
+        simplify(simplify::shorter_run),
+        thin(remove::fault_count, remove::faults),
         // Before requests go: faults that fill a log would have to stay in their place.
-        simplify("a request after a fault", shortcuts::request_after_fault),
-        thin("requests, renumbered", renumber::request_count, move |scenario, part| {
-            renumber::without_requests(&two, scenario, part)
-        }),
+        simplify(shortcuts::request_after_fault),
+        requests(system),
         packet_faults(),
-        simplify("even latencies", simplify::even),
-        simplify("no random faults", simplify::calm),
-        simplify("faults, other servers", shortcuts::other_servers),
-        clients(),
-        simplify("plain workload", simplify::plain_workload),
-        simplify("sides by name", simplify::named_sides),
-        simplify("smaller cluster", simplify::smaller_cluster),
+        simplify(simplify::even),
+        simplify(simplify::calm),
+        simplify(shortcuts::other_servers),
+        clients(system),
+        simplify(simplify::plain_workload),
+        simplify(simplify::named_sides),
+        simplify(simplify::smaller_cluster),
     ];
     let run_cost = system.run_cost();
-    let costly = vec![
-        simplify(REPLICAS, remove::some_servers),
-        simplify("requests", simplify::fewer_requests),
-        simplify("no late requests", simplify::without_late_requests),
-        simplify("pairs of steps", shortcuts::without_pairs),
-        simplify("slow disks by name", simplify::slow_disk_by_name),
-        simplify("single nodes", simplify::single_nodes),
-        simplify("steps, other seeds", move |scenario| shortcuts::other_seeds(scenario, run_cost)),
+    let costly = [
+        servers(system),
+        simplify(simplify::fewer_requests),
+        simplify(simplify::without_late_requests),
+        simplify(shortcuts::without_pairs),
+        simplify(simplify::slow_disk_by_name),
+        simplify(simplify::single_nodes),
+        simplify(|scenario| shortcuts::other_seeds(scenario, run_cost)),
     ];
-    let (cheap, costly) = (allowed(system, cheap), allowed(system, costly));
     search.reduce(&cheap);
     while costly.chunks(1).any(|pass| search.reduce_once(pass)) {
         search.reduce(&cheap);
@@ -366,11 +338,6 @@ fn reduce_programs(system: &System, search: &mut Search<'_, SameFailure>) {
 }
 
 /// Passes for a scenario from which nothing can be removed.
-fn last_passes() -> Vec<Pass<Scenario>> {
-    vec![
-        steps(),
-        packet_faults(),
-        simplify("shorter faults", simplify::shorter_faults),
-        simplify("earlier events", simplify::earlier),
-    ]
+fn last_passes() -> Vec<Pass<'static>> {
+    vec![steps(), packet_faults(), simplify(simplify::shorter_faults), simplify(simplify::earlier)]
 }

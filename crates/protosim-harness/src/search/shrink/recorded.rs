@@ -13,6 +13,7 @@ use protosim_engine::system::System;
 
 use super::search::Candidates;
 use super::simplify::{last_time, round_up};
+use crate::search::moments::StepTimes;
 
 /// The steps that the checker may take for each key, to find the evidence again.
 const EVIDENCE_STEPS: u64 = 200_000;
@@ -42,7 +43,7 @@ pub(super) fn fired<'a>(system: &System, scenario: &'a Scenario) -> Candidates<'
     let mut place = 0;
     scenario.steps.retain(|step| {
         place += 1;
-        is_expectation(step) || get(&times.begun, place - 1).is_some()
+        is_expectation(step) || times.begun.contains_key(&(place - 1))
     });
     Box::new(std::iter::once(scenario))
 }
@@ -59,34 +60,6 @@ pub(super) fn times<'a>(system: &System, scenario: &'a Scenario) -> Candidates<'
     })))
 }
 
-/// When each step happened, and which nodes it affected.
-#[derive(Debug, Default)]
-struct StepTimes {
-    begun: Vec<Option<(Time, NodeSet)>>,
-    ended: Vec<Option<Time>>,
-}
-
-impl Listener for StepTimes {
-    fn step_begins(&mut self, now: Time, step: usize, nodes: NodeSet) {
-        put(&mut self.begun, step, (now, nodes));
-    }
-
-    fn step_ends(&mut self, now: Time, step: usize) {
-        put(&mut self.ended, step, now);
-    }
-}
-
-fn put<T>(list: &mut Vec<Option<T>>, place: usize, value: T) {
-    if list.len() <= place {
-        list.resize_with(place + 1, || None);
-    }
-    list[place] = Some(value);
-}
-
-fn get<T: Copy>(list: &[Option<T>], place: usize) -> Option<T> {
-    list.get(place).copied().flatten()
-}
-
 impl StepTimes {
     fn of(system: &System, scenario: &Scenario) -> Self {
         system.runner().run_watched(scenario, Self::default()).1
@@ -100,8 +73,8 @@ impl StepTimes {
             if is_expectation(&step) {
                 return Some(step);
             }
-            let begun = get(&self.begun, place)?;
-            let step = at_its_time(&step, begun.0, get(&self.ended, place));
+            let begun = *self.begun.get(&place)?;
+            let step = at_its_time(&step, begun.0, self.ended.get(&place).copied());
             Some(if is_named { named(&scenario, &step, begun.1).unwrap_or(step) } else { step })
         };
         let steps = steps.into_iter().enumerate().filter_map(fixed).collect();
@@ -110,18 +83,18 @@ impl StepTimes {
     }
 
     fn one_fixed(&self, scenario: &Scenario, place: usize) -> Option<Scenario> {
-        let (begun, _) = get(&self.begun, place)?;
+        let (begun, _) = *self.begun.get(&place)?;
         if is_expectation(&scenario.steps[place]) {
             return None;
         }
         let mut scenario = scenario.clone();
-        let ended = get(&self.ended, place);
+        let ended = self.ended.get(&place).copied();
         scenario.steps[place] = at_its_time(&scenario.steps[place], begun, ended);
         Some(scenario)
     }
 
     fn one_named(&self, scenario: &Scenario, place: usize) -> Option<Scenario> {
-        let (_, affected) = get(&self.begun, place)?;
+        let (_, affected) = *self.begun.get(&place)?;
         let mut scenario = scenario.clone();
         scenario.steps[place] = named(&scenario, &scenario.steps[place], affected)?;
         Some(scenario)

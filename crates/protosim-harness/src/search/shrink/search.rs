@@ -6,11 +6,9 @@
 //! same on every machine, however busy it is.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
-use std::ops::Range;
-use std::panic::resume_unwind;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::thread;
+use std::ops::{ControlFlow, Range};
+
+use crate::search::parallel::in_order;
 
 /// The number of candidates in a batch for the threads.
 const CHUNK: usize = 16;
@@ -20,7 +18,7 @@ const COST_FACTOR: u64 = 2;
 const COST_SPARE: u64 = 1_000;
 
 /// A kind of case that can be shrunk.
-pub trait Reducible: Sync {
+pub(super) trait Reducible: Sync {
     /// A failing case.
     type Case: Clone + Send + Sync;
     /// Memory that consecutive runs of a thread reuse.
@@ -39,7 +37,7 @@ pub trait Reducible: Sync {
 
 /// The result of a candidate.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Trial {
+pub(super) enum Trial {
     /// The candidate fails in the same way.
     Same,
     /// The candidate fails in another way, with this name.
@@ -49,37 +47,34 @@ pub enum Trial {
 }
 
 /// A list of smaller or simpler cases, the smallest first.
-pub type Candidates<'a, C> = Box<dyn Iterator<Item = C> + 'a>;
+pub(super) type Candidates<'a, C> = Box<dyn Iterator<Item = C> + 'a>;
 
 /// Produces simpler cases.
-pub type Simplify<C> = Box<dyn for<'a> Fn(&'a C) -> Candidates<'a, C>>;
+type Simplify<'a, C> = Box<dyn for<'c> Fn(&'c C) -> Candidates<'c, C> + 'a>;
 
 /// Removes a part of a list. Returns `None` if such a case makes no sense.
-pub type Without<C> = Box<dyn Fn(&C, Range<usize>) -> Option<C>>;
+type Without<'a, C> = Box<dyn Fn(&C, Range<usize>) -> Option<C> + 'a>;
 
 /// One way to shrink cases.
-pub struct Pass<C> {
-    /// A description for reports.
-    pub name: &'static str,
-    /// The method.
-    pub way: Way<C>,
+pub(super) enum Pass<'a, C> {
+    /// Removes parts of a list, whose length the first function returns.
+    Thin(fn(&C) -> usize, Without<'a, C>),
+    /// Takes the first candidate that still fails, and repeats.
+    Simplify(Simplify<'a, C>),
+    /// Changes nothing.
+    Skip,
 }
 
-/// The method of a pass.
-pub enum Way<C> {
-    /// Removes parts of a list.
-    Thin {
-        /// The length of the list.
-        length: fn(&C) -> usize,
-        /// The case without a part of the list. `None` if such a case makes no sense.
-        without: Without<C>,
-    },
-    /// Takes the first candidate that still fails, and repeats.
-    Simplify(Simplify<C>),
+impl<C> Pass<'_, C> {
+    /// The same pass, unless the test fixes what it would change.
+    pub(super) fn unless_fixed<T>(self, fixed: Option<T>) -> Self {
+        if fixed.is_some() { Self::Skip } else { self }
+    }
 }
 
 /// The limits of a search.
 #[derive(Clone, Copy)]
+#[expect(missing_debug_implementations, reason = "it has a function")]
 pub struct Budget<'a> {
     /// The search ends after this number of runs.
     pub runs_max: u64,
@@ -107,69 +102,27 @@ pub enum End {
     Stopped,
 }
 
-/// The effort and the success of a pass.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Effort {
-    /// The number of candidates that were run.
-    pub runs: u64,
-    /// The number of candidates that were taken.
-    pub taken: u64,
-    /// The cost of these runs.
-    pub cost: u64,
-}
-
 /// A running search.
-pub struct Search<'a, S: Reducible> {
+pub(super) struct Search<'a, S: Reducible> {
     subject: &'a S,
     budget: Budget<'a>,
     jobs: usize,
-    best: S::Case,
+    /// The smallest case.
+    pub(super) best: S::Case,
     cost: u64,
-    runs: u64,
+    pub(super) runs: u64,
     /// The cost of all runs.
     spent: u64,
     /// Hashes of cases that need no second run.
     seen: BTreeSet<u128>,
-    others: BTreeMap<String, u64>,
-    efforts: BTreeMap<&'static str, Effort>,
-    end: End,
-}
-
-impl<C> fmt::Debug for Pass<C> {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_tuple("Pass").field(&self.name).finish()
-    }
-}
-
-impl<C> fmt::Debug for Way<C> {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(match self {
-            Self::Thin { .. } => "Thin",
-            Self::Simplify(_) => "Simplify",
-        })
-    }
-}
-
-impl fmt::Debug for Budget<'_> {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { runs_max, cost_max, is_over: _ } = self;
-        let mut told = formatter.debug_struct("Budget");
-        told.field("runs_max", runs_max).field("cost_max", cost_max).finish_non_exhaustive()
-    }
-}
-
-impl<S: Reducible> fmt::Debug for Search<'_, S> {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { budget, cost, runs, end, .. } = self;
-        let mut told = formatter.debug_struct("Search");
-        told.field("budget", budget).field("cost", cost).field("runs", runs);
-        told.field("end", end).finish_non_exhaustive()
-    }
+    /// The other ways in which candidates failed, with their numbers.
+    pub(super) others: BTreeMap<String, u64>,
+    pub(super) end: End,
 }
 
 impl<'a, S: Reducible> Search<'a, S> {
     /// Starts with `case`, which failed at this cost.
-    pub fn new(
+    pub(super) fn new(
         subject: &'a S,
         (case, cost): (S::Case, u64),
         jobs: usize,
@@ -179,77 +132,42 @@ impl<'a, S: Reducible> Search<'a, S> {
         Self {
             subject,
             budget,
-            jobs: jobs.max(1),
+            jobs,
             best: case,
             cost,
             runs: 0,
             spent: 0,
             seen,
             others: BTreeMap::new(),
-            efforts: BTreeMap::new(),
             end: End::Shortest,
         }
-    }
-
-    /// The smallest case.
-    pub const fn best(&self) -> &S::Case {
-        &self.best
-    }
-
-    /// The number of runs.
-    pub const fn runs(&self) -> u64 {
-        self.runs
-    }
-
-    /// Why the search has ended.
-    pub const fn end(&self) -> End {
-        self.end
     }
 
     fn has_ended(&self) -> bool {
         self.end != End::Shortest
     }
 
-    /// The other ways in which candidates failed, with their numbers.
-    pub const fn others(&self) -> &BTreeMap<String, u64> {
-        &self.others
-    }
-
-    /// The effort of each pass, by its name.
-    pub const fn efforts(&self) -> &BTreeMap<&'static str, Effort> {
-        &self.efforts
-    }
-
     /// Repeats all passes until none of them shrinks the case or the budget is spent.
-    pub fn reduce(&mut self, passes: &[Pass<S::Case>]) {
+    pub(super) fn reduce(&mut self, passes: &[Pass<'_, S::Case>]) {
         while self.reduce_once(passes) && !self.has_ended() {}
     }
 
     /// Does all passes once. Returns whether any of them shrank the case.
-    pub fn reduce_once(&mut self, passes: &[Pass<S::Case>]) -> bool {
+    pub(super) fn reduce_once(&mut self, passes: &[Pass<'_, S::Case>]) -> bool {
         let mut taken = false;
         for pass in passes {
-            taken |= self.pass(pass);
+            taken |= match pass {
+                Pass::Thin(length, without) => self.thin(*length, without),
+                Pass::Simplify(candidates) => self.simplify(candidates),
+                Pass::Skip => false,
+            };
         }
         taken
     }
 
-    fn pass(&mut self, pass: &Pass<S::Case>) -> bool {
-        let (runs, spent) = (self.runs, self.spent);
-        let taken = match &pass.way {
-            Way::Thin { length, without } => self.thin(*length, without),
-            Way::Simplify(candidates) => self.simplify(candidates),
-        };
-        let effort = self.efforts.entry(pass.name).or_default();
-        effort.runs += self.runs - runs;
-        effort.taken += taken;
-        effort.cost += self.spent - spent;
-        taken > 0
-    }
-
     /// Removes the whole list, then halves, quarters and so on, down to single items.
-    fn thin(&mut self, length: fn(&S::Case) -> usize, without: &Without<S::Case>) -> u64 {
-        let mut taken = 0;
+    fn thin(&mut self, length: fn(&S::Case) -> usize, without: &Without<'_, S::Case>) -> bool {
+        let mut taken = false;
         let mut size = length(&self.best);
         while size > 0 && !self.has_ended() {
             let mut start = 0;
@@ -262,21 +180,21 @@ impl<'a, S: Reducible> Search<'a, S> {
                 let mut candidates = parts.map(|part| without(&case, part));
                 let Some(place) = self.first_good(&mut candidates) else { break };
                 start += place * size;
-                taken += 1;
+                taken = true;
             }
             size /= 2;
         }
         taken
     }
 
-    fn simplify(&mut self, candidates: &Simplify<S::Case>) -> u64 {
-        let mut taken = 0;
+    fn simplify(&mut self, candidates: &Simplify<'_, S::Case>) -> bool {
+        let mut taken = false;
         loop {
             let case = self.best.clone();
             if self.first_good(&mut candidates(&case).map(Some)).is_none() {
                 return taken;
             }
-            taken += 1;
+            taken = true;
         }
     }
 
@@ -304,83 +222,56 @@ impl<'a, S: Reducible> Search<'a, S> {
                 self.end = End::Spent;
                 return None;
             }
-            let trials = self.try_all(&chunk);
-            let mut good = None;
-            for ((place, case), trial) in chunk.into_iter().zip(trials) {
-                if good.is_some() {
-                    // The candidate has no result, so a later pass may try it again.
-                    self.seen.remove(&self.subject.key(&case));
-                    continue;
-                }
-                let Some((trial, cost)) = trial else {
-                    self.end = End::Stopped;
-                    return None;
-                };
-                self.runs += 1;
-                self.spent += cost;
-                match trial {
-                    Trial::Same => {
-                        (self.best, self.cost) = (case, cost);
-                        good = Some(place);
-                    }
-                    Trial::Other(name) => *self.others.entry(name).or_default() += 1,
-                    Trial::Fine => {}
-                }
-            }
-            if good.is_some() {
+            if let ControlFlow::Break(good) = self.try_all(&chunk) {
                 return good;
             }
         }
     }
 
-    /// Runs candidates in parallel, until one fails in the same way or time runs out.
-    fn try_all(&self, chunk: &[(usize, S::Case)]) -> Vec<Option<(Trial, u64)>> {
+    /// Runs candidates in parallel. Breaks with the place of the first one that fails in the same
+    /// way, or when time runs out.
+    fn try_all(&mut self, chunk: &[(usize, S::Case)]) -> ControlFlow<Option<usize>> {
         let cost_max = self.cost.saturating_mul(COST_FACTOR).saturating_add(COST_SPARE);
-        let (next, good) = (AtomicUsize::new(0), AtomicUsize::new(usize::MAX));
-        let (subject, is_over) = (self.subject, self.budget.is_over);
-        let work = || {
-            let mut runner = subject.runner();
-            let mut done = Vec::new();
-            while !is_over() {
-                let place = next.fetch_add(1, Ordering::Relaxed);
-                let Some((_, case)) = chunk.get(place) else { return done };
-                if place > good.load(Ordering::Relaxed) {
-                    return done;
-                }
-                let trial = subject.run(&mut runner, case, cost_max);
-                if trial.0 == Trial::Same {
-                    good.fetch_min(place, Ordering::Relaxed);
-                }
-                done.push((place, trial));
-            }
-            done
+        let (subject, is_over, jobs) = (self.subject, self.budget.is_over, self.jobs);
+        let run = |runner: &mut S::Runner, index: usize| {
+            (!is_over()).then(|| (index, subject.run(runner, &chunk[index].1, cost_max)))
         };
-        let mut trials = vec![None; chunk.len()];
-        let mut note = |done: Vec<(usize, (Trial, u64))>| {
-            for (place, trial) in done {
-                trials[place] = Some(trial);
-            }
-        };
-        let threads = self.jobs.min(chunk.len());
-        if threads == 1 {
-            note(work());
-            return trials;
-        }
-        thread::scope(|scope| {
-            let workers: Vec<_> = (0..threads).map(|_| scope.spawn(work)).collect();
-            for worker in workers {
-                match worker.join() {
-                    Ok(done) => note(done),
-                    Err(payload) => resume_unwind(payload),
+        in_order(
+            0..chunk.len(),
+            jobs.min(chunk.len()),
+            || subject.runner(),
+            run,
+            |result| {
+                let Some((index, (trial, cost))) = result else {
+                    self.end = End::Stopped;
+                    return ControlFlow::Break(None);
+                };
+                self.runs += 1;
+                self.spent += cost;
+                match trial {
+                    Trial::Same => {
+                        let (place, case) = &chunk[index];
+                        self.best = case.clone();
+                        self.cost = cost;
+                        // The others have no result, so a later pass may try them again.
+                        for (_, case) in &chunk[index + 1..] {
+                            self.seen.remove(&subject.key(case));
+                        }
+                        return ControlFlow::Break(Some(*place));
+                    }
+                    Trial::Other(name) => *self.others.entry(name).or_default() += 1,
+                    Trial::Fine => {}
                 }
-            }
-        });
-        trials
+                ControlFlow::Continue(())
+            },
+        )
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
     use super::*;
 
     /// A list of numbers and a single number. The case fails if the list contains 7 and 11 and the
@@ -416,26 +307,18 @@ mod tests {
         }
     }
 
-    fn passes() -> [Pass<Sum>; 2] {
+    fn passes() -> [Pass<'static, Sum>; 2] {
+        let without = |case: &Sum, part| {
+            let mut case = case.clone();
+            case.terms.drain::<Range<usize>>(part);
+            Some(case)
+        };
         [
-            Pass {
-                name: "terms",
-                way: Way::Thin {
-                    length: |case| case.terms.len(),
-                    without: Box::new(|case, part| {
-                        let mut case = case.clone();
-                        case.terms.drain(part);
-                        Some(case)
-                    }),
-                },
-            },
-            Pass {
-                name: "least",
-                way: Way::Simplify(Box::new(|case| {
-                    let less = [0, case.least / 2, case.least.saturating_sub(1)];
-                    Box::new(less.into_iter().map(|least| Sum { least, ..case.clone() }))
-                })),
-            },
+            Pass::Thin(|case| case.terms.len(), Box::new(without)),
+            Pass::Simplify(Box::new(|case| {
+                let less = [0, case.least / 2, case.least.saturating_sub(1)];
+                Box::new(less.into_iter().map(|least| Sum { least, ..case.clone() }))
+            })),
         ]
     }
 
@@ -443,7 +326,7 @@ mod tests {
         let case = Sum { terms: (0..100).collect(), least: 1_000 };
         let mut search = Search::new(&Arithmetic, (case, 10_000), jobs, budget);
         search.reduce(&passes());
-        (search.best().clone(), search.runs(), search.others().clone(), search.end())
+        (search.best, search.runs, search.others, search.end)
     }
 
     #[test]
@@ -492,6 +375,6 @@ mod tests {
         let budget = Budget { is_over: &|| true, ..Budget::default() };
         let mut search = Search::new(&Arithmetic, (case.clone(), 40), 2, budget);
         search.reduce(&passes());
-        assert_eq!((search.best(), search.runs(), search.end()), (&case, 0, End::Stopped));
+        assert_eq!((search.best, search.runs, search.end), (case, 0, End::Stopped));
     }
 }

@@ -10,7 +10,7 @@ function isAboutHistory(run) {
 /** The verdict, and the run in a few figures. */
 function header(run) {
   const verdict = run.finding ? "FAIL" : run.unknown ? "UNKNOWN" : "PASS";
-  const servers = `${run.servers} servers, ${counted(run.nodes.length - run.servers, "client")}`;
+  const servers = `${counted(run.servers, "server")}, ${counted(run.nodes.length - run.servers, "client")}`;
   const facts = [run.subject, servers, run.virtual_ns && `${span(run.virtual_ns)} of virtual time`, run.steps && counted(run.steps, "event")];
   return make(
     "header", {},
@@ -33,12 +33,12 @@ function summary(run, diagram) {
   if (!run.finding) {
     const done = `No property is violated. ${counted(run.answered, "request")} answered.`;
     const words = run.unknown
-      ? `A budget ran out before the verdict was known: ${run.unknown}`
+      ? `The run has no verdict: ${run.unknown}`
       : done;
     return make("section", { class: "summary" }, make("h1", {}, words));
   }
-  if (run.causes.length === 0) return make("section", { class: "summary single" }, contradiction(run));
-  const verdict = make("div", {}, contradiction(run), decision(run, diagram), passing(run));
+  if (run.causes.length === 0) return make("section", { class: "summary single" }, contradiction(run), further(run));
+  const verdict = make("div", {}, contradiction(run), further(run), decision(run, diagram), passing(run));
   return make("section", { class: "summary" }, verdict, causes(run, diagram));
 }
 
@@ -58,6 +58,16 @@ function contradiction(run) {
   const withNames = (part) => (typeof part === "string" ? withNodes(part) : part);
   const sides = make("div", { class: "sides" }, markDifferences(rest).map((parts) => make("div", {}, parts.map(withNames))));
   return make("div", { class: "contradiction" }, make("h1", {}, withNodes(title.trim())), sides);
+}
+
+/** The other properties that the run violated. */
+function further(run) {
+  const line = (text) => make("div", {}, withNodes(text));
+  return run.further.map((finding) => make(
+    "div", { class: "contradiction further" },
+    make("h2", {}, `Also violated: ${finding.property}`),
+    make("div", { class: "sides" }, finding.message.split("\n").filter(Boolean).map(line)),
+  ));
 }
 
 /** Two lines about one thing differ in a few words. These are the contradiction. */

@@ -41,7 +41,7 @@ function confidence(data) {
   const rarest = data.rarest.map(([mark, seeds]) => `${mark} (${counted(seeds, "seed")})`).join(", ");
   return [
     make("p", {}, `${data.confidence}.`),
-    make("p", {}, "The first number is the largest share of failing seeds with which this many seeds would still pass in 5 % of all sweeps. The second one counts situations that a single seed has shown. If they are frequent, more seeds will show more."),
+    make("p", {}, "This is the largest share of failing seeds with which this many seeds would still pass in 5 % of all sweeps."),
     make("p", {}, `Reached least: ${rarest}`),
   ];
 }

@@ -1,0 +1,108 @@
+//! The output directory of one command.
+
+use std::cell::Cell;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use protosim_engine::scenario::Overrides;
+use protosim_engine::system::System;
+
+use super::say;
+use crate::scenario::file::write_atomically;
+use crate::search::artefacts::{self, RUNS};
+use crate::search::report::Report;
+
+/// The directory of one command. Reports are complete without their files, so an error of the file
+/// system is only a warning.
+#[derive(Debug)]
+pub(super) struct Directory {
+    pub(super) path: PathBuf,
+    has_warned: Cell<bool>,
+}
+
+impl Directory {
+    /// The directory `out`. Without `out`, a new one that is named after the date and the
+    /// `command`, and to which `latest` points.
+    #[expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "the date in the name")]
+    pub(super) fn create(system: &System, out: Option<&Path>, command: &str) -> Self {
+        if let Some(out) = out {
+            return Self { path: out.to_owned(), has_warned: Cell::new(false) };
+        }
+        let date = humantime::format_rfc3339_seconds(std::time::SystemTime::now());
+        let name = format!("{date}-{command}").replace(':', "-");
+        let root = artefacts::root(system);
+        let mut directory =
+            Self { path: root.join(RUNS).join(&name), has_warned: Cell::new(false) };
+        if let Some(path) = directory.warn(create_new(&root.join(RUNS), &name)) {
+            #[cfg(unix)]
+            directory.warn(point_latest_to(&root, &path));
+            directory.path = path;
+        }
+        directory
+    }
+
+    /// The result of an operation on files. Only the first error is printed.
+    pub(super) fn warn<T>(&self, result: io::Result<T>) -> Option<T> {
+        if let Err(error) = &result
+            && !self.has_warned.replace(true)
+        {
+            say(&format!(
+                "warning: some files in {} are not written: {error}",
+                self.path.display()
+            ));
+        }
+        result.ok()
+    }
+
+    /// Writes a file. It is complete or unchanged.
+    pub(super) fn write(&self, name: &str, text: &str) {
+        self.warn(write_atomically(&self.path.join(name), text.as_bytes()));
+    }
+
+    /// Writes a record to a file. Returns `None` if that fails.
+    pub(super) fn write_record(&self, name: &str, record: &impl serde::Serialize) -> Option<()> {
+        let text = serde_json::to_string_pretty(record).expect("a record is plain data") + "\n";
+        self.warn(write_atomically(&self.path.join(name), text.as_bytes()))
+    }
+
+    /// Writes the files of a run, if it has failed. Returns their directory, and whether the run
+    /// was the same as before.
+    pub(super) fn keep(
+        &self,
+        report: &mut Report<'_>,
+        overrides: &Overrides,
+    ) -> Option<(PathBuf, bool)> {
+        let name = artefacts::failure_directory(
+            report.scenario.seed,
+            report.outcome.finding()?,
+            overrides,
+        );
+        let path = self.path.join(name);
+        let is_same = self.warn(report.write_directory(&path))?;
+        Some((path, is_same))
+    }
+}
+
+/// Creates a directory called `name`, or with a number behind the name if that exists.
+fn create_new(runs: &Path, name: &str) -> io::Result<PathBuf> {
+    fs::create_dir_all(runs)?;
+    let mut path = runs.join(name);
+    for number in 2.. {
+        match fs::create_dir(&path) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+                path = runs.join(format!("{name}-{number}"));
+            }
+            done => return done.map(|()| path),
+        }
+    }
+    unreachable!("there are more numbers than directories")
+}
+
+#[cfg(unix)]
+fn point_latest_to(root: &Path, path: &Path) -> io::Result<()> {
+    let Some(name) = path.file_name() else { return Ok(()) };
+    let link = root.join(artefacts::LATEST);
+    let beside = link.with_extension(format!("{}.tmp", std::process::id()));
+    std::os::unix::fs::symlink(Path::new(RUNS).join(name), &beside)?;
+    fs::rename(&beside, &link)
+}

@@ -1,0 +1,84 @@
+//! Why a command has no result.
+
+use std::{fmt, io};
+
+use protosim_engine::run::FindingKind;
+
+use super::say;
+use crate::scenario::file::FileError;
+use crate::search::shards::ResultsError;
+
+/// An error with its exit code, and perhaps a remedy.
+#[derive(Debug)]
+pub struct CliError {
+    exit_code: u8,
+    message: String,
+    hint: Option<String>,
+}
+
+impl CliError {
+    /// The arguments or files are invalid.
+    pub fn usage(message: impl fmt::Display) -> Self {
+        Self { exit_code: 2, message: message.to_string(), hint: None }
+    }
+
+    /// The simulator or its host has failed.
+    pub(super) fn internal(message: impl fmt::Display) -> Self {
+        Self { exit_code: 1, ..Self::usage(message) }
+    }
+
+    /// Runs differ that must be equal.
+    pub(super) fn nondeterminism(message: impl fmt::Display) -> Self {
+        Self { exit_code: FindingKind::Nondeterminism.exit_code(), ..Self::usage(message) }
+    }
+
+    /// The same error, with a remedy.
+    #[must_use]
+    pub fn hint(self, hint: impl Into<String>) -> Self {
+        Self { hint: Some(hint.into()), ..self }
+    }
+
+    /// Prints the error. Returns its exit code.
+    pub fn report(&self) -> u8 {
+        say(&format!("error: {self}"));
+        self.exit_code
+    }
+}
+
+impl fmt::Display for CliError {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&self.message)?;
+        self.hint.iter().try_for_each(|hint| write!(formatter, "\nhint: {hint}"))
+    }
+}
+
+impl From<io::Error> for CliError {
+    fn from(error: io::Error) -> Self {
+        Self::internal(error)
+    }
+}
+
+impl From<FileError> for CliError {
+    fn from(error: FileError) -> Self {
+        let bad_input = [io::ErrorKind::NotFound, io::ErrorKind::InvalidData];
+        match &error {
+            FileError::Io { error: cause, .. } if !bad_input.contains(&cause.kind()) => {
+                Self::internal(error)
+            }
+            FileError::Io { .. } | FileError::Invalid { .. } => Self::usage(error),
+        }
+    }
+}
+
+impl From<ResultsError> for CliError {
+    fn from(error: ResultsError) -> Self {
+        match error {
+            ResultsError::Invalid(..) => Self::usage(error),
+            ResultsError::Overlap(..) => {
+                Self::usage(error).hint("merge the slices of one partition")
+            }
+            ResultsError::Differ(_) => Self::nondeterminism(error)
+                .hint("use the same build for all slices, and a deterministic system"),
+        }
+    }
+}

@@ -1,0 +1,279 @@
+//! The report of one run, and its files. Commands and tests differ only in their [`Launcher`].
+
+use std::io::{self, Write};
+use std::path::Path;
+
+use protosim_engine::command::argument;
+use protosim_engine::engine::Seed;
+use protosim_engine::explain::Explanation;
+use protosim_engine::explain::decision::Decision;
+use protosim_engine::format::{counted, wall};
+use protosim_engine::report::event_at::SharedText;
+use protosim_engine::report::grid::{Detail, Grid};
+use protosim_engine::report::html::{self, Diagram};
+use protosim_engine::report::json::Explained;
+use protosim_engine::report::text::{self, FailureContext, NextStep};
+use protosim_engine::run::Outcome;
+use protosim_engine::scenario::{Overrides, Scenario};
+use protosim_engine::system::{Names, System};
+
+use super::artefacts::{ENVIRONMENT, EVENTS, PROGRAM, README, REPORT, SCENARIO, SHRUNK};
+use super::recording::Recorder;
+use super::shrink::{End, Shrunk};
+use crate::scenario::file::{text_of, write_atomically};
+
+/// Runs with more events leave no event hashes.
+const EVENTS_MAX: u64 = 1 << 21;
+
+/// How many bytes of a trace are kept. The end is kept.
+const TRACE_MAX: usize = 16 << 20;
+
+/// The end of the README of a failure.
+const FILES: &str = "\
+| file | content |
+|---|---|
+| `report.html` | the run as a diagram, for a browser |
+| `scenario.json` | everything that the run is a function of |
+| `history.jsonl` | what the clients saw |
+| `trace.txt` | what the nodes did, with a column for each server |
+| `events.hash` | a hash for each event, with which a replay finds the first difference |
+| `program.txt` | how the program was started |
+| `shrunk.json` `shrunk.html` | the smallest scenario with the same failure, once it is shrunk |
+";
+
+/// Knows the commands with which the user starts a run again.
+pub trait Launcher {
+    /// The command that draws and runs `seed`.
+    fn by_seed(&self, seed: Seed, overrides: &Overrides) -> String;
+
+    /// The command that runs the scenario at `path`, under its own seed or another one.
+    fn by_file(&self, path: &Path, seed: Option<Seed>) -> String;
+
+    /// What else the user can do with the scenario at `path`, which had this outcome.
+    fn next_steps(&self, path: &Path, outcome: &Outcome) -> Vec<NextStep>;
+}
+
+/// The command line of the system.
+impl Launcher for System {
+    fn by_seed(&self, seed: Seed, overrides: &Overrides) -> String {
+        format!("{} run --seed {}{}", self.names().command, seed.number(), overrides.flags())
+    }
+
+    fn by_file(&self, path: &Path, seed: Option<Seed>) -> String {
+        let seed = seed.map_or_else(String::new, |seed| format!(" --seed {}", seed.number()));
+        format!("{} replay {}{seed}", self.names().command, argument(path))
+    }
+
+    fn next_steps(&self, path: &Path, outcome: &Outcome) -> Vec<NextStep> {
+        let Names { command, regressions, .. } = self.names();
+        let option = |label, arguments: &str, purpose| {
+            let command = format!("{} {arguments}", self.by_file(path, None));
+            NextStep::advised(label, command, format!("add `{arguments}` to {purpose}"))
+        };
+        let mut steps = vec![option("look", "--trace grid", "watch the run")];
+        let own = self.capabilities().replay_options.iter();
+        steps.extend(own.map(|own| option(own.label, own.arguments, own.purpose)));
+        if let Some(finding) = outcome.finding() {
+            steps.push(option(
+                "state",
+                &format!("--at {}", finding.at),
+                "see the state of each node",
+            ));
+        }
+        let file = argument(path);
+        steps.push(if path.ends_with(SHRUNK) {
+            option("needs", "--without each", "find the steps that the failure needs")
+        } else {
+            let advice = "replace `replay` by `shrink` to find a shorter run".to_owned();
+            NextStep::advised("shrink", format!("{command} shrink {file}"), advice)
+        });
+        let keep = format!("mkdir -p {regressions} && cp {file} {regressions}/NAME.json");
+        let advice = format!("copy the file to {regressions}/, where each sweep replays it");
+        steps.push(NextStep::advised("keep", keep, advice));
+        steps
+    }
+}
+
+/// A run, what led to its failure, and what the user can do next.
+#[expect(missing_debug_implementations, reason = "it has a text")]
+pub struct Report<'a> {
+    system: &'a System,
+    launcher: &'a dyn Launcher,
+    /// The scenario.
+    pub scenario: Scenario,
+    /// How it ran.
+    pub outcome: Outcome,
+    /// The explanation and the commands.
+    pub context: FailureContext,
+    /// The last paragraph of the text.
+    pub note: String,
+}
+
+impl<'a> Report<'a> {
+    /// Explains the run if it failed. This runs the scenario again.
+    pub fn new(
+        system: &'a System,
+        launcher: &'a dyn Launcher,
+        scenario: Scenario,
+        outcome: Outcome,
+    ) -> Self {
+        let explanation = Explanation::of(system, &scenario, &outcome);
+        let context = FailureContext { explanation, next_steps: Vec::new() };
+        Self { system, launcher, scenario, outcome, context, note: String::new() }
+    }
+
+    /// The report of a failure that was shrunk in `wall_ns`.
+    pub fn of_shrunk(
+        system: &'a System,
+        launcher: &'a dyn Launcher,
+        shrunk: &Shrunk,
+        wall_ns: u64,
+    ) -> Self {
+        let Shrunk { size_before, size, runs, end, .. } = shrunk;
+        let (wall, runs) = (wall(wall_ns), counted(*runs, "run"));
+        let more = if *end == End::Shortest { "" } else { ". A shorter one may exist" };
+        let mut note = format!("  Shrunk from {size_before} to {size} in {wall}, {runs}{more}\n");
+        for (name, times) in &shrunk.others {
+            note += &text::row("also seen", &format!("{name}, {}", counted(*times, "time")));
+        }
+        Self {
+            note,
+            ..Self::new(system, launcher, shrunk.scenario.clone(), shrunk.outcome.clone())
+        }
+    }
+
+    /// Adds the command that draws the scenario again, with these overrides.
+    pub fn add_seed(&mut self, overrides: &Overrides) {
+        let command = self.launcher.by_seed(self.outcome.seed, overrides);
+        self.context.next_steps.push(NextStep::new("by seed", command));
+    }
+
+    /// Adds the commands for the file of the scenario.
+    pub fn add_file(&mut self, path: &Path) {
+        let steps = &mut self.context.next_steps;
+        steps.push(NextStep::new("reproduce", self.launcher.by_file(path, None)));
+        steps.extend(self.launcher.next_steps(path, &self.outcome));
+    }
+
+    /// Adds the moment of decision, with at most `runs` runs, and until `is_over` says so.
+    pub fn add_decision(&mut self, runs: u64, is_over: &dyn Fn() -> bool) {
+        let (run, explanation) = ((&self.scenario, &self.outcome), &mut self.context.explanation);
+        explanation.decision = Decision::of(self.system, run, &explanation.causes, runs, is_over);
+    }
+
+    /// The report for people. A wall time of zero is left out.
+    #[must_use]
+    pub fn text(&self, wall_ns: u64) -> String {
+        let text = text::run(self.system, &self.outcome, wall_ns, &self.context);
+        if self.note.is_empty() { text } else { format!("{text}\n{}", self.note) }
+    }
+
+    /// The report for programs.
+    #[must_use]
+    pub fn explained(&self) -> Explained {
+        Explained::of(self.system, &self.outcome, &self.context)
+    }
+
+    /// Runs the scenario once more, and writes the report as a web page.
+    ///
+    /// # Errors
+    ///
+    /// When the file system refuses.
+    pub fn write_page(&self, path: &Path) -> io::Result<()> {
+        let diagram = Diagram::new(self.scenario.cluster.servers(), self.outcome.counters.events);
+        let (_, mut diagram, history) =
+            self.system.runner().run_with_history(&self.scenario, diagram);
+        let page = html::run(self.system, &self.outcome, &self.context, &mut diagram, &*history);
+        write_atomically(path, page.as_bytes())
+    }
+
+    /// Writes the scenario to `path` and a web page beside it, and adds the commands for the file.
+    ///
+    /// # Errors
+    ///
+    /// When the file system refuses.
+    pub fn write_file(&mut self, path: &Path) -> io::Result<()> {
+        write_atomically(path, text_of(&self.scenario).as_bytes())?;
+        self.add_file(path);
+        self.write_page(&path.with_extension("html"))
+    }
+
+    /// Runs the scenario once more, writes all about it to `directory`, and adds the commands for
+    /// its file. Returns whether the second run was the same as the first one.
+    ///
+    /// # Errors
+    ///
+    /// When the file system refuses.
+    pub fn write_directory(&mut self, directory: &Path) -> io::Result<bool> {
+        let write = |name, text: &str| write_atomically(&directory.join(name), text.as_bytes());
+        write(PROGRAM, &format!("{}\n", self.system.names().command))?;
+        self.add_file(&directory.join(SCENARIO));
+        let (servers, trace) = (self.scenario.cluster.servers(), Tail::default());
+        let diagram = Diagram::new(servers, self.outcome.counters.events);
+        let grid = Grid::new(Box::new(trace.clone()), Detail::Grid, servers);
+        let listeners = (Recorder::default(), (diagram, grid));
+        let (again, (recorder, (mut diagram, mut grid)), history) =
+            self.system.runner().run_with_history(&self.scenario, listeners);
+        grid.finish();
+        write(README, &format!("# A failure\n\n```\n{}```\n\n{FILES}", self.text(0)))?;
+        write(
+            REPORT,
+            &html::run(self.system, &self.outcome, &self.context, &mut diagram, &*history),
+        )?;
+        let environment = self.system.environment();
+        if !environment.is_empty() {
+            let lines = environment.iter().map(|(name, value)| format!("{name}\t{value}\n"));
+            write(ENVIRONMENT, &lines.collect::<String>())?;
+        }
+        write("history.jsonl", &history.lines())?;
+        write_atomically(&directory.join("trace.txt"), &trace.0.take())?;
+        if again.counters.events <= EVENTS_MAX {
+            write(EVENTS, &recorder.finish(again.trace_hash).text())?;
+        }
+        // The scenario comes last, so a directory that has one is complete.
+        let mut scenario = self.scenario.clone();
+        scenario.cluster.record();
+        write(SCENARIO, &text_of(&scenario))?;
+        Ok(again.equals(&self.outcome))
+    }
+}
+
+/// Keeps the end of what is written to it.
+#[derive(Clone, Debug, Default)]
+struct Tail(SharedText);
+
+impl Write for Tail {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let mut kept = self.0.bytes();
+        if kept.len() > 2 * TRACE_MAX {
+            let cut = kept.len() - TRACE_MAX;
+            let line = kept[cut..].iter().position(|byte| *byte == b'\n').map_or(0, |end| end + 1);
+            kept.drain(..cut + line);
+        }
+        kept.extend_from_slice(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn of_a_trace_without_end_the_end_is_kept() {
+        let mut tail = Tail::default();
+        let line = [b"x".repeat(1_023), b"\n".to_vec()].concat();
+        for _ in 0..3 * TRACE_MAX / line.len() {
+            tail.write_all(&line).unwrap();
+        }
+        tail.write_all(b"the last\n").unwrap();
+        let kept = tail.0.take();
+        assert!((TRACE_MAX / 2..=2 * TRACE_MAX + 2 * line.len()).contains(&kept.len()));
+        assert!(kept.starts_with(&line) && kept.ends_with(b"x\nthe last\n"));
+        // A run that never ends must not fill the memory, and how it ends is what matters.
+    }
+}

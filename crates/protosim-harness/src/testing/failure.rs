@@ -1,0 +1,147 @@
+//! The report of a test: that of the command line, with commands for `cargo test`.
+
+use std::fmt;
+use std::path::Path;
+
+use protosim_engine::explain::decision;
+use protosim_engine::report::event_at::SharedText;
+use protosim_engine::report::grid::{Detail, Grid};
+use protosim_engine::report::text::{self, NextStep};
+use protosim_engine::run::{Finding, Outcome, Verdict};
+use protosim_engine::scenario::Scenario;
+
+use super::environment::Environment;
+use super::{Sweep, say};
+use crate::scenario::file;
+use crate::search::artefacts::{SCENARIO, SHRUNK, failure_directory};
+use crate::search::clock::Stopwatch;
+use crate::search::regressions;
+use crate::search::report::Report;
+use crate::search::shrink::{Budget, Shrunk, shrink};
+
+/// The reason why a sweep failed.
+#[derive(Clone, Debug)]
+pub struct Failed {
+    /// The report, with commands that reproduce the failure.
+    pub text: String,
+    /// The shrunk scenario, if a seed failed.
+    pub shrunk: Option<Box<Shrunk>>,
+}
+
+impl Failed {
+    pub(super) fn because(reason: impl fmt::Display) -> Self {
+        Self { text: reason.to_string(), shrunk: None }
+    }
+}
+
+impl fmt::Display for Failed {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&self.text)
+    }
+}
+
+impl std::error::Error for Failed {}
+
+/// Reports the runs of a sweep.
+pub(super) struct Reporter<'a> {
+    pub(super) sweep: &'a Sweep,
+    pub(super) environment: &'a Environment,
+}
+
+impl Reporter<'_> {
+    /// Prints a run. Fails instead if it is the file at `path`, which expects another result.
+    pub(super) fn single(
+        &self,
+        scenario: Scenario,
+        outcome: Outcome,
+        path: Option<&Path>,
+    ) -> Result<(), Failed> {
+        let system = &self.sweep.system;
+        let unmet = path.and_then(|path| regressions::unmet(system, path, &scenario, &outcome));
+        let trace = self.trace(&scenario);
+        let mut report = Report::new(system, self.environment, scenario, outcome);
+        let Some(unmet) = unmet else {
+            say(&(trace + &self.text(report)));
+            return Ok(());
+        };
+        report.note = text::row("expected", &unmet.expected) + &text::row("found", &unmet.found);
+        Err(Failed::because(format!("\n{trace}{}", self.text(report))))
+    }
+
+    /// The report of the run that shrinks to the smallest scenario.
+    pub(super) fn smallest(&self, runs: Vec<(Scenario, Outcome)>) -> Failed {
+        let failed = runs.into_iter().map(|(scenario, outcome)| {
+            let property = outcome.finding().map_or("no verdict", |finding| finding.property);
+            (
+                format!("seed {} ({property})", scenario.seed.number()),
+                self.shrink(scenario, outcome),
+            )
+        });
+        let mut failed: Vec<_> = failed.collect();
+        failed.sort_by_key(|(_, failed)| {
+            let size = failed.shrunk.as_ref().map(|shrunk| shrunk.size);
+            size.map_or((u64::MAX, 0), |size| (size.faults + size.requests, size.events))
+        });
+        let (_, mut smallest) = failed.remove(0);
+        smallest.text.extend(failed.iter().map(|(name, _)| text::row("also fails", name)));
+        smallest
+    }
+
+    /// Shrinks a run that did not pass, writes it down, and reports it.
+    fn shrink(&self, scenario: Scenario, outcome: Outcome) -> Failed {
+        let Sweep { system, overrides, options } = self.sweep;
+        let trace = self.trace(&scenario);
+        let Some(finding) = outcome.finding().cloned() else {
+            let mut report = Report::new(system, self.environment, scenario, outcome);
+            report.add_seed(overrides);
+            return Failed::because(format!("\n{trace}{}", self.text(report)));
+        };
+        let directory =
+            self.environment.out.join(failure_directory(scenario.seed, &finding, overrides));
+        // A test that is killed while it shrinks has at least named its seed.
+        say(&format!("seed {} violates {}: shrinking", scenario.seed.number(), finding.property));
+        let stopwatch = Stopwatch::start();
+        let budget = Budget { runs_max: options.shrink_runs, ..Budget::default() };
+        let is_same = |other: &Finding| other.is_form_of(&finding);
+        let shrunk = shrink(&scenario, system, &is_same, options.jobs, budget).ok();
+        let (mut report, name) = if let Some(shrunk) = &shrunk {
+            file::write(&directory.join(SCENARIO), &scenario).ok();
+            let mut report = Report::of_shrunk(system, self.environment, shrunk, stopwatch.ns());
+            // A test that limits the runs of the shrinker stays fast.
+            let runs = (decision::RUNS / system.run_cost()).min(shrunk.runs / 2);
+            report.add_decision(runs, &|| false);
+            (report, SHRUNK)
+        } else {
+            let mut report = Report::new(system, self.environment, scenario, outcome);
+            report.note += "  Not shrunk, because the code under test is not deterministic.\n";
+            (report, SCENARIO)
+        };
+        report.add_seed(overrides);
+        let page = match report.write_file(&directory.join(name)) {
+            Ok(()) => format!("open {} beside that file", name.replace(".json", ".html")),
+            Err(error) => format!("not written: {}: {error}", directory.display()),
+        };
+        report.context.next_steps.push(NextStep::new("report", page));
+        Failed { text: format!("\n{trace}{}", self.text(report)), shrunk: shrunk.map(Box::new) }
+    }
+
+    /// The text of a report, with the glossary of its finding.
+    fn text(&self, mut report: Report<'_>) -> String {
+        if let Verdict::Fail(finding) = &mut report.outcome.verdict {
+            let glossary = self.sweep.system.glossary(&report.scenario, finding);
+            finding.message += &glossary;
+        }
+        report.text(0)
+    }
+
+    /// The trace of the run, if the environment asks for it.
+    fn trace(&self, scenario: &Scenario) -> String {
+        if !self.environment.is_traced {
+            return String::new();
+        }
+        let text = SharedText::default();
+        let grid = Grid::new(Box::new(text.clone()), Detail::Grid, scenario.cluster.servers());
+        self.sweep.system.runner().run_watched(scenario, grid).1.finish();
+        format!("{}\n", String::from_utf8_lossy(&text.take()))
+    }
+}
