@@ -71,7 +71,7 @@ impl SystemUnderTest for Vsr {
         scenario
     }
 
-    fn validate(scenario: &Scenario, validation: &mut Validation<'_>) {
+    fn validate(_: &Self::Service, scenario: &Scenario, validation: &mut Validation<'_>) {
         survivable::validate(scenario, validation);
     }
 

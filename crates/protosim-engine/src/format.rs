@@ -1,46 +1,21 @@
 //! Text that every report shares: names of nodes, faults, times and numbers.
 
-use std::sync::OnceLock;
-
 use crate::engine::disk::{DiskIncidentKind, Resolution};
 use crate::engine::{NodeIndex, NodeSet, Span, Time};
 use crate::faults::{Fault, Selector};
+use crate::names::NodeNames;
 
-static SERVER_NAMES: OnceLock<Vec<String>> = OnceLock::new();
-
-/// Replaces `r0`, `r1` and so on in all later reports of this process, which must simulate only one
-/// cluster. Scenarios keep the numbers.
-pub fn name_servers(names: Vec<String>) {
-    SERVER_NAMES.get_or_init(|| names);
-}
-
-/// The name of a server: `r0`, or the one from [`name_servers`].
-#[must_use]
-pub fn server(number: u8) -> String {
-    let name = SERVER_NAMES.get().and_then(|names| names.get(usize::from(number)));
-    name.cloned().unwrap_or_else(|| format!("r{number}"))
-}
-
-/// A selector with the name of its server, if it is one by number.
-pub(crate) fn word(selector: &Selector) -> String {
-    let number = selector.word().strip_prefix('r').and_then(|digits| digits.parse().ok());
-    number.map_or_else(|| selector.to_string(), server)
-}
-
-/// The name of a node in a cluster with this many servers: `r0`, `c3`.
+/// The canonical name of a node in a cluster with this many servers: `r0`, `c3`.
 #[must_use]
 pub fn node(node: NodeIndex, servers: u8) -> String {
-    match node.number().checked_sub(servers) {
-        None => server(node.number()),
-        Some(client) => format!("c{client}"),
-    }
+    NodeNames::of(servers, 0).label(node)
 }
 
 /// The names of some nodes: `{r0 r2 c1}`.
 #[must_use]
-pub fn nodes(set: NodeSet, servers: u8) -> String {
-    let names: Vec<String> = set.iter().map(|one| node(one, servers)).collect();
-    format!("{{{}}}", names.join(" "))
+pub fn nodes(set: NodeSet, names: NodeNames) -> String {
+    let labels: Vec<String> = set.iter().map(|node| names.label(node)).collect();
+    format!("{{{}}}", labels.join(" "))
 }
 
 /// The numbers of all words of a text that start with `prefix` and go on with a number, such as
@@ -82,8 +57,9 @@ pub(crate) fn resolution(how: Resolution, zone: &str) -> String {
 
 /// A fault and the nodes that it affects.
 #[must_use]
-pub fn fault(fault: &Fault, struck: NodeSet, servers: u8) -> String {
-    let struck = nodes(struck, servers);
+pub fn fault(fault: &Fault, struck: NodeSet, names: NodeNames) -> String {
+    let struck = nodes(struck, names);
+    let word = |selector: &Selector| names.spell(selector).to_string();
     match fault {
         Fault::Partition { sides } => {
             let side = |side: &Vec<Selector>| {
@@ -110,7 +86,7 @@ pub fn fault(fault: &Fault, struck: NodeSet, servers: u8) -> String {
             format!("stall a thread of {struck} for {}, after {after} calls", seconds(*span))
         }
         Fault::Lose { from, to, kind, identity, .. } => {
-            format!("lose {kind} {identity} from {from} to {to}, {struck}")
+            format!("lose {kind} {identity} from {} to {}, {struck}", word(from), word(to))
         }
         Fault::Crash { .. }
         | Fault::Restart { .. }

@@ -33,7 +33,10 @@ pub enum Party {
 
 /// Names the nodes of one cluster: `r0` and `c0` by number, `replicas` and `clients` for all of
 /// them, `replica` and `client` for any of them, and the system's own words for servers by role.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+///
+/// These words are canonical: scenarios in memory use them, and they are inputs of seeds. Files and
+/// reports [spell](Self::spell) them in the user's own names.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NodeNames {
     /// The number of servers.
     pub servers: u8,
@@ -41,9 +44,45 @@ pub struct NodeNames {
     pub clients: u8,
     /// The system's words for servers by role.
     pub roles: &'static [&'static str],
+    /// Canonical words, each with the user's name for it, such as `("r0", "db")`.
+    pub aliases: &'static [(&'static str, &'static str)],
 }
 
 impl NodeNames {
+    /// The canonical names of a cluster without roles.
+    #[must_use]
+    pub const fn of(servers: u8, clients: u8) -> Self {
+        Self { servers, clients, roles: &[], aliases: &[] }
+    }
+
+    /// A canonical word as files and reports have it. If one of the user's names is also a
+    /// built-in word, such as `peer`, the built-in word begins with `@`.
+    #[must_use]
+    pub fn spell(self, selector: &Selector) -> Selector {
+        let word = selector.word();
+        match self.aliases.iter().find(|(canonical, _)| *canonical == word) {
+            Some((_, alias)) => Selector::new(*alias),
+            None if self.aliases.iter().any(|(_, alias)| *alias == word) => {
+                Selector::new(format!("@{word}"))
+            }
+            None => selector.clone(),
+        }
+    }
+
+    /// The inverse of [`Self::spell`].
+    #[must_use]
+    pub fn canonical(self, selector: &Selector) -> Selector {
+        let word = selector.word();
+        let aliased = self.aliases.iter().find(|(_, alias)| *alias == word);
+        Selector::new(aliased.map_or_else(|| word.trim_start_matches('@'), |(word, _)| word))
+    }
+
+    /// The name of a node in reports.
+    #[must_use]
+    pub fn label(self, node: NodeIndex) -> String {
+        self.spell(&self.name(node)).to_string()
+    }
+
     /// Whether `selector` can name nodes in some cluster of this system.
     #[must_use]
     pub fn is_word(self, selector: &Selector) -> bool {
@@ -115,7 +154,7 @@ impl NodeNames {
         }
     }
 
-    /// The name of a node.
+    /// The canonical name of a node.
     #[must_use]
     pub fn name(self, node: NodeIndex) -> Selector {
         Selector::new(match node.number().checked_sub(self.servers) {
@@ -165,7 +204,18 @@ fn numbered(word: &str) -> Option<(bool, u8)> {
 mod tests {
     use super::*;
 
-    const NAMES: NodeNames = NodeNames { servers: 3, clients: 2, roles: &["leader"] };
+    const NAMES: NodeNames = NodeNames { roles: &["leader"], ..NodeNames::of(3, 2) };
+
+    #[test]
+    fn own_names_take_precedence_over_built_in_words() {
+        let names = NodeNames { aliases: &[("r0", "db"), ("r1", "peer"), ("r2", "n1")], ..NAMES };
+        for (canonical, spelled) in
+            [("r0", "db"), ("r1", "peer"), ("peer", "@peer"), ("n1", "@n1"), ("c0", "c0")]
+        {
+            assert_eq!(names.spell(&Selector::new(canonical)).word(), spelled);
+            assert_eq!(names.canonical(&Selector::new(spelled)).word(), canonical);
+        }
+    }
 
     #[test]
     fn accepts_known_words_only() {

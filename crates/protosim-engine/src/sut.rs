@@ -191,9 +191,24 @@ pub trait SystemUnderTest: Copy + Debug + Default + Eq + Send + Sync + 'static {
         Vec::new()
     }
 
+    /// Adds what the system itself fixes to a section that was read from a file.
+    fn complete(service: &Self::Service, cluster: &mut Self::Cluster) {
+        let _ = (service, cluster);
+    }
+
+    /// Adds what the runs so far have found out, and what another process needs to repeat them.
+    /// The scenario of a failure has it.
+    fn record(service: &Self::Service, cluster: &mut Self::Cluster) {
+        let _ = (service, cluster);
+    }
+
     /// Reports values of a scenario that make no sense together. Each value alone is valid.
-    fn validate(scenario: &Scenario<Self>, validation: &mut Validation<'_>) {
-        let _ = (scenario, validation);
+    fn validate(
+        service: &Self::Service,
+        scenario: &Scenario<Self>,
+        validation: &mut Validation<'_>,
+    ) {
+        let _ = (service, scenario, validation);
     }
 
     /// Parses an operation that a scenario file requests.

@@ -32,8 +32,6 @@ pub struct Names {
     pub regressions: &'static str,
     /// [`SystemUnderTest::SCENARIOS`].
     pub scenarios: &'static str,
-    /// [`sut::Cluster::ROLES`].
-    pub roles: &'static [&'static str],
     /// The kinds of messages, events and disk zones.
     pub kinds: Kinds,
     /// [`SystemUnderTest::STEP_TEXTS`].
@@ -110,6 +108,12 @@ pub trait Interface: Debug + Send + Sync {
 
     /// See [`SystemUnderTest::draw`].
     fn draw(&self, seed: Seed, overrides: &Overrides) -> Scenario;
+
+    /// See [`SystemUnderTest::complete`].
+    fn complete(&self, scenario: &mut Scenario);
+
+    /// See [`SystemUnderTest::record`].
+    fn record(&self, scenario: &mut Scenario);
 
     /// See [`SystemUnderTest::validate`].
     fn validate(&self, scenario: &Scenario, validation: &mut Validation<'_>);
@@ -283,7 +287,6 @@ impl<G: SystemUnderTest> Interface for Typed<G> {
             command: self.command,
             regressions: G::REGRESSIONS,
             scenarios: G::SCENARIOS,
-            roles: <G::Cluster as sut::Cluster>::roles(),
             kinds: Kinds::of::<G::Node>(),
             steps: G::STEP_TEXTS,
         }
@@ -293,8 +296,16 @@ impl<G: SystemUnderTest> Interface for Typed<G> {
         G::draw(&self.service, seed, overrides).untyped()
     }
 
+    fn complete(&self, scenario: &mut Scenario) {
+        scenario.cluster.edit(|cluster| G::complete(&self.service, cluster));
+    }
+
+    fn record(&self, scenario: &mut Scenario) {
+        scenario.cluster.edit(|cluster| G::record(&self.service, cluster));
+    }
+
     fn validate(&self, scenario: &Scenario, validation: &mut Validation<'_>) {
-        G::validate(&scenario.typed(), validation);
+        G::validate(&self.service, &scenario.typed(), validation);
     }
 
     fn options(&self) -> &[String] {

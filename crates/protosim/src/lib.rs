@@ -74,13 +74,13 @@
 //! shrunk by delta debugging (Zeller and Hildebrandt, TSE 2002).
 
 #[cfg(feature = "programs")]
-mod programs;
+mod command;
 #[cfg(feature = "programs")]
 pub mod service;
 
 #[cfg(feature = "programs")]
 #[doc(hidden)]
-pub use programs::main;
+pub use command::main;
 
 // The trait.
 pub use protosim_engine::engine::{Boot, DiskError, Incarnation, NodeIndex, Token};

@@ -124,7 +124,7 @@ fn resize(
     cluster.sessions = cluster.sessions.max(u32::from(cluster.clients) + 1);
     if overrides.replicas.is_some() || overrides.clients.is_some() {
         let (servers, clients) = (cluster.replicas, cluster.clients);
-        let words = NodeNames { servers, clients, roles: Cluster::ROLES };
+        let words = NodeNames { roles: Cluster::ROLES, ..NodeNames::of(servers, clients) };
         steps.iter_mut().for_each(|step| forget_missing(step, words));
     }
 }

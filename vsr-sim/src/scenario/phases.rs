@@ -194,7 +194,10 @@ impl<'a> Run<'a> {
     fn liveness(&mut self) -> Result<(), Ended> {
         let replicas = self.driver.scenario.cluster.replicas;
         let outside = NodeSet::first(replicas).difference(self.core);
-        let rest = format!("; not healed: {}", protosim_engine::format::nodes(outside, replicas));
+        let rest = format!(
+            "; not healed: {}",
+            protosim_engine::format::nodes(outside, self.driver.scenario.names())
+        );
         self.begin_phase(&format!(
             "faults have stopped{}",
             if outside.is_empty() { "" } else { &rest }

@@ -22,7 +22,7 @@ fn packet_fault_survives_a_file() {
     let fault = read(text).unwrap();
     assert_eq!(fault.fault, PacketFault::Late { by: Span::from_ms(3) });
     assert_eq!(serde_json::to_string(&fault).unwrap(), text);
-    let names = NodeNames { servers: 3, clients: 2, roles: &[] };
+    let names = NodeNames::of(3, 2);
     let kinds = Kinds::of::<Node>();
     let packet = fault.packet(names, kinds).unwrap();
     assert_eq!(NamedPacketFault::of(names, kinds, &packet, fault.fault), fault);

@@ -16,6 +16,8 @@ pub struct KeyValue {
     initial_of: Map<Symbol, KeyValueState>,
     /// All symbols in the order of their bytes. Only a search with appends needs it.
     sorted: OnceLock<Vec<Symbol>>,
+    /// Whether texts say `read`, `write` and `null`.
+    has_registers: bool,
 }
 
 /// The input of a [`KeyValue`] operation.
@@ -85,7 +87,20 @@ impl KeyValue {
     /// A store without keys.
     pub fn new(symbols: Symbols) -> Self {
         let initial = KeyValueState::Absent(Some(0));
-        Self { symbols, initial, initial_of: Map::default(), sorted: OnceLock::new() }
+        let (initial_of, sorted) = Default::default();
+        Self { symbols, initial, initial_of, sorted, has_registers: false }
+    }
+
+    /// The same store, whose texts say `read`, `write` and `null` instead of `get`, `put` and
+    /// `absent`, and `true` or `false` after a swap.
+    #[must_use]
+    pub fn of_registers(self) -> Self {
+        Self { has_registers: true, ..self }
+    }
+
+    /// The word for a store, or the one for registers.
+    const fn word<'a>(&self, of_store: &'a str, of_registers: &'a str) -> &'a str {
+        if self.has_registers { of_registers } else { of_store }
     }
 
     /// A store in which every key has the value `initial`.
@@ -229,12 +244,13 @@ impl Model for KeyValue {
     fn describe(&self, input: &KeyValueInput, output: Option<&KeyValueOutput>) -> String {
         use {KeyValueCall as Call, KeyValueOutput as Output};
         let text = |symbol: Symbol| self.symbols.text(symbol);
-        let maybe = |symbol: Option<Symbol>| symbol.map_or_else(|| "absent".to_owned(), text);
+        let absent = self.word("absent", "null");
+        let maybe = |symbol: Option<Symbol>| symbol.map_or_else(|| absent.to_owned(), text);
         // A register without a name uses the empty key.
         let register = self.symbols.bytes(input.key).is_empty();
         let of = |key_value: &str, plain: &str| match register {
             true => plain.to_owned(),
-            false => format!("{key_value} {}", text(input.key)),
+            false => format!("{} {}", self.word(key_value, plain), text(input.key)),
         };
         let asked = match input.call {
             Call::Get => of("get", "read"),
@@ -247,11 +263,11 @@ impl Model for KeyValue {
         };
         match output {
             Some(Output::Value(value)) => format!("{asked} -> {}", text(*value)),
-            Some(Output::Absent) => format!("{asked} -> absent"),
+            Some(Output::Absent) => format!("{asked} -> {absent}"),
             Some(Output::AbsentSince(version)) => format!("{asked} -> absent since {version}"),
             Some(Output::Deleted(version)) => format!("{asked} -> version {version}"),
-            Some(Output::Swapped) => format!("{asked} -> swapped"),
-            Some(Output::NotSwapped) => format!("{asked} -> failed"),
+            Some(Output::Swapped) => format!("{asked} -> {}", self.word("swapped", "true")),
+            Some(Output::NotSwapped) => format!("{asked} -> {}", self.word("failed", "false")),
             Some(Output::Was(value)) => format!("{asked} -> failed, was {}", maybe(*value)),
             Some(Output::Done) | None => asked,
         }
@@ -266,7 +282,7 @@ impl Model for KeyValue {
 
     fn describe_state(&self, state: &KeyValueState) -> String {
         match state {
-            KeyValueState::Absent(_) => "absent".to_owned(),
+            KeyValueState::Absent(_) => self.word("absent", "null").to_owned(),
             KeyValueState::Value(value) => self.symbols.text(*value),
             KeyValueState::Prefix(bytes) => format!("{:?}", String::from_utf8_lossy(bytes)),
             KeyValueState::Unseen => "a value that no operation read".to_owned(),
@@ -293,7 +309,7 @@ impl Model for KeyValue {
                     crate::symbols::contrast(self.symbols.bytes(required), now)
                 }
                 (Some(required), None) => [self.symbols.text(required), self.describe_state(state)],
-                (None, _) => ["absent".to_owned(), self.describe_state(state)],
+                (None, _) => [self.word("absent", "null").to_owned(), self.describe_state(state)],
             };
             let [required, now] = texts;
             match state {

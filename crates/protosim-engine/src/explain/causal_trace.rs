@@ -10,6 +10,7 @@ use crate::engine::{
 use crate::faults::Fault;
 use crate::fields::Fields;
 use crate::format;
+use crate::names::NodeNames;
 use crate::run::{ClientEvent, EventView, Listener, NodeView, PacketView, Relevance, Stimulus};
 use crate::scenario::Scenario;
 use crate::system::System;
@@ -114,7 +115,7 @@ struct OpenWrite {
 /// The trace of a run.
 #[derive(Debug)]
 pub(super) struct CausalTrace {
-    pub(super) servers: u8,
+    pub(super) names: NodeNames,
     pub(super) defers_work: bool,
     pub(super) entries: Vec<Entry>,
     /// The entry at which the faults stop.
@@ -160,7 +161,7 @@ impl CausalTrace {
     pub(super) fn new(system: &System, scenario: &Scenario, events: u64, until: Time) -> Self {
         let (servers, clients) = (scenario.cluster.servers(), scenario.cluster.clients());
         Self {
-            servers,
+            names: scenario.names(),
             defers_work: system.capabilities().defers_work,
             entries: Vec::new(),
             healed: None,
@@ -179,11 +180,11 @@ impl CausalTrace {
     }
 
     pub(super) fn name(&self, node: NodeIndex) -> String {
-        format::node(node, self.servers)
+        self.names.label(node)
     }
 
     pub(super) const fn is_server(&self, node: NodeIndex) -> bool {
-        node.number() < self.servers
+        node.number() < self.names.servers
     }
 
     /// The last state of a server, if it runs and shows one.
@@ -249,7 +250,7 @@ impl CausalTrace {
 
     /// A fault, without a list of its nodes if it names them all.
     fn fault_text(&self, fault: &Fault, nodes: NodeSet) -> String {
-        let text = format::fault(fault, nodes, self.servers);
+        let text = format::fault(fault, nodes, self.names);
         let names = |it: &&str| nodes.iter().all(|node| it.contains(&self.name(node)));
         let short = text.rsplit_once(", {").map(|(short, _)| short).filter(names);
         short.unwrap_or(&text).to_owned()
@@ -317,7 +318,7 @@ impl Listener for CausalTrace {
         sent.push(Sent {
             to: name.to,
             kind: self.kinds[usize::from(name.kind)],
-            text: packet.message.evidence(self.servers),
+            text: packet.message.evidence(self.names.servers),
             relevance: packet.message.relevance(),
             dropped: None,
             arrival: None,

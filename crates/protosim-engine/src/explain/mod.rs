@@ -53,7 +53,7 @@ impl Explanation {
         let trace = CausalTrace::new(system, scenario, events, finding.at);
         let trace = system.runner().run_watched(scenario, trace).1;
         let nearest = Nearest::find(system, scenario, &trace, events);
-        let subject = Subject::of(system, finding, &message, trace.servers);
+        let subject = Subject::of(system, finding, &message, trace.names.servers);
         let selected = select::causes(&trace, &subject, nearest.as_ref());
         let shown: BTreeSet<usize> = selected.keys().copied().collect();
         let causes = selected.into_iter().map(|(place, remarks)| {

@@ -280,7 +280,7 @@ impl Selection<'_> {
         let is_last = |place, entry: &Entry| {
             (place < begin || once.contains(&place)) && !entry.changes.is_empty()
         };
-        for node in NodeIndex::first(self.trace.servers) {
+        for node in NodeIndex::first(self.trace.names.servers) {
             let last = self.latest(1, |place, it| it.node == Some(node) && is_last(place, it));
             last.into_iter().for_each(|place| self.add(place));
         }

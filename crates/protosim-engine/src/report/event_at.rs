@@ -21,7 +21,7 @@ struct EventAt {
 #[must_use]
 pub fn event_at(system: &System, scenario: &Scenario, event: u64) -> String {
     let text = SharedText::default();
-    let grid = Grid::new(Box::new(text.clone()), Detail::Full, scenario.cluster.servers());
+    let grid = Grid::new(Box::new(text.clone()), Detail::Full, scenario.names());
     let event_at = EventAt { event, text: text.clone(), found: None };
     let mut runner = system.runner();
     let (_, (mut grid, event_at)) = runner.run_watched(scenario, (grid, event_at));

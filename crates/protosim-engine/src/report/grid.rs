@@ -7,6 +7,7 @@ use crate::engine::disk::{Resolution, Write as DiskWrite};
 use crate::engine::{Dropped, Incarnation, NodeIndex, NodeSet, Time, Trace};
 use crate::faults::Fault;
 use crate::format;
+use crate::names::NodeNames;
 use crate::run::{EventView, Listener, NodeView, PacketView};
 
 /// How much a trace shows.
@@ -32,7 +33,7 @@ pub struct Grid {
     columns: Vec<String>,
     /// Events of the current step. The columns show the state after it.
     pending: Vec<(Time, String)>,
-    servers: u8,
+    names: NodeNames,
 }
 
 impl fmt::Debug for Grid {
@@ -42,18 +43,18 @@ impl fmt::Debug for Grid {
 }
 
 impl Grid {
-    /// A trace of a cluster with this many servers.
+    /// A trace of a cluster with these nodes.
     #[must_use]
-    pub fn new(out: Box<dyn Write + Send>, detail: Detail, servers: u8) -> Self {
+    pub fn new(out: Box<dyn Write + Send>, detail: Detail, names: NodeNames) -> Self {
         let mut grid = Self {
             out: Some(out),
             detail,
-            columns: vec!["-".to_owned(); servers.into()],
+            columns: vec!["-".to_owned(); names.servers.into()],
             pending: Vec::new(),
-            servers,
+            names,
         };
-        let names = (0..servers).map(format::server);
-        let header = line("time", "event", names);
+        let labels = NodeIndex::first(names.servers).map(|node| names.label(node));
+        let header = line("time", "event", labels);
         grid.write(&header);
         grid
     }
@@ -76,14 +77,13 @@ impl Grid {
     }
 
     fn note(&mut self, now: Time, node: NodeIndex, what: &str) {
-        let name = format::node(node, self.servers);
+        let name = self.names.label(node);
         self.pending.push((now, format!("{name} {what}")));
     }
 
     fn note_packet(&mut self, now: Time, packet: PacketView<'_>, how: &str) {
         let name = &packet.name;
-        let (from, to) =
-            (format::node(name.from, self.servers), format::node(name.to, self.servers));
+        let (from, to) = (self.names.label(name.from), self.names.label(name.to));
         let copy = if packet.copy > 0 { " (copy)" } else { "" };
         let words = packet.message.text();
         self.pending.push((now, format!("{from} → {to} {how}{words}{copy}")));
@@ -196,7 +196,7 @@ impl Listener for Grid {
     }
 
     fn fault_begins(&mut self, now: Time, fault: &Fault, nodes: NodeSet) {
-        self.pending.push((now, format::fault(fault, nodes, self.servers)));
+        self.pending.push((now, format::fault(fault, nodes, self.names)));
         self.flush();
     }
 

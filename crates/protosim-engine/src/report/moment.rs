@@ -11,12 +11,13 @@ use crate::engine::{Dropped, Incarnation, NodeIndex, NodeSet, PacketName, Time};
 use crate::faults::Fault;
 use crate::fields::Fields;
 use crate::format;
+use crate::names::NodeNames;
 use crate::run::{ClientEvent, EventView, Listener, NodeView, PacketView};
 
 /// Follows a run, which stops at the moment.
 #[derive(Debug)]
 pub struct Moment {
-    servers: u8,
+    names: NodeNames,
     nodes: Vec<Node>,
     /// The packets on their way, with the number of the copy.
     packets: BTreeMap<(PacketName, u8), Packet>,
@@ -133,17 +134,17 @@ struct PacketRecord {
 }
 
 impl Moment {
-    /// Follows a cluster with this many servers and clients.
+    /// Follows a cluster with these nodes.
     #[must_use]
-    pub fn new(servers: u8, clients: u8) -> Self {
-        let nodes = vec![Node::default(); usize::from(servers) + usize::from(clients)];
-        Self { servers, nodes, packets: BTreeMap::new(), faults: Vec::new() }
+    pub fn new(names: NodeNames) -> Self {
+        let nodes = vec![Node::default(); usize::from(names.servers + names.clients)];
+        Self { names, nodes, packets: BTreeMap::new(), faults: Vec::new() }
     }
 
     /// What it has seen until now.
     #[must_use]
     pub fn record(&self, at: Time) -> MomentRecord {
-        let name = |node| format::node(node, self.servers);
+        let name = |node| self.names.label(node);
         let since = |(time, what): &(Time, String)| format!("{what} since {}", format::time(*time));
         let nodes = (0..).map(NodeIndex::new).zip(&self.nodes).map(|(index, node)| NodeRecord {
             name: name(index),
@@ -168,7 +169,7 @@ impl Moment {
             at_ns: at.as_ns(),
             nodes: nodes.collect(),
             packets,
-            faults: faults.map(|(it, nodes)| format::fault(it, *nodes, self.servers)).collect(),
+            faults: faults.map(|(it, nodes)| format::fault(it, *nodes, self.names)).collect(),
         }
     }
 

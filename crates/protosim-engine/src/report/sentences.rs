@@ -2,7 +2,7 @@
 
 use crate::engine::PacketFault;
 use crate::faults::{Fault, Gate, Selector, Settled, Step, StepDuration, Trigger, WorldEventName};
-use crate::format::{counted, word};
+use crate::format::counted;
 use crate::scenario::{Action, NamedPacketFault, Scenario};
 
 /// The title of a scenario, or its origin if it has none.
@@ -17,6 +17,7 @@ pub fn title(scenario: &Scenario) -> String {
 /// The title, the description and the steps.
 #[must_use]
 pub fn scenario(scenario: &Scenario) -> String {
+    let scenario = &scenario.spelled();
     let mut text = title(scenario) + "\n\n";
     let mut line = |words: String| {
         text.push_str(words.trim_end());
@@ -96,14 +97,14 @@ pub fn packet_fault(packet: &NamedPacketFault) -> String {
         PacketFault::Late { by } => &format!("is {by} late"),
         PacketFault::Twice { .. } => "is duplicated",
     };
-    format!("{kind} {identity} from {} to {}{nth} {fault}", word(from), word(to))
+    format!("{kind} {identity} from {from} to {to}{nth} {fault}")
 }
 
 fn on(on: &Trigger) -> String {
     let kind = on.kind.as_deref().unwrap_or_default();
-    let who = on.node.as_ref().map_or_else(|| "any node".to_owned(), word);
+    let who = on.node.as_ref().map_or_else(|| "any node".to_owned(), Selector::to_string);
     let peer = |preposition: &str| {
-        on.peer.as_ref().map_or_else(String::new, |peer| format!(" {preposition} {}", word(peer)))
+        on.peer.as_ref().map_or_else(String::new, |peer| format!(" {preposition} {peer}"))
     };
     let mut text = match on.moment {
         WorldEventName::Sent => format!("{who} sends a {kind}{}", peer("to")),
@@ -143,7 +144,7 @@ fn fault(fault: &Fault) -> String {
 fn value_text(value: &serde_json::Value) -> String {
     use serde_json::Value;
     match value {
-        Value::String(text) => word(&Selector::new(text)),
+        Value::String(text) => text.clone(),
         Value::Array(items) if items.iter().all(Value::is_array) && !items.is_empty() => {
             let sides: Vec<String> =
                 items.iter().map(|side| format!("{{{}}}", value_text(side))).collect();

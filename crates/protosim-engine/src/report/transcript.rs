@@ -10,6 +10,7 @@ use crate::engine::disk::{Resolution, Write as DiskWrite};
 use crate::engine::{Dropped, Incarnation, NodeIndex, NodeSet, Time};
 use crate::faults::Fault;
 use crate::format;
+use crate::names::NodeNames;
 use crate::run::{EventView, Listener, NodeView, PacketView};
 use crate::scenario::Scenario;
 
@@ -21,7 +22,7 @@ const COLUMN_WIDTH: usize = 12;
 /// that is down.
 #[derive(Debug, Default)]
 pub struct Transcript {
-    servers: u8,
+    names: NodeNames,
     /// For each step: why it is there.
     reasons: Vec<String>,
     lines: Vec<String>,
@@ -61,13 +62,13 @@ impl Transcript {
     /// A trace of `scenario`, which has not begun.
     #[must_use]
     pub fn of(scenario: &Scenario) -> Self {
-        let servers = scenario.cluster.servers();
-        let names = (0..servers).map(format::server);
+        let names = scenario.names();
+        let labels = NodeIndex::first(names.servers).map(|node| names.label(node));
         Self {
-            servers,
+            names,
             reasons: scenario.steps.iter().map(|step| step.why.clone()).collect(),
-            lines: vec![line("time", "event", names)],
-            columns: vec!["-".to_owned(); servers.into()],
+            lines: vec![line("time", "event", labels)],
+            columns: vec!["-".to_owned(); names.servers.into()],
             ..Self::default()
         }
     }
@@ -88,7 +89,7 @@ impl Transcript {
     }
 
     fn note_node(&mut self, now: Time, node: NodeIndex, text: &str) {
-        let name = format::node(node, self.servers);
+        let name = self.names.label(node);
         self.note(now, format!("{name} {text}"));
     }
 
@@ -126,8 +127,8 @@ impl Transcript {
     fn note_packet(&mut self, now: Time, packet: PacketView<'_>, how: &'static str) {
         let name = packet.name;
         let text = format!("{}: {how}", packet.message.text());
-        let to = format::node(name.to, self.servers);
-        let from = format::node(name.from, self.servers);
+        let to = self.names.label(name.to);
+        let from = self.names.label(name.from);
         match &mut self.joined {
             Some((sender, receivers, before)) if (*sender, &*before) == (name.from, &text) => {
                 receivers.push(to);
@@ -209,7 +210,7 @@ impl Listener for Transcript {
 
     fn node_crashed(&mut self, now: Time, node: NodeIndex, _: &dyn NodeView) {
         self.note_node(now, node, "crashes");
-        if node.number() < self.servers {
+        if node.number() < self.names.servers {
             "-".clone_into(&mut self.columns[node.index()]);
         }
     }
@@ -253,7 +254,7 @@ impl Listener for Transcript {
     }
 
     fn fault_begins(&mut self, now: Time, fault: &Fault, nodes: NodeSet) {
-        self.note_step(now, &format::fault(fault, nodes, self.servers));
+        self.note_step(now, &format::fault(fault, nodes, self.names));
     }
 
     fn fault_ends(&mut self, now: Time, fault: &Fault) {

@@ -13,6 +13,7 @@ use crate::faults::{
     Fault, FaultId, Gate, Injector, Limits, Plan, Scheduler, SchedulerEvent, Settled, Skipped,
     TriggerContext,
 };
+use crate::scenario::untyped::HasSelectors as _;
 use crate::scenario::{Action, Redraw, Request, Scenario};
 use crate::sut::{Cluster as _, Expectation as _, Workload as _};
 
@@ -27,7 +28,7 @@ const SETTLING_LOOK_PERCENT: u64 = 1;
 pub const QUIET_TIMEOUTS: u64 = 3;
 
 /// The reason for ending a run early.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub enum Ended {
     /// There is a finding, or a process panicked.
     Violation,
@@ -86,6 +87,14 @@ pub struct Progress<O> {
     redraw: Option<Redraw>,
     /// After that change: decides which faults are left out.
     omissions: Option<Stream>,
+}
+
+impl<O> Progress<O> {
+    /// Whether a fault with this name has begun, as a step or not.
+    #[must_use]
+    pub fn has_injected(&self, name: &str) -> bool {
+        Fault::NAMES.iter().zip(&*self.faults).any(|(other, count)| *other == name && *count > 0)
+    }
 }
 
 impl<G: Driven> fmt::Debug for Driver<'_, G> {
@@ -310,7 +319,7 @@ impl<'a, G: Driven> Driver<'a, G> {
                     return Err(Ended::Violation);
                 }
                 SchedulerEvent::Stopped(Stop::Flood) => {
-                    let message = flood::describe(self.world, self.scenario.cluster.servers());
+                    let message = flood::describe(self.world, self.scenario.names());
                     return self.fail(FindingKind::NoProgress, "no-flood", String::new(), message);
                 }
                 SchedulerEvent::Stopped(Stop::Budget) => {
@@ -420,7 +429,10 @@ impl<'a, G: Driven> Driver<'a, G> {
             assignment.until += 1;
         }
         self.assign();
-        self.report_step(step, selected, &request.to_string());
+        let names = self.scenario.names();
+        let mut spelled = request.clone();
+        spelled.rename(&|word| Some(names.spell(word)));
+        self.report_step(step, selected, &spelled.to_string());
         Ok(())
     }
 
@@ -431,14 +443,22 @@ impl<'a, G: Driven> Driver<'a, G> {
         expectation: &G::Expectation,
         context: &TriggerContext,
     ) -> Result<(), Ended> {
+        let spelled = self.spelled(expectation);
         if let Some(unmet) = G::unmet(expectation, self.world, self.roles, context) {
-            return self.violated(step, "expectation", &format!("{expectation}; but {unmet}"));
+            return self.violated(step, "expectation", &format!("{spelled}; but {unmet}"));
         }
         let nodes = expectation
             .nodes()
             .map_or(NodeSet::EMPTY, |nodes| nodes.resolve(self.world, context, &mut self.roles));
-        self.report_step(step, nodes, &format!("as expected: {expectation}"));
+        self.report_step(step, nodes, &format!("as expected: {spelled}"));
         Ok(())
+    }
+
+    /// An expectation in the user's names.
+    fn spelled(&self, expectation: &G::Expectation) -> G::Expectation {
+        let (names, mut spelled) = (self.scenario.names(), expectation.clone());
+        spelled.rename_nodes(&|word| Some(names.spell(word)));
+        spelled
     }
 
     /// A request or an expectation is done.
@@ -452,7 +472,7 @@ impl<'a, G: Driven> Driver<'a, G> {
 
     /// Ends the run: the outcome of this step differs from the scenario.
     fn violated(&mut self, step: usize, property: &'static str, unmet: &str) -> Result<(), Ended> {
-        let expected = &self.scenario.steps[step];
+        let expected = &self.scenario.spelled().steps[step];
         let place = match &expected.action {
             Action::Fault(fault) => fault.name().to_owned(),
             Action::Request(request) => request.to_string(),
@@ -505,7 +525,7 @@ impl<'a, G: Driven> Driver<'a, G> {
             self.progress.steps[*step] == StepState::Waiting && action.must_happen() && !may_skip
         };
         let Some(step) = (0..self.progress.steps.len()).find(missing) else { return Ok(()) };
-        let expected = &self.scenario.steps[step];
+        let expected = &self.scenario.spelled().steps[step];
         let missing = match expected.gate {
             Gate::Settled(Settled::Answered) => "not all requests were answered",
             Gate::Settled(Settled::Quiet) => "the cluster did not settle",
@@ -595,7 +615,7 @@ impl<'a, G: Driven> Driver<'a, G> {
         let Stop::Panicked(Panicked { node, message }) = self.world.run_events(at, 0) else {
             return None;
         };
-        let name = crate::format::node(node, self.scenario.cluster.servers());
+        let name = self.scenario.names().label(node);
         let place = panics::take();
         let at_place = place.as_ref().map_or_else(String::new, |place| format!(" at {place}"));
         Some(Finding {
@@ -614,6 +634,7 @@ impl<'a, G: Driven> Driver<'a, G> {
         self.scenario.expect.states.iter().find_map(|expectation| {
             let context = TriggerContext::at(at);
             let unmet = G::unmet(expectation, self.world, self.roles, &context)?;
+            let expectation = self.spelled(expectation);
             Some(Finding {
                 kind: FindingKind::Safety,
                 property: "expectation",

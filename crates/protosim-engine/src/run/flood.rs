@@ -3,17 +3,21 @@
 use std::collections::BTreeMap;
 
 use crate::engine::{NodeIndex, Observer, Process, World};
-use crate::format::{count, node};
+use crate::format::count;
+use crate::names::NodeNames;
 
 /// Names the work of which most is under way.
-pub(super) fn describe<P: Process, O: Observer<P>>(world: &World<P, O>, servers: u8) -> String {
+pub(super) fn describe<P: Process, O: Observer<P>>(
+    world: &World<P, O>,
+    names: NodeNames,
+) -> String {
     let mut counts: BTreeMap<(NodeIndex, &str), u64> = BTreeMap::new();
     for work in world.under_way() {
         *counts.entry(work).or_default() += 1;
     }
     let mut text = "Work multiplies faster than it ends.".to_owned();
     if let Some(((from, what), most)) = counts.into_iter().max_by_key(|(_, count)| *count) {
-        text += &format!("\n\nunder way from {}: {} × {what}", node(from, servers), count(most));
+        text += &format!("\n\nunder way from {}: {} × {what}", names.label(from), count(most));
     }
     text
 }

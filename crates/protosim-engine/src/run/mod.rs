@@ -25,7 +25,7 @@ pub use finding::STEP;
 pub use finding::{Finding, FindingKind};
 pub(crate) use listener::downcast;
 pub use listener::{EventView, Listener, MessageView, NodeView, PacketView, Stimulus};
-pub use name::Name;
+pub use name::{Name, intern};
 pub use outcome::{FaultCounts, Outcome, Unfired, Verdict};
 pub use prepare::{prepare, setup};
 pub use watch::Watch;

@@ -1,4 +1,9 @@
-//! Names of properties and coverage marks in files. In the code they are constants.
+//! Names of properties and coverage marks. Most are constants, and the others are interned.
+
+#![expect(clippy::disallowed_types, reason = "all threads share the names")]
+
+use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
 
 use serde::{Deserialize, Deserializer};
 
@@ -14,8 +19,16 @@ impl<'de> Deserialize<'de> for Read {
     }
 }
 
-/// Reads a name, which stays in memory until the process ends. Only commands that join a few files
-/// read names.
 pub(super) fn name<'de, D: Deserializer<'de>>(from: D) -> Result<Name, D::Error> {
-    Ok(String::deserialize(from)?.leak())
+    Ok(intern(&String::deserialize(from)?))
+}
+
+/// A name that is only known at run time. Each one stays in memory once.
+#[must_use]
+pub fn intern(name: &str) -> Name {
+    static NAMES: Mutex<BTreeSet<Name>> = Mutex::new(BTreeSet::new());
+    let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);
+    let name = names.get(name).copied().unwrap_or_else(|| name.to_owned().leak());
+    names.insert(name);
+    name
 }

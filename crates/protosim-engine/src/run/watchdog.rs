@@ -17,7 +17,7 @@ use std::{env, thread};
 use super::{Driven, FindingKind, Watched};
 use crate::engine::pulse::{OpenStep, Pulse};
 use crate::engine::{Process as _, Seed};
-use crate::format::node;
+use crate::names::NodeNames;
 use crate::scenario::Scenario;
 
 /// The variable that sets the longest time of a step in seconds.
@@ -53,7 +53,7 @@ struct Run {
     seed: Seed,
     /// The title of a scenario that was not drawn.
     title: String,
-    servers: u8,
+    names: NodeNames,
     message_kinds: &'static [&'static str],
     /// The step of the last look, and how many looks have found it again.
     seen: Option<(OpenStep, u64)>,
@@ -71,7 +71,7 @@ impl Watchdog {
             pulse: world.pulse(),
             seed: scenario.reported_seed(),
             title: scenario.title.clone(),
-            servers: scenario.names().servers,
+            names: scenario.names(),
             message_kinds: G::Node::MESSAGE_KINDS,
             seen: None,
         })
@@ -114,10 +114,10 @@ fn look_for_ever() {
 
 impl Run {
     fn describe(&self, step: &OpenStep, seconds: u64) -> String {
-        let (who, time) = (node(step.node, self.servers), step.time);
+        let (who, time) = (self.names.label(step.node), step.time);
         let mut text = format!("{who} has not returned for {seconds} s from its step at {time}");
         if let Some((from, kind)) = step.message {
-            let (kind, from) = (self.message_kinds[usize::from(kind)], node(from, self.servers));
+            let (kind, from) = (self.message_kinds[usize::from(kind)], self.names.label(from));
             text += &format!(", in which it takes {kind} from {from}");
         }
         if !self.title.is_empty() {

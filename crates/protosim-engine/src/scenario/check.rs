@@ -7,6 +7,7 @@ use serde_json::Value;
 use super::action::{Action, Request};
 use super::packet_faults::NamedPacketFault;
 use super::source_location::Path;
+use super::untyped::IsDefault as _;
 use super::validate::{DURATION_MAX, Problem, Validation};
 use super::{Scenario, UntypedStep};
 use crate::engine::clock::SKEW_PPM_MAX;
@@ -71,6 +72,10 @@ impl Check<'_> {
         let Scenario { network, disk, clock, .. } = self.scenario;
         let whole = serde_json::to_value(self.scenario).expect("a scenario can be written");
         self.rates_in(path, &whole);
+        if self.kinds().zones.is_empty() && !disk.is_default() {
+            let message = "`disk` has no effect on this system: use a fault such as `slow-disk`";
+            self.validation.refuse_field(&path.field("disk"), message);
+        }
         if disk.crash_kept_ppm.saturating_add(disk.crash_lost_ppm) > MILLION {
             let message = "crash_kept_ppm and crash_lost_ppm exceed 1000000 together";
             self.refuse(&path.field("disk").field("crash_lost_ppm"), message);

@@ -5,6 +5,7 @@ pub mod action;
 pub mod around;
 pub mod check;
 pub mod packet_faults;
+mod rename;
 pub(crate) mod sections;
 pub mod source_location;
 mod typed;
@@ -73,8 +74,8 @@ pub struct Scenario<S: Sections = Untyped> {
     /// Latency, loss and duplication of links without a fault.
     #[serde(default)]
     pub network: LinkRates,
-    /// Latency and failure rates of disks.
-    #[serde(default)]
+    /// Latency and failure rates of disks that consist of zones.
+    #[serde(default, skip_serializing_if = "IsDefault::is_default")]
     pub disk: DiskRates,
     /// Which disk corruption the cluster must survive.
     #[serde(

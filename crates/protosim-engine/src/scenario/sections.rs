@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 use super::source_location::Path;
 use super::validate::Validation;
 use crate::faults::Selector;
+use crate::names::NodeNames;
 
 /// A value that a scenario file can hold.
 pub trait Section:
@@ -27,10 +28,9 @@ pub trait Cluster: Section + Default {
     /// nodes.
     const ROLES: &'static [&'static str];
 
-    /// [`Self::ROLES`], and the words that are only known at run time.
-    #[must_use]
-    fn roles() -> &'static [&'static str] {
-        Self::ROLES
+    /// The names of the nodes.
+    fn node_names(&self) -> NodeNames {
+        NodeNames { roles: Self::ROLES, ..NodeNames::of(self.servers(), self.clients()) }
     }
 
     /// The number of servers. They are the first nodes.
@@ -64,10 +64,6 @@ pub trait Cluster: Section + Default {
     fn crash_states(&self) -> Vec<Self> {
         Vec::new()
     }
-
-    /// Adds what the runs so far have found out, and what another process needs to repeat them.
-    /// The scenario of a failure has it.
-    fn record(&mut self) {}
 }
 
 /// The section `workload` of a scenario: the requests of clients that no step lists.

@@ -158,6 +158,15 @@ pub trait HasNodes {
     fn names(&self) -> NodeNames;
 }
 
+/// Returns the new name of a node, or `None` if the node is gone.
+pub type Rename<'a> = dyn Fn(&Selector) -> Option<Selector> + 'a;
+
+/// An expectation, which mentions nodes.
+pub trait HasSelectors {
+    /// Renames all nodes in it. Returns `false` if one of them is gone.
+    fn rename_nodes(&mut self, name: &Rename<'_>) -> bool;
+}
+
 /// A [`Cluster`] as an object.
 pub trait AnyCluster: AnySection + HasNodes {
     /// The cluster with another number of servers.
@@ -172,8 +181,6 @@ pub trait AnyCluster: AnySection + HasNodes {
     fn any_smaller(&self) -> Vec<Arc<dyn AnyCluster>>;
     /// See [`Cluster::crash_states`].
     fn any_crash_states(&self) -> Vec<Arc<dyn AnyCluster>>;
-    /// See [`Cluster::record`].
-    fn recorded(&self) -> Arc<dyn AnyCluster>;
 }
 
 /// A [`Workload`] as an object.
@@ -201,11 +208,8 @@ pub trait AnyBudget: AnySection + IsDefault {}
 pub trait AnyExpectation: AnySection + Display {
     /// See [`Expectation::validate`].
     fn validate_any(&self, validation: &mut Validation<'_>, path: &Path);
-    /// The expectation with other names. `None` if `rename` returns `false` for any of them.
-    fn renamed(
-        &self,
-        rename: &mut dyn FnMut(&mut Selector) -> bool,
-    ) -> Option<Arc<dyn AnyExpectation>>;
+    /// The expectation with other names. `None` if one of its nodes is gone.
+    fn renamed(&self, name: &Rename<'_>) -> Option<Arc<dyn AnyExpectation>>;
 }
 
 impl<T: Section> AnySection for T {
@@ -220,7 +224,7 @@ impl<T: Section> AnySection for T {
 
 impl<C: Cluster> HasNodes for C {
     fn names(&self) -> NodeNames {
-        NodeNames { servers: self.servers(), clients: self.clients(), roles: C::roles() }
+        self.node_names()
     }
 }
 
@@ -257,12 +261,6 @@ impl<C: Cluster> AnyCluster for C {
 
     fn any_crash_states(&self) -> Vec<Arc<dyn AnyCluster>> {
         self.crash_states().into_iter().map(|it| -> Arc<dyn AnyCluster> { Arc::new(it) }).collect()
-    }
-
-    fn recorded(&self) -> Arc<dyn AnyCluster> {
-        let mut changed = self.clone();
-        changed.record();
-        Arc::new(changed)
     }
 }
 
@@ -303,12 +301,21 @@ impl<E: Expectation> AnyExpectation for E {
         self.validate(validation, path);
     }
 
-    fn renamed(
-        &self,
-        rename: &mut dyn FnMut(&mut Selector) -> bool,
-    ) -> Option<Arc<dyn AnyExpectation>> {
+    fn renamed(&self, name: &Rename<'_>) -> Option<Arc<dyn AnyExpectation>> {
         let mut changed = self.clone();
-        changed.rename(rename).then(|| -> Arc<dyn AnyExpectation> { Arc::new(changed) })
+        changed.rename_nodes(name).then(|| -> Arc<dyn AnyExpectation> { Arc::new(changed) })
+    }
+}
+
+impl<E: Expectation> HasSelectors for E {
+    fn rename_nodes(&mut self, name: &Rename<'_>) -> bool {
+        self.rename(&mut |word| word.rename(name))
+    }
+}
+
+impl HasSelectors for Opaque<dyn AnyExpectation> {
+    fn rename_nodes(&mut self, name: &Rename<'_>) -> bool {
+        self.0.renamed(name).map(|renamed| self.0 = renamed).is_some()
     }
 }
 
@@ -418,9 +425,10 @@ impl Opaque<dyn AnyCluster> {
         self.0.any_crash_states().into_iter().map(Self).collect()
     }
 
-    /// See [`Cluster::record`].
-    pub fn record(&mut self) {
-        self.0 = self.0.recorded();
+    pub(crate) fn edit<C: Cluster>(&mut self, edit: impl FnOnce(&mut C)) {
+        let mut cluster = self.get::<C>().clone();
+        edit(&mut cluster);
+        self.0 = Arc::new(cluster);
     }
 
     /// Changes the number of servers.
@@ -477,15 +485,5 @@ impl Opaque<dyn AnyWorkload> {
 impl Opaque<dyn AnyExpectation> {
     pub(super) fn validate(&self, validation: &mut Validation<'_>, path: &Path) {
         self.0.validate_any(validation, path);
-    }
-
-    /// Renames all nodes in it. Returns `false` if `rename` does for any of them.
-    pub fn rename(&mut self, rename: &mut dyn FnMut(&mut Selector) -> bool) -> bool {
-        let renamed = self.0.renamed(rename);
-        let is_done = renamed.is_some();
-        if let Some(renamed) = renamed {
-            self.0 = renamed;
-        }
-        is_done
     }
 }

@@ -80,9 +80,14 @@ impl Validation<'_> {
 
     /// The nodes that `selector` can name. Reports a word that names none.
     pub fn nodes(&mut self, path: &Path, selector: &Selector) -> Option<NodeSet> {
-        let servers = crate::format::counted(self.names.servers.into(), "replica");
-        let clients = crate::format::counted(self.names.clients.into(), "client");
+        let NodeNames { servers, clients, aliases, .. } = self.names;
+        let servers = crate::format::counted(servers.into(), "replica");
+        let clients = crate::format::counted(clients.into(), "client");
         match self.names.possible(selector) {
+            None if !aliases.is_empty() => {
+                let own: Vec<&str> = aliases.iter().map(|(_, alias)| *alias).collect();
+                self.refuse(path, format!("`{selector}` names no nodes: use {}", own.join(", ")));
+            }
             None => self.refuse(path, format!("`{selector}` names no nodes")),
             Some(nodes) if nodes.is_empty() => {
                 self.refuse(path, format!("the cluster has no `{selector}`: {servers}, {clients}"));
@@ -96,7 +101,8 @@ impl Validation<'_> {
     pub fn must_be(&mut self, path: &Path, selector: &Selector, party: Party, what: &str) {
         let Some(nodes) = self.nodes(path, selector) else { return };
         if nodes.intersection(self.names.party(party)).is_empty() {
-            let only = if party == Party::Client { "clients" } else { "replicas" };
+            let only = Selector::new(if party == Party::Client { "clients" } else { "replicas" });
+            let (selector, only) = (self.names.spell(selector), self.names.spell(&only));
             self.refuse(path, format!("`{selector}` never {what}: only {only} do"));
         }
     }

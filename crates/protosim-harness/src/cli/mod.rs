@@ -30,7 +30,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use clap::{ArgMatches, Args, CommandFactory as _, FromArgMatches as _, Parser, ValueEnum};
+use clap::{ArgMatches, Args, CommandFactory as _, FromArgMatches, Parser, ValueEnum};
 use protosim_engine::engine::Seed;
 use protosim_engine::engine::random::NoSeed;
 use protosim_engine::run::panics;
@@ -306,6 +306,16 @@ pub fn run(matches: &ArgMatches, system: &System) -> ExitCode {
     let done = catch_unwind(AssertUnwindSafe(work))
         .unwrap_or_else(|_| Err(CliError::internal("the simulator panicked")));
     done.unwrap_or_else(|error| error.report()).into()
+}
+
+/// Runs the command `check` with these arguments. It needs no system.
+///
+/// # Errors
+///
+/// If the arguments or the history are invalid.
+pub fn check(arguments: &ArgMatches) -> Result<ExitCode, CliError> {
+    let arguments = FromArgMatches::from_arg_matches(arguments).map_err(CliError::usage)?;
+    check::run(&arguments).map(ExitCode::from)
 }
 
 /// CPU time that this process and its ended children have used, user and system, in nanoseconds.

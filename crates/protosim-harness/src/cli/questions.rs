@@ -62,7 +62,7 @@ impl Questions {
             let at = Time::ZERO.plus(at);
             let mut runner = system.runner();
             runner.stop_at(Some(at));
-            let moment = Moment::new(scenario.cluster.servers(), scenario.cluster.clients());
+            let moment = Moment::new(scenario.names());
             let record = runner.run_watched(scenario, moment).1.record(at);
             output.print(&record, &record.to_string())?;
         }

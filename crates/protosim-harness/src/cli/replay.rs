@@ -321,7 +321,7 @@ impl Replayed<'_> {
         match &self.comparison {
             None => {}
             Some(Comparison { events, difference: None }) => {
-                line("as recorded", &counted(*events as u64, "event"))
+                line("as recorded", &counted(*events as u64, "event"));
             }
             Some(Comparison { difference: Some(difference), .. }) => {
                 line("differs", &difference.summary());

@@ -165,7 +165,7 @@ impl TraceDetail {
             }
         };
         let out = Box::new(io::BufWriter::new(Painted::default()));
-        let grid = Grid::new(out, detail, scenario.cluster.servers());
+        let grid = Grid::new(out, detail, scenario.names());
         let (outcome, (listener, mut grid)) = runner.run_watched(scenario, (listener, grid));
         grid.finish();
         (outcome, listener)

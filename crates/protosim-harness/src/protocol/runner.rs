@@ -145,7 +145,7 @@ fn heal<P: Protocol>(driver: &mut SimpleDriver<'_, P>, heals_all: bool) -> NodeS
     driver.stop_faults(NodeSet::first(driver.world.setup().nodes).difference(cut_off));
     let mut text = "the faults stop".to_owned();
     if !cut_off.is_empty() {
-        text += &format!("; still cut off: {}", format::nodes(cut_off, servers));
+        text += &format!("; still cut off: {}", format::nodes(cut_off, driver.scenario.names()));
     }
     let now = driver.world.now();
     driver.world.observer_mut().1.listener().phase_begins(now, &text);

@@ -58,7 +58,7 @@ pub fn judge<I, O>(
             let finding = Finding {
                 kind: FindingKind::NotLinearizable,
                 property: level.name(),
-                place: String::new(),
+                place: anomaly.meaning(&history).to_owned(),
                 message: text(&history, &anomaly, names),
                 at: Time::from_ns(operations[last].returned().unsigned_abs()),
             };

@@ -6,9 +6,10 @@ use std::fs;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
+use protosim_engine::names::NodeNames;
 use protosim_engine::scenario::check::problems;
 use protosim_engine::scenario::source_location::{self, Part, Place};
-use protosim_engine::scenario::untyped::Sections;
+use protosim_engine::scenario::untyped::{HasNodes, HasSelectors, Sections};
 use protosim_engine::scenario::{FORMAT, Scenario};
 use protosim_engine::system::System;
 use serde::{Deserialize, Serialize};
@@ -102,10 +103,12 @@ pub fn text_in(bytes: &[u8]) -> Result<&str, Invalid> {
 pub fn parse(text: &str, system: &System) -> Result<Scenario, Vec<Invalid>> {
     refuse_foreign(text).map_err(|error| vec![error])?;
     let mut reader = serde_json::Deserializer::from_str(text);
-    let scenario: Scenario = (system.section_types())
+    let mut scenario: Scenario = (system.section_types())
         .during(|| serde_path_to_error::deserialize(&mut reader))
         .map_err(|error| vec![malformed(text, &error)])?;
     reader.end().map_err(|error| vec![syntax(text, &error)])?;
+    system.complete(&mut scenario);
+    scenario.translate(NodeNames::canonical);
     let mut errors: Vec<Invalid> = problems(&scenario, system)
         .into_iter()
         .map(|problem| {
@@ -198,11 +201,12 @@ pub fn is_readable(scenario: &Scenario, system: &System) -> bool {
 
 /// The text of a scenario.
 #[must_use]
-pub fn text_of<S: Sections>(scenario: &Scenario<S>) -> String
+pub fn text_of<S>(scenario: &Scenario<S>) -> String
 where
-    Scenario<S>: Serialize,
+    S: Sections<Cluster: HasNodes, Expectation: HasSelectors>,
+    Scenario<S>: Clone + Serialize,
 {
-    let mut text = serde_json::to_string_pretty(scenario)
+    let mut text = serde_json::to_string_pretty(&scenario.spelled())
         .expect("a scenario has neither strange keys nor anything that fails");
     text.push('\n');
     text

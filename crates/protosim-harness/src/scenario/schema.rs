@@ -1,8 +1,9 @@
 //! The JSON Schema of scenario files. It is generated from the types and completed with the names
 //! that only the system knows.
 
-use protosim_engine::engine::Kinds;
-use protosim_engine::scenario::Scenario;
+use protosim_engine::engine::{Kinds, Seed};
+use protosim_engine::names::NodeNames;
+use protosim_engine::scenario::{Overrides, Scenario};
 use protosim_engine::system::System;
 use schemars::{SchemaGenerator, generate::SchemaSettings};
 use serde_json::{Map, Value, json};
@@ -24,8 +25,10 @@ pub fn schema(system: &System) -> Value {
 /// Replaces plain strings by the names of the system.
 fn insert_names(schema: &mut Value, system: &System) {
     let kinds = system.names().kinds;
+    let names = system.draw(Seed::new(0), &Overrides::default()).names();
+    let has_aliases = !names.aliases.is_empty();
     let definitions = schema["$defs"].as_object_mut().expect("a schema has definitions");
-    definitions.insert("Selector".to_owned(), selector(system));
+    definitions.insert("Selector".to_owned(), selector(names));
     definitions.insert("Trigger".to_owned(), trigger(system));
     let step = definitions.iter_mut().find(|(name, _)| name.starts_with("Step"));
     let (_, step) = step.expect("a scenario has steps");
@@ -33,7 +36,9 @@ fn insert_names(schema: &mut Value, system: &System) {
     let packet_fault = &mut definitions["NamedPacketFault"]["properties"];
     packet_fault["kind"] = json!({ "enum": kinds.messages });
     for end in ["from", "to"] {
-        packet_fault[end] = json!({ "description": "A single node.", "type": "string", "pattern": format!("^{NUMBERED}$") });
+        let pattern = if has_aliases { ".".to_owned() } else { format!("^{NUMBERED}$") };
+        packet_fault[end] =
+            json!({ "description": "A single node.", "type": "string", "pattern": pattern });
     }
     let commits = definitions.get_mut("Expectation").map(|one| &mut one["properties"]["commits"]);
     if let Some(commits) = commits.filter(|commits| commits.is_object()) {
@@ -66,16 +71,17 @@ fn insert_kinds(fields: &mut Map<String, Value>, kinds: Kinds) {
 /// A server or a client by number, as [`protosim_engine::names::NodeNames`] parses it.
 const NUMBERED: &str = "(r0*([12]?[0-9]|3[01])|c0*[0-9]{1,2})";
 
-fn selector(system: &System) -> Value {
-    let roles = system.names().roles;
+fn selector(NodeNames { roles, aliases, .. }: NodeNames) -> Value {
+    let roles: Vec<&str> = roles.iter().chain(aliases.iter().map(|it| &it.1)).copied().collect();
+    let escape = if aliases.is_empty() { "" } else { "@?" };
     let words = "replicas?|clients?|subject|peer|all";
     let number = "n0*([0-9]|[1-9][0-9]|1[01][0-9]|12[0-7])";
     let known = ["r0", "c0", "replicas", "clients", "all", "subject"];
-    let known: Vec<&str> = known.iter().chain(roles).copied().collect();
+    let known: Vec<&str> = known.iter().chain(&roles).copied().collect();
     json!({
         "description": format!("Nodes by role or by number: {}. The prefix `busy-` selects those of them that are at work.", known.join(", ")),
         "type": "string",
-        "pattern": format!("^(busy-)?({}|{words}|{NUMBERED}|{number})$", roles.join("|")),
+        "pattern": format!("^{escape}(busy-)?({}|{words}|{NUMBERED}|{number})$", roles.join("|")),
     })
 }
 

@@ -180,7 +180,7 @@ impl<'a> Report<'a> {
     ///
     /// When the file system refuses.
     pub fn write_page(&self, path: &Path) -> io::Result<()> {
-        let diagram = Diagram::new(self.scenario.cluster.servers(), self.outcome.counters.events);
+        let diagram = Diagram::new(self.scenario.names(), self.outcome.counters.events);
         let (_, mut diagram, history) =
             self.system.runner().run_with_history(&self.scenario, diagram);
         let page = html::run(self.system, &self.outcome, &self.context, &mut diagram, &*history);
@@ -208,9 +208,9 @@ impl<'a> Report<'a> {
         let write = |name, text: &str| write_atomically(&directory.join(name), text.as_bytes());
         write(PROGRAM, &format!("{}\n", self.system.names().command))?;
         self.add_file(&directory.join(SCENARIO));
-        let (servers, trace) = (self.scenario.cluster.servers(), Tail::default());
-        let diagram = Diagram::new(servers, self.outcome.counters.events);
-        let grid = Grid::new(Box::new(trace.clone()), Detail::Grid, servers);
+        let (names, trace) = (self.scenario.names(), Tail::default());
+        let diagram = Diagram::new(names, self.outcome.counters.events);
+        let grid = Grid::new(Box::new(trace.clone()), Detail::Grid, names);
         let listeners = (Recorder::default(), (diagram, grid));
         let (again, (recorder, (mut diagram, mut grid)), history) =
             self.system.runner().run_with_history(&self.scenario, listeners);
@@ -232,7 +232,7 @@ impl<'a> Report<'a> {
         }
         // The scenario comes last, so a directory that has one is complete.
         let mut scenario = self.scenario.clone();
-        scenario.cluster.record();
+        self.system.record(&mut scenario);
         write(SCENARIO, &text_of(&scenario))?;
         Ok(again.equals(&self.outcome))
     }

@@ -6,19 +6,17 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-use linearizability::{Completion, History, Operation};
-use protosim_engine::model::HistoryVerdict;
 use protosim_harness::protocol::Draw;
-use protosim_harness::testing::{Judge, Unmodelled};
+use protosim_harness::testing::Unmodelled;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::program::Version;
-use super::test::guarded;
-use super::{Machine, Main, Reply, Server, Test, guest};
-use crate::programs::{Calls, Requests};
-
-type DrawOperation<O> = Arc<dyn Fn(&mut Draw) -> O + Send + Sync>;
+use super::cluster::NewModel;
+use super::guest;
+use super::machine::{Machine, Server};
+use super::model::{DrawOperation, Typed};
+use super::program::{Main, Reply, Version};
+use super::test::Test;
 
 /// The program of a client. It gets the number of servers, and the time for a request.
 type Client<O> = Box<dyn FnOnce(DrawOperation<O>, u8, Duration)>;
@@ -90,9 +88,12 @@ impl<O, A> Untested<O, A> {
         let Self { versions, client, .. } = self;
         let draw: DrawOperation<O> = Arc::new(draw);
         Unmodelled::new(move |judge| {
-            let requests = Box::new(Typed { draw: Arc::clone(&draw), judge });
+            let own = Arc::clone(&draw);
+            let model: NewModel = Box::new(move |servers, clients| {
+                Arc::new(Typed { draw: own, judge, servers, clients })
+            });
             let client = Box::new(move |servers, give_up| client(draw, servers, give_up));
-            Test::new(versions, Some((client, requests)))
+            Test::new(versions, Some((client, model)))
         })
     }
 
@@ -100,36 +101,6 @@ impl<O, A> Untested<O, A> {
     /// [`Test::eventually`] judge it.
     pub fn no_clients(self) -> Test {
         Test::new(self.versions, None)
-    }
-}
-
-struct Typed<O, A> {
-    draw: DrawOperation<O>,
-    judge: Judge<O, A>,
-}
-
-impl<O: Debug, A: Debug + DeserializeOwned> Requests for Typed<O, A> {
-    fn operation(&self, mut draw: Draw) -> String {
-        format!("{:?}", (self.draw)(&mut draw))
-    }
-
-    fn answer(&self, json: &str) -> Option<String> {
-        serde_json::from_str::<A>(json).ok().map(|answer| format!("{answer:?}"))
-    }
-
-    fn judge(&self, calls: Calls, steps: u64) -> HistoryVerdict {
-        let answer = |Completion { at, output }: Completion<String>| Completion {
-            at,
-            output: serde_json::from_str(&output).expect("it was read before"),
-        };
-        let typed =
-            calls.into_iter().map(|Operation { id, process, call, mut input, completion }| {
-                let (input, completion) = ((self.draw)(&mut input), completion.map(answer));
-                Operation { id, process, call, input, completion }
-            });
-        let history = History::from_operations(typed.collect()).expect("it was recorded");
-        guarded(|| (self.judge)(&history, steps))
-            .unwrap_or_else(|panic| HistoryVerdict::Unknown(format!("the model {panic}")))
     }
 }
 

@@ -4,7 +4,8 @@ use std::fmt::{self, Display};
 use std::io::{self, Write as _};
 use std::net::{Ipv4Addr, SocketAddr};
 
-use crate::programs::{FACT, address};
+use protosim_cluster::config::address;
+use protosim_cluster::machine::FACT;
 
 /// The machine that a server runs on. It stands for the arguments or the configuration of a real
 /// one.
@@ -56,7 +57,7 @@ impl Server {
     /// 10.0.0.1 for `r0`, and so on.
     #[must_use]
     pub fn ip(self) -> Ipv4Addr {
-        address(self.0.into())
+        address(self.0)
     }
 
     /// The address of one of its ports.

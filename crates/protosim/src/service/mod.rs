@@ -40,14 +40,20 @@
 //! variables that [`Test::inherit_env`] names.
 
 mod builder;
+mod cluster;
 mod guest;
 mod machine;
+mod model;
 mod program;
+mod property;
 mod test;
 
+pub use protosim_cluster::config::FaultKind;
+pub use protosim_cluster::oracle::Servers;
+
 pub use self::builder::{Untested, test, test_upgrade};
+pub use self::cluster::Executable;
 pub use self::machine::{Machine, Server};
 pub use self::program::{Main, Reply};
 pub use self::test::Test;
 pub use crate::Unmodelled;
-pub use crate::programs::{Executable, FaultKind, Servers};

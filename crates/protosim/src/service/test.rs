@@ -1,26 +1,26 @@
 //! A test that is ready to run: its properties, its settings, and the ways to run it.
 
-#![expect(
-    clippy::disallowed_types,
-    clippy::disallowed_methods,
-    reason = "tests take turns, and pass on the variables that they name"
-)]
+#![expect(clippy::disallowed_methods, reason = "tests pass on the variables that they name")]
 
 use std::fmt::{self, Debug, Display};
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::marker::PhantomData;
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use protosim_cluster::config::{FaultKind, Flags};
+use protosim_cluster::oracle::Servers;
+use protosim_cluster::scenario::Programs;
 use protosim_engine::system::System;
 use protosim_harness::testing::{Options, Sweep};
 
+use super::cluster::{Executable, Executables, NewModel, Service};
 use super::guest::{self, Role, Turn};
+use super::machine::Machine;
 use super::program::Version;
-use super::{Executable, FaultKind, Machine, Servers};
-use crate::programs::{self, Executables, Flags, Oracle, Programs, Project, Requests, Service};
-use crate::{Failed, Profile, Review, Span, Summary};
+use super::property::{Always, Eventually};
+use crate::{Failed, Profile, Review, Span, Summary, command};
 
 /// The program of a client. It gets the number of servers, and the time for a request.
 type Client = Box<dyn FnOnce(u8, Duration)>;
@@ -39,15 +39,12 @@ pub struct Test {
 }
 
 impl Test {
-    pub(super) fn new(
-        versions: Vec<Version>,
-        clients: Option<(Client, Box<dyn Requests>)>,
-    ) -> Self {
-        let (client, requests) = clients.unzip();
+    pub(super) fn new(versions: Vec<Version>, clients: Option<(Client, NewModel)>) -> Self {
+        let (client, model) = clients.unzip();
         Self {
             versions,
             client,
-            service: Service::new(Oracle { requests, ..Oracle::default() }),
+            service: Service::new(model),
             variables: Vec::new(),
             options: Options { seeds: 0..100, shrink_runs: 500, ..Options::default() },
         }
@@ -62,13 +59,7 @@ impl Test {
         name: &'static str,
         check: impl Fn(&mut T, Servers<'_>) -> Result<(), E> + Send + Sync + 'static,
     ) -> Self {
-        self.service.oracle.always.push((
-            name,
-            Box::new(move |memory, servers| {
-                let memory = memory.get_or_insert_with(|| Box::new(T::default())).downcast_mut();
-                property(|| check(memory.expect("each has its own"), *servers))
-            }),
-        ));
+        self.service.properties.push(Arc::new(Always { name, check, memory: PhantomData }));
         self
     }
 
@@ -79,9 +70,7 @@ impl Test {
         within: Span,
         check: impl Fn(Servers<'_>) -> Result<(), E> + Send + Sync + 'static,
     ) -> Self {
-        let all = &mut self.service.oracle.eventually;
-        all.push((name, within, Box::new(move |servers| property(|| check(*servers)))));
-        all.sort_by_key(|(_, within, _)| *within);
+        self.service.properties.push(Arc::new(Eventually { name, within, check }));
         self
     }
 
@@ -91,7 +80,7 @@ impl Test {
         name: &'static str,
         mark: impl Fn(Servers<'_>) -> bool + Send + Sync + 'static,
     ) -> Self {
-        self.service.oracle.sometimes.push((name, Box::new(move |servers| mark(*servers))));
+        self.service.marks.push((name, Box::new(mark)));
         self
     }
 
@@ -168,7 +157,7 @@ impl Test {
 
     protosim_harness::option_setters!(100, 500);
 
-    /// Runs the test. The tests of one process take turns.
+    /// Runs the test.
     ///
     /// # Panics
     ///
@@ -178,7 +167,7 @@ impl Test {
         let turn = Turn::next(false);
         if guest::role().is_none_or(|(wanted, _)| wanted.number == turn.number) {
             let sweep = self.sweep(turn);
-            sweep.unwrap_or_else(|failed| panic!("{failed}")).0.run();
+            sweep.unwrap_or_else(|failed| panic!("{failed}")).run();
         }
     }
 
@@ -190,7 +179,7 @@ impl Test {
     /// Where [`Self::run`] panics.
     #[track_caller]
     pub fn outcome(self) -> Result<Summary, Failed> {
-        self.sweep(Turn::next(true))?.0.outcome()
+        self.sweep(Turn::next(true))?.outcome()
     }
 
     /// Runs every schedule with at most `faults` faults, starting from a few short runs without
@@ -201,7 +190,7 @@ impl Test {
     /// When a run fails, with the shrunk failure.
     #[track_caller]
     pub fn explore(self, faults: u32) -> Result<u64, Failed> {
-        self.sweep(Turn::next(true))?.0.explore(faults)
+        self.sweep(Turn::next(true))?.explore(faults)
     }
 
     /// Runs the test again and again, while the machines make one mistake after the other on
@@ -212,7 +201,7 @@ impl Test {
     /// When all seeds fail without a mistake.
     #[track_caller]
     pub fn mutate(self) -> Result<Review, Failed> {
-        self.sweep(Turn::next(true))?.0.mutate()
+        self.sweep(Turn::next(true))?.mutate()
     }
 
     /// The command line of `protosim` for this test: runs the command that the process was started
@@ -221,19 +210,21 @@ impl Test {
     #[track_caller]
     pub fn main(self) -> ExitCode {
         let variables = self.variables.clone();
-        programs::service_main(self.into_cluster(Turn::next(true)), &variables)
+        let parts = self.into_cluster(Turn::next(true));
+        let cluster = |flags| {
+            let (service, executables) = parts?;
+            service.cluster(&executables, flags)
+        };
+        command::service_main(cluster, &variables)
     }
 
-    /// The sweep, and what keeps other tests from replacing its cluster.
-    fn sweep(self, turn: Turn) -> Result<(Sweep, impl Sized), Failed> {
-        static TURNS: Mutex<()> = Mutex::new(());
+    fn sweep(self, turn: Turn) -> Result<Sweep, Failed> {
         let options = self.options.clone();
+        let flags = Flags { jobs: options.jobs.max(1), ..Flags::default() };
         let refuse = |text| Failed { text, shrunk: None };
         let (service, executables) = self.into_cluster(turn).map_err(refuse)?;
-        let guard = TURNS.lock().unwrap_or_else(PoisonError::into_inner);
-        let flags = Flags { jobs: options.jobs.max(1), ..Flags::default() };
-        Project::load_service(service, &executables, flags).map_err(refuse)?;
-        Ok((Sweep::with_options(System::new::<Programs>(()), options), guard))
+        let cluster = service.cluster(&executables, flags).map_err(|it| refuse(it.to_string()))?;
+        Ok(Sweep::with_options(System::new::<Programs>(cluster), options))
     }
 
     /// On a simulated machine, it takes its role instead, and never returns.
@@ -273,19 +264,6 @@ impl Test {
         client.name = Some("the client");
         Ok((self.service, Executables { servers, client }))
     }
-}
-
-/// Calls a function of the test. A panic would otherwise end the sweep without a seed.
-pub(super) fn guarded<T>(function: impl FnOnce() -> T) -> Result<T, String> {
-    catch_unwind(AssertUnwindSafe(function)).map_err(|panic| {
-        let text = panic.downcast_ref::<String>().map(String::as_str);
-        format!("panics: {}", text.or_else(|| panic.downcast_ref().copied()).unwrap_or_default())
-    })
-}
-
-fn property<E: Display>(check: impl FnOnce() -> Result<(), E>) -> Result<(), String> {
-    let result = guarded(check).map_err(|panic| format!("the property {panic}"))?;
-    result.map_err(|error| error.to_string())
 }
 
 impl Debug for Test {

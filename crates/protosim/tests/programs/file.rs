@@ -10,21 +10,28 @@ fn mistakes_in_the_file_have_a_place_and_a_remedy() {
     arm[18] = 183;
     project.write("arm", arm);
     for (keys, expected) in [
-        ("run = 'sh'\nreday = {}", "3:1: unknown key `reday`: did you mean `ready`?"),
+        (
+            "run = 'sh'\nreday = {}",
+            "3:1: unknown key `reday`\n\n    reday = {}\n    ^^^^^\nhint: did you mean `ready`?",
+        ),
         ("count = 2", "missing key `run`"),
-        ("run = 'no-such-program'", "2:7: cannot find `no-such-program`. Install it"),
-        ("run = './arm'", "arm is built for ARM. Use a build for Linux on x86-64"),
+        ("run = 'no-such-program'", "2:7: cannot find `no-such-program`"),
+        ("run = './arm'", "arm is built for ARM"),
         ("run = 'sh {nmae}'", "2:7: unknown placeholder `{nmae}`"),
         ("run = 'sh'\ncount = 33", "3:9: expected 1 to 32"),
         ("run = 'sh'\nleader = '('", "3:10: invalid regular expression"),
         ("run = 'sh'\nafter = ['db']", "3:10: a machine can only wait for those above it"),
         ("run = 'sh'\nfaults = ['kil']", "did you mean `kill`?"),
         ("run = 'sh'\n[workload]\nclient = 'sh'", "a client needs a `model`"),
-        ("run = 'sh'\n[workload]\ndriver = 'mysql'", "4:10: unknown driver. Use one of: etcd"),
+        ("run = 'sh'\n[workload]\ndriver = 'mysql'", "4:10: unknown driver"),
         (
             "run = 'sh'\n[workload]\ndriver = 'redis'\nenvironment = { PYTHONHOME = '/none' }",
-            "4:10: this driver needs `python3` with the module `redis`. Run `apt-get",
+            "4:10: this driver needs `python3` with the module `redis`",
         ),
+        ("run = 'sh'\nrollback = true", "3:12: `rollback` has no effect: there is no `upgrade`"),
+        ("run = 'sh'\n[workload]\ncommand = 'sh'\nkeys = 3", "5:8: `keys` has no effect"),
+        ("run = 'sh'\n[workload]\nclient = 'sh'\nmodel = 'set'\nkeys = 3", "`keys` has no effect"),
+        ("run = 'sh'\n[machines.any-server]\nrun = 'sh'", "3:11: this name is reserved"),
         ("run = '{x}'\n[parameters]\nx = ['sh', 'no-such-program']", "2:7: cannot find"),
         (
             "run = 'sh'\n[workload]\nclient = 'sh'\nmodel = '{x}'\n\
@@ -35,6 +42,8 @@ fn mistakes_in_the_file_have_a_place_and_a_remedy() {
         project.write("protosim.toml", format!("[machines.db]\n{keys}\n"));
         project.run("sweep").has(2, &[expected]);
     }
+    project.write("protosim.toml", "machines.db.run = 'no-such-program'");
+    project.run("sweep").has(2, &["\nhint: install it"]);
 }
 
 #[test]
@@ -46,6 +55,13 @@ fn settings_that_cannot_apply_are_refused() {
     project.run("--seed 1 sweep").has(2, &["unexpected argument '--seed'"]);
     let wipe = r#"{"at": "1s", "do": {"copy-disk": {"node": "db"}}}"#;
     project.run_steps(wipe, "").has(2, &["`copy-disk` does not apply"]);
+    for (section, key) in [
+        (r#""disk": {"error_ppm": 1000000}"#, "`disk` has no effect"),
+        (r#""workload": {"requests": 5}"#, "`requests` has no effect"),
+    ] {
+        project.write("own.json", format!(r#"{{"format": 1, {section}, "steps": []}}"#));
+        project.run("run --scenario own.json").has(2, &["own.json:1:", key]);
+    }
 }
 
 #[test]

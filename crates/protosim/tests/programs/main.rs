@@ -8,6 +8,8 @@ mod maelstrom;
 mod properties;
 mod questions;
 mod settings;
+mod signatures;
+mod simulation;
 mod store;
 
 use std::fs;

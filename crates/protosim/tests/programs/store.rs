@@ -80,7 +80,7 @@ fn client() {
     }
 }
 
-fn store(name: &str) -> Project {
+pub(crate) fn store(name: &str) -> Project {
     let program = std::env::current_exe().unwrap();
     let run = |test| format!("'{} --ignored --exact store::{test}'", program.display());
     let (server, client) = (run("server"), run("client"));

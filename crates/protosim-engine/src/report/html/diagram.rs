@@ -11,6 +11,7 @@ use crate::engine::{Dropped, Incarnation, NodeIndex, NodeSet, PacketName, Time, 
 use crate::faults::Fault;
 use crate::fields::Fields;
 use crate::format;
+use crate::names::NodeNames;
 use crate::run::{EventView, Listener, NodeView, PacketView, Relevance};
 
 /// The most events that a diagram shows. Of a longer run, it shows the end.
@@ -79,7 +80,7 @@ type Open = (usize, Time);
 /// Records a run.
 #[derive(Debug, Default)]
 pub struct Diagram {
-    servers: u8,
+    names: NodeNames,
     /// The number of the first recorded event.
     first: u64,
     is_on: bool,
@@ -95,11 +96,11 @@ const MESSAGE_WIDTH: usize = 7;
 const WRITE_WIDTH: usize = 6;
 
 impl Diagram {
-    /// A diagram of a run with this many servers and events.
+    /// A diagram of a run with these nodes and this many events.
     #[must_use]
-    pub fn new(servers: u8, events: u64) -> Self {
+    pub fn new(names: NodeNames, events: u64) -> Self {
         let first = events.saturating_sub(EVENTS_MAX);
-        Self { servers, first, ..Self::default() }
+        Self { names, first, ..Self::default() }
     }
 
     pub(super) const fn rows(&self) -> &Rows {
@@ -114,8 +115,8 @@ impl Diagram {
         &mut self.texts
     }
 
-    pub(super) const fn servers(&self) -> u8 {
-        self.servers
+    pub(super) const fn names(&self) -> NodeNames {
+        self.names
     }
 
     fn push_event(&mut self, now: Time, node: NodeIndex, text: &str, sort: Sort) {
@@ -131,7 +132,7 @@ impl Diagram {
             return;
         }
         let name = packet.name;
-        let text = packet.message.evidence(self.servers);
+        let text = packet.message.evidence(self.names.servers);
         let text = self.texts.place(&text);
         self.messages.insert((name, packet.copy), (self.rows.messages.len(), now));
         let copy = if packet.copy > 0 { COPY } else { 0 };
@@ -154,7 +155,7 @@ impl Diagram {
     }
 
     fn push_state(&mut self, now: Time, node: NodeIndex, role: Role, fields: &Fields) {
-        if self.is_on && node.number() < self.servers {
+        if self.is_on && node.number() < self.names.servers {
             self.rows.states.push(now, node, role, fields, &mut self.texts);
         }
     }
@@ -253,7 +254,7 @@ impl Listener for Diagram {
     }
 
     fn after_step(&mut self, now: Time, node: NodeIndex, process: &dyn NodeView) {
-        if self.is_on && node.number() < self.servers {
+        if self.is_on && node.number() < self.names.servers {
             let mut fields = Fields::default();
             process.inspect(&mut fields);
             let role = if process.is_leader() { Role::Leader } else { Role::Follower };
@@ -277,7 +278,7 @@ impl Listener for Diagram {
     }
 
     fn fault_begins(&mut self, now: Time, fault: &Fault, nodes: NodeSet) {
-        let text = format::fault(fault, nodes, self.servers);
+        let text = format::fault(fault, nodes, self.names);
         let nodes = nodes.iter().map(NodeIndex::number).collect();
         let begin = now.as_ns();
         self.rows.bands.push(Band { step: self.step, begin, end: None, nodes, text });

@@ -9,7 +9,6 @@ use crate::engine::NodeIndex;
 use crate::engine::clock::EPOCH;
 use crate::explain::decision::Decision;
 use crate::explain::{Cause, Explanation};
-use crate::format;
 use crate::report::text::FailureContext;
 use crate::run::history::ClientHistory;
 use crate::run::{Outcome, Verdict};
@@ -86,9 +85,9 @@ pub fn run(
     history: &dyn ClientHistory,
 ) -> String {
     let clients = Clients::of_run(history, diagram.texts_mut());
-    let servers = diagram.servers();
+    let names = diagram.names();
     let mut findings = outcome.findings().map(|finding| {
-        let message = system.readable(&finding.message, servers);
+        let message = system.readable(&finding.message, names.servers);
         let words = system.words_for(finding, &message);
         Finding { property: finding.property, at: finding.at.as_ns(), message, words }
     });
@@ -118,8 +117,8 @@ pub fn run(
         decision: decision.as_ref().map(|decision| (decision.sentence(), decision)),
         epoch_ms: EPOCH.as_ns() / 1_000_000,
         commands: context.commands().collect(),
-        servers,
-        nodes: nodes.map(|node| format::node(node, servers)).collect(),
+        servers: names.servers,
+        nodes: nodes.map(|node| names.label(node)).collect(),
         kinds: system.names().kinds.messages,
         zones: system.names().kinds.zones,
         rows: diagram.rows(),

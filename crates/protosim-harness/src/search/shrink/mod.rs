@@ -5,7 +5,6 @@
 //! happened. It thins out the lists, and finally writes the steps as plainly as possible.
 
 mod crash_points;
-mod names;
 mod recorded;
 mod remove;
 mod renumber;
@@ -133,7 +132,7 @@ fn reduce(
         crash_points::anchor(system, &mut best, fails);
     }
     best.shrunk_from.get_or_insert(scenario.seed);
-    best.cluster.record();
+    system.record(&mut best);
     let outcome = confirm(system, &best, finding)?;
     let explanation = Explanation::of(system, &best, &outcome);
     best.description = explanation.sentences();

@@ -6,7 +6,6 @@ use protosim_engine::engine::Seed;
 use protosim_engine::faults::Selector;
 use protosim_engine::scenario::Scenario;
 
-use super::names::{numbered, rename_nodes};
 use super::search::Candidates;
 
 /// How many other seeds to try where removing a node changes all randomness anyway.
@@ -46,7 +45,7 @@ pub(super) fn clients(scenario: &Scenario, part: Range<usize>) -> Option<Scenari
     let left = scenario.cluster.clients().checked_sub(gone).filter(|left| *left > 0)?;
     let mut scenario = scenario.clone();
     scenario.cluster.set_clients(left);
-    rename_nodes(&mut scenario, &|word| match numbered(word, 'c') {
+    scenario.rename_nodes(&|word| match numbered(word, 'c') {
         Some(number) if part.contains(&number) => None,
         Some(number) if number >= part.end => Some(Selector::new(format!("c{}", number - gone))),
         Some(_) | None => Some(word.clone()),
@@ -63,7 +62,7 @@ pub(super) fn some_servers(scenario: &Scenario) -> Candidates<'_, Scenario> {
     Box::new(counts.flat_map(move |count| {
         let mut fewer = scenario.clone();
         fewer.cluster.set_servers(count);
-        rename_nodes(&mut fewer, &|word| match numbered(word, 'r') {
+        fewer.rename_nodes(&|word| match numbered(word, 'r') {
             Some(number) if number >= count => None,
             Some(_) | None => Some(word.clone()),
         });
@@ -98,4 +97,9 @@ pub(super) fn clients_reseeded(scenario: &Scenario) -> Candidates<'_, Scenario> 
 pub(super) fn reseeded(scenario: Scenario, count: u64) -> impl Iterator<Item = Scenario> {
     let seeds = std::iter::once(scenario.seed).chain((1..=count).map(Seed::new));
     seeds.map(move |seed| Scenario { seed, ..scenario.clone() })
+}
+
+/// The number in a name such as `r3` or `c12`, where `letter` is `r` or `c`.
+pub(super) fn numbered(word: &Selector, letter: char) -> Option<u8> {
+    word.word().strip_prefix(letter)?.parse().ok()
 }

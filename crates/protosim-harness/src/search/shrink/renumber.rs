@@ -8,8 +8,8 @@ use protosim_engine::scenario::{Action, Scenario};
 use protosim_engine::sut::Subject;
 use protosim_engine::system::System;
 
-use super::names::numbered;
 use super::remove;
+use super::remove::numbered;
 
 /// The scenario without some of the requests in its steps.
 pub(super) fn without_requests(

@@ -5,7 +5,7 @@ use protosim_engine::engine::Time;
 use protosim_engine::faults::{Fault, Gate, Selector, StepDuration};
 use protosim_engine::scenario::{Action, Scenario, UntypedStep};
 
-use super::names::{numbered, rename_nodes};
+use super::remove::numbered;
 use super::remove::{self, reseeded};
 use super::search::Candidates;
 
@@ -135,7 +135,7 @@ fn without(scenario: &Scenario, places: &[usize]) -> Scenario {
 
 fn swapped(scenario: &Scenario, (one, other): (u8, u8)) -> Scenario {
     let mut scenario = scenario.clone();
-    rename_nodes(&mut scenario, &|word| match numbered(word, 'r') {
+    scenario.rename_nodes(&|word| match numbered(word, 'r') {
         Some(number) if number == one => Some(Selector::new(format!("r{other}"))),
         Some(number) if number == other => Some(Selector::new(format!("r{one}"))),
         Some(_) | None => Some(word.clone()),

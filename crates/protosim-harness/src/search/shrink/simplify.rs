@@ -5,7 +5,7 @@ use protosim_engine::engine::{DiskRates, LinkRates, NodeIndex, Span, Time};
 use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration, Trigger};
 use protosim_engine::scenario::{Action, Clocks, Scenario};
 
-use super::names::numbered;
+use super::remove::numbered;
 use super::remove::reseeded;
 use super::search::Candidates;
 

@@ -22,15 +22,15 @@ pub struct Part {
 /// All parts that can be left out. Steps and packet faults count from 1.
 #[must_use]
 pub fn parts(scenario: &Scenario) -> Vec<Part> {
-    let mut parts = Vec::new();
+    let (spelled, mut parts) = (scenario.spelled(), Vec::new());
     let mut add = |name, content, text, rest: Option<Scenario>| {
         parts.extend(rest.map(|rest| Part { name, content, text, rest }));
     };
-    for (place, step) in scenario.steps.iter().enumerate() {
+    for (place, step) in spelled.steps.iter().enumerate() {
         let rest = remove::steps(scenario, place..place + 1);
         add((place + 1).to_string(), json!(step), sentences::step(step), rest);
     }
-    for (place, fault) in scenario.packet_faults.iter().enumerate() {
+    for (place, fault) in spelled.packet_faults.iter().enumerate() {
         let rest = remove::packet_faults(scenario, place..place + 1);
         add(format!("p{}", place + 1), json!(fault), sentences::packet_fault(fault), rest);
     }

@@ -1,0 +1,163 @@
+//! Records a run for other tools: its logs, its system calls, its packets and its files.
+
+use std::fmt;
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Write};
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use protosim_engine::engine::clock::EPOCH;
+use protosim_engine::engine::{Span, Time};
+use protosim_engine::format;
+use protosim_kernel::Packet;
+
+use crate::config::ConfigError;
+use crate::machine::Node;
+
+/// The header of a pcap file with times in nanoseconds, whose packets begin with their IP header.
+const PCAP_HEADER: [u32; 6] = [0xa1b2_3c4d, 0x0004_0002, 0, 0, 0x0004_0000, 101];
+
+/// The files that the user asks for. Each begins with the boot of the cluster.
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Debugging")]
+pub struct Capture {
+    /// Write the output of all programs to this file, or to stderr for `-`.
+    #[arg(long, value_name = "FILE")]
+    logs: Option<PathBuf>,
+    /// Write all system calls to this file as strace does, or to stderr for `-`.
+    #[arg(long, value_name = "FILE")]
+    strace: Option<PathBuf>,
+    /// Write all packets to this file, for Wireshark or tcpdump.
+    #[arg(long, value_name = "FILE")]
+    pcap: Option<PathBuf>,
+    /// Copy the files of each machine below this directory when the run ends. `replay --until`
+    /// chooses the moment.
+    #[arg(long, value_name = "DIR")]
+    files: Option<PathBuf>,
+}
+
+type Sink = Option<Box<dyn Write + Send>>;
+
+/// The destinations of one run's records.
+#[derive(Default)]
+pub struct Tap {
+    logs: Sink,
+    syscalls: Sink,
+    packets: Sink,
+    files: Option<PathBuf>,
+    /// The length of the boot, once it is over.
+    pub(crate) age: Option<Span>,
+}
+
+impl Capture {
+    /// The paths that it names.
+    pub fn paths(&self) -> impl Iterator<Item = &PathBuf> {
+        [&self.logs, &self.strace, &self.pcap, &self.files].into_iter().flatten()
+    }
+
+    /// Creates the files, if it names any.
+    ///
+    /// # Errors
+    ///
+    /// If one of them cannot be created.
+    pub fn create(self) -> Result<Option<Tap>, ConfigError> {
+        if self.paths().next().is_none() {
+            return Ok(None);
+        }
+        let create = |path: Option<PathBuf>| -> Result<Sink, String> {
+            Ok(Some(match path {
+                None => return Ok(None),
+                Some(path) if path == Path::new("-") => Box::new(io::stderr()),
+                Some(path) => {
+                    let refuse = |error| format!("cannot create {}: {error}", path.display());
+                    Box::new(BufWriter::new(File::create(&path).map_err(refuse)?))
+                }
+            }))
+        };
+        let (logs, syscalls, packets) =
+            (create(self.logs)?, create(self.strace)?, create(self.pcap)?);
+        let mut tap = Tap { logs, syscalls, packets, files: self.files, age: None };
+        write(&mut tap.packets, PCAP_HEADER.map(u32::to_le_bytes).as_flattened());
+        Ok(Some(tap))
+    }
+}
+
+/// Writes to a sink, and closes it after its first error.
+fn write(sink: &mut Sink, bytes: &[u8]) {
+    if let Some(Err(error)) = sink.as_mut().map(|sink| sink.write_all(bytes)) {
+        warn(&error);
+        *sink = None;
+    }
+}
+
+fn warn(error: &io::Error) {
+    writeln!(io::stderr(), "warning: a record of this run is incomplete: {error}").ok();
+}
+
+impl Tap {
+    /// Records only the system calls.
+    pub(crate) fn of_syscalls(sink: impl Write + Send + 'static) -> Self {
+        Self { syscalls: Some(Box::new(sink)), ..Self::default() }
+    }
+
+    pub(crate) const fn has_syscalls(&self) -> bool {
+        self.syscalls.is_some()
+    }
+
+    /// The start of a line. The times of the run are those of its report.
+    fn stamp(&self, now: Time, name: &str) -> String {
+        format!("{}{} {name}", if self.age.is_some() { "" } else { "boot " }, format::time(now))
+    }
+
+    pub(crate) fn line(&mut self, now: Time, name: &str, line: &str) {
+        let stamp = self.stamp(now, name);
+        write(&mut self.logs, format!("{stamp} {line}\n").as_bytes());
+    }
+
+    pub(crate) fn syscalls(&mut self, now: Time, name: &str, syscalls: Vec<String>) {
+        let stamp = self.stamp(now, name);
+        for call in syscalls {
+            write(&mut self.syscalls, format!("{stamp} {call}\n").as_bytes());
+        }
+    }
+
+    pub(crate) fn packet(&mut self, now: Time, packet: &Packet) {
+        // A message between agents has no ports, and can be longer than any packet of IPv4.
+        if packet.ports() == (0, 0) && packet.data().len() > 65_000 {
+            return;
+        }
+        let time = EPOCH.plus(self.age.unwrap_or_default()).as_ns() + now.as_ns();
+        let bytes = packet.to_ipv4();
+        let header =
+            [time / 1_000_000_000, time % 1_000_000_000, bytes.len() as u64, bytes.len() as u64];
+        let header = header.map(|field| u32::try_from(field).unwrap_or(u32::MAX).to_le_bytes());
+        write(&mut self.packets, &[header.as_flattened(), &bytes].concat());
+    }
+
+    /// Copies the files of the machines, and completes all records.
+    pub(crate) fn finish(mut self, nodes: &mut [Node]) {
+        let mut sinks =
+            [&mut self.logs, &mut self.syscalls, &mut self.packets].into_iter().flatten();
+        let flushed = sinks.try_for_each(|sink| sink.flush());
+        let copied = self.files.iter().try_for_each(|directory| {
+            nodes.iter_mut().try_for_each(|node| copy_files(node, directory))
+        });
+        flushed.and(copied).err().iter().for_each(warn);
+    }
+}
+
+fn copy_files(node: &mut Node, directory: &Path) -> io::Result<()> {
+    let directory = directory.join(&node.supervisor().config.name);
+    for (path, contents) in node.machine.kernel.files() {
+        let path = directory.join(path.trim_start_matches('/'));
+        fs::create_dir_all(path.parent().unwrap_or(&directory))?;
+        fs::write(path, contents)?;
+    }
+    Ok(())
+}
+
+impl fmt::Debug for Tap {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Tap").field("age", &self.age).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,143 @@
+//! A cluster with its workload and its oracles.
+
+#![expect(clippy::disallowed_types, reason = "the workers of a cluster share what they learn")]
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::{Arc, Mutex};
+
+use protosim_engine::engine::Seed;
+use protosim_engine::model::HistoryVerdict;
+use protosim_engine::scenario::{Overrides, Profile};
+use protosim_linux::SpinLoop;
+
+use crate::capture::Tap;
+use crate::config::{Config, ConfigError};
+use crate::draw;
+use crate::history::History;
+use crate::oracle::{Oracle, Servers};
+use crate::pool::{Pool, lock};
+use crate::scenario::{Scenario, Settings};
+use crate::workload::Workload;
+
+/// Whether the servers are in a situation that some run must reach.
+pub type Mark = Box<dyn Fn(Servers<'_>) -> bool + Send + Sync>;
+
+/// Machines, their workload, and the oracles that judge their runs.
+pub struct Cluster {
+    /// The machines with the first value of each parameter.
+    pub config: Arc<Config>,
+    /// What the clients do.
+    pub workload: Arc<dyn Workload>,
+    /// What must hold, besides that no program crashes or logs a forbidden line.
+    pub oracles: Vec<Arc<dyn Oracle>>,
+    /// Coverage marks with their names.
+    pub marks: Vec<(&'static str, Mark)>,
+    pub(crate) parameters: Option<Parameters>,
+    pub(crate) pool: Pool,
+    pub(crate) learned: Mutex<Learned>,
+}
+
+/// Parameters, of which each seed draws one value.
+///
+/// A setting changes commands and files, so the cluster must boot again. Consecutive seeds share
+/// their settings, and with them a snapshot.
+pub(crate) struct Parameters {
+    pub(crate) values: BTreeMap<String, Vec<String>>,
+    pub(crate) seeds_per_boot: u32,
+    pub(crate) resolve: Box<Resolve>,
+}
+
+type Resolve = dyn Fn(&Settings) -> Result<Config, ConfigError> + Send + Sync;
+
+/// What the runs of a cluster have found out, and what the next one must record.
+#[derive(Debug, Default)]
+pub(crate) struct Learned {
+    /// The features of the CPU, and the hash of each program that any run has loaded.
+    pub(crate) environment: BTreeMap<String, String>,
+    /// The loops that spin without a system call. A run that finds a new one may not repeat.
+    pub(crate) spin_loops: Vec<SpinLoop>,
+    /// Hashes of the scenarios that have run to their end without a new loop.
+    pub(crate) warmed_up: BTreeSet<u64>,
+    pub(crate) tap: Option<Tap>,
+    configs: BTreeMap<Settings, Arc<Config>>,
+}
+
+impl Cluster {
+    /// A cluster without oracles and marks.
+    #[must_use]
+    pub fn new(config: Arc<Config>, workload: Arc<dyn Workload>) -> Self {
+        let (oracles, marks, parameters, pool, learned) = Default::default();
+        Self { config, workload, oracles, marks, parameters, pool, learned }
+    }
+
+    /// Draws the scenario of a seed.
+    #[must_use]
+    pub fn draw(&self, seed: Seed, overrides: &Overrides) -> Scenario {
+        if let Some(scenario) = self.workload.draw(seed, overrides) {
+            return scenario;
+        }
+        let is_given = overrides.profile != Profile::default();
+        let profile = if is_given { overrides.profile } else { self.config.profile };
+        let mut scenario = draw::scenario(&self.config, seed, &Overrides { profile, ..*overrides });
+        let block =
+            seed.number() / self.parameters.as_ref().map_or(1, |it| it.seeds_per_boot.into());
+        for (name, values) in self.choices() {
+            let stream = &mut Seed::new(block).stream(&format!("setting {name}"));
+            let value = if block == 0 { &values[0] } else { stream.pick(values) };
+            scenario.cluster.settings.insert(name.clone(), value.clone());
+        }
+        scenario
+    }
+
+    /// Lets the next run of a sweep or a command fill `tap`. Later runs only explain that one.
+    pub fn record_next_run(&self, tap: Tap) {
+        lock(&self.learned).tap = Some(tap);
+    }
+
+    /// The verdicts of all oracles. Unless the history is `whole`, some of them must wait.
+    pub(crate) fn judge(
+        &self,
+        history: &History,
+        is_whole: bool,
+        steps: u64,
+    ) -> Vec<HistoryVerdict> {
+        let oracles = self.oracles.iter().filter(|it| is_whole || !it.needs_whole_history());
+        oracles.flat_map(|oracle| oracle.judge(history, steps)).collect()
+    }
+
+    /// The parameters that have several values.
+    fn choices(&self) -> impl Iterator<Item = (&String, &Vec<String>)> {
+        let all = self.parameters.iter().flat_map(|parameters| &parameters.values);
+        all.filter(|(_, values)| values.len() > 1)
+    }
+
+    /// The value of each parameter that has several. One that `--set` has fixed is not among them.
+    pub(crate) fn complete(&self, settings: &Settings) -> Settings {
+        let value = |name, values: &Vec<String>| settings.get(name).unwrap_or(&values[0]).clone();
+        self.choices().map(|(name, values)| (name.clone(), value(name, values))).collect()
+    }
+
+    /// The configuration with these settings. Only its machines count.
+    pub(crate) fn with(&self, settings: &Settings) -> Result<Arc<Config>, ConfigError> {
+        let has = |name| self.parameters.as_ref().is_some_and(|it| it.values.contains_key(name));
+        if let Some(name) = settings.keys().find(|name| !has(*name)) {
+            return Err(format!("the cluster has no parameter `{name}`").into());
+        }
+        let settings = self.complete(settings);
+        let Some(parameters) = self.parameters.as_ref().filter(|_| !settings.is_empty()) else {
+            return Ok(Arc::clone(&self.config));
+        };
+        let configs = &mut lock(&self.learned).configs;
+        if !configs.contains_key(&settings) {
+            configs.insert(settings.clone(), Arc::new((parameters.resolve)(&settings)?));
+        }
+        Ok(Arc::clone(&configs[&settings]))
+    }
+}
+
+impl fmt::Debug for Cluster {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Cluster").field("config", &self.config).finish_non_exhaustive()
+    }
+}

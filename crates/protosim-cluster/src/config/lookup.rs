@@ -1,0 +1,319 @@
+//! Finds the programs of commands on the host, and the directories that machines must see.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io::Read as _;
+use std::path::{Path, PathBuf};
+
+use protosim_kernel::Command;
+
+use super::error::ConfigError;
+use super::machine::Program;
+
+/// The environment of all programs, unless the test replaces a variable.
+const ENVIRONMENT: [(&str, &str); 4] = [
+    ("ANTITHESIS_SDK_LOCAL_OUTPUT", "/dev/assertions"),
+    ("HOME", "/home/user"),
+    ("LANG", "C.UTF-8"),
+    // Python would keep its output in a buffer, so reports would lack it.
+    ("PYTHONUNBUFFERED", "1"),
+];
+
+const SYSTEM_PATH: [&str; 6] =
+    ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"];
+
+/// Machines see these in any case.
+const SYSTEM: [&str; 7] = ["/usr", "/etc", "/bin", "/sbin", "/lib", "/lib32", "/lib64"];
+
+/// A command with one of these characters outside of quotes needs a shell.
+const SHELL_SYNTAX: &str = "|&;<>()$`*?[~#\n";
+
+/// Programs whose first argument says more than their own name.
+const INTERPRETERS: [&str; 7] = ["python", "node", "ruby", "perl", "bash", "sh", "java"];
+
+/// Environment variables by name.
+pub type Environment = BTreeMap<String, String>;
+
+/// Finds programs, and remembers which directories they need.
+#[derive(Debug)]
+pub struct Lookup {
+    /// The directory of the file.
+    directory: PathBuf,
+    /// The unpacked image that replaces the host's `/`.
+    root: Option<PathBuf>,
+    /// The directories of the key `path`.
+    path: Vec<PathBuf>,
+    /// The directories of the host's `PATH` in which a program was found.
+    discovered: Vec<PathBuf>,
+    visible: BTreeSet<PathBuf>,
+}
+
+impl Lookup {
+    /// Looks relative to the `directory` of a test, in the image `root` if there is one.
+    #[must_use]
+    pub fn new(directory: &Path, root: Option<PathBuf>) -> Self {
+        let visible = BTreeSet::from([directory.to_owned()]);
+        Self {
+            directory: directory.to_owned(),
+            root,
+            path: Vec::new(),
+            discovered: Vec::new(),
+            visible,
+        }
+    }
+
+    /// Lets machines read a directory of the host.
+    ///
+    /// # Errors
+    ///
+    /// If it does not exist.
+    pub fn show(&mut self, directory: &str) -> Result<(), ConfigError> {
+        let directory = fs::canonicalize(self.directory.join(directory))
+            .map_err(|error| format!("cannot read {directory}: {error}"))?;
+        self.visible.insert(directory);
+        Ok(())
+    }
+
+    /// Adds a directory to `PATH`. The component `*` stands for the last name that fits, such as
+    /// that of the newest version.
+    pub(crate) fn search(&mut self, pattern: &str) -> Result<(), ConfigError> {
+        let mut directory = self.directory.join(pattern);
+        if let Some((parent, rest)) = pattern.split_once("/*/") {
+            let parent = self.directory.join(parent);
+            let names = fs::read_dir(self.on_host(&parent)).into_iter().flatten().flatten();
+            let fitting = names.map(|entry| parent.join(entry.file_name()).join(rest));
+            let fitting = fitting.filter(|path| self.on_host(path).is_dir());
+            directory =
+                fitting.max_by_key(|it| (it.as_os_str().len(), it.clone())).unwrap_or(directory);
+        }
+        if !self.on_host(&directory).is_dir() {
+            let error = ConfigError::new(format!("there is no directory {pattern}"));
+            return Err(error.hint("install the package that has it"));
+        }
+        self.show_installation(&directory);
+        self.path.push(directory);
+        Ok(())
+    }
+
+    /// The `PATH` of the machines.
+    fn path(&self) -> String {
+        self.searched().map(Path::to_string_lossy).collect::<Vec<_>>().join(":")
+    }
+
+    /// Discovered directories come last, so that their other programs shadow none of the system.
+    fn searched(&self) -> impl Iterator<Item = &Path> {
+        let [own, discovered] = [&self.path, &self.discovered].map(|it| it.iter().map(Path::new));
+        own.chain(SYSTEM_PATH.map(Path::new)).chain(discovered)
+    }
+
+    /// The directories that machines see in addition to those of the system.
+    #[must_use]
+    pub fn visible(&self) -> Vec<String> {
+        let is_covered = |path: &Path| {
+            self.visible.iter().any(|other| other != path && path.starts_with(other))
+                || self.root.is_none() && SYSTEM.iter().any(|system| path.starts_with(system))
+        };
+        let visible = self.visible.iter().filter(|path| !is_covered(path));
+        visible.map(|path| path.display().to_string()).collect()
+    }
+
+    /// The usual environment of programs, apart from `PATH`.
+    #[must_use]
+    pub fn environment() -> Environment {
+        ENVIRONMENT.map(|(name, value)| (name.to_owned(), value.to_owned())).into()
+    }
+
+    /// The program of a command line, which starts in `/data`. `is_own` accepts paths that only
+    /// exist on the machine.
+    ///
+    /// # Errors
+    ///
+    /// If the program does not exist, or is not built for this kind of computer.
+    pub fn program(
+        &mut self,
+        text: &str,
+        mut environment: Environment,
+        is_own: impl Fn(&str) -> bool,
+    ) -> Result<Program, ConfigError> {
+        let (name, arguments) = self.command(text, is_own)?;
+        environment.entry("PATH".to_owned()).or_insert_with(|| self.path());
+        let (environment, directory) = (environment.into_iter().collect(), "/data".to_owned());
+        Ok(Program { name, command: Command { arguments, environment, directory } })
+    }
+
+    /// The name and the arguments of a command.
+    pub(crate) fn command(
+        &mut self,
+        text: &str,
+        is_own: impl Fn(&str) -> bool,
+    ) -> Result<(String, Vec<String>), ConfigError> {
+        let text = text.trim();
+        let mut words = shlex::split(text).ok_or("the command has an unclosed quote")?;
+        let program = words.first().ok_or("the command is empty")?;
+        if needs_shell(text) || program.contains('=') {
+            // Any word may be a program, and any may be missing on purpose.
+            for word in &words {
+                self.find(word).ok();
+            }
+            return Ok((name(&words), ["/bin/sh", "-c", text].map(str::to_owned).into()));
+        }
+        if !is_own(program) {
+            let path = self.find(program)?;
+            check_format(&self.on_host(&path))?;
+            words[0] = path.display().to_string();
+        }
+        Ok((name(&words), words))
+    }
+
+    fn has(&self, path: &Path) -> bool {
+        let path = self.on_host(path);
+        // A link in an image may point to a path that only makes sense in there.
+        path.is_file() || self.root.is_some() && path.is_symlink()
+    }
+
+    /// All programs with this name, the preferred one first.
+    pub(crate) fn candidates(&self, program: &str) -> Vec<PathBuf> {
+        let of_host = std::env::var_os("PATH").filter(|_| self.root.is_none());
+        let of_host: Vec<_> = of_host.iter().flat_map(std::env::split_paths).collect();
+        let directories = self.searched().chain(of_host.iter().map(Path::new));
+        let paths = directories.map(|directory| directory.join(program));
+        paths.filter(|path| path.is_absolute() && self.has(path)).collect()
+    }
+
+    /// Finds a program, and makes it visible, with its interpreter if it is a script.
+    fn find(&mut self, program: &str) -> Result<PathBuf, ConfigError> {
+        let found = self.find_file(program)?;
+        if let Some(interpreter) = interpreter(&self.on_host(&found)) {
+            // The setup of a machine may still create it.
+            self.find_file(&interpreter).ok();
+        }
+        Ok(found)
+    }
+
+    fn find_file(&mut self, program: &str) -> Result<PathBuf, ConfigError> {
+        let found = if program.contains('/') {
+            let path: PathBuf = self.directory.join(program).components().collect();
+            Some(path)
+                .filter(|it| self.has(it))
+                .ok_or_else(|| format!("there is no program {program}"))?
+        } else {
+            self.candidates(program).into_iter().next().ok_or_else(|| {
+                ConfigError::new(format!("cannot find `{program}`"))
+                    .hint("install it, or add its directory to `path`")
+            })?
+        };
+        let real = fs::canonicalize(&found).ok();
+        for directory in
+            [Some(&found), real.as_ref()].into_iter().flatten().flat_map(|it| it.parent())
+        {
+            self.show_installation(directory);
+        }
+        if let Some(directory) = found.parent().filter(|_| !program.contains('/'))
+            && !self.searched().any(|known| known == directory)
+        {
+            self.discovered.push(directory.to_owned());
+        }
+        Ok(found)
+    }
+
+    /// Shows a directory of programs. For `PREFIX/bin` that is all of `PREFIX`, with its libraries.
+    fn show_installation(&mut self, directory: &Path) {
+        let prefix =
+            directory.parent().filter(|it| directory.ends_with("bin") && it.parent().is_some());
+        if self.root.is_none() {
+            self.visible.extend(fs::canonicalize(prefix.unwrap_or(directory)));
+        }
+    }
+
+    /// Where the host has what machines see at `path`.
+    fn on_host(&self, path: &Path) -> PathBuf {
+        match (&self.root, path.strip_prefix("/")) {
+            (Some(root), Ok(inner)) if !self.visible.iter().any(|it| path.starts_with(it)) => {
+                root.join(inner)
+            }
+            _ => path.to_owned(),
+        }
+    }
+}
+
+fn needs_shell(text: &str) -> bool {
+    let (mut quote, mut letters) = (None, text.chars());
+    while let Some(letter) = letters.next() {
+        match (quote, letter) {
+            (Some(open), _) if letter == open => quote = None,
+            (Some('\''), _) => {}
+            (_, '\\') => drop(letters.next()),
+            (Some(_), '$' | '`') => return true,
+            (None, '\'' | '"') => quote = Some(letter),
+            (None, _) if SHELL_SYNTAX.contains(letter) => return true,
+            _ => {}
+        }
+    }
+    false
+}
+
+/// The name of a command in reports: that of its program or script.
+fn name(words: &[String]) -> String {
+    let base = |word: &String| word.rsplit('/').next().unwrap_or_default().to_owned();
+    let last_exec = words.iter().rposition(|word| word == "exec").map_or(0, |place| place + 1);
+    let mut words = words[last_exec..].iter().filter(|word| !word.contains('='));
+    let program = words.next().map(base).unwrap_or_default();
+    let is_interpreter =
+        INTERPRETERS.contains(&program.trim_end_matches(|it: char| !it.is_alphabetic()));
+    let script = words.find(|word| !word.starts_with('-')).filter(|it| !it.contains(' '));
+    script.filter(|_| is_interpreter).map_or(program, base)
+}
+
+/// The program after `#!` or `#!/usr/bin/env`, if the file is a script.
+pub(crate) fn interpreter(path: &Path) -> Option<String> {
+    let mut header = Vec::new();
+    File::open(path).ok()?.take(256).read_to_end(&mut header).ok()?;
+    let header = String::from_utf8_lossy(header.strip_prefix(b"#!")?);
+    let mut words = header.lines().next()?.split_whitespace();
+    words
+        .find(|word| !word.ends_with("/env") && !word.starts_with('-') && !word.contains('='))
+        .map(str::to_owned)
+}
+
+/// Refuses a file that is neither a script nor an executable for Linux on x86-64.
+fn check_format(path: &Path) -> Result<(), ConfigError> {
+    let mut header = Vec::new();
+    if File::open(path).and_then(|file| file.take(20).read_to_end(&mut header)).is_err() {
+        return Ok(());
+    }
+    let found = match header[..] {
+        [b'#', b'!', ..] | [0x7f, b'E', b'L', b'F', 2, .., 62, 0] => return Ok(()),
+        [0x7f, b'E', b'L', b'F', .., 183, 0] => "is built for ARM",
+        [0x7f, b'E', b'L', b'F', 1, ..] => "is a 32-bit program",
+        [0x7f, b'E', b'L', b'F', ..] => "is built for another processor",
+        _ => "is neither an ELF executable nor a script that starts with `#!`",
+    };
+    Err(ConfigError::new(format!("{} {found}", path.display()))
+        .hint("use a build for Linux on x86-64"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_shell_syntax_needs_a_shell() {
+        for plain in ["etcd --name a", "psql -c 'select * from t;'", r#"echo "a;b" \; \"#] {
+            assert!(!needs_shell(plain), "{plain}");
+        }
+        for script in ["a && b", r#"echo "$HOME""#, "cat <file", "a\nb"] {
+            assert!(needs_shell(script), "{script}");
+        }
+    }
+
+    #[test]
+    fn commands_are_named_after_their_program_or_script() {
+        for (command, expected) in [
+            ("/usr/bin/etcd --name a", "etcd"),
+            ("python3.11 -u /x/web.py", "web.py"),
+            ("cd /data && A=1 exec redis-server x.conf", "redis-server"),
+        ] {
+            assert_eq!(name(&shlex::split(command).unwrap()), expected);
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! Checks guarantees that need no search, such as unique IDs, with the reader of history files.
+
+use linearizability::read::{Content, ModelName, ReadOptions, read};
+use protosim_engine::model::HistoryVerdict;
+use serde_json::Value;
+
+use super::record::{Entry, History};
+
+/// A violation of a guarantee.
+#[derive(Clone, Debug)]
+pub struct Breach {
+    /// The name of the guarantee, such as `eventually consistent`.
+    pub guarantee: &'static str,
+    /// The kind of anomaly, such as `lost`.
+    pub name: &'static str,
+    /// What has happened.
+    pub reason: String,
+    /// The positions of the entries that show it.
+    pub members: Vec<usize>,
+}
+
+impl History {
+    /// Checks the guarantee of `model`. `lines` turns an entry and its line in a history file into
+    /// the lines for the checker, and `last` follows them. `judge` drops or words each breach.
+    pub fn check_guarantee(
+        &self,
+        model: ModelName,
+        lines: impl Fn(&Entry, Value) -> Vec<Value>,
+        last: &str,
+        judge: impl Fn(Breach) -> Option<Breach>,
+    ) -> Vec<HistoryVerdict> {
+        let (mut file, mut origins) = (String::new(), Vec::new());
+        for (position, entry) in self.entries.iter().enumerate() {
+            if entry.input.is_admin() {
+                continue;
+            }
+            for mut line in lines(entry, entry.input.line(entry.output()).into()) {
+                origins.push(position);
+                (line["process"], line["call"]) = (origins.len().into(), entry.call.into());
+                if !entry.is_pending() {
+                    line["return"] = entry.returned().into();
+                }
+                file += &format!("{line}\n");
+            }
+        }
+        if origins.is_empty() {
+            return Vec::new();
+        }
+        let options = ReadOptions { model: Some(model), ..ReadOptions::default() };
+        let workload = match read((file + last).as_bytes(), &options).map(|it| it.content) {
+            Ok(Content::Workload(workload)) => workload,
+            Ok(_) => return vec![HistoryVerdict::Unknown("the model needs a search".to_owned())],
+            Err(error) => {
+                return vec![HistoryVerdict::Unknown(format!("invalid history: {error}"))];
+            }
+        };
+        let findings = match workload.check(&|| false) {
+            Ok(findings) => findings,
+            Err(reason) => return vec![HistoryVerdict::Unknown(reason.to_owned())],
+        };
+        let (mut verdicts, mut names) = (Vec::new(), Vec::new());
+        for finding in findings {
+            let (reason, members) = with_operations(&finding.reason, &origins);
+            let (guarantee, name) = (workload.guarantee(), finding.name);
+            let breach = judge(Breach { guarantee, name, reason, members });
+            if let Some(Breach { guarantee, name, reason, members }) = breach
+                && !names.contains(&name)
+            {
+                names.push(name);
+                verdicts.push(self.violation(guarantee, name, reason, members));
+            }
+        }
+        verdicts
+    }
+}
+
+/// A reason that names operations instead of lines, and the positions of these operations.
+fn with_operations(reason: &str, origins: &[usize]) -> (String, Vec<usize>) {
+    let mut parts = reason.split("line ");
+    let (mut text, mut members) = (parts.next().unwrap_or_default().to_owned(), Vec::new());
+    for part in parts {
+        let rest = part.trim_start_matches(|letter: char| letter.is_ascii_digit());
+        let number = part[..part.len() - rest.len()].parse::<usize>().ok();
+        match number.and_then(|number| origins.get(number.checked_sub(1)?)) {
+            Some(position) => {
+                text += &format!("operation {position}{rest}");
+                members.push(*position);
+            }
+            None => text += &format!("line {part}"),
+        }
+    }
+    (text, members)
+}

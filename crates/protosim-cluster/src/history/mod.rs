@@ -1,0 +1,12 @@
+//! What clients have seen, and the checks that all workloads share.
+
+mod anomaly;
+mod guarantee;
+mod operation;
+mod record;
+
+pub use self::anomaly::{Anomaly, Diagnosis};
+pub use self::guarantee::Breach;
+pub(crate) use self::operation::is_key;
+pub use self::operation::{Answer, Operation, Output};
+pub use self::record::{Entry, History, Outages, output};

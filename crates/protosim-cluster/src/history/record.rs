@@ -1,0 +1,115 @@
+//! The history of a run: the operations of its clients, and the outages of its servers.
+
+use std::collections::BTreeSet;
+
+use linearizability::{Evidence, Recorder};
+use protosim_engine::engine::{NodeIndex, Time};
+use protosim_engine::format;
+use protosim_engine::model::HistoryVerdict;
+use protosim_engine::names::NodeNames;
+use protosim_engine::run::{Finding, FindingKind};
+use protosim_engine::sut::{ClientEvent, Seen};
+
+use super::operation::{Answer, Operation, Output};
+
+/// An operation with its answer. Times are nanoseconds since the start of the run.
+pub type Entry = linearizability::Operation<Operation, Answer>;
+
+/// The result of an entry, if it is known to have taken effect.
+#[must_use]
+pub fn output(entry: &Entry) -> Option<&Output> {
+    entry.output()?.output()
+}
+
+/// What has happened to the servers.
+#[derive(Clone, Debug, Default)]
+pub struct Outages {
+    /// When one has stopped or started, in order.
+    pub stops: Vec<Time>,
+    /// When one has lost its power, in order.
+    pub power_losses: Vec<Time>,
+    /// When the first fault has begun that may delay a sync.
+    pub delayed: Option<Time>,
+}
+
+/// What an oracle sees of a run.
+#[derive(Clone, Debug)]
+pub struct History {
+    /// The operations in the order of their requests. Evidence refers to positions in this list.
+    pub entries: Vec<Entry>,
+    /// The processes that have given up their last operation. Other pending ones still wait.
+    pub given_up: BTreeSet<u64>,
+    /// `None` if a report judges the operations alone.
+    pub outages: Option<Outages>,
+    /// The names of the machines.
+    pub names: NodeNames,
+}
+
+impl History {
+    /// The history of these events. A cause precedes its effect, also at an equal simulated time.
+    pub(crate) fn new(
+        seen: &[Seen<Operation, Answer>],
+        outages: Option<Outages>,
+        names: NodeNames,
+    ) -> Self {
+        let (mut recorder, mut given_up, mut now) = (Recorder::new(), BTreeSet::new(), -1);
+        for Seen { process, at, event } in seen {
+            now = at.as_ns().cast_signed().max(now + 1);
+            let recorded = match event {
+                ClientEvent::Invoked(operation) => {
+                    recorder.invoke(*process, now, operation.clone())
+                }
+                ClientEvent::Returned(answer) => recorder.complete(*process, now, answer.clone()),
+                ClientEvent::Restarted => {
+                    given_up.insert(*process);
+                    continue;
+                }
+            };
+            recorded.expect("a client has one open request at a time");
+        }
+        Self { entries: recorder.finish().into_operations(), given_up, outages, names }
+    }
+
+    /// The verdict that the entries at the positions `members` violate a property. `place` is the
+    /// kind of anomaly, which must not vary with the seed.
+    #[must_use]
+    pub fn violation(
+        &self,
+        property: &'static str,
+        place: &str,
+        reason: String,
+        mut members: Vec<usize>,
+    ) -> HistoryVerdict {
+        members.sort_unstable();
+        members.dedup();
+        let time = |at: i64| Time::from_ns(at.unsigned_abs());
+        let end = |entry: &Entry| entry.completion.as_ref().map_or(entry.call, |it| it.at);
+        let mut message = format!("{reason}\n");
+        for entry in members.iter().map(|member| &self.entries[*member]) {
+            let (returned, answer) = match entry.output() {
+                Some(answer) => (format::time(time(end(entry))), format!(" -> {answer}")),
+                None => ("never".to_owned(), String::new()),
+            };
+            let Entry { id, process, call, input, .. } = entry;
+            let server = input.server.map(|server| self.names.label(NodeIndex::new(server)) + ": ");
+            let (call, client) = (format::time(time(*call)), process.to_le_bytes()[0]);
+            message += &format!("\n    {call} .. {returned}  c{client}  ");
+            message += &format!("{}{input}{answer} (operation {id})", server.unwrap_or_default());
+        }
+        let last = members.iter().copied().max_by_key(|member| end(&self.entries[*member]));
+        let at = last.map_or(Time::ZERO, |last| time(end(&self.entries[last])));
+        let evidence = Evidence {
+            unplaced: last.unwrap_or(0),
+            reason,
+            operations: members,
+            is_sufficient: true,
+            attempts: Vec::new(),
+            is_complete: true,
+            concurrent: Vec::new(),
+            longest: Vec::new(),
+        };
+        let (kind, place) = (FindingKind::NotLinearizable, place.to_owned());
+        let finding = Finding { kind, property, place, message, at };
+        HistoryVerdict::NotLinearizable(Box::new(evidence), Box::new(finding))
+    }
+}

@@ -1,0 +1,65 @@
+//! A cluster of simulated Linux machines as an ordinary value.
+//!
+//! A [`Cluster`] describes machines, a workload and oracles. A [`Simulation`] is one run of it:
+//!
+//! ```no_run
+//! use protosim_cluster::{Cluster, Simulation, config::Flags};
+//! use protosim_engine::engine::{Seed, Time};
+//! use protosim_engine::faults::{Fault, Selector};
+//!
+//! let cluster = Cluster::load("protosim.toml".as_ref(), Flags::default())?;
+//! let mut run = Simulation::boot(&cluster, &cluster.draw(Seed::new(42), &Default::default()))?;
+//! run.run_until(Time::from_ns(2_000_000_000));
+//!
+//! // What would a power loss leave at this moment? The original does not notice.
+//! let mut fork = run.fork();
+//! fork.inject(&Fault::Crash { node: Selector::new("db") })?;
+//! fork.inject(&Fault::Restart { node: Selector::new("db") })?;
+//! println!("{:?}", fork.exec("db", "ls -l /data")?.stdout);
+//!
+//! println!("{:?}", run.finish().verdict);
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! The crate has no global configuration, so a process can simulate several clusters at once.
+//! It makes no promise of stability. Each module imports only from those above it:
+//!
+//! | module | purpose |
+//! |---|---|
+//! | [`config`] | the machines, their programs, and the timeouts of a test |
+//! | [`scenario`] | the section `cluster` of a scenario |
+//! | [`history`] | operations and answers, and the kinds of anomalies among them |
+//! | [`oracle`] | the trait [`Oracle`](oracle::Oracle), which judges a run |
+//! | [`machine`] | one machine: its kernel, its supervisor, and its share of the workload |
+//! | [`workload`] | the trait [`Workload`](workload::Workload), and the models of clients |
+//! | [`capture`] | logs, system calls, packets and files for other tools |
+//! | `draw` | the faults of a seed |
+//! | `pool` | the threads that own machines |
+//! | `cluster` | [`Cluster`], which joins all of these |
+//! | `simulation` | [`Simulation`]: the boot, the phases of a run, and its verdict |
+//! | `runner` | runs scenarios from snapshots on several threads |
+//! | `system` | connects a cluster to the sweeps, the shrinker and the reports |
+//! | [`manifest`] | reads a cluster from `protosim.toml` |
+//! | [`maelstrom`] | builds a cluster from the options of Maelstrom |
+
+pub mod capture;
+mod cluster;
+pub mod config;
+mod draw;
+pub mod history;
+#[cfg(test)]
+mod layers;
+pub mod machine;
+pub mod maelstrom;
+pub mod manifest;
+pub mod oracle;
+mod pool;
+mod runner;
+pub mod scenario;
+mod simulation;
+mod system;
+pub mod workload;
+
+pub use cluster::{Cluster, Mark};
+pub use runner::Runner;
+pub use simulation::{Monitor, Roles, Simulation, SimulationError};

@@ -1,0 +1,186 @@
+//! What a machine reports about itself.
+
+use protosim_engine::engine::process::{self, identity_of_text};
+use protosim_engine::faults::plan::CRASH_POINT;
+use protosim_engine::run::{ClientEvent, FindingKind, Relevance};
+
+use super::output;
+use crate::history::{Answer, Operation};
+use crate::oracle::Facts;
+
+/// The names of the kinds of [`Event`], for the triggers of a scenario.
+pub(crate) const KINDS: &[&str] = &[
+    "Invoked",
+    "Returned",
+    "GaveUp",
+    "Leads",
+    "Started",
+    "Ready",
+    "Logged",
+    "Syncing",
+    "Other",
+    CRASH_POINT,
+    "Commanded",
+    "Renamed",
+];
+
+/// What a machine reports about itself.
+#[derive(Clone, Debug)]
+pub enum Event {
+    /// A client begins an operation.
+    Invoked {
+        /// Its number. A final operation has none.
+        number: Option<u32>,
+        /// The operation.
+        operation: Operation,
+        /// The name of the server that it asks.
+        server: Option<String>,
+    },
+    /// The client has an answer.
+    Returned(Answer),
+    /// The outcome of the operation is unknown, for this reason.
+    GaveUp(String),
+    /// An administrative command or script has succeeded.
+    Commanded,
+    /// What a client has sent for its operation, in the language of the system, and how many
+    /// microseconds ago.
+    Sent(Vec<(u32, String)>),
+    /// A log line shows that the machine has become the leader.
+    Leads,
+    /// A program with this name has started.
+    Started(String),
+    /// The machine meets its conditions of readiness.
+    Ready,
+    /// A program has logged this line.
+    Logged(String),
+    /// A sync of this path has begun.
+    Syncing(String),
+    /// A power loss can leave other files now than before. The words name the call.
+    CrashPoint(String),
+    /// The machine is at the crash point after a rename.
+    Renamed,
+    /// The facts of the server have changed, as the words say. These are all of them.
+    Shown(String, Facts),
+    /// Any other change of the machine.
+    Noted(String),
+    /// A coverage mark exists, or has been reached.
+    Mark {
+        /// Its name.
+        name: String,
+        /// Whether it has been reached.
+        is_reached: bool,
+    },
+    /// A property is violated.
+    Violated(Box<Violation>),
+    /// The simulation cannot go on, for this reason.
+    Aborted(String),
+}
+
+/// A [`Finding`](protosim_engine::run::Finding) without its time.
+#[derive(Clone, Debug)]
+pub struct Violation {
+    pub(crate) kind: FindingKind,
+    pub(crate) property: &'static str,
+    pub(crate) place: String,
+    pub(crate) message: String,
+}
+
+impl Event {
+    pub(crate) fn violated(
+        kind: FindingKind,
+        property: &'static str,
+        place: String,
+        message: String,
+    ) -> Self {
+        Self::Violated(Box::new(Violation { kind, property, place, message }))
+    }
+
+    /// The text that follows the name of the machine.
+    pub(crate) fn text(&self) -> String {
+        match self {
+            Self::Invoked { operation, server: None, .. } => format!("requests {operation}"),
+            Self::Invoked { operation, server: Some(server), .. } => {
+                format!("sends {operation} to {server}")
+            }
+            Self::Returned(answer) => format!("receives {answer}"),
+            Self::GaveUp(reason) if reason.is_empty() => "does not know the outcome".to_owned(),
+            Self::GaveUp(reason) => format!("does not know the outcome ({reason})"),
+            Self::Commanded => "has done the work of an operator".to_owned(),
+            Self::Sent(commands) => {
+                let texts: Vec<&str> = commands.iter().map(|(_, text)| &**text).collect();
+                format!("has sent {}", texts.join("; "))
+            }
+            Self::Leads => "becomes leader".to_owned(),
+            Self::Started(name) => format!("starts {name}"),
+            Self::Ready => "is ready".to_owned(),
+            Self::Logged(line) => format!("logs {}", output::message(line)),
+            Self::Syncing(path) => format!("begins to sync {path}"),
+            Self::CrashPoint(words) => format!("is at the moment {words}"),
+            Self::Renamed => "has renamed a file".to_owned(),
+            Self::Shown(text, _) | Self::Noted(text) | Self::Aborted(text) => text.clone(),
+            Self::Mark { name, is_reached: true } => format!("reaches {name}"),
+            Self::Mark { name, is_reached: false } => format!("declares {name}"),
+            Self::Violated(violation) => format!("violates {}", violation.property),
+        }
+    }
+
+    /// Its effect on the request of a client.
+    pub(crate) fn of_client(&self) -> Option<ClientEvent<Operation, Answer>> {
+        if let Self::Invoked { operation, .. } = self {
+            Some(ClientEvent::Invoked(operation.clone()))
+        } else if let Self::Returned(answer) = self {
+            Some(ClientEvent::Returned(answer.clone()))
+        } else {
+            matches!(self, Self::GaveUp(_)).then_some(ClientEvent::Restarted)
+        }
+    }
+
+    pub(crate) fn relevance(&self) -> Relevance {
+        match self {
+            Self::Invoked { .. } | Self::Returned(_) | Self::GaveUp(_) => {
+                Relevance::Step { operation: 0 }
+            }
+            Self::Leads | Self::Started(_) | Self::Noted(_) | Self::Violated(_) => Relevance::Turn,
+            Self::Shown(..) => Relevance::Hint,
+            Self::Logged(line) if output::is_error(line) => Relevance::Hint,
+            Self::Logged(_)
+            | Self::Syncing(_)
+            | Self::CrashPoint(_)
+            | Self::Renamed
+            | Self::Commanded
+            | Self::Sent(_)
+            | Self::Ready
+            | Self::Mark { .. }
+            | Self::Aborted(_) => Relevance::Routine,
+        }
+    }
+}
+
+impl process::Event for Event {
+    fn describe(&self) -> (u8, u64) {
+        let kind = match self {
+            Self::Invoked { .. } => 0,
+            Self::Returned(_) => 1,
+            Self::GaveUp(_) => 2,
+            Self::Leads => 3,
+            Self::Started(_) => 4,
+            Self::Ready => 5,
+            Self::Logged(_) => 6,
+            Self::Syncing(_) => 7,
+            Self::Sent(_)
+            | Self::Shown(..)
+            | Self::Noted(_)
+            | Self::Mark { .. }
+            | Self::Violated(_)
+            | Self::Aborted(_) => 8,
+            Self::CrashPoint(_) => 9,
+            Self::Commanded => 10,
+            Self::Renamed => 11,
+        };
+        (kind, identity_of_text(&self.text()))
+    }
+
+    fn identity(&self) -> Option<u64> {
+        if let Self::CrashPoint(words) = self { Some(identity_of_text(words)) } else { None }
+    }
+}

@@ -1,0 +1,16 @@
+//! One machine: its kernel, the supervisor of its programs, and its share of the workload.
+
+mod agent;
+mod assertions;
+mod event;
+mod node;
+pub(crate) mod output;
+mod supervisor;
+
+pub use self::agent::{Agent, ClientSettings, Counters, Machine, Work};
+pub(crate) use self::event::KINDS as EVENT_KINDS;
+pub use self::event::{Event, Violation};
+pub(crate) use self::node::Surroundings;
+pub use self::node::{Blueprint, Execution, Message, Node, Order};
+pub(crate) use self::supervisor::Purpose;
+pub use self::supervisor::{FACT, Goal};

@@ -1,0 +1,443 @@
+//! A machine as a node of the engine: its clocks, its packets and its power.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use protosim_engine::engine::process::{Context, Input, MessageInfo, Process};
+use protosim_engine::engine::random::Keyed;
+use protosim_engine::engine::{
+    Boot, Intervention, LocalTime, Mutation, NodeIndex, NodeSet, Seed, Span,
+};
+use protosim_engine::format;
+use protosim_engine::run::NOT_SIMULATED;
+use protosim_kernel::{self as kernel, Clocks, Exit, Packet, Stream};
+use protosim_linux::Host;
+
+use super::agent::{Agent, Counters, Machine, Work};
+use super::assertions;
+use super::event::{self, Event};
+use super::supervisor::{Goal, Purpose, Supervisor};
+use crate::config::{Config, ConfigError, MachineConfig, Program, address};
+use crate::history::Entry;
+
+/// The monotonic clock of a machine when its first program starts. Zero often means "never".
+const UPTIME: Span = Span::from_secs(1);
+
+/// The latest wall clock, in the year 2116. Linux accepts no time that is near an overflow either.
+const WALL_MAX: u64 = 1 << 62;
+
+/// The headers of IPv4 and TCP, in bytes.
+const HEADERS: usize = 40;
+
+/// What all nodes of one world share.
+#[derive(Clone, Debug)]
+pub(crate) struct Surroundings {
+    pub(crate) host: Rc<Host>,
+    pub(crate) config: Arc<Config>,
+    /// The number of machines that take part.
+    pub(crate) nodes: u8,
+    /// How long the machines have run before this world.
+    pub(crate) age: Span,
+    /// Whether each segment with data travels in two parts.
+    pub(crate) splits: bool,
+    /// Which of the draws decides about power losses.
+    pub(crate) draw: u32,
+    pub(crate) mutation: Option<Mutation>,
+    /// The machines without power. The monitor keeps it up to date.
+    pub(crate) off: Cell<NodeSet>,
+}
+
+/// The nodes that have not booted yet. Each is taken out when the engine boots it.
+#[derive(Debug)]
+pub struct Blueprint(pub(crate) RefCell<Vec<Option<Node>>>);
+
+/// A packet, named after the input that caused it. So it keeps its name, and with that its delay
+/// or loss, when the shrinker removes unrelated requests.
+#[derive(Clone, Debug)]
+pub struct Message {
+    pub(crate) packet: Packet,
+    identity: u64,
+}
+
+/// A command of the simulation to a machine.
+#[derive(Clone, Debug)]
+pub enum Order {
+    /// Get this far.
+    Reach(Goal),
+    /// Begin or end a fault.
+    Intervene(Intervention),
+    /// The faults stop, so no further thread is held.
+    EndHolds,
+    /// See [`Agent::assign`].
+    Work(Work),
+    /// See [`Agent::conclude`].
+    Conclude(Vec<Entry>),
+    /// The run ends: report unfinished lines, and start the command in the key `check`.
+    Check,
+    /// Run a program, and keep its output.
+    Exec(Arc<Program>),
+}
+
+/// What a command has printed on a machine, and how it has ended.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Execution {
+    /// The lines of its standard output.
+    pub stdout: Vec<String>,
+    /// The lines of its standard error.
+    pub stderr: Vec<String>,
+    /// `None` while it runs.
+    pub exit: Option<Exit>,
+}
+
+/// A machine in the world of the engine.
+#[derive(Debug)]
+pub struct Node {
+    pub(crate) machine: Machine,
+    pub(crate) agent: Option<Box<dyn Agent>>,
+    pub(crate) surroundings: Rc<Surroundings>,
+    /// Its packets that were under way at the end of the boot. The run sends them again.
+    pub(crate) in_flight: Vec<(NodeIndex, Message)>,
+    /// The system calls that no observer has taken yet.
+    pub(crate) syscalls: RefCell<Vec<String>>,
+    /// The words of the crash point at which the last step has ended.
+    pub(crate) crash_point: Option<String>,
+    /// How often it has got [`Order::Exec`], and the result of the last one.
+    pub(crate) executions: u32,
+    pub(crate) execution: Execution,
+    /// The errors for packets to addresses without a running machine, and when they are due.
+    errors: VecDeque<(u64, Packet)>,
+    /// The node's clock at the start of the run.
+    began: LocalTime,
+    /// The node's clock at the last boot, and the machine's monotonic clock at that moment.
+    booted: (LocalTime, u64),
+    names: Keyed,
+}
+
+impl Surroundings {
+    /// Those of a boot: all machines take part, and nothing goes wrong.
+    pub(crate) fn new(host: &Rc<Host>, config: &Arc<Config>) -> Self {
+        Self {
+            host: Rc::clone(host),
+            config: Arc::clone(config),
+            nodes: config.names.servers + config.names.clients,
+            age: Span::ZERO,
+            splits: false,
+            draw: 0,
+            mutation: None,
+            off: Cell::default(),
+        }
+    }
+
+    /// A kernel with the first files of the machine at `node`.
+    fn kernel(
+        &self,
+        node: NodeIndex,
+        own: &MachineConfig,
+        seed: Seed,
+    ) -> Result<kernel::Machine, ConfigError> {
+        let machines = (0..).zip(&self.config.machines);
+        let config = kernel::Config {
+            hosts: machines.map(|(position, it)| (it.name.clone(), address(position))).collect(),
+            visible: self.config.host.shared.clone(),
+            ..kernel::Config::new(&own.name, address(node.number()))
+        };
+        let mut kernel = self.host.machine(config, seed.number()).map_err(|it| it.to_string())?;
+        for (path, text) in &own.files {
+            let mode = if text.starts_with("#!") { 0o755 } else { 0o644 };
+            kernel.install(path, Some(text.as_bytes()), mode).map_err(|it| it.to_string())?;
+        }
+        Ok(kernel)
+    }
+}
+
+impl Node {
+    pub(crate) fn new(
+        surroundings: &Rc<Surroundings>,
+        node: NodeIndex,
+        config: &Arc<MachineConfig>,
+        seed: Seed,
+    ) -> Result<Self, ConfigError> {
+        let machine = Machine {
+            kernel: surroundings.kernel(node, config, seed)?,
+            supervisor: Supervisor::new(Arc::clone(config), surroundings.config.timeout),
+            now: 0,
+            uptime: 0,
+            cause: 0,
+            outbox: Vec::new(),
+            counters: Counters::new(),
+        };
+        Ok(Self {
+            machine,
+            agent: None,
+            surroundings: Rc::clone(surroundings),
+            in_flight: Vec::new(),
+            syscalls: RefCell::default(),
+            crash_point: None,
+            executions: 0,
+            execution: Execution::default(),
+            errors: VecDeque::new(),
+            began: LocalTime::ZERO,
+            booted: (LocalTime::ZERO, 0),
+            names: Keyed::new(Seed::new(0), "packet"),
+        })
+    }
+
+    /// An independent copy for another world.
+    pub(crate) fn fork(&mut self, surroundings: &Rc<Surroundings>) -> Self {
+        let machine = Machine {
+            kernel: self.machine.kernel.fork(),
+            supervisor: self.machine.supervisor.clone(),
+            outbox: self.machine.outbox.clone(),
+            counters: self.machine.counters.clone(),
+            ..self.machine
+        };
+        Self {
+            machine,
+            agent: self.agent.clone(),
+            surroundings: Rc::clone(surroundings),
+            in_flight: self.in_flight.clone(),
+            syscalls: RefCell::default(),
+            crash_point: self.crash_point.clone(),
+            execution: self.execution.clone(),
+            errors: self.errors.clone(),
+            ..*self
+        }
+    }
+
+    pub(crate) const fn supervisor(&self) -> &Supervisor {
+        &self.machine.supervisor
+    }
+
+    /// Whether the client has work left.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.agent.as_ref().is_some_and(|agent| agent.is_busy())
+            || self.supervisor().job(Purpose::Workload).is_some()
+    }
+
+    fn receive(&mut self, Message { packet, identity }: Message) {
+        self.machine.cause = identity;
+        if !self.agent.as_mut().is_some_and(|agent| agent.on_packet(&mut self.machine, &packet)) {
+            self.machine.kernel.receive(packet);
+        }
+    }
+
+    fn obey(&mut self, order: Order) {
+        let Machine { kernel, supervisor, now, uptime, .. } = &mut self.machine;
+        match (order, &mut self.agent) {
+            (Order::Reach(goal), _) => supervisor.goal = supervisor.goal.max(goal),
+            (Order::Intervene(what), _) => supervisor.intervene(kernel, *uptime, what),
+            (Order::EndHolds, _) => kernel.end_holds(),
+            (Order::Work(work), Some(agent)) => agent.assign(*now, work),
+            (Order::Conclude(entries), Some(agent)) => agent.conclude(*now, &entries),
+            (Order::Work(_) | Order::Conclude(_), None) => {}
+            (Order::Check, _) => supervisor.check(kernel),
+            (Order::Exec(program), _) => {
+                self.executions += 1;
+                self.execution = Execution::default();
+                supervisor.start(kernel, Purpose::Exec, program);
+            }
+        }
+    }
+
+    /// Gives the programs what is due. Returns whether they have new work.
+    fn feed(&mut self) -> bool {
+        let Machine { kernel, supervisor, uptime, .. } = &mut self.machine;
+        let has_started = supervisor.advance(kernel, *uptime);
+        self.agent.as_mut().is_some_and(|agent| agent.poll(&mut self.machine)) || has_started
+    }
+
+    /// Takes an event of the kernel. Returns it if it is a packet.
+    fn on_event(&mut self, event: kernel::Event) -> Option<Packet> {
+        let Self { machine, agent, execution, .. } = self;
+        let has = |job, purpose| machine.supervisor.job(purpose) == Some(job);
+        match event {
+            kernel::Event::Packet(packet) => {
+                agent.iter_mut().for_each(|agent| agent.on_sent(machine.now, &packet));
+                return Some(packet);
+            }
+            kernel::Event::Line { stream: Stream::Assertions, text, .. } => {
+                let event = assertions::read(&machine.supervisor.config.name, &text);
+                machine.supervisor.events.extend(event);
+            }
+            kernel::Event::Line { job, stream, text } if has(job, Purpose::Exec) => {
+                let Execution { stdout, stderr, .. } = execution;
+                if stream == Stream::Stdout { stdout } else { stderr }.push(text);
+            }
+            kernel::Event::Line { job, stream, text } => {
+                if !agent.as_mut().is_some_and(|agent| agent.on_line(machine, job, stream, &text)) {
+                    machine.supervisor.on_line(machine.uptime, job, text);
+                }
+            }
+            kernel::Event::Exited { job, exit } => {
+                let is_script = has(job, Purpose::Script);
+                if has(job, Purpose::Exec) {
+                    execution.exit = Some(exit);
+                }
+                machine.supervisor.on_exit(&mut machine.kernel, machine.uptime, job, exit);
+                if is_script && let Some(agent) = agent {
+                    agent.on_script(machine, exit == Exit::Code(0));
+                }
+            }
+            kernel::Event::Crashed { job, program, signal, backtrace } => {
+                machine.supervisor.on_crash(machine.uptime, job, &program, signal, &backtrace);
+            }
+            kernel::Event::Unsupported(what) => {
+                let name = format!("{NOT_SIMULATED}{what}");
+                machine.emit(Event::Mark { name, is_reached: true });
+            }
+            kernel::Event::Syncing(path) => machine.emit(Event::Syncing(path)),
+            kernel::Event::CrashPoint(words) => {
+                self.crash_point = Some(words.clone());
+                let renamed = words.starts_with("after `rename").then_some(Event::Renamed);
+                machine.emit(Event::CrashPoint(words));
+                machine.supervisor.events.extend(renamed);
+            }
+            kernel::Event::Held { thread, call, span } => {
+                let span = format::seconds(Span::from_ns(span));
+                machine.emit(Event::Noted(format!(
+                    "holds thread {thread} for {span} before `{call}`"
+                )));
+            }
+            kernel::Event::Call(call) => self.syscalls.get_mut().push(call),
+            kernel::Event::Failed(reason) => {
+                let name = &machine.supervisor.config.name;
+                machine.emit(Event::Aborted(format!("{name}: {reason}")));
+            }
+        }
+        None
+    }
+
+    /// Passes the events so far to the engine, and then these packets.
+    fn flush(
+        &mut self,
+        packets: impl IntoIterator<Item = Packet>,
+        context: &mut Context<'_, Self>,
+    ) {
+        self.machine.supervisor.events.drain(..).for_each(|event| context.event(event));
+        packets.into_iter().for_each(|packet| self.send(&packet, context));
+    }
+
+    fn send(&mut self, packet: &Packet, context: &mut Context<'_, Self>) {
+        let (me, Surroundings { nodes, splits, off, .. }) = (context.node(), &*self.surroundings);
+        let identity = self.names.name(me.number().into(), self.machine.cause);
+        let is_for_all = packet.to.is_multicast() || packet.to.octets()[3] == 255;
+        let mut is_heard = is_for_all;
+        for node in NodeIndex::first(*nodes) {
+            if is_for_all && node != me || address(node.number()) == packet.to {
+                let parts = splits.then(|| packet.split(identity)).flatten();
+                for packet in parts.map_or_else(|| vec![packet.clone()], Vec::from) {
+                    context.send(node, Message { packet, identity });
+                }
+                is_heard |= !off.get().contains(node);
+            }
+        }
+        if !is_heard && let Some(error) = packet.unanswered() {
+            self.errors.push_back((self.machine.uptime + Packet::UNANSWERED_AFTER, error));
+        }
+    }
+}
+
+impl Process for Node {
+    type Message = Message;
+    type Event = Event;
+    type Command = Order;
+    type Blueprint = Blueprint;
+
+    const MESSAGE_KINDS: &'static [&'static str] = Packet::KINDS;
+    const EVENT_KINDS: &'static [&'static str] = event::KINDS;
+    const ZONES: &'static [&'static str] = &[];
+
+    fn describe(Message { packet, identity }: &Message) -> MessageInfo {
+        MessageInfo {
+            kind: packet.kind(),
+            identity: *identity,
+            digest: packet.digest(),
+            size: u32::try_from(packet.data().len() + HEADERS).unwrap_or(u32::MAX),
+            resent_after: Span::ZERO,
+        }
+    }
+
+    fn intervention(what: Intervention) -> Option<Order> {
+        Some(Order::Intervene(what))
+    }
+
+    fn boot(Blueprint(nodes): &Blueprint, boot: &Boot) -> Self {
+        let mut node = nodes.borrow_mut()[boot.node.index()].take().expect("a node boots once");
+        node.machine.kernel.reseed(boot.seed.number());
+        node.machine.counters.clear();
+        node.agent.iter_mut().for_each(|agent| agent.reseed(boot.seed));
+        let booted = (boot.now, UPTIME.plus(node.surroundings.age).as_ns());
+        Self { began: boot.now, booted, ..node }
+    }
+
+    /// The engine calls this after a crash, which is a power loss of the machine.
+    fn reboot(&mut self, _: &Blueprint, boot: &Boot) {
+        let Machine { kernel, supervisor, .. } = &mut self.machine;
+        let seed = boot.seed.derive("power loss", self.surroundings.draw.into());
+        supervisor.lose_power(kernel, seed.number());
+        if self.surroundings.mutation == Some(Mutation::DiskLost) {
+            match self.surroundings.kernel(boot.node, &supervisor.config, boot.seed) {
+                Ok(new) => *kernel = new,
+                Err(error) => supervisor.events.push(Event::Aborted(error.to_string())),
+            }
+            supervisor.lose_disk();
+        }
+        kernel.reseed(boot.seed.number());
+        self.errors.clear();
+        self.agent.iter_mut().for_each(|agent| agent.lose_power());
+        self.booted = (boot.now, UPTIME.as_ns());
+    }
+
+    fn step(&mut self, now: LocalTime, input: Input<'_, Self>, context: &mut Context<'_, Self>) {
+        for (node, message) in std::mem::take(&mut self.in_flight) {
+            if node.number() < self.surroundings.nodes {
+                context.send(node, message);
+            }
+        }
+        let monotonic = self.booted.1 + now.since(self.booted.0).as_ns();
+        let realtime = context.wall().plus(self.surroundings.age).as_ns().min(WALL_MAX);
+        self.machine.kernel.set_clocks(Clocks { monotonic, realtime });
+        self.machine.now = now.since(self.began).as_ns();
+        self.machine.uptime = monotonic;
+        self.machine.cause = monotonic;
+        self.crash_point = None;
+        while let Some((_, error)) = self.errors.pop_front_if(|(due, _)| *due <= monotonic) {
+            self.machine.kernel.receive(error);
+        }
+        if let Input::Message { message, .. } = input {
+            self.receive(message);
+        } else if let Input::Command(order) = input {
+            self.obey(order);
+        }
+        self.feed();
+        loop {
+            let events = self.machine.kernel.run();
+            self.machine.supervisor.on_disk_errors(self.machine.kernel.disk_errors());
+            for event in events {
+                let packet = self.on_event(event);
+                self.flush(packet, context);
+            }
+            let has_work = self.feed();
+            let packets = std::mem::take(&mut self.machine.outbox);
+            self.flush(packets, context);
+            // A fault that waits for a crash point must find the machine there.
+            if !has_work || self.crash_point.is_some() {
+                break;
+            }
+        }
+        context.digest(self.machine.kernel.hash());
+    }
+
+    fn deadline(&self) -> Option<LocalTime> {
+        let Machine { kernel, supervisor, .. } = &self.machine;
+        let (booted, uptime) = self.booted;
+        let own = kernel.deadline().into_iter().chain(supervisor.deadline());
+        let own = own.chain(self.errors.front().map(|(due, _)| *due));
+        let own = own.map(|time| booted.plus(Span::from_ns(time.saturating_sub(uptime))));
+        let agent = self.agent.as_ref().filter(|_| supervisor.is_ready());
+        let agent = agent.and_then(|agent| agent.deadline());
+        own.chain(agent.map(|elapsed| self.began.plus(Span::from_ns(elapsed)))).min()
+    }
+}

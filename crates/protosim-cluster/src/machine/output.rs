@@ -1,0 +1,242 @@
+//! The last lines of a program, and the error or the panic among them.
+
+use std::collections::VecDeque;
+
+use serde_json::{Map, Value};
+
+/// The number of lines in the message of a failure.
+const LINES: usize = 12;
+
+/// The most bytes that are kept of a line.
+const WIDTH: usize = 400;
+
+/// The most characters of an error in a signature.
+const SIGNATURE: usize = 120;
+
+/// A line says nothing about what happens more than this many nanoseconds later.
+const SILENCE: u64 = 1_000_000_000;
+
+const ERROR_WORDS: [&str; 6] = ["error", "fatal", "panic", "exception", "assert", "fail"];
+const FATAL_WORDS: [&str; 6] =
+    ["fatal", "panic", "assertion", "crashed", "guru meditation", "segmentation fault"];
+const HARMLESS_LEVELS: [&str; 4] = [r#""level":"info""#, "level=info", "[info]", "[debug]"];
+
+/// Whether a log line looks like the report of an error.
+pub(crate) fn is_error(line: &str) -> bool {
+    has_word(line, &ERROR_WORDS)
+}
+
+fn has_word(line: &str, words: &[&str]) -> bool {
+    let line = line.to_ascii_lowercase();
+    words.iter().any(|word| line.contains(word))
+        && !HARMLESS_LEVELS.iter().any(|level| line.contains(level))
+}
+
+/// A line of JSON begins with its message, and loses the fields that all lines have.
+pub(crate) fn message(line: &str) -> String {
+    let Ok(mut fields) = serde_json::from_str::<Map<String, Value>>(line) else {
+        return line.trim_start().to_owned();
+    };
+    let Some(Value::String(message)) = fields.remove("msg") else { return line.to_owned() };
+    fields.retain(|name, _| !["level", "ts", "time", "caller"].contains(&&**name));
+    fields.iter().fold(message, |text, (name, value)| format!("{text} {name}={value}"))
+}
+
+/// The last lines of a program.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Tail {
+    lines: VecDeque<String>,
+    /// The last error, unless only the frames of a stack have followed the line before it. Go
+    /// prints hundreds of them after its reason.
+    error: Option<String>,
+    /// The number of lines since `error` that are no frames.
+    age: usize,
+    /// The last fatal line. Hundreds of lines of a crash report may follow it.
+    fatal: Option<Fatal>,
+    /// When the last line was written.
+    written: u64,
+    /// Whether the program was silent before it ended. Its last line then says nothing about that.
+    is_silent: bool,
+}
+
+#[derive(Clone, Debug)]
+struct Fatal {
+    /// The line. If it is only a heading, also the next one.
+    lines: Vec<String>,
+    is_heading: bool,
+    written: u64,
+}
+
+impl Tail {
+    /// Takes a line that was written at `now`, in nanoseconds.
+    pub(super) fn push(&mut self, now: u64, line: &str) {
+        let line = line[..line.floor_char_boundary(WIDTH)].trim_end();
+        if line.is_empty() {
+            return;
+        }
+        self.note_fatal(now, line);
+        if is_frame(line) && self.error.is_some() && self.age == 0 && self.is_full_of_frames() {
+            return;
+        }
+        if !is_frame(line) {
+            self.age += 1;
+            // A last word such as "ERROR Exiting JVM with code 1" is no reason.
+            if is_error(line) && !(self.error.is_some() && line.to_lowercase().contains("exiting"))
+            {
+                (self.error, self.age) = (Some(line.to_owned()), 0);
+            } else if self.age >= LINES {
+                self.error = None;
+            }
+        }
+        if self.lines.len() == LINES {
+            self.lines.pop_front();
+        }
+        self.lines.push_back(line.to_owned());
+    }
+
+    fn note_fatal(&mut self, now: u64, line: &str) {
+        self.written = now;
+        self.fatal.take_if(|fatal| now.saturating_sub(fatal.written) > SILENCE);
+        match &mut self.fatal {
+            Some(Fatal { lines, is_heading: true, .. }) if lines.len() == 1 => {
+                lines.push(line.to_owned());
+            }
+            // The report under a heading has no better line.
+            Some(Fatal { is_heading: true, .. }) => {}
+            _ if has_word(line, &FATAL_WORDS) && !is_frame(line) && !line.contains("+0x") => {
+                let is_heading = line.ends_with(['=', '-', '*', ':']);
+                self.fatal = Some(Fatal { lines: vec![line.to_owned()], is_heading, written: now });
+            }
+            Some(_) | None => {}
+        }
+    }
+
+    /// The program ends at `now`.
+    pub(super) fn end(&mut self, now: u64) {
+        self.is_silent = now.saturating_sub(self.written) > SILENCE;
+    }
+
+    /// Whether half of the lines are frames that follow the error.
+    fn is_full_of_frames(&self) -> bool {
+        self.lines.iter().rev().take_while(|line| is_frame(line)).count() >= LINES / 2
+    }
+
+    /// The lines as an indented paragraph that follows a sentence. It begins with the fatal line.
+    pub(super) fn paragraph(&self) -> String {
+        let fatal = self.fatal.iter().filter(|fatal| !self.lines.contains(&fatal.lines[0]));
+        let fatal = fatal.map(|fatal| format!("\n    {}\n    ...", fatal.lines.join("\n    ")));
+        let lines: String =
+            fatal.chain(self.lines.iter().map(|it| format!("\n    {it}"))).collect();
+        if lines.is_empty() { lines } else { format!("\n{lines}") }
+    }
+
+    /// The fatal line or the error just before the end, without what differs from run to run.
+    pub(super) fn error(&self) -> Option<String> {
+        let fatal = self.fatal.as_ref().map(|fatal| fatal.lines.join(" "));
+        fatal.or_else(|| self.error.clone()).filter(|_| !self.is_silent).map(|line| constant(&line))
+    }
+
+    /// The same for a program that exits by itself. Its last line may be a reason too.
+    pub(super) fn cause(&self) -> Option<String> {
+        let last = self.lines.back().filter(|_| !self.is_silent);
+        self.error().or_else(|| self.error.as_ref().or(last).map(|line| constant(line)))
+    }
+}
+
+/// The innermost function of a stack that has a name, and is not a part of the C library.
+pub(super) fn function(frames: &[String]) -> Option<String> {
+    let mut frames = frames.iter().filter_map(|frame| frame.split_once(" ("));
+    let (name, _) = frames.find(|(name, file)| *name != "??" && !file.contains("/libc."))?;
+    Some(format!("in {name}"))
+}
+
+/// Reads what the panic hook of Rust prints: `thread 'main' panicked at src/main.rs:2:5:`, the
+/// message, and a note or a backtrace.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Panic(Option<(String, Vec<String>)>);
+
+impl Panic {
+    /// Takes a line. Returns whether a report is complete.
+    pub(super) fn push(&mut self, line: &str) -> bool {
+        let Some((_, message)) = &mut self.0 else {
+            let place = line.strip_prefix("thread '").and_then(|it| it.split_once(" panicked at "));
+            self.0 = place.and_then(|(_, it)| Some((it.strip_suffix(':')?.to_owned(), Vec::new())));
+            return false;
+        };
+        let is_end = line.starts_with("note: ") || line == "stack backtrace:";
+        message.extend((!is_end).then(|| line[..line.floor_char_boundary(WIDTH)].to_owned()));
+        is_end || message.len() == LINES
+    }
+
+    /// The place of a report that has begun, and its message as a paragraph.
+    pub(super) fn take(&mut self) -> Option<(String, String)> {
+        let (place, message) = self.0.take()?;
+        Some((place, message.iter().fold("\n".to_owned(), |all, line| all + "\n    " + line)))
+    }
+}
+
+/// Whether a line belongs to a stack trace of Go, Java, Python or Node. Some programs
+/// indent their whole log.
+fn is_frame(line: &str) -> bool {
+    let has_year = line.trim_start().bytes().take_while(u8::is_ascii_digit).count() == 4;
+    line.starts_with(char::is_whitespace) && !has_year
+        || line.starts_with("goroutine ")
+        || line.starts_with("created by ")
+        || line.ends_with(')') && !line.split('(').next().is_some_and(|name| name.contains(' '))
+}
+
+/// A line without the words that contain digits, such as times, addresses and identifiers.
+pub(crate) fn constant(line: &str) -> String {
+    let words = line.split(|it: char| it.is_whitespace() || ",\"{}".contains(it));
+    let words = words.filter(|word| word.contains(char::is_alphabetic));
+    let words: Vec<&str> =
+        words.filter(|word| !word.contains(|it: char| it.is_ascii_digit())).collect();
+    words.join(" ").chars().take(SIGNATURE).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn tail(text: &str) -> Tail {
+        let mut tail = Tail::default();
+        text.lines().for_each(|line| tail.push(0, line));
+        tail
+    }
+
+    #[test]
+    fn signature_is_the_error_without_numbers() {
+        let log = "2026-01-01 00:00:03.1 [17] FATAL:  no segment 0x1f\n00:00:04 LOG:  shut down";
+        assert_eq!(tail(log).cause().unwrap(), "FATAL: no segment");
+        assert_eq!(tail("IOError: no log\nERROR Exiting JVM").cause().unwrap(), "IOError: no log");
+        assert_eq!(
+            tail("  2026-01-01 ERROR no id\n  2026-01-01 bye").cause().unwrap(),
+            "ERROR no id"
+        );
+        assert_eq!(tail("starting\nport 80 is taken").cause().unwrap(), "port is taken");
+    }
+
+    #[test]
+    fn long_crash_report_does_not_hide_its_fatal_line() {
+        let report = "used_memory:17\nerrors_total:0\n".repeat(50);
+        let tail =
+            tail(&format!("=== ASSERTION FAILED ===\nlog.c:7 'is_open' is false\n{report}bye"));
+        assert_eq!(tail.error().unwrap(), "ASSERTION FAILED 'is_open' is false");
+        assert!(tail.paragraph().contains("log.c:7"));
+    }
+
+    #[test]
+    fn line_long_before_the_end_is_no_cause() {
+        let mut tail = tail("accepting connections");
+        tail.end(2 * SILENCE);
+        assert_eq!(tail.cause(), None);
+    }
+
+    #[test]
+    fn long_stack_does_not_hide_its_reason() {
+        let frames = "goroutine 1 [running]:\nmain.fail(0x1, 0x2)\n\t/x/main.go:7\n".repeat(50);
+        let tail = tail(&format!("panic: lost entry 12\n\n{frames}"));
+        assert_eq!(tail.cause().unwrap(), "panic: lost entry");
+        assert!(tail.paragraph().contains("panic: lost entry 12"));
+    }
+}

@@ -1,0 +1,559 @@
+//! Starts and stops the programs of a machine, and judges how they end.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use protosim_engine::engine::disk::{HUNG, ORDINARY};
+use protosim_engine::engine::{DiskFailureMode, Intervention, Span, WriteFault};
+use protosim_engine::run::FindingKind;
+use protosim_kernel::{DiskFault, Exit, Hold, Job, Machine, Signal};
+
+use super::event::Event;
+use super::output::{self, Panic, Tail};
+use crate::config::{MachineConfig, Program};
+use crate::oracle::Facts;
+
+/// A program shows a fact with a line that has this prefix, and then `NAME=VALUE`.
+pub const FACT: &str = "protosim: ";
+
+/// The harness of Rust prints this before a test becomes a server or a client.
+const HARNESS_LINE: &str = "running 1 test";
+
+const SIGABRT: Signal = Signal(6);
+const SIGTERM: Signal = Signal(15);
+
+/// The time between a kill and the next start, in which the kernel frees ports and locks.
+const AFTER_KILL: Span = Span::from_ms(1);
+
+/// How far a machine gets by itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Goal {
+    /// Nothing starts.
+    Idle,
+    /// The setup is done and durable.
+    Installed,
+    /// The services run.
+    Running,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    Setup,
+    /// The program with this position in the key `run`.
+    Service(usize),
+    /// A service that was asked to stop.
+    Stopping,
+    Probe,
+    Workload,
+    /// An administrative script. Faults may make it fail.
+    Script,
+    Check,
+    /// A command of the user, who judges its end.
+    Exec,
+}
+
+#[derive(Clone, Debug)]
+struct Task {
+    purpose: Purpose,
+    program: Arc<Program>,
+    tail: Tail,
+    /// Whether the program may end by itself, and is then started again.
+    may_exit: bool,
+    /// The panic that it is reporting. `None` if it may panic.
+    panic: Option<Panic>,
+}
+
+/// The end of a process that violates a property.
+struct Death<'a> {
+    program: &'a str,
+    how: String,
+    /// The fatal line or the function, without what differs from run to run. It may be empty.
+    cause: String,
+    tail: &'a Tail,
+}
+
+/// The progress of the services since their last start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Stage {
+    Stopped,
+    Started,
+    /// The line that shows readiness has appeared.
+    Logged,
+    /// The command that tests readiness has succeeded.
+    Probed,
+    Ready,
+}
+
+/// Times are readings of the machine's monotonic clock.
+#[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts about a machine")]
+pub(crate) struct Supervisor {
+    pub(crate) config: Arc<MachineConfig>,
+    timeout: Span,
+    pub(crate) goal: Goal,
+    /// Whether the machine has ever been ready.
+    pub(crate) was_ready: bool,
+    /// Whether a file has become corrupt. The programs may then complain, and refuse to work.
+    pub(crate) has_decayed: bool,
+    pub(crate) facts: Facts,
+    has_failed: bool,
+    steps_done: usize,
+    stage: Stage,
+    is_upgraded: bool,
+    tasks: BTreeMap<Job, Task>,
+    /// The number of faults that keep the services stopped.
+    stops: u32,
+    /// No service or probe starts before this time.
+    wait_until: Option<u64>,
+    probes: u64,
+    /// The last probe or service that ended without being a failure.
+    last_exit: Option<(Task, Exit)>,
+    /// What has happened since the node last took this list.
+    pub(crate) events: Vec<Event>,
+}
+
+impl Supervisor {
+    pub(crate) fn new(config: Arc<MachineConfig>, timeout: Span) -> Self {
+        Self {
+            config,
+            timeout,
+            goal: Goal::Idle,
+            was_ready: false,
+            has_decayed: false,
+            facts: Facts::new(),
+            has_failed: false,
+            steps_done: 0,
+            stage: Stage::Stopped,
+            is_upgraded: false,
+            tasks: BTreeMap::new(),
+            stops: 0,
+            wait_until: None,
+            probes: 0,
+            last_exit: None,
+            events: Vec::new(),
+        }
+    }
+
+    pub(crate) fn has_reached(&self, goal: Goal) -> bool {
+        if goal == Goal::Running { self.is_ready() } else { self.is_installed() }
+    }
+
+    fn is_installed(&self) -> bool {
+        self.steps_done == self.config.setup.len()
+    }
+
+    pub(crate) fn is_ready(&self) -> bool {
+        self.stage == Stage::Ready
+    }
+
+    /// Whether a program has ended after a file became corrupt. The machine waits for its repair.
+    pub(crate) const fn has_given_up(&self) -> bool {
+        self.has_decayed && self.last_exit.is_some() && matches!(self.stage, Stage::Stopped)
+    }
+
+    pub(crate) const fn state(&self) -> &'static str {
+        match self.stage {
+            Stage::Stopped => "stopped",
+            Stage::Started | Stage::Logged | Stage::Probed => "starting",
+            Stage::Ready => "ready",
+        }
+    }
+
+    pub(crate) const fn deadline(&self) -> Option<u64> {
+        self.wait_until
+    }
+
+    pub(crate) fn job(&self, purpose: Purpose) -> Option<Job> {
+        self.tasks.iter().find(|(_, task)| task.purpose == purpose).map(|(job, _)| *job)
+    }
+
+    /// Cuts the power. That ends all programs, and all faults of the disk.
+    pub(crate) fn lose_power(&mut self, kernel: &mut Machine, seed: u64) {
+        // The most important loss comes first, but a report shows the last events of a step.
+        let losses = kernel.lose_power(seed).into_iter().rev();
+        self.events.extend(losses.map(|loss| Event::Noted(format!("finds that {loss}"))));
+        set_disk(kernel, ORDINARY, DiskFailureMode::default());
+        self.tasks.clear();
+        self.facts.clear();
+        (self.stage, self.stops, self.wait_until) = (Stage::Stopped, 0, None);
+    }
+
+    /// The machine has lost its files too, so the setup runs again.
+    pub(crate) const fn lose_disk(&mut self) {
+        self.steps_done = 0;
+    }
+
+    /// Starts whatever is due. Returns whether it has started a program.
+    pub(crate) fn advance(&mut self, kernel: &mut Machine, now: u64) -> bool {
+        self.wait_until.take_if(|time| *time <= now);
+        if self.goal == Goal::Idle || self.is_ready() || self.job(Purpose::Setup).is_some() {
+            return false;
+        }
+        if let Some(step) = self.config.setup.get(self.steps_done).cloned() {
+            return self.start(kernel, Purpose::Setup, step);
+        }
+        if self.goal < Goal::Running || self.stops > 0 || self.has_given_up() {
+            return false;
+        }
+        if self.stage == Stage::Stopped && self.wait_until.is_none() {
+            (self.stage, self.probes) = (Stage::Started, 0);
+            let mut has_started = false;
+            let services = if self.is_upgraded { &self.config.upgrade } else { &self.config.run };
+            for (place, program) in services.clone().into_iter().enumerate() {
+                if self.job(Purpose::Service(place)).is_none() {
+                    has_started |= self.start(kernel, Purpose::Service(place), program);
+                }
+            }
+            return self.test_readiness(kernel) || has_started;
+        }
+        self.test_readiness(kernel)
+    }
+
+    /// Returns whether it has started a probe.
+    fn test_readiness(&mut self, kernel: &mut Machine) -> bool {
+        let ready = &self.config.ready;
+        let must_speak = ready.log.is_some() || ready.handshake.is_some();
+        let least = if must_speak { Stage::Logged } else { Stage::Started };
+        if self.stage < least || !ready.ports.iter().all(|port| kernel.is_listening(*port)) {
+            return false;
+        }
+        if let Some(probe) = ready.probe.clone().filter(|_| self.stage < Stage::Probed) {
+            let is_due = self.wait_until.is_none() && self.job(Purpose::Probe).is_none();
+            return is_due && self.start(kernel, Purpose::Probe, probe);
+        }
+        (self.stage, self.was_ready, self.last_exit) = (Stage::Ready, true, None);
+        self.events.push(Event::Ready);
+        false
+    }
+
+    /// Returns whether the program has started.
+    pub(crate) fn start(
+        &mut self,
+        kernel: &mut Machine,
+        purpose: Purpose,
+        program: Arc<Program>,
+    ) -> bool {
+        match kernel.start(&program.command) {
+            Ok(job) => {
+                // Only an agent writes to a program. Others would wait for input in vain.
+                let reads = self.config.is_client || self.config.ready.handshake.is_some();
+                if !reads || purpose != Purpose::Service(0) {
+                    kernel.close_input(job);
+                }
+                let may_exit = self.config.restarts || self.has_decayed;
+                let is_judged = matches!(purpose, Purpose::Service(_)) && !self.has_decayed;
+                let panic = (is_judged && !self.config.may_panic).then(Panic::default);
+                if purpose != Purpose::Probe {
+                    self.events.push(Event::Started(program.name.clone()));
+                }
+                let task = Task { purpose, program, tail: Tail::default(), may_exit, panic };
+                self.tasks.insert(job, task);
+                true
+            }
+            Err(error) => {
+                let message =
+                    format!("{} cannot start {}: {error}", self.config.name, program.name);
+                let place = format!("{} on {}", program.name, self.config.kind);
+                self.halt(Event::violated(FindingKind::Panic, "starts", place, message));
+                false
+            }
+        }
+    }
+
+    /// The run ends: reports unfinished lines, and starts the final check.
+    pub(crate) fn check(&mut self, kernel: &mut Machine) {
+        kernel.end_lines();
+        self.report_panics();
+        if !self.has_decayed
+            && let Some(check) = self.config.check.clone()
+        {
+            self.start(kernel, Purpose::Check, check);
+        }
+    }
+
+    pub(crate) fn intervene(&mut self, kernel: &mut Machine, now: u64, what: Intervention) {
+        match what {
+            Intervention::Kill => {
+                self.stops += 1;
+                self.kill_services(kernel, now);
+            }
+            Intervention::Terminate | Intervention::Upgrade => {
+                (self.stops, self.stage) = (self.stops + 1, Stage::Stopped);
+                if what == Intervention::Upgrade && !self.config.upgrade.is_empty() {
+                    self.is_upgraded = !(self.is_upgraded && self.config.rolls_back);
+                }
+                for (job, task) in &mut self.tasks {
+                    if let Purpose::Service(_) = task.purpose {
+                        task.purpose = Purpose::Stopping;
+                        kernel.signal(*job, SIGTERM);
+                    }
+                }
+            }
+            // After a power loss, the services run already.
+            Intervention::Start if self.stops == 0 => {}
+            Intervention::Start => {
+                self.stops -= 1;
+                self.kill_services(kernel, now);
+            }
+            Intervention::Stall { span, places: Some(group), .. } => {
+                kernel.hold_at_places(group, span.as_ns());
+            }
+            Intervention::Stall { after, span, places: None } => {
+                kernel.hold(Hold { after, span: span.as_ns() });
+            }
+            Intervention::Disk { percent, failure } => set_disk(kernel, percent, failure),
+            Intervention::FailFlush => kernel.set_disk_fault(DiskFault::OneWriteError, true),
+            Intervention::Decay { seed } => {
+                let Some(damage) = kernel.decay("/data", seed.into()) else { return };
+                (self.has_decayed, self.last_exit) = (true, None);
+                self.excuse();
+                self.events.push(Event::Noted(format!("finds that {damage}")));
+            }
+        }
+    }
+
+    /// Kills the services. They start again at once, unless a fault keeps them stopped.
+    pub(crate) fn kill_services(&mut self, kernel: &mut Machine, now: u64) {
+        self.report_panics();
+        self.tasks.retain(|job, task| {
+            let ends = matches!(
+                task.purpose,
+                Purpose::Service(_) | Purpose::Stopping | Purpose::Probe | Purpose::Script
+            );
+            if ends {
+                kernel.kill(*job);
+            }
+            if task.purpose == Purpose::Stopping {
+                self.events.push(Event::Noted(format!("kills {}", task.program.name)));
+            }
+            !ends
+        });
+        (self.stage, self.wait_until) = (Stage::Stopped, Some(now + AFTER_KILL.as_ns()));
+        self.forget_facts();
+    }
+
+    fn forget_facts(&mut self) {
+        if !std::mem::take(&mut self.facts).is_empty() {
+            self.events.push(Event::Shown("shows nothing any more".to_owned(), Facts::new()));
+        }
+    }
+
+    /// The programs that run may exit and panic from now on.
+    fn excuse(&mut self) {
+        self.tasks.values_mut().for_each(|task| (task.may_exit, task.panic) = (true, None));
+    }
+
+    /// To stop is a proper reaction to an error of the disk.
+    pub(crate) fn on_disk_errors(&mut self, errors: Vec<String>) {
+        if !errors.is_empty() {
+            self.excuse();
+        }
+        self.events
+            .extend(errors.into_iter().map(|error| Event::Noted(format!("sees that {error}"))));
+    }
+
+    pub(crate) fn on_line(&mut self, now: u64, job: Job, line: String) {
+        if let Some((name, value)) = line.strip_prefix(FACT).and_then(|it| it.split_once('=')) {
+            let is_alive = self.tasks.contains_key(&job);
+            if is_alive && self.facts.insert(name.into(), value.into()).as_deref() != Some(value) {
+                self.events.push(Event::Shown(format!("shows {name}={value}"), self.facts.clone()));
+            }
+            return;
+        } else if line == HARNESS_LINE {
+            return;
+        }
+        let (config, task, mut has_panicked) =
+            (Arc::clone(&self.config), self.tasks.get_mut(&job), false);
+        let purpose = task.map(|task| {
+            task.tail.push(now, &line);
+            has_panicked = task.panic.as_mut().is_some_and(|panic| panic.push(&line));
+            task.purpose
+        });
+        if has_panicked {
+            return self.report_panics();
+        }
+        if purpose == Some(Purpose::Probe) || line.is_empty() {
+            return;
+        }
+        let has =
+            |pattern: &Option<regex::Regex>| pattern.as_ref().is_some_and(|it| it.is_match(&line));
+        let is_service = matches!(purpose, Some(Purpose::Service(_)));
+        if is_service && self.stage == Stage::Started && has(&config.ready.log) {
+            self.stage = Stage::Logged;
+        }
+        let leads = (is_service && has(&config.leader)).then_some(Event::Leads);
+        let forbidden = config.forbidden.iter().find(|it| !self.has_decayed && it.is_match(&line));
+        let violation = forbidden.map(|pattern| {
+            let message =
+                format!("{} logs a line that matches `{pattern}`:\n\n    {line}", config.name);
+            let place = format!("`{pattern}` on {}", config.kind);
+            Event::violated(FindingKind::Safety, "forbidden-log", place, message)
+        });
+        self.events.push(Event::Logged(line));
+        self.events.extend(leads.into_iter().chain(violation));
+    }
+
+    /// Fails the run if a program has begun to report a panic, even if its runtime has caught it.
+    pub(crate) fn report_panics(&mut self) {
+        let panic =
+            |task: &mut Task| Some((Arc::clone(&task.program), task.panic.as_mut()?.take()?));
+        if let Some((program, (place, text))) = self.tasks.values_mut().find_map(panic) {
+            let message =
+                format!("{} on {} panics at {place}:{text}", program.name, self.config.name);
+            self.halt(Event::violated(FindingKind::Panic, "no-panic", place, message));
+        }
+    }
+
+    /// The program has answered the handshake of its agent.
+    pub(crate) const fn on_handshake(&mut self) {
+        self.stage = Stage::Logged;
+    }
+
+    pub(crate) fn on_exit(&mut self, kernel: &mut Machine, now: u64, job: Job, exit: Exit) {
+        self.report_panics();
+        let Some(mut task) = self.tasks.remove(&job) else { return };
+        task.tail.end(now);
+        if matches!(task.purpose, Purpose::Service(_) | Purpose::Stopping) {
+            self.forget_facts();
+        }
+        let (how, is_success) = (exit_text(exit), exit == Exit::Code(0));
+        if task.purpose != Purpose::Probe {
+            self.events.push(Event::Noted(format!("sees that {} {how}", task.program.name)));
+        }
+        // As in a container, nothing outlives the first process.
+        kernel.kill(job);
+        let timeout = self.timeout;
+        let cause = task.tail.cause().unwrap_or_default();
+        let death = Death { program: &task.program.name, how, cause, tail: &task.tail };
+        match task.purpose {
+            Purpose::Setup if is_success => {
+                self.steps_done += 1;
+                kernel.sync();
+            }
+            Purpose::Probe if self.stage == Stage::Stopped => {}
+            Purpose::Probe if is_success => self.stage = Stage::Probed,
+            Purpose::Probe => {
+                self.probes += 1;
+                self.wait_until = Some(now + timeout.percent(10 * self.probes).as_ns());
+                self.last_exit = Some((task, exit));
+            }
+            Purpose::Service(_) if task.may_exit => {
+                (self.stage, self.wait_until) = (Stage::Stopped, Some(now + timeout.as_ns()));
+                self.last_exit = Some((task, exit));
+            }
+            Purpose::Stopping | Purpose::Script | Purpose::Exec => {}
+            Purpose::Workload | Purpose::Check if is_success => {}
+            Purpose::Setup => self.fail(FindingKind::Panic, "setup", &death, ""),
+            Purpose::Workload => self.fail(FindingKind::Safety, "workload", &death, ""),
+            Purpose::Check => self.fail(FindingKind::Safety, "check", &death, ""),
+            Purpose::Service(_) => {
+                let hint = if self.config.ready.handshake.is_some() {
+                    ""
+                } else if is_success {
+                    "\n\nA program must stay in the foreground. If it may exit, set `restart`."
+                } else {
+                    "\n\nIf it exits on purpose, and relies on a supervisor, set `restart`."
+                };
+                self.fail(FindingKind::Panic, "no-crash", &death, hint);
+            }
+        }
+    }
+
+    /// Any process of a job has died of a fault, or has aborted.
+    pub(crate) fn on_crash(
+        &mut self,
+        now: u64,
+        job: Job,
+        program: &str,
+        signal: Signal,
+        frames: &[String],
+    ) {
+        self.report_panics();
+        let Some(mut task) = self.tasks.get(&job).cloned() else { return };
+        // Servers that rely on a restart often abort on purpose.
+        let may_abort = task.may_exit && task.panic.is_none();
+        if may_abort && signal == SIGABRT || task.purpose == Purpose::Exec {
+            return;
+        }
+        task.tail.end(now);
+        let file_name = |path: &str| path.rsplit('/').next().unwrap_or_default().to_owned();
+        let (program, command) = (file_name(program), &task.program.name);
+        let is_command = program == *command
+            || program == file_name(&task.program.command.arguments[0]) && !program.ends_with("sh");
+        let death = Death {
+            program: if is_command { command } else { &program },
+            how: format!("dies of {signal}"),
+            cause: task.tail.error().or_else(|| output::function(frames)).unwrap_or_default(),
+            tail: &task.tail,
+        };
+        let frames: String = frames.iter().map(|frame| format!("\n    {frame}")).collect();
+        let stack = format!("\n\nThe stack of {program}:\n{frames}");
+        self.fail(FindingKind::Panic, "no-crash", &death, &stack);
+    }
+
+    fn fail(&mut self, kind: FindingKind, property: &'static str, death: &Death<'_>, more: &str) {
+        let Death { program, how, cause, tail } = death;
+        let place = format!("{program} on {} {how}: {cause}", self.config.kind);
+        let message = format!("{program} on {} {how}.{}{more}", self.config.name, tail.paragraph());
+        let place = place.trim_end_matches([':', ' ']).to_owned();
+        self.halt(Event::violated(kind, property, place, message));
+    }
+
+    /// Reports the end of the run, but not what follows from it. Nothing starts any more.
+    fn halt(&mut self, violation: Event) {
+        self.goal = Goal::Idle;
+        if !std::mem::replace(&mut self.has_failed, true) {
+            self.events.push(violation);
+        }
+    }
+
+    /// What the machine is doing, for the report of a cluster that is stuck: the part of the
+    /// signature, and the last lines of each program.
+    pub(crate) fn account(&self) -> (String, String) {
+        let (name, mut error, mut text) = (&self.config.name, String::new(), String::new());
+        for task in self.tasks.values().filter(|task| task.purpose != Purpose::Probe) {
+            text += &format!("\n\n{} on {name} runs.{}", task.program.name, task.tail.paragraph());
+        }
+        if let Some((task, exit)) = &self.last_exit {
+            let (program, how) = (&task.program.name, exit_text(*exit));
+            text += &format!("\n\n{program} on {name} {how}.{}", task.tail.paragraph());
+            error = task.tail.cause().map(|cause| format!(": {cause}")).unwrap_or_default();
+        }
+        (format!("{}{error}", self.config.kind), text)
+    }
+
+    /// A paragraph about a port of `ready` to which other machines cannot connect, if there is one.
+    pub(crate) fn unreachable(&self, kernel: &Machine) -> Option<String> {
+        let port = self.config.ready.ports.iter().find(|port| kernel.is_loopback_only(**port))?;
+        let (name, remedy) = (&self.config.name, "For other machines, it must listen on 0.0.0.0.");
+        Some(format!("\n\nPort {port} of {name} is open only on loopback. {remedy}"))
+    }
+
+    /// The first condition of readiness that the machine does not meet.
+    pub(crate) fn missing(&self, kernel: &Machine) -> String {
+        let ready = &self.config.ready;
+        let port = ready.ports.iter().find(|port| !kernel.is_listening(**port));
+        match (self.stage, port, &ready.log) {
+            _ if !self.is_installed() => "its setup does not end".to_owned(),
+            (Stage::Stopped, ..) => "its programs do not keep running".to_owned(),
+            (_, Some(port), _) => format!("nothing listens on port {port}"),
+            (Stage::Started, _, Some(pattern)) => format!("no line matches `{pattern}`"),
+            _ => ready.handshake.unwrap_or("the command in `ready` does not succeed").to_owned(),
+        }
+    }
+}
+
+fn set_disk(kernel: &mut Machine, percent: u64, failure: DiskFailureMode) {
+    kernel.set_disk_latency(u32::try_from(percent).unwrap_or(100));
+    kernel.set_disk_fault(DiskFault::Hang, percent == HUNG);
+    kernel.set_disk_fault(DiskFault::ReadError, failure.reads);
+    kernel.set_disk_fault(DiskFault::WriteError, failure.writes == Some(WriteFault::Failed));
+    kernel.set_disk_fault(DiskFault::Full, failure.writes == Some(WriteFault::Full));
+}
+
+fn exit_text(exit: Exit) -> String {
+    match exit {
+        Exit::Code(code) => format!("exits with code {code}"),
+        Exit::Signal(signal) => format!("dies of {signal}"),
+    }
+}

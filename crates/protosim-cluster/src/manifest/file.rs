@@ -1,0 +1,358 @@
+//! `protosim.toml` as it is written. `docs/programs-guide.md` describes each key.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::fmt::{self, Display};
+use std::marker::PhantomData;
+use std::ops::{Deref, DerefMut, RangeInclusive};
+
+use protosim_engine::engine::Span;
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::de::value::SeqAccessDeserializer;
+use serde::de::{self, IntoDeserializer as _, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer};
+
+use super::placeholders::{self, Values};
+use crate::config::{ConfigError, FaultKind};
+
+/// A string that may contain placeholders.
+pub(super) type Text = Spanned<String>;
+
+/// A key that takes one value or a list.
+pub(super) type Several<T> = Option<Spanned<OneOrMany<T>>>;
+
+pub(super) type Table = BTreeMap<Text, Text>;
+
+/// A cluster of programs, and how to test it.
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(title = "protosim.toml")]
+pub(super) struct Manifest {
+    /// How long the system takes to notice a failure. The lengths of faults and runs scale with it.
+    pub(super) timeout: Option<Spanned<Span>>,
+    /// How long the system may take to become ready or to answer, without faults.
+    pub(super) recovery: Option<Spanned<Span>>,
+    /// The kinds of faults to inject. Defaults to all.
+    pub(super) faults: Option<Vec<FaultKind>>,
+    /// Whether seeds may stop servers during their very first start. Defaults to true.
+    pub(super) boot_faults: Option<bool>,
+    /// Whether seeds may split TCP segments, so that a read returns a part of a write.
+    #[serde(default)]
+    pub(super) split_segments: bool,
+    /// Whether seeds may shift the wall clock of one server by up to a day.
+    #[serde(default)]
+    pub(super) wrong_clocks: bool,
+    /// Regular expressions that no program may log.
+    #[serde(default)]
+    pub(super) forbid: Vec<Text>,
+    /// An unpacked container image that replaces the host's system directories.
+    pub(super) root: Option<Text>,
+    /// Directories of programs, which are searched first. One `*` selects the highest version.
+    #[serde(default)]
+    pub(super) path: Vec<Text>,
+    /// Additional host directories that machines can read.
+    #[serde(default)]
+    pub(super) visible: Vec<Text>,
+    /// Values for placeholders such as `{name}`. Each seed picks one value of a list.
+    #[serde(default)]
+    pub(super) parameters: BTreeMap<String, Spanned<OneOrMany<Word>>>,
+    /// How many consecutive seeds share the values of the parameters.
+    pub(super) seeds_per_boot: Option<Spanned<u32>>,
+    /// The percentage of seeds that inject faults during the first start. Defaults to 2.5.
+    pub(super) boot_percent: Option<Spanned<u32>>,
+    /// Environment variables of all programs.
+    #[serde(default)]
+    pub(super) environment: Table,
+    /// The kinds of machines, by their names.
+    pub(super) machines: BTreeMap<Text, Kind>,
+    /// What clients do, and how their results are judged.
+    pub(super) workload: Option<Spanned<Workload>>,
+}
+
+/// A kind of machine.
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Kind {
+    /// The number of machines, which are then called `NAME-0`, `NAME-1` and so on.
+    pub(super) count: Option<Spanned<u8>>,
+    /// Kinds or machines above this one that must be ready before it first starts.
+    #[serde(default)]
+    pub(super) after: Vec<Text>,
+    /// Additional environment variables of its programs.
+    #[serde(default)]
+    pub(super) environment: Table,
+    /// Paths below `/data`, and their contents.
+    #[serde(default)]
+    pub(super) files: Table,
+    /// Commands that run once, in order, before `run`. Their files are durable.
+    pub(super) setup: Several<String>,
+    /// The command of the server, or several that run together.
+    pub(super) run: Spanned<OneOrMany<String>>,
+    /// The commands that replace `run` in a rolling upgrade.
+    pub(super) upgrade: Several<String>,
+    /// Whether machines may return from `upgrade` to `run`.
+    pub(super) rollback: Option<Spanned<bool>>,
+    /// How to know that the machine is ready. All conditions must hold.
+    #[serde(default)]
+    pub(super) ready: Ready,
+    /// Whether a program may exit, abort or panic. It starts again after `timeout`.
+    #[serde(default)]
+    pub(super) restart: bool,
+    /// A regular expression that a machine logs when it becomes the leader.
+    pub(super) leader: Option<Text>,
+    /// The kinds of faults of these machines, except `partition` and `packets`.
+    pub(super) faults: Option<Spanned<Vec<FaultKind>>>,
+    /// Additional regular expressions that its programs must not log.
+    #[serde(default)]
+    pub(super) forbid: Vec<Text>,
+    /// A command that must succeed on each of these machines at the end of a run.
+    pub(super) check: Option<Text>,
+}
+
+#[derive(Debug, Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Ready {
+    /// TCP ports on which something listens.
+    pub(super) port: Option<OneOrMany<u16>>,
+    /// A regular expression that a program has logged since its start.
+    pub(super) log: Option<Text>,
+    /// A command that succeeds.
+    pub(super) command: Option<Text>,
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Workload {
+    /// A built-in client, such as `redis`, `postgres`, `etcd` or `sqlite`.
+    pub(super) driver: Option<Text>,
+    /// Your client: it reads operations as lines of JSON, and writes their outcomes.
+    pub(super) client: Option<Text>,
+    /// A command that is the workload, such as a test suite. It must exit with 0.
+    pub(super) command: Option<Text>,
+    /// The number of client machines.
+    pub(super) clients: Option<Spanned<u8>>,
+    /// The kinds or machines to which clients send requests.
+    pub(super) servers: Option<Spanned<Vec<Text>>>,
+    /// The model of the operations, such as `register`, `set`, `counter` or `list-append`.
+    pub(super) model: Option<Text>,
+    /// The level that transactions must have, such as `serializable` or `snapshot-isolation`.
+    pub(super) isolation: Option<Text>,
+    /// The operations to draw. Repeat one to make it more frequent.
+    pub(super) operations: Option<Spanned<Vec<String>>>,
+    /// The number of registers or lists.
+    pub(super) keys: Option<Spanned<u8>>,
+    /// Sizes of values, in bytes.
+    #[serde(default)]
+    pub(super) sizes: Vec<Spanned<u32>>,
+    /// Administrative commands, which the client sends among its requests.
+    #[serde(default)]
+    pub(super) commands: Vec<Text>,
+    /// Administrative scripts, by name.
+    #[serde(default)]
+    pub(super) scripts: Table,
+    /// For `set`: an age, and the commands or scripts that make writes durable.
+    pub(super) durable_after: Several<String>,
+    /// The maximum number of requests in a run.
+    pub(super) requests: Option<Spanned<u32>>,
+    /// The maximum length of the phase with faults.
+    pub(super) duration: Option<Spanned<Span>>,
+    /// How long the ready cluster runs before the snapshot.
+    pub(super) warmup: Option<Spanned<Span>>,
+    /// How long replicas get to converge before the final reads and checks.
+    pub(super) settle: Option<Spanned<Span>>,
+    /// How long a client may take to answer before it is restarted.
+    pub(super) give_up: Option<Spanned<Span>>,
+    /// Additional environment variables of the clients.
+    #[serde(default)]
+    pub(super) environment: Table,
+    /// Paths below `/data` of each client, and their contents.
+    #[serde(default)]
+    pub(super) files: Table,
+    /// Commands that run once on the first client, when all servers are ready.
+    pub(super) setup: Several<String>,
+    /// A command that must succeed on the first client at the end of a run.
+    pub(super) check: Option<Text>,
+}
+
+/// A value with its place in the file. That of `toml` has no schema.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(transparent)]
+pub(super) struct Spanned<T>(toml::Spanned<T>);
+
+impl<T> Spanned<T> {
+    /// Gives an error the place of this value.
+    pub(super) fn locate<V>(
+        &self,
+        result: Result<V, impl Into<ConfigError>>,
+    ) -> Result<V, ConfigError> {
+        result.map_err(|error| error.into().at(self.span()))
+    }
+
+    pub(super) fn refuse<V>(&self, error: impl Into<ConfigError>) -> Result<V, ConfigError> {
+        self.locate(Err(error))
+    }
+}
+
+impl Text {
+    /// The text with the values of its placeholders.
+    pub(super) fn fill(&self, values: &Values) -> Result<String, ConfigError> {
+        self.locate(placeholders::fill(self.get_ref(), values))
+    }
+}
+
+/// The value of an optional key with a limited range.
+pub(super) fn within<T: Copy + Display + Ord>(
+    value: Option<&Spanned<T>>,
+    range: RangeInclusive<T>,
+    default: T,
+) -> Result<T, ConfigError> {
+    match value {
+        Some(value) if !range.contains(value.get_ref()) => {
+            value.refuse(format!("expected {} to {}", range.start(), range.end()))
+        }
+        Some(value) => Ok(*value.get_ref()),
+        None => Ok(default),
+    }
+}
+
+/// Refuses a key that the file has, although it would change nothing. `reason` says why.
+pub(super) fn without_effect<T>(
+    key: &str,
+    value: Option<&Spanned<T>>,
+    reason: &str,
+) -> Result<(), ConfigError> {
+    let error = || ConfigError::new(format!("`{key}` has no effect: {reason}")).hint("remove it");
+    value.map_or(Ok(()), |value| value.refuse(error()))
+}
+
+impl<T> Deref for Spanned<T> {
+    type Target = toml::Spanned<T>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.0
+    }
+}
+
+impl<T> DerefMut for Spanned<T> {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.0
+    }
+}
+
+impl<T: JsonSchema> JsonSchema for Spanned<T> {
+    fn inline_schema() -> bool {
+        true
+    }
+
+    fn schema_name() -> Cow<'static, str> {
+        std::any::type_name::<Self>().into()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        generator.subschema_for::<T>()
+    }
+}
+
+/// The value of a parameter: a string or an integer.
+#[derive(Debug)]
+pub(super) struct Word(pub(super) String);
+
+impl JsonSchema for Word {
+    fn inline_schema() -> bool {
+        true
+    }
+
+    fn schema_name() -> Cow<'static, str> {
+        std::any::type_name::<Self>().into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({ "type": ["string", "integer"] })
+    }
+}
+
+impl<'de> Deserialize<'de> for Word {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        #[derive(Deserialize)]
+        #[serde(untagged, expecting = "expected a string or an integer")]
+        enum Written {
+            Text(String),
+            Number(i64),
+        }
+        Ok(Self(match Written::deserialize(deserializer)? {
+            Written::Text(text) => text,
+            Written::Number(number) => number.to_string(),
+        }))
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct OneOrMany<T>(pub(super) Vec<T>);
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for OneOrMany<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(OneOrManyVisitor(PhantomData)).map(Self)
+    }
+}
+
+impl<T: JsonSchema> JsonSchema for OneOrMany<T> {
+    fn inline_schema() -> bool {
+        true
+    }
+
+    fn schema_name() -> Cow<'static, str> {
+        std::any::type_name::<Self>().into()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        let one = generator.subschema_for::<T>();
+        json_schema!({ "anyOf": [one, { "type": "array", "items": one }] })
+    }
+}
+
+struct OneOrManyVisitor<T>(PhantomData<T>);
+
+impl<'de, T: Deserialize<'de>> Visitor<'de> for OneOrManyVisitor<T> {
+    type Value = Vec<T>;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("one value or a list of values")
+    }
+
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<Vec<T>, E> {
+        T::deserialize(text.into_deserializer()).map(|one| vec![one])
+    }
+
+    fn visit_i64<E: de::Error>(self, number: i64) -> Result<Vec<T>, E> {
+        T::deserialize(number.into_deserializer()).map(|one| vec![one])
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, items: A) -> Result<Vec<T>, A::Error> {
+        Vec::deserialize(SeqAccessDeserializer::new(items))
+    }
+}
+
+/// The JSON Schema of the file, in the draft that editors for TOML understand.
+#[must_use]
+pub fn schema() -> String {
+    let generator = schemars::generate::SchemaSettings::draft07().into_generator();
+    format!("{:#}\n", generator.into_root_schema_for::<Manifest>().as_value())
+}
+
+pub(super) fn parse(text: &str) -> Result<Manifest, ConfigError> {
+    toml::from_str(text).map_err(|error| {
+        let message = error.message().replace(" field ", " key ");
+        suggestion(&message).unwrap_or_else(|| message.into()).at(error.span().unwrap_or(0..0))
+    })
+}
+
+/// Shortens serde's list of the expected names to the one that is probably meant.
+fn suggestion(message: &str) -> Option<ConfigError> {
+    let (unknown, _) =
+        message.split_once(", expected").filter(|_| message.starts_with("unknown"))?;
+    let mut names = message.split('`').skip(1).step_by(2);
+    let written = names.next()?;
+    let (distance, nearest) =
+        names.map(|name| (strsim::damerau_levenshtein(written, name), name)).min()?;
+    (distance <= 2).then(|| ConfigError::new(unknown).hint(format!("did you mean `{nearest}`?")))
+}

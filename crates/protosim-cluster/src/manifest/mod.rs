@@ -1,0 +1,10 @@
+//! Reads a cluster from `protosim.toml`.
+
+mod drivers;
+mod file;
+mod load;
+mod mix;
+mod placeholders;
+mod resolve;
+
+pub use self::file::schema;

@@ -1,0 +1,431 @@
+//! Checks the file, and turns each kind of machine into its machines.
+
+use std::collections::BTreeMap;
+use std::ops::{Range, RangeInclusive};
+use std::path::Path;
+use std::sync::Arc;
+
+use protosim_engine::engine::{NodeIndex, Span};
+use protosim_linux::Options;
+use regex::Regex;
+
+use super::drivers::{Driver, Python};
+use super::file::{
+    Kind, Manifest, OneOrMany, Spanned, Table, Text, Workload, within, without_effect,
+};
+use super::mix::{Operations, level_word, quoted};
+use super::placeholders::{Values, fill};
+use crate::config::{
+    Config, ConfigError, Environment, FaultKind, Load, Lookup, MACHINES_MAX, MachineConfig, Origin,
+    Program, Readiness, address,
+};
+use crate::scenario::Settings;
+use crate::workload::models;
+
+type Result<T> = std::result::Result<T, ConfigError>;
+
+/// The range of all durations in the file.
+const SPANS: RangeInclusive<Span> = Span::from_ms(1)..=Span::from_secs(3_600);
+
+/// The words of scenarios that would be ambiguous as names of machines.
+const RESERVED: [&str; 3] = ["any-server", "all-servers", "last-responder"];
+
+/// A server before its commands are resolved.
+struct Server<'a> {
+    name: String,
+    kind: &'a Text,
+    table: &'a Kind,
+    index: u8,
+}
+
+struct Resolver<'a> {
+    manifest: &'a Manifest,
+    servers: Vec<Server<'a>>,
+    lookup: Lookup,
+    /// The placeholders and the environment of the current machine.
+    values: Values,
+    environment: Environment,
+    files: Vec<(String, String)>,
+    /// The built-in client, and the start of its command.
+    driver: Option<(&'static Driver, String)>,
+}
+
+/// The cluster with these settings, and what its clients request.
+pub(super) fn config(
+    manifest: &Manifest,
+    directory: &Path,
+    settings: &Settings,
+    python: &Python,
+) -> Result<(Config, Option<Operations>)> {
+    let servers = servers(manifest)?;
+    let mut values = common_values(manifest, &servers, directory)?;
+    values.extend(settings.clone());
+    let root = manifest.root.as_ref().map(|root| {
+        let path = directory.join(root.fill(&values)?);
+        let missing = |error| format!("cannot read the image {}: {error}", path.display());
+        root.locate(path.canonicalize().map_err(missing))
+    });
+    let root = root.transpose()?;
+    let mut lookup = Lookup::new(directory, root.clone());
+    for text in &manifest.visible {
+        text.locate(lookup.show(&text.fill(&values)?))?;
+    }
+    for text in &manifest.path {
+        text.locate(lookup.search(&text.fill(&values)?))?;
+    }
+    let (environment, files) = (Environment::new(), Vec::new());
+    let mut resolver =
+        Resolver { manifest, servers, lookup, values, environment, files, driver: None };
+    resolver.find_driver(python)?;
+    let timeout = within(manifest.timeout.as_ref(), SPANS, Span::from_secs(1))?;
+    let positions = 0..small(resolver.servers.len());
+    let mut machines: Vec<_> = positions.map(|it| resolver.server(it)).collect::<Result<_>>()?;
+    let mut operations = None;
+    if let Some(table) = &manifest.workload {
+        operations = resolver.operations(table)?;
+        machines.extend(resolver.clients(table, operations.as_ref(), timeout)?);
+    }
+    let mut config = Config::new(Origin::File, machines, timeout);
+    if let Some(table) = &manifest.workload {
+        config.load = resolver.load(table.get_ref(), operations.as_ref(), config.load)?;
+    }
+    config.recovery = within(manifest.recovery.as_ref(), SPANS, config.recovery)?;
+    config.faults = manifest.faults.clone().unwrap_or(config.faults);
+    config.splits = manifest.split_segments;
+    config.wrong_clocks = manifest.wrong_clocks;
+    if manifest.boot_faults == Some(false) {
+        without_effect("boot_percent", manifest.boot_percent.as_ref(), "`boot_faults` is false")?;
+        config.boot_ppm = 0;
+    } else if let Some(percent) = &manifest.boot_percent {
+        config.boot_ppm = within(Some(percent), 0..=100, 0)? * 10_000;
+    }
+    let (root, shared) = (root.unwrap_or_else(|| "/".into()), resolver.lookup.visible());
+    config.host = Options { root, shared, ..Options::default() };
+    Ok((config, operations))
+}
+
+fn small(count: usize) -> u8 {
+    u8::try_from(count).expect("a cluster has few machines")
+}
+
+/// The servers in the order of the file.
+fn servers(manifest: &Manifest) -> Result<Vec<Server<'_>>> {
+    let mut kinds: Vec<_> = manifest.machines.iter().collect();
+    kinds.sort_by_key(|(name, _)| name.span().start);
+    let mut servers = Vec::<Server<'_>>::new();
+    for (kind, table) in kinds {
+        let word = kind.get_ref();
+        let is_plain = |it: char| it.is_ascii_lowercase() || it.is_ascii_digit() || it == '-';
+        if !word.starts_with(|it: char| it.is_ascii_lowercase()) || !word.chars().all(is_plain) {
+            return kind.refuse(
+                ConfigError::new("this is not a host name")
+                    .hint("use lowercase letters, digits and `-`"),
+            );
+        }
+        let number = word.strip_prefix(['c', 'n', 'r']);
+        if number.is_some_and(|it| it.parse::<u8>().is_ok()) || RESERVED.contains(&&**word) {
+            return kind.refuse(
+                ConfigError::new("this name is reserved for machines in scenarios")
+                    .hint("choose another"),
+            );
+        }
+        for index in 0..within(table.count.as_ref(), 1..=MACHINES_MAX, 1)? {
+            let name = if table.count.is_some() { format!("{word}-{index}") } else { word.clone() };
+            if servers.iter().any(|other| other.name == name) {
+                return kind.refuse(format!("two machines are called `{name}`"));
+            }
+            servers.push(Server { name, kind, table, index });
+        }
+        if servers.len() > MACHINES_MAX.into() {
+            return kind.refuse(format!("a cluster has at most {MACHINES_MAX} machines"));
+        }
+    }
+    if servers.is_empty() {
+        return Err(ConfigError::new("there are no machines").hint("add a table `[machines.NAME]`"));
+    }
+    Ok(servers)
+}
+
+/// The placeholders that are equal on all machines.
+fn common_values(manifest: &Manifest, servers: &[Server<'_>], directory: &Path) -> Result<Values> {
+    let mut values = Values::new();
+    for (name, list) in &manifest.parameters {
+        let Some(first) = list.get_ref().0.first() else { return list.refuse("expected a value") };
+        values.insert(name.clone(), first.0.clone());
+    }
+    values.insert("dir".to_owned(), directory.display().to_string());
+    for (position, server) in (0..).zip(servers) {
+        let address = address(position).to_string();
+        for (list, item) in [("names", &server.name), ("addresses", &address)] {
+            let list = values.entry(format!("{list}.{}", server.kind.get_ref())).or_default();
+            *list += &format!("{}{item}", if list.is_empty() { "" } else { "," });
+        }
+        values.insert(format!("address.{}", server.name), address);
+    }
+    Ok(values)
+}
+
+impl Resolver<'_> {
+    /// Makes a machine the current one.
+    fn enter(&mut self, position: u8, name: &str, index: u8, tables: [&Table; 2]) -> Result<()> {
+        let own = [name.to_owned(), index.to_string(), address(position).to_string()];
+        self.values.extend(["name", "index", "address"].map(str::to_owned).into_iter().zip(own));
+        let [environment, files] = tables;
+        self.environment = Lookup::environment();
+        for (name, value) in self.manifest.environment.iter().chain(environment) {
+            self.environment.insert(name.get_ref().clone(), self.text(value)?);
+        }
+        self.files = self.driver.iter().flat_map(|(driver, _)| driver.files()).collect();
+        for (path, contents) in files {
+            let absolute = Path::new("/data").join(self.text(path)?).display().to_string();
+            self.files.push((absolute, self.text(contents)?));
+        }
+        Ok(())
+    }
+
+    fn text(&self, text: &Text) -> Result<String> {
+        text.fill(&self.values)
+    }
+
+    fn pattern(&self, text: &Text) -> Result<Regex> {
+        let invalid = |error: regex::Error| {
+            let error = error.to_string();
+            let reason = error.lines().last().unwrap_or_default().trim_start_matches("error: ");
+            format!("invalid regular expression: {reason}")
+        };
+        text.locate(Regex::new(&self.text(text)?).map_err(invalid))
+    }
+
+    fn program_at(&mut self, text: &str, span: Range<usize>) -> Result<Arc<Program>> {
+        let is_own =
+            |path: &str| path.starts_with("/data/") || self.files.iter().any(|it| it.0 == path);
+        let program = fill(text, &self.values)
+            .and_then(|text| self.lookup.program(&text, self.environment.clone(), is_own));
+        program.map(Arc::new).map_err(|error| error.at(span))
+    }
+
+    fn program(&mut self, text: Option<&Text>) -> Result<Option<Arc<Program>>> {
+        text.map(|text| self.program_at(text.get_ref(), text.span())).transpose()
+    }
+
+    fn programs(
+        &mut self,
+        texts: Option<&Spanned<OneOrMany<String>>>,
+    ) -> Result<Vec<Arc<Program>>> {
+        let Some(texts) = texts else { return Ok(Vec::new()) };
+        texts.get_ref().0.iter().map(|text| self.program_at(text, texts.span())).collect()
+    }
+
+    fn forbidden(&self, own: &[Text]) -> Result<Vec<Regex>> {
+        self.manifest.forbid.iter().chain(own).map(|text| self.pattern(text)).collect()
+    }
+
+    /// The positions of the servers of a kind, or of the one with this name.
+    fn select(&self, word: &Text) -> Result<Vec<u8>> {
+        let is_meant = |it: &Server<'_>| it.kind == word || it.name == *word.get_ref();
+        let meant = (0..).zip(&self.servers).filter(|(_, server)| is_meant(server));
+        let positions: Vec<u8> = meant.map(|(position, _)| position).collect();
+        if positions.is_empty() {
+            let kinds: Vec<&str> =
+                self.manifest.machines.keys().map(|it| &**it.get_ref()).collect();
+            return word.refuse(format!("no such machines. The file has: {}", kinds.join(", ")));
+        }
+        Ok(positions)
+    }
+
+    fn server(&mut self, position: u8) -> Result<MachineConfig> {
+        let Server { ref name, kind, table, index } = self.servers[usize::from(position)];
+        let name = name.clone();
+        self.enter(position, &name, index, [&table.environment, &table.files])?;
+        let mut after = Vec::new();
+        for word in &table.after {
+            let positions = self.select(word)?;
+            // So no machines wait for each other.
+            let start = |other: &u8| self.servers[usize::from(*other)].kind.span().start;
+            if positions.iter().any(|other| start(other) >= kind.span().start) {
+                return word.refuse("a machine can only wait for those above it in the file");
+            }
+            after.extend(positions.into_iter().map(NodeIndex::new));
+        }
+        let mut faults = self.manifest.faults.clone().unwrap_or_else(|| FaultKind::ALL.into());
+        if let Some(own) = &table.faults {
+            faults.clone_from(own.get_ref());
+            if faults.contains(&FaultKind::Partition) || faults.contains(&FaultKind::Packets) {
+                return own.refuse("network faults belong in the top-level key `faults`");
+            }
+        }
+        if table.upgrade.is_none() {
+            without_effect("rollback", table.rollback.as_ref(), "there is no `upgrade`")?;
+        }
+        Ok(MachineConfig {
+            after,
+            forbidden: self.forbidden(&table.forbid)?,
+            setup: self.programs(table.setup.as_ref())?,
+            run: self.programs(Some(&table.run))?,
+            upgrade: self.programs(table.upgrade.as_ref())?,
+            ready: Readiness {
+                ports: table.ready.port.iter().flat_map(|ports| ports.0.clone()).collect(),
+                log: table.ready.log.as_ref().map(|text| self.pattern(text)).transpose()?,
+                probe: self.program(table.ready.command.as_ref())?,
+                handshake: None,
+            },
+            check: self.program(table.check.as_ref())?,
+            restarts: table.restart,
+            may_panic: table.restart,
+            rolls_back: table.rollback.as_ref().is_some_and(|it| *it.get_ref()),
+            leader: table.leader.as_ref().map(|text| self.pattern(text)).transpose()?,
+            faults,
+            files: self.files.clone(),
+            ..MachineConfig::server(&name, kind.get_ref())
+        })
+    }
+
+    /// What clients request, unless the workload is a command.
+    fn operations(&self, spanned: &Spanned<Workload>) -> Result<Option<Operations>> {
+        let table = spanned.get_ref();
+        match (&table.driver, &table.client, &table.command) {
+            (None, Some(_), None) if table.model.is_none() => {
+                let hint = format!("use one of: {}", quoted(models::NAMES));
+                spanned.refuse(ConfigError::new("a client needs a `model`").hint(hint))
+            }
+            (Some(_), None, None) | (None, Some(_), None) => {
+                Operations::resolve(table, &self.values).map(Some)
+            }
+            (None, None, Some(_)) => {
+                let reason = "a `command` gets no requests";
+                without_effect("model", table.model.as_ref(), reason)?;
+                without_effect("servers", table.servers.as_ref(), reason)?;
+                without_effect("isolation", table.isolation.as_ref(), reason)?;
+                without_effect("operations", table.operations.as_ref(), reason)?;
+                without_effect("keys", table.keys.as_ref(), reason)?;
+                without_effect("sizes", table.sizes.first(), reason)?;
+                without_effect("commands", table.commands.first(), reason)?;
+                without_effect("scripts", table.scripts.keys().next(), reason)?;
+                without_effect("durable_after", table.durable_after.as_ref(), reason)?;
+                without_effect("give_up", table.give_up.as_ref(), reason)?;
+                Ok(None)
+            }
+            _ => spanned.refuse("set exactly one of `driver`, `client` and `command`"),
+        }
+    }
+
+    /// The positions of the servers to which clients are sent.
+    fn targets(&self, table: &Workload) -> Result<Vec<u8>> {
+        let Some(words) = &table.servers else {
+            return Ok((0..small(self.servers.len())).collect());
+        };
+        let lists: Result<Vec<_>> = words.get_ref().iter().map(|word| self.select(word)).collect();
+        Ok(lists?.concat())
+    }
+
+    fn load(&self, table: &Workload, operations: Option<&Operations>, usual: Load) -> Result<Load> {
+        Ok(Load {
+            servers: self.targets(table)?,
+            has_requests: operations.is_some(),
+            has_admin: operations.is_some_and(Operations::has_admin),
+            sizes: operations.map(|operations| operations.sizes.clone()).unwrap_or_default(),
+            requests: within(table.requests.as_ref(), 1..=100_000, usual.requests)?,
+            duration: within(table.duration.as_ref(), SPANS, usual.duration)?,
+            warmup: within(table.warmup.as_ref(), SPANS, usual.warmup)?,
+            settle: within(table.settle.as_ref(), SPANS, usual.settle)?,
+            give_up: within(table.give_up.as_ref(), SPANS, usual.give_up)?,
+            ..usual
+        })
+    }
+
+    fn clients(
+        &mut self,
+        spanned: &Spanned<Workload>,
+        operations: Option<&Operations>,
+        timeout: Span,
+    ) -> Result<Vec<MachineConfig>> {
+        let table = spanned.get_ref();
+        let count =
+            within(table.clients.as_ref(), 1..=31, if operations.is_some() { 3 } else { 1 })?;
+        if small(self.servers.len()) + count > MACHINES_MAX {
+            return spanned.refuse(format!(
+                "a cluster has at most {MACHINES_MAX} machines, with its clients"
+            ));
+        }
+        let mut clients = Vec::new();
+        for index in 0..count {
+            let mut client = self.client(table, index)?;
+            if let (Some(text), Some(operations)) = (&table.driver, operations) {
+                let (command, has_setup) = self.driver_command(table, text, operations, timeout)?;
+                client.run.push(self.program_at(&command, text.span())?);
+                if has_setup && index == 0 {
+                    client.setup.push(self.program_at(&format!("{command} --setup"), text.span())?);
+                }
+            }
+            clients.push(client);
+        }
+        Ok(clients)
+    }
+
+    /// The first client also runs the setup and the check of the workload, and the others wait for it.
+    fn client(&mut self, table: &Workload, index: u8) -> Result<MachineConfig> {
+        let servers = small(self.servers.len());
+        let client = MachineConfig::client(index, servers + index.min(1));
+        self.enter(servers + index, &client.name, index, [&table.environment, &table.files])?;
+        let mut scripts = BTreeMap::new();
+        for (name, text) in &table.scripts {
+            scripts.insert(name.get_ref().clone(), self.program_at(text.get_ref(), text.span())?);
+        }
+        Ok(MachineConfig {
+            setup: self.programs(table.setup.as_ref().filter(|_| index == 0))?,
+            run: self.program(table.client.as_ref())?.into_iter().collect(),
+            check: self.program(table.check.as_ref().filter(|_| index == 0))?,
+            workload: self.program(table.command.as_ref())?,
+            scripts,
+            forbidden: self.forbidden(&[])?,
+            files: self.files.clone(),
+            ..client
+        })
+    }
+
+    /// Finds the Python of the built-in client, if the workload has one.
+    fn find_driver(&mut self, found: &Python) -> Result<()> {
+        let Some(table) = self.manifest.workload.as_ref().map(|it| it.get_ref()) else {
+            return Ok(());
+        };
+        let Some(text) = &table.driver else { return Ok(()) };
+        let driver = text.locate(Driver::named(text.get_ref()))?;
+        self.enter(small(self.servers.len()), "c0", 0, [&table.environment, &table.files])?;
+        // The programs of an image cannot be asked.
+        let python = match self.manifest.root {
+            Some(_) => "python3".into(),
+            None => text.locate(driver.python(
+                found,
+                &self.lookup.candidates("python3"),
+                &self.environment,
+            ))?,
+        };
+        let (client, server) = driver.commands(&python);
+        self.values.extend(server.map(|command| (driver.name.to_owned(), command)));
+        self.driver = Some((driver, client));
+        Ok(())
+    }
+
+    /// The command of the built-in client, and whether it has a setup. The options in `text` come
+    /// last, and so they win.
+    fn driver_command(
+        &self,
+        table: &Workload,
+        text: &Text,
+        Operations { model, isolation, .. }: &Operations,
+        timeout: Span,
+    ) -> Result<(String, bool)> {
+        let (driver, command) = self.driver.as_ref().expect("it was found first");
+        if !driver.has(model) {
+            let error = ConfigError::new(format!("this driver does not support `{model}`"));
+            return text.refuse(error.hint("write a `client` for this model"));
+        }
+        let name = |position: u8| &*self.servers[usize::from(position)].name;
+        let servers = self.targets(table)?.into_iter().map(name).collect::<Vec<_>>().join(",");
+        let millis = timeout.percent(50).as_ns() / 1_000_000;
+        let mut command =
+            format!("{command} --model={model} --servers={servers} --timeout={millis}e-3");
+        command.extend(isolation.map(|level| format!(" --isolation={}", level_word(level))));
+        Ok((command + &text.get_ref().trim_start()[driver.name.len()..], driver.has_setup))
+    }
+}

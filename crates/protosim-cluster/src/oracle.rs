@@ -1,0 +1,73 @@
+//! Oracles decide whether a run has violated a property.
+//!
+//! An oracle is a function of what the run has recorded, so a fork needs no copy of it. The
+//! supervisor of each machine judges exits and log lines itself.
+
+use std::any::Any;
+use std::collections::BTreeMap;
+
+use protosim_engine::engine::{Span, Time};
+use protosim_engine::model::HistoryVerdict;
+use protosim_engine::run::Finding;
+
+use crate::history::History;
+
+/// Judges runs. Each method has a default that finds nothing.
+pub trait Oracle: Send + Sync {
+    /// Judges what clients have seen, with at most `steps` steps for each key. Returns a verdict
+    /// for each kind of anomaly. The list may be empty if there is none.
+    fn judge(&self, history: &History, steps: u64) -> Vec<HistoryVerdict> {
+        let _ = (history, steps);
+        Vec::new()
+    }
+
+    /// Whether [`Self::judge`] needs the whole history. If not, a run ends at a wrong answer.
+    fn needs_whole_history(&self) -> bool {
+        false
+    }
+
+    /// Checks an invariant, whenever the facts of a server have changed. A fork calls it again for
+    /// all earlier changes, with an empty `memory`.
+    fn watch(&self, memory: &mut Memory, servers: Servers<'_>) -> Option<Finding> {
+        let _ = (memory, servers);
+        None
+    }
+
+    /// How long after the end of the faults [`Self::converged`] is called, if at all.
+    fn converges_within(&self) -> Option<Span> {
+        None
+    }
+
+    /// Checks a property that holds eventually.
+    fn converged(&self, servers: Servers<'_>) -> Option<Finding> {
+        let _ = servers;
+        None
+    }
+}
+
+/// What an invariant remembers during a run.
+pub type Memory = Option<Box<dyn Any>>;
+
+/// The facts that the program of one server shows, by their names.
+pub type Facts = BTreeMap<String, String>;
+
+/// What a property sees: the facts that all servers show at one moment. A server that is down shows
+/// none.
+#[derive(Clone, Copy, Debug)]
+pub struct Servers<'a> {
+    pub(crate) facts: &'a [Facts],
+    pub(crate) now: Time,
+}
+
+impl<'a> Servers<'a> {
+    /// For each server in order, the fact with this name.
+    pub fn shown(self, name: &str) -> impl ExactSizeIterator<Item = Option<&'a str>> {
+        self.facts.iter().map(move |facts| facts.get(name).map(String::as_str))
+    }
+
+    /// The time since the start of the run.
+    #[must_use]
+    pub const fn now(self) -> Time {
+        self.now
+    }
+}

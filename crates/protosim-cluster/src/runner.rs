@@ -1,0 +1,171 @@
+//! Runs scenarios on the workers of a cluster, each from a snapshot of its boot.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use protosim_engine::engine::process::identity_of_text;
+use protosim_engine::report::event_at::SharedText;
+use protosim_engine::run::{Controls, Outcome, Watch};
+use protosim_engine::sut::{self, Cluster as _};
+use protosim_linux::Host;
+
+use crate::capture::Tap;
+use crate::cluster::Cluster;
+use crate::pool::lock;
+use crate::scenario::{Programs, Scenario, Settings};
+use crate::simulation::{self, Booted, Simulation};
+
+/// The most snapshots of a worker. The shrinker needs those of its best and its next scenario.
+const SNAPSHOTS: usize = 3;
+
+type Observers = (Watch<Programs>, Option<Tap>);
+
+/// All that a boot depends on: whether it ends before the programs start, and the settings.
+type Start = (bool, Settings);
+
+struct Worker {
+    /// The clusters that the last runs have started from, the latest one last.
+    snapshots: Vec<(Start, Booted)>,
+    host: Rc<Host>,
+    /// The number of spin loops that were known when the snapshots were taken.
+    spin_loops: usize,
+}
+
+impl Worker {
+    fn new(cluster: &Cluster) -> Self {
+        let host = Host::new(cluster.config.host.clone()).expect("loading has tested the host");
+        lock(&cluster.learned)
+            .environment
+            .insert("processor".to_owned(), host.processor().join(" "));
+        Self { snapshots: Vec::new(), host: Rc::new(host), spin_loops: 0 }
+    }
+
+    /// Repeats the run until it finds no new spin loop. Most observers can watch only once, so a
+    /// run without them comes first.
+    fn run(
+        &mut self,
+        cluster: &Arc<Cluster>,
+        scenario: &Scenario,
+        controls: &mut Controls,
+        (mut watch, mut tap): Observers,
+    ) -> (Outcome, Watch<Programs>) {
+        for known in simulation::learn_spin_loops(&self.host, &scenario.cluster) {
+            let all = &mut lock(&cluster.learned).spin_loops;
+            if !all.contains(&known) {
+                all.push(known);
+            }
+        }
+        let key = identity_of_text(&format!("{scenario:?} {:?}", controls.mutation));
+        let is_observed = tap.is_some() || !watch.is_repeatable();
+        if is_observed && !lock(&cluster.learned).warmed_up.contains(&key) {
+            self.run(cluster, scenario, controls, (Watch::default(), None));
+        }
+        loop {
+            self.share_spin_loops(cluster);
+            let mut tap = tap.take();
+            let booted = self.boot(cluster, scenario, &mut tap);
+            let run =
+                Simulation::start(cluster, &self.host, booted, scenario, controls, (watch, tap));
+            let outcome;
+            (outcome, watch) = run.finish_with(controls);
+            let programs = self.host.programs().into_iter();
+            let hashes = programs.map(|(path, hash)| (path, format!("{hash:016x}")));
+            lock(&cluster.learned).environment.extend(hashes);
+            if !self.share_spin_loops(cluster) || is_observed {
+                lock(&cluster.learned).warmed_up.insert(key);
+                return (outcome, watch);
+            }
+        }
+    }
+
+    /// Returns whether the last run has found a loop. Snapshots from before a new one are dropped.
+    fn share_spin_loops(&mut self, cluster: &Cluster) -> bool {
+        let (all, mut own) = (&mut lock(&cluster.learned).spin_loops, self.host.spin_loops());
+        let has_found = own.len() > self.spin_loops;
+        own.retain(|known| !all.contains(known));
+        all.extend(own);
+        if all.len() > self.spin_loops {
+            self.snapshots.clear();
+            all.iter().for_each(|known| self.host.add_spin_loop(known.clone()));
+            self.spin_loops = all.len();
+        }
+        has_found
+    }
+
+    /// The cluster at the start of `scenario`: a fork of a snapshot, unless its boot is recorded.
+    fn boot(
+        &mut self,
+        cluster: &Arc<Cluster>,
+        scenario: &Scenario,
+        tap: &mut Option<Tap>,
+    ) -> Booted {
+        let section = &scenario.cluster;
+        if cluster.config.flags.is_cold || tap.is_some() {
+            return simulation::boot(cluster, &self.host, section, tap);
+        }
+        let start = (section.boot, cluster.complete(&section.settings));
+        if let Some(position) = self.snapshots.iter().position(|(other, _)| *other == start) {
+            self.snapshots[position..].rotate_left(1);
+        } else {
+            self.snapshots.drain(..self.snapshots.len().saturating_sub(SNAPSHOTS - 1));
+            self.snapshots.push((start, simulation::boot(cluster, &self.host, section, tap)));
+        }
+        let (_, snapshot) = self.snapshots.last_mut().expect("it was just put there");
+        snapshot.fork(section.servers() + section.clients())
+    }
+}
+
+/// Runs the scenarios of a sweep or a command.
+#[derive(Debug)]
+pub struct Runner {
+    cluster: Arc<Cluster>,
+    controls: Controls,
+}
+
+impl Runner {
+    fn run_on_worker(
+        &mut self,
+        scenario: &Scenario,
+        observers: Observers,
+    ) -> (Outcome, Watch<Programs>) {
+        let (cluster, scenario) = (Arc::clone(&self.cluster), scenario.clone());
+        let mut controls = std::mem::take(&mut self.controls);
+        let task = move |worker: &mut Option<Worker>| {
+            let worker = worker.get_or_insert_with(|| Worker::new(&cluster));
+            (worker.run(&cluster, &scenario, &mut controls, observers), controls)
+        };
+        let finished;
+        (finished, self.controls) = self.cluster.pool.run(self.cluster.config.flags.jobs, task);
+        finished
+    }
+}
+
+impl sut::Runner<Programs> for Runner {
+    fn new(cluster: &Arc<Cluster>) -> Self {
+        Self { cluster: Arc::clone(cluster), controls: Controls::default() }
+    }
+
+    fn controls(&mut self) -> &mut Controls {
+        &mut self.controls
+    }
+
+    fn run_with(
+        &mut self,
+        scenario: &Scenario,
+        watch: Watch<Programs>,
+    ) -> (Outcome, Watch<Programs>) {
+        let tap = lock(&self.cluster.learned).tap.take();
+        self.run_on_worker(scenario, (watch, tap))
+    }
+
+    fn explain_difference(&mut self, scenario: &Scenario) -> Option<String> {
+        let [first, second] = [(); 2].map(|()| {
+            let text = SharedText::default();
+            self.run_on_worker(scenario, (Watch::default(), Some(Tap::of_syscalls(text.clone()))));
+            String::from_utf8_lossy(&text.take()).into_owned() + "the end of the run"
+        });
+        let (first, second) =
+            first.lines().zip(second.lines()).find(|(one, other)| one != other)?;
+        Some(format!("\n\n    {first}\n    {second}\n\nAll earlier system calls are equal"))
+    }
+}

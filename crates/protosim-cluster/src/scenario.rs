@@ -1,0 +1,215 @@
+//! The section `cluster` of a scenario.
+
+use std::collections::BTreeMap;
+
+use protosim_engine::engine::{NodeIndex, Span};
+use protosim_engine::names::NodeNames;
+use protosim_engine::scenario::source_location::Path;
+use protosim_engine::scenario::validate::Validation;
+use protosim_engine::sut;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::config::Config;
+
+/// The most bytes of a value.
+pub(crate) const SIZE_MAX: u32 = 1 << 20;
+
+/// Clusters of machines as a kind of system under test.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Programs;
+
+/// Everything that a run of a cluster is a function of.
+pub type Scenario = protosim_engine::scenario::Scenario<Programs>;
+
+/// A value for some of the parameters. The others have their first one.
+pub type Settings = BTreeMap<String, String>;
+
+/// The machines of a run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+#[schemars(rename = "Cluster")]
+#[expect(clippy::struct_excessive_bools, reason = "independent keys of a file")]
+pub struct Section {
+    /// The names of the servers, in order.
+    pub(crate) machines: Vec<String>,
+    /// The number of clients that take part. The default is all.
+    pub(crate) clients: Option<u8>,
+    /// Whether the run begins before the programs start, so that faults can meet their first boot.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) boot: bool,
+    /// Whether the run begins before the disks have what the programs wrote during their boot.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) fresh: bool,
+    /// Values for the parameters of `protosim.toml` that have several. The default is the first.
+    #[serde(skip_serializing_if = "Settings::is_empty")]
+    pub(crate) settings: Settings,
+    /// The size in bytes to which clients pad their values.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub(crate) size: u32,
+    /// Whether a power loss may do all that POSIX allows, and not only what ext4, xfs or btrfs do.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) strict: bool,
+    /// Whether each segment of TCP travels in two parts, so that a read may return only the first.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) split: bool,
+    /// Which unsynced changes survive a power loss.
+    #[serde(skip_serializing_if = "Keeps::is_default")]
+    pub(crate) keeps: Keeps,
+    /// The loops that wait without a system call. The simulator finds them, and adds them here.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) spin_loops: Vec<SpinLoop>,
+    /// The names and the timeout of the cluster, which no file can change.
+    #[serde(skip)]
+    pub(crate) fixed: (NodeNames, Span),
+}
+
+/// What survives a power loss, apart from what was synced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Keeps {
+    /// Random changes. Each number is another draw.
+    Drawn(u32),
+    /// No change.
+    Nothing,
+    /// Changes of directories, but none of files.
+    Names,
+    /// Also the sizes of files, but none of their bytes.
+    Sizes,
+    /// Changes of files, but none of directories.
+    Contents,
+    /// All changes.
+    Everything,
+}
+
+impl Default for Keeps {
+    fn default() -> Self {
+        Self::Drawn(0)
+    }
+}
+
+impl Keeps {
+    fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+
+    pub(crate) const fn draw(self) -> u32 {
+        if let Self::Drawn(number) = self { number } else { 0 }
+    }
+}
+
+impl From<Keeps> for protosim_kernel::Keeps {
+    fn from(keeps: Keeps) -> Self {
+        match keeps {
+            Keeps::Drawn(_) => Self::Some,
+            Keeps::Nothing => Self::Nothing,
+            Keeps::Names => Self::Names,
+            Keeps::Sizes => Self::Sizes,
+            Keeps::Contents => Self::Contents,
+            Keeps::Everything => Self::Everything,
+        }
+    }
+}
+
+/// A loop in which a thread waits for another one.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SpinLoop {
+    /// The executable or library.
+    pub(crate) path: String,
+    /// The hash of that file. In another file, the loop is searched for again.
+    pub(crate) hash: String,
+    /// The place of the loop in the file, in bytes.
+    pub(crate) offset: u64,
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "the signature that serde calls")]
+const fn is_zero(size: &u32) -> bool {
+    *size == 0
+}
+
+impl Section {
+    /// All machines of a cluster, with the first settings.
+    pub(crate) fn of(config: &Config) -> Self {
+        let mut section = Self::default();
+        section.complete(config);
+        section
+    }
+
+    /// Fills in what a file may leave out, and what the cluster fixes.
+    pub(crate) fn complete(&mut self, config: &Config) {
+        if self.machines.is_empty() {
+            self.machines = config.servers().iter().map(|server| server.name.clone()).collect();
+        }
+        self.clients.get_or_insert(config.names.clients);
+        self.fixed = (config.names, config.timeout);
+    }
+}
+
+impl sut::Cluster for Section {
+    const ROLES: &'static [&'static str] = &[];
+
+    fn node_names(&self) -> NodeNames {
+        NodeNames { clients: self.clients(), ..self.fixed.0 }
+    }
+
+    fn servers(&self) -> u8 {
+        self.fixed.0.servers
+    }
+
+    fn clients(&self) -> u8 {
+        self.clients.unwrap_or(u8::MAX).min(self.fixed.0.clients)
+    }
+
+    /// The cluster fixes the servers, so the shrinker never calls this.
+    fn set_servers(&mut self, _: u8) {}
+
+    fn set_clients(&mut self, count: u8) {
+        self.clients = Some(count);
+    }
+
+    fn crash_states(&self) -> Vec<Self> {
+        let fixed =
+            [Keeps::Nothing, Keeps::Names, Keeps::Sizes, Keeps::Contents, Keeps::Everything];
+        let all = fixed.into_iter().chain([0, 1].map(Keeps::Drawn));
+        all.map(|keeps| Self { keeps, ..self.clone() }).collect()
+    }
+
+    /// In the order of how little a report must say about a power loss.
+    fn plainer(&self) -> Vec<Self> {
+        let plain = [Keeps::Everything, Keeps::Names, Keeps::Nothing];
+        let plain = plain.into_iter().filter(|_| matches!(self.keeps, Keeps::Drawn(_)));
+        plain.map(|keeps| Self { keeps, ..self.clone() }).collect()
+    }
+
+    /// A boot is expensive, so all first values are tried together before each one alone.
+    fn smaller(&self) -> Vec<Self> {
+        let reset = |name: &String| {
+            let mut settings = self.settings.clone();
+            settings.remove(name);
+            settings
+        };
+        let settings = std::iter::once(Settings::new()).chain(self.settings.keys().map(reset));
+        let mut all = vec![Self { size: 0, ..self.clone() }, Self { fresh: false, ..self.clone() }];
+        all.push(Self { split: false, ..self.clone() });
+        all.extend(settings.map(|settings| Self { settings, ..self.clone() }));
+        all.retain(|other| other != self);
+        all
+    }
+
+    fn validate(&self, validation: &mut Validation<'_>, path: &Path) {
+        if self.size > SIZE_MAX {
+            validation.refuse(&path.field("size"), format!("expected at most {SIZE_MAX}"));
+        }
+        let NodeNames { servers, clients, .. } = self.fixed.0;
+        let own: Vec<_> = NodeIndex::first(servers).map(|node| self.fixed.0.label(node)).collect();
+        if self.machines != own {
+            let message = format!("the cluster has other machines: {}", own.join(", "));
+            validation.refuse(&path.field("machines"), message);
+        }
+        if self.clients.is_some_and(|count| !(clients.min(1)..=clients).contains(&count)) {
+            let message = format!("expected {} to {clients}, as the cluster has", clients.min(1));
+            validation.refuse(&path.field("clients"), message);
+        }
+    }
+}

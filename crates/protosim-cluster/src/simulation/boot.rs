@@ -1,0 +1,178 @@
+//! Boots the cluster without faults. Runs start from the result, or from its forks.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use protosim_engine::engine::{NodeIndex, Seed, Setup, Span, Stop, Time, World};
+use protosim_engine::run::{Finding, FindingKind, Verdict, Watch, Watched};
+use protosim_linux::{Host, SpinLoop};
+
+use super::monitor::{Monitor, Notes, Record};
+use crate::capture::Tap;
+use crate::cluster::Cluster;
+use crate::config::{Config, ConfigError, Origin};
+use crate::machine::{Blueprint, Goal, Node, Order, Surroundings};
+use crate::scenario::{Programs, Section};
+
+/// All boots are equal, so a scenario needs no part of them.
+const SEED: Seed = Seed::new(0);
+
+/// How often the boot looks for machines that may start.
+const LOOK: Span = Span::from_ms(10);
+
+/// A cluster after its boot.
+#[derive(Debug, Default)]
+pub(crate) struct Booted {
+    pub(super) nodes: Vec<Node>,
+    /// The length of the boot.
+    pub(super) age: Span,
+    pub(super) notes: Notes,
+    /// The verdict of each run, if the boot has failed. There are no nodes then.
+    pub(super) failure: Option<Verdict>,
+}
+
+impl Booted {
+    /// A copy of the first `count` machines.
+    pub(crate) fn fork(&mut self, count: u8) -> Self {
+        let fork = |node: &mut Node| node.fork(&Rc::clone(&node.surroundings));
+        let nodes = self.nodes.iter_mut().take(count.into()).map(fork).collect();
+        Self { nodes, age: self.age, notes: self.notes.clone(), failure: self.failure.clone() }
+    }
+}
+
+/// The spin loops of a scenario. A breakpoint at the same offset of another file would damage it.
+pub(crate) fn learn_spin_loops(host: &Host, section: &Section) -> Vec<SpinLoop> {
+    let loops = section.spin_loops.iter();
+    let valid = loops.filter(|known| known.hash == format!("{:016x}", host.hash(&known.path)));
+    valid.map(|known| SpinLoop { path: known.path.clone(), offset: known.offset }).collect()
+}
+
+/// Boots the cluster until all machines are ready, or until only their setup is done if the run
+/// begins before their first start.
+pub(crate) fn boot(
+    cluster: &Arc<Cluster>,
+    host: &Rc<Host>,
+    section: &Section,
+    tap: &mut Option<Tap>,
+) -> Booted {
+    let failed = |verdict| Booted { failure: Some(verdict), ..Booted::default() };
+    let mut world = match world(cluster, host, section, tap) {
+        Ok(world) => world,
+        Err(error) => return failed(Verdict::Unknown(error.to_string())),
+    };
+    let goal = if section.boot { Goal::Installed } else { Goal::Running };
+    let result = run(&mut world, &cluster.config, goal);
+    let age = world.now().since(Time::ZERO);
+    let mut in_flight: Vec<_> = world.network().in_flight().cloned().collect();
+    in_flight.sort_by_key(|packet| (packet.sent, packet.name));
+    let monitor = &mut world.observer_mut().0;
+    let mut notes = std::mem::take(&mut monitor.notes);
+    notes.end_boot();
+    *tap = monitor.tap.take();
+    let mut nodes: Vec<_> = world.into_processes().collect();
+    if let Err(verdict) = result {
+        tap.take().into_iter().for_each(|tap| tap.finish(&mut nodes));
+        return failed(verdict);
+    }
+    for packet in in_flight {
+        nodes[packet.name.from.index()].in_flight.push((packet.name.to, packet.message));
+    }
+    tap.iter_mut().for_each(|tap| tap.age = Some(age));
+    Booted { nodes, age, notes, failure: None }
+}
+
+fn world(
+    cluster: &Arc<Cluster>,
+    host: &Rc<Host>,
+    section: &Section,
+    tap: &mut Option<Tap>,
+) -> Result<Watched<Programs>, ConfigError> {
+    let surroundings = Rc::new(Surroundings::new(host, &cluster.config));
+    let mut nodes = Vec::new();
+    for (index, config) in (0..).map(NodeIndex::new).zip(&cluster.with(&section.settings)?.machines)
+    {
+        let mut node = Node::new(&surroundings, index, config, SEED)?;
+        node.machine.kernel.trace(tap.as_ref().is_some_and(Tap::has_syscalls));
+        if !config.is_client {
+            node.agent = Arc::clone(&cluster.workload).sidecar(index);
+        }
+        nodes.push(Some(node));
+    }
+    let mut monitor = Monitor::new(cluster, &surroundings, Notes::default(), Record::default());
+    monitor.tap = tap.take();
+    let (blueprint, setup) = (Blueprint(RefCell::new(nodes)), Setup::of(surroundings.nodes));
+    Ok(World::new(blueprint, setup, SEED, (monitor, Watch::default())))
+}
+
+fn run(world: &mut Watched<Programs>, config: &Config, goal: Goal) -> Result<(), Verdict> {
+    // Each machine that gets further shows that the boot is not stuck.
+    let (mut waiting, mut since) = (usize::MAX, Time::ZERO);
+    while waiting > 0 {
+        advance(world, config, LOOK)?;
+        let late = start_machines(world, config, goal);
+        if late.len() < waiting {
+            (waiting, since) = (late.len(), world.now());
+        } else if world.now().since(since) > config.recovery {
+            return Err(failed(config, not_ready(world, late[0], "its start")));
+        }
+    }
+    if goal == Goal::Running { advance(world, config, config.load.warmup) } else { Ok(()) }
+}
+
+fn advance(world: &mut Watched<Programs>, config: &Config, span: Span) -> Result<(), Verdict> {
+    let stop = world.run_until(world.now().plus(span));
+    let record = &world.observer().0.record;
+    match (stop, &record.aborted, record.findings.first()) {
+        (Stop::Reached | Stop::Idle, ..) => Ok(()),
+        (_, Some(reason), _) => Err(Verdict::Unknown(format!("in the boot, {reason}"))),
+        (_, _, Some(finding)) => Err(failed(config, finding.clone())),
+        (stop, ..) => Err(Verdict::Unknown(format!("the simulator failed in the boot: {stop:?}"))),
+    }
+}
+
+fn failed(config: &Config, finding: Finding) -> Verdict {
+    let mut message = finding.message + "\n\nThis happens in the boot, before any fault.";
+    if config.origin != Origin::Rust {
+        message += " To see more, replay it with `--logs -` or `--strace calls.txt`.";
+    }
+    Verdict::Fail(Box::new(Finding { message, at: Time::ZERO, ..finding }))
+}
+
+/// Starts each machine that has nothing left to wait for. Returns those that have not reached
+/// `goal`, in order.
+pub(super) fn start_machines(
+    world: &mut Watched<Programs>,
+    config: &Config,
+    goal: Goal,
+) -> Vec<NodeIndex> {
+    let mut late = Vec::new();
+    for (node, machine) in world.nodes().zip(&config.machines) {
+        let goal = match goal {
+            Goal::Installed if config.serves_setup(node) => Goal::Running,
+            Goal::Installed if machine.setup.is_empty() => continue,
+            Goal::Idle | Goal::Installed | Goal::Running => goal,
+        };
+        let supervisor = |node| world.process(node).map(Node::supervisor);
+        if !supervisor(node).is_some_and(|it| it.has_reached(goal) || it.has_given_up()) {
+            late.push(node);
+        }
+        let was_ready = |other: &NodeIndex| supervisor(*other).is_some_and(|it| it.was_ready);
+        if supervisor(node).is_some_and(|it| it.goal < goal) && machine.after.iter().all(was_ready)
+        {
+            world.command(node, Order::Reach(goal));
+        }
+    }
+    late
+}
+
+/// The finding about a machine that is not ready long after an event.
+pub(super) fn not_ready(world: &Watched<Programs>, node: NodeIndex, event: &str) -> Finding {
+    let Node { machine, surroundings, .. } = world.view().latest(node);
+    let (name, recovery) = (&machine.supervisor.config.name, surroundings.config.recovery);
+    let missing = machine.supervisor.missing(&machine.kernel);
+    let (place, account) = machine.supervisor.account();
+    let message = format!("{name} is not ready {recovery} after {event}: {missing}.{account}");
+    let kind = FindingKind::NoProgress;
+    Finding { kind, property: "becomes-ready", place, message, at: world.now() }
+}

@@ -1,0 +1,13 @@
+//! One run of a cluster.
+
+mod boot;
+mod monitor;
+mod phases;
+mod roles;
+mod run;
+mod transcript;
+
+pub(crate) use self::boot::{Booted, boot, learn_spin_loops};
+pub use self::monitor::Monitor;
+pub use self::roles::Roles;
+pub use self::run::{Simulation, SimulationError};

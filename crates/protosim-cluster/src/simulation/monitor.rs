@@ -1,0 +1,342 @@
+//! Watches a run: records its history, its violations and its coverage marks.
+
+#![expect(
+    clippy::disallowed_types,
+    clippy::disallowed_methods,
+    reason = "real time only ends a run without a verdict"
+)]
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Instant;
+
+use protosim_engine::engine::{
+    Incarnation, Input, Intervention, NodeIndex, NodeSet, Nodes, Observer, Packet, Time,
+};
+use protosim_engine::faults::Fault;
+use protosim_engine::model::process_of;
+use protosim_engine::run::{self, Coverage, Finding, Totals, intern};
+use protosim_engine::sut::Seen;
+
+use super::transcript::{Sort, Transcript};
+use crate::capture::Tap;
+use crate::cluster::Cluster;
+use crate::config::FaultKind;
+use crate::history::{Answer, History, Operation, Outages};
+use crate::machine::{Event, Message, Node, Order, Surroundings, Violation};
+use crate::oracle::{Facts, Memory, Servers};
+use crate::scenario::Programs;
+
+const LEADER_CHANGE: &str = "leader-change";
+
+/// What the boot of a cluster passes on to each run.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Notes {
+    /// The server that has last logged that it leads, or else has last answered a request.
+    pub(crate) leader: Option<NodeIndex>,
+    /// Whether any server has logged that it leads.
+    is_elected: bool,
+    marks: BTreeMap<&'static str, u64>,
+    /// What the servers have shown, and since when. The last entry is what they show now.
+    facts: Vec<(Time, Vec<Facts>)>,
+    pub(super) transcript: Transcript,
+}
+
+impl Notes {
+    /// The time of a run starts at zero, and the first election belongs to the boot.
+    pub(super) fn end_boot(&mut self) {
+        self.transcript.end_boot();
+        self.marks.entry(LEADER_CHANGE).and_modify(|count| *count = 0);
+        self.facts.iter_mut().for_each(|(since, _)| *since = Time::ZERO);
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ClientRecord {
+    /// Its process in the history. After an unknown outcome, a client is a new process.
+    process: u64,
+    next: u32,
+    /// The server that has last sent it data.
+    heard: Option<NodeIndex>,
+    pub(crate) answered: u64,
+    pub(crate) answer: Option<Answer>,
+}
+
+/// What has happened since the boot.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Record {
+    pub(super) seen: Vec<Seen<Operation, Answer>>,
+    pub(crate) clients: Vec<ClientRecord>,
+    /// The violations in order, one for each signature.
+    pub(super) findings: Vec<Finding>,
+    /// Why the simulation could not go on.
+    pub(super) aborted: Option<String>,
+    outages: Outages,
+    /// The servers that have started, and are not ready yet.
+    starting: NodeSet,
+    processes: u64,
+    changed: Time,
+}
+
+/// The observer of a cluster's world.
+#[derive(Debug)]
+pub struct Monitor {
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) notes: Notes,
+    pub(crate) record: Record,
+    pub(super) surroundings: Rc<Surroundings>,
+    pub(super) tap: Option<Tap>,
+    /// Whether a command of the user runs. No violation stops the world meanwhile.
+    pub(super) is_executing: bool,
+    /// The start of the real time that `--run-limit` limits.
+    began: Instant,
+    /// One for each oracle.
+    memories: Vec<Memory>,
+}
+
+impl Monitor {
+    pub(super) fn new(
+        cluster: &Arc<Cluster>,
+        surroundings: &Rc<Surroundings>,
+        notes: Notes,
+        mut record: Record,
+    ) -> Self {
+        let names = cluster.config.names;
+        record.clients.resize(names.clients.into(), ClientRecord::default());
+        let mut memories: Vec<Memory> = cluster.oracles.iter().map(|_| None).collect();
+        for (now, facts) in &notes.facts {
+            for (oracle, memory) in cluster.oracles.iter().zip(&mut memories) {
+                oracle.watch(memory, Servers { facts, now: *now });
+            }
+        }
+        let mut monitor = Self {
+            cluster: Arc::clone(cluster),
+            notes,
+            record,
+            surroundings: Rc::clone(surroundings),
+            tap: None,
+            is_executing: false,
+            began: Instant::now(),
+            memories,
+        };
+        if monitor.notes.facts.is_empty() {
+            monitor.show_all(Time::ZERO, vec![Facts::new(); names.servers.into()]);
+        }
+        monitor
+    }
+
+    pub(super) fn restart_run_limit(&mut self) {
+        self.began = Instant::now();
+    }
+
+    pub(super) fn servers(&self, now: Time) -> Servers<'_> {
+        Servers { facts: self.notes.facts.last().map_or(&[], |(_, facts)| facts), now }
+    }
+
+    pub(super) fn history(&self) -> History {
+        let Record { seen, outages, .. } = &self.record;
+        History::new(seen, Some(outages.clone()), self.cluster.config.names)
+    }
+
+    fn show(&mut self, now: Time, node: NodeIndex, facts: &Facts) {
+        let shown = self.servers(now).facts;
+        if shown.get(node.index()).is_some_and(|shown| shown != facts) {
+            let mut all = shown.to_vec();
+            all[node.index()].clone_from(facts);
+            self.show_all(now, all);
+        }
+    }
+
+    fn show_all(&mut self, now: Time, facts: Vec<Facts>) {
+        let servers = Servers { facts: &facts, now };
+        for (oracle, memory) in self.cluster.oracles.iter().zip(&mut self.memories) {
+            oracle.watch(memory, servers).into_iter().for_each(|it| self.record.report(it));
+        }
+        for (name, mark) in &self.cluster.marks {
+            *self.notes.marks.entry(name).or_default() += u64::from(mark(servers));
+        }
+        self.notes.facts.push((now, facts));
+    }
+
+    fn is_server(&self, node: NodeIndex) -> bool {
+        node.number() < self.cluster.config.names.servers
+    }
+
+    fn client(&mut self, node: NodeIndex) -> Option<&mut ClientRecord> {
+        let index = node.number().checked_sub(self.cluster.config.names.servers)?;
+        self.record.clients.get_mut(usize::from(index))
+    }
+
+    fn next_process(&mut self, node: NodeIndex) {
+        self.record.processes += 1;
+        let index = node.number().wrapping_sub(self.cluster.config.names.servers);
+        let process = process_of(index, self.record.processes);
+        self.client(node).into_iter().for_each(|client| client.process = process);
+    }
+
+    fn on_client_event(&mut self, now: Time, node: NodeIndex, event: &Event) {
+        let (Some(seen), Some(client)) = (event.of_client(), self.client(node)) else { return };
+        let (process, heard) = (client.process, client.heard);
+        if let Event::Invoked { number: Some(number), .. } = event {
+            client.next = number + 1;
+        } else if let Event::Returned(answer @ Answer::Ok(_)) = event {
+            client.answered += 1;
+            client.answer = Some(answer.clone());
+            if !self.notes.is_elected {
+                self.notes.leader = heard;
+            }
+        }
+        self.record.seen.push(Seen { process, at: now, event: seen });
+    }
+
+    fn tap_syscalls(&mut self, now: Time, node: &Node) {
+        if let Some(tap) = &mut self.tap {
+            tap.syscalls(now, &node.supervisor().config.name, node.syscalls.take());
+        }
+    }
+}
+
+impl Record {
+    fn report(&mut self, finding: Finding) {
+        if self.findings.iter().all(|earlier| earlier.signature() != finding.signature()) {
+            self.findings.push(finding);
+        }
+    }
+}
+
+impl run::Monitor<Programs> for Monitor {
+    fn report(&mut self, finding: Finding) {
+        self.record.report(finding);
+    }
+
+    fn next_operation(&self, client: u8) -> u32 {
+        self.record.clients[usize::from(client)].next
+    }
+
+    fn changed(&self) -> Time {
+        self.record.changed
+    }
+
+    fn fault_begins(&mut self, now: Time, fault: &Fault) {
+        use FaultKind::{Clock, Decay, Disk, Kill, Packets, Partition, Pause, PowerLoss};
+        use FaultKind::{Stall, Terminate, Upgrade};
+        let outages = &mut self.record.outages;
+        match FaultKind::of(fault) {
+            Some(Kill | Terminate | PowerLoss | Upgrade) => outages.stops.push(now),
+            Some(Pause | Stall | Clock | Disk) => outages.delayed = outages.delayed.or(Some(now)),
+            Some(Partition | Packets | Decay) | None => {}
+        }
+    }
+
+    fn totals(&self) -> Totals {
+        Totals {
+            requests: self.record.clients.iter().map(|client| client.answered).sum(),
+            view_changes: self.notes.marks.get(LEADER_CHANGE).copied().unwrap_or(0),
+            coverage: Coverage::new(self.notes.marks.clone()),
+        }
+    }
+}
+
+impl Observer<Node> for Monitor {
+    fn packet_sent(&mut self, now: Time, packet: &Packet<Message>) {
+        if let Some(tap) = &mut self.tap {
+            tap.packet(now, &packet.message.packet);
+        }
+    }
+
+    fn packet_delivered(&mut self, _: Time, packet: &Packet<Message>) {
+        let from = packet.name.from;
+        if self.is_server(from) && !packet.message.packet.data().is_empty() {
+            self.client(packet.name.to).into_iter().for_each(|client| client.heard = Some(from));
+        }
+    }
+
+    fn node_crashed(&mut self, now: Time, node: NodeIndex, process: &Node) {
+        self.surroundings.off.update(|off| off.union(NodeSet::only(node)));
+        if self.is_server(node) {
+            self.record.outages.power_losses.push(now);
+        }
+        self.tap_syscalls(now, process);
+        self.notes.transcript.push(now, node, "loses its power", Sort::Remark);
+        self.show(now, node, &Facts::new());
+    }
+
+    fn node_booted(&mut self, _: Time, node: NodeIndex, _: Incarnation) {
+        self.surroundings.off.update(|off| off.difference(NodeSet::only(node)));
+        self.next_process(node);
+    }
+
+    fn event(&mut self, now: Time, node: NodeIndex, event: &Event) {
+        match event {
+            Event::Logged(line) => {
+                let name = self.cluster.config.name(node.number());
+                self.tap.iter_mut().for_each(|tap| tap.line(now, name, line));
+                let is_starting = self.record.starting.contains(node);
+                let sort = if is_starting { Sort::Startup } else { Sort::Log };
+                return self.notes.transcript.push(now, node, line, sort);
+            }
+            Event::Sent(commands) => {
+                for (micros, text) in commands {
+                    let at = now.as_ns().saturating_sub(u64::from(*micros) * 1_000);
+                    self.notes.transcript.push(Time::from_ns(at), node, text, Sort::Command);
+                }
+            }
+            // An idle server may sync for ever.
+            Event::Syncing(_) | Event::CrashPoint(_) | Event::Renamed => return,
+            Event::Invoked { .. } | Event::Returned(_) => self.on_client_event(now, node, event),
+            Event::GaveUp(_) => {
+                self.on_client_event(now, node, event);
+                self.next_process(node);
+            }
+            Event::Leads => {
+                self.notes.is_elected = true;
+                let has_changed = self.notes.leader.replace(node) != Some(node);
+                *self.notes.marks.entry(LEADER_CHANGE).or_default() += u64::from(has_changed);
+            }
+            Event::Mark { name, is_reached } => {
+                *self.notes.marks.entry(intern(name)).or_default() += u64::from(*is_reached);
+            }
+            Event::Violated(violation) => {
+                let Violation { kind, property, place, message } = *violation.clone();
+                self.record.report(Finding { kind, property, place, message, at: now });
+            }
+            Event::Shown(_, facts) => self.show(now, node, facts),
+            Event::Aborted(reason) => {
+                self.record.aborted.get_or_insert_with(|| reason.clone());
+            }
+            Event::Started(_) if self.is_server(node) && !self.is_executing => {
+                self.record.outages.stops.push(now);
+                self.record.starting.insert(node);
+                self.notes.transcript.push(now, node, &event.text(), Sort::Remark);
+            }
+            Event::Ready => self.record.starting.remove(node),
+            Event::Started(_) | Event::Commanded | Event::Noted(_) => {}
+        }
+        self.record.changed = now;
+    }
+
+    fn before_step(&mut self, now: Time, node: NodeIndex, _: &Node, input: &Input<'_, Node>) {
+        let Input::Command(Order::Intervene(what)) = input else { return };
+        if matches!(what, Intervention::Kill) {
+            self.notes.transcript.push(now, node, "gets SIGKILL", Sort::Remark);
+        } else if matches!(what, Intervention::Terminate | Intervention::Upgrade) {
+            self.notes.transcript.push(now, node, "gets SIGTERM", Sort::Remark);
+        }
+    }
+
+    fn after_step(&mut self, now: Time, node: NodeIndex, nodes: Nodes<'_, Node>) {
+        self.tap_syscalls(now, nodes.latest(node));
+        let config = &self.cluster.config;
+        if self.began.elapsed().as_nanos() > config.flags.run_limit.as_ns().into() {
+            let (limit, name) = (config.flags.run_limit, config.name(node.number()));
+            self.record.aborted.get_or_insert_with(|| {
+                format!("{limit} of real time have passed, and {name} is busy: see --run-limit")
+            });
+        }
+    }
+
+    fn stops(&self) -> bool {
+        !self.record.findings.is_empty() && !self.is_executing || self.record.aborted.is_some()
+    }
+}

@@ -1,0 +1,390 @@
+//! A run as a value, which can be paused, forked and inspected.
+
+use std::cell::RefCell;
+use std::fmt;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use protosim_engine::engine::{Mutation, NodeIndex, Span, Time, World};
+use protosim_engine::faults::{Fault, Selector, Skipped, TriggerContext};
+use protosim_engine::model::HistoryVerdict;
+use protosim_engine::run::{
+    self, Controls, Driver, Ended, Finding, Monitor as _, Outcome, Progress, Verdict, Watch,
+    Watched,
+};
+use protosim_engine::sut::{Cluster as _, SystemUnderTest as _};
+use protosim_kernel::{Command, DiskFault};
+use protosim_linux::Host;
+
+use super::boot::{self, Booted};
+use super::monitor::{Monitor, Record};
+use super::phases::Phases;
+use super::transcript;
+use crate::capture::Tap;
+use crate::cluster::Cluster;
+use crate::config::{ConfigError, Program};
+use crate::history::Operation;
+use crate::machine::{Blueprint, ClientSettings, Counters, Execution, Node, Order, Surroundings};
+use crate::scenario::{Programs, Scenario};
+
+/// A run with more events has no verdict.
+const EVENTS_MAX: u64 = 5_000_000;
+
+/// How many steps the checker may take for each key.
+const CHECK_STEPS: u64 = 5_000_000;
+
+/// How often [`Simulation::exec`] checks whether its command has ended.
+const EXEC_INTERVAL: Span = Span::from_ms(1);
+
+/// One run of a scenario on a cluster.
+///
+/// A simulation owns real processes, so it and its forks stay on the thread that has booted it.
+/// Pausing it and forking it do not change the run.
+#[derive(Debug)]
+pub struct Simulation {
+    cluster: Arc<Cluster>,
+    scenario: Rc<Scenario>,
+    world: Watched<Programs>,
+    /// `None` only while a driver has it.
+    progress: Option<Progress<Operation>>,
+    phases: Phases,
+    /// How the phases have ended, if they have.
+    ended: Option<Result<(), Ended>>,
+    /// The verdict of a boot that has failed.
+    failure: Option<Verdict>,
+}
+
+/// Why a simulation cannot do what it is asked to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SimulationError {
+    /// The cluster has no machine with this name.
+    NoSuchMachine(String),
+    /// The machine with this name has no power, or the cluster has not booted.
+    Off(String),
+    /// Machines cannot have the fault with this name.
+    NotSimulated(&'static str),
+    /// The faults of the run have stopped, so nothing would end another one.
+    FaultsStopped,
+    /// The fault would have no effect.
+    Skipped(Skipped),
+    /// The command has not ended within the time for a recovery. This is its output so far.
+    Unfinished(Execution),
+}
+
+impl Simulation {
+    /// Boots the cluster for `scenario`, which must be valid, and stops at time zero. If the boot
+    /// fails, [`Self::finish`] says why.
+    ///
+    /// A thread that spins without a system call is found by a real timer. So a run that meets such
+    /// a loop after its boot repeats exactly only if the scenario lists it, as those of failures do.
+    ///
+    /// # Errors
+    ///
+    /// If this computer cannot run programs.
+    pub fn boot(cluster: &Arc<Cluster>, scenario: &Scenario) -> Result<Self, ConfigError> {
+        let host = Rc::new(Host::new(cluster.config.host.clone()).map_err(|it| it.to_string())?);
+        for known in boot::learn_spin_loops(&host, &scenario.cluster) {
+            host.add_spin_loop(known);
+        }
+        let booted = loop {
+            let known = host.spin_loops().len();
+            let booted = boot::boot(cluster, &host, &scenario.cluster, &mut None);
+            if host.spin_loops().len() == known {
+                break booted;
+            }
+        };
+        let observers = (Watch::default(), None);
+        Ok(Self::start(cluster, &host, booted, scenario, &Controls::default(), observers))
+    }
+
+    /// Begins a run on a cluster that has booted.
+    pub(crate) fn start(
+        cluster: &Arc<Cluster>,
+        host: &Rc<Host>,
+        Booted { mut nodes, age, notes, failure }: Booted,
+        scenario: &Scenario,
+        controls: &Controls,
+        (mut watch, tap): (Watch<Programs>, Option<Tap>),
+    ) -> Self {
+        let mut setup = run::setup(scenario, controls, controls.events_max.unwrap_or(EVENTS_MAX));
+        setup.mutation.take_if(|(mutation, _)| *mutation != Mutation::NoRecovery);
+        let surroundings = Rc::new(Surroundings {
+            nodes: setup.nodes,
+            age,
+            splits: scenario.cluster.split,
+            draw: scenario.cluster.keeps.draw(),
+            mutation: controls.mutation,
+            ..Surroundings::new(host, &cluster.config)
+        });
+        nodes.truncate(setup.nodes.into());
+        for (position, node) in (0..).zip(&mut nodes) {
+            node.surroundings = Rc::clone(&surroundings);
+            prepare(node, position, cluster, scenario);
+        }
+        watch.run_begins(cluster);
+        let mut monitor = Monitor::new(cluster, &surroundings, notes, Record::default());
+        monitor.tap = tap;
+        let blueprint = Blueprint(RefCell::new(nodes.into_iter().map(Some).collect()));
+        let mut world = World::new(blueprint, setup, scenario.seed, (monitor, watch));
+        run::prepare(scenario, &mut world, controls);
+        let mut driver = Driver::new(scenario, cluster, &mut world, u32::MAX, controls.until);
+        let phases = Phases::begin(&mut driver, &cluster.config);
+        Self {
+            cluster: Arc::clone(cluster),
+            scenario: Rc::new(scenario.clone()),
+            progress: Some(driver.progress),
+            world,
+            phases,
+            ended: failure.as_ref().map(|_| Err(Ended::Violation)),
+            failure,
+        }
+    }
+
+    /// The simulated time since the end of the boot.
+    #[must_use]
+    pub const fn now(&self) -> Time {
+        self.world.now()
+    }
+
+    /// Whether the run has come to its end, or to a violation.
+    #[must_use]
+    pub const fn has_ended(&self) -> bool {
+        self.ended.is_some()
+    }
+
+    /// Runs until `time`, unless the run ends before that.
+    pub fn run_until(&mut self, time: Time) {
+        if self.has_ended() {
+            return;
+        }
+        let mut phases = self.phases;
+        self.ended = match self.drive(|run| phases.run_until(run, time)) {
+            Ok(is_done) => is_done.then_some(Ok(())),
+            Err(ended) => Some(Err(ended)),
+        };
+        self.phases = phases;
+    }
+
+    /// A copy that runs independently. Left alone, both end with the same trace hash.
+    ///
+    /// Real processes are copied only when they run again, so a fork takes about a millisecond.
+    #[must_use]
+    pub fn fork(&mut self) -> Self {
+        let monitor = &self.world.observer().0;
+        let surroundings = Rc::new((*monitor.surroundings).clone());
+        let (notes, record) = (monitor.notes.clone(), monitor.record.clone());
+        let observers =
+            (Monitor::new(&self.cluster, &surroundings, notes, record), Watch::default());
+        let fork = |node: &mut Node| node.fork(&surroundings);
+        let waiting = self.world.blueprint_mut().0.get_mut();
+        let waiting = waiting.iter_mut().map(|node| node.as_mut().map(fork)).collect();
+        Self {
+            cluster: Arc::clone(&self.cluster),
+            scenario: Rc::clone(&self.scenario),
+            world: self.world.fork(Blueprint(RefCell::new(waiting)), observers, fork),
+            progress: self.progress.clone(),
+            phases: self.phases,
+            ended: self.ended.clone(),
+            failure: self.failure.clone(),
+        }
+    }
+
+    /// Begins a fault now. It names machines as a scenario file does. It lasts until `heal` or
+    /// `restart` is injected, or until the faults of the scenario stop.
+    ///
+    /// # Errors
+    ///
+    /// If the fault cannot apply, or the faults have stopped.
+    pub fn inject(&mut self, fault: &Fault) -> Result<(), SimulationError> {
+        if !Programs::has_fault(fault) {
+            return Err(SimulationError::NotSimulated(fault.name()));
+        }
+        let names = self.scenario.names();
+        let is_known =
+            |word| names.possible(&names.canonical(word)).is_some_and(|it| !it.is_empty());
+        if let Some(word) = fault.selectors().into_iter().find(|word| !is_known(word)) {
+            return Err(SimulationError::NoSuchMachine(word.to_string()));
+        }
+        self.run_until(self.now());
+        if self.has_ended() || !self.phases.has_faults() {
+            return Err(SimulationError::FaultsStopped);
+        }
+        let mut fault = fault.clone();
+        fault.rename(&|word| Some(names.canonical(word)));
+        let context = TriggerContext::at(self.now());
+        self.drive(|run| run.inject(&fault, &context, None))
+            .map(drop)
+            .map_err(SimulationError::Skipped)
+    }
+
+    /// Runs a shell command on a machine, in the environment of its programs. This also works when
+    /// the run has ended.
+    ///
+    /// Time passes until the command has ended, and the run changes. Use a [fork](Self::fork) to
+    /// leave it as it is.
+    ///
+    /// # Errors
+    ///
+    /// If there is no such machine, if it has no power, or if the command does not end.
+    pub fn exec(&mut self, machine: &str, command: &str) -> Result<Execution, SimulationError> {
+        let names = self.scenario.names();
+        let node = names.node(&names.canonical(&Selector::new(machine)));
+        let node = node.ok_or_else(|| SimulationError::NoSuchMachine(machine.to_owned()))?;
+        if self.failure.is_some() {
+            return Err(SimulationError::Off(machine.to_owned()));
+        }
+        self.run_until(self.now());
+        self.world.observer_mut().0.is_executing = true;
+        let result = self.execute(node, command);
+        self.world.observer_mut().0.is_executing = false;
+        match result {
+            Some(execution) if execution.exit.is_some() => Ok(execution),
+            Some(execution) => Err(SimulationError::Unfinished(execution)),
+            None => Err(SimulationError::Off(machine.to_owned())),
+        }
+    }
+
+    fn execute(&mut self, node: NodeIndex, command: &str) -> Option<Execution> {
+        let (config, earlier) =
+            self.world.process(node).map(|it| (&it.supervisor().config, it.executions))?;
+        let program = config.run.first().or(config.workload.as_ref());
+        let usual = program.map(|program| program.command.clone()).unwrap_or_default();
+        let arguments = ["/bin/sh", "-c", command].map(str::to_owned).into();
+        let command = Command { arguments, directory: "/data".to_owned(), ..usual };
+        self.world.command(node, Order::Exec(Arc::new(Program { name: "sh".to_owned(), command })));
+        let deadline = self.now().plus(self.cluster.config.recovery);
+        loop {
+            let next = self.now().plus(EXEC_INTERVAL);
+            let result = self.drive(|run| run.advance(next));
+            let process = self.world.process(node)?;
+            let execution = Some(&process.execution).filter(|_| process.executions > earlier);
+            if result.is_err() || next >= deadline || execution.is_some_and(|it| it.exit.is_some())
+            {
+                self.ended = self.ended.take().or_else(|| result.err().map(Err));
+                return Some(execution.cloned().unwrap_or_default());
+            }
+        }
+    }
+
+    /// Runs to the end, and judges the run.
+    #[must_use]
+    pub fn finish(self) -> Outcome {
+        self.finish_with(&mut Controls::default()).0
+    }
+
+    pub(crate) fn finish_with(mut self, controls: &mut Controls) -> (Outcome, Watch<Programs>) {
+        self.run_until(Time::MAX);
+        let Self { cluster, scenario, mut world, progress, ended, failure, .. } = self;
+        let progress = progress.expect("no driver has it");
+        let mut run = Driver::resume(&scenario, &cluster, &mut world, progress);
+        let steps = controls.check_steps.map_or(CHECK_STEPS, |steps| steps.min(CHECK_STEPS));
+        let (mut verdict, further) = match failure {
+            Some(verdict) => (verdict, Vec::new()),
+            None => judge(&mut run, ended.and_then(Result::err), steps),
+        };
+        if let Verdict::Fail(finding) = &mut verdict {
+            let notes = &run.world.observer().0.notes;
+            finding.message += &transcript::settings(&cluster, &scenario.cluster);
+            finding.message += &notes.transcript.paragraph(&cluster.config, finding.at);
+        }
+        let (outcome, watch) = run.finish(verdict, controls);
+        // The engine's own marks are about its disks and clocks, which machines do not use.
+        let monitor = &world.observer().0;
+        let outcome = Outcome { coverage: monitor.totals().coverage, further, ..outcome };
+        if outcome.verdict == Verdict::Pass {
+            let mut counters = Counters::new();
+            for (name, count) in
+                world.nodes().flat_map(|it| &world.view().latest(it).machine.counters)
+            {
+                *counters.entry(name).or_default() += count;
+            }
+            cluster.workload.record(&outcome, &monitor.history(), &counters);
+        }
+        if let Some(tap) = world.observer_mut().0.tap.take() {
+            tap.finish(&mut world.into_processes().collect::<Vec<_>>());
+        }
+        (outcome, watch)
+    }
+
+    fn drive<T>(&mut self, action: impl FnOnce(&mut Driver<'_, Programs>) -> T) -> T {
+        self.world.observer_mut().0.restart_run_limit();
+        let progress = self.progress.take().expect("no driver has it");
+        let mut run = Driver::resume(&self.scenario, &self.cluster, &mut self.world, progress);
+        let result = action(&mut run);
+        self.progress = Some(run.progress);
+        result
+    }
+}
+
+/// Applies a scenario to a machine that has booted.
+fn prepare(node: &mut Node, position: u8, cluster: &Cluster, scenario: &Scenario) {
+    let (section, mutation) = (&scenario.cluster, node.surroundings.mutation);
+    let kernel = &mut node.machine.kernel;
+    kernel.set_strict(section.strict);
+    kernel.set_keeps(section.keeps.into());
+    kernel.set_disk_fault(DiskFault::IgnoresFiles, mutation == Some(Mutation::FileSyncIgnored));
+    let ignores_directories = mutation == Some(Mutation::DirectorySyncIgnored);
+    kernel.set_disk_fault(DiskFault::IgnoresDirectories, ignores_directories);
+    // A real cluster has mostly run for long enough to write its first files back.
+    if !section.fresh {
+        kernel.sync();
+    }
+    if let Some(index) = position.checked_sub(section.servers()) {
+        let round = scenario.workload.map_or(Span::ZERO, |workload| workload.think_max);
+        let settings = ClientSettings { seed: scenario.seed, round, size: section.size, mutation };
+        node.agent = Some(Arc::clone(&cluster.workload).client(index, settings));
+    }
+}
+
+/// The verdict of a run, and the further properties that it violates.
+fn judge(
+    run: &mut Driver<'_, Programs>,
+    ended: Option<Ended>,
+    steps: u64,
+) -> (Verdict, Vec<Finding>) {
+    // The programs are in other processes, so a panic is one of the simulator.
+    if let Some(panic) = run.panic_finding() {
+        return (Verdict::Unknown(format!("the simulator failed: {}", panic.message)), Vec::new());
+    }
+    let monitor = &run.world.observer().0;
+    if let Some(reason) = &monitor.record.aborted {
+        return (Verdict::Unknown(reason.clone()), Vec::new());
+    }
+    // A wrong answer comes before whatever has ended the run.
+    let (mut findings, mut unknown) = (Vec::new(), None);
+    for verdict in monitor.cluster.judge(&monitor.history(), true, steps) {
+        match verdict {
+            HistoryVerdict::NotLinearizable(_, finding) => findings.push(*finding),
+            HistoryVerdict::Unknown(reason) => unknown = Some(reason),
+            HistoryVerdict::Linearizable(_) | HistoryVerdict::Holds => {}
+        }
+    }
+    findings.extend(monitor.record.findings.iter().cloned());
+    match ended {
+        None => findings.extend(run.unmet_end_state()),
+        Some(Ended::Budget(budget)) => unknown = unknown.or(Some(budget)),
+        Some(Ended::Violation) => {
+            unknown = unknown.or_else(|| Some("an oracle has withdrawn its verdict".to_owned()));
+        }
+    }
+    let mut findings = findings.into_iter();
+    match findings.next() {
+        Some(first) => (Verdict::Fail(Box::new(first)), findings.collect()),
+        None => (unknown.map_or(Verdict::Pass, Verdict::Unknown), Vec::new()),
+    }
+}
+
+impl fmt::Display for SimulationError {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NoSuchMachine(name) => write!(formatter, "the cluster has no machine `{name}`"),
+            Self::Off(name) => write!(formatter, "{name} is not running"),
+            Self::NotSimulated(fault) => write!(formatter, "`{fault}` does not apply to machines"),
+            Self::FaultsStopped => formatter.write_str("the faults of this run have stopped"),
+            Self::Skipped(why) => write!(formatter, "the fault has no effect: {}", why.text()),
+            Self::Unfinished(_) => formatter.write_str("the command does not end"),
+        }
+    }
+}
+
+impl std::error::Error for SimulationError {}

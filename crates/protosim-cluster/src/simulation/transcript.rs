@@ -1,0 +1,109 @@
+//! The end of a run in the words of its programs: what a maintainer needs to recognize a failure.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::rc::Rc;
+
+use protosim_engine::engine::{NodeIndex, Time};
+use protosim_engine::format;
+
+use crate::cluster::Cluster;
+use crate::config::Config;
+use crate::machine::output::{self, message};
+use crate::scenario::Section;
+
+/// The most lines that are kept of a run, and the most of each sort that a report shows.
+const KEPT: usize = 4096;
+const LOGS: usize = 12;
+const STARTUP: usize = 6;
+const COMMANDS: usize = 40;
+const REMARKS: usize = 8;
+
+/// The most letters of a line.
+const LETTERS: usize = 150;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Sort {
+    Log,
+    /// A log line of a server that is not ready yet. Most of these say little.
+    Startup,
+    /// What a client has sent. It is known only when the operation ends.
+    Command,
+    /// What the simulator says about a machine.
+    Remark,
+}
+
+#[derive(Clone, Debug)]
+struct Line {
+    at: Time,
+    node: NodeIndex,
+    text: String,
+    sort: Sort,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Transcript {
+    lines: VecDeque<Line>,
+    /// The lines of the boot without their numbers. They are routine, and explain nothing.
+    routine: Rc<BTreeSet<String>>,
+}
+
+impl Transcript {
+    pub(super) fn push(&mut self, at: Time, node: NodeIndex, text: &str, sort: Sort) {
+        if self.lines.len() == KEPT {
+            self.lines.pop_front();
+        }
+        self.lines.push_back(Line { at, node, text: text.to_owned(), sort });
+    }
+
+    pub(super) fn end_boot(&mut self) {
+        self.routine = Rc::new(self.lines.drain(..).map(|line| gist(&line.text)).collect());
+    }
+
+    /// A paragraph with the last commands and the unusual log lines up to `end`, if there are any.
+    pub(super) fn paragraph(&self, config: &Config, end: Time) -> String {
+        let past = || self.lines.iter().enumerate().filter(move |(_, line)| line.at <= end);
+        let mut seen = BTreeSet::new();
+        let is_news = |(_, line): &(usize, &Line)| {
+            let gist = gist(&line.text);
+            !matches!(line.sort, Sort::Log | Sort::Startup)
+                || !self.routine.contains(&gist) && seen.insert((line.node, gist))
+        };
+        let news: Vec<_> = past().filter(is_news).collect();
+        let last = |(sort, most)| news.iter().rev().filter(move |it| it.1.sort == sort).take(most);
+        let limits = [(Sort::Log, LOGS), (Sort::Startup, STARTUP), (Sort::Command, COMMANDS)];
+        let mut shown: Vec<_> = limits.into_iter().flat_map(last).copied().collect();
+        shown.extend(last((Sort::Remark, if shown.is_empty() { 0 } else { REMARKS })));
+        shown.sort_by_key(|(place, line)| (line.at, *place));
+        let line = |(_, Line { at, node, text, sort }): &(usize, &Line)| {
+            let name = config.name(node.number());
+            let text = match sort {
+                Sort::Log | Sort::Startup => shortened(&message(text)),
+                Sort::Command => format!("> {}", shortened(text)),
+                Sort::Remark => format!("({text})"),
+            };
+            format!("\n{:>12}  {name}  {text}", format::time(*at))
+        };
+        let lines: String = shown.iter().map(line).collect();
+        if lines.is_empty() { lines } else { format!("\n\nCommands and unusual log lines{lines}") }
+    }
+}
+
+/// A paragraph with what the seed has drawn for the cluster, if anything.
+pub(super) fn settings(cluster: &Cluster, section: &Section) -> String {
+    let settings = cluster.complete(&section.settings);
+    let mut words: Vec<_> =
+        settings.iter().map(|(name, value)| format!("{name}={value}")).collect();
+    words.extend((section.size > 0).then(|| format!("values of {} bytes", section.size)));
+    words.extend(section.fresh.then(|| "what the boot has written is not synced yet".to_owned()));
+    words.extend(section.split.then(|| "each segment of TCP arrives in two parts".to_owned()));
+    if words.is_empty() { String::new() } else { format!("\n\nSettings: {}", words.join(", ")) }
+}
+
+fn gist(line: &str) -> String {
+    output::constant(&message(line))
+}
+
+fn shortened(text: &str) -> String {
+    let end = text.char_indices().nth(LETTERS);
+    end.map_or_else(|| text.to_owned(), |(end, _)| format!("{}…", &text[..end]))
+}

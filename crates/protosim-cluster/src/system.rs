@@ -1,0 +1,321 @@
+//! The cluster as a system under test: its types and its words for the engine.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use protosim_engine::capabilities::{Capabilities, ReplayOption};
+use protosim_engine::engine::world::UPTIME;
+use protosim_engine::engine::{Mutation, NodeIndex, Seed, Span};
+use protosim_engine::faults::{Fault, TriggerContext};
+use protosim_engine::fields::Fields;
+use protosim_engine::model::HistoryVerdict;
+use protosim_engine::names::{NodeNames, Party, split_server, with_server};
+use protosim_engine::run::{self, Driven, Finding, FindingKind, Outcome, Watched};
+use protosim_engine::scenario::source_location::Path;
+use protosim_engine::scenario::validate::Validation;
+use protosim_engine::scenario::{Overrides, Profile};
+use protosim_engine::sut::{ClientEvent, Relevance, Seen, Subject, SystemUnderTest};
+use protosim_harness::protocol::{Expectation, Workload};
+use serde_json::{Map, Value};
+
+use crate::cluster::Cluster;
+use crate::config::{FaultKind, Origin};
+use crate::history::{Answer, History, Operation};
+use crate::machine::{EVENT_KINDS, Event, Message, Node, Order, Work};
+use crate::pool::lock;
+use crate::runner::Runner;
+use crate::scenario::{Programs, Scenario, Section, SpinLoop};
+use crate::simulation::{Monitor, Roles};
+
+impl SystemUnderTest for Programs {
+    const NAME: &'static str = "protosim";
+    const COMMAND: &'static str = "protosim";
+    const REGRESSIONS: &'static str = "regressions";
+    const MUTATIONS: &'static [Mutation] = &[
+        Mutation::FileSyncIgnored,
+        Mutation::DirectorySyncIgnored,
+        Mutation::DiskLost,
+        Mutation::NoRecovery,
+        Mutation::ExecutedTwice,
+        Mutation::EarlierAnswer,
+    ];
+    const CAPABILITIES: Capabilities = Capabilities {
+        has_fragile_timing: true,
+        defers_work: true,
+        has_engine_mutations: false,
+        certain_mutations: &[Mutation::EarlierAnswer],
+        replay_options: &[ReplayOption {
+            label: "logs",
+            arguments: "--logs -",
+            purpose: "read the output of the programs",
+        }],
+    };
+    const RUN_COST: u64 = 50;
+    const STEP_TEXTS: [&'static str; 2] = ["runs", "runs"];
+
+    type Node = Node;
+    type Service = Arc<Cluster>;
+    type Cluster = Section;
+    type Workload = Workload;
+    type Budget = ();
+    type Expectation = Expectation;
+    type Operation = Operation;
+    type Answer = Answer;
+    type Runner = Runner;
+
+    fn draw(cluster: &Arc<Cluster>, seed: Seed, overrides: &Overrides) -> Scenario {
+        cluster.draw(seed, overrides)
+    }
+
+    fn check_overrides(cluster: &Arc<Cluster>, overrides: &Overrides) -> Result<(), String> {
+        let (servers, clients) = match cluster.config.origin {
+            Origin::File => ("`count` in protosim.toml", "`clients` in protosim.toml"),
+            Origin::Maelstrom => ("--node-count", "--concurrency"),
+            Origin::Rust => ("`servers` in the test", "`clients` in the test"),
+        };
+        let most = cluster.config.names.clients;
+        if overrides.replicas.is_some() {
+            return Err(format!("--replicas does not apply: set {servers}"));
+        }
+        if overrides.clients > Some(most) {
+            return Err(format!("--clients: the cluster has only {most}: set {clients}"));
+        }
+        match overrides.profile {
+            Profile::Swarm | Profile::Calm | Profile::HarshDisk => Ok(()),
+            Profile::HarshDiskBeyond | Profile::Around | Profile::Degraded => {
+                let remedy = "use `swarm`, `calm` or `harsh-disk`";
+                Err(format!("this profile does not apply to programs: {remedy}"))
+            }
+        }
+    }
+
+    fn overview(cluster: &Arc<Cluster>, outcome: &Outcome) -> Vec<(&'static str, String)> {
+        let names: Vec<&str> = cluster.config.servers().iter().map(|it| &*it.name).collect();
+        [vec![("machines", names.join(", "))], cluster.workload.summary(outcome)].concat()
+    }
+
+    fn has_fault(fault: &Fault) -> bool {
+        FaultKind::of(fault).is_some() || matches!(fault, Fault::Restart { .. } | Fault::Heal {})
+    }
+
+    fn environment(cluster: &Arc<Cluster>) -> Vec<(String, String)> {
+        let learned = lock(&cluster.learned).environment.clone();
+        learned.into_iter().chain(cluster.config.sources.clone()).collect()
+    }
+
+    fn complete(cluster: &Arc<Cluster>, section: &mut Section) {
+        section.complete(&cluster.config);
+    }
+
+    fn record(cluster: &Arc<Cluster>, section: &mut Section) {
+        let learned = lock(&cluster.learned);
+        let loops = learned.spin_loops.iter().filter_map(|known| {
+            let hash = learned.environment.get(&known.path)?.clone();
+            Some(SpinLoop { path: known.path.clone(), hash, offset: known.offset })
+        });
+        section.spin_loops = loops.collect();
+        section.spin_loops.sort();
+    }
+
+    fn validate(cluster: &Arc<Cluster>, scenario: &Scenario, validation: &mut Validation<'_>) {
+        let (whole, config) = (Path::default(), &cluster.config);
+        if let Err(error) = cluster.with(&scenario.cluster.settings) {
+            validation.refuse(&whole.field("cluster").field("settings"), error.to_string());
+        }
+        if scenario.clock.uptime != UPTIME {
+            let message = "`uptime` has no effect on machines, whose clocks start with their boot";
+            validation.refuse_field(&whole.field("clock").field("uptime"), message);
+        }
+        if !config.load.has_requests && scenario.workload.is_some_and(|it| it.requests > 0) {
+            let message = "`requests` has no effect: only a `driver` or a `client` has requests";
+            validation.refuse(&whole.field("workload"), message);
+        }
+        // The shrinker would otherwise move the fault of another machine there.
+        for (position, step) in scenario.steps.iter().enumerate() {
+            let words = step.action.fault().into_iter().flat_map(Fault::selectors);
+            let mut struck =
+                words.filter_map(|word| config.machines.get(config.names.node(word)?.index()));
+            if let Some(machine) = struck.find(|machine| machine.is_reliable) {
+                let message =
+                    format!("`{}` belongs to the simulator, and never fails", machine.name);
+                validation.refuse(&whole.field("steps").item(position), message);
+            }
+        }
+    }
+
+    fn parse_operation(
+        cluster: &Arc<Cluster>,
+        _: &Section,
+        text: &str,
+    ) -> Result<Operation, String> {
+        let (words, server) = split_server(text).map_or((text, None), |(it, to)| (it, Some(to)));
+        let servers = cluster.config.servers().iter().filter(|server| !server.is_reliable);
+        let names: Vec<&str> = servers.map(|server| &*server.name).collect();
+        if server.is_some_and(|server| usize::from(server) >= names.len()) {
+            return Err(format!("the servers are {}", names.join(", ")));
+        }
+        Ok(Operation { server, ..cluster.workload.parse(words)? })
+    }
+
+    fn operation_text(_: &Arc<Cluster>, operation: &Operation) -> String {
+        operation.text.clone()
+    }
+
+    fn operation_source(_: &Arc<Cluster>, operation: &Operation) -> Option<String> {
+        let text = operation.source.as_ref().unwrap_or(&operation.text);
+        Some(with_server(text.clone(), operation.server))
+    }
+
+    fn answer_text(_: &Arc<Cluster>, answer: &Answer) -> String {
+        answer.to_string()
+    }
+
+    fn history_fields(
+        _: &Arc<Cluster>,
+        operation: &Operation,
+        answer: Option<&Answer>,
+    ) -> Map<String, Value> {
+        operation.line(answer)
+    }
+
+    fn message_text(cluster: &Arc<Cluster>, message: &Message) -> String {
+        cluster.workload.describe(&message.packet).unwrap_or_else(|| message.packet.to_string())
+    }
+
+    fn message_relevance(message: &Message) -> Relevance {
+        if message.packet.data().is_empty() { Relevance::Transport } else { Relevance::Routine }
+    }
+
+    fn event_text(_: &Arc<Cluster>, event: &Event) -> String {
+        event.text()
+    }
+
+    fn event_relevance(event: &Event) -> Relevance {
+        event.relevance()
+    }
+
+    fn log_line(event: &Event) -> Option<&str> {
+        if let Event::Logged(line) = event { Some(line) } else { None }
+    }
+
+    fn crash_point(event: &Event) -> Option<&str> {
+        if let Event::CrashPoint(words) = event { Some(words) } else { None }
+    }
+
+    fn is_minor(event: &Event) -> bool {
+        matches!(
+            event,
+            Event::Mark { .. } | Event::CrashPoint(_) | Event::Renamed | Event::Commanded
+        )
+    }
+
+    fn state_text(node: &Node) -> Option<String> {
+        let supervisor = node.supervisor();
+        let facts = supervisor.facts.iter().map(|(name, value)| format!(" {name}={value}"));
+        (!supervisor.config.is_client)
+            .then(|| supervisor.state().to_owned() + &facts.collect::<String>())
+    }
+
+    fn role_text(node: &Node) -> String {
+        let moment = node.crash_point.as_ref().map(|words| format!(" {words}"));
+        format!(" (power loss{})", moment.unwrap_or_default())
+    }
+
+    fn client_event(event: &Event) -> Option<ClientEvent<Operation, Answer>> {
+        event.of_client()
+    }
+
+    fn judge(
+        cluster: &Arc<Cluster>,
+        seen: &[Seen<Operation, Answer>],
+        steps: u64,
+    ) -> HistoryVerdict {
+        let mut verdicts =
+            cluster.judge(&History::new(seen, None, cluster.config.names), true, steps);
+        verdicts.sort_by_key(|verdict| !matches!(verdict, HistoryVerdict::NotLinearizable(..)));
+        verdicts.into_iter().next().unwrap_or(HistoryVerdict::Holds)
+    }
+
+    /// All requests, unless the finding itself lists the relevant ones.
+    fn operations_in(finding: &Finding, _: &str) -> BTreeSet<u64> {
+        (finding.kind != FindingKind::NotLinearizable).then_some(0).into_iter().collect()
+    }
+
+    fn emitter_of(kind: u8) -> Party {
+        match EVENT_KINDS[usize::from(kind)] {
+            "Invoked" | "Returned" | "GaveUp" | "Commanded" => Party::Client,
+            _ => Party::Any,
+        }
+    }
+
+    fn event_subject(_: u8) -> Option<Subject> {
+        None
+    }
+
+    fn required_marks(cluster: &Arc<Cluster>) -> Vec<&'static str> {
+        cluster.marks.iter().map(|(name, _)| *name).collect()
+    }
+
+    fn fixed(cluster: &Arc<Cluster>) -> Overrides {
+        let NodeNames { servers, clients, .. } = cluster.config.names;
+        let clients = Some(clients).filter(|_| !cluster.config.load.has_requests);
+        Overrides { replicas: Some(servers), clients, ..Overrides::default() }
+    }
+
+    fn suspicion(section: &Section) -> Span {
+        section.fixed.1
+    }
+}
+
+impl Driven for Programs {
+    type Monitor = Monitor;
+    type Roles = Roles;
+
+    fn roles(names: NodeNames) -> Roles {
+        Roles(names)
+    }
+
+    fn assign(world: &mut Watched<Self>, node: NodeIndex, work: run::Work<'_, Operation>) {
+        let run::Work { next, until, listed: (first, requests) } = work;
+        world.command(node, Order::Work(Work { next, until, listed: (first, requests.to_vec()) }));
+    }
+
+    fn is_busy(node: &Node) -> bool {
+        node.is_busy()
+    }
+
+    fn unmet(
+        expectation: &Expectation,
+        world: &Watched<Self>,
+        mut roles: Roles,
+        context: &TriggerContext,
+    ) -> Option<String> {
+        let nodes = expectation.nodes.resolve(world, context, &mut roles);
+        if nodes.is_empty() {
+            return Some(format!("`{}` matches no machine", roles.0.spell(&expectation.nodes)));
+        }
+        nodes.iter().find_map(|node| {
+            let found = observe(expectation, world, node);
+            let shown = Expectation { nodes: roles.0.spell(&found.nodes), ..found.clone() };
+            (found != *expectation).then(|| format!("{} has {shown}", roles.0.label(node)))
+        })
+    }
+}
+
+/// The actual values of all that `expectation` mentions.
+fn observe(expectation: &Expectation, world: &Watched<Programs>, node: NodeIndex) -> Expectation {
+    let (monitor, mut fields) = (&world.observer().0, Fields::default());
+    fields.add("state", world.process(node).map_or("off", |it| it.supervisor().state()));
+    let fields = fields.iter().filter(|(name, _)| expectation.fields.contains_key(*name));
+    let client = node.number().checked_sub(monitor.cluster.config.names.servers);
+    let client = client.map(|client| &monitor.record.clients[usize::from(client)]);
+    let answer = client.and_then(|client| client.answer.as_ref()).map(Answer::to_string);
+    Expectation {
+        nodes: expectation.nodes.clone(),
+        up: expectation.up.map(|_| world.process(node).is_some()),
+        leader: expectation.leader.map(|_| monitor.notes.leader == Some(node)),
+        fields: fields.map(|(name, value)| (name.to_owned(), value.clone())).collect(),
+        answered: expectation.answered.and(client).map(|client| client.answered),
+        answer: expectation.answer.as_ref().and(answer),
+    }
+}

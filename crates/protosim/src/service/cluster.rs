@@ -1,0 +1,189 @@
+//! The cluster that a test in Rust describes.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use protosim_cluster::config::{
+    Config, ConfigError, FaultKind, Flags, Lookup, MACHINES_MAX, MachineConfig, Origin, Program,
+};
+use protosim_cluster::oracle::Oracle;
+use protosim_cluster::workload::{Commands, Mix, Model};
+use protosim_cluster::{Cluster, Mark};
+use protosim_engine::engine::Span;
+use protosim_engine::scenario::Profile;
+
+/// Builds the model for these numbers of servers and clients.
+pub(super) type NewModel = Box<dyn FnOnce(u8, u8) -> Arc<dyn Model>>;
+
+/// A program to run as a server.
+///
+/// ```
+/// # use protosim::service::{Executable, Machine};
+/// fn server(me: Machine) -> Executable {
+///     // In a test of its package, the path is `env!("CARGO_BIN_EXE_store")`.
+///     Executable::new("target/debug/store").arg("--id").arg(me.number()).env("RUST_LOG", "info")
+/// }
+/// ```
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct Executable {
+    /// Its name in reports, if not that of its file.
+    pub(super) name: Option<&'static str>,
+    words: Vec<String>,
+    environment: Vec<(String, String)>,
+}
+
+impl Executable {
+    /// The program at this path, or with this name in `PATH`. It starts in `/data`, which is empty
+    /// at first.
+    pub fn new(program: impl AsRef<Path>) -> Self {
+        let words = vec![program.as_ref().display().to_string()];
+        Self { name: None, words, environment: Vec::new() }
+    }
+
+    /// Appends an argument.
+    pub fn arg(self, argument: impl ToString) -> Self {
+        self.args([argument])
+    }
+
+    /// Appends several arguments.
+    pub fn args(mut self, arguments: impl IntoIterator<Item: ToString>) -> Self {
+        self.words.extend(arguments.into_iter().map(|argument| argument.to_string()));
+        self
+    }
+
+    /// Sets a variable. The program inherits none from the test.
+    pub fn env(mut self, name: &str, value: impl ToString) -> Self {
+        self.environment.push((name.to_owned(), value.to_string()));
+        self
+    }
+
+    fn resolve(&self, lookup: &mut Lookup) -> Result<Arc<Program>, ConfigError> {
+        let text = shlex::try_join(self.words.iter().map(String::as_str));
+        let mut environment = Lookup::environment();
+        environment.extend(self.environment.clone());
+        let program =
+            lookup.program(&text.map_err(|it| it.to_string())?, environment, |_| false)?;
+        Ok(Arc::new(Program { name: self.name.map_or(program.name, str::to_owned), ..program }))
+    }
+}
+
+/// A test without its programs.
+pub(super) struct Service {
+    pub(super) servers: u8,
+    pub(super) clients: u8,
+    pub(super) requests: u32,
+    pub(super) timeout: Span,
+    pub(super) recovery: Option<Span>,
+    pub(super) give_up: Option<Span>,
+    pub(super) faults: Vec<FaultKind>,
+    pub(super) profile: Profile,
+    pub(super) restarts: bool,
+    pub(super) visible: Vec<PathBuf>,
+    /// `None` if there are no clients.
+    pub(super) model: Option<NewModel>,
+    pub(super) properties: Vec<Arc<dyn Oracle>>,
+    pub(super) marks: Vec<(&'static str, Mark)>,
+}
+
+/// The programs of a test.
+#[derive(Debug)]
+pub(super) struct Executables {
+    /// For each server, its first version and the one after an upgrade, if any.
+    pub(super) servers: Vec<Vec<Executable>>,
+    pub(super) client: Executable,
+}
+
+impl Service {
+    pub(super) fn new(model: Option<NewModel>) -> Self {
+        Self {
+            servers: 1,
+            clients: 3,
+            requests: 40,
+            timeout: Span::from_ms(500),
+            recovery: None,
+            give_up: None,
+            faults: FaultKind::ALL.into(),
+            profile: Profile::Swarm,
+            restarts: false,
+            visible: Vec::new(),
+            model,
+            properties: Vec::new(),
+            marks: Vec::new(),
+        }
+    }
+
+    pub(super) fn give_up(&self) -> Span {
+        self.give_up.unwrap_or_else(|| self.timeout.times(4))
+    }
+
+    fn machines(
+        &self,
+        programs: &Executables,
+        lookup: &mut Lookup,
+    ) -> Result<Vec<MachineConfig>, ConfigError> {
+        let clients = if self.model.is_some() { self.clients } else { 0 };
+        let is_empty = self.servers == 0 || self.model.is_some() && clients == 0;
+        if is_empty || self.servers.saturating_add(clients) > MACHINES_MAX {
+            return Err(ConfigError::new(format!(
+                "invalid settings: `servers` and `clients` must be at least 1, and at most \
+                 {MACHINES_MAX} together"
+            )));
+        }
+        let mut machines = Vec::new();
+        for (number, versions) in programs.servers.iter().enumerate() {
+            let mut run: Vec<_> =
+                versions.iter().map(|it| it.resolve(lookup)).collect::<Result<_, _>>()?;
+            let upgrade = run.split_off(1);
+            machines.push(MachineConfig {
+                run,
+                upgrade,
+                rolls_back: true,
+                restarts: self.restarts,
+                faults: self.faults.clone(),
+                ..MachineConfig::server(&format!("r{number}"), "a server")
+            });
+        }
+        for index in 0..clients {
+            let run = vec![programs.client.resolve(lookup)?];
+            machines.push(MachineConfig { run, ..MachineConfig::client(index, self.servers) });
+        }
+        Ok(machines)
+    }
+
+    /// The cluster of the test, whose package is the current directory.
+    pub(super) fn cluster(
+        self,
+        programs: &Executables,
+        flags: Flags,
+    ) -> Result<Arc<Cluster>, ConfigError> {
+        let package = std::env::current_dir().map_err(|error| error.to_string())?;
+        let mut lookup = Lookup::new(&package, None);
+        self.visible.iter().try_for_each(|path| lookup.show(&path.to_string_lossy()))?;
+        let machines = self.machines(programs, &mut lookup)?;
+        if self.requests == 0 || self.timeout < Span::from_ms(1) {
+            return Err("invalid settings: `requests` must be at least 1, `timeout` 1 ms".into());
+        }
+        let mut config = Config::new(Origin::Rust, machines, self.timeout);
+        config.load.has_requests = self.model.is_some();
+        config.load.requests = self.requests;
+        // An async client gives up by itself, and so keeps its process.
+        config.load.give_up = self.give_up().percent(105);
+        config.recovery = self.recovery.unwrap_or_else(|| self.timeout.times(60));
+        config.splits = true;
+        config.faults = self.faults;
+        config.profile = self.profile;
+        config.host.shared = lookup.visible();
+        let config = config.finish(flags, &package)?;
+        let mut cluster =
+            Cluster::new(Arc::clone(&config), Arc::new(Commands(Arc::clone(&config))));
+        if let Some(model) = self.model {
+            let model = model(self.servers, self.clients);
+            cluster.workload = Arc::new(Mix::new(&config, Arc::clone(&model)));
+            cluster.oracles.push(model);
+        }
+        cluster.oracles.extend(self.properties);
+        cluster.marks = self.marks;
+        Ok(Arc::new(cluster))
+    }
+}

@@ -1,0 +1,103 @@
+//! A run as a value: pauses, forks, faults and commands.
+
+use std::sync::{Arc, Barrier};
+
+use protosim_cluster::config::Flags;
+use protosim_cluster::scenario::Scenario;
+use protosim_cluster::{Cluster, Simulation, SimulationError};
+use protosim_engine::engine::{Seed, Span, Time};
+use protosim_engine::faults::{Fault, Selector};
+use protosim_engine::run::Verdict;
+use protosim_engine::scenario::{Overrides, Profile};
+
+use crate::Project;
+use crate::store::store;
+
+fn load(project: &Project) -> Arc<Cluster> {
+    Cluster::load(&project.0.join("protosim.toml"), Flags::default()).unwrap()
+}
+
+fn calm(cluster: &Cluster) -> Scenario {
+    cluster.draw(Seed::new(0), &Overrides { profile: Profile::Calm, ..Overrides::default() })
+}
+
+fn ms(count: u64) -> Time {
+    Time::ZERO.plus(Span::from_ms(count))
+}
+
+#[test]
+fn fork_of_a_fork_ends_like_the_straight_run() {
+    let cluster = load(&store("forks"));
+    for seed in (0..10).map(Seed::new) {
+        let scenario = cluster.draw(seed, &Overrides::default());
+        let straight = Simulation::boot(&cluster, &scenario).unwrap().finish();
+        let (stream, end) = (&mut seed.stream("forks"), straight.virtual_time.as_ns());
+        let mut copies = vec![Simulation::boot(&cluster, &scenario).unwrap()];
+        for _ in 0..2 {
+            let last = copies.last_mut().unwrap();
+            last.run_until(Time::from_ns(stream.within(last.now().as_ns(), end)));
+            let fork = last.fork();
+            copies.push(fork);
+        }
+        for copy in copies {
+            let outcome = copy.finish();
+            assert_eq!(
+                (outcome.trace_hash, &outcome.verdict),
+                (straight.trace_hash, &straight.verdict)
+            );
+        }
+    }
+}
+
+#[test]
+fn faults_and_commands_in_a_fork_leave_the_original_alone() {
+    let script = "echo start >> starts; sync; exec sleep 1000";
+    let cluster = load(&Project::new("exec", &format!("machines.db.run = '{script}'")));
+    let scenario = calm(&cluster);
+    let straight = Simulation::boot(&cluster, &scenario).unwrap().finish();
+    let mut run = Simulation::boot(&cluster, &scenario).unwrap();
+    run.run_until(ms(100));
+
+    let (mut fork, node) = (run.fork(), Selector::new("db"));
+    fork.inject(&Fault::Crash { node: node.clone() }).unwrap();
+    assert_eq!(fork.exec("db", "true"), Err(SimulationError::Off("db".to_owned())));
+    fork.inject(&Fault::Restart { node }).unwrap();
+    fork.run_until(ms(1_000));
+    assert_eq!(fork.exec("db", "cat starts").unwrap().stdout, ["start", "start"]);
+    let failed = fork.exec("db", "echo no >&2; exit 3").unwrap();
+    assert_eq!(failed.stderr, ["no"]);
+    assert_eq!(fork.exec("web", "true"), Err(SimulationError::NoSuchMachine("web".to_owned())));
+    assert!(matches!(fork.exec("db", "sleep 1000"), Err(SimulationError::Unfinished(_))));
+
+    assert_eq!(run.fork().exec("db", "cat starts").unwrap().stdout, ["start"]);
+    assert_eq!(run.finish().trace_hash, straight.trace_hash);
+}
+
+#[test]
+fn different_clusters_run_at_once() {
+    let other =
+        "[machines.web]\ncount = 2\nrun = 'sleep 3; echo bad; sleep 1000'\nforbid = ['bad']";
+    let clusters = [load(&store("one")), load(&Project::new("other", other))];
+    let alone = |cluster| Simulation::boot(cluster, &calm(cluster)).unwrap().finish();
+    let expected = clusters.each_ref().map(alone);
+    assert_eq!(expected[0].verdict, Verdict::Pass);
+    assert!(expected[1].finding().unwrap().message.starts_with("web-"));
+
+    // They take turns on one thread, and so they do on another one at the same time.
+    let barrier = Barrier::new(2);
+    let together = || {
+        barrier.wait();
+        let mut runs = clusters.each_ref().map(|it| Simulation::boot(it, &calm(it)).unwrap());
+        for step in 0..100 {
+            runs.iter_mut().for_each(|run| run.run_until(ms(100 * step)));
+        }
+        assert_eq!(
+            runs.map(|run| run.finish().trace_hash),
+            expected.each_ref().map(|it| it.trace_hash)
+        );
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(together);
+        together();
+    });
+}
