@@ -80,6 +80,14 @@ fn scenarios_and_reports_have_the_names_of_the_user() {
     project.run("replay kept.json").has(11, &[]);
 }
 
+#[test]
+fn ids_must_be_unique() {
+    let run =
+        |name, id| with_client(name, "unique-ids", &answer(id)).run("run --seed 0 --profile calm");
+    run("fresh", "$((id += 1))").has(0, &["all IDs unique"]);
+    run("wrapping", "$((id = (id + 1) % 5))").has(11, &["unique", "both got"]);
+}
+
 const SYNC: &str = "os.fsync(log.fileno())";
 const ANSWER: &str = r#"answer = values.get(request["key"])"#;
 

@@ -28,6 +28,7 @@ models! {
     "lock" => lock::Lock,
     "watch" => watch::Watch,
     "list-append" => list_append::ListAppend,
+    "unique-ids" => unique_ids::UniqueIds,
 }
 
 #[cfg(test)]
