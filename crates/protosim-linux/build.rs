@@ -5,7 +5,7 @@
 use std::env::var;
 use std::process::Command;
 
-#[expect(dead_code, reason = "only the address of the stub matters here")]
+#[expect(dead_code, reason = "only the addresses of the stub matter here")]
 #[path = "stub/mailbox.rs"]
 mod mailbox;
 
@@ -20,13 +20,14 @@ fn main() {
     let mut errors = String::new();
     // lld takes only the first option, and GNU ld only the second.
     for option in ["--image-base", "-Ttext-segment"] {
-        let base = mailbox::STUB;
+        let (base, clocks) = (mailbox::STUB, mailbox::GETTIMEOFDAY);
         let output = Command::new(setting("RUSTC"))
             .args(["stub/main.rs", "--crate-name=stub", "--edition=2024", "-Copt-level=2", "-Clto"])
-            .args(["-Cpanic=abort", "-Cstrip=symbols", "-Crelocation-model=pie"])
+            .args(["-Cpanic=abort", "-Cstrip=symbols", "-Crelocation-model=pie", "--cfg=native"])
             .args(["--target", &setting("TARGET"), "--out-dir", &setting("OUT_DIR")])
             .args(var("RUSTC_LINKER").map(|linker| format!("-Clinker={linker}")))
             .arg(format!("-Clink-args=-nostdlib -static -no-pie -Wl,--no-relax,{option}={base:#x}"))
+            .arg(format!("-Clink-arg=-Wl,--section-start=.clocks={clocks:#x}"))
             .output()
             .expect("the compiler that runs this script exists");
         if output.status.success() {

@@ -39,7 +39,8 @@ impl ClockId {
 }
 
 impl Clocks {
-    pub(crate) const fn advance(&mut self, span: Nanos) {
+    /// Adds nanoseconds to both clocks.
+    pub const fn advance(&mut self, span: Nanos) {
         self.monotonic += span;
         self.realtime += span;
     }

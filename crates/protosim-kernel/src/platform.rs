@@ -80,8 +80,36 @@ pub enum Trap {
     Preempted,
     /// It waits for another thread in a loop without calls.
     Spinning,
-    /// The platform cannot go on, for the given reason.
-    Failed(String),
+    /// The platform cannot go on.
+    Failed(Failure),
+}
+
+/// The reason why a platform cannot go on. It says nothing about the correctness of a program.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Failure {
+    /// A process has more resident memory than this number of bytes.
+    #[error("it uses more memory than the limit of {} MiB", .0 >> 20)]
+    MemoryLimit(u64),
+    /// A thread has used more CPU time than this between two syscalls.
+    #[error("a thread has computed for more than {0:?} without a call")]
+    ComputeLimit(std::time::Duration),
+    /// A program has written to the platform's memory in its process.
+    #[error("it has overwritten memory that belongs to the simulator")]
+    Corrupted,
+    /// A real process has received `SIGKILL`.
+    #[error("the host has killed a process, perhaps for lack of memory")]
+    Killed,
+    /// A real process has ended in any other way.
+    #[error("a real process has ended unexpectedly")]
+    Died,
+    /// A real syscall has failed.
+    #[error("the host has refused to {action}: {}", std::io::Error::from_raw_os_error(*.errno))]
+    Refused {
+        /// Its purpose, such as `map a file`.
+        action: &'static str,
+        /// The host's error number.
+        errno: i32,
+    },
 }
 
 /// The origin of the bytes of a mapping.

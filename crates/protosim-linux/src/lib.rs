@@ -16,7 +16,7 @@
 //! let arguments = vec!["/bin/date".to_owned()];
 //! machine.start(&Command { arguments, directory: "/data".to_owned(), ..Command::default() })?;
 //! println!("{:?}", machine.run());
-//! # Ok::<(), String>(())
+//! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
 #[cfg(native)]
@@ -25,6 +25,8 @@ mod native;
 #[path = "elsewhere.rs"]
 mod native;
 
+use std::env::consts::{ARCH, OS};
+use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -54,6 +56,41 @@ impl Default for Options {
     }
 }
 
+/// The reason why this computer cannot run programs.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// It is not Linux on x86-64.
+    #[error(
+        "programs run only on Linux on x86-64, and this is {OS} on {ARCH}: \
+         use a virtual machine or a CI job of that kind"
+    )]
+    Unsupported,
+    /// Its kernel or its CPU is too old.
+    #[error("this kernel or CPU lacks FSGSBASE: use Linux 5.9 or later")]
+    NoFsGsBase,
+    /// It refuses a seccomp filter.
+    #[error(
+        "this kernel cannot intercept system calls: {0}. It needs CONFIG_SECCOMP_FILTER, \
+         and a container must allow the calls seccomp and prctl"
+    )]
+    NoSeccomp(io::Error),
+    /// [`Options::root`] cannot be resolved.
+    #[error("cannot use {} as root: {}", .0.display(), .1)]
+    Root(PathBuf, io::Error),
+    /// It refuses a memory file or a mapping.
+    #[error("cannot create shared memory: {0}")]
+    Memory(#[from] io::Error),
+    /// It refuses to execute the stub.
+    #[error(
+        "cannot start a process from memory: {0}. /proc must be mounted, and the sysctl \
+         vm.memfd_noexec must be 0"
+    )]
+    Spawn(io::Error),
+    /// The stub has not replied.
+    #[error(transparent)]
+    Stub(#[from] protosim_kernel::platform::Failure),
+}
+
 /// A loop in which a thread waits for another one without a system call.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SpinLoop {
@@ -75,8 +112,8 @@ impl Host {
     ///
     /// # Errors
     ///
-    /// If it is not Linux on x86-64, or refuses seccomp. The string gives the reason and a remedy.
-    pub fn new(options: Options) -> Result<Self, String> {
+    /// If it is not Linux on x86-64, or refuses seccomp.
+    pub fn new(options: Options) -> Result<Self, Error> {
         native::Host::new(options).map(Self)
     }
 
@@ -85,7 +122,7 @@ impl Host {
     /// # Errors
     ///
     /// If the host has no room for another process.
-    pub fn machine(&self, config: Config, seed: u64) -> Result<Machine, String> {
+    pub fn machine(&self, config: Config, seed: u64) -> Result<Machine, Error> {
         Ok(Machine::new(config, seed, self.0.platform()?))
     }
 

@@ -1,17 +1,15 @@
 //! The host on Linux on x86-64.
 
 mod affinity;
-mod backtrace;
+mod arch;
 mod breakpoints;
-mod cpuid;
-mod cpuid_faulting;
 mod execute;
-mod family;
 mod files;
 #[expect(dead_code, reason = "some items are for the stub alone")]
 #[path = "../stub/mailbox.rs"]
 mod mailbox;
 mod platform;
+mod pool;
 mod shared_memory;
 mod spin;
 mod stub;
@@ -22,17 +20,16 @@ use std::fs::File;
 use std::io::{self, Write as _};
 use std::rc::{Rc, Weak};
 
-use nix::libc;
 use nix::sys::memfd::{MFdFlags, memfd_create};
 use protosim_kernel::Platform;
 
 use self::affinity::Affinity;
-use self::family::Family;
 use self::files::HostFiles;
 use self::platform::Processes;
+use self::pool::Pool;
 use self::shared_memory::SharedMemory;
 use self::stub::Stub;
-use crate::{Options, SpinLoop};
+use crate::{Error, Options, SpinLoop};
 
 const STUB: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/stub"));
 
@@ -47,35 +44,29 @@ pub(crate) struct Host {
 }
 
 impl Host {
-    pub(crate) fn new(options: Options) -> Result<Self, String> {
-        const HWCAP2_FSGSBASE: u64 = 2;
-        // SAFETY: the function only reads the auxiliary vector.
-        if unsafe { libc::getauxval(libc::AT_HWCAP2) } & HWCAP2_FSGSBASE == 0 {
-            return Err(
-                "this kernel or processor lacks FSGSBASE: use Linux 5.9 or later".to_owned()
-            );
+    pub(crate) fn new(options: Options) -> Result<Self, Error> {
+        if !arch::is_supported() {
+            return Err(Error::NoFsGsBase);
         }
-        let executable = memory_file("protosim-stub")
-            .and_then(|mut file| file.write_all(STUB).map(|()| file))
-            .map_err(|error| format!("cannot create a file in memory: {error}"))?;
+        let mut executable = memory_file("protosim-stub")?;
+        executable.write_all(STUB)?;
         let files = Rc::new(RefCell::new(HostFiles::new(&options)?));
         let (options, affinity) = (Rc::new(options), RefCell::default());
         let mut host =
             Self { options, files, loops: Rc::default(), executable, affinity, traps_cpuid: false };
-        host.traps_cpuid = host.first_stub()?.0.letter().greeting.traps_cpuid == 1;
+        host.traps_cpuid = host.first_stub()?.0.mailbox().traps_cpuid.get() == 1;
         Ok(host)
     }
 
-    fn first_stub(&self) -> Result<(Stub, SharedMemory), String> {
+    fn first_stub(&self) -> Result<(Stub, SharedMemory), Error> {
         let affinity = self.affinity.borrow().upgrade().unwrap_or_else(|| Rc::new(Affinity::new()));
         self.affinity.replace(Rc::downgrade(&affinity));
-        let (family, shared) = Family::new(Rc::clone(&self.options), affinity)
-            .and_then(|family| Ok((family, SharedMemory::new()?)))
-            .map_err(|error| format!("cannot create shared memory: {error}"))?;
-        Ok((Stub::spawn(Rc::new(family), &shared, &self.executable)?, shared))
+        let pool = Pool::new(Rc::clone(&self.options), affinity)?;
+        let shared = SharedMemory::new()?;
+        Ok((Stub::spawn(Rc::new(pool), &shared, &self.executable)?, shared))
     }
 
-    pub(crate) fn platform(&self) -> Result<Box<dyn Platform>, String> {
+    pub(crate) fn platform(&self) -> Result<Box<dyn Platform>, Error> {
         let (stub, shared) = self.first_stub()?;
         Ok(Box::new(Processes::new(stub, shared, Rc::clone(&self.files), Rc::clone(&self.loops))))
     }
@@ -85,7 +76,7 @@ impl Host {
     }
 
     pub(crate) fn processor(&self) -> Vec<String> {
-        cpuid::describe(self.traps_cpuid)
+        arch::cpuid::describe(self.traps_cpuid)
     }
 
     pub(crate) fn hash(&self, path: &str) -> u64 {

@@ -1,160 +1,163 @@
-//! The memory in which the simulator and one stub talk. Both sides compile this file.
+//! The memory through which the simulator and one stub communicate. Both sides compile this file.
 //!
-//! The two take turns. The simulator fills in [`Request`]s and rings the stub's bell. The stub
-//! carries them out, lets the program run if it was asked to, and rings the simulator's bell.
+//! The two take turns. The simulator fills in requests and posts the stub's semaphore. The stub
+//! executes them, lets the guest run if it was asked to, and posts the simulator's semaphore.
+//!
+//! A wild pointer of the guest can reach all of this. So both sides use only shared references, any
+//! bits are valid in every field, and the simulator checks each value before it acts on it.
 
-use core::sync::atomic::{AtomicU32, Ordering};
+use core::cell::UnsafeCell;
+use core::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
-/// The address of the stub's executable. The addresses of programs end 1 MiB before it.
-pub(crate) const STUB: u64 = 0x6000_0010_0000;
+/// The address of the stub's executable, beyond all addresses of the guest.
+pub(crate) const STUB: u64 = 0x6000_0008_0000;
+
+/// The addresses of the functions of the vDSO. They end up in the guest's registers, and so in
+/// trace hashes, which must not depend on the linker.
+pub(crate) const GETTIMEOFDAY: u64 = 0x6000_0010_1de0;
+pub(crate) const CLOCK_GETTIME: u64 = 0x6000_0010_1e80;
+pub(crate) const TIME: u64 = 0x6000_0010_2030;
 
 /// The address of the mailbox in the stub's process.
 pub(crate) const MAILBOX: u64 = 0x6000_0100_0000;
 
+pub(crate) const PAGE: u64 = 4096;
+
 /// The distance between mailboxes in their file.
-pub(crate) const MAILBOX_SIZE: usize = size_of::<Mailbox>().next_multiple_of(4096);
+pub(crate) const MAILBOX_SIZE: u64 = (size_of::<Mailbox>() as u64).next_multiple_of(PAGE);
 
 /// The stub's descriptors of the file with all mailboxes, and of the machine's shared memory.
 pub(crate) const MAILBOXES_FD: u64 = 0;
 pub(crate) const SHARED_FD: u64 = 1;
 
-/// The number of the call with which the vDSO ends a turn.
+/// The number of the syscall with which the vDSO ends a turn.
 pub(crate) const PREEMPT: u64 = 0x7fff;
 
 /// The nanoseconds that a read of a clock takes.
 pub(crate) const CLOCK_READ: u64 = 100;
 
-/// The bytes at the instruction pointer that the stub sends with each signal but `SIGSYS`.
-pub(crate) const CODE_SIZE: u64 = 4;
+/// The bytes at the instruction pointer that the stub prefetches for each signal but `SIGSYS`.
+pub(crate) const CODE_SIZE: usize = 4;
 
-/// A binary semaphore on a futex, which makes no call unless the other side sleeps.
+/// The size of each half of [`Mailbox::data`].
+pub(crate) const DATA_HALF: usize = 1 << 17;
+
+/// A request is a real syscall or one of these operations, followed by six arguments. An argument
+/// `at` is an offset in [`Mailbox::data`].
+pub(crate) mod operation {
+    /// `(at, address, length)`: copies out of the guest's memory.
+    pub(crate) const READ: u64 = 1 << 32;
+    /// `(at, address, length)`: copies into the guest's memory.
+    pub(crate) const WRITE: u64 = READ + 1;
+    /// Like `mmap`, with the `at` of a host's path in the place of the descriptor.
+    pub(crate) const MAP_FILE: u64 = READ + 2;
+    /// `(address)`: stores the vector registers.
+    pub(crate) const SAVE_VECTORS: u64 = READ + 3;
+    /// `(address)`: loads the vector registers. A null address resets them.
+    pub(crate) const LOAD_VECTORS: u64 = READ + 4;
+    /// `(offset)`: forks. The child gets the mailbox at this offset of their file.
+    pub(crate) const FORK: u64 = READ + 5;
+    /// Lets the guest run. It is the last request.
+    pub(crate) const RESUME: u64 = READ + 6;
+}
+
+/// A binary semaphore on a futex, which needs no syscall unless the other side sleeps. Each post
+/// carries a ticket of 31 bits.
 #[derive(Debug)]
 #[repr(transparent)]
-pub(crate) struct Bell(pub(crate) AtomicU32);
+pub(crate) struct Semaphore(pub(crate) AtomicU32);
 
-impl Bell {
-    const RUNG: u32 = 1;
-    pub(crate) const AWAITED: u32 = 2;
+impl Semaphore {
+    pub(crate) const WAITING: u32 = 1;
+    pub(crate) const POSTED: u32 = 1 << 31;
 
     /// Returns whether the caller must wake the other side.
-    pub(crate) fn ring(&self) -> bool {
-        self.0.swap(Self::RUNG, Ordering::AcqRel) == Self::AWAITED
+    pub(crate) fn post(&self, ticket: u32) -> bool {
+        self.0.swap(Self::POSTED | ticket, Ordering::AcqRel) == Self::WAITING
     }
 
-    /// Returns whether the bell has rung. If not, the caller may sleep while it is `AWAITED`.
-    pub(crate) fn answer(&self) -> bool {
-        let has_rung = self.0.swap(Self::AWAITED, Ordering::AcqRel) == Self::RUNG;
-        if has_rung {
-            self.0.store(0, Ordering::Relaxed);
+    /// Takes the ticket of a post. Without one, the caller may sleep while the value is `WAITING`.
+    pub(crate) fn try_wait(&self) -> Option<u32> {
+        let value = self.0.swap(Self::WAITING, Ordering::AcqRel);
+        if value & Self::POSTED == 0 {
+            return None;
         }
-        has_rung
+        self.reset();
+        Some(value & !Self::POSTED)
+    }
+
+    pub(crate) fn reset(&self) {
+        self.0.store(0, Ordering::Relaxed);
     }
 }
 
-/// A task for the stub. `at` is an index into [`Letter::data`].
-#[derive(Clone, Copy, Debug)]
-#[repr(C, u64)]
-pub(crate) enum Request {
-    /// Makes a real system call.
-    Call {
-        number: u64,
-        args: [u64; 6],
-    },
-    /// Maps the host's file whose path is the C string at `at`.
-    MapFile {
-        at: u64,
-        address: u64,
-        length: u64,
-        protection: u64,
-        offset: u64,
-    },
-    Read {
-        at: u64,
-        address: u64,
-        length: u64,
-    },
-    Write {
-        at: u64,
-        address: u64,
-        length: u64,
-    },
-    SaveVectors {
-        address: u64,
-    },
-    /// The address 0 resets the registers.
-    LoadVectors {
-        address: u64,
-    },
-    /// Forks. The child gets the mailbox at this offset of their file.
-    Fork {
-        mailbox: u64,
-    },
-    /// Lets the program run. It is the last request.
-    Resume,
+/// A number in shared memory. The semaphores order all accesses.
+#[derive(Debug)]
+#[repr(transparent)]
+pub(crate) struct Word(AtomicU64);
+
+impl Word {
+    pub(crate) fn get(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set(&self, value: u64) {
+        self.0.store(value, Ordering::Relaxed);
+    }
 }
 
-/// Memory of the program that the stub has copied to [`Letter::data`] without being asked.
-#[derive(Clone, Copy, Debug, Default)]
-#[repr(C)]
-pub(crate) struct Excerpt {
-    pub(crate) address: u64,
-    pub(crate) length: u64,
-    pub(crate) at: u64,
+pub(crate) fn load<const N: usize>(words: &[Word; N]) -> [u64; N] {
+    words.each_ref().map(Word::get)
 }
 
-/// Why the program has stopped.
-#[derive(Clone, Copy, Debug, Default)]
-#[repr(C)]
-pub(crate) struct Stop {
-    /// The real signal, with its `si_code` and `si_addr`.
-    pub(crate) signal: i32,
-    pub(crate) code: i32,
-    pub(crate) address: u64,
-    /// The error code and the number of the exception.
-    pub(crate) exception: [u64; 2],
-    /// After a single step, a hash of the SSE registers and the top of the stack.
-    pub(crate) state: u64,
+pub(crate) fn store(words: &[Word], values: &[u64]) {
+    words.iter().zip(values).for_each(|(word, value)| word.set(*value));
 }
 
-/// What the first stub tells about itself.
-#[derive(Clone, Copy, Debug, Default)]
-#[repr(C)]
-pub(crate) struct Greeting {
-    /// The addresses of `clock_gettime`, `gettimeofday` and `time`.
-    pub(crate) vdso: [u64; 3],
-    /// The size of the vector registers in a signal frame.
-    pub(crate) vector_size: u64,
-    /// 1 if `cpuid` raises a signal.
-    pub(crate) traps_cpuid: u64,
-}
-
-/// The part of a mailbox that belongs to the side whose turn it is.
+/// The clocks of a turn. A read changes only `reads_left`, so no signal can interrupt it halfway.
 #[derive(Debug)]
 #[repr(C)]
-pub(crate) struct Letter {
-    pub(crate) registers: [u64; 20],
-    pub(crate) monotonic: u64,
-    pub(crate) realtime: u64,
-    pub(crate) clock_reads: u64,
-    pub(crate) stop: Stop,
-    /// The result of the last request that was carried out: a negative `errno` ends the list.
-    pub(crate) result: i64,
-    pub(crate) request_count: u64,
-    pub(crate) excerpt_count: u64,
-    pub(crate) greeting: Greeting,
-    pub(crate) excerpts: [Excerpt; 12],
-    pub(crate) requests: [Request; 32],
-    /// Excerpts use the first half, and requests the second.
-    pub(crate) data: [u8; 1 << 18],
+pub(crate) struct Clock {
+    /// The readings when no reads are left.
+    pub(crate) last_monotonic: Word,
+    pub(crate) last_realtime: Word,
+    pub(crate) reads_left: Word,
 }
-
-/// The index of the second half of [`Letter::data`].
-pub(crate) const REQUEST_DATA: usize = 1 << 17;
 
 #[derive(Debug)]
 #[repr(C)]
 pub(crate) struct Mailbox {
-    pub(crate) stub_bell: Bell,
-    pub(crate) simulator_bell: Bell,
-    pub(crate) letter: Letter,
+    pub(crate) to_stub: Semaphore,
+    pub(crate) to_simulator: Semaphore,
+    pub(crate) registers: [Word; 20],
+    pub(crate) clock: Clock,
+    /// The stub posts its reply with this ticket. Any other one shows that the guest has written
+    /// here, or to the semaphore.
+    pub(crate) ticket: Word,
+    /// The signal that has stopped the guest, its `si_code` and `si_addr`, and the error code and
+    /// the number of the exception.
+    pub(crate) stop: [Word; 5],
+    /// After a single step, a hash of the SSE registers and the top of the stack.
+    pub(crate) state_hash: Word,
+    /// The result of the last request. The first one that fails ends the list, and becomes its
+    /// length. The first stub finds the simulator's process ID here.
+    pub(crate) result: Word,
+    pub(crate) request_count: Word,
+    pub(crate) prefetch_count: Word,
+    /// Set by the first stub: the size of the vector registers, and 1 if `cpuid` raises a signal.
+    pub(crate) vector_size: Word,
+    pub(crate) traps_cpuid: Word,
+    /// The `(at, address, length)` of memory that the stub has copied without being asked.
+    pub(crate) prefetched: [[Word; 3]; 12],
+    pub(crate) requests: [[Word; 7]; 32],
+    /// Prefetched memory uses the first half, and requests the second.
+    data: UnsafeCell<[u8; 2 * DATA_HALF]>,
+}
+
+impl Mailbox {
+    /// A pointer to `length` bytes of the data, unless they are out of bounds.
+    pub(crate) fn data(&self, at: u64, length: u64) -> Option<*mut u8> {
+        let is_inside = at.checked_add(length)? <= 2 * DATA_HALF as u64;
+        is_inside.then(|| self.data.get().cast::<u8>().wrapping_add(at as usize))
+    }
 }

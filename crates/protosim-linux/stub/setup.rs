@@ -1,107 +1,123 @@
 //! The start of the first stub. All others are forks of it.
 
-use core::arch::asm;
-use core::sync::atomic::{AtomicI64, Ordering};
+use core::sync::atomic::{AtomicU64, Ordering};
 
-use crate::mailbox::{MAILBOX, MAILBOX_SIZE, STUB};
-use crate::{AUDIT_ARCH_X86_64, CLONE_FLAGS, SIGALRM, SIGSEGV, SIGSYS, SIGTRAP};
-use crate::{
-    after_gate, call, clock, end_turn, exit, letter, map_mailbox, on_signal, restore, sys,
-};
+use crate::arch::{self, sys, syscall};
+use crate::linux::*;
+use crate::mailbox::{MAILBOX, MAILBOX_SIZE, MAILBOXES_FD, SHARED_FD, STUB};
+use crate::{exit, mailbox, on_signal, reply};
 
-#[repr(align(64))]
-pub struct Stack<const SIZE: usize>([u8; SIZE]);
+/// Only its address is ever taken.
+#[repr(C, align(64))]
+pub(crate) struct Stack<const SIZE: usize>([u8; SIZE]);
 
-pub const FIRST_STACK_SIZE: usize = 1 << 13;
-pub static mut FIRST_STACK: Stack<FIRST_STACK_SIZE> = Stack([0; _]);
+pub(crate) const FIRST_STACK_SIZE: usize = 1 << 13;
+pub(crate) static mut FIRST_STACK: Stack<FIRST_STACK_SIZE> = Stack([0; _]);
 
 const SIGNAL_STACK_SIZE: usize = 1 << 16;
 static mut SIGNAL_STACK: Stack<SIGNAL_STACK_SIZE> = Stack([0; _]);
 
-pub fn is_on_signal_stack(pointer: u64) -> bool {
+static SIMULATOR: AtomicU64 = AtomicU64::new(0);
+
+pub(crate) fn is_on_signal_stack(pointer: u64) -> bool {
     pointer.wrapping_sub(&raw const SIGNAL_STACK as u64) < SIGNAL_STACK_SIZE as u64
 }
 
-static SIMULATOR: AtomicI64 = AtomicI64::new(0);
-
-const PR_SET_PDEATHSIG: u64 = 1;
+pub(crate) fn map_mailbox(offset: u64) {
+    let args = [MAILBOX, MAILBOX_SIZE, PROT_READ_WRITE, MAP_SHARED_FIXED, MAILBOXES_FD, offset];
+    // SAFETY: this replaces at most another mailbox, which is like a write to all its cells.
+    if unsafe { syscall(sys::MMAP, args) } < 0 {
+        exit(1);
+    }
+}
 
 /// Linux kills this process when the simulator's thread ends, even by `kill -9`.
-pub fn die_with_simulator() {
-    call(sys::PRCTL, [PR_SET_PDEATHSIG, 9]);
-    if call(sys::GETPPID, []) != SIMULATOR.load(Ordering::Relaxed) {
+pub(crate) fn die_with_simulator() {
+    // SAFETY: these have no pointers.
+    let parent = unsafe {
+        syscall(sys::PRCTL, [PR_SET_PDEATHSIG, SIGKILL as u64]);
+        syscall(sys::GETPPID, [])
+    };
+    if parent as u64 != SIMULATOR.load(Ordering::Relaxed) {
         exit(1);
     }
 }
 
-/// Tells the simulator about a refused call, and ends.
+/// Tells the simulator about a refused syscall, and exits.
 fn require(result: i64) {
     if result < 0 {
-        letter().result = result;
-        end_turn();
+        mailbox().result.set(result as u64);
+        reply();
         exit(1);
     }
 }
 
-pub extern "C" fn start() -> ! {
+pub(crate) extern "C" fn start() -> ! {
     map_mailbox(0);
-    SIMULATOR.store(letter().result, Ordering::Relaxed);
+    SIMULATOR.store(mailbox().result.get(), Ordering::Relaxed);
     die_with_simulator();
-    call(sys::PRCTL, [15 /* name */, c"protosim-guest".as_ptr() as u64]);
-    call(sys::CLOSE_RANGE, [2, u32::MAX.into()]);
-    call(sys::SETRLIMIT, [4 /* size of core dumps */, [0u64; 2].as_ptr() as u64]);
-    // The first stack and the vDSO of Linux have random addresses, and the latter the real time.
-    let end = MAILBOX + MAILBOX_SIZE as u64;
-    call(sys::MUNMAP, [0, STUB]);
-    call(sys::MUNMAP, [end, (1 << 47) - 4096 - end]);
+    let end = MAILBOX + MAILBOX_SIZE;
+    // SAFETY: Linux only reads through the pointers. The stub's executable has its stacks, and it
+    // stays mapped, like the mailbox.
+    unsafe {
+        syscall(sys::PRCTL, [PR_SET_NAME, c"protosim-guest".as_ptr() as u64]);
+        syscall(sys::CLOSE_RANGE, [SHARED_FD + 1, u32::MAX.into()]);
+        syscall(sys::SETRLIMIT, [RLIMIT_CORE, [0u64; 2].as_ptr() as u64]);
+        // The first stack and the vDSO of Linux have random addresses, and the latter the real time.
+        syscall(sys::MUNMAP, [0, STUB]);
+        syscall(sys::MUNMAP, [end, arch::USER_SPACE_END - end]);
+    }
     catch_signals();
-    require(call(sys::PRCTL, [26 /* rdtsc */, 2 /* raises SIGSEGV */]));
-    letter().greeting.traps_cpuid = (call(sys::ARCH_PRCTL, [0x1012 /* cpuid */, 0]) == 0).into();
-    letter().greeting.vdso = clock::functions();
+    require(arch::trap_instructions());
     install_filter();
-    // The stub lives in its handler. This call never returns, because a program takes its place.
-    unsafe { asm!("syscall", "ud2", in("rax") u64::MAX, options(noreturn)) }
+    arch::enter_handler()
 }
 
+/// No signal is ever blocked.
 fn catch_signals() {
+    const SIGSET_SIZE: u64 = 8;
     let stack = [&raw const SIGNAL_STACK as u64, 0, SIGNAL_STACK_SIZE as u64];
-    require(call(sys::SIGALTSTACK, [stack.as_ptr() as u64]));
-    // SA_SIGINFO, SA_RESTORER, SA_ONSTACK and SA_NODEFER. No signal is ever blocked.
-    let (flags, mask) = (0x4c00_0004, 0);
-    let action = [on_signal as *const () as u64, flags, restore as *const () as u64, mask];
-    for signal in
-        [4 /* ILL */, SIGTRAP, 7 /* BUS */, 8 /* FPE */, SIGSEGV, SIGALRM, SIGSYS]
-    {
-        require(call(sys::SIGACTION, [signal as u64, action.as_ptr() as u64, 0, 8]));
+    let [handler, restorer] = [on_signal as *const () as u64, arch::sigreturn as *const () as u64];
+    let action = [handler, SA_SIGINFO_RESTORER_ONSTACK_NODEFER, restorer, 0];
+    // SAFETY: the arrays have the layouts of `stack_t`, `sigaction` and `sigset_t`, and the handler
+    // has the signature for `SA_SIGINFO`.
+    unsafe {
+        require(syscall(sys::SIGALTSTACK, [stack.as_ptr() as u64]));
+        for signal in [SIGILL, SIGTRAP, SIGBUS, SIGFPE, SIGSEGV, SIGALRM, SIGSYS] {
+            require(syscall(
+                sys::SIGACTION,
+                [signal as u64, action.as_ptr() as u64, 0, SIGSET_SIZE],
+            ));
+        }
+        require(syscall(sys::SIGPROCMASK, [SIG_SETMASK, [0u64].as_ptr() as u64, 0, SIGSET_SIZE]));
     }
-    require(call(sys::SIGPROCMASK, [2 /* set */, [0u64].as_ptr() as u64, 0, 8]));
 }
 
-/// Only the gate reaches Linux, and only with calls that cannot change anything outside the stubs.
+/// An instruction of classic BPF: its code, the jumps for true and false, and a constant.
+#[derive(Clone, Copy)]
+#[repr(C)]
+struct Bpf(u16, u8, u8, u32);
+
+/// Only the gate reaches Linux, and only with syscalls that change nothing outside the stubs.
 fn install_filter() {
-    const fn load(offset: u64) -> u64 {
-        0x20 | offset << 32
-    }
-    const fn skip(value: u64, if_equal: u64, otherwise: u64) -> u64 {
-        0x15 | if_equal << 16 | otherwise << 24 | value << 32
-    }
-    const ALLOW: u64 = 6 | 0x7fff_0000 << 32;
-    const TRAP: u64 = 6 | 0x0003_0000 << 32;
-    let gate = after_gate as *const () as u64;
+    // Offsets in `seccomp_data`.
+    const NUMBER: u32 = 0;
+    const ARCH: u32 = 4;
+    const IP: u32 = 8;
+    const ARGS: u32 = 16;
+    const ALLOW: Bpf = Bpf(0x06, 0, 0, 0x7fff_0000);
+    const TRAP: Bpf = Bpf(0x06, 0, 0, 0x0003_0000);
+    let load = |offset| Bpf(0x20, 0, 0, offset);
+    let skip = |value: u64, if_equal, otherwise| Bpf(0x15, if_equal, otherwise, value as u32);
     let demand = |offset, value| [load(offset), skip(value, 1, 0), TRAP];
-    let allow = |number| [load(0), skip(number, 0, 1), ALLOW];
-    let allow_with = |number, argument: u64, value| {
-        [[load(0), skip(number, 0, 4), load(16 + 8 * argument)], [skip(value, 0, 1), ALLOW, TRAP]]
-    };
-    let [open, clone, prctl] = [
-        allow_with(sys::OPEN, 1, 0 /* O_RDONLY */),
-        allow_with(sys::CLONE, 0, CLONE_FLAGS),
-        allow_with(sys::PRCTL, 0, PR_SET_PDEATHSIG),
-    ];
+    let allow = |number| [load(NUMBER), skip(number, 0, 1), ALLOW];
+    let argument = |number, index: u32| [load(NUMBER), skip(number, 0, 4), load(ARGS + 8 * index)];
+    let must_be = |value| [skip(value, 0, 1), ALLOW, TRAP];
+    let gate = arch::after_gate as *const () as u64;
     let filter = [
-        demand(8, gate & 0xffff_ffff),
-        demand(12, gate >> 32),
-        demand(4, AUDIT_ARCH_X86_64.into()),
+        demand(IP, gate),
+        demand(IP + 4, gate >> 32),
+        demand(ARCH, arch::AUDIT_ARCH.into()),
         allow(sys::FUTEX),
         allow(sys::SIGRETURN),
         allow(sys::MMAP),
@@ -112,16 +128,20 @@ fn install_filter() {
         allow(sys::CLOSE),
         allow(sys::GETPPID),
         allow(sys::EXIT_GROUP),
-        open[0],
-        open[1],
-        clone[0],
-        clone[1],
-        prctl[0],
-        prctl[1],
+        argument(sys::OPEN, 1),
+        must_be(O_RDONLY),
+        argument(sys::CLONE, 0),
+        must_be(CLONE_PARENT_SIGCHLD),
+        argument(sys::PRCTL, 0),
+        must_be(PR_SET_PDEATHSIG),
         [TRAP; 3],
     ];
     let program = [filter.as_flattened().len() as u64, filter.as_ptr() as u64];
-    require(call(sys::PRCTL, [38 /* no new privileges */, 1]));
     // The flag keeps Linux from slowing the process down with mitigations meant for sandboxes.
-    require(call(sys::SECCOMP, [1 /* filter */, 4 /* SPEC_ALLOW */, program.as_ptr() as u64]));
+    let args = [SECCOMP_SET_MODE_FILTER, SECCOMP_FILTER_FLAG_SPEC_ALLOW, program.as_ptr() as u64];
+    // SAFETY: `program` has the layout of `sock_fprog`, and Linux only reads it.
+    unsafe {
+        require(syscall(sys::PRCTL, [PR_SET_NO_NEW_PRIVS, 1]));
+        require(syscall(sys::SECCOMP, args));
+    }
 }

@@ -10,8 +10,6 @@ use std::sync::OnceLock;
 use nix::sched::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
 use nix::unistd::Pid;
 
-use super::cpuid_faulting::CpuidFaulting;
-
 const THIS_THREAD: Pid = Pid::from_raw(0);
 
 /// The processors of this process. A thread may have inherited fewer from a restricted one.
@@ -23,12 +21,11 @@ pub(super) struct Affinity {
     /// An abstract name shows other simulators which processor is taken. It vanishes with its
     /// owner.
     _claim: Option<UnixDatagram>,
-    _faulting: CpuidFaulting,
 }
 
 impl Affinity {
     pub(super) fn new() -> Self {
-        Self { _claim: claim_processor(), _faulting: CpuidFaulting::new() }
+        Self { _claim: claim_processor() }
     }
 }
 

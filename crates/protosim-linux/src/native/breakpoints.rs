@@ -8,12 +8,12 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use nix::libc;
+use protosim_kernel::platform::Failure;
 
-use super::mailbox::Request;
+use super::arch::BREAKPOINT;
+use super::mailbox::PAGE;
 use super::stub::Stub;
 use crate::SpinLoop;
-
-const INT3: u8 = 0xcc;
 
 /// The code of one process, and its breakpoints.
 #[derive(Clone, Debug, Default)]
@@ -49,7 +49,7 @@ impl Breakpoints {
 }
 
 /// Sets a breakpoint in each of `loops` that the process has mapped. The list only ever grows.
-pub(super) fn arm(stub: &mut Stub, loops: &[SpinLoop]) -> Result<(), String> {
+pub(super) fn arm(stub: &mut Stub, loops: &[SpinLoop]) -> Result<(), Failure> {
     for known in &loops[std::mem::replace(&mut stub.breakpoints.loops, loops.len())..] {
         let address = stub.breakpoints.code.iter().find_map(|(range, path, offset)| {
             let address = range.start.checked_add(known.offset.checked_sub(*offset)?)?;
@@ -66,9 +66,8 @@ pub(super) fn arm(stub: &mut Stub, loops: &[SpinLoop]) -> Result<(), String> {
 }
 
 /// Puts a breakpoint in, or takes it out for one step.
-pub(super) fn set(stub: &mut Stub, address: u64, is_set: bool) -> Result<(), String> {
+pub(super) fn set(stub: &mut Stub, address: u64, is_set: bool) -> Result<(), Failure> {
     let protection = (libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC) as u64;
-    let args = [address & !4095, 4096, protection, 0, 0, 0];
-    stub.push(Request::Call { number: libc::SYS_mprotect as u64, args })?;
-    stub.write(address, &[if is_set { INT3 } else { stub.breakpoints.armed[&address] }])
+    stub.push(libc::SYS_mprotect as u64, [address - address % PAGE, PAGE, protection])?;
+    stub.write(address, &[if is_set { BREAKPOINT } else { stub.breakpoints.armed[&address] }])
 }

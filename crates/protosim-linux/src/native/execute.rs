@@ -2,25 +2,30 @@
 
 use std::time::Duration;
 
-use nix::libc::{SI_KERNEL, SIGALRM, SIGSEGV, SIGSYS, SIGTRAP};
-use protosim_kernel::Clocks;
-use protosim_kernel::platform::{Registers, Trap, Turn};
+use nix::libc::{SIGALRM, SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP, TRAP_TRACE};
+use protosim_kernel::platform::{Failure, Registers, Trap, Turn};
 
-use super::mailbox::{CLOCK_READ, CODE_SIZE, PREEMPT, Request, Stop};
+use super::arch::{self, can_step};
+use super::breakpoints;
+use super::mailbox::{self, CLOCK_READ, CODE_SIZE, operation};
 use super::spin::{CycleFinder, Passes, Verdict};
 use super::stub::Stub;
-use super::{breakpoints, cpuid};
 use crate::SpinLoop;
 
 const _: () = assert!(CLOCK_READ == Turn::CLOCK_READ);
 
-const RIP: usize = Registers::RIP;
-
-/// With this flag, the processor raises `SIGTRAP` after each instruction.
-const TRAP_FLAG: u64 = 0x100;
-const TRAP_TRACE: i32 = 2;
-/// The processor sets this flag in the registers of a fault. It is no state of the program.
-const RESUME_FLAG: u64 = 0x1_0000;
+/// Why the guest has stopped.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Stop {
+    /// The real signal, with its `si_code` and `si_addr`.
+    pub(super) signal: i32,
+    pub(super) code: i32,
+    pub(super) address: u64,
+    /// The error code and the number of the exception.
+    pub(super) exception: [u64; 2],
+    /// The start of the next instruction, unless the signal is `SIGSYS`.
+    pub(super) instruction: [u8; CODE_SIZE],
+}
 
 /// Reading the size of a process costs as much as a call, so it happens only now and then.
 const TURNS_PER_MEMORY_CHECK: u64 = 256;
@@ -35,12 +40,12 @@ struct Watchdog {
 
 impl Watchdog {
     /// Interrupts the program whenever its time has doubled, to look for a spin loop.
-    fn tick(&mut self, stub: &Stub) -> Result<(), String> {
+    fn tick(&mut self, stub: &Stub) -> Result<(), Failure> {
         let now = stub.cpu_time();
         let used = now.saturating_sub(*self.first_tick.get_or_insert(now));
-        let limit = stub.family.options.compute_limit;
+        let limit = stub.pool.options.compute_limit;
         if used > limit {
-            return Err(format!("a thread has computed for more than {limit:?} without a call"));
+            return Err(Failure::ComputeLimit(limit));
         }
         if used > Duration::from_millis(5).max(2 * self.interrupted) {
             self.interrupted = used;
@@ -70,7 +75,7 @@ pub(super) fn run(
     registers: &mut Registers,
     turn: &mut Turn,
     loops: &mut Vec<SpinLoop>,
-) -> Result<Trap, String> {
+) -> Result<Trap, Failure> {
     stub.turns += 1;
     if stub.turns.is_multiple_of(TURNS_PER_MEMORY_CHECK) {
         stub.check_memory()?;
@@ -78,36 +83,36 @@ pub(super) fn run(
     breakpoints::arm(stub, loops)?;
     let (mut watchdog, mut passes) = (Watchdog::default(), Passes::default());
     // Generated code gets no breakpoints.
-    let must_search = turn.was_spinning && stub.breakpoints.locate(registers.0[RIP]).is_none();
+    let must_search =
+        turn.was_spinning && stub.breakpoints.locate(registers.0[Registers::RIP]).is_none();
     let mut stepping =
         if must_search { Stepping::Searching(CycleFinder::again()) } else { Stepping::No };
     let mut lifted = None;
     loop {
         if lifted.is_some() || !matches!(stepping, Stepping::No) {
-            registers.0[Registers::FLAGS] |= TRAP_FLAG;
+            arch::start_step(registers);
         }
         let stop = resume(stub, registers, turn, &mut watchdog)?;
-        let rip = registers.0[RIP];
-        let code = stub.excerpt(rip, CODE_SIZE as usize).and_then(|code| code.try_into().ok());
-        let (code, is_step) =
-            (code.unwrap_or([0; 4]), (stop.signal, stop.code) == (SIGTRAP, TRAP_TRACE));
+        let is_step = stop.signal == SIGTRAP && stop.code == TRAP_TRACE;
+        let state = stub.mailbox().state_hash.get();
+        let breakpoint = registers.0[Registers::RIP].wrapping_sub(1);
         if let Some(address) = lifted.take_if(|_| stop.signal != SIGALRM) {
             breakpoints::set(stub, address, true)?;
         }
         match (stop.signal, &mut stepping) {
-            (SIGALRM, Stepping::No) if can_step(code) => {
+            (SIGALRM, Stepping::No) if can_step(&stop) => {
                 stepping = Stepping::Searching(CycleFinder::new(watchdog.steps()));
             }
             (SIGALRM, _) => {}
             (_, Stepping::No) if is_step => {}
             (_, Stepping::Stopping(steps)) if is_step => match steps.checked_sub(1) {
-                Some(fewer) if can_step(code) => *steps = fewer,
+                Some(fewer) if can_step(&stop) => *steps = fewer,
                 _ => return Ok(Trap::Spinning),
             },
             (_, Stepping::Searching(finder)) if is_step => {
-                match finder.step(registers, stop.state, turn.clocks) {
-                    Verdict::Continue if can_step(code) => {}
-                    Verdict::Stop { head } if can_step(code) => {
+                match finder.step(registers, state, turn.clocks) {
+                    Verdict::Continue if can_step(&stop) => {}
+                    Verdict::Stop { head } if can_step(&stop) => {
                         loops.extend(
                             stub.breakpoints.locate(head).filter(|new| !loops.contains(new)),
                         );
@@ -116,59 +121,55 @@ pub(super) fn run(
                     _ => stepping = Stepping::No,
                 }
             }
-            (SIGTRAP, _) if stub.breakpoints.is_at(rip - 1) => {
-                (registers.0[RIP], lifted) = (rip - 1, Some(rip - 1));
-                breakpoints::set(stub, rip - 1, false)?;
+            (SIGTRAP, _) if stub.breakpoints.is_at(breakpoint) => {
+                registers.0[Registers::RIP] = breakpoint;
+                lifted = Some(breakpoint);
+                breakpoints::set(stub, breakpoint, false)?;
                 if !matches!(stepping, Stepping::Stopping(_)) {
-                    let steps = passes.add(registers, stop.state, turn.clocks);
+                    let steps = passes.add(registers, state, turn.clocks);
                     stepping = steps.map_or(Stepping::No, Stepping::Stopping);
                 }
             }
-            _ => match classify(stop, code, registers) {
-                Some(trap) => return Ok(trap),
-                None => cpuid::emulate(registers),
-            },
+            _ => {
+                if let Some(trap) = arch::trap(&stop, registers) {
+                    return Ok(trap);
+                }
+            }
         }
     }
 }
 
-/// The trap for a stop that the program has caused. `None` stands for `cpuid`.
-fn classify(stop: Stop, instruction: [u8; 4], registers: &mut Registers) -> Option<Trap> {
-    let Stop { signal, code, address, exception, .. } = stop;
-    match (signal, code, instruction) {
-        (SIGSYS, ..) => {
-            // `syscall` copies the flags to this register.
-            registers.0[Registers::R11] &= !TRAP_FLAG;
-            Some(if registers.0[Registers::RAX] == PREEMPT { Trap::Preempted } else { Trap::Call })
-        }
-        (SIGSEGV, SI_KERNEL, [0x0f, 0xa2, ..]) => None,
-        // The stub passes `rdtsc` on only when the clock reads are used up.
-        (SIGSEGV, SI_KERNEL, [0x0f, 0x31, ..] | [0x0f, 0x01, 0xf9, _]) => Some(Trap::Preempted),
-        _ => Some(Trap::Fault { signal: signal as u8, code, address, exception }),
-    }
-}
-
+/// Lets the guest run until its next stop. It can write to the mailbox meanwhile, so this checks
+/// all that it takes from there, except for the guest's own registers.
 fn resume(
     stub: &mut Stub,
     registers: &mut Registers,
     turn: &mut Turn,
     watchdog: &mut Watchdog,
-) -> Result<Stop, String> {
-    stub.push(Request::Resume)?;
-    let letter = stub.letter();
-    letter.registers = registers.0;
-    (letter.monotonic, letter.realtime) = (turn.clocks.monotonic, turn.clocks.realtime);
-    letter.clock_reads = turn.clock_reads.into();
+) -> Result<Stop, Failure> {
+    stub.push(operation::RESUME, [])?;
+    let mut last = turn.clocks;
+    last.advance(u64::from(turn.clock_reads) * CLOCK_READ);
+    let mailbox = stub.mailbox();
+    mailbox::store(&mailbox.registers, &registers.0);
+    mailbox.clock.last_monotonic.set(last.monotonic);
+    mailbox.clock.last_realtime.set(last.realtime);
+    mailbox.clock.reads_left.set(turn.clock_reads.into());
     stub.exchange(&mut |stub| watchdog.tick(stub))?;
-    let letter = stub.letter();
-    registers.0 = letter.registers;
-    registers.0[Registers::FLAGS] &= !(TRAP_FLAG | RESUME_FLAG);
-    turn.clocks = Clocks { monotonic: letter.monotonic, realtime: letter.realtime };
-    turn.clock_reads = letter.clock_reads as u32;
-    Ok(letter.stop)
-}
 
-/// `pushf` would show the trap flag to the program, and `popf` would clear it. The JVM uses both.
-fn can_step(code: [u8; 4]) -> bool {
-    !matches!(code, [0x9c | 0x9d, ..] | [0x66 | 0x48, 0x9c | 0x9d, ..])
+    let mailbox = stub.mailbox();
+    let [signal, code, address, exception @ ..] = mailbox::load(&mailbox.stop);
+    let signal = signal as i32;
+    let is_intact = mailbox.clock.last_monotonic.get() == last.monotonic
+        && mailbox.clock.last_realtime.get() == last.realtime
+        && matches!(signal, SIGSYS | SIGALRM | SIGTRAP | SIGSEGV | SIGBUS | SIGILL | SIGFPE);
+    let reads = u64::from(turn.clock_reads).checked_sub(mailbox.clock.reads_left.get());
+    let reads = reads.filter(|_| is_intact).ok_or_else(|| stub.corrupted())?;
+    turn.clock_reads -= reads as u32;
+    turn.clocks.advance(reads * CLOCK_READ);
+    registers.0 = mailbox::load(&mailbox.registers);
+    arch::end_step(registers);
+    let mut instruction = [0; CODE_SIZE];
+    stub.read_prefetched(registers.0[Registers::RIP], &mut instruction);
+    Ok(Stop { signal, code: code as i32, address, exception, instruction })
 }

@@ -11,26 +11,22 @@ use std::rc::Rc;
 use nix::libc;
 use protosim_kernel::Platform;
 use protosim_kernel::platform::{
-    Backing, Change, HostFile, Registers, Space, Trap, Turn, VDSO, VECTOR_AREAS,
+    Backing, Change, Failure, HostFile, Registers, Space, Trap, Turn, VDSO, VECTOR_AREAS,
 };
 
-use super::family::Family;
 use super::files::HostFiles;
-use super::mailbox::{Request, SHARED_FD};
+use super::mailbox::{CLOCK_GETTIME, GETTIMEOFDAY, SHARED_FD, TIME, operation};
+use super::pool::Pool;
 use super::shared_memory::{SharedFile, SharedMemory};
 use super::stub::Stub;
-use super::{backtrace, execute, vdso};
+use super::{arch, execute, vdso};
 use crate::SpinLoop;
 
 const READ_WRITE: u32 = (libc::PROT_READ | libc::PROT_WRITE) as u32;
 
-/// The size of the vector registers with AVX-512, rounded up. Smaller ones are padded, so that
-/// signal frames have the same addresses on all hosts.
-const VECTOR_SIZE: u64 = 3072;
-
 #[derive(Debug)]
 pub(super) struct Processes {
-    family: Rc<Family>,
+    pool: Rc<Pool>,
     files: Rc<RefCell<HostFiles>>,
     loops: Rc<RefCell<Vec<SpinLoop>>>,
     /// A process without a program.
@@ -42,11 +38,11 @@ pub(super) struct Processes {
     /// The only space that can have waiting requests. So their effects on shared memory keep their
     /// order.
     current: Option<Space>,
-    /// Whether the excerpts of the current space still equal its memory.
-    has_excerpts: bool,
+    /// Whether the current space has not changed since its stub prefetched memory.
+    is_prefetch_valid: bool,
     vector_size: u64,
     shared: SharedMemory,
-    failure: Option<String>,
+    failure: Option<Failure>,
 }
 
 impl Processes {
@@ -56,21 +52,20 @@ impl Processes {
         files: Rc<RefCell<HostFiles>>,
         loops: Rc<RefCell<Vec<SpinLoop>>>,
     ) -> Self {
-        let greeting = empty.letter().greeting;
-        let anonymous = |range| map(range, READ_WRITE, None, false);
-        let prepared = (empty.push(anonymous(VECTOR_AREAS)))
-            .and_then(|()| empty.push(anonymous(VDSO..VDSO + vdso::SIZE)))
-            .and_then(|()| empty.write(VDSO, &vdso::image(greeting.vdso)));
+        let vector_size = empty.mailbox().vector_size.get().max(arch::VECTOR_SIZE);
+        let prepared = map(&mut empty, VECTOR_AREAS, READ_WRITE, None, false)
+            .and_then(|()| map(&mut empty, VDSO..VDSO + vdso::SIZE, READ_WRITE, None, false))
+            .and_then(|()| empty.write(VDSO, &vdso::image([CLOCK_GETTIME, GETTIMEOFDAY, TIME])));
         Self {
-            family: Rc::clone(&empty.family),
+            pool: Rc::clone(&empty.pool),
             files,
             loops,
             empty: Rc::new(RefCell::new(empty)),
             spaces: BTreeMap::new(),
             last_space: 0,
             current: None,
-            has_excerpts: false,
-            vector_size: greeting.vector_size.max(VECTOR_SIZE),
+            is_prefetch_valid: false,
+            vector_size,
             shared,
             failure: prepared.err(),
         }
@@ -84,7 +79,7 @@ impl Processes {
 
     /// Carries out all waiting requests.
     fn flush(&mut self) {
-        self.has_excerpts = false;
+        self.is_prefetch_valid = false;
         if let Some(space) = self.current {
             self.with(space, Stub::flush);
             self.current = None;
@@ -95,7 +90,7 @@ impl Processes {
     fn with<T>(
         &mut self,
         space: Space,
-        work: impl FnOnce(&mut Stub) -> Result<T, String>,
+        work: impl FnOnce(&mut Stub) -> Result<T, Failure>,
     ) -> Option<T> {
         if self.current != Some(space) {
             self.flush();
@@ -117,9 +112,9 @@ impl Processes {
     }
 
     /// Queues a request that changes the memory of a space.
-    fn modify(&mut self, space: Space, work: impl FnOnce(&mut Stub) -> Result<(), String>) {
+    fn modify(&mut self, space: Space, work: impl FnOnce(&mut Stub) -> Result<(), Failure>) {
         self.with(space, work);
-        self.has_excerpts = false;
+        self.is_prefetch_valid = false;
     }
 
     fn with_shared<T: Default>(&mut self, work: impl FnOnce(&SharedFile) -> io::Result<T>) -> T {
@@ -129,24 +124,29 @@ impl Processes {
 
     fn note<T: Default>(&mut self, result: io::Result<T>) -> T {
         result.unwrap_or_else(|error| {
-            self.failure.get_or_insert_with(|| format!("cannot use shared memory: {error}"));
+            let errno = error.raw_os_error().unwrap_or(libc::EIO);
+            self.failure.get_or_insert(Failure::Refused { action: "use shared memory", errno });
             T::default()
         })
     }
 }
 
-fn call<const N: usize>(number: i64, args: [u64; N]) -> Request {
-    let args = std::array::from_fn(|index| args.get(index).copied().unwrap_or(0));
-    Request::Call { number: number as u64, args }
-}
-
 /// Maps zeros, or the shared memory from `offset` on.
-fn map(range: Range<u64>, protection: u32, offset: Option<u64>, is_shared: bool) -> Request {
+fn map(
+    stub: &mut Stub,
+    range: Range<u64>,
+    protection: u32,
+    offset: Option<u64>,
+    is_shared: bool,
+) -> Result<(), Failure> {
     let sharing = if is_shared { libc::MAP_SHARED } else { libc::MAP_PRIVATE };
     let origin = if offset.is_some() { 0 } else { libc::MAP_ANONYMOUS };
     let flags = (libc::MAP_FIXED | libc::MAP_NORESERVE | sharing | origin) as u64;
     let (length, offset) = (range.end - range.start, offset.unwrap_or(0));
-    call(libc::SYS_mmap, [range.start, length, protection.into(), flags, SHARED_FD, offset])
+    stub.push(
+        libc::SYS_mmap as u64,
+        [range.start, length, protection.into(), flags, SHARED_FD, offset],
+    )
 }
 
 impl Platform for Processes {
@@ -181,44 +181,42 @@ impl Platform for Processes {
                 Ok(())
             });
         }
-        let request = match change {
+        let files = Rc::clone(&self.files);
+        self.modify(space, |stub| match change {
             Change::Map { protection, backing: Backing::Host(path, offset), .. } => {
-                let mut location = self.files.borrow().locate(&path).into_os_string().into_vec();
+                let mut location = files.borrow().locate(&path).into_os_string().into_vec();
                 location.push(0);
-                let protection = protection.into();
-                let request = |at| Request::MapFile { at, address, length, protection, offset };
-                return self.modify(space, |stub| stub.push_with(&location, request));
+                let flags = (libc::MAP_FIXED | libc::MAP_NORESERVE | libc::MAP_PRIVATE) as u64;
+                let args = |at| [address, length, protection.into(), flags, at, offset];
+                stub.push_with(operation::MAP_FILE, &location, args)
             }
             Change::Map { protection, backing: Backing::Shared(offset), is_shared } => {
-                map(range, protection, Some(offset), is_shared)
+                map(stub, range, protection, Some(offset), is_shared)
             }
             Change::Map { protection, backing: Backing::Anonymous, .. } => {
-                map(range, protection, None, false)
+                map(stub, range, protection, None, false)
             }
-            Change::Unmap => call(libc::SYS_munmap, [address, length]),
-            Change::Protect(bits) => call(libc::SYS_mprotect, [address, length, bits.into()]),
+            Change::Unmap => stub.push(libc::SYS_munmap as u64, [address, length]),
+            Change::Protect(bits) => {
+                stub.push(libc::SYS_mprotect as u64, [address, length, bits.into()])
+            }
             Change::Discard => {
-                call(libc::SYS_madvise, [address, length, libc::MADV_DONTNEED as u64])
+                stub.push(libc::SYS_madvise as u64, [address, length, libc::MADV_DONTNEED as u64])
             }
             Change::Resize(new) => {
                 let moves = libc::MREMAP_MAYMOVE | libc::MREMAP_FIXED;
                 let flags = if new.start == address { 0 } else { moves as u64 };
-                call(libc::SYS_mremap, [address, length, new.end - new.start, flags, new.start])
+                let args = [address, length, new.end - new.start, flags, new.start];
+                stub.push(libc::SYS_mremap as u64, args)
             }
-        };
-        self.modify(space, |stub| stub.push(request));
+        });
     }
 
     fn read(&mut self, space: Space, address: u64, bytes: &mut [u8]) {
-        let has_excerpts = self.has_excerpts && self.current == Some(space);
+        let is_prefetch_valid = self.is_prefetch_valid && self.current == Some(space);
         self.with(space, |stub| {
-            match stub.excerpt(address, bytes.len()).filter(|_| has_excerpts) {
-                Some(excerpt) => {
-                    bytes.copy_from_slice(excerpt);
-                    Ok(())
-                }
-                None => stub.read(address, bytes),
-            }
+            let is_done = is_prefetch_valid && stub.read_prefetched(address, bytes);
+            if is_done { Ok(()) } else { stub.read(address, bytes) }
         });
     }
 
@@ -231,19 +229,19 @@ impl Platform for Processes {
     }
 
     fn save_vectors(&mut self, space: Space, address: u64) {
-        self.modify(space, |stub| stub.push(Request::SaveVectors { address }));
+        self.modify(space, |stub| stub.push(operation::SAVE_VECTORS, [address]));
     }
 
     fn load_vectors(&mut self, space: Space, address: Option<u64>) {
-        self.with(space, |stub| stub.push(Request::LoadVectors { address: address.unwrap_or(0) }));
+        self.with(space, |stub| stub.push(operation::LOAD_VECTORS, [address.unwrap_or(0)]));
     }
 
     fn run(&mut self, space: Space, registers: &mut Registers, turn: &mut Turn) -> Trap {
         let loops = Rc::clone(&self.loops);
         let trap =
             self.with(space, |stub| execute::run(stub, registers, turn, &mut loops.borrow_mut()));
-        self.has_excerpts = true;
-        trap.unwrap_or_else(|| Trap::Failed(self.failure.clone().unwrap_or_default()))
+        self.is_prefetch_valid = true;
+        trap.unwrap_or_else(|| Trap::Failed(self.failure.clone().expect("it has failed")))
     }
 
     fn backtrace(
@@ -260,7 +258,7 @@ impl Platform for Processes {
                 let mut word = [0; 8];
                 stub.read(address, &mut word).ok().map(|()| u64::from_le_bytes(word))
             };
-            Ok(backtrace::walk(registers, files, load, read))
+            Ok(arch::unwind::walk(registers, files, load, read))
         };
         self.with(space, walk).unwrap_or_default()
     }
@@ -296,11 +294,11 @@ impl Platform for Processes {
     fn duplicate(&mut self) -> Box<dyn Platform> {
         self.flush();
         // The memory of dropped copies should be free before the next one needs its own.
-        self.family.reap(None);
+        self.pool.reap(None);
         let (shared, result) = self.shared.fork();
         self.note(result);
         Box::new(Self {
-            family: Rc::clone(&self.family),
+            pool: Rc::clone(&self.pool),
             files: Rc::clone(&self.files),
             loops: Rc::clone(&self.loops),
             empty: Rc::clone(&self.empty),

@@ -148,7 +148,7 @@ fn run(host: &Host, mistake: Option<Mistake>, is_strict: bool, seed: u64) -> Res
 
 /// Checks that the correct program passes with the strict setting.
 pub(crate) fn passes(seeds: u64) -> Result<(), String> {
-    let host = Host::new(Options::default())?;
+    let host = Host::new(Options::default()).expect("this computer can run programs");
     (0..seeds)
         .try_for_each(|seed| run(&host, None, true, seed).map_err(|it| format!("{seed}: {it}")))
 }
@@ -161,7 +161,7 @@ pub(crate) fn finds(mistake: Mistake) -> Result<(), String> {
         Mistake::RenameBeforeSync => "/data/snapshot lost",
         Mistake::TrustInLength | Mistake::ReplyFromUnsyncedData | Mistake::NoChecksum => "`write`",
     };
-    let host = Host::new(Options::default())?;
+    let host = Host::new(Options::default()).expect("this computer can run programs");
     let failure = |seed| Some((seed, run(&host, Some(mistake), false, seed).err()?));
     let (seed, report) = (0..500).find_map(failure).ok_or("500 seeds pass")?;
     println!("seed {seed}: {report}");

@@ -8,24 +8,40 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use libc::*;
+use protosim_kernel::platform::Registers;
 use protosim_kernel::{Config, Event};
 use protosim_linux::{Host, Options};
 
 use crate::common::{self, machine_with};
+use crate::mailbox::{MAILBOX, Mailbox};
 use crate::{Guest, Test, named, run, start};
 
 pub(crate) const TESTS: &[Test] = named![
     files_of_the_host_do_not_change,
     no_packet_leaves,
     signals_reach_no_real_process,
+    overwritten_mailbox_gives_no_verdict,
+    forged_process_id_gets_no_signal,
+    simulator_installs_no_signal_handler,
     raw_calls_are_refused_and_named,
     no_process_survives_the_simulator,
     memory_and_computing_have_limits,
     simulator_runs_under_the_filter_of_a_container,
     kernel_without_seccomp_is_an_error,
 ];
-pub(crate) const GUESTS: &[Guest] =
-    named![change_files, send, signal_all, call_raw, simulate, grow, compute, filtered];
+pub(crate) const GUESTS: &[Guest] = named![
+    change_files,
+    send,
+    signal_all,
+    overwrite,
+    forge,
+    compare_handlers,
+    call_raw,
+    simulate,
+    grow,
+    compute,
+    filtered
+];
 
 fn change_files(arguments: &[String]) {
     use std::fs;
@@ -116,6 +132,59 @@ fn signals_reach_no_real_process() {
     let pid = bystander.id().to_string();
     assert_eq!(run(&mut machine_with(Options::default(), 0), &["signal_all", &pid]), "");
     assert!(bystander.wait().unwrap().success());
+}
+
+const CORRUPTED: &str = "it has overwritten memory that belongs to the simulator\n";
+
+fn overwrite(arguments: &[String]) {
+    let [start, length, byte] = [0, 1, 2].map(|index| arguments[index].parse().unwrap());
+    unsafe { (MAILBOX as *mut u8).add(start).write_bytes(byte as u8, length) };
+}
+
+fn overwritten_mailbox_gives_no_verdict() {
+    let clock = std::mem::offset_of!(Mailbox, clock);
+    for (start, length, byte) in [(0, 4096, 0), (0, 4096, 1), (0, 4096, 255), (clock, 1, 1)] {
+        let [start, length, byte] = [start, length, byte].map(|number| number.to_string());
+        let output =
+            run(&mut machine_with(Options::default(), 0), &["overwrite", &start, &length, &byte]);
+        assert!(output.ends_with(CORRUPTED), "{length} bytes of {byte} at {start}: {output}");
+    }
+}
+
+/// Replies in the place of the stub: first with a `fork`, and then with another process as its child.
+fn forge(arguments: &[String]) {
+    let mailbox = unsafe { &*(MAILBOX as *const Mailbox) };
+    mailbox.registers[Registers::RAX].set(SYS_fork as u64);
+    loop {
+        mailbox.result.set(arguments[0].parse().unwrap());
+        mailbox.to_simulator.post(mailbox.ticket.get() as u32);
+        while mailbox.to_stub.try_wait().is_none() {}
+    }
+}
+
+fn forged_process_id_gets_no_signal() {
+    let mut bystander = Command::new("cat").stdin(Stdio::piped()).spawn().unwrap();
+    let pid = bystander.id().to_string();
+    let output = run(&mut machine_with(Options::default(), 0), &["forge", &pid]);
+    assert!(bystander.wait().unwrap().success());
+    assert!(output.ends_with(CORRUPTED), "{output}");
+}
+
+/// A real simulator, which prints whether its handlers are the same while a machine exists.
+fn compare_handlers(_: &[String]) {
+    let handler = |signal| unsafe {
+        let mut action: sigaction = std::mem::zeroed();
+        sigaction(signal, std::ptr::null(), &raw mut action);
+        action.sa_sigaction
+    };
+    let before = Vec::from_iter((1..32).map(handler));
+    let _machine = machine_with(Options::default(), 0);
+    print!("{}", (1..32).map(handler).eq(before));
+}
+
+fn simulator_installs_no_signal_handler() {
+    let output = Command::new(common::executable()).args(["guest", "compare_handlers"]).output();
+    assert_eq!(output.unwrap().stdout, b"true");
 }
 
 fn call_raw(_: &[String]) {
@@ -216,6 +285,7 @@ const CALLS: &[c_long] = &[
     SYS_futex,
     SYS_getcpu,
     SYS_getdents64,
+    SYS_getpgid,
     SYS_getpid,
     SYS_getppid,
     SYS_getrandom,

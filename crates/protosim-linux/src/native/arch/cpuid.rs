@@ -95,7 +95,7 @@ fn answer(leaf: u32, subleaf: u32) -> [u32; 4] {
 }
 
 /// Executes the instruction `cpuid`.
-pub(super) fn emulate(Registers(registers): &mut Registers) {
+pub(crate) fn emulate(Registers(registers): &mut Registers) {
     let values = answer(registers[Registers::RAX] as u32, registers[Registers::RCX] as u32);
     let targets = [Registers::RAX, Registers::RBX, Registers::RCX, Registers::RDX];
     for (target, value) in targets.into_iter().zip(values) {
@@ -105,7 +105,7 @@ pub(super) fn emulate(Registers(registers): &mut Registers) {
 }
 
 /// The features of the model. If the host cannot trap `cpuid`, programs see its own processor.
-pub(super) fn describe(traps_cpuid: bool) -> Vec<String> {
+pub(crate) fn describe(traps_cpuid: bool) -> Vec<String> {
     let features = REAL.features.iter().flat_map(|(known, bits)| {
         known
             .iter()

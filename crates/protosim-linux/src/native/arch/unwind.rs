@@ -22,7 +22,7 @@ struct Frame {
 }
 
 /// One line for each frame, innermost first. `load` reads a file, and `read` a word of the stack.
-pub(super) fn walk(
+pub(crate) fn walk(
     Registers(registers): &Registers,
     files: &[(Range<u64>, String, u64)],
     load: impl Fn(&str) -> Option<Vec<u8>>,

@@ -1,0 +1,129 @@
+//! The real processes of one machine and of its forks, and their mailboxes.
+
+use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io;
+use std::num::NonZeroUsize;
+use std::ptr::NonNull;
+use std::rc::Rc;
+
+use nix::sys::mman::{MapFlags, ProtFlags, mmap, munmap};
+use nix::sys::signal::{Signal, kill, killpg};
+use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
+use nix::unistd::{Pid, getpgid};
+
+use super::affinity::Affinity;
+use super::mailbox::{MAILBOX_SIZE, Mailbox};
+use super::memory_file;
+use crate::Options;
+
+/// The simulator's mapping of one mailbox.
+#[derive(Debug)]
+pub(super) struct Slot {
+    mailbox: NonNull<Mailbox>,
+    /// The offset in [`Pool::mailboxes`].
+    pub(super) offset: u64,
+}
+
+impl Slot {
+    pub(super) const fn mailbox(&self) -> &Mailbox {
+        // SAFETY: the slot owns the mapping. Any bits are valid in it, and all fields are cells.
+        unsafe { self.mailbox.as_ref() }
+    }
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        // SAFETY: the slot owns the mapping, and references into it borrow the slot.
+        unsafe { munmap(self.mailbox.cast(), MAILBOX_SIZE as usize) }.ok();
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Pool {
+    pub(super) options: Rc<Options>,
+    pub(super) mailboxes: File,
+    slot_count: Cell<u64>,
+    free: RefCell<Vec<Rc<Slot>>>,
+    /// The first stub, which leads the process group of all. It is reaped last, so that no other
+    /// group can get its ID.
+    pub(super) leader: OnceCell<Pid>,
+    /// The other stubs, until they are reaped.
+    members: RefCell<BTreeSet<Pid>>,
+    /// Killed processes. Their mailboxes are free when they are gone.
+    dying: RefCell<Vec<(Pid, Rc<Slot>)>>,
+    _affinity: Rc<Affinity>,
+}
+
+impl Pool {
+    pub(super) fn new(options: Rc<Options>, affinity: Rc<Affinity>) -> io::Result<Self> {
+        let mailboxes = memory_file("protosim-mailboxes")?;
+        let (slot_count, free, leader, members, dying) = Default::default();
+        Ok(Self {
+            options,
+            mailboxes,
+            slot_count,
+            free,
+            leader,
+            members,
+            dying,
+            _affinity: affinity,
+        })
+    }
+
+    /// A mailbox that no process uses. The first one has the offset 0.
+    pub(super) fn slot(&self) -> nix::Result<Rc<Slot>> {
+        self.reap(Some(WaitPidFlag::WNOHANG));
+        if let Some(slot) = self.free.borrow_mut().pop() {
+            slot.mailbox().to_stub.reset();
+            slot.mailbox().to_simulator.reset();
+            return Ok(slot);
+        }
+        let offset = self.slot_count.replace(self.slot_count.get() + 1) * MAILBOX_SIZE;
+        nix::unistd::ftruncate(&self.mailboxes, (offset + MAILBOX_SIZE) as i64)?;
+        let size = const { NonZeroUsize::new(MAILBOX_SIZE as usize).expect("it has fields") };
+        let protection = ProtFlags::PROT_READ | ProtFlags::PROT_WRITE;
+        // SAFETY: Linux chooses the address, so no other memory changes.
+        let address = unsafe {
+            mmap(None, size, protection, MapFlags::MAP_SHARED, &self.mailboxes, offset as i64)
+        }?;
+        Ok(Rc::new(Slot { mailbox: address.cast(), offset }))
+    }
+
+    /// Takes the process ID that a mailbox reports for a fork, if Linux confirms that it is a new
+    /// process of this pool. The seccomp filter keeps stubs from leaving their group.
+    pub(super) fn adopt(&self, reported: u64) -> Option<Pid> {
+        let pid = Pid::from_raw(reported.try_into().ok()?);
+        let leader = *self.leader.get()?;
+        let is_member = pid != leader && getpgid(Some(pid)) == Ok(leader);
+        (is_member && self.members.borrow_mut().insert(pid)).then_some(pid)
+    }
+
+    pub(super) fn kill(&self, pid: Pid, slot: Rc<Slot>) {
+        if self.members.borrow().contains(&pid) {
+            kill(pid, Signal::SIGKILL).ok();
+            self.dying.borrow_mut().push((pid, slot));
+        }
+    }
+
+    /// Collects killed processes. Without flags, it waits for all of them.
+    pub(super) fn reap(&self, flags: Option<WaitPidFlag>) {
+        let is_gone = |pid| {
+            !matches!(waitpid(pid, flags), Ok(WaitStatus::StillAlive) | Err(nix::Error::EINTR))
+        };
+        for (pid, slot) in self.dying.borrow_mut().extract_if(.., |(pid, _)| is_gone(*pid)) {
+            self.members.borrow_mut().remove(&pid);
+            self.free.borrow_mut().push(slot);
+        }
+    }
+}
+
+impl Drop for Pool {
+    fn drop(&mut self) {
+        let Some(leader) = self.leader.get() else { return };
+        killpg(*leader, Signal::SIGKILL).ok();
+        let group = Pid::from_raw(-leader.as_raw());
+        while matches!(waitpid(group, None), Ok(_) | Err(nix::Error::EINTR)) {}
+    }
+}

@@ -1,0 +1,288 @@
+//! What depends on the CPU: assembly, signal contexts and the numbers of syscalls.
+
+use core::arch::{asm, global_asm};
+use core::mem::offset_of;
+
+use crate::linux::{SI_KERNEL, SIGSEGV, SIGSYS, SigInfo};
+use crate::mailbox::{CLOCK_READ, Clock, MAILBOX, Mailbox, PREEMPT};
+use crate::{mailbox, read_guest, setup};
+
+pub(crate) mod sys {
+    pub(crate) const OPEN: u64 = 2;
+    pub(crate) const CLOSE: u64 = 3;
+    pub(crate) const MMAP: u64 = 9;
+    pub(crate) const MPROTECT: u64 = 10;
+    pub(crate) const MUNMAP: u64 = 11;
+    pub(crate) const SIGACTION: u64 = 13;
+    pub(crate) const SIGPROCMASK: u64 = 14;
+    pub(crate) const SIGRETURN: u64 = 15;
+    pub(crate) const MREMAP: u64 = 25;
+    pub(crate) const MADVISE: u64 = 28;
+    pub(crate) const CLONE: u64 = 56;
+    pub(crate) const GETPPID: u64 = 110;
+    pub(crate) const SIGALTSTACK: u64 = 131;
+    pub(crate) const PRCTL: u64 = 157;
+    pub(crate) const ARCH_PRCTL: u64 = 158;
+    pub(crate) const SETRLIMIT: u64 = 160;
+    pub(crate) const FUTEX: u64 = 202;
+    pub(crate) const CLOCK_GETTIME: u64 = 228;
+    pub(crate) const EXIT_GROUP: u64 = 231;
+    pub(crate) const SECCOMP: u64 = 317;
+    pub(crate) const CLOSE_RANGE: u64 = 436;
+}
+
+pub(crate) const AUDIT_ARCH: u32 = 0xc000_003e;
+pub(crate) const USER_SPACE_END: u64 = (1 << 47) - mailbox::PAGE;
+
+/// Indices in [`Context::registers`].
+const RDX: usize = 12;
+pub(crate) const RAX: usize = 13;
+const RCX: usize = 14;
+pub(crate) const RSP: usize = 15;
+pub(crate) const RIP: usize = 16;
+const FLAGS: usize = 17;
+/// `rdi`, `rsi`, `rdx`, `r10`, `r8` and `r9`.
+pub(crate) const ARGUMENTS: [usize; 6] = [8, 9, RDX, 2, 0, 1];
+
+global_asm!(
+    ".globl _start, host_syscall, after_gate, sigreturn, restore, copy, copying, after_copying",
+    ".globl memcpy, memset",
+    "_start: lea rsp, [rip + {stack} + {stack_size}]; call {start}",
+    // The filter lets only the instruction at `gate` reach Linux.
+    "host_syscall: mov rax, rdi; mov r11, rsi",
+    "  mov rdi, [r11]; mov rsi, [r11 + 8]; mov rdx, [r11 + 16]",
+    "  mov r10, [r11 + 24]; mov r8, [r11 + 32]; mov r9, [r11 + 40]",
+    "gate: syscall",
+    "after_gate: ret",
+    "sigreturn: mov eax, {sigreturn}; jmp gate",
+    // Does what `rt_sigreturn` does for the stub, without the cost of a syscall.
+    "restore: mov eax, [rsi + {features}]; mov edx, [rsi + {features} + 4]; xrstor64 [rsi]",
+    "  push {user_ss}; push [rdi + {rsp}]; push [rdi + {flags}]; push {user_cs}; push [rdi + {rip}]",
+    "  mov ecx, {rsp}",
+    "2: sub ecx, 8; push [rdi + rcx]; jnz 2b",
+    "  pop r8; pop r9; pop r10; pop r11; pop r12; pop r13; pop r14; pop r15",
+    "  pop rdi; pop rsi; pop rbp; pop rbx; pop rdx; pop rax; pop rcx; iretq",
+    // After a fault at `copying`, the handler skips that instruction.
+    "copy: mov rcx, rdx",
+    "copying: rep movsb",
+    "after_copying: test rcx, rcx; sete al; ret",
+    "memcpy: mov rax, rdi; mov rcx, rdx; rep movsb; ret",
+    "memset: mov r8, rdi; mov eax, esi; mov rcx, rdx; rep stosb; mov rax, r8; ret",
+    stack = sym setup::FIRST_STACK,
+    stack_size = const setup::FIRST_STACK_SIZE,
+    start = sym setup::start,
+    sigreturn = const sys::SIGRETURN,
+    features = const offset_of!(XsaveArea, features),
+    rsp = const 8 * RSP,
+    rip = const 8 * RIP,
+    flags = const 8 * FLAGS,
+    user_cs = const 0x33,
+    user_ss = const 0x2b,
+);
+
+// The functions of the vDSO. The guest sees what they leave in scratch registers, so a compiler
+// must not choose that.
+global_asm!(
+    // Leaves the nanoseconds in `rcx`, and 2048 times the seconds in `rdx`.
+    ".macro read_clock last",
+    "  movabs rdx, {clock}",
+    "2: cmp qword ptr [rdx + {left}], 0; jne 3f",
+    "  mov eax, {preempt}; xor edi, edi; xor esi, esi; syscall; jmp 2b",
+    "3: dec qword ptr [rdx + {left}]; imul rcx, [rdx + {left}], -{tick}; add rcx, [rdx + \\last]",
+    "  mov rax, rcx; shr rax, 9; movabs rdx, {reciprocal}; mul rdx",
+    ".endm",
+    ".pushsection .clocks, \"axR\"",
+    "vdso_gettimeofday: push rax; mov r8, rsi; mov r9, rdi; read_clock {realtime}",
+    "  shr rdx, 11; imul rax, rdx, {second}; sub rcx, rax; test r9, r9; jz 4f",
+    "  mov [r9], rdx; mov eax, ecx; xor edx, edx; mov ecx, 1000; div ecx",
+    "  mov [r9 + 8], rax; mov rdx, [r9]",
+    "4: test r8, r8; jz 5f; mov qword ptr [r8], 0",
+    "5: xor eax, eax; pop rcx; ret",
+    ".org {clock_gettime}",
+    "vdso_clock_gettime: push rax; mov r8, rsi; cmp edi, 31; ja 6f",
+    "  mov eax, {monotonic_ids}; bt eax, edi; jc 4f; mov eax, {realtime_ids}; bt eax, edi; jnc 6f",
+    "  read_clock {realtime}; jmp 5f",
+    "4: read_clock {monotonic}",
+    "5: shr rdx, 11; imul rax, rdx, {second}; sub rcx, rax; mov [r8], rdx; mov [r8 + 8], rcx",
+    "  xor eax, eax; pop rcx; ret",
+    ".org {other_clocks}",
+    "6: movsxd rdi, edi; mov eax, {sys_clock_gettime}; mov rsi, r8; syscall; pop rcx; ret",
+    ".org {time}",
+    "vdso_time: push rax; mov r8, rdi; read_clock {realtime}",
+    "  mov rax, rdx; shr rax, 11; test r8, r8; jz 4f; mov [r8], rax",
+    "4: pop rcx; ret",
+    ".popsection",
+    clock = const MAILBOX + offset_of!(Mailbox, clock) as u64,
+    left = const offset_of!(Clock, reads_left),
+    monotonic = const offset_of!(Clock, last_monotonic),
+    realtime = const offset_of!(Clock, last_realtime),
+    tick = const CLOCK_READ,
+    preempt = const PREEMPT,
+    second = const SECOND,
+    reciprocal = const (1u128 << 84).div_ceil(SECOND) as u64,
+    // A bit for each ID: the plain and the coarse clock, and the raw one and that since the boot.
+    realtime_ids = const 1 << 0 | 1 << 5,
+    monotonic_ids = const 1 << 1 | 1 << 6 | 1 << 4 | 1 << 7,
+    sys_clock_gettime = const sys::CLOCK_GETTIME,
+    clock_gettime = const mailbox::CLOCK_GETTIME - mailbox::GETTIMEOFDAY,
+    other_clocks = const mailbox::CLOCK_GETTIME - mailbox::GETTIMEOFDAY + 217,
+    time = const mailbox::TIME - mailbox::GETTIMEOFDAY,
+);
+
+const SECOND: u128 = 1_000_000_000;
+
+unsafe extern "C" {
+    fn host_syscall(number: u64, args: &[u64; 6]) -> i64;
+    pub(crate) fn after_gate();
+    pub(crate) fn sigreturn();
+    fn restore(registers: &[u64; 18], vectors: *const XsaveArea) -> !;
+    /// Returns false after a fault. Any memory at `to` must be free to change.
+    pub(crate) fn copy(to: u64, from: u64, length: u64) -> bool;
+    fn copying();
+    fn after_copying();
+}
+
+/// Makes a real syscall.
+///
+/// # Safety
+///
+/// It must not change or unmap memory that the stub uses, and its pointers must be valid.
+pub(crate) unsafe fn syscall<const N: usize>(number: u64, args: [u64; N]) -> i64 {
+    // SAFETY: the caller vouches for the effect, and the assembly follows the C convention.
+    unsafe { host_syscall(number, &core::array::from_fn(|index| *args.get(index).unwrap_or(&0))) }
+}
+
+/// Makes `rdtsc` raise a signal, and `cpuid` if the CPU can. Returns the first result.
+pub(crate) fn trap_instructions() -> i64 {
+    const ARCH_SET_CPUID: u64 = 0x1012;
+    const PR_SET_TSC: u64 = 26;
+    const PR_TSC_SIGSEGV: u64 = 2;
+    // SAFETY: these have no pointers, and the stub uses neither instruction.
+    unsafe {
+        mailbox().traps_cpuid.set((syscall(sys::ARCH_PRCTL, [ARCH_SET_CPUID, 0]) == 0).into());
+        syscall(sys::PRCTL, [PR_SET_TSC, PR_TSC_SIGSEGV])
+    }
+}
+
+/// Makes a syscall that the filter traps.
+pub(crate) fn enter_handler() -> ! {
+    // SAFETY: the handler never returns here, because a guest takes this place.
+    unsafe { asm!("syscall", "ud2", in("rax") u64::MAX, options(noreturn)) }
+}
+
+/// The start of the area of `xsave`, with what Linux notes in its unused bytes.
+#[repr(C)]
+struct XsaveArea {
+    x87_control: u16,
+    x87_status: [u8; 22],
+    mxcsr: u64,
+    x87: [u64; 16],
+    sse: [u64; 32],
+    unused: [u32; 13],
+    size: u32,
+    features: u64,
+    padding: [u64; 4],
+    used_features: u64,
+}
+
+/// The start of `ucontext_t`. Only Linux makes one, for a signal handler.
+#[repr(C)]
+pub(crate) struct Context {
+    header: [u64; 5],
+    pub(crate) registers: [u64; 18],
+    segments: u64,
+    pub(crate) exception: [u64; 2],
+    old_mask: u64,
+    cr2: u64,
+    vectors: *mut XsaveArea,
+}
+
+impl Context {
+    fn xsave_area(&mut self) -> &mut XsaveArea {
+        // SAFETY: Linux has put an aligned area into the signal frame, and only this points to it.
+        unsafe { &mut *self.vectors }
+    }
+
+    /// Makes [`copy`] return if it has caused this signal.
+    pub(crate) fn skip_faulting_copy(&mut self) -> bool {
+        let is_copying = self.registers[RIP] == copying as *const () as u64;
+        if is_copying {
+            self.registers[RIP] = after_copying as *const () as u64;
+        }
+        is_copying
+    }
+
+    /// Executes `rdtsc` or `rdtscp` for a counter of 2 GHz. Returns false for any other cause of
+    /// the signal, and when the turn has no clock reads left.
+    pub(crate) fn emulate_rdtsc(&mut self, signal: i32, info: &SigInfo) -> bool {
+        let clock = &mailbox().clock;
+        let is_protection_fault = signal == SIGSEGV && info.code == SI_KERNEL;
+        let Some(left) = clock.reads_left.get().checked_sub(1).filter(|_| is_protection_fault)
+        else {
+            return false;
+        };
+        match read_guest(self.registers[RIP]) {
+            [0x0f, 0x31, _] => self.registers[RIP] += 2,
+            [0x0f, 0x01, 0xf9] => {
+                self.registers[RIP] += 3;
+                self.registers[RCX] = 0;
+            }
+            _ => return false,
+        }
+        clock.reads_left.set(left);
+        let cycles = 2 * (clock.last_monotonic.get() - left * CLOCK_READ);
+        self.registers[RAX] = cycles & u64::from(u32::MAX);
+        self.registers[RDX] = cycles >> 32;
+        true
+    }
+
+    pub(crate) fn save_registers(&self, signal: i32, info: &SigInfo) {
+        let [general @ .., fs, gs] = &mailbox().registers;
+        let (fs_base, gs_base);
+        // SAFETY: this only reads registers, and the simulator has checked for `FSGSBASE`.
+        unsafe { asm!("rdfsbase {}; rdgsbase {}", out(reg) fs_base, out(reg) gs_base) };
+        mailbox::store(general, &self.registers);
+        fs.set(fs_base);
+        gs.set(gs_base);
+        // The syscalls of `int 0x80` have other numbers. None of them exists.
+        if signal == SIGSYS && info.architecture != AUDIT_ARCH {
+            general[RAX].set(u64::MAX);
+        }
+    }
+
+    pub(crate) fn load_registers(&mut self) {
+        let [general @ .., fs, gs] = mailbox::load(&mailbox().registers);
+        self.registers = general;
+        // SAFETY: the stub has no thread-local storage.
+        unsafe { asm!("wrfsbase {}; wrgsbase {}", in(reg) fs, in(reg) gs) };
+    }
+
+    pub(crate) fn resume(&self) -> ! {
+        // SAFETY: the frames of the handler own nothing, and no signal is blocked in it.
+        unsafe { restore(&self.registers, self.vectors) }
+    }
+
+    /// The address and the size of the vector registers. Loading them overwrites the size.
+    pub(crate) fn vectors(&mut self) -> (u64, u64) {
+        (self.vectors as u64, self.xsave_area().size.into())
+    }
+
+    pub(crate) fn sse_registers(&mut self) -> [u64; 32] {
+        self.xsave_area().sse
+    }
+
+    /// Gives the vector registers the values with which a program starts.
+    pub(crate) fn reset_vectors(&mut self) {
+        const X87_AND_SSE: u64 = 3;
+        let area = self.xsave_area();
+        *area = XsaveArea {
+            x87_control: 0x37f,
+            x87_status: [0; _],
+            mxcsr: 0x1f80,
+            x87: [0; _],
+            sse: [0; _],
+            used_features: X87_AND_SSE,
+            ..*area
+        };
+    }
+}

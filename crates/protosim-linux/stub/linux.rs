@@ -1,0 +1,37 @@
+//! The constants of Linux that the stub needs. It has no libc to take them from.
+
+pub(crate) const SIGILL: i32 = 4;
+pub(crate) const SIGTRAP: i32 = 5;
+pub(crate) const SIGBUS: i32 = 7;
+pub(crate) const SIGFPE: i32 = 8;
+pub(crate) const SIGKILL: i32 = 9;
+pub(crate) const SIGSEGV: i32 = 11;
+pub(crate) const SIGALRM: i32 = 14;
+pub(crate) const SIGSYS: i32 = 31;
+pub(crate) const SI_KERNEL: i32 = 0x80;
+pub(crate) const SIG_SETMASK: u64 = 2;
+pub(crate) const SA_SIGINFO_RESTORER_ONSTACK_NODEFER: u64 = 0x4c00_0004;
+pub(crate) const CLONE_PARENT_SIGCHLD: u64 = 0x8011;
+pub(crate) const EFAULT: i64 = 14;
+pub(crate) const FUTEX_WAIT: u64 = 0;
+pub(crate) const FUTEX_WAKE: u64 = 1;
+pub(crate) const MAP_SHARED_FIXED: u64 = 0x11;
+pub(crate) const PROT_READ_WRITE: u64 = 3;
+pub(crate) const O_RDONLY: u64 = 0;
+pub(crate) const RLIMIT_CORE: u64 = 4;
+pub(crate) const PR_SET_PDEATHSIG: u64 = 1;
+pub(crate) const PR_SET_NAME: u64 = 15;
+pub(crate) const PR_SET_NO_NEW_PRIVS: u64 = 38;
+pub(crate) const SECCOMP_SET_MODE_FILTER: u64 = 1;
+pub(crate) const SECCOMP_FILTER_FLAG_SPEC_ALLOW: u64 = 4;
+
+/// The start of `siginfo_t`.
+#[repr(C)]
+pub(crate) struct SigInfo {
+    signal: i32,
+    errno: i32,
+    pub(crate) code: i32,
+    pub(crate) address: u64,
+    syscall: u32,
+    pub(crate) architecture: u32,
+}
