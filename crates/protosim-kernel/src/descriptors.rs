@@ -194,6 +194,10 @@ pub(crate) fn dup(call: &mut Call<'_>, old: u64, least: u32, closes_on_exec: boo
     call.adopt(file, least, closes_on_exec)
 }
 
+pub(crate) fn dup2(call: &mut Call<'_>, old: u64, new: u32) -> Outcome {
+    if old as u32 == new { Ok(call.file_id(old).map(|_| old)?) } else { dup3(call, old, new, 0) }
+}
+
 pub(crate) fn dup3(call: &mut Call<'_>, old: u64, new: u32, flags: u32) -> Outcome {
     if old as u32 == new || flags & !O_CLOEXEC != 0 {
         return Err(Errno::EINVAL.into());
@@ -248,7 +252,7 @@ pub(crate) fn ioctl(call: &mut Call<'_>, number: u64, request: u32, argument: u6
         0x5451 /* FIOCLEX */ => set_closes_on_exec(call, number, true),
         _ => match call.kernel.files[id].object {
             Object::Node(_) => fs::ioctl(call, id, request, argument),
-Object::Inotify => fs::inotify::ioctl(call, id, request, argument),
+            Object::Inotify => fs::inotify::ioctl(call, id, request, argument),
             Object::Socket(_) | Object::Pipe(_) => net::ioctl(call, id, request, argument),
             Object::Console(console) if request == 0x541b /* FIONREAD */ => {
                 call.write(argument, &console::available(call.kernel, console).to_le_bytes())?;

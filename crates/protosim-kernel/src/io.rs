@@ -61,6 +61,23 @@ pub(crate) fn write(call: &mut Call<'_>, fd: u64, from: &Buffers, offset: Option
     give(call, id, &bytes, offset)
 }
 
+/// Applies [`read`] or [`write()`] to an array of `iovec`.
+pub(crate) fn vectored(
+    call: &mut Call<'_>,
+    transfer: fn(&mut Call<'_>, u64, &Buffers, Option<u64>) -> Outcome,
+    fd: u64,
+    [address, count]: [u64; 2],
+    offset: Option<u64>,
+) -> Outcome {
+    let buffers = call.read_buffers(address, count)?;
+    transfer(call, fd, &buffers, offset)
+}
+
+/// The offset of `preadv2` and `pwritev2`, if their flags are known.
+pub(crate) fn offset_with(offset: u64, flags: u32) -> Result<Option<u64>, Errno> {
+    if flags > 0x1f { Err(Errno::EOPNOTSUPP) } else { Ok((offset != u64::MAX).then_some(offset)) }
+}
+
 /// What the thread `tid` could do with a file without blocking.
 pub(crate) fn readiness(kernel: &Kernel, tid: Pid, id: FileId) -> Readiness {
     match &kernel.files[id].object {

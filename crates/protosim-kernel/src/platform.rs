@@ -5,6 +5,7 @@ use std::fmt::Debug;
 use std::ops::Range;
 
 use crate::clock::Clocks;
+pub use crate::syscalls::{Argument, arguments};
 
 /// Programs get addresses below this one. The platform owns all others.
 pub const ADDRESS_END: u64 = 0x6000_0000_0000;

@@ -18,7 +18,6 @@ mod signal;
 pub(crate) mod signal_calls;
 pub(crate) mod system;
 pub(crate) mod time;
-mod trace;
 
 use std::collections::BTreeMap;
 

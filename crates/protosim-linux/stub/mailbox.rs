@@ -61,6 +61,23 @@ pub(crate) mod operation {
     pub(crate) const RESUME: u64 = READ + 6;
 }
 
+/// The address of the [`PrefetchTable`], in the pages after the vDSO.
+pub(crate) const PREFETCH_TABLE: u64 = 0x6000_0000_1000;
+
+/// A [`prefetch_rule`] and its size for each argument of each syscall.
+pub(crate) type PrefetchTable = [[[u16; 2]; 6]; 512];
+
+/// What the stub prefetches for an argument. The kernel's `Argument` describes each.
+pub(crate) mod prefetch_rule {
+    pub(crate) const PATH: u16 = 1;
+    pub(crate) const STRUCT: u16 = 2;
+    pub(crate) const ARRAY: u16 = 3;
+    pub(crate) const GATHER: u16 = 4;
+    pub(crate) const SENT_MESSAGE: u16 = 5;
+    pub(crate) const RECEIVED_MESSAGE: u16 = 6;
+    pub(crate) const STACK: u16 = 7;
+}
+
 /// A binary semaphore on a futex, which needs no syscall unless the other side sleeps. Each post
 /// carries a ticket of 31 bits.
 #[derive(Debug)]

@@ -319,10 +319,14 @@ pub(crate) fn sendfile(call: &mut Call<'_>, to: u64, from: u64, offset: u64, siz
     copy(call, (from, offset), (to, 0), size.min(limit))
 }
 
-pub(crate) fn copy_file_range(call: &mut Call<'_>) -> Outcome {
-    let [from, source, to, target, size, flags] = call.args;
+pub(crate) fn copy_file_range(
+    call: &mut Call<'_>,
+    [from, source, to, target]: [u64; 4],
+    size: u64,
+    flags: u32,
+) -> Outcome {
     let (from, to) = (usable(call, from)?, usable(call, to)?);
-    if flags as u32 != 0 || !is_regular(call, from) || !is_regular(call, to) {
+    if flags != 0 || !is_regular(call, from) || !is_regular(call, to) {
         return Err(Errno::EINVAL.into());
     } else if call.kernel.files[to].flags & O_APPEND != 0 {
         return Err(Errno::EBADF.into());

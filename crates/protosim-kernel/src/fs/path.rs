@@ -47,6 +47,16 @@ impl At {
         Self { descriptor, path: None, flags: 0 }
     }
 
+    /// A path whose last symbolic link is not followed.
+    pub(crate) const fn link(path: u64) -> Self {
+        Self::path(path).no_follow()
+    }
+
+    /// A null path means the descriptor.
+    pub(crate) const fn optional(descriptor: u64, path: u64) -> Self {
+        if path == 0 { Self::descriptor(descriptor) } else { Self::new(descriptor, path) }
+    }
+
     /// Adds `AT_` flags.
     pub(crate) const fn with(self, flags: u64) -> Self {
         Self { flags: self.flags | flags, ..self }

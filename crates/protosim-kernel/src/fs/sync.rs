@@ -220,10 +220,15 @@ pub(crate) fn syncfs(call: &mut Call<'_>, descriptor: u64) -> Outcome {
 }
 
 /// It writes no metadata and does not flush the cache of the disk, so it promises nothing.
-pub(crate) fn sync_file_range(call: &mut Call<'_>, descriptor: u64) -> Outcome {
+pub(crate) fn sync_file_range(
+    call: &mut Call<'_>,
+    descriptor: u64,
+    offset: u64,
+    length: u64,
+    flags: u32,
+) -> Outcome {
     usable(call, descriptor)?;
-    let [_, offset, length, flags, ..] = call.args;
-    if (offset as i64) < 0 || (length as i64) < 0 || flags as u32 > 7 {
+    if (offset as i64) < 0 || (length as i64) < 0 || flags > 7 {
         return Err(Errno::EINVAL.into());
     }
     Ok(syncable(call, descriptor).map(|_| 0).map_err(|_| Errno::ESPIPE)?)

@@ -203,10 +203,16 @@ fn timeout(value: &[u8]) -> Result<Option<Nanos>, Errno> {
     Ok(value.timeval_at(0).map_or(Some(0), |span| (span > 0).then_some(span)))
 }
 
-pub(crate) fn set(call: &mut Call<'_>) -> Outcome {
-    let [descriptor, level, name, address, size, _] = call.args;
-    let (socket, level, name) = (socket_of(call, descriptor)?.1, level as u32, name as u32);
-    let size = usize::try_from(size as i32).map_err(|_| Errno::EINVAL)?;
+pub(crate) fn set(
+    call: &mut Call<'_>,
+    descriptor: u64,
+    level: u32,
+    name: u32,
+    address: u64,
+    size: i32,
+) -> Outcome {
+    let (_, socket) = socket_of(call, descriptor)?;
+    let size = usize::try_from(size).map_err(|_| Errno::EINVAL)?;
     let value = call.read(address, size.min(256))?;
     let net = &mut call.kernel.net;
     check_level(net, socket, level)?;
@@ -239,9 +245,15 @@ pub(crate) fn set(call: &mut Call<'_>) -> Outcome {
     Ok(0)
 }
 
-pub(crate) fn get(call: &mut Call<'_>) -> Outcome {
-    let [descriptor, level, name, address, size_address, _] = call.args;
-    let (socket, level, name) = (socket_of(call, descriptor)?.1, level as u32, name as u32);
+pub(crate) fn get(
+    call: &mut Call<'_>,
+    descriptor: u64,
+    level: u32,
+    name: u32,
+    address: u64,
+    size_address: u64,
+) -> Outcome {
+    let (_, socket) = socket_of(call, descriptor)?;
     let size = usize::try_from(call.read_u32(size_address)? as i32).map_err(|_| Errno::EINVAL)?;
     check_level(&call.kernel.net, socket, level).map_err(|_| Errno::EOPNOTSUPP)?;
     let Some(mut value) = value(&mut call.kernel.net, socket, level, name) else {

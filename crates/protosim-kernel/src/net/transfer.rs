@@ -91,12 +91,17 @@ pub(super) fn write(call: &mut Call<'_>, file: FileId, bytes: &[u8]) -> Outcome 
     send(call, file, Outgoing { bytes, ..Outgoing::default() }, 0)
 }
 
-pub(crate) fn sendto(call: &mut Call<'_>) -> Outcome {
-    let [descriptor, address, size, flags, name, name_size] = call.args;
+pub(crate) fn sendto(
+    call: &mut Call<'_>,
+    descriptor: u64,
+    (address, size): (u64, u64),
+    flags: u32,
+    (name, name_size): (u64, u64),
+) -> Outcome {
     let file = call.file_id(descriptor)?;
     let to = if name == 0 { Vec::new() } else { read_name(call, name, name_size)? };
     let bytes = call.gather(&Buffers::new([(address, size)])?)?;
-    send(call, file, Outgoing { bytes: &bytes, to: &to, files: &[] }, flags as u32)
+    send(call, file, Outgoing { bytes: &bytes, to: &to, files: &[] }, flags)
 }
 
 pub(crate) fn sendmsg(call: &mut Call<'_>, descriptor: u64, address: u64, flags: u32) -> Outcome {
@@ -132,12 +137,17 @@ fn read_files(call: &mut Call<'_>, address: u64, size: u64) -> Result<Vec<FileId
 }
 
 /// Waits only for the first message.
-pub(crate) fn sendmmsg(call: &mut Call<'_>) -> Outcome {
-    let [descriptor, entries, count, flags, ..] = call.args;
-    let count = u64::from(count as u32).min(1024);
+pub(crate) fn sendmmsg(
+    call: &mut Call<'_>,
+    descriptor: u64,
+    entries: u64,
+    count: u32,
+    flags: u32,
+) -> Outcome {
+    let count = u64::from(count).min(1024);
     for index in 0..count {
         let entry = entries.wrapping_add(index * BATCH_ENTRY_SIZE);
-        let flags = flags as u32 | if index == 0 { 0 } else { MSG_DONTWAIT };
+        let flags = flags | if index == 0 { 0 } else { MSG_DONTWAIT };
         let sent = match sendmsg(call, descriptor, entry, flags) {
             Ok(sent) => sent,
             Err(stop) => return partial(index, stop),
@@ -236,10 +246,15 @@ fn receive_into(
     }
 }
 
-pub(crate) fn recvfrom(call: &mut Call<'_>) -> Outcome {
-    let [descriptor, address, size, flags, name, name_size] = call.args;
+pub(crate) fn recvfrom(
+    call: &mut Call<'_>,
+    descriptor: u64,
+    (address, size): (u64, u64),
+    flags: u32,
+    (name, name_size): (u64, u64),
+) -> Outcome {
     let (file, buffers) = (call.file_id(descriptor)?, Buffers::new([(address, size)])?);
-    let (count, incoming) = receive_into(call, file, &buffers, flags as u32)?;
+    let (count, incoming) = receive_into(call, file, &buffers, flags)?;
     discard(call, &incoming.files);
     if name != 0 {
         write_name(call, name, name_size, &incoming.from)?;
@@ -300,9 +315,15 @@ fn control_messages(
 }
 
 /// While it blocks, `attempt.progress` counts the received messages.
-pub(crate) fn recvmmsg(call: &mut Call<'_>) -> Outcome {
-    let [descriptor, entries, count, flags, timeout, _] = call.args;
-    let (count, flags) = (u64::from(count as u32).min(1024), flags as u32 & !MSG_WAITALL);
+pub(crate) fn recvmmsg(
+    call: &mut Call<'_>,
+    descriptor: u64,
+    entries: u64,
+    count: u32,
+    flags: u32,
+    timeout: u64,
+) -> Outcome {
+    let (count, flags) = (u64::from(count).min(1024), flags & !MSG_WAITALL);
     let until = call.read_timespec(timeout)?.map(|timeout| call.attempt.started + timeout);
     for index in call.attempt.progress..count {
         let entry = entries.wrapping_add(index * BATCH_ENTRY_SIZE);

@@ -111,12 +111,16 @@ pub(crate) fn create(call: &mut Call<'_>, flags: u32) -> Outcome {
     call.open(Object::Notifier(Notifier::Epoll(Epoll::default())), flags | O_RDWR)
 }
 
-pub(crate) fn control(call: &mut Call<'_>) -> Outcome {
+pub(crate) fn control(
+    call: &mut Call<'_>,
+    epoll: u64,
+    operation: u32,
+    descriptor: u64,
+    event: u64,
+) -> Outcome {
     const ADD: u32 = 1;
     const DELETE: u32 = 2;
     const MODIFY: u32 = 3;
-    let [epoll, operation, descriptor, event, ..] = call.args;
-    let operation = operation as u32;
     let event = if operation == DELETE { vec![0; 12] } else { call.read(event, 12)? };
     let (id, file) = (call.file_id(epoll)?, call.file_id(descriptor)?);
     let object = &call.kernel.files[file].object;
@@ -163,10 +167,16 @@ fn forget_closed_files(kernel: &mut Kernel, id: FileId, key: Key) -> Result<(), 
     Ok(())
 }
 
-/// `epoll_wait` and its relatives, whose first three arguments are the same.
-pub(crate) fn collect(call: &mut Call<'_>, timeout: Option<Nanos>, mask: u64) -> Outcome {
-    let [descriptor, address, count, ..] = call.args;
-    if count as i32 <= 0 {
+/// `epoll_wait` and its relatives.
+pub(crate) fn collect(
+    call: &mut Call<'_>,
+    descriptor: u64,
+    address: u64,
+    count: i32,
+    timeout: Option<Nanos>,
+    mask: u64,
+) -> Outcome {
+    if count <= 0 {
         return Err(Errno::EINVAL.into());
     }
     let id = call.file_id(descriptor)?;
@@ -177,7 +187,7 @@ pub(crate) fn collect(call: &mut Call<'_>, timeout: Option<Nanos>, mask: u64) ->
         return wait(call, timeout).map(|()| 0);
     }
     ready.sort_by_key(|(_, interest, _)| interest.turn);
-    ready.truncate(count as u32 as usize);
+    ready.truncate(count as usize);
     let events = ready.iter().fold(Record::default(), |record, (_, interest, file)| {
         record.u32(interest.pending(*file)).u64(interest.data)
     });

@@ -37,38 +37,51 @@ pub(crate) fn poll(call: &mut Call<'_>, at: u64, count: u32, timeout: Option<Nan
     Ok(ready)
 }
 
-pub(crate) fn ppoll(call: &mut Call<'_>) -> Outcome {
-    let [entries, count, time, mask, ..] = call.args;
+pub(crate) fn ppoll(
+    call: &mut Call<'_>,
+    entries: u64,
+    count: u32,
+    time: u64,
+    mask: u64,
+) -> Outcome {
     let timeout = call.read_timespec(time)?;
     call.mask_during_call(mask)?;
-    let ready = poll(call, entries, count as u32, timeout)?;
+    let ready = poll(call, entries, count, timeout)?;
     write_rest(call, time, timeout, Record::timespec);
     Ok(ready)
 }
 
-pub(crate) fn select(call: &mut Call<'_>) -> Outcome {
-    let time = call.args[4];
+pub(crate) fn select(call: &mut Call<'_>, count: i32, sets: [u64; 3], time: u64) -> Outcome {
     let timeout = (time != 0).then(|| call.read(time, 16)?.timeval_at(0)).transpose()?;
-    let ready = select_sets(call, timeout)?;
+    let ready = select_sets(call, count, sets, timeout)?;
     write_rest(call, time, timeout, Record::timeval);
     Ok(ready)
 }
 
-pub(crate) fn pselect6(call: &mut Call<'_>) -> Outcome {
-    let [.., time, mask] = call.args;
+pub(crate) fn pselect6(
+    call: &mut Call<'_>,
+    count: i32,
+    sets: [u64; 3],
+    time: u64,
+    mask: u64,
+) -> Outcome {
     let timeout = call.read_timespec(time)?;
     if mask != 0 {
         let mask = call.read_u64(mask)?;
         call.mask_during_call(mask)?;
     }
-    let ready = select_sets(call, timeout)?;
+    let ready = select_sets(call, count, sets, timeout)?;
     write_rest(call, time, timeout, Record::timespec);
     Ok(ready)
 }
 
-fn select_sets(call: &mut Call<'_>, timeout: Option<Nanos>) -> Outcome {
-    let [count, read, write, except, ..] = call.args;
-    let count = u64::try_from(count as i32).map_err(|_| Errno::EINVAL)?;
+fn select_sets(
+    call: &mut Call<'_>,
+    count: i32,
+    [read, write, except]: [u64; 3],
+    timeout: Option<Nanos>,
+) -> Outcome {
+    let count = u64::try_from(count).map_err(|_| Errno::EINVAL)?;
     let count = count.min(call.process().limits.open_files()) as usize;
     let (mut ready, mut results) = (0, Vec::new());
     for (address, wanted) in [(read, IN | HUP | ERR), (write, OUT | ERR), (except, PRI)] {

@@ -52,9 +52,14 @@ pub(crate) fn execve(call: &mut Call<'_>, path: u64, arguments: u64, environment
     execute_with_lists(call, &path, arguments, environment)
 }
 
-pub(crate) fn execveat(call: &mut Call<'_>) -> Outcome {
+pub(crate) fn execveat(
+    call: &mut Call<'_>,
+    directory: u64,
+    path: u64,
+    arguments: u64,
+    environment: u64,
+) -> Outcome {
     const AT_FDCWD: i32 = -100;
-    let [directory, path, arguments, environment, ..] = call.args;
     let mut path = call.read_path(path)?;
     if directory as i32 != AT_FDCWD && !path.starts_with(b"/") {
         call.file_id(directory)?;

@@ -157,9 +157,14 @@ pub(crate) fn wait4(call: &mut Call<'_>, pid: i32, status: u64, flags: u64, usag
     Ok(pid.into())
 }
 
-pub(crate) fn waitid(call: &mut Call<'_>) -> Outcome {
-    let [kind, id, info, flags, usage, _] = call.args;
-    let children = match (kind as u32, id as Pid) {
+pub(crate) fn waitid(
+    call: &mut Call<'_>,
+    which: (u32, Pid),
+    info: u64,
+    flags: u64,
+    usage: u64,
+) -> Outcome {
+    let children = match which {
         _ if flags & (WEXITED | WSTOPPED | WCONTINUED) == 0 => return Err(Errno::EINVAL.into()),
         (0, _) => Children::All,
         (1, pid) => Children::Process(pid),

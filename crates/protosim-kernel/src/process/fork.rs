@@ -38,12 +38,12 @@ const PROCESSES_MAX: usize = 512;
 
 /// The arguments of `clone`. The signal for the parent is always `SIGCHLD`.
 #[derive(Clone, Copy, Debug, Default)]
-struct Request {
-    flags: u64,
-    stack: u64,
-    parent_tid: u64,
-    child_tid: u64,
-    tls: u64,
+pub(crate) struct Request {
+    pub(crate) flags: u64,
+    pub(crate) stack: u64,
+    pub(crate) parent_tid: u64,
+    pub(crate) child_tid: u64,
+    pub(crate) tls: u64,
 }
 
 pub(crate) fn fork(call: &mut Call<'_>) -> Outcome {
@@ -54,9 +54,8 @@ pub(crate) fn vfork(call: &mut Call<'_>) -> Outcome {
     create(call, Request { flags: CLONE_VM | CLONE_VFORK, ..Request::default() })
 }
 
-pub(crate) fn clone(call: &mut Call<'_>) -> Outcome {
-    let [flags, stack, parent_tid, child_tid, tls, _] = call.args;
-    create(call, Request { flags: flags & 0xffff_ff00, stack, parent_tid, child_tid, tls })
+pub(crate) fn clone(call: &mut Call<'_>, request: Request) -> Outcome {
+    create(call, Request { flags: request.flags & 0xffff_ff00, ..request })
 }
 
 pub(crate) fn clone3(call: &mut Call<'_>, address: u64, size: u64) -> Outcome {

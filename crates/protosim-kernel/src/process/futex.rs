@@ -57,9 +57,13 @@ pub(super) fn wake_one(call: &mut Call<'_>, address: u64) {
     }
 }
 
-pub(crate) fn futex(call: &mut Call<'_>) -> Outcome {
-    let [address, operation, value, timeout, other, third] = call.args;
-    let (operation, value, third) = (operation as u32, value as u32, third as u32);
+pub(crate) fn futex(
+    call: &mut Call<'_>,
+    [address, other]: [u64; 2],
+    operation: u32,
+    [value, third]: [u32; 2],
+    timeout: u64,
+) -> Outcome {
     let first = key(call, address, operation)?;
     // Linux wakes one thread even if it is asked for none.
     let most = (value as i32).max(1) as u32;

@@ -110,9 +110,14 @@ fn place(call: &mut Call<'_>, hint: u64, length: u64, flags: u64) -> Result<Rang
     is_free(hint - hint % PAGE).map_or_else(|| memory.find_free(length), Ok)
 }
 
-pub(crate) fn mmap(call: &mut Call<'_>) -> Outcome {
-    let [hint, length, protection, flags, descriptor, offset] = call.args;
-    let (protection, is_shared) = (protection as u32 & 7, flags & MAP_SHARED != 0);
+pub(crate) fn mmap(
+    call: &mut Call<'_>,
+    (hint, length): (u64, u64),
+    protection: u32,
+    flags: u64,
+    (descriptor, offset): (u64, u64),
+) -> Outcome {
+    let (protection, is_shared) = (protection & 7, flags & MAP_SHARED != 0);
     if length == 0 || flags & 3 == 0 || !offset.is_multiple_of(PAGE) {
         return Err(Errno::EINVAL.into());
     }
@@ -212,10 +217,15 @@ pub(crate) fn madvise(call: &mut Call<'_>, address: u64, length: u64, advice: u3
     }
 }
 
-pub(crate) fn mremap(call: &mut Call<'_>) -> Outcome {
+pub(crate) fn mremap(
+    call: &mut Call<'_>,
+    (address, old_length): (u64, u64),
+    length: u64,
+    flags: u64,
+    target: u64,
+) -> Outcome {
     const MAYMOVE: u64 = 1;
     const FIXED: u64 = 2;
-    let [address, old_length, length, flags, target, _] = call.args;
     if !matches!(flags, 0 | MAYMOVE | 3) || length == 0 || old_length == 0 {
         return Err(Errno::EINVAL.into());
     }

@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::delivery::{Fate, SA_RESTART};
 use super::holds::{self, Holds};
 use super::signal::{self, Info};
-use super::{Blocked, Pid, Signal, State, Thread, time, trace};
+use super::{Blocked, Pid, Signal, State, Thread, time};
 use crate::call::{Attempt, Call, OnSignal, Stop};
 use crate::clock::{MICROSECOND, MILLISECOND, Nanos};
 use crate::event::Event;
@@ -260,8 +260,8 @@ fn serve(call: &mut Call<'_>) {
         }
     };
     record(call, result, [caller[Registers::RIP], caller[Registers::RSP]]);
-    let is_in_vain = !call.attempt.is_retry && table::is_in_vain(call.number, result);
-    call.kernel.changes += u64::from(!is_in_vain && !table::is_local(call.number));
+    let made_no_progress = !call.attempt.is_retry && table::made_no_progress(call.number, result);
+    call.kernel.changes += u64::from(!made_no_progress && !table::is_local(call.number));
     let now = call.kernel.now();
     let Some(thread) = call.kernel.tasks.threads.get_mut(&call.tid) else { return };
     thread.registers.0[Registers::RAX] = encode(result);
@@ -270,7 +270,7 @@ fn serve(call: &mut Call<'_>) {
     if let Some(mask) = thread.saved_mask.take_if(|_| result != Err(Errno::EINTR)) {
         thread.mask = mask;
     }
-    if is_in_vain {
+    if made_no_progress {
         thread.state = State::Running { from: now + thread.poll() };
     } else {
         thread.polls = 0;
@@ -328,7 +328,7 @@ fn record(call: &mut Call<'_>, result: Result<u64, Errno>, [rip, rsp]: [u64; 2])
         scheduler.hash = xxh3_64_with_seed(data, scheduler.hash);
     }
     if scheduler.is_tracing {
-        let line = trace::describe(call, result);
+        let line = table::trace::describe(call, result);
         call.kernel.events.push(Event::Call(line));
     }
 }

@@ -11,11 +11,15 @@ use std::rc::Rc;
 use nix::libc;
 use protosim_kernel::Platform;
 use protosim_kernel::platform::{
-    Backing, Change, Failure, HostFile, Registers, Space, Trap, Turn, VDSO, VECTOR_AREAS,
+    self, Argument, Backing, Change, Failure, HostFile, Registers, Space, Trap, Turn, VDSO,
+    VECTOR_AREAS,
 };
 
 use super::files::HostFiles;
-use super::mailbox::{CLOCK_GETTIME, GETTIMEOFDAY, SHARED_FD, TIME, operation};
+use super::mailbox::{
+    CLOCK_GETTIME, GETTIMEOFDAY, PREFETCH_TABLE, PrefetchTable, SHARED_FD, TIME, operation,
+    prefetch_rule as rule,
+};
 use super::pool::Pool;
 use super::shared_memory::{SharedFile, SharedMemory};
 use super::stub::Stub;
@@ -54,8 +58,17 @@ impl Processes {
     ) -> Self {
         let vector_size = empty.mailbox().vector_size.get().max(arch::VECTOR_SIZE);
         let prepared = map(&mut empty, VECTOR_AREAS, READ_WRITE, None, false)
-            .and_then(|()| map(&mut empty, VDSO..VDSO + vdso::SIZE, READ_WRITE, None, false))
-            .and_then(|()| empty.write(VDSO, &vdso::image([CLOCK_GETTIME, GETTIMEOFDAY, TIME])));
+            .and_then(|()| {
+                map(
+                    &mut empty,
+                    VDSO..PREFETCH_TABLE + size_of::<PrefetchTable>() as u64,
+                    READ_WRITE,
+                    None,
+                    false,
+                )
+            })
+            .and_then(|()| empty.write(VDSO, &vdso::image([CLOCK_GETTIME, GETTIMEOFDAY, TIME])))
+            .and_then(|()| empty.write(PREFETCH_TABLE, &prefetch_table()));
         Self {
             pool: Rc::clone(&empty.pool),
             files,
@@ -129,6 +142,24 @@ impl Processes {
             T::default()
         })
     }
+}
+
+/// The bytes of the [`PrefetchTable`].
+fn prefetch_table() -> Vec<u8> {
+    let table: PrefetchTable = std::array::from_fn(|number| {
+        std::array::from_fn(|index| match platform::arguments(number).get(index) {
+            None | Some(Argument::Decimal | Argument::Hex | Argument::Output) => [0, 0],
+            Some(Argument::Path) => [rule::PATH, 256],
+            Some(Argument::Input) => [rule::ARRAY, 1],
+            Some(Argument::Struct(size)) => [rule::STRUCT, *size],
+            Some(Argument::Array(size)) => [rule::ARRAY, *size],
+            Some(Argument::Gather) => [rule::GATHER, 0],
+            Some(Argument::SentMessage) => [rule::SENT_MESSAGE, 0],
+            Some(Argument::ReceivedMessage) => [rule::RECEIVED_MESSAGE, 0],
+            Some(Argument::Stack(size)) => [rule::STACK, *size],
+        })
+    });
+    table.as_flattened().as_flattened().iter().flat_map(|half| half.to_ne_bytes()).collect()
 }
 
 /// Maps zeros, or the shared memory from `offset` on.

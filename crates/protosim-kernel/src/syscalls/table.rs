@@ -1,0 +1,412 @@
+//! The table of syscalls.
+
+#![expect(trivial_numeric_casts, reason = "some arguments are as wide as their registers")]
+
+use syscalls::Errno;
+use syscalls::x86_64::Sysno;
+
+use super::{Argument, Declaration, Support, Trait};
+use crate::abi::USER;
+use crate::call::{Buffers, Call, Outcome};
+use crate::fs::{self, At, inotify};
+use crate::net::{calls as net, options, pipe, transfer};
+use crate::poll::{epoll, eventfd, milliseconds, select, timerfd};
+use crate::process::{exec, exit, fork, futex, identity, limits, memory, segments};
+use crate::process::{signal_calls as signals, system, time};
+use crate::{descriptors, io};
+
+/// The type of an argument: what it is, and the integer that a handler gets.
+trait Type {
+    type Value;
+    const ARGUMENT: Argument;
+}
+
+macro_rules! types {
+    ($($name:ident: $value:ty = $argument:expr;)*) => {$(
+        enum $name {}
+        impl Type for $name {
+            type Value = $value;
+            const ARGUMENT: Argument = $argument;
+        }
+    )*};
+}
+
+types! {
+    Fd: u64 = Argument::Decimal;
+    Int: i32 = Argument::Decimal;
+    Uint: u32 = Argument::Decimal;
+    Long: u64 = Argument::Decimal;
+    Flags: u32 = Argument::Hex;
+    Bits: u64 = Argument::Hex;
+    Ptr: u64 = Argument::Hex;
+    Path: u64 = Argument::Path;
+    Input: u64 = Argument::Input;
+    Output: u64 = Argument::Output;
+    Gather: u64 = Argument::Gather;
+    Scatter: u64 = Argument::Array(16);
+    PollFds: u64 = Argument::Array(8);
+    Bytes: u64 = Argument::Array(1);
+    SentMsg: u64 = Argument::SentMessage;
+    RecvMsg: u64 = Argument::ReceivedMessage;
+    IntPtr: u64 = Argument::Struct(4);
+    SigSet: u64 = Argument::Struct(8);
+    EpollEvent: u64 = Argument::Struct(12);
+    Time: u64 = Argument::Struct(16);
+    SigStack: u64 = Argument::Struct(24);
+    Timer: u64 = Argument::Struct(32);
+    SigAction: u64 = Argument::Struct(32);
+    Flock: u64 = Argument::Struct(32);
+    SigFrame: u64 = Argument::Stack(304);
+}
+
+/// Each entry is `Support name(argument: Type, ...) [Trait, ...] => handler;`.
+macro_rules! syscalls {
+    (|$call:ident| $(
+        $support:ident $($name:ident)|+ ($($argument:ident: $type:ty),*) $([$($trait:ident),*])? => $handler:expr;
+    )*) => {
+        pub(crate) const fn declaration(number: Sysno) -> Option<Declaration> {
+            match number {
+                $($(Sysno::$name)|+ => Some(Declaration {
+                    support: Support::$support,
+                    arguments: &[$(<$type>::ARGUMENT),*],
+                    traits: &[$($(Trait::$trait),*)?],
+                }),)*
+                _ => None,
+            }
+        }
+
+        /// Serves one attempt of a syscall.
+        pub(crate) fn dispatch($call: &mut Call<'_>) -> Outcome {
+            match $call.number {
+                $($(Sysno::$name)|+ => {
+                    let [$($argument,)* ..] = $call.args;
+                    $(let $argument = $argument as <$type as Type>::Value;)*
+                    $handler
+                })*
+                number => {
+                    $call.kernel.unsupported(number.name().to_owned());
+                    Err(Errno::ENOSYS.into())
+                }
+            }
+        }
+    };
+}
+
+syscalls! { |call|
+    // Descriptors.
+    Full read(fd: Fd, to: Output, size: Long)
+        => io::read(call, fd, &Buffers::new([(to, size)])?, None);
+    Full write(fd: Fd, from: Input, size: Long)
+        => io::write(call, fd, &Buffers::new([(from, size)])?, None);
+    Full pread64(fd: Fd, to: Output, size: Long, offset: Long)
+        => io::read(call, fd, &Buffers::new([(to, size)])?, Some(offset));
+    Full pwrite64(fd: Fd, from: Input, size: Long, offset: Long)
+        => io::write(call, fd, &Buffers::new([(from, size)])?, Some(offset));
+    Full readv(fd: Fd, iov: Scatter, count: Long)
+        => io::vectored(call, io::read, fd, [iov, count], None);
+    Full writev(fd: Fd, iov: Gather, count: Long)
+        => io::vectored(call, io::write, fd, [iov, count], None);
+    Full preadv(fd: Fd, iov: Scatter, count: Long, offset: Long)
+        => io::vectored(call, io::read, fd, [iov, count], Some(offset));
+    Full pwritev(fd: Fd, iov: Gather, count: Long, offset: Long)
+        => io::vectored(call, io::write, fd, [iov, count], Some(offset));
+    Partial preadv2(fd: Fd, iov: Scatter, count: Long, offset: Long, _high: Long, flags: Flags)
+        => io::vectored(call, io::read, fd, [iov, count], io::offset_with(offset, flags)?);
+    Partial pwritev2(fd: Fd, iov: Gather, count: Long, offset: Long, _high: Long, flags: Flags)
+        => io::vectored(call, io::write, fd, [iov, count], io::offset_with(offset, flags)?);
+    Full close(fd: Fd) => net::close(call, fd);
+    Full close_range(first: Uint, last: Uint, flags: Bits)
+        => descriptors::close_range(call, first, last, flags);
+    Full dup(fd: Fd) => descriptors::dup(call, fd, 0, false);
+    Full dup2(old: Fd, new: Uint) => descriptors::dup2(call, old, new);
+    Full dup3(old: Fd, new: Uint, flags: Flags) => descriptors::dup3(call, old, new, flags);
+    Partial fcntl(fd: Fd, command: Uint, value: Flock)
+        => descriptors::fcntl(call, fd, command, value);
+    Partial ioctl(fd: Fd, request: Flags, value: IntPtr)
+        => descriptors::ioctl(call, fd, request, value);
+    // Polling.
+    Full epoll_wait(fd: Fd, events: Ptr, count: Int, timeout: Long) [Polls]
+        => epoll::collect(call, fd, events, count, milliseconds(timeout), 0);
+    Full epoll_pwait(fd: Fd, events: Ptr, count: Int, timeout: Long, mask: SigSet) [Polls]
+        => epoll::collect(call, fd, events, count, milliseconds(timeout), mask);
+    Full epoll_pwait2(fd: Fd, events: Ptr, count: Int, timeout: Time, mask: SigSet) [Polls]
+        => { let timeout = call.read_timespec(timeout)?;
+             epoll::collect(call, fd, events, count, timeout, mask) };
+    Full epoll_ctl(epoll: Fd, operation: Uint, fd: Fd, event: EpollEvent)
+        => epoll::control(call, epoll, operation, fd, event);
+    Full epoll_create(size: Int)
+        => if size > 0 { epoll::create(call, 0) } else { Err(Errno::EINVAL.into()) };
+    Full epoll_create1(flags: Flags) => epoll::create(call, flags);
+    Full poll(fds: PollFds, count: Uint, timeout: Long) [Polls]
+        => select::poll(call, fds, count, milliseconds(timeout));
+    Full ppoll(fds: PollFds, count: Uint, timeout: Time, mask: SigSet) [Polls]
+        => select::ppoll(call, fds, count, timeout, mask);
+    Full select(count: Int, read: Ptr, write: Ptr, except: Ptr, timeout: Time) [Polls]
+        => select::select(call, count, [read, write, except], timeout);
+    Full pselect6(count: Int, read: Ptr, write: Ptr, except: Ptr, timeout: Time, mask: Ptr) [Polls]
+        => select::pselect6(call, count, [read, write, except], timeout, mask);
+    Full eventfd(value: Uint) => eventfd::create(call, value, 0);
+    Full eventfd2(value: Uint, flags: Flags) => eventfd::create(call, value, flags);
+    Full timerfd_create(clock: Long, flags: Flags) => timerfd::create(call, clock, flags);
+    Partial timerfd_settime(fd: Fd, flags: Flags, new: Timer, old: Ptr)
+        => timerfd::set(call, fd, flags, new, old);
+    Full timerfd_gettime(fd: Fd, to: Ptr) => timerfd::get(call, fd, to);
+    // Pipes and sockets.
+    Full pipe(fds: Ptr) => pipe::create(call, fds, 0);
+    Partial pipe2(fds: Ptr, flags: Flags) => pipe::create(call, fds, flags);
+    // Programs copy by themselves after `EINVAL`, but Go gives up after `ENOSYS`.
+    Partial splice() => Err(call.unsupported("of any file", Errno::EINVAL));
+    Partial socket(family: Uint, kind: Flags, protocol: Uint)
+        => net::socket(call, [family, kind, protocol]);
+    Full socketpair(family: Uint, kind: Flags, protocol: Uint, fds: Ptr)
+        => net::socketpair(call, [family, kind, protocol], fds);
+    Full bind(fd: Fd, name: Bytes, size: Long) => net::bind(call, fd, name, size);
+    Full listen(fd: Fd, backlog: Uint) => net::listen(call, fd, backlog);
+    Full accept(fd: Fd, name: Ptr, size: IntPtr) => net::accept(call, fd, name, size, 0);
+    Full accept4(fd: Fd, name: Ptr, size: IntPtr, flags: Flags)
+        => net::accept(call, fd, name, size, flags);
+    Full connect(fd: Fd, name: Bytes, size: Long) => net::connect(call, fd, name, size);
+    Full shutdown(fd: Fd, how: Uint) => net::shutdown(call, fd, how);
+    Full getsockname(fd: Fd, name: Ptr, size: IntPtr) => net::getsockname(call, fd, name, size);
+    Full getpeername(fd: Fd, name: Ptr, size: IntPtr) => net::getpeername(call, fd, name, size);
+    Partial setsockopt(fd: Fd, level: Uint, name: Uint, value: Bytes, size: Int)
+        => options::set(call, fd, level, name, value, size);
+    Partial getsockopt(fd: Fd, level: Uint, name: Uint, value: Ptr, size: IntPtr)
+        => options::get(call, fd, level, name, value, size);
+    Partial sendto(fd: Fd, from: Input, size: Long, flags: Flags, name: Bytes, name_size: Long)
+        => transfer::sendto(call, fd, (from, size), flags, (name, name_size));
+    Partial sendmsg(fd: Fd, message: SentMsg, flags: Flags)
+        => transfer::sendmsg(call, fd, message, flags);
+    Partial sendmmsg(fd: Fd, messages: Ptr, count: Uint, flags: Flags)
+        => transfer::sendmmsg(call, fd, messages, count, flags);
+    Partial recvfrom(fd: Fd, to: Output, size: Long, flags: Flags, name: Ptr, name_size: IntPtr)
+        => transfer::recvfrom(call, fd, (to, size), flags, (name, name_size));
+    Partial recvmsg(fd: Fd, message: RecvMsg, flags: Flags)
+        => transfer::recvmsg(call, fd, message, flags);
+    Partial recvmmsg(fd: Fd, messages: Ptr, count: Uint, flags: Flags, timeout: Time)
+        => transfer::recvmmsg(call, fd, messages, count, flags, timeout);
+    // The contents of files.
+    Full open(path: Path, flags: Flags, mode: Flags) => fs::open(call, At::path(path), flags, mode);
+    Full openat(at: Fd, path: Path, flags: Flags, mode: Flags)
+        => fs::open(call, At::new(at, path), flags, mode);
+    Full creat(path: Path, mode: Flags) => fs::creat(call, At::path(path), mode);
+    Partial memfd_create(name: Path, flags: Flags) => fs::memfd_create(call, name, flags);
+    Full lseek(fd: Fd, offset: Long, whence: Uint) => fs::lseek(call, fd, offset as i64, whence);
+    Full truncate(path: Path, size: Long) => fs::truncate(call, At::path(path), size);
+    Full ftruncate(fd: Fd, size: Long) => fs::ftruncate(call, fd, size);
+    Partial fallocate(fd: Fd, mode: Flags, start: Long, size: Long)
+        => fs::fallocate(call, fd, mode, start, size);
+    Full fadvise64(fd: Fd, _start: Long, _size: Long, advice: Uint) => fs::advise(call, fd, advice);
+    Ignored readahead(fd: Fd) => fs::advise(call, fd, 3 /* POSIX_FADV_WILLNEED */);
+    Full sendfile(to: Fd, from: Fd, offset: Ptr, size: Long)
+        => fs::sendfile(call, to, from, offset, size);
+    Full copy_file_range(from: Fd, source: Ptr, to: Fd, target: Ptr, size: Long, flags: Flags)
+        => fs::copy_file_range(call, [from, source, to, target], size, flags);
+    Full flock(fd: Fd, operation: Uint) => fs::flock(call, fd, operation);
+    Full fsync(fd: Fd) => fs::fsync(call, fd);
+    Full fdatasync(fd: Fd) => fs::fdatasync(call, fd);
+    Full sync() => fs::sync(call);
+    Full syncfs(fd: Fd) => fs::syncfs(call, fd);
+    Ignored sync_file_range(fd: Fd, offset: Long, length: Long, flags: Flags)
+        => fs::sync_file_range(call, fd, offset, length, flags);
+    // The names of files.
+    Full mkdir(path: Path, mode: Flags) => fs::mkdir(call, At::path(path), mode);
+    Full mkdirat(at: Fd, path: Path, mode: Flags) => fs::mkdir(call, At::new(at, path), mode);
+    Full mknod(path: Path, mode: Flags) => fs::mknod(call, At::path(path), mode);
+    Full mknodat(at: Fd, path: Path, mode: Flags) => fs::mknod(call, At::new(at, path), mode);
+    Full symlink(target: Path, path: Path) => fs::symlink(call, target, At::path(path));
+    Full symlinkat(target: Path, at: Fd, path: Path)
+        => fs::symlink(call, target, At::new(at, path));
+    Full link(old: Path, new: Path) => fs::link(call, At::path(old), At::path(new), 0);
+    Full linkat(from: Fd, old: Path, to: Fd, new: Path, flags: Bits)
+        => fs::link(call, At::new(from, old), At::new(to, new), flags);
+    Full unlink(path: Path) => fs::unlink(call, At::path(path), 0);
+    Full rmdir(path: Path) => fs::unlink(call, At::path(path), 0x200 /* AT_REMOVEDIR */);
+    Full unlinkat(at: Fd, path: Path, flags: Flags) => fs::unlink(call, At::new(at, path), flags);
+    Full rename(old: Path, new: Path) => fs::rename(call, At::path(old), At::path(new), 0);
+    Full renameat(from: Fd, old: Path, to: Fd, new: Path)
+        => fs::rename(call, At::new(from, old), At::new(to, new), 0);
+    Full renameat2(from: Fd, old: Path, to: Fd, new: Path, flags: Flags)
+        => fs::rename(call, At::new(from, old), At::new(to, new), flags);
+    Full readlink(path: Path, to: Output, size: Long)
+        => fs::readlink(call, At::path(path), to, size);
+    Full readlinkat(at: Fd, path: Path, to: Output, size: Long)
+        => fs::readlink(call, At::new(at, path), to, size);
+    Full getdents64(fd: Fd, to: Ptr, size: Uint) => fs::getdents(call, fd, to, size);
+    Full chdir(path: Path) => fs::chdir(call, At::path(path));
+    Full fchdir(fd: Fd) => fs::chdir(call, At::descriptor(fd));
+    Full getcwd(to: Output, size: Long) => fs::getcwd(call, to, size);
+    Full inotify_init() => inotify::init(call, 0);
+    Full inotify_init1(flags: Flags) => inotify::init(call, flags);
+    Full inotify_add_watch(fd: Fd, path: Path, mask: Flags)
+        => inotify::add_watch(call, fd, At::path(path), mask);
+    Full inotify_rm_watch(fd: Fd, watch: Uint) => inotify::remove_watch(call, fd, watch);
+    // The attributes of files.
+    Full stat(path: Path, to: Ptr) => fs::stat(call, At::path(path), to);
+    Full lstat(path: Path, to: Ptr) => fs::stat(call, At::link(path), to);
+    Full fstat(fd: Fd, to: Ptr) => fs::stat(call, At::descriptor(fd), to);
+    Full newfstatat(at: Fd, path: Path, to: Ptr, flags: Bits)
+        => fs::stat(call, At::new(at, path).with(flags), to);
+    Full statx(at: Fd, path: Path, flags: Bits, _mask: Flags, to: Ptr)
+        => fs::statx(call, At::new(at, path).with(flags), to);
+    Full statfs(path: Path, to: Ptr) => fs::statfs(call, At::path(path), to);
+    Full fstatfs(fd: Fd, to: Ptr) => fs::statfs(call, At::descriptor(fd), to);
+    Full access(path: Path, mode: Flags) => fs::access(call, At::path(path), mode);
+    Full faccessat(at: Fd, path: Path, mode: Flags) => fs::access(call, At::new(at, path), mode);
+    Full faccessat2(at: Fd, path: Path, mode: Flags, flags: Bits)
+        => fs::access(call, At::new(at, path).with(flags), mode);
+    Full umask(mask: Flags) => Ok(fs::umask(call, mask));
+    Full chmod(path: Path, mode: Flags) => fs::chmod(call, At::path(path), mode);
+    Full fchmod(fd: Fd, mode: Flags) => fs::chmod(call, At::descriptor(fd), mode);
+    Full fchmodat(at: Fd, path: Path, mode: Flags) => fs::chmod(call, At::new(at, path), mode);
+    Full fchmodat2(at: Fd, path: Path, mode: Flags, flags: Bits)
+        => fs::chmod(call, At::new(at, path).with(flags), mode);
+    Full chown(path: Path, uid: Uint, gid: Uint) => fs::chown(call, At::path(path), uid, gid);
+    Full lchown(path: Path, uid: Uint, gid: Uint) => fs::chown(call, At::link(path), uid, gid);
+    Full fchown(fd: Fd, uid: Uint, gid: Uint) => fs::chown(call, At::descriptor(fd), uid, gid);
+    Full fchownat(at: Fd, path: Path, uid: Uint, gid: Uint, flags: Bits)
+        => fs::chown(call, At::new(at, path).with(flags), uid, gid);
+    Full utime | utimes(path: Path, times: Ptr) => fs::utimes(call, At::path(path), times);
+    Full futimesat(at: Fd, path: Path, times: Ptr)
+        => fs::utimes(call, At::optional(at, path), times);
+    Full utimensat(at: Fd, path: Path, times: Ptr, flags: Bits)
+        => fs::utimes(call, At::optional(at, path).with(flags), times);
+    Partial getxattr | removexattr(path: Path)
+        => fs::xattr(call, At::path(path), Err(Errno::ENODATA));
+    Partial lgetxattr | lremovexattr(path: Path)
+        => fs::xattr(call, At::link(path), Err(Errno::ENODATA));
+    Partial fgetxattr | fremovexattr(fd: Fd)
+        => fs::xattr(call, At::descriptor(fd), Err(Errno::ENODATA));
+    Partial setxattr(path: Path) => fs::xattr(call, At::path(path), Err(Errno::EOPNOTSUPP));
+    Partial lsetxattr(path: Path) => fs::xattr(call, At::link(path), Err(Errno::EOPNOTSUPP));
+    Partial fsetxattr(fd: Fd) => fs::xattr(call, At::descriptor(fd), Err(Errno::EOPNOTSUPP));
+    Partial listxattr(path: Path) => fs::xattr(call, At::path(path), Ok(0));
+    Partial llistxattr(path: Path) => fs::xattr(call, At::link(path), Ok(0));
+    Partial flistxattr(fd: Fd) => fs::xattr(call, At::descriptor(fd), Ok(0));
+    // Processes and threads.
+    Partial futex(word: IntPtr, operation: Uint, value: Uint, timeout: Time, other: Ptr, third: Flags)
+        [Local]
+        => futex::futex(call, [word, other], operation, [value, third], timeout);
+    Full set_robust_list(head: Ptr) => futex::set_robust_list(call, head);
+    Full fork() => fork::fork(call);
+    Full vfork() => fork::vfork(call);
+    Partial clone(flags: Bits, stack: Ptr, parent_tid: Ptr, child_tid: Ptr, tls: Ptr)
+        => fork::clone(call, fork::Request { flags, stack, parent_tid, child_tid, tls });
+    Partial clone3(args: Bytes, size: Long) => fork::clone3(call, args, size);
+    Full execve(path: Path, argv: Ptr, envp: Ptr) => exec::execve(call, path, argv, envp);
+    Partial execveat(at: Fd, path: Path, argv: Ptr, envp: Ptr)
+        => exec::execveat(call, at, path, argv, envp);
+    Full exit(code: Int) => exit::exit_thread(call, code as u8);
+    Full exit_group(code: Int) => exit::exit_process(call, code as u8);
+    Full wait4(pid: Int, status: Ptr, flags: Bits, usage: Ptr) [Polls]
+        => exit::wait4(call, pid, status, flags, usage);
+    Full waitid(kind: Uint, id: Uint, info: Ptr, flags: Bits, usage: Ptr)
+        => exit::waitid(call, (kind, id), info, flags, usage);
+    Full getpid() [Local] => Ok(call.pid.into());
+    Full gettid() [Local] => Ok(call.tid.into());
+    Full getppid() => identity::getppid(call);
+    Full getpgrp() => identity::getpgid(call, 0);
+    Full getpgid(pid: Uint) => identity::getpgid(call, pid);
+    Full setpgid(pid: Uint, group: Uint) => identity::setpgid(call, pid, group);
+    Full getsid(pid: Uint) => identity::getsid(call, pid);
+    Full setsid() => identity::setsid(call);
+    Full getuid | geteuid | getgid | getegid() => Ok(USER.into());
+    Full getresuid | getresgid(real: Ptr, effective: Ptr, saved: Ptr)
+        => identity::get_ids(call, [real, effective, saved]);
+    Full setuid | setgid(id: Long) => identity::set_ids(&[id]);
+    Full setreuid | setregid(real: Long, effective: Long) => identity::set_ids(&[real, effective]);
+    Full setresuid | setresgid(real: Long, effective: Long, saved: Long)
+        => identity::set_ids(&[real, effective, saved]);
+    Full getgroups() => Ok(0);
+    Full capget(header: IntPtr, to: Ptr) => identity::capget(call, header, to);
+    Full capset(_header: Ptr, sets: Ptr) => identity::capset(call, sets);
+    Full set_tid_address(address: Ptr) => identity::set_tid_address(call, address);
+    Partial arch_prctl(command: Flags, address: Ptr)
+        => identity::arch_prctl(call, command, address);
+    Partial prctl(option: Uint, value: Bits) => identity::prctl(call, option, value);
+    Full getrlimit(resource: Uint, old: Ptr) => limits::prlimit(call, 0, resource, 0, old);
+    Partial setrlimit(resource: Uint, new: Ptr) => limits::prlimit(call, 0, resource, new, 0);
+    Partial prlimit64(pid: Uint, resource: Uint, new: Ptr, old: Ptr)
+        => limits::prlimit(call, pid, resource, new, old);
+    // Signals.
+    Full rt_sigaction(signal: Long, new: SigAction, old: Ptr) [Local]
+        => signals::sigaction(call, signal, new, old);
+    Full rt_sigprocmask(how: Uint, new: SigSet, old: Ptr) [Local]
+        => signals::sigprocmask(call, how, new, old);
+    Full rt_sigreturn(_frame: SigFrame) [Local] => signals::sigreturn(call);
+    Full rt_sigpending(to: Ptr) => signals::sigpending(call, to);
+    Full rt_sigsuspend(mask: SigSet) => signals::suspend(call, mask);
+    Full pause() => signals::suspend(call, 0);
+    Full rt_sigtimedwait(set: SigSet, info: Ptr, timeout: Time)
+        => signals::sigtimedwait(call, set, info, timeout);
+    Partial sigaltstack(new: SigStack, old: Ptr) [Local] => signals::sigaltstack(call, new, old);
+    Full kill(pid: Int, signal: Long) => signals::kill(call, pid, signal);
+    Full tkill(tid: Uint, signal: Long) => signals::kill_thread(call, None, tid, signal);
+    Full tgkill(pid: Uint, tid: Uint, signal: Long)
+        => signals::kill_thread(call, Some(pid), tid, signal);
+    Full rt_sigqueueinfo(pid: Uint, signal: Long, info: Ptr)
+        => signals::queue(call, pid, None, signal, info);
+    Full rt_tgsigqueueinfo(pid: Uint, tid: Uint, signal: Long, info: Ptr)
+        => signals::queue(call, pid, Some(tid), signal, info);
+    Full signalfd(fd: Fd, set: SigSet) => signals::signalfd(call, fd, set, 0);
+    Full signalfd4(fd: Fd, set: SigSet, _size: Long, flags: Flags)
+        => signals::signalfd(call, fd, set, flags);
+    // Time.
+    Full clock_gettime(clock: Long, to: Ptr) [Idle] => time::clock_gettime(call, clock, to);
+    Full clock_getres(clock: Long, to: Ptr) => time::clock_getres(call, clock, to);
+    Full gettimeofday(to: Ptr, zone: Ptr) [Idle] => time::gettimeofday(call, to, zone);
+    Full time(to: Ptr) [Idle] => time::time(call, to);
+    Partial times(to: Ptr) => time::times(call, to);
+    Partial getrusage(who: Int, to: Ptr) => time::getrusage(call, who, to);
+    Full nanosleep(span: Time, left: Ptr) [Local, Polls]
+        => time::nanosleep(call, 1 /* CLOCK_MONOTONIC */, 0, span, left);
+    Full clock_nanosleep(clock: Long, flags: Bits, span: Time, left: Ptr) [Local, Polls]
+        => time::nanosleep(call, clock, flags, span, left);
+    Full alarm(seconds: Uint) => time::alarm(call, seconds);
+    Full getitimer(which: Uint, old: Ptr) => time::setitimer(call, which, 0, old);
+    Partial setitimer(which: Uint, new: Timer, old: Ptr) => time::setitimer(call, which, new, old);
+    Partial timer_create(clock: Long, event: Ptr, to: Ptr)
+        => time::timer_create(call, clock, event, to);
+    Full timer_gettime(id: Int, old: Ptr) => time::timer_settime(call, id, 0, 0, old);
+    Full timer_settime(id: Int, flags: Bits, new: Timer, old: Ptr)
+        => time::timer_settime(call, id, flags, new, old);
+    Full timer_delete(id: Int) => time::timer_delete(call, id);
+    // Memory.
+    Partial mmap(hint: Ptr, size: Long, protection: Flags, flags: Bits, fd: Fd, offset: Bits)
+        [Local]
+        => memory::mmap(call, (hint, size), protection, flags, (fd, offset));
+    Full munmap(start: Ptr, size: Long) [Local] => memory::munmap(call, start, size);
+    Full mprotect(start: Ptr, size: Long, protection: Flags) [Local]
+        => memory::mprotect(call, start, size, protection);
+    Partial madvise(start: Ptr, size: Long, advice: Uint) [Local]
+        => memory::madvise(call, start, size, advice);
+    Partial mremap(start: Ptr, old_size: Long, size: Long, flags: Bits, target: Ptr)
+        => memory::mremap(call, (start, old_size), size, flags, target);
+    Partial msync(start: Ptr, size: Long, flags: Bits) => memory::msync(call, start, size, flags);
+    Partial mincore(start: Ptr, size: Long, to: Ptr) => memory::mincore(call, start, size, to);
+    Full brk(end: Ptr) [Local] => memory::brk(call, end);
+    Full shmget(key: Flags, size: Long, flags: Bits) => segments::shmget(call, key, size, flags);
+    Full shmat(id: Long, address: Ptr, flags: Bits) => segments::shmat(call, id, address, flags);
+    Full shmdt(address: Ptr) => segments::shmdt(call, address);
+    Partial shmctl(id: Long, command: Uint, to: Ptr) => segments::shmctl(call, id, command, to);
+    // The machine.
+    Full getrandom(to: Ptr, size: Long) [Local] => system::getrandom(call, to, size);
+    Full uname(to: Ptr) => system::uname(call, to);
+    Partial sysinfo(to: Ptr) => system::sysinfo(call, to);
+    Full sched_getaffinity(tid: Uint, size: Uint, to: Ptr)
+        => system::sched_getaffinity(call, tid, size, to);
+    Full getcpu(cpu: Ptr, node: Ptr) => system::write_zeros(call, &[cpu, node]);
+    Full sched_getparam(_tid: Uint, to: Ptr) => system::write_zeros(call, &[to]);
+    Ignored sched_setscheduler(_tid: Uint, policy: Uint) => system::sched_setscheduler(policy);
+    Full sched_get_priority_min(policy: Uint) => system::priority_bound(policy, 1);
+    Full sched_get_priority_max(policy: Uint) => system::priority_bound(policy, 99);
+    Ignored getpriority() => Ok(20);
+    Full sched_yield() [Idle] => Ok(0);
+    // These only influence speed. The seed decides about that.
+    Ignored sched_setaffinity | sched_getscheduler | sched_setparam | setpriority() => Ok(0);
+    Ignored ioprio_get | ioprio_set | mlock | mlock2 | mlockall | munlock | munlockall() => Ok(0);
+    Denied setgroups | chroot | mount | sethostname | clock_settime | settimeofday()
+        => Err(Errno::EPERM.into());
+    Absent rseq | membarrier | pkey_alloc | pidfd_open | get_mempolicy | set_mempolicy | mbind()
+        => Err(Errno::ENOSYS.into());
+}
