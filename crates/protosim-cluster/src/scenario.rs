@@ -98,10 +98,10 @@ impl Keeps {
     }
 }
 
-impl From<Keeps> for protosim_kernel::Keeps {
+impl From<Keeps> for protosim_kernel::Persistence {
     fn from(keeps: Keeps) -> Self {
         match keeps {
-            Keeps::Drawn(_) => Self::Some,
+            Keeps::Drawn(_) => Self::Random,
             Keeps::Nothing => Self::Nothing,
             Keeps::Names => Self::Names,
             Keeps::Sizes => Self::Sizes,

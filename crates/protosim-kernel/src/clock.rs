@@ -24,7 +24,7 @@ pub(crate) enum ClockId {
     Realtime,
     Monotonic,
     /// The time that a process or a thread has run.
-    Processor,
+    CpuTime,
 }
 
 impl ClockId {
@@ -32,7 +32,7 @@ impl ClockId {
         match number as i32 {
             0 | 5 | 8 | 11 => Ok(Self::Realtime),
             1 | 4 | 6 | 7 | 9 => Ok(Self::Monotonic),
-            2 | 3 | ..0 => Ok(Self::Processor),
+            2 | 3 | ..0 => Ok(Self::CpuTime),
             _ => Err(Errno::EINVAL),
         }
     }
@@ -49,7 +49,7 @@ impl Clocks {
     pub(crate) const fn deadline(self, clock: ClockId, reading: Nanos) -> Nanos {
         match clock {
             ClockId::Realtime => self.monotonic + reading.saturating_sub(self.realtime),
-            ClockId::Monotonic | ClockId::Processor => reading,
+            ClockId::Monotonic | ClockId::CpuTime => reading,
         }
     }
 }

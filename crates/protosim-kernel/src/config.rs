@@ -14,14 +14,14 @@ pub struct Config {
     /// Absolute paths of directories of the host that programs can read, in addition to `/usr`,
     /// `/etc` and the other directories of the system.
     pub visible: Vec<String>,
-    /// The number of processors that programs see, from 1 to 64.
+    /// The number of CPUs that programs see, from 1 to 64.
     pub processors: u32,
     /// The size of the memory that programs see, in bytes.
     pub memory: u64,
 }
 
 impl Config {
-    /// A machine with two processors and 4 GiB of memory, which knows only its own name.
+    /// A machine with two CPUs and 4 GiB of memory, which knows only its own name.
     #[must_use]
     pub fn new(name: &str, address: Ipv4Addr) -> Self {
         let hosts = vec![(name.to_owned(), address)];

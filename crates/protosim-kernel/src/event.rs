@@ -1,6 +1,11 @@
 //! What a machine reports.
 
+use std::fmt;
+
+use syscalls::x86_64::Sysno;
+
 use crate::net::Packet;
+use crate::platform::Failure;
 use crate::process::Signal;
 
 /// A started [`Command`](crate::Command) with all processes that descend from it.
@@ -61,10 +66,8 @@ pub enum Event {
     },
     /// A thread has begun to wait until the file or directory with this path is durable.
     Syncing(String),
-    /// A power loss can leave other states now than before, as ``after `rename` of /data/log``.
-    /// There is one right after each call that changes a file or a name on the disk, and one at the
-    /// last moment of each sync, when the program may have replied too early. It ends the step.
-    CrashPoint(String),
+    /// The step has ended at a crash point.
+    CrashPoint(CrashPoint),
     /// A fault has stopped a thread just before a call.
     Held {
         /// The number of the thread.
@@ -80,7 +83,54 @@ pub enum Event {
     /// A finished call in the notation of `strace`, if [`Machine::trace`](crate::Machine::trace)
     /// has asked for them.
     Call(String),
-    /// The simulation cannot go on, for example because a program has exceeded a limit. The string
-    /// gives the reason. The machine does nothing more.
-    Failed(String),
+    /// The simulation cannot go on. The machine does nothing more.
+    Failed(RunError),
+}
+
+/// A moment at which a power loss can leave other states than before. `Display` gives words such as
+/// ``after `rename` of /data/log``.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CrashPoint {
+    /// How far the syscall has come.
+    pub phase: Phase,
+    /// The syscall that changes or syncs the file.
+    pub syscall: Sysno,
+    /// The path of the file. For a rename, it is the old one.
+    pub path: String,
+}
+
+/// The position of a [`CrashPoint`] in its syscall.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Phase {
+    /// The last moment of a sync, when the program may have replied too early.
+    During,
+    /// Right after a change of a file or a name on the disk.
+    After,
+}
+
+impl CrashPoint {
+    /// Whether a file has just been renamed.
+    #[must_use]
+    pub const fn is_rename(&self) -> bool {
+        matches!(self.syscall, Sysno::rename | Sysno::renameat | Sysno::renameat2)
+    }
+}
+
+impl fmt::Display for CrashPoint {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let phase = if self.phase == Phase::During { "during" } else { "after" };
+        write!(formatter, "{phase} `{}` of {}", self.syscall, self.path)
+    }
+}
+
+/// A failure of the platform, with the thread that was about to run.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{program} (thread {thread}): {failure}")]
+pub struct RunError {
+    /// The path of the executable.
+    pub program: String,
+    /// The ID of the thread.
+    pub thread: u32,
+    /// The cause.
+    pub failure: Failure,
 }

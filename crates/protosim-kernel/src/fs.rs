@@ -49,7 +49,7 @@ pub(crate) use names::{
 pub(crate) use open::{close, creat, memfd_create, open, open_executable};
 pub(crate) use path::{At, Directory, chdir, directory, getcwd, path_of};
 pub(crate) use power::lose_power;
-pub use power::{Keeps, STRICT_ONLY};
+pub use power::{Persistence, STRICT_ONLY};
 pub(crate) use status::{access, chmod, chown, stat, statfs, statx, umask, utimes, xattr};
 pub(crate) use sync::{
     deadline, expire, fdatasync, fsync, sync, sync_all, sync_file_range, sync_mapping, syncfs,

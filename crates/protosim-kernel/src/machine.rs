@@ -11,7 +11,7 @@ use crate::platform::Platform;
 use crate::process::holds::Holds;
 use crate::process::{self, Signal, exec, exit, scheduler};
 use crate::random::Seed;
-use crate::{console, fs};
+use crate::{Error, console, fs};
 
 /// A fault that stops one thread just before a call, while all others go on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -110,8 +110,8 @@ impl Machine {
     ///
     /// # Errors
     ///
-    /// If the program cannot be loaded. The string names the file and the reason.
-    pub fn start(&mut self, command: &Command) -> Result<Job, String> {
+    /// If the program cannot be loaded.
+    pub fn start(&mut self, command: &Command) -> Result<Job, Error> {
         self.jobs += 1;
         let job = Job(self.jobs);
         exec::start(&mut self.kernel, &mut *self.platform, job, command).map(|()| job)
@@ -162,10 +162,10 @@ impl Machine {
         self.kernel.scheduler.holds.once = Some(hold);
     }
 
-    /// Holds threads for `span` nanoseconds at one of 16 groups of the places at which they make
-    /// calls. The rarer a place is, the more of its visits are held.
-    pub fn hold_at_places(&mut self, group: u8, span: u64) {
-        self.kernel.scheduler.holds.add_places(group, span);
+    /// Holds threads for `span` nanoseconds at one of 16 groups of call sites. The rarer a site is,
+    /// the more of its visits are held.
+    pub fn hold_at_call_sites(&mut self, group: u8, span: u64) {
+        self.kernel.scheduler.holds.add_call_sites(group, span);
     }
 
     /// Holds no further thread. A power loss has the same effect.
@@ -196,15 +196,10 @@ impl Machine {
     ///
     /// # Errors
     ///
-    /// If the path is not writable. The string gives the reason.
-    pub fn install(
-        &mut self,
-        path: &str,
-        contents: Option<&[u8]>,
-        mode: u32,
-    ) -> Result<(), String> {
+    /// If the path is not writable.
+    pub fn install(&mut self, path: &str, contents: Option<&[u8]>, mode: u32) -> Result<(), Error> {
         fs::install(&mut self.kernel, &mut *self.platform, path, contents, mode)
-            .map_err(|error| format!("cannot create {path}: {error}"))
+            .map_err(|error| Error::Install(path.to_owned(), error))
     }
 
     /// The paths and contents of the machine's own regular files.

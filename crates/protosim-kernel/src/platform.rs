@@ -66,7 +66,7 @@ impl Turn {
 pub enum Trap {
     /// It makes the system call in `rax`. `rip` points behind the instruction.
     Call,
-    /// The processor has raised an exception.
+    /// The CPU has raised an exception.
     Fault {
         /// The signal that Linux sends for it.
         signal: u8,

@@ -75,7 +75,7 @@ pub(crate) struct Process {
     signals: u64,
     is_stopped: bool,
     /// A stop or a continuation that `wait` has not reported yet, as its status.
-    news: Option<u32>,
+    unreported_status: Option<u32>,
     timers: BTreeMap<i32, Timer>,
     started: Nanos,
     cpu_time: Nanos,
@@ -103,7 +103,7 @@ pub(crate) struct Thread {
     /// Whether its blocked call waits only for time, signals and futexes, and so not for any
     /// change.
     is_asleep: bool,
-    /// How often in a row it has polled in vain.
+    /// How often in a row it has polled without progress.
     polls: u32,
     was_spinning: bool,
     cpu_time: Nanos,

@@ -102,7 +102,7 @@ pub struct SpinLoop {
 
 /// The real computer. It and its machines belong to the thread that made it.
 ///
-/// While a machine exists, that thread stays on one processor together with the machine's
+/// While a machine exists, that thread stays on one CPU together with the machine's
 /// processes. Threads and processes that it starts meanwhile inherit this restriction.
 #[derive(Debug)]
 pub struct Host(native::Host);
@@ -143,7 +143,7 @@ impl Host {
         }
     }
 
-    /// The features of the processor that programs see. A run repeats where they are equal.
+    /// The features of the CPU that programs see. A run repeats where they are equal.
     #[must_use]
     pub fn processor(&self) -> Vec<String> {
         self.0.processor()

@@ -288,9 +288,10 @@ impl Node {
                 machine.emit(Event::Mark { name, is_reached: true });
             }
             kernel::Event::Syncing(path) => machine.emit(Event::Syncing(path)),
-            kernel::Event::CrashPoint(words) => {
+            kernel::Event::CrashPoint(point) => {
+                let words = point.to_string();
                 self.crash_point = Some(words.clone());
-                let renamed = words.starts_with("after `rename").then_some(Event::Renamed);
+                let renamed = point.is_rename().then_some(Event::Renamed);
                 machine.emit(Event::CrashPoint(words));
                 machine.supervisor.events.extend(renamed);
             }

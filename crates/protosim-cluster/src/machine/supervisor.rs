@@ -233,7 +233,7 @@ impl Supervisor {
         purpose: Purpose,
         program: Arc<Program>,
     ) -> bool {
-        match kernel.start(&program.command) {
+        match kernel.start(&program.command).map_err(|error| error.to_string()) {
             Ok(job) => {
                 // Only an agent writes to a program. Others would wait for input in vain.
                 let reads = self.config.is_client || self.config.ready.handshake.is_some();
@@ -296,7 +296,7 @@ impl Supervisor {
                 self.kill_services(kernel, now);
             }
             Intervention::Stall { span, places: Some(group), .. } => {
-                kernel.hold_at_places(group, span.as_ns());
+                kernel.hold_at_call_sites(group, span.as_ns());
             }
             Intervention::Stall { after, span, places: None } => {
                 kernel.hold(Hold { after, span: span.as_ns() });

@@ -321,7 +321,7 @@ fn prepare(node: &mut Node, position: u8, cluster: &Cluster, scenario: &Scenario
     let (section, mutation) = (&scenario.cluster, node.surroundings.mutation);
     let kernel = &mut node.machine.kernel;
     kernel.set_strict(section.strict);
-    kernel.set_keeps(section.keeps.into());
+    kernel.set_persistence(section.keeps.into());
     kernel.set_disk_fault(DiskFault::IgnoresFiles, mutation == Some(Mutation::FileSyncIgnored));
     let ignores_directories = mutation == Some(Mutation::DirectorySyncIgnored);
     kernel.set_disk_fault(DiskFault::IgnoresDirectories, ignores_directories);

@@ -35,7 +35,7 @@ fn change(call: &mut Call<'_>, ino: Ino, edit: Edit) {
     Vfs::of(call).mirror(ino, &edit);
     record(call.kernel, ino, call.number, edit);
     if call.kernel.fs.tree[ino].volume == Volume::Disk {
-        disk::crash_point(call, "after", ino);
+        disk::crash_point(call, crate::Phase::After, ino);
     }
 }
 

@@ -8,12 +8,12 @@ use syscalls::Errno;
 use super::FileSystem;
 use super::file::File;
 use super::image::{SECTOR, pieces};
-use super::power::Keeps;
+use super::power::Persistence;
 use super::tree::{Ino, Volume};
 use crate::abi::PAGE;
 use crate::call::{Call, OnSignal, Stop};
 use crate::clock::{MICROSECOND, MILLISECOND, Nanos};
-use crate::event::Event;
+use crate::event::{CrashPoint, Event, Phase};
 use crate::kernel::Kernel;
 use crate::random::Seed;
 
@@ -49,7 +49,7 @@ pub enum DiskFault {
 pub(crate) struct Disk {
     /// Whether a power loss may do all that POSIX allows.
     pub(crate) is_strict: bool,
-    pub(crate) keeps: Keeps,
+    pub(crate) persistence: Persistence,
     /// The time that a sync takes, in percent of the usual one.
     pub(crate) latency: u32,
     faults: BTreeSet<DiskFault>,
@@ -67,7 +67,7 @@ impl Default for Disk {
     fn default() -> Self {
         Self {
             is_strict: false,
-            keeps: Keeps::Some,
+            persistence: Persistence::Random,
             latency: 100,
             faults: BTreeSet::new(),
             limit: CAPACITY,
@@ -111,11 +111,11 @@ pub(super) fn fail(call: &mut Call<'_>, ino: Ino, error: Errno) -> Errno {
 }
 
 /// Marks a moment at which a power loss can leave other states than at the one before.
-pub(super) fn crash_point(call: &mut Call<'_>, when: &str, ino: Ino) {
+pub(super) fn crash_point(call: &mut Call<'_>, phase: Phase, ino: Ino) {
     let FileSystem { disk, tree, .. } = &mut call.kernel.fs;
     disk.is_at_crash_point = true;
-    let place = format!("{when} `{}` of {}", call.number.name(), tree.display(ino));
-    call.kernel.events.push(Event::CrashPoint(place));
+    let point = CrashPoint { phase, syscall: call.number, path: tree.display(ino) };
+    call.kernel.events.push(Event::CrashPoint(point));
 }
 
 /// The subject of the next draw about a node.

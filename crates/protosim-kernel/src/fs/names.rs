@@ -15,7 +15,7 @@ use crate::descriptors::Object;
 
 fn relink(call: &mut Call<'_>, subject: Ino, links: Vec<Link>) {
     if call.kernel.fs.tree[links[0].directory].volume == Volume::Disk {
-        disk::crash_point(call, "after", subject);
+        disk::crash_point(call, crate::Phase::After, subject);
     }
     call.kernel.fs.notify_links(subject, &links);
     call.kernel.fs.tree.relink(call.number, subject, links, call.kernel.clocks);

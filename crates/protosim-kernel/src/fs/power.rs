@@ -26,9 +26,9 @@ const PHRASES_MAX: usize = 12;
 
 /// Which unsynced changes survive a power loss. Real file systems can show each of these.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Keeps {
+pub enum Persistence {
     /// Those that the seed of the power loss draws.
-    Some,
+    Random,
     /// No change.
     Nothing,
     /// Changes of directories, but none of files.
@@ -41,11 +41,11 @@ pub enum Keeps {
     Everything,
 }
 
-impl Keeps {
+impl Persistence {
     /// Whether names, sizes and bytes survive, unless that is drawn.
     const fn parts(self) -> Option<[bool; 3]> {
         match self {
-            Self::Some => None,
+            Self::Random => None,
             Self::Nothing => Some([false, false, false]),
             Self::Names => Some([true, false, false]),
             Self::Sizes => Some([true, true, false]),
@@ -86,9 +86,9 @@ struct Draws {
 }
 
 impl Draws {
-    fn new(seed: Seed, file: &File, keeps: Keeps, is_strict: bool) -> Self {
+    fn new(seed: Seed, file: &File, persistence: Persistence, is_strict: bool) -> Self {
         let count = file.changes.len();
-        if let Some([_, size, bytes]) = keeps.parts() {
+        if let Some([_, size, bytes]) = persistence.parts() {
             let [size, bytes] = [size, bytes].map(|is_kept| if is_kept { count } else { 0 });
             let (common, tear) = (Some(bytes), None);
             return Self { seed, count, common, unit: PAGE, size, tear, is_short: false };
@@ -229,8 +229,13 @@ fn describe(tree: &Tree, operation: &Operation) -> String {
 }
 
 /// Decides about the journal, and describes what it loses.
-fn recover_names(tree: &mut Tree, seed: Seed, keeps: Keeps, is_strict: bool) -> Vec<String> {
-    let point = match keeps.parts() {
+fn recover_names(
+    tree: &mut Tree,
+    seed: Seed,
+    persistence: Persistence,
+    is_strict: bool,
+) -> Vec<String> {
+    let point = match persistence.parts() {
         Some([true, ..]) => tree.journal.len(),
         Some([false, ..]) => 0,
         None => cut(seed, tree.journal.len(), "cut of journal", &[]),
@@ -302,8 +307,9 @@ pub(crate) fn lose_power(
     let dirty = Vfs::new(kernel, platform).dirty_files(Nanos::MAX);
     let (tree, disk) = (&mut kernel.fs.tree, &mut kernel.fs.disk);
     // Half of the losses stay within the default, so that many failures need no more than that.
-    let is_strict =
-        disk.is_strict && disk.keeps == Keeps::Some && seed.below(2, "strict", &[]) == 0;
+    let is_strict = disk.is_strict
+        && disk.persistence == Persistence::Random
+        && seed.below(2, "strict", &[]) == 0;
     let mut losses: Vec<(Ino, String)> = Vec::new();
     for ino in dirty {
         let (file, seed) = (tree.file(ino), Seed(seed.draw("file", &[tree[ino].key])));
@@ -314,12 +320,13 @@ pub(crate) fn lose_power(
             ));
         }
         if !file.changes.is_empty() {
-            let (image, phrase) = recover(file, &Draws::new(seed, file, disk.keeps, is_strict));
+            let (image, phrase) =
+                recover(file, &Draws::new(seed, file, disk.persistence, is_strict));
             tree.update(ino, |file| file.disk = image);
             losses.extend(phrase.map(|phrase| (ino, phrase)));
         }
     }
-    let mut phrases = recover_names(tree, seed, disk.keeps, is_strict);
+    let mut phrases = recover_names(tree, seed, disk.persistence, is_strict);
     mount(tree);
     losses.retain(|(ino, _)| tree.get(*ino).is_some());
     phrases

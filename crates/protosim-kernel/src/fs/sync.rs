@@ -175,7 +175,7 @@ pub(super) fn wait(call: &mut Call<'_>, scope: Scope, result: u64) -> Outcome {
         return waiting;
     } else if !wait.is_ending {
         call.kernel.fs.syncs.waits.insert(call.tid, Wait { is_ending: true, ..wait });
-        disk::crash_point(call, "during", ino);
+        disk::crash_point(call, crate::Phase::During, ino);
         return waiting;
     }
     call.kernel.fs.syncs.waits.remove(&call.tid);

@@ -1,7 +1,7 @@
 //! The faults of a machine's disk.
 
 use super::Machine;
-use crate::fs::{self, DiskFault, Keeps};
+use crate::fs::{self, DiskFault, Persistence};
 use crate::random::Seed;
 
 impl Machine {
@@ -13,8 +13,8 @@ impl Machine {
     }
 
     /// Sets what power losses keep of the unsynced changes.
-    pub const fn set_keeps(&mut self, keeps: Keeps) {
-        self.kernel.fs.disk.keeps = keeps;
+    pub const fn set_persistence(&mut self, persistence: Persistence) {
+        self.kernel.fs.disk.persistence = persistence;
     }
 
     /// Starts or ends a fault of the disk.

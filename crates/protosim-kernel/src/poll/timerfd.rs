@@ -89,7 +89,7 @@ pub(crate) fn expire(kernel: &mut Kernel) {
 
 pub(crate) fn create(call: &mut Call<'_>, clock: u64, flags: u32) -> Outcome {
     let clock = ClockId::new(clock)?;
-    if clock == ClockId::Processor || flags & !(O_CLOEXEC | O_NONBLOCK) != 0 {
+    if clock == ClockId::CpuTime || flags & !(O_CLOEXEC | O_NONBLOCK) != 0 {
         return Err(Errno::EINVAL.into());
     }
     let timer = Timer { clock, next: None, interval: 0, rounds: 0 };

@@ -69,7 +69,7 @@ pub(crate) struct AddressSpace {
     areas: BTreeMap<u64, Area>,
     /// What `brk` has allocated.
     pub(super) heap: Range<u64>,
-    /// The thread whose vector registers the processor has. Those of the others are in memory.
+    /// The thread whose vector registers the CPU has. Those of the others are in memory.
     pub(super) vectors_of: Option<Pid>,
 }
 

@@ -44,11 +44,11 @@ impl AlternateStack {
     }
 }
 
-/// What is left of a thread after its signals.
+/// What its pending signals do to a thread.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Fate {
+pub(super) enum SignalOutcome {
     /// It goes on, and no signal is deliverable.
-    Undisturbed,
+    NoSignal,
     /// The next signal has this handler, and is still pending.
     Interrupted(Action),
     /// Its process has stopped or ended.
@@ -57,28 +57,28 @@ pub(super) enum Fate {
 
 impl Call<'_> {
     /// Takes deliverable signals up to the first one that has a handler.
-    pub(super) fn apply_default_actions(&mut self) -> Fate {
+    pub(super) fn apply_default_actions(&mut self) -> SignalOutcome {
         loop {
             let tasks = &self.kernel.tasks;
             let (thread, process) = (&tasks.threads[&self.tid], &tasks.processes[&self.pid]);
             let Some(info) = signal::first_pending(thread, process, thread.mask.complement())
             else {
-                return Fate::Undisturbed;
+                return SignalOutcome::NoSignal;
             };
             let effect = process.effect(info.signal);
             if effect == Effect::Handle {
-                return Fate::Interrupted(process.action(info.signal));
+                return SignalOutcome::Interrupted(process.action(info.signal));
             }
             self.take_signal(SignalSet::of(info.signal));
             if effect == Effect::Stop {
                 self.process().is_stopped = true;
-                signal::tell_parent(self.kernel, self.pid, u32::from(info.signal.0) << 8 | 0x7f);
+                signal::notify_parent(self.kernel, self.pid, u32::from(info.signal.0) << 8 | 0x7f);
             } else if effect == Effect::Ignore {
                 continue;
             } else {
                 self.die(info.signal);
             }
-            return Fate::Halted;
+            return SignalOutcome::Halted;
         }
     }
 
@@ -86,12 +86,12 @@ impl Call<'_> {
     pub(super) fn deliver_signals(&mut self) -> bool {
         loop {
             match self.apply_default_actions() {
-                Fate::Halted => return false,
-                Fate::Undisturbed => match self.thread().saved_mask.take() {
+                SignalOutcome::Halted => return false,
+                SignalOutcome::NoSignal => match self.thread().saved_mask.take() {
                     Some(mask) => self.thread().mask = mask,
                     None => return true,
                 },
-                Fate::Interrupted(_) => {
+                SignalOutcome::Interrupted(_) => {
                     let deliverable = self.thread().mask.complement();
                     let info = self.take_signal(deliverable).expect("a signal is pending");
                     if !self.enter_handler(info, [0; 2]) {
@@ -102,7 +102,7 @@ impl Call<'_> {
         }
     }
 
-    /// Handles an exception of the processor, which cannot be blocked or ignored.
+    /// Handles an exception of the CPU, which cannot be blocked or ignored.
     pub(super) fn fault(&mut self, info: Info, exception: [u64; 2]) {
         let is_blocked = self.thread().mask.contains(info.signal);
         if is_blocked || self.process().effect(info.signal) != Effect::Handle {

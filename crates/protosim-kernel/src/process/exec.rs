@@ -16,9 +16,9 @@ use crate::config::Command;
 use crate::console::Console;
 use crate::descriptors::{self, Descriptors, FileId, Object, release};
 use crate::event::{Exit, Job, Stream};
-use crate::fs;
 use crate::kernel::Kernel;
 use crate::platform::{Platform, Registers, VDSO};
+use crate::{Error, fs};
 
 /// Where Linux puts a position-independent executable if it does not randomize addresses.
 const PROGRAM_BASE: u64 = 0x5555_5555_4000;
@@ -233,10 +233,10 @@ pub(crate) fn start(
     platform: &mut dyn Platform,
     job: Job,
     command: &Command,
-) -> Result<(), String> {
-    let name = command.arguments.first().ok_or("the command is empty")?;
+) -> Result<(), Error> {
+    let name = command.arguments.first().ok_or(Error::EmptyCommand)?;
     let directory = fs::directory(kernel, platform, command.directory.as_bytes())
-        .map_err(|error| format!("cannot enter {}: {}", command.directory, reason(error)))?;
+        .map_err(|error| Error::Directory(command.directory.clone(), error))?;
     let (pid, space) = (kernel.tasks.new_pid(), platform.create());
     let process = Process {
         job,
@@ -258,7 +258,7 @@ pub(crate) fn start(
         pending: Vec::new(),
         signals: 0,
         is_stopped: false,
-        news: None,
+        unreported_status: None,
         timers: BTreeMap::new(),
         started: kernel.now(),
         cpu_time: 0,
@@ -275,7 +275,7 @@ pub(crate) fn start(
     result.map(drop).map_err(|stop| {
         exit::end_process(call.kernel, call.platform, pid, Exit::Code(127));
         let error = if let Stop::Failed(error) = stop { error } else { Errno::EIO };
-        format!("cannot start {name}: {}", reason(error))
+        Error::Exec(name.clone(), error)
     })
 }
 
@@ -299,12 +299,4 @@ fn search_and_execute(call: &mut Call<'_>, job: Job, command: &Command) -> Outco
         execute(call, format!("{directory}/{name}").as_bytes(), arguments.clone(), &environment)
     });
     attempts.find(|result| *result != not_found).unwrap_or(not_found)
-}
-
-fn reason(error: Errno) -> &'static str {
-    match error {
-        Errno::ENOENT => "no such file (it or its interpreter is missing, or not visible)",
-        Errno::ENOEXEC => "it is neither an executable for Linux on x86-64 nor a script with #!",
-        _ => error.description().unwrap_or("unknown error"),
-    }
 }

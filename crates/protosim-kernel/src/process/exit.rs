@@ -45,7 +45,7 @@ pub(crate) fn exit_thread(call: &mut Call<'_>, code: u8) -> Outcome {
     if call.kernel.tasks.tids(call.pid).len() == 1 {
         return exit_process(call, code);
     }
-    futex::abandon_locks(call);
+    futex::exit_robust_list(call);
     let address = call.thread().clear_tid;
     if call.write(address, &[0; 4]).is_ok() {
         futex::wake_one(call, address);
@@ -64,7 +64,7 @@ pub(crate) fn end_process(kernel: &mut Kernel, platform: &mut dyn Platform, pid:
     // Only other processes can notice abandoned locks.
     if kernel.tasks.memory(space).areas().any(|area| area.is_shared && area.protection & 2 != 0) {
         for tid in kernel.tasks.tids(pid) {
-            futex::abandon_locks(&mut Call::idle(kernel, platform, tid));
+            futex::exit_robust_list(&mut Call::idle(kernel, platform, tid));
         }
     }
     forget_threads(kernel, platform, pid);
@@ -106,7 +106,7 @@ enum Children {
     Group(Pid),
 }
 
-/// The number and the status of a child with news. `None` if there is none and `WNOHANG` is set.
+/// The number and the status of a child that has changed its state. `None` if there is none and `WNOHANG` is set.
 fn wait(call: &mut Call<'_>, children: Children, flags: u64) -> Outcome<Option<(Pid, u32)>> {
     let is_meant = |pid: Pid, parent: Pid, group: Pid| {
         parent == call.pid
@@ -129,9 +129,9 @@ fn wait(call: &mut Call<'_>, children: Children, flags: u64) -> Outcome<Option<(
     {
         has_children = true;
         let is_wanted =
-            |news: &u32| flags & if *news == CONTINUED { WCONTINUED } else { WSTOPPED } != 0;
-        if let Some(status) = child.news.filter(is_wanted) {
-            child.news.take_if(|_| flags & WNOWAIT == 0);
+            |status: &u32| flags & if *status == CONTINUED { WCONTINUED } else { WSTOPPED } != 0;
+        if let Some(status) = child.unreported_status.filter(is_wanted) {
+            child.unreported_status.take_if(|_| flags & WNOWAIT == 0);
             return Ok(Some((*pid, status)));
         }
     }

@@ -129,7 +129,7 @@ fn copy_process(call: &mut Call<'_>, pid: Pid, flags: u64) {
         vfork_parent: (flags & CLONE_VFORK != 0).then_some(call.tid),
         death_signal: None,
         pending: Vec::new(),
-        news: None,
+        unreported_status: None,
         timers: BTreeMap::new(),
         started: call.kernel.now(),
         cpu_time: 0,
@@ -166,7 +166,7 @@ impl Call<'_> {
         VECTOR_AREAS.start + area * self.platform.vector_size()
     }
 
-    /// Gives the processor the caller's vector registers.
+    /// Gives the CPU the caller's vector registers.
     pub(super) fn activate_vectors(&mut self) {
         let previous = self.kernel.tasks.memory(self.space).vectors_of.replace(self.tid);
         if previous == Some(self.tid) {

@@ -138,7 +138,7 @@ pub(crate) fn set_robust_list(call: &mut Call<'_>, head: u64) -> Outcome {
 }
 
 /// Marks the robust mutexes of an ending thread, so that their next owners know.
-pub(super) fn abandon_locks(call: &mut Call<'_>) -> Option<()> {
+pub(super) fn exit_robust_list(call: &mut Call<'_>) -> Option<()> {
     const WAITERS: u32 = 1 << 31;
     const OWNER_DIED: u32 = 1 << 30;
     let head = call.thread().robust_list;

@@ -1,7 +1,7 @@
 //! Faults that stop a thread just before a call, while all others go on.
 //!
 //! A race is often open for a single call on a path that is seldom taken. So a fault can choose
-//! places instead of calls, as `BUGGIFY` does in FoundationDB, and prefers the rare ones.
+//! call sites instead of calls, as `BUGGIFY` does in FoundationDB, and prefers the rare ones.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use crate::syscalls as table;
 
 const GROUPS: u64 = 16;
 
-/// A place holds this many visits, and then each one with a chance that falls with their number.
+/// A call site holds this many visits, and then each one with a chance that falls with their number.
 const RARE_VISITS: u64 = 4;
 
 /// The depth of the stack tells the callers of a library's wrapper apart. Stacks begin at
@@ -27,13 +27,13 @@ const STACK_ALIGNMENT: u64 = 2048;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Holds {
     pub(crate) once: Option<Hold>,
-    /// How long each group of places holds a thread.
+    /// How long each group of call sites holds a thread.
     spans: BTreeMap<u64, Nanos>,
     visits: BTreeMap<u64, u64>,
 }
 
 impl Holds {
-    pub(crate) fn add_places(&mut self, group: u8, span: Nanos) {
+    pub(crate) fn add_call_sites(&mut self, group: u8, span: Nanos) {
         self.spans.insert(u64::from(group) % GROUPS, span);
     }
 
@@ -61,10 +61,10 @@ fn visit(call: &mut Call<'_>, number: Sysno) -> Option<Nanos> {
     }
     let Registers(caller) = call.thread().registers;
     let words = [number as u64, caller[Registers::RIP], caller[Registers::RSP] % STACK_ALIGNMENT];
-    let place = xxh3_64(words.map(u64::to_le_bytes).as_flattened());
+    let site = xxh3_64(words.map(u64::to_le_bytes).as_flattened());
     let holds = &mut call.kernel.scheduler.holds;
-    let span = *holds.spans.get(&(place % GROUPS))?;
-    let visits = holds.visits.entry(place).or_default();
+    let span = *holds.spans.get(&(site % GROUPS))?;
+    let visits = holds.visits.entry(site).or_default();
     *visits += 1;
-    (call.kernel.seed.below(*visits, "hold", &[place, *visits]) < RARE_VISITS).then_some(span)
+    (call.kernel.seed.below(*visits, "hold", &[site, *visits]) < RARE_VISITS).then_some(span)
 }

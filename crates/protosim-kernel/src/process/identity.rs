@@ -90,7 +90,7 @@ pub(crate) fn arch_prctl(call: &mut Call<'_>, command: u32, address: u64) -> Out
         0x1002 => registers[Registers::FS_BASE] = segment_base(address)?,
         0x1003 => call.write(address, &fs.to_le_bytes())?,
         0x1004 => call.write(address, &gs.to_le_bytes())?,
-        // The others concern features that the simulated processor lacks.
+        // The others concern features that the simulated CPU lacks.
         _ => return Err(Errno::EINVAL.into()),
     }
     Ok(0)

@@ -7,13 +7,13 @@ use syscalls::Errno;
 use syscalls::x86_64::Sysno;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::delivery::{Fate, SA_RESTART};
+use super::delivery::{SA_RESTART, SignalOutcome};
 use super::holds::{self, Holds};
 use super::signal::{self, Info};
 use super::{Blocked, Pid, Signal, State, Thread, time};
 use crate::call::{Attempt, Call, OnSignal, Stop};
 use crate::clock::{MICROSECOND, MILLISECOND, Nanos};
-use crate::event::Event;
+use crate::event::{Event, RunError};
 use crate::kernel::Kernel;
 use crate::platform::{Platform, Registers, Trap, Turn};
 use crate::{fs, net, poll, syscalls as table};
@@ -26,10 +26,10 @@ const CLOCK_READS_PER_TURN: u32 = 128;
 /// Choices are keyed by periods, so that a run returns to its course after a small difference.
 const PERIOD: Nanos = 10 * MILLISECOND;
 
-/// A thread that polls in vain more often than this rests in between, each time twice as long. A
+/// A thread that polls without progress more often than this backs off exponentially. A
 /// busy loop would otherwise cost ten real seconds for each simulated one.
-const POLLS_WITHOUT_REST: u32 = 16;
-const LONGEST_REST: Nanos = 4 * MILLISECOND;
+const POLLS_WITHOUT_BACKOFF: u32 = 16;
+const BACKOFF_MAX: Nanos = 4 * MILLISECOND;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Scheduler {
@@ -52,11 +52,11 @@ impl Thread {
         }
     }
 
-    /// Counts a step without progress, and returns how long the thread rests.
-    fn poll(&mut self) -> Nanos {
+    /// Counts a step without progress, and returns how long the thread backs off.
+    fn back_off(&mut self) -> Nanos {
         self.polls = self.polls.saturating_add(1);
-        let excess = self.polls.checked_sub(POLLS_WITHOUT_REST);
-        excess.map_or(0, |excess| (MICROSECOND << excess.min(20)).min(LONGEST_REST))
+        let excess = self.polls.checked_sub(POLLS_WITHOUT_BACKOFF);
+        excess.map_or(0, |excess| (MICROSECOND << excess.min(20)).min(BACKOFF_MAX))
     }
 }
 
@@ -210,18 +210,17 @@ fn execute(call: &mut Call<'_>) {
             call.fault(Info { signal: Signal(signal), code, fields: [address, 0] }, exception);
         }
         Trap::Preempted => {
-            call.thread().state = State::Running { from: now + call.thread().poll() }
+            call.thread().state = State::Running { from: now + call.thread().back_off() }
         }
         Trap::Spinning => {
-            // Each look at a spin loop takes many single steps, so the first rest is long already.
+            // Each look at a spin loop takes many single steps, so the first backoff is long already.
             let thread = call.thread();
-            thread.polls = thread.polls.max(POLLS_WITHOUT_REST + 7);
-            thread.state = State::Running { from: now + thread.poll() };
+            thread.polls = thread.polls.max(POLLS_WITHOUT_BACKOFF + 7);
+            thread.state = State::Running { from: now + thread.back_off() };
         }
-        Trap::Failed(reason) => {
-            let reason =
-                format!("{} (thread {}): {reason}", call.process().program.clone(), call.tid);
-            call.kernel.events.push(Event::Failed(reason));
+        Trap::Failed(failure) => {
+            let program = call.process().program.clone();
+            call.kernel.events.push(Event::Failed(RunError { program, thread: call.tid, failure }));
             call.kernel.scheduler.has_failed = true;
         }
     }
@@ -271,7 +270,7 @@ fn serve(call: &mut Call<'_>) {
         thread.mask = mask;
     }
     if made_no_progress {
-        thread.state = State::Running { from: now + thread.poll() };
+        thread.state = State::Running { from: now + thread.back_off() };
     } else {
         thread.polls = 0;
     }
@@ -286,19 +285,24 @@ fn block(
     until: Option<Nanos>,
     on_signal: OnSignal,
 ) -> Option<Result<u64, Errno>> {
-    let fate =
-        if on_signal == OnSignal::Wait { Fate::Undisturbed } else { call.apply_default_actions() };
+    let outcome = if on_signal == OnSignal::Wait {
+        SignalOutcome::NoSignal
+    } else {
+        call.apply_default_actions()
+    };
     let thread = call.kernel.tasks.threads.get_mut(&call.tid)?;
-    match (fate, on_signal) {
-        (Fate::Interrupted(_), OnSignal::Return(value)) => Some(Ok(value)),
-        (Fate::Interrupted(action), OnSignal::Restart) if action.flags & SA_RESTART != 0 => {
+    match (outcome, on_signal) {
+        (SignalOutcome::Interrupted(_), OnSignal::Return(value)) => Some(Ok(value)),
+        (SignalOutcome::Interrupted(action), OnSignal::Restart)
+            if action.flags & SA_RESTART != 0 =>
+        {
             // The program makes the call again when the handler has returned.
             thread.registers.0[Registers::RIP] -= 2;
             thread.waiter = None;
             None
         }
-        (Fate::Interrupted(_), _) => Some(Err(Errno::EINTR)),
-        (Fate::Undisturbed | Fate::Halted, _) => {
+        (SignalOutcome::Interrupted(_), _) => Some(Err(Errno::EINTR)),
+        (SignalOutcome::NoSignal | SignalOutcome::Halted, _) => {
             let mut attempt = Attempt { is_retry: true, ..std::mem::take(&mut call.attempt) };
             attempt.hold_file(call.kernel);
             let until = until.map(|until| until.max(call.kernel.clocks.monotonic + 1));

@@ -172,7 +172,7 @@ pub(super) fn send(kernel: &mut Kernel, pid: Pid, tid: Option<Pid>, info: Info) 
         let process = kernel.tasks.process(pid);
         process.pending.retain(|info| info.signal.default_effect() != Effect::Stop);
         if std::mem::take(&mut process.is_stopped) {
-            tell_parent(kernel, pid, CONTINUED);
+            notify_parent(kernel, pid, CONTINUED);
         }
     }
     let tasks = &mut kernel.tasks;
@@ -200,9 +200,9 @@ pub(crate) fn send_from_outside(kernel: &mut Kernel, pid: Pid, signal: Signal) {
 }
 
 /// Reports that a process has stopped or continued.
-pub(super) fn tell_parent(kernel: &mut Kernel, pid: Pid, status: u32) {
+pub(super) fn notify_parent(kernel: &mut Kernel, pid: Pid, status: u32) {
     kernel.changes += 1;
-    kernel.tasks.process(pid).news = Some(status);
+    kernel.tasks.process(pid).unreported_status = Some(status);
     let parent = kernel.tasks.process(pid).parent;
     let action = kernel.tasks.processes.get(&parent).map(|parent| parent.action(Signal::CHLD));
     if action.is_some_and(|action| action.flags & SA_NOCLDSTOP == 0) {

@@ -68,7 +68,7 @@ pub(crate) fn priority_bound(policy: u32, for_real_time: u64) -> Outcome {
     Ok(if is_real_time(policy)? { for_real_time } else { 0 })
 }
 
-/// Writes a zero to each address that is not null: the processor and its node, or a priority.
+/// Writes a zero to each address that is not null: the CPU and its node, or a priority.
 pub(crate) fn write_zeros(call: &mut Call<'_>, results: &[u64]) -> Outcome {
     results.iter().try_for_each(|result| call.write_optional(*result, &[0; 4]))?;
     Ok(0)

@@ -71,8 +71,8 @@ pub(crate) fn clock_gettime(call: &mut Call<'_>, clock: u64, result: u64) -> Out
     let reading = match ClockId::new(clock)? {
         ClockId::Realtime => call.kernel.clocks.realtime,
         ClockId::Monotonic => call.kernel.now(),
-        ClockId::Processor if is_thread => call.thread().cpu_time,
-        ClockId::Processor => call.process().cpu_time,
+        ClockId::CpuTime if is_thread => call.thread().cpu_time,
+        ClockId::CpuTime => call.process().cpu_time,
     };
     call.write(result, &Record::default().timespec(reading).0)?;
     Ok(0)
@@ -177,7 +177,7 @@ pub(crate) fn setitimer(call: &mut Call<'_>, which: u32, new: u64, old: u64) -> 
 pub(crate) fn timer_create(call: &mut Call<'_>, clock: u64, event: u64, result: u64) -> Outcome {
     const SI_TIMER: i32 = -2;
     let clock = ClockId::new(clock)?;
-    if clock == ClockId::Processor {
+    if clock == ClockId::CpuTime {
         return Err(call.unsupported("on CPU time", Errno::EINVAL));
     }
     let id = call.process().timers.last_key_value().map_or(0, |(last, _)| last + 1);

@@ -213,8 +213,8 @@ impl Guest {
         let end = self.machine.clocks().monotonic + span;
         loop {
             for event in self.machine.run() {
-                if let Event::CrashPoint(words) = event {
-                    self.crash_points.push(words);
+                if let Event::CrashPoint(point) = event {
+                    self.crash_points.push(point.to_string());
                 }
             }
             if let Some(result) = self.state.borrow_mut().result.take() {

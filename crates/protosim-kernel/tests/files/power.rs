@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use protosim_kernel::{Keeps, STRICT_ONLY};
+use protosim_kernel::{Persistence, STRICT_ONLY};
 use syscalls::x86_64::Sysno;
 
 use crate::guest::{Guest, O_DIRECT, O_SYNC, O_TRUNC, SECOND, describe};
@@ -186,9 +186,9 @@ fn memory_is_empty_after_a_power_loss() {
 }
 
 /// Replaces the file `a`, up to a crash point, and cuts the power there.
-fn replace(stops_at: usize, keeps: Keeps) -> (Vec<String>, Vec<(String, Vec<u8>)>) {
+fn replace(stops_at: usize, persistence: Persistence) -> (Vec<String>, Vec<(String, Vec<u8>)>) {
     let mut guest = Guest::new(0);
-    guest.machine.set_keeps(keeps);
+    guest.machine.set_persistence(persistence);
     guest.stops_at = stops_at;
     let (old, new, bytes) = (guest.place(0, b"t"), guest.place(1, b"a"), guest.place(2, b"xy"));
     let calls = [
@@ -216,21 +216,21 @@ fn a_step_ends_at_each_crash_point() {
         "during `fsync` of /data/a",
     ];
     for count in 1..=expected.len() {
-        assert_eq!(replace(count, Keeps::Some).0, expected[..count]);
+        assert_eq!(replace(count, Persistence::Random).0, expected[..count]);
     }
-    assert_eq!(replace(1, Keeps::Everything).1, [("/data/t".to_owned(), Vec::new())]);
+    assert_eq!(replace(1, Persistence::Everything).1, [("/data/t".to_owned(), Vec::new())]);
 }
 
 #[test]
 fn a_power_loss_at_the_end_of_a_sync_keeps_what_it_is_told() {
     let file = |bytes: &[u8]| vec![("/data/a".to_owned(), bytes.to_vec())];
-    for (keeps, expected) in [
-        (Keeps::Nothing, Vec::new()),
-        (Keeps::Names, file(b"")),
-        (Keeps::Sizes, file(b"\0\0")),
-        (Keeps::Contents, Vec::new()),
-        (Keeps::Everything, file(b"xy")),
+    for (persistence, expected) in [
+        (Persistence::Nothing, Vec::new()),
+        (Persistence::Names, file(b"")),
+        (Persistence::Sizes, file(b"\0\0")),
+        (Persistence::Contents, Vec::new()),
+        (Persistence::Everything, file(b"xy")),
     ] {
-        assert_eq!(replace(4, keeps).1, expected, "{keeps:?}");
+        assert_eq!(replace(4, persistence).1, expected, "{persistence:?}");
     }
 }

@@ -1,6 +1,6 @@
-//! Keeps a thread and its stubs on one processor.
+//! Persistence a thread and its stubs on one CPU.
 //!
-//! They never run at the same time, and waking a process on an idle processor costs several times
+//! They never run at the same time, and waking a process on an idle CPU costs several times
 //! as much as a switch on the same one.
 
 use std::os::linux::net::SocketAddrExt as _;
@@ -12,13 +12,13 @@ use nix::unistd::Pid;
 
 const THIS_THREAD: Pid = Pid::from_raw(0);
 
-/// The processors of this process. A thread may have inherited fewer from a restricted one.
+/// The CPUs of this process. A thread may have inherited fewer from a restricted one.
 static ALLOWED: OnceLock<Option<CpuSet>> = OnceLock::new();
 
 /// Restricts the current thread until it is dropped. If Linux refuses, runs are only slower.
 #[derive(Debug)]
 pub(super) struct Affinity {
-    /// An abstract name shows other simulators which processor is taken. It vanishes with its
+    /// An abstract name shows other simulators which CPU is taken. It vanishes with its
     /// owner.
     _claim: Option<UnixDatagram>,
 }
@@ -29,7 +29,7 @@ impl Affinity {
     }
 }
 
-/// Takes one of the processors with the fewest simulators, and prefers the current one.
+/// Takes one of the CPUs with the fewest simulators, and prefers the current one.
 fn claim_processor() -> Option<UnixDatagram> {
     let allowed = (*ALLOWED.get_or_init(|| sched_getaffinity(THIS_THREAD).ok()))?;
     let current = sched_getcpu().ok()?;

@@ -44,9 +44,9 @@ impl Run {
                     }
                     Event::Exited { job: ended, .. } if ended == job => return None,
                     Event::Failed(_) | Event::Crashed { .. } => panic!("{event:?}"),
-                    Event::CrashPoint(words) => {
+                    Event::CrashPoint(point) => {
                         self.crash_points -= 1;
-                        self.stopped = (self.crash_points == 0).then_some(words);
+                        self.stopped = (self.crash_points == 0).then(|| point.to_string());
                     }
                     _ => {}
                 }
@@ -74,7 +74,7 @@ impl Run {
 
     /// Starts the program and makes requests, until it stops or ends.
     fn live(&mut self, requests: u64) -> Result<Job, String> {
-        let job = self.machine.start(&self.command)?;
+        let job = self.machine.start(&self.command).map_err(|error| error.to_string())?;
         let Some(shown) = self.reply(job) else { return Ok(job) };
         self.check(shown)?;
         for _ in 0..requests {
@@ -141,7 +141,7 @@ fn run(host: &Host, mistake: Option<Mistake>, is_strict: bool, seed: u64) -> Res
         report,
     };
     (1..STARTS).try_for_each(|_| run.live_and_die())?;
-    let job = run.machine.start(&run.command)?;
+    let job = run.machine.start(&run.command).map_err(|error| error.to_string())?;
     let shown = run.reply(job).ok_or("the program does not start on a healthy disk")?;
     run.check(shown)
 }

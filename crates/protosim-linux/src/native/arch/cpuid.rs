@@ -1,4 +1,4 @@
-//! The processor that programs see: a Haswell with one core, the same on all hosts.
+//! The CPU that programs see: a Haswell with one core, the same on all hosts.
 //!
 //! Programs choose their code by `cpuid`, so a run repeats elsewhere only if the answers are equal.
 //! The model has no `rdrand`, which cannot be intercepted, and no features that the host lacks.
@@ -104,7 +104,7 @@ pub(crate) fn emulate(Registers(registers): &mut Registers) {
     registers[Registers::RIP] += 2;
 }
 
-/// The features of the model. If the host cannot trap `cpuid`, programs see its own processor.
+/// The features of the model. If the host cannot trap `cpuid`, programs see its own CPU.
 pub(crate) fn describe(traps_cpuid: bool) -> Vec<String> {
     let features = REAL.features.iter().flat_map(|(known, bits)| {
         known
