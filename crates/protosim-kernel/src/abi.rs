@@ -1,94 +1,40 @@
-//! The bytes of C structures, as Linux on x86-64 has them.
+//! The binary interface of Linux: constants, error numbers and the layouts of structures.
+//!
+//! The constants of `linux-raw-sys` are those of the host's CPU. [`crate::arch`] overrides the ones
+//! that differ between CPUs.
 
-use syscalls::Errno;
+mod bytes;
+mod layouts;
+mod vdso;
 
-use crate::clock::{MICROSECOND, Nanos, SECOND};
+pub(crate) use linux_raw_sys::{auxvec::*, general::*, ioctl::*, net::*, prctl::*};
+pub(crate) use syscalls::Errno;
 
-pub(crate) const PAGE: u64 = 4096;
-
-pub(crate) const O_ACCMODE: u32 = 3;
-pub(crate) const O_RDONLY: u32 = 0;
-pub(crate) const O_WRONLY: u32 = 1;
-pub(crate) const O_RDWR: u32 = 2;
-pub(crate) const O_APPEND: u32 = 0o2000;
-pub(crate) const O_NONBLOCK: u32 = 0o4000;
-pub(crate) const O_CLOEXEC: u32 = 0o2_000_000;
+pub(crate) use self::bytes::*;
+pub(crate) use self::layouts::*;
+pub use self::vdso::vdso_image;
+pub(crate) use crate::arch::*;
+pub(crate) use crate::arch::{
+    ARCH_SET_FS, MAP_32BIT, MINSIGSTKSZ, O_DIRECT, O_DIRECTORY, O_LARGEFILE, O_NOFOLLOW,
+};
 
 /// The user and the group of all processes. Many servers refuse to run as root.
 pub(crate) const USER: u32 = 1000;
 
-/// Builds a structure field by field, in little-endian order and without implicit padding.
-#[derive(Debug, Default)]
-pub(crate) struct Record(pub(crate) Vec<u8>);
-
-impl Record {
-    pub(crate) fn u16(self, value: u16) -> Self {
-        self.bytes(&value.to_le_bytes())
-    }
-
-    pub(crate) fn u32(self, value: u32) -> Self {
-        self.bytes(&value.to_le_bytes())
-    }
-
-    pub(crate) fn u64(self, value: u64) -> Self {
-        self.bytes(&value.to_le_bytes())
-    }
-
-    pub(crate) fn bytes(mut self, bytes: &[u8]) -> Self {
-        self.0.extend_from_slice(bytes);
-        self
-    }
-
-    pub(crate) fn timespec(self, time: Nanos) -> Self {
-        self.u64(time / SECOND).u64(time % SECOND)
-    }
-
-    pub(crate) fn timeval(self, time: Nanos) -> Self {
-        self.u64(time / SECOND).u64(time % SECOND / MICROSECOND)
-    }
-
-    /// Appends zeros until the structure has `size` bytes.
-    pub(crate) fn padded(mut self, size: usize) -> Self {
-        self.0.resize(size, 0);
-        self
-    }
+/// Gives constants the type of the argument or the field that holds them.
+macro_rules! retype {
+    ($($module:ident as $type:ty: $($name:ident)*;)*) => {
+        $($(pub(crate) const $name: $type = linux_raw_sys::$module::$name as $type;)*)*
+    };
 }
 
-/// Reads the fields of a structure by their offsets in bytes.
-pub(crate) trait Fields {
-    fn array_at<const N: usize>(&self, offset: usize) -> [u8; N];
-
-    fn u16_at(&self, offset: usize) -> u16 {
-        u16::from_le_bytes(self.array_at(offset))
-    }
-
-    fn u32_at(&self, offset: usize) -> u32 {
-        u32::from_le_bytes(self.array_at(offset))
-    }
-
-    fn u64_at(&self, offset: usize) -> u64 {
-        u64::from_le_bytes(self.array_at(offset))
-    }
-
-    fn timespec_at(&self, offset: usize) -> Result<Nanos, Errno> {
-        nanos(self.u64_at(offset), self.u64_at(offset + 8))
-    }
-
-    fn timeval_at(&self, offset: usize) -> Result<Nanos, Errno> {
-        nanos(self.u64_at(offset), self.u64_at(offset + 8).saturating_mul(MICROSECOND))
-    }
-}
-
-impl Fields for [u8] {
-    fn array_at<const N: usize>(&self, offset: usize) -> [u8; N] {
-        *self[offset..].first_chunk().expect("the caller has read the whole structure")
-    }
-}
-
-/// Like Linux, this saturates at 292 years. So the sum of two times never overflows.
-fn nanos(seconds: u64, fraction: u64) -> Result<Nanos, Errno> {
-    if (seconds as i64) < 0 || fraction >= SECOND {
-        return Err(Errno::EINVAL);
-    }
-    Ok(seconds.saturating_mul(SECOND).saturating_add(fraction).min(i64::MAX as u64))
+retype! {
+    general as usize: NAME_MAX PATH_MAX;
+    general as u64: AT_EMPTY_PATH AT_SYMLINK_FOLLOW AT_SYMLINK_NOFOLLOW CLONE_CHILD_CLEARTID
+        CLONE_CHILD_SETTID CLONE_DETACHED CLONE_FILES CLONE_FS CLONE_PARENT_SETTID CLONE_SETTLS
+        CLONE_SIGHAND CLONE_SYSVSEM CLONE_THREAD CLONE_VFORK CLONE_VM MAP_ANONYMOUS MAP_FIXED
+        MAP_FIXED_NOREPLACE MAP_HUGETLB MAP_SHARED MAP_SYNC MREMAP_FIXED MREMAP_MAYMOVE MS_SYNC
+        SA_NOCLDSTOP SA_NOCLDWAIT SA_NODEFER SA_ONSTACK SA_RESETHAND SA_RESTART TIMER_ABSTIME
+        UTIME_NOW UTIME_OMIT WCONTINUED WEXITED WNOHANG WNOWAIT WSTOPPED;
+    general as u16: F_RDLCK F_UNLCK F_WRLCK;
 }

@@ -1,9 +1,6 @@
 //! A system call in progress: its arguments, the memory of its caller, and how it waits.
 
-use syscalls::Errno;
-use syscalls::x86_64::Sysno;
-
-use crate::abi::{Fields as _, PAGE};
+use crate::abi::*;
 use crate::clock::Nanos;
 use crate::descriptors::{self, FileId, OpenFile};
 use crate::kernel::Kernel;
@@ -99,8 +96,6 @@ pub(crate) struct Call<'a> {
 /// The most bytes that one call transfers. Linux has a higher limit, so callers expect less.
 pub(crate) const TRANSFER_MAX: u64 = 1 << 28;
 
-const PATH_MAX: usize = 4096;
-
 impl Call<'_> {
     pub(crate) fn process(&mut self) -> &mut Process {
         self.kernel.tasks.process(self.pid)
@@ -147,17 +142,18 @@ impl Call<'_> {
         Ok(bytes)
     }
 
-    pub(crate) fn read_u32(&mut self, address: u64) -> Result<u32, Errno> {
-        Ok(self.read(address, 4)?.u32_at(0))
+    pub(crate) fn read_struct<T: Layout>(&mut self, address: u64) -> Result<T, Errno> {
+        Ok(T::from_bytes(&self.read(address, T::SIZE)?))
     }
 
-    pub(crate) fn read_u64(&mut self, address: u64) -> Result<u64, Errno> {
-        Ok(self.read(address, 8)?.u64_at(0))
+    /// Reads a structure, unless the address is null.
+    pub(crate) fn read_optional<T: Layout>(&mut self, address: u64) -> Result<Option<T>, Errno> {
+        (address != 0).then(|| self.read_struct(address)).transpose()
     }
 
     /// Reads a `timespec`, unless the address is null.
     pub(crate) fn read_timespec(&mut self, address: u64) -> Result<Option<Nanos>, Errno> {
-        (address != 0).then(|| self.read(address, 16)?.timespec_at(0)).transpose()
+        self.read_optional(address)?.map(Timespec::get).transpose()
     }
 
     /// Reads a C string of at most `limit` bytes, its terminator included.
@@ -195,11 +191,13 @@ impl Call<'_> {
 
     /// Reads an array of `iovec`.
     pub(crate) fn read_buffers(&mut self, address: u64, count: u64) -> Result<Buffers, Errno> {
-        if count > 1024 {
+        if count > UIO_MAXIOV.into() {
             return Err(Errno::EINVAL);
         }
-        let bytes = self.read(address, count as usize * 16)?;
-        Buffers::new(bytes.chunks(16).map(|part| (part.u64_at(0), part.u64_at(8))))
+        let bytes = self.read(address, count as usize * Iovec::SIZE)?;
+        Buffers::new(
+            bytes.chunks(Iovec::SIZE).map(Iovec::from_bytes).map(|it| (it.base, it.length)),
+        )
     }
 
     /// Copies the contents of `buffers` out of the caller's memory.

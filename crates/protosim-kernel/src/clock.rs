@@ -1,6 +1,6 @@
 //! The clocks of a machine.
 
-use syscalls::Errno;
+use crate::abi::*;
 
 /// A span, or a reading of a clock, in nanoseconds. Deadlines are readings of the monotonic clock.
 pub(crate) type Nanos = u64;
@@ -29,10 +29,14 @@ pub(crate) enum ClockId {
 
 impl ClockId {
     pub(crate) fn new(number: u64) -> Result<Self, Errno> {
-        match number as i32 {
-            0 | 5 | 8 | 11 => Ok(Self::Realtime),
-            1 | 4 | 6 | 7 | 9 => Ok(Self::Monotonic),
-            2 | 3 | ..0 => Ok(Self::CpuTime),
+        match number as u32 {
+            CLOCK_REALTIME | CLOCK_REALTIME_COARSE | CLOCK_REALTIME_ALARM | CLOCK_TAI => {
+                Ok(Self::Realtime)
+            }
+            CLOCK_MONOTONIC | CLOCK_MONOTONIC_RAW | CLOCK_MONOTONIC_COARSE => Ok(Self::Monotonic),
+            CLOCK_BOOTTIME | CLOCK_BOOTTIME_ALARM => Ok(Self::Monotonic),
+            CLOCK_PROCESS_CPUTIME_ID | CLOCK_THREAD_CPUTIME_ID => Ok(Self::CpuTime),
+            _ if (number as i32) < 0 => Ok(Self::CpuTime),
             _ => Err(Errno::EINVAL),
         }
     }

@@ -2,8 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use syscalls::Errno;
-
+use crate::abi::*;
 use crate::call::{BLOCKED, Call, Outcome};
 use crate::descriptors::FileId;
 use crate::event::{Event, Job, Stream};

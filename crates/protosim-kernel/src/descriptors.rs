@@ -3,9 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::{Index, IndexMut};
 
-use syscalls::Errno;
-
-use crate::abi::{O_ACCMODE, O_APPEND, O_CLOEXEC, O_NONBLOCK, O_RDONLY, O_WRONLY};
+use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::console::{self, Console};
 use crate::kernel::Kernel;
@@ -219,22 +217,25 @@ fn set_closes_on_exec(call: &mut Call<'_>, number: u64, value: bool) -> Outcome 
 }
 
 pub(crate) fn fcntl(call: &mut Call<'_>, number: u64, command: u32, argument: u64) -> Outcome {
-    const SETTABLE: u32 = O_APPEND | O_NONBLOCK | 0o40_000 /* O_DIRECT */;
+    const SETTABLE: u32 = O_APPEND | O_NONBLOCK | O_DIRECT;
     let id = call.file_id(number)?;
     match command {
-        0 /* F_DUPFD */ => dup(call, number, argument as u32, false),
-        1030 /* F_DUPFD_CLOEXEC */ => dup(call, number, argument as u32, true),
-        1 /* F_GETFD */ => Ok(call.process().descriptors.0[&(number as u32)].closes_on_exec.into()),
-        2 /* F_SETFD */ => set_closes_on_exec(call, number, argument & 1 != 0),
-        3 /* F_GETFL */ => Ok(call.kernel.files[id].flags.into()),
-        4 /* F_SETFL */ => {
+        F_DUPFD => dup(call, number, argument as u32, false),
+        F_DUPFD_CLOEXEC => dup(call, number, argument as u32, true),
+        F_GETFD => Ok(call.process().descriptors.0[&(number as u32)].closes_on_exec.into()),
+        F_SETFD => set_closes_on_exec(call, number, argument & 1 != 0),
+        F_GETFL => Ok(call.kernel.files[id].flags.into()),
+        F_SETFL => {
             let flags = &mut call.kernel.files[id].flags;
             *flags = *flags & !SETTABLE | argument as u32 & SETTABLE;
             Ok(0)
         }
-        5..=7 | 36..=38 => fs::lock_range(call, id, command, argument),
-        8 /* F_SETOWN, which only matters for SIGIO */ => Ok(0),
-        1031 | 1032 => net::pipe_size(call, id, command, argument),
+        F_GETLK..=F_SETLKW | F_OFD_GETLK..=F_OFD_SETLKW => {
+            fs::lock_range(call, id, command, argument)
+        }
+        // It only matters for `SIGIO`.
+        F_SETOWN => Ok(0),
+        F_SETPIPE_SZ | F_GETPIPE_SZ => net::pipe_size(call, id, command, argument),
         _ => Err(call.unsupported(command, Errno::EINVAL)),
     }
 }
@@ -242,19 +243,19 @@ pub(crate) fn fcntl(call: &mut Call<'_>, number: u64, command: u32, argument: u6
 pub(crate) fn ioctl(call: &mut Call<'_>, number: u64, request: u32, argument: u64) -> Outcome {
     let id = call.file_id(number)?;
     match request {
-        0x5421 /* FIONBIO */ => {
-            let flag = if call.read_u32(argument)? == 0 { 0 } else { O_NONBLOCK };
+        FIONBIO => {
+            let flag = if call.read_struct::<u32>(argument)? == 0 { 0 } else { O_NONBLOCK };
             let flags = &mut call.kernel.files[id].flags;
             *flags = *flags & !O_NONBLOCK | flag;
             Ok(0)
         }
-        0x5450 /* FIONCLEX */ => set_closes_on_exec(call, number, false),
-        0x5451 /* FIOCLEX */ => set_closes_on_exec(call, number, true),
+        FIONCLEX => set_closes_on_exec(call, number, false),
+        FIOCLEX => set_closes_on_exec(call, number, true),
         _ => match call.kernel.files[id].object {
             Object::Node(_) => fs::ioctl(call, id, request, argument),
             Object::Inotify => fs::inotify::ioctl(call, id, request, argument),
             Object::Socket(_) | Object::Pipe(_) => net::ioctl(call, id, request, argument),
-            Object::Console(console) if request == 0x541b /* FIONREAD */ => {
+            Object::Console(console) if request == FIONREAD => {
                 call.write(argument, &console::available(call.kernel, console).to_le_bytes())?;
                 Ok(0)
             }

@@ -1,6 +1,6 @@
 //! The reasons why a machine refuses a request.
 
-use syscalls::Errno;
+use crate::abi::*;
 
 /// A program cannot be started, or a file cannot be installed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

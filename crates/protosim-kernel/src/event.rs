@@ -2,8 +2,7 @@
 
 use std::fmt;
 
-use syscalls::x86_64::Sysno;
-
+use crate::abi::*;
 use crate::net::Packet;
 use crate::platform::Failure;
 use crate::process::Signal;

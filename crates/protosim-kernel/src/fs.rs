@@ -26,8 +26,7 @@ mod tree;
 
 use std::sync::Arc;
 
-use syscalls::Errno;
-
+use crate::abi::*;
 use crate::call::Call;
 use crate::config::Config;
 use crate::descriptors::{FileId, Object};
@@ -56,19 +55,6 @@ pub(crate) use sync::{
 };
 
 use tree::Ino;
-
-const S_IFMT: u32 = 0o170_000;
-const S_IFIFO: u32 = 0o010_000;
-const S_IFCHR: u32 = 0o020_000;
-const S_IFDIR: u32 = 0o040_000;
-const S_IFREG: u32 = 0o100_000;
-const S_IFLNK: u32 = 0o120_000;
-const S_IFSOCK: u32 = 0o140_000;
-
-const O_DSYNC: u32 = 0o10_000;
-const O_DIRECT: u32 = 0o40_000;
-const O_SYNC: u32 = 0o4_000_000;
-const O_PATH: u32 = 0o10_000_000;
 
 /// A clone shares all nodes and pages with its original, until one of the two changes them.
 #[derive(Clone, Debug)]

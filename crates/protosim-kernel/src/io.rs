@@ -1,7 +1,6 @@
 //! Reading from, writing to and polling any kind of open file.
 
-use syscalls::Errno;
-
+use crate::abi::*;
 use crate::call::{Buffers, Call, Outcome};
 use crate::descriptors::{FileId, Object};
 use crate::kernel::Kernel;

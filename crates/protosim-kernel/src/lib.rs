@@ -14,6 +14,7 @@
 )]
 
 mod abi;
+mod arch;
 mod call;
 mod clock;
 mod config;

@@ -23,8 +23,7 @@ mod udp;
 mod unix;
 mod wire;
 
-use syscalls::Errno;
-
+use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::descriptors::{FileId, Object};
 use crate::kernel::Kernel;
@@ -108,9 +107,6 @@ pub(crate) fn write(call: &mut Call<'_>, file: FileId, bytes: &[u8]) -> Outcome 
 }
 
 pub(crate) fn ioctl(call: &mut Call<'_>, file: FileId, request: u32, argument: u64) -> Outcome {
-    const FIONREAD: u32 = 0x541b;
-    const TIOCOUTQ: u32 = 0x5411;
-    const SIOCATMARK: u32 = 0x8905;
     let net = &call.kernel.net;
     let count = match (&call.kernel.files[file].object, request) {
         (Object::Pipe(end), FIONREAD) => pipe::unread(net, *end),
@@ -121,7 +117,7 @@ pub(crate) fn ioctl(call: &mut Call<'_>, file: FileId, request: u32, argument: u
         (Object::Socket(SocketId::Unix(key)), TIOCOUTQ) => net.unix.in_flight(*key),
         (Object::Socket(_), TIOCOUTQ | SIOCATMARK) => 0,
         (Object::Socket(_), 0x8910..=0x89ff) => return interfaces::ioctl(call, request, argument),
-        (_, 0x5452 /* FIOASYNC */) => {
+        (_, FIOASYNC) => {
             // nginx needs the request to succeed, and does without the signal.
             call.kernel.unsupported("SIGIO".to_owned());
             return Ok(0);

@@ -4,6 +4,8 @@
 use std::fmt::Debug;
 use std::ops::Range;
 
+pub use crate::abi::vdso_image;
+pub use crate::arch::Registers;
 use crate::clock::Clocks;
 pub use crate::syscalls::{Argument, arguments};
 
@@ -20,30 +22,6 @@ pub const VECTOR_AREAS: Range<u64> = ADDRESS_END + (1 << 32)..ADDRESS_END + (1 <
 /// Identifies an address space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Space(pub u32);
-
-/// The general registers of a thread. The first 18 have the order of Linux's `sigcontext`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Registers(pub [u64; 20]);
-
-#[expect(missing_docs, reason = "these are the processor's names")]
-impl Registers {
-    pub const R8: usize = 0;
-    pub const R9: usize = 1;
-    pub const R10: usize = 2;
-    pub const R11: usize = 3;
-    pub const RDI: usize = 8;
-    pub const RSI: usize = 9;
-    pub const RBP: usize = 10;
-    pub const RBX: usize = 11;
-    pub const RDX: usize = 12;
-    pub const RAX: usize = 13;
-    pub const RCX: usize = 14;
-    pub const RSP: usize = 15;
-    pub const RIP: usize = 16;
-    pub const FLAGS: usize = 17;
-    pub const FS_BASE: usize = 18;
-    pub const GS_BASE: usize = 19;
-}
 
 /// What a thread needs in order to run without the kernel for a while.
 #[derive(Clone, Copy, Debug)]

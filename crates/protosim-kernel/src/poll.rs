@@ -5,9 +5,7 @@ pub(crate) mod eventfd;
 pub(crate) mod select;
 pub(crate) mod timerfd;
 
-use syscalls::Errno;
-
-use crate::abi::Fields as _;
+use crate::abi::*;
 use crate::call::{BLOCKED, Call, OnSignal, Outcome, Stop};
 use crate::clock::{MILLISECOND, Nanos};
 use crate::descriptors::{FileId, Object};

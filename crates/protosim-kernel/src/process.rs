@@ -21,8 +21,6 @@ pub(crate) mod time;
 
 use std::collections::BTreeMap;
 
-use syscalls::x86_64::Sysno;
-
 pub(crate) use self::address_space::AddressSpace;
 use self::delivery::AlternateStack;
 use self::futex::Waiter;
@@ -34,6 +32,7 @@ use self::signal::{Action, Info};
 pub(crate) use self::signal::{SignalSet, send_from_outside};
 pub(crate) use self::signal_calls::{read_signals, signal_readiness};
 use self::time::Timer;
+use crate::abi::*;
 use crate::call::{Attempt, OnSignal};
 use crate::clock::Nanos;
 use crate::descriptors::Descriptors;
@@ -152,11 +151,6 @@ impl Thread {
             was_spinning: false,
             cpu_time: 0,
         }
-    }
-
-    fn arguments(&self) -> [u64; 6] {
-        use Registers as R;
-        [R::RDI, R::RSI, R::RDX, R::R10, R::R8, R::R9].map(|register| self.registers.0[register])
     }
 }
 

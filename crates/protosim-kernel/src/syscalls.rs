@@ -2,11 +2,10 @@
 //!
 //! No syscall reaches the host: one that is not in [`table`] gets `ENOSYS`.
 
+use crate::abi::*;
+
 mod table;
 pub(crate) mod trace;
-
-use syscalls::Errno;
-use syscalls::x86_64::Sysno;
 
 pub(crate) use self::table::{declaration, dispatch};
 

@@ -13,7 +13,6 @@ mod pool;
 mod shared_memory;
 mod spin;
 mod stub;
-mod vdso;
 
 use std::cell::{RefCell, RefMut};
 use std::fs::File;

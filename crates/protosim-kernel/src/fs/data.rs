@@ -1,16 +1,13 @@
 //! The calls that read and change the bytes of files.
 
-use syscalls::Errno;
-use syscalls::x86_64::Sysno;
-
 use super::file::{Change, Edit, SIZE_MAX};
 use super::image::SECTOR;
 use super::path::{At, WRITE};
 use super::sync::{self, Scope};
 use super::tree::{Device, Ino, Kind, Volume};
-use super::{Node, O_DIRECT, O_DSYNC, O_PATH, O_SYNC, S_IFDIR, S_IFMT, S_IFREG, Vfs};
-use super::{disk, handle, host, inotify, is_assertions, mapping, node_of, usable};
-use crate::abi::{O_APPEND, PAGE};
+use super::{Node, Vfs};
+use super::{disk, handle, host, is_assertions, mapping, node_of, usable};
+use crate::abi::*;
 use crate::call::{Call, OnSignal, Outcome, Stop};
 use crate::descriptors::FileId;
 use crate::io;
@@ -31,7 +28,7 @@ pub(super) fn record(kernel: &mut Kernel, ino: Ino, call: Sysno, edit: Edit) {
 }
 
 fn change(call: &mut Call<'_>, ino: Ino, edit: Edit) {
-    call.kernel.fs.notify(ino, inotify::MODIFY);
+    call.kernel.fs.notify(ino, IN_MODIFY);
     Vfs::of(call).mirror(ino, &edit);
     record(call.kernel, ino, call.number, edit);
     if call.kernel.fs.tree[ino].volume == Volume::Disk {
@@ -73,7 +70,7 @@ pub(crate) fn read(
                 if !range.is_empty() {
                     check_direct(call, id, ino, start, size)?;
                     disk::check_read(call, ino, &range)?;
-                    call.kernel.fs.notify(ino, inotify::ACCESS);
+                    call.kernel.fs.notify(ino, IN_ACCESS);
                 }
                 mapping::read(call.platform, call.kernel.fs.tree.file(ino), range)
             }
@@ -104,8 +101,8 @@ pub(crate) fn read(
 
 /// The flags of an open file, with those that `pwritev2` adds for one call.
 fn write_flags(call: &Call<'_>, id: FileId) -> u32 {
-    let extra = if call.number == Sysno::pwritev2 { call.args[5] } else { 0 };
-    let added = [(2, O_DSYNC), (4, O_SYNC | O_DSYNC), (0x10, O_APPEND)];
+    let extra = if call.number == Sysno::pwritev2 { call.args[5] as u32 } else { 0 };
+    let added = [(RWF_DSYNC, O_DSYNC), (RWF_SYNC, __O_SYNC | O_DSYNC), (RWF_APPEND, O_APPEND)];
     let added = added.into_iter().filter(|(bit, _)| extra & bit != 0);
     added.fold(call.kernel.files[id].flags, |flags, (_, flag)| flags | flag)
 }
@@ -113,7 +110,7 @@ fn write_flags(call: &Call<'_>, id: FileId) -> u32 {
 pub(crate) fn write(call: &mut Call<'_>, id: FileId, bytes: &[u8], offset: Option<u64>) -> Outcome {
     let Node::Own(ino) = node_of(call.kernel, id) else { return Err(Errno::EBADF.into()) };
     let flags = write_flags(call, id);
-    let scope = if flags & O_SYNC == 0 { Scope::Data(id) } else { Scope::Node(id) };
+    let scope = if flags & __O_SYNC == 0 { Scope::Data(id) } else { Scope::Node(id) };
     if let Some(count) = sync::written(call) {
         return sync::wait(call, scope, count);
     }
@@ -159,15 +156,15 @@ pub(crate) fn lseek(call: &mut Call<'_>, descriptor: u64, offset: i64, whence: u
     let file = file.filter(|file| file.mirror.is_none_or(|mirror| !mirror.is_writable));
     let (start, pages) = (offset as u64, file.map(|file| &file.cache.pages));
     let target = match whence {
-        0 /* SEEK_SET */ => Some(start),
-        1 /* SEEK_CUR */ => position(call.kernel, id).checked_add_signed(offset),
-        2 /* SEEK_END */ => size.checked_add_signed(offset),
-        3 | 4 if start >= size => return Err(Errno::ENXIO.into()),
-        3 /* SEEK_DATA */ => {
+        SEEK_SET => Some(start),
+        SEEK_CUR => position(call.kernel, id).checked_add_signed(offset),
+        SEEK_END => size.checked_add_signed(offset),
+        SEEK_DATA | SEEK_HOLE if start >= size => return Err(Errno::ENXIO.into()),
+        SEEK_DATA => {
             let next = pages.map_or(Some(&0), |it| it.range(start / PAGE..).map(|it| it.0).next());
             Some(start.max(next.ok_or(Errno::ENXIO)? * PAGE))
         }
-        4 /* SEEK_HOLE */ => {
+        SEEK_HOLE => {
             let hole = pages.and_then(|it| (start / PAGE..).find(|page| !it.contains_key(page)));
             Some(hole.map_or(size, |page| (page * PAGE).clamp(start, size)))
         }
@@ -185,7 +182,7 @@ pub(super) fn resize(call: &mut Call<'_>, ino: Ino, size: u64) -> Outcome {
         std::cmp::Ordering::Less => change(call, ino, Edit::Shrink(size)),
         std::cmp::Ordering::Equal => {
             call.kernel.fs.tree[ino].touch(call.kernel.clocks.realtime);
-            call.kernel.fs.notify(ino, inotify::MODIFY);
+            call.kernel.fs.notify(ino, IN_MODIFY);
         }
         std::cmp::Ordering::Greater => change(call, ino, Edit::Grow(size)),
     }
@@ -214,15 +211,12 @@ pub(crate) fn ftruncate(call: &mut Call<'_>, descriptor: u64, size: u64) -> Outc
 }
 
 pub(crate) fn fallocate(call: &mut Call<'_>, fd: u64, mode: u32, start: u64, size: u64) -> Outcome {
-    const KEEP_SIZE: u32 = 1;
-    const PUNCH_HOLE: u32 = 2;
-    const ZERO_RANGE: u32 = 0x10;
     let id = usable(call, fd)?;
-    let (node, action) = (node_of(call.kernel, id), mode & !KEEP_SIZE);
+    let (node, action) = (node_of(call.kernel, id), mode & !FALLOC_FL_KEEP_SIZE);
     let ino = match call.kernel.fs.tree.regular(&node) {
         _ if (start as i64) < 0 || size as i64 <= 0 => Err(Errno::EINVAL),
-        _ if mode == PUNCH_HOLE => Err(Errno::EOPNOTSUPP),
-        _ if ![0, PUNCH_HOLE, ZERO_RANGE].contains(&action) => {
+        _ if mode == FALLOC_FL_PUNCH_HOLE => Err(Errno::EOPNOTSUPP),
+        _ if ![0, FALLOC_FL_PUNCH_HOLE, FALLOC_FL_ZERO_RANGE].contains(&action) => {
             return Err(call.unsupported(format_args!("{mode:#x}"), Errno::EOPNOTSUPP));
         }
         _ if !call.kernel.files[id].is_writable() => Err(Errno::EBADF),
@@ -234,7 +228,7 @@ pub(crate) fn fallocate(call: &mut Call<'_>, fd: u64, mode: u32, start: u64, siz
     let (end, fs) = (start + size, &mut call.kernel.fs);
     let (file, pages) = (fs.tree.file(ino), end.div_ceil(PAGE));
     let (old, zeroed) = (file.cache.size, file.cache.clip(start, size));
-    if action != PUNCH_HOLE && pages > file.reserved {
+    if action != FALLOC_FL_PUNCH_HOLE && pages > file.reserved {
         let present = file.cache.pages.range(file.reserved..pages).count() as u64;
         if pages - file.reserved - present > fs.room(ino) {
             return Err(disk::fail(call, ino, Errno::ENOSPC).into());
@@ -247,7 +241,7 @@ pub(crate) fn fallocate(call: &mut Call<'_>, fd: u64, mode: u32, start: u64, siz
     if action != 0 && !zeroed.is_empty() {
         change(call, ino, Edit::Zero(zeroed));
     }
-    if mode & KEEP_SIZE == 0 && end > old {
+    if mode & FALLOC_FL_KEEP_SIZE == 0 && end > old {
         change(call, ino, Edit::Grow(end));
     }
     Ok(0)
@@ -255,13 +249,12 @@ pub(crate) fn fallocate(call: &mut Call<'_>, fd: u64, mode: u32, start: u64, siz
 
 /// Of all advice, only that to drop the cache has an effect that a program can see.
 pub(crate) fn advise(call: &mut Call<'_>, descriptor: u64, advice: u32) -> Outcome {
-    const DONTNEED: u32 = 4;
     let id = usable(call, descriptor)?;
     let node = node_of(call.kernel, id);
     match call.kernel.fs.tree.regular(&node) {
         None if matches!(node, Node::Unnamed(_)) => return Err(Errno::ESPIPE.into()),
         _ if advice > 5 => return Err(Errno::EINVAL.into()),
-        Some(ino) if advice == DONTNEED => {
+        Some(ino) if advice == POSIX_FADV_DONTNEED => {
             call.kernel.fs.tree.update(ino, super::file::File::evict);
         }
         _ => {}
@@ -272,9 +265,9 @@ pub(crate) fn advise(call: &mut Call<'_>, descriptor: u64, advice: u32) -> Outco
 pub(crate) fn ioctl(call: &mut Call<'_>, id: FileId, request: u32, argument: u64) -> Outcome {
     let node = node_of(call.kernel, id);
     let size = match (request, &node, call.kernel.fs.tree.regular(&node)) {
-        (0x541b /* FIONREAD */, _, Some(ino)) => call.kernel.fs.tree.file(ino).cache.size,
-        (0x541b, Node::Host(path), _) => host::size(call.platform, path),
-        (0x4004_9409 /* FICLONE */, ..) => return Err(Errno::EOPNOTSUPP.into()),
+        (FIONREAD, _, Some(ino)) => call.kernel.fs.tree.file(ino).cache.size,
+        (FIONREAD, Node::Host(path), _) => host::size(call.platform, path),
+        (FICLONE, ..) => return Err(Errno::EOPNOTSUPP.into()),
         _ => return Err(Errno::ENOTTY.into()),
     };
     let left = size.wrapping_sub(*position(call.kernel, id)) as u32;
@@ -286,7 +279,7 @@ pub(crate) fn ioctl(call: &mut Call<'_>, id: FileId, request: u32, argument: u64
 type End = (FileId, u64);
 
 fn copy(call: &mut Call<'_>, from: End, to: End, size: u64) -> Outcome {
-    let mut offset = |address| (address != 0).then(|| call.read_u64(address)).transpose();
+    let mut offset = |address| (address != 0).then(|| call.read_struct::<u64>(address)).transpose();
     let (source, target) = (offset(from.1)?, offset(to.1)?);
     if [source, target].into_iter().flatten().any(|offset| (offset as i64) < 0) {
         return Err(Errno::EINVAL.into());

@@ -3,14 +3,12 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use syscalls::Errno;
-
 use super::FileSystem;
 use super::file::File;
 use super::image::{SECTOR, pieces};
 use super::power::Persistence;
 use super::tree::{Ino, Volume};
-use crate::abi::PAGE;
+use crate::abi::*;
 use crate::call::{Call, OnSignal, Stop};
 use crate::clock::{MICROSECOND, MILLISECOND, Nanos};
 use crate::event::{CrashPoint, Event, Phase};

@@ -4,10 +4,8 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
-use syscalls::x86_64::Sysno;
-
 use super::image::{Image, pages, pieces, within};
-use crate::abi::PAGE;
+use crate::abi::*;
 use crate::kernel::REGION_SIZE;
 
 /// The largest size of a file.

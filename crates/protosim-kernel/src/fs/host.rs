@@ -2,9 +2,7 @@
 
 use std::sync::Arc;
 
-use syscalls::Errno;
-
-use crate::abi::Fields as _;
+use crate::abi::*;
 use crate::clock::{Nanos, SECOND};
 use crate::platform::{HostFile, Platform};
 

@@ -1,10 +1,10 @@
 //! The bytes of a file, as sparse pages that clones share.
 
+use crate::abi::*;
+
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
-
-use crate::abi::PAGE;
 
 /// The unit that a disk writes atomically.
 pub(super) const SECTOR: u64 = 512;

@@ -2,39 +2,15 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use syscalls::Errno;
-
 use super::journal::Link;
 use super::path::{At, READ};
 use super::tree::{Ino, Name};
 use super::{FileSystem, Node, Vfs};
-use crate::abi::{O_CLOEXEC, O_NONBLOCK, Record};
+use crate::abi::*;
 use crate::call::{BLOCKED, Call, Outcome};
 use crate::descriptors::{FileId, Object};
 use crate::kernel::Kernel;
 use crate::poll::{self, Readiness};
-
-pub(super) const ACCESS: u32 = 1;
-pub(super) const MODIFY: u32 = 2;
-pub(super) const ATTRIB: u32 = 4;
-pub(super) const CLOSE_WRITE: u32 = 8;
-pub(super) const CLOSE_NOWRITE: u32 = 0x10;
-pub(super) const OPEN: u32 = 0x20;
-const MOVED_FROM: u32 = 0x40;
-const MOVED_TO: u32 = 0x80;
-const CREATE: u32 = 0x100;
-const DELETE: u32 = 0x200;
-const DELETE_SELF: u32 = 0x400;
-const MOVE_SELF: u32 = 0x800;
-const ALL_EVENTS: u32 = 0xfff;
-const Q_OVERFLOW: u32 = 0x4000;
-const IGNORED: u32 = 0x8000;
-const ONLYDIR: u32 = 1 << 24;
-const DONT_FOLLOW: u32 = 1 << 25;
-const MASK_CREATE: u32 = 1 << 28;
-const MASK_ADD: u32 = 1 << 29;
-const ISDIR: u32 = 1 << 30;
-const ONESHOT: u32 = 1 << 31;
 
 /// The default of `fs.inotify.max_queued_events`.
 const QUEUE_MAX: usize = 16_384;
@@ -58,7 +34,7 @@ impl Instance {
                 let header = Record::default().u32(watch).u32(mask).u32(cookie).u32(length as u32);
                 header.bytes(name).padded(16 + length).0
             }
-            QUEUE_MAX => Record::default().u32(u32::MAX).u32(Q_OVERFLOW).padded(16).0,
+            QUEUE_MAX => Record::default().u32(u32::MAX).u32(IN_Q_OVERFLOW).padded(16).0,
             _ => return,
         };
         if self.queue.back() != Some(&event) {
@@ -72,7 +48,7 @@ impl Instance {
     }
 
     fn remove(&mut self, watch: u32) -> Option<()> {
-        self.watches.remove(&watch).map(|_| self.push(watch, IGNORED, 0, b""))
+        self.watches.remove(&watch).map(|_| self.push(watch, IN_IGNORED, 0, b""))
     }
 }
 
@@ -87,11 +63,11 @@ impl Watchers {
     fn send(&mut self, ino: Ino, event: u32, cookie: u32, name: &[u8]) {
         for instance in self.instances.values_mut() {
             let Some((watch, mask)) = instance.find(&Node::Own(ino)) else { continue };
-            let is_wanted = mask & event & ALL_EVENTS != 0;
+            let is_wanted = mask & event & IN_ALL_EVENTS != 0;
             if is_wanted {
                 instance.push(watch, event, cookie, name);
             }
-            if event == DELETE_SELF || (is_wanted && mask & ONESHOT != 0) {
+            if event == IN_DELETE_SELF || (is_wanted && mask & IN_ONESHOT != 0) {
                 instance.remove(watch);
             }
         }
@@ -100,7 +76,7 @@ impl Watchers {
 
 impl FileSystem {
     fn kind_flag(&self, ino: Ino) -> u32 {
-        if self.tree[ino].entries().is_some() { ISDIR } else { 0 }
+        if self.tree[ino].entries().is_some() { IN_ISDIR } else { 0 }
     }
 
     /// Reports an event of a node to the watches of its directory, and to its own.
@@ -118,17 +94,17 @@ impl FileSystem {
     /// other. `leaving` is the number of names that it is about to lose.
     pub(super) fn notify_release(&mut self, ino: Ino, leaving: u32) {
         if self.tree[ino].links == leaving && self.tree[ino].opens == 0 {
-            self.watchers.send(ino, DELETE_SELF, 0, b"");
+            self.watchers.send(ino, IN_DELETE_SELF, 0, b"");
         }
     }
 
     fn notify_move(&mut self, ino: Ino, from: &Link, to: &Link, replaced: Option<Ino>) {
         self.watchers.last_cookie += 1;
         let (cookie, kind) = (self.watchers.last_cookie, self.kind_flag(ino));
-        self.watchers.send(from.directory, MOVED_FROM | kind, cookie, &from.name);
-        self.watchers.send(to.directory, MOVED_TO | kind, cookie, &to.name);
-        replaced.inspect(|old| self.watchers.send(*old, ATTRIB | kind, 0, b""));
-        self.watchers.send(ino, MOVE_SELF, 0, b"");
+        self.watchers.send(from.directory, IN_MOVED_FROM | kind, cookie, &from.name);
+        self.watchers.send(to.directory, IN_MOVED_TO | kind, cookie, &to.name);
+        replaced.inspect(|old| self.watchers.send(*old, IN_ATTRIB | kind, 0, b""));
+        self.watchers.send(ino, IN_MOVE_SELF, 0, b"");
         replaced.inspect(|old| self.notify_release(*old, 1));
     }
 
@@ -139,15 +115,15 @@ impl FileSystem {
             |directory: Ino, name: &Name| self.tree[directory].entries()?.cache.get(name).copied();
         match links {
             [Link { directory, name, node: Some(_) }] => {
-                self.watchers.send(ino, ATTRIB, 0, b"");
-                self.watchers.send(*directory, CREATE | kind, 0, name);
+                self.watchers.send(ino, IN_ATTRIB, 0, b"");
+                self.watchers.send(*directory, IN_CREATE | kind, 0, name);
             }
             [Link { directory, name, node: None }] => {
-                if kind != ISDIR {
-                    self.watchers.send(ino, ATTRIB, 0, b"");
+                if kind != IN_ISDIR {
+                    self.watchers.send(ino, IN_ATTRIB, 0, b"");
                 }
                 self.notify_release(ino, 1);
-                self.watchers.send(*directory, DELETE | kind, 0, name);
+                self.watchers.send(*directory, IN_DELETE | kind, 0, name);
             }
             [from @ Link { node: Some(other), .. }, to] => {
                 self.notify_move(ino, from, to, None);
@@ -178,22 +154,22 @@ pub(crate) fn close(kernel: &mut Kernel, id: FileId) {
 
 pub(crate) fn add_watch(call: &mut Call<'_>, descriptor: u64, at: At, mask: u32) -> Outcome {
     let id = call.file_id(descriptor)?;
-    if mask == 0 || mask & (MASK_ADD | MASK_CREATE) == MASK_ADD | MASK_CREATE {
+    if mask == 0 || mask & (IN_MASK_ADD | IN_MASK_CREATE) == IN_MASK_ADD | IN_MASK_CREATE {
         return Err(Errno::EINVAL.into());
     }
-    let node = if mask & DONT_FOLLOW == 0 { at } else { at.no_follow() }.node(call)?;
-    if mask & ONLYDIR != 0 && !Vfs::of(call).is_directory(&node) {
+    let node = if mask & IN_DONT_FOLLOW == 0 { at } else { at.no_follow() }.node(call)?;
+    if mask & IN_ONLYDIR != 0 && !Vfs::of(call).is_directory(&node) {
         return Err(Errno::ENOTDIR.into());
     }
     Vfs::of(call).check_access(&node, READ)?;
     let instance = instance(call, id)?;
     let (watch, old) = match instance.find(&node) {
-        Some(_) if mask & MASK_CREATE != 0 => return Err(Errno::EEXIST.into()),
+        Some(_) if mask & IN_MASK_CREATE != 0 => return Err(Errno::EEXIST.into()),
         Some(found) => found,
         None => (instance.last_watch + 1, 0),
     };
     instance.last_watch = instance.last_watch.max(watch);
-    instance.watches.insert(watch, (node, if mask & MASK_ADD == 0 { mask } else { mask | old }));
+    instance.watches.insert(watch, (node, if mask & IN_MASK_ADD == 0 { mask } else { mask | old }));
     Ok(watch.into())
 }
 
@@ -217,7 +193,6 @@ pub(crate) fn read(call: &mut Call<'_>, id: FileId, size: usize) -> Outcome<Vec<
 }
 
 pub(crate) fn ioctl(call: &mut Call<'_>, id: FileId, request: u32, address: u64) -> Outcome {
-    const FIONREAD: u32 = 0x541b;
     if request != FIONREAD {
         return Err(Errno::ENOTTY.into());
     }

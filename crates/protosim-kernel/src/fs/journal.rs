@@ -2,9 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use syscalls::x86_64::Sysno;
-
 use super::tree::{Ino, Name, Tree, Volume};
+use crate::abi::*;
 use crate::clock::{Clocks, Nanos};
 
 /// Sets or removes one name.

@@ -2,16 +2,13 @@
 
 use std::fmt::Write as _;
 
-use syscalls::Errno;
-use syscalls::x86_64::Sysno;
-
 use super::file::File;
 use super::host::EPOCH;
 use super::journal::Link;
 use super::path::Last;
 use super::tree::{Device, Entries, Ino, Kind, ROOT, Tree, Volume};
 use super::{Node, Vfs};
-use crate::abi::{Record, USER};
+use crate::abi::*;
 use crate::clock::Clocks;
 use crate::config::Config;
 use crate::kernel::Kernel;

@@ -3,10 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use syscalls::Errno;
-
-use super::{Node, O_PATH, handle, host, node_of, usable};
-use crate::abi::{Fields as _, Record};
+use super::{Node, handle, host, node_of, usable};
+use crate::abi::*;
 use crate::call::{BLOCKED, Call, Outcome};
 use crate::clock::Nanos;
 use crate::descriptors::FileId;
@@ -97,27 +95,22 @@ pub(crate) fn descriptor_closed(kernel: &mut Kernel, pid: Pid, id: FileId) {
 }
 
 pub(crate) fn flock(call: &mut Call<'_>, descriptor: u64, operation: u32) -> Outcome {
-    const SHARED: u32 = 1;
-    const EXCLUSIVE: u32 = 2;
-    const NONBLOCKING: u32 = 4;
-    const UNLOCK: u32 = 8;
-    let (id, kind) = (usable(call, descriptor)?, operation & !NONBLOCKING);
-    if ![SHARED, EXCLUSIVE, UNLOCK].contains(&kind) {
+    let (id, kind) = (usable(call, descriptor)?, operation & !LOCK_NB);
+    if ![LOCK_SH, LOCK_EX, LOCK_UN].contains(&kind) {
         return Err(Errno::EINVAL.into());
     }
     let Some(node) = handle(call.kernel, id).map(|handle| handle.node.clone()) else {
         return Ok(0);
     };
-    let lock =
-        Lock { node, owner: Owner::Flock(id), range: 0..END, is_exclusive: kind == EXCLUSIVE };
+    let lock = Lock { node, owner: Owner::Flock(id), range: 0..END, is_exclusive: kind == LOCK_EX };
     // Linux gives up the old lock before it waits for the new one.
     let locks = &mut call.kernel.fs.locks;
     let count = locks.held.len();
     locks.release(&lock);
     call.kernel.changes += u64::from(locks.held.len() < count);
     match locks.obstacle(&lock) {
-        _ if kind == UNLOCK => {}
-        Some(_) if operation & NONBLOCKING != 0 => return Err(Errno::EAGAIN.into()),
+        _ if kind == LOCK_UN => {}
+        Some(_) if operation & LOCK_NB != 0 => return Err(Errno::EAGAIN.into()),
         Some(_) => return Err(BLOCKED),
         None => locks.take(lock),
     }
@@ -125,17 +118,17 @@ pub(crate) fn flock(call: &mut Call<'_>, descriptor: u64, operation: u32) -> Out
 }
 
 /// The range of a `struct flock`.
-fn range(call: &mut Call<'_>, id: FileId, request: &[u8]) -> Result<Range<u64>, Errno> {
+fn range(call: &mut Call<'_>, id: FileId, request: &Flock) -> Result<Range<u64>, Errno> {
     let (node, tree) = (node_of(call.kernel, id), &call.kernel.fs.tree);
-    let base = match (request.u16_at(2), &node) {
-        (0, _) => 0,
-        (1, _) => handle(call.kernel, id).map_or(0, |handle| handle.position),
-        (2, Node::Host(path)) => host::size(call.platform, path),
-        (2, _) => tree.regular(&node).map_or(0, |ino| tree.file(ino).cache.size),
+    let base = match (u32::from(request.whence), &node) {
+        (SEEK_SET, _) => 0,
+        (SEEK_CUR, _) => handle(call.kernel, id).map_or(0, |handle| handle.position),
+        (SEEK_END, Node::Host(path)) => host::size(call.platform, path),
+        (SEEK_END, _) => tree.regular(&node).map_or(0, |ino| tree.file(ino).cache.size),
         _ => return Err(Errno::EINVAL),
     };
-    let start = i128::from(base) + i128::from(request.u64_at(8) as i64);
-    let (start, end) = match i128::from(request.u64_at(16) as i64) {
+    let start = i128::from(base) + i128::from(request.start);
+    let (start, end) = match i128::from(request.length) {
         0 => (start, END.into()),
         length => (start.min(start + length), start.max(start + length)),
     };
@@ -170,30 +163,33 @@ fn wait(call: &mut Call<'_>, wanted: Lock) -> Outcome {
 
 /// `F_GETLK`, `F_SETLK`, `F_SETLKW` and their `F_OFD_` forms.
 pub(crate) fn lock_range(call: &mut Call<'_>, id: FileId, command: u32, address: u64) -> Outcome {
-    const READ: u16 = 0;
-    const WRITE: u16 = 1;
-    const UNLOCK: u16 = 2;
-    let request = call.read(address, 32)?;
-    let (kind, range) = (request.u16_at(0), range(call, id, &request)?);
-    let owner = if command < 36 { Owner::Process(call.pid) } else { Owner::File(id) };
-    let (is_test, waits) = (matches!(command, 5 | 36), matches!(command, 7 | 38));
-    if kind > UNLOCK || (is_test && kind == UNLOCK) || (command >= 36 && request.u32_at(24) != 0) {
+    let request: Flock = call.read_struct(address)?;
+    let (kind, range) = (request.kind, range(call, id, &request)?);
+    let owner = if command < F_OFD_GETLK { Owner::Process(call.pid) } else { Owner::File(id) };
+    let (is_test, waits) =
+        (matches!(command, F_GETLK | F_OFD_GETLK), matches!(command, F_SETLKW | F_OFD_SETLKW));
+    if kind > F_UNLCK
+        || (is_test && kind == F_UNLCK)
+        || (command >= F_OFD_GETLK && request.pid != 0)
+    {
         return Err(Errno::EINVAL.into());
     }
-    let lock = Lock { node: node_of(call.kernel, id), owner, range, is_exclusive: kind == WRITE };
+    let lock = Lock { node: node_of(call.kernel, id), owner, range, is_exclusive: kind == F_WRLCK };
     let (file, locks) = (&call.kernel.files[id], &mut call.kernel.fs.locks);
-    let is_allowed = (kind != READ || file.is_readable()) && (kind != WRITE || file.is_writable());
+    let is_allowed =
+        (kind != F_RDLCK || file.is_readable()) && (kind != F_WRLCK || file.is_writable());
     match locks.obstacle(&lock) {
         _ if file.flags & O_PATH != 0 => return Err(Errno::EBADF.into()),
-        None if is_test => call.write(address, &UNLOCK.to_le_bytes())?,
+        None if is_test => call.write(address, &F_UNLCK.to_le_bytes())?,
         Some(Lock { owner, range, is_exclusive, .. }) if is_test => {
             let pid = if let Owner::Process(pid) = owner { *pid } else { u32::MAX };
             let length = if range.end == END { 0 } else { range.end - range.start };
-            let record = Record::default().u16((*is_exclusive).into()).padded(8).u64(range.start);
-            call.write(address, &record.u64(length).u32(pid).0)?;
+            let (kind, start) = ((*is_exclusive).into(), range.start as i64);
+            let found = Flock { kind, whence: 0, start, length: length as i64, pid, ..request };
+            call.write(address, &found.to_bytes())?;
         }
         _ if !is_allowed => return Err(Errno::EBADF.into()),
-        _ if kind == UNLOCK => locks.release(&lock),
+        _ if kind == F_UNLCK => locks.release(&lock),
         Some(_) if waits => return wait(call, lock),
         Some(_) => return Err(Errno::EAGAIN.into()),
         None => locks.take(lock),

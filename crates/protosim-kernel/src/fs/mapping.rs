@@ -6,14 +6,11 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use syscalls::Errno;
-use syscalls::x86_64::Sysno;
-
 use super::file::{Edit, File, Mirror, SIZE_MAX};
 use super::image::{pages, pieces};
 use super::tree::{Device, Ino, Kind, Volume};
-use super::{Node, O_PATH, Vfs, data, node_of, sync};
-use crate::abi::PAGE;
+use super::{Node, Vfs, data, node_of, sync};
+use crate::abi::*;
 use crate::call::Call;
 use crate::descriptors::FileId;
 use crate::platform::{Backing, Platform};

@@ -1,15 +1,11 @@
 //! The calls that make, remove and list names.
 
-use syscalls::Errno;
-
 use super::file::File;
 use super::journal::Link;
 use super::path::{self, At, Last, Place, Target, WRITE};
 use super::tree::{Entries, Ino, Kind, Volume};
-use super::{
-    Node, S_IFDIR, S_IFIFO, S_IFMT, S_IFREG, S_IFSOCK, Vfs, disk, handle, proc, status, usable,
-};
-use crate::abi::Record;
+use super::{Node, Vfs, disk, handle, proc, status, usable};
+use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::descriptors::Object;
 
@@ -93,7 +89,6 @@ pub(crate) fn find_socket(call: &mut Call<'_>, path: &[u8]) -> Result<u64, Errno
 }
 
 pub(crate) fn link(call: &mut Call<'_>, old: At, new: At, flags: u64) -> Outcome {
-    const AT_SYMLINK_FOLLOW: u64 = 0x400;
     if flags as u32 & !0x1400 != 0 {
         return Err(Errno::EINVAL.into());
     }
@@ -138,7 +133,6 @@ fn check_removal(call: &Call<'_>, ino: Ino, is_directory: bool) -> Result<(), Er
 }
 
 pub(crate) fn unlink(call: &mut Call<'_>, at: At, flags: u32) -> Outcome {
-    const AT_REMOVEDIR: u32 = 0x200;
     if flags & !AT_REMOVEDIR != 0 {
         return Err(Errno::EINVAL.into());
     }
@@ -162,9 +156,7 @@ pub(crate) fn unlink(call: &mut Call<'_>, at: At, flags: u32) -> Outcome {
 }
 
 pub(crate) fn rename(call: &mut Call<'_>, old: At, new: At, flags: u32) -> Outcome {
-    const NOREPLACE: u32 = 1;
-    const EXCHANGE: u32 = 2;
-    if flags > EXCHANGE {
+    if flags > RENAME_EXCHANGE {
         return Err(Errno::EINVAL.into());
     }
     let (old, new) = (old.place(call, Last::Name)?, new.place(call, Last::Name)?);
@@ -185,20 +177,20 @@ pub(crate) fn rename(call: &mut Call<'_>, old: At, new: At, flags: u32) -> Outco
     let is_directory = tree[ino].entries().is_some();
     let contains = |outer: Ino, inner: Ino| tree.ancestry(inner).any(|above| above == outer);
     match other {
-        Some(_) if flags == NOREPLACE => Err(Errno::EEXIST),
-        None if flags == EXCHANGE => Err(Errno::ENOENT),
+        Some(_) if flags == RENAME_NOREPLACE => Err(Errno::EEXIST),
+        None if flags == RENAME_EXCHANGE => Err(Errno::ENOENT),
         _ if !is_directory && (old.has_slash || new.has_slash) => Err(Errno::ENOTDIR),
         _ if contains(ino, to) => Err(Errno::EINVAL),
         Some(other) if contains(other, from) => {
-            Err(if flags == EXCHANGE { Errno::EINVAL } else { Errno::ENOTEMPTY })
+            Err(if flags == RENAME_EXCHANGE { Errno::EINVAL } else { Errno::ENOTEMPTY })
         }
         Some(other) if other == ino => return Ok(0),
-        Some(other) if flags != EXCHANGE => check_removal(call, other, is_directory),
+        Some(other) if flags != RENAME_EXCHANGE => check_removal(call, other, is_directory),
         _ => Ok(()),
     }?;
     Vfs::of(call).writable_directory(&old.directory)?;
     Vfs::of(call).writable_directory(&new.directory)?;
-    let left = other.filter(|_| flags == EXCHANGE);
+    let left = other.filter(|_| flags == RENAME_EXCHANGE);
     relink(call, ino, vec![Link::new(from, &old.name, left), Link::new(to, &new.name, Some(ino))]);
     Ok(0)
 }

@@ -2,14 +2,12 @@
 
 use std::sync::Arc;
 
-use syscalls::Errno;
-
 use super::file::File;
 use super::path::{self, At, EXECUTE, Last, READ, WRITE};
 use super::tree::{Device, Kind, ROOT, Volume};
-use super::{Handle, Node, O_DSYNC, O_PATH, O_SYNC, S_IFDIR, S_IFIFO, S_IFLNK, S_IFMT, S_IFREG};
-use super::{S_IFSOCK, Vfs, data, inotify, names};
-use crate::abi::{O_ACCMODE, O_CLOEXEC, O_RDONLY, O_RDWR, O_WRONLY};
+use super::{Handle, Node};
+use super::{Vfs, data, names};
+use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::console::Console;
 use crate::descriptors::{FileId, Object};
@@ -18,22 +16,13 @@ use crate::kernel::Kernel;
 use crate::net;
 use crate::platform::Platform;
 
-const O_CREAT: u32 = 0o100;
-const O_EXCL: u32 = 0o200;
-const O_NOCTTY: u32 = 0o400;
-const O_TRUNC: u32 = 0o1000;
-const O_LARGEFILE: u32 = 0o100_000;
-const O_DIRECTORY: u32 = 0o200_000;
-const O_NOFOLLOW: u32 = 0o400_000;
-const O_TMPFILE: u32 = 0o20_000_000;
-
 /// Makes the state of an open file, which [`close`] must get back.
 fn attach(kernel: &mut Kernel, node: Node, flags: u32) -> Object {
-    let is_linkable = flags & (O_TMPFILE | O_EXCL) == O_TMPFILE;
+    let is_linkable = flags & (__O_TMPFILE | O_EXCL) == __O_TMPFILE;
     let close_event = match flags & (O_PATH | O_ACCMODE) {
         O_PATH => 0,
-        O_RDONLY => inotify::CLOSE_NOWRITE,
-        _ => inotify::CLOSE_WRITE,
+        O_RDONLY => IN_CLOSE_NOWRITE,
+        _ => IN_CLOSE_WRITE,
     };
     let mut seen_errors = 0;
     if let Node::Own(ino) = node {
@@ -41,7 +30,7 @@ fn attach(kernel: &mut Kernel, node: Node, flags: u32) -> Object {
         inode.opens += 1;
         seen_errors = inode.file().map_or(0, |file| file.reported_errors);
         if flags & O_PATH == 0 {
-            kernel.fs.notify(ino, inotify::OPEN);
+            kernel.fs.notify(ino, IN_OPEN);
         }
     }
     let (text, listing) = (Arc::default(), Arc::default());
@@ -67,12 +56,12 @@ pub(crate) fn creat(call: &mut Call<'_>, at: At, mode: u32) -> Outcome {
 
 pub(crate) fn open(call: &mut Call<'_>, at: At, mut flags: u32, mode: u32) -> Outcome {
     if flags & O_PATH == 0 {
-        flags |= O_LARGEFILE | if flags & O_SYNC == 0 { 0 } else { O_DSYNC };
+        flags |= O_LARGEFILE | if flags & __O_SYNC == 0 { 0 } else { O_DSYNC };
     } else {
         flags &= O_PATH | O_CLOEXEC | O_DIRECTORY | O_NOFOLLOW;
     }
     let has = |wanted: u32| flags & wanted == wanted;
-    if has(O_CREAT | O_DIRECTORY) || (has(O_TMPFILE) && flags & O_ACCMODE == O_RDONLY) {
+    if has(O_CREAT | O_DIRECTORY) || (has(__O_TMPFILE) && flags & O_ACCMODE == O_RDONLY) {
         return Err(Errno::EINVAL.into());
     }
     call.free_descriptor(0)?;
@@ -92,7 +81,7 @@ pub(crate) fn open(call: &mut Call<'_>, at: At, mut flags: u32, mode: u32) -> Ou
         Some(node) if has(O_DIRECTORY) && !Vfs::of(call).is_directory(&node) => {
             return Err(Errno::ENOTDIR.into());
         }
-        Some(node) if has(O_TMPFILE) => {
+        Some(node) if has(__O_TMPFILE) => {
             let parent = Vfs::of(call).writable_directory(&node)?;
             let (kind, now) = (Kind::File(File::default()), call.kernel.clocks.realtime);
             Node::Own(call.kernel.fs.tree.create(parent, b"#", kind, permissions, now))
@@ -171,8 +160,6 @@ pub(crate) fn open_executable(call: &mut Call<'_>, path: &[u8]) -> Result<FileId
 }
 
 pub(crate) fn memfd_create(call: &mut Call<'_>, name: u64, flags: u32) -> Outcome {
-    const MFD_CLOEXEC: u32 = 1;
-    const MFD_HUGETLB: u32 = 4;
     if flags & MFD_HUGETLB != 0 || flags >= 0x20 {
         return Err(Errno::EINVAL.into());
     }

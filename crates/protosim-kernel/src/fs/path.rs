@@ -1,20 +1,14 @@
 //! The resolution of paths, as `path_resolution(7)` describes it, and working directories.
 
-use syscalls::Errno;
-
 use super::proc::Entry;
 use super::tree::{Ino, Kind, ROOT, Volume};
-use super::{Node, S_IFDIR, S_IFIFO, S_IFLNK, S_IFMT, S_IFREG, S_IFSOCK, Vfs, host, node_of};
+use super::{Node, Vfs, host, node_of};
+use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::descriptors::{FileId, Object};
 use crate::kernel::Kernel;
 use crate::platform::{HostFile, Platform};
 
-const AT_FDCWD: i32 = -100;
-const AT_SYMLINK_NOFOLLOW: u64 = 0x100;
-const AT_EMPTY_PATH: u64 = 0x1000;
-
-const NAME_MAX: usize = 255;
 const LINKS_MAX: u32 = 40;
 
 pub(super) const READ: u32 = 4;

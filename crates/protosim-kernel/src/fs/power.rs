@@ -13,7 +13,7 @@ use super::file::{Edit, File, SIZE_MAX};
 use super::image::{Image, SECTOR, pieces, within};
 use super::journal::Operation;
 use super::tree::{Ino, Kind, ROOT, Tree, Volume};
-use crate::abi::PAGE;
+use crate::abi::*;
 use crate::clock::Nanos;
 use crate::kernel::Kernel;
 use crate::platform::Platform;

@@ -1,15 +1,13 @@
 //! The calls that read and set the attributes of files.
 
-use syscalls::Errno;
-use syscalls::x86_64::Sysno;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::disk::CAPACITY;
 use super::host::{self, EPOCH};
 use super::path::At;
 use super::tree::{Device, Ino, Kind, ROOT, Volume};
-use super::{Node, S_IFLNK, S_IFMT, Vfs};
-use crate::abi::{Fields as _, PAGE, Record, USER};
+use super::{Node, Vfs};
+use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::clock::{Nanos, SECOND};
 
@@ -120,24 +118,60 @@ fn status(call: &mut Call<'_>, at: At) -> Result<Status, Errno> {
 
 pub(crate) fn stat(call: &mut Call<'_>, at: At, address: u64) -> Outcome {
     let it = status(call, at)?;
-    let record = Record::default().u64(it.device.into()).u64(it.number).u64(it.links.into());
-    let record = record.u32(it.mode).u32(it.owner).u32(it.owner).u32(0).u64(it.special.into());
-    let record = record.u64(it.size).u64(PAGE).u64(it.blocks);
-    let record = record.timespec(it.accessed).timespec(it.modified).timespec(it.changed);
-    call.write(address, &record.padded(144).0)?;
+    let stat = Stat {
+        device: it.device.into(),
+        inode: it.number,
+        links: it.links.into(),
+        mode: it.mode,
+        owners: [it.owner; 2],
+        special: it.special.into(),
+        size: it.size,
+        block_size: PAGE,
+        blocks: it.blocks,
+        times: [it.accessed, it.modified, it.changed].map(Timespec::new),
+        ..Stat::ZERO
+    };
+    call.write(address, &stat.to_bytes())?;
     Ok(0)
 }
 
 pub(crate) fn statx(call: &mut Call<'_>, at: At, address: u64) -> Outcome {
-    const BASIC_STATS_AND_BTIME: u32 = 0xfff;
-    let it = status(call, at)?;
-    let record = Record::default().u32(BASIC_STATS_AND_BTIME).u32(PAGE as u32).u64(0);
-    let record = record.u32(it.links).u32(it.owner).u32(it.owner).u32(it.mode);
-    let record = record.u64(it.number).u64(it.size).u64(it.blocks).u64(0);
-    let times = [it.accessed, it.born, it.changed, it.modified];
-    let record = times.into_iter().fold(record, Record::timespec);
-    let record = record.u32(it.special >> 8).u32(it.special & 0xff);
-    call.write(address, &record.u32(it.device >> 8).u32(it.device & 0xff).padded(256).0)?;
+    let Status {
+        device,
+        number: inode,
+        mode,
+        links,
+        owner,
+        special,
+        size,
+        blocks,
+        accessed,
+        modified,
+        changed,
+        born,
+    } = status(call, at)?;
+    let [accessed, modified, changed, born] =
+        [accessed, modified, changed, born].map(Timespec::new);
+    let [device, special] = [device, special].map(|number| [number >> 8, number & 0xff]);
+    let statx = Statx {
+        mask: STATX_BASIC_STATS | STATX_BTIME,
+        block_size: PAGE as u32,
+        links,
+        uid: owner,
+        gid: owner,
+        mode,
+        inode,
+        size,
+        blocks,
+        accessed,
+        born,
+        changed,
+        modified,
+        special,
+        device,
+        ..Statx::ZERO
+    };
+    call.write(address, &statx.to_bytes())?;
     Ok(0)
 }
 
@@ -146,16 +180,27 @@ pub(crate) fn statfs(call: &mut Call<'_>, at: At, address: u64) -> Outcome {
     const VALID_AND_NOATIME: u64 = 0x420;
     let (device, fs) = (status(call, at)?.device, &call.kernel.fs);
     let (magic, blocks, free, is_read_only) = match device {
-        DISK => (0xef53, CAPACITY, fs.room(ROOT), false),
-        HOST => (0xef53, CAPACITY, 0, true),
-        MEMORY => (0x0102_1994, CAPACITY, CAPACITY.saturating_sub(fs.tree.used), false),
-        PROC => (0x9fa0, 0, 0, true),
-        _ => (0x5049_5045, 0, 0, false),
+        DISK => (EXT4_SUPER_MAGIC, CAPACITY, fs.room(ROOT), false),
+        HOST => (EXT4_SUPER_MAGIC, CAPACITY, 0, true),
+        MEMORY => (TMPFS_MAGIC, CAPACITY, CAPACITY.saturating_sub(fs.tree.used), false),
+        PROC => (PROC_SUPER_MAGIC, 0, 0, true),
+        _ => (PIPEFS_MAGIC, 0, 0, false),
     };
-    let record = Record::default().u64(magic).u64(PAGE).u64(blocks).u64(free).u64(free);
-    let record = record.u64(NODES).u64(NODES.saturating_sub(fs.tree.nodes.len() as u64));
-    let record = record.u64(device.into()).u64(255).u64(PAGE);
-    call.write(address, &record.u64(VALID_AND_NOATIME | u64::from(is_read_only)).padded(120).0)?;
+    let statfs = Statfs {
+        magic: magic.into(),
+        block_size: PAGE,
+        blocks,
+        free,
+        available: free,
+        files: NODES,
+        free_files: NODES.saturating_sub(fs.tree.nodes.len() as u64),
+        id: device.into(),
+        name_max: NAME_MAX as u64,
+        fragment_size: PAGE,
+        flags: VALID_AND_NOATIME | u64::from(is_read_only),
+        rest: [0; _],
+    };
+    call.write(address, &statfs.to_bytes())?;
     Ok(0)
 }
 
@@ -180,7 +225,7 @@ fn change(call: &mut Call<'_>, at: At) -> Result<Option<Ino>, Errno> {
     }
     let ino = Vfs::of(call).changeable(&node)?;
     call.kernel.fs.tree[ino].changed = call.kernel.clocks.realtime;
-    call.kernel.fs.notify(ino, super::inotify::ATTRIB);
+    call.kernel.fs.notify(ino, IN_ATTRIB);
     Ok(Some(ino))
 }
 
@@ -204,22 +249,20 @@ pub(crate) fn chown(call: &mut Call<'_>, at: At, user: u32, group: u32) -> Outco
 /// Serves `utime`, `utimes`, `futimesat` and `utimensat`, which differ in the format of their
 /// times.
 pub(crate) fn utimes(call: &mut Call<'_>, at: At, address: u64) -> Outcome {
-    const UTIME_NOW: u64 = (1 << 30) - 1;
-    const UTIME_OMIT: u64 = (1 << 30) - 2;
     let now = call.kernel.clocks.realtime;
     let mut read = |index: u64| -> Result<Option<Nanos>, Errno> {
         if address == 0 {
             return Ok(Some(now));
         } else if call.number == Sysno::utime {
-            let seconds = (call.read_u64(address + 8 * index)? as i64).max(0);
+            let seconds = (call.read_struct::<u64>(address + 8 * index)? as i64).max(0);
             return Ok(Some(seconds.saturating_mul(SECOND as i64) as u64));
         }
         let time = call.read(address + 16 * index, 16)?;
-        match time.u64_at(8) {
-            _ if call.number != Sysno::utimensat => time.timeval_at(0).map(Some),
+        match Timespec::from_bytes(&time).nanos {
+            _ if call.number != Sysno::utimensat => Timeval::from_bytes(&time).get().map(Some),
             UTIME_NOW => Ok(Some(now)),
             UTIME_OMIT => Ok(None),
-            _ => time.timespec_at(0).map(Some),
+            _ => Timespec::from_bytes(&time).get().map(Some),
         }
     };
     let (accessed, modified) = (read(0)?, read(1)?);

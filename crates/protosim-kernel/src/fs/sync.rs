@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use syscalls::Errno;
-
 use super::disk::DiskFault;
 use super::file::{File, SIZE_MAX};
 use super::tree::{Ino, ROOT, Volume};
-use super::{Node, S_IFDIR, S_IFMT, S_IFREG, Vfs, disk, handle, is_assertions, node_of, usable};
+use super::{Node, Vfs, disk, handle, is_assertions, node_of, usable};
+use crate::abi::*;
 use crate::call::{Call, OnSignal, Outcome, Stop};
 use crate::clock::{Nanos, SECOND};
 use crate::descriptors::FileId;

@@ -6,9 +6,10 @@ use std::sync::Arc;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::Node;
 use super::file::File;
 use super::journal::Operation;
-use super::{Node, S_IFCHR, S_IFDIR, S_IFIFO, S_IFLNK, S_IFREG, S_IFSOCK};
+use crate::abi::*;
 use crate::clock::Nanos;
 
 /// The number of a node. None is used twice.

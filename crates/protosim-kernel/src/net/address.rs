@@ -2,11 +2,9 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use syscalls::Errno;
-
 use super::options::IPV6_V6ONLY;
 use super::socket::{Common, Family};
-use crate::abi::{Fields as _, Record};
+use crate::abi::*;
 
 /// Whether a `sockaddr` has the family `AF_UNSPEC`, with which `connect` dissolves a connection.
 pub(super) fn is_unspecified(bytes: &[u8]) -> bool {

@@ -7,11 +7,10 @@ mod timers;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 
-use syscalls::Errno;
-
 use super::options::{Options, SO_RCVBUF, SO_SNDBUF, TCP_NODELAY};
 use super::packet::{Control, Segment, Urgency};
 use super::socket::{Common, Shutdown, copy_out};
+use crate::abi::*;
 use crate::clock::{MILLISECOND, Nanos, SECOND};
 use crate::random::Seed;
 

@@ -2,11 +2,9 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use syscalls::Errno;
-
 use super::socket::Family;
 use super::{address, ip};
-use crate::abi::{Fields as _, Record};
+use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::config::Config;
 
@@ -75,8 +73,7 @@ fn sockaddr(ip: Ipv4Addr) -> Vec<u8> {
 }
 
 pub(super) fn ioctl(call: &mut Call<'_>, request: u32, argument: u64) -> Outcome {
-    const SIOCGIFNAME: u32 = 0x8910;
-    if request == 0x8912 {
+    if request == SIOCGIFCONF {
         return list(call, argument);
     }
     let asked = call.read(argument, REQUEST_SIZE)?;
@@ -88,19 +85,19 @@ pub(super) fn ioctl(call: &mut Call<'_>, request: u32, argument: u64) -> Outcome
     let answer = name(interface);
     let answer = match request {
         SIOCGIFNAME => answer,
-        0x8913 /* SIOCGIFFLAGS */ => answer.u16(interface.flags as u16),
-        0x8915 /* SIOCGIFADDR */ | 0x8917 /* SIOCGIFDSTADDR */ => {
+        SIOCGIFFLAGS => answer.u16(interface.flags as u16),
+        SIOCGIFADDR | SIOCGIFDSTADDR => {
             answer.bytes(&sockaddr(interface.address))
         }
-        0x8919 /* SIOCGIFBRDADDR */ => {
+        SIOCGIFBRDADDR => {
             answer.bytes(&sockaddr(interface.broadcast().unwrap_or(Ipv4Addr::UNSPECIFIED)))
         }
-        0x891b /* SIOCGIFNETMASK */ => answer.bytes(&sockaddr(interface.netmask)),
-        0x891d /* SIOCGIFMETRIC */ => answer.u32(0),
-        0x8921 /* SIOCGIFMTU */ => answer.u32(interface.mtu),
-        0x8927 /* SIOCGIFHWADDR */ => answer.u16(interface.hardware).bytes(&interface.mac),
-        0x8933 /* SIOCGIFINDEX */ => answer.u32(interface.index),
-        0x8942 /* SIOCGIFTXQLEN */ => answer.u32(1000),
+        SIOCGIFNETMASK => answer.bytes(&sockaddr(interface.netmask)),
+        SIOCGIFMETRIC => answer.u32(0),
+        SIOCGIFMTU => answer.u32(interface.mtu),
+        SIOCGIFHWADDR => answer.u16(interface.hardware).bytes(&interface.mac),
+        SIOCGIFINDEX => answer.u32(interface.index),
+        SIOCGIFTXQLEN => answer.u32(1000),
         0x8946 /* SIOCETHTOOL, which a driver need not have */ => {
             return Err(Errno::EOPNOTSUPP.into());
         }
@@ -112,7 +109,8 @@ pub(super) fn ioctl(call: &mut Call<'_>, request: u32, argument: u64) -> Outcome
 
 /// `SIOCGIFCONF`.
 fn list(call: &mut Call<'_>, argument: u64) -> Outcome {
-    let (room, buffer) = (call.read_u32(argument)? as usize, call.read_u64(argument + 8)?);
+    let (room, buffer) =
+        (call.read_struct::<u32>(argument)? as usize, call.read_struct::<u64>(argument + 8)?);
     let entry = |each: Interface| name(each).bytes(&sockaddr(each.address)).padded(REQUEST_SIZE).0;
     let mut entries = all(&call.kernel.config).map(entry).concat();
     if buffer != 0 {

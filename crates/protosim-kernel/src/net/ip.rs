@@ -4,13 +4,12 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::ops::Range;
 
-use syscalls::Errno;
-
 use super::address::{self, Scope};
 use super::options::{IP_FREEBIND, IPV6_V6ONLY};
 use super::packet::{Body, Packet};
 use super::socket::Common;
 use super::{tcp, udp};
+use crate::abi::*;
 use crate::clock::SECOND;
 use crate::config::Config;
 use crate::event::Event;

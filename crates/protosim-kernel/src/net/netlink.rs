@@ -3,12 +3,10 @@
 use std::collections::VecDeque;
 use std::net::Ipv6Addr;
 
-use syscalls::Errno;
-
 use super::interfaces::{self, Interface};
 use super::socket::{Common, Family, Incoming};
 use super::table::Key;
-use crate::abi::{Fields as _, Record};
+use crate::abi::*;
 use crate::call::Call;
 use crate::config::Config;
 use crate::kernel::Kernel;

@@ -2,26 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use syscalls::Errno;
-
 use super::calls::socket_of;
 use super::connection::State;
 use super::socket::Family;
 use super::{Network, SocketId, tcp, udp, unix};
-use crate::abi::{Fields as _, Record};
+use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::clock::{MICROSECOND, Nanos, SECOND};
-
-pub(super) const SOL_IP: u32 = 0;
-pub(super) const SOL_SOCKET: u32 = 1;
-const SOL_TCP: u32 = 6;
-pub(super) const SOL_IPV6: u32 = 41;
-const SOL_NETLINK: u32 = 270;
-
-const SO_LINGER: u32 = 13;
-const SO_RCVTIMEO: u32 = 20;
-const SO_SNDTIMEO: u32 = 21;
-const TCP_CONGESTION: u32 = 13;
 
 /// `rmem_max` and `wmem_max`.
 const BUFFER_MAX: u32 = 4 << 20;
@@ -104,34 +91,34 @@ const SETTINGS: &[Setting] = &[
     IPV6_V6ONLY,
     IPV6_RECVPKTINFO,
     // The others are kept and have no effect. They are hints, or concern routers.
-    flag(SOL_SOCKET, 5, 0),                     // SO_DONTROUTE
-    flag(SOL_SOCKET, 10, 0),                    // SO_OOBINLINE
-    number(SOL_SOCKET, 12, 0, 0, 6),            // SO_PRIORITY
-    number(SOL_TCP, 2, 536, 0, 32_767),         // TCP_MAXSEG
-    flag(SOL_TCP, 3, 0),                        // TCP_CORK
-    number(SOL_TCP, 9, 0, 0, i32::MAX),         // TCP_DEFER_ACCEPT
-    number(SOL_TCP, 23, 0, 0, i32::MAX),        // TCP_FASTOPEN
-    number(SOL_TCP, 25, 0, i32::MIN, i32::MAX), // TCP_NOTSENT_LOWAT
-    flag(SOL_TCP, 30, 0),                       // TCP_FASTOPEN_CONNECT
-    number(SOL_IP, 1, 0, i32::MIN, i32::MAX),   // IP_TOS
-    number(SOL_IP, 2, 64, -1, 255),             // IP_TTL
-    number(SOL_IP, 10, 1, 0, 5),                // IP_MTU_DISCOVER
-    flag(SOL_IP, 13, 0),                        // IP_RECVTOS
-    flag(SOL_IP, 24, 0),                        // IP_BIND_ADDRESS_NO_PORT
-    number(SOL_IP, 32, 0, i32::MIN, i32::MAX),  // IP_MULTICAST_IF
-    number(SOL_IP, 33, 1, -1, 255),             // IP_MULTICAST_TTL
-    number(SOL_IPV6, 16, 64, -1, 255),          // IPV6_UNICAST_HOPS
-    number(SOL_IPV6, 17, 0, 0, 2),              // IPV6_MULTICAST_IF
-    number(SOL_IPV6, 18, 1, -1, 255),           // IPV6_MULTICAST_HOPS
-    flag(SOL_IPV6, 19, 1),                      // IPV6_MULTICAST_LOOP
-    number(SOL_IPV6, 23, 1, 0, 5),              // IPV6_MTU_DISCOVER
-    flag(SOL_IPV6, 25, 0),                      // IPV6_RECVERR
-    flag(SOL_IPV6, 29, 1),                      // IPV6_MULTICAST_ALL
-    flag(SOL_IPV6, 62, 0),                      // IPV6_DONTFRAG
-    flag(SOL_IPV6, 66, 0),                      // IPV6_RECVTCLASS
-    number(SOL_IPV6, 67, 0, -1, 255),           // IPV6_TCLASS
-    flag(SOL_NETLINK, 11, 0),                   // NETLINK_EXT_ACK
-    flag(SOL_NETLINK, 12, 0),                   // NETLINK_GET_STRICT_CHK
+    flag(SOL_SOCKET, SO_DONTROUTE, 0),
+    flag(SOL_SOCKET, SO_OOBINLINE, 0),
+    number(SOL_SOCKET, SO_PRIORITY, 0, 0, 6),
+    number(SOL_TCP, TCP_MAXSEG, 536, 0, 32_767),
+    flag(SOL_TCP, TCP_CORK, 0),
+    number(SOL_TCP, TCP_DEFER_ACCEPT, 0, 0, i32::MAX),
+    number(SOL_TCP, TCP_FASTOPEN, 0, 0, i32::MAX),
+    number(SOL_TCP, TCP_NOTSENT_LOWAT, 0, i32::MIN, i32::MAX),
+    flag(SOL_TCP, TCP_FASTOPEN_CONNECT, 0),
+    number(SOL_IP, IP_TOS, 0, i32::MIN, i32::MAX),
+    number(SOL_IP, IP_TTL, 64, -1, 255),
+    number(SOL_IP, IP_MTU_DISCOVER, 1, 0, 5),
+    flag(SOL_IP, IP_RECVTOS, 0),
+    flag(SOL_IP, IP_BIND_ADDRESS_NO_PORT, 0),
+    number(SOL_IP, IP_MULTICAST_IF, 0, i32::MIN, i32::MAX),
+    number(SOL_IP, IP_MULTICAST_TTL, 1, -1, 255),
+    number(SOL_IPV6, IPV6_UNICAST_HOPS, 64, -1, 255),
+    number(SOL_IPV6, IPV6_MULTICAST_IF, 0, 0, 2),
+    number(SOL_IPV6, IPV6_MULTICAST_HOPS, 1, -1, 255),
+    flag(SOL_IPV6, IPV6_MULTICAST_LOOP, 1),
+    number(SOL_IPV6, IPV6_MTU_DISCOVER, 1, 0, 5),
+    flag(SOL_IPV6, IPV6_RECVERR, 0),
+    flag(SOL_IPV6, IPV6_MULTICAST_ALL, 1),
+    flag(SOL_IPV6, IPV6_DONTFRAG, 0),
+    flag(SOL_IPV6, IPV6_RECVTCLASS, 0),
+    number(SOL_IPV6, IPV6_TCLASS, 0, -1, 255),
+    flag(SOL_NETLINK, 11, 0), // NETLINK_EXT_ACK
+    flag(SOL_NETLINK, 12, 0), // NETLINK_GET_STRICT_CHK
 ];
 
 #[derive(Clone, Debug, Default)]
@@ -184,7 +171,7 @@ fn check_level(net: &Network, socket: SocketId, level: u32) -> Result<(), Errno>
         (_, SOL_SOCKET)
         | (SocketId::Tcp(_), SOL_TCP)
         | (SocketId::Tcp(_) | SocketId::Udp(_), SOL_IP)
-        | (SocketId::Udp(_), 17 /* SOL_UDP */)
+        | (SocketId::Udp(_), SOL_UDP)
         | (SocketId::Netlink(_), SOL_NETLINK) => Ok(()),
         (_, SOL_IPV6) if net.common(socket).family == Family::Inet6 => Ok(()),
         (SocketId::Unix(_), _) => Err(Errno::EOPNOTSUPP),
@@ -193,14 +180,14 @@ fn check_level(net: &Network, socket: SocketId, level: u32) -> Result<(), Errno>
 }
 
 fn timeout(value: &[u8]) -> Result<Option<Nanos>, Errno> {
-    if value.len() < 16 {
+    if value.len() < Timeval::SIZE {
         return Err(Errno::EINVAL);
     }
-    if value.u64_at(8) >= SECOND / MICROSECOND {
+    if Timeval::from_bytes(value).micros >= SECOND / MICROSECOND {
         return Err(Errno::EDOM);
     }
     // With a negative timeout, calls never wait.
-    Ok(value.timeval_at(0).map_or(Some(0), |span| (span > 0).then_some(span)))
+    Ok(Timeval::from_bytes(value).get().map_or(Some(0), |span| (span > 0).then_some(span)))
 }
 
 pub(crate) fn set(
@@ -230,7 +217,7 @@ pub(crate) fn set(
         (SOL_SOCKET, SO_LINGER, _) => {
             options.linger = (value.u32_at(0) != 0).then(|| u64::from(value.u32_at(4)) * SECOND);
         }
-        (SOL_SOCKET, 32 | 33 | 36 /* SO_SNDBUFFORCE, SO_RCVBUFFORCE, SO_MARK */, _) => {
+        (SOL_SOCKET, SO_SNDBUFFORCE | SO_RCVBUFFORCE | SO_MARK, _) => {
             return Err(Errno::EPERM.into());
         }
         (SOL_TCP, TCP_CONGESTION, _) => {}
@@ -254,7 +241,8 @@ pub(crate) fn get(
     size_address: u64,
 ) -> Outcome {
     let (_, socket) = socket_of(call, descriptor)?;
-    let size = usize::try_from(call.read_u32(size_address)? as i32).map_err(|_| Errno::EINVAL)?;
+    let size = usize::try_from(call.read_struct::<u32>(size_address)? as i32)
+        .map_err(|_| Errno::EINVAL)?;
     check_level(&call.kernel.net, socket, level).map_err(|_| Errno::EOPNOTSUPP)?;
     let Some(mut value) = value(&mut call.kernel.net, socket, level, name) else {
         return Err(call.unsupported(format_args!("{level}, {name}"), Errno::ENOPROTOOPT));
@@ -269,23 +257,23 @@ fn value(net: &mut Network, socket: SocketId, level: u32, name: u32) -> Option<R
     let (common, record) = (net.common(socket), Record::default());
     let options = &common.options;
     Some(match (level, name, socket) {
-        (SOL_SOCKET, 3 /* SO_TYPE */, _) => record.u32(common.kind as u32),
-        (SOL_SOCKET, 4 /* SO_ERROR */, _) => {
+        (SOL_SOCKET, SO_TYPE, _) => record.u32(common.kind as u32),
+        (SOL_SOCKET, SO_ERROR, _) => {
             record.u32(net.common_mut(socket).error.take().map_or(0, Errno::into_raw) as u32)
         }
-        (SOL_SOCKET, 7 /* SO_SNDBUF */, SocketId::Tcp(key)) => {
+        (SOL_SOCKET, crate::abi::SO_SNDBUF, SocketId::Tcp(key)) => {
             let connection = net.tcp.sockets[key].connection.as_ref();
             let tuned = connection.map_or(16_384, |connection| connection.send_buffer(options));
             record.u32(options.chosen(SO_SNDBUF).unwrap_or(tuned as u32))
         }
-        (SOL_SOCKET, 8 /* SO_RCVBUF */, SocketId::Tcp(_)) => {
+        (SOL_SOCKET, crate::abi::SO_RCVBUF, SocketId::Tcp(_)) => {
             record.u32(options.chosen(SO_RCVBUF).unwrap_or(131_072))
         }
         (SOL_SOCKET, SO_LINGER, _) => {
             let seconds = options.linger.unwrap_or(0) / SECOND;
             record.u32(options.linger.is_some().into()).u32(seconds as u32)
         }
-        (SOL_SOCKET, 17 /* SO_PEERCRED */, _) => {
+        (SOL_SOCKET, SO_PEERCRED, _) => {
             let peer = if let SocketId::Unix(key) = socket {
                 net.unix.sockets[key].peer.as_ref()
             } else {
@@ -296,23 +284,27 @@ fn value(net: &mut Network, socket: SocketId, level: u32, name: u32) -> Option<R
                 None => record.u32(0).u64(u64::MAX),
             }
         }
-        (SOL_SOCKET, 19 /* SO_SNDLOWAT */, _) => record.u32(1),
-        (SOL_SOCKET, SO_RCVTIMEO, _) => record.timeval(options.receive_timeout.unwrap_or(0)),
-        (SOL_SOCKET, SO_SNDTIMEO, _) => record.timeval(options.send_timeout.unwrap_or(0)),
-        (SOL_SOCKET, 30 /* SO_ACCEPTCONN */, _) => record.u32(match socket {
+        (SOL_SOCKET, SO_SNDLOWAT, _) => record.u32(1),
+        (SOL_SOCKET, SO_RCVTIMEO, _) => {
+            Record(Timeval::new(options.receive_timeout.unwrap_or(0)).to_bytes())
+        }
+        (SOL_SOCKET, SO_SNDTIMEO, _) => {
+            Record(Timeval::new(options.send_timeout.unwrap_or(0)).to_bytes())
+        }
+        (SOL_SOCKET, SO_ACCEPTCONN, _) => record.u32(match socket {
             SocketId::Tcp(key) => net.tcp.sockets[key].is_listening().into(),
             SocketId::Unix(key) => net.unix.sockets[key].is_listening().into(),
             SocketId::Udp(_) | SocketId::Netlink(_) => 0,
         }),
-        (SOL_SOCKET, 38 /* SO_PROTOCOL */, _) => record.u32(match socket {
+        (SOL_SOCKET, SO_PROTOCOL, _) => record.u32(match socket {
             SocketId::Tcp(_) => 6,
             SocketId::Udp(_) => 17,
             SocketId::Unix(_) | SocketId::Netlink(_) => 0,
         }),
-        (SOL_SOCKET, 39 /* SO_DOMAIN */, _) => record.u32(common.family as u32),
-        (SOL_SOCKET, 56 /* SO_INCOMING_NAPI_ID */, _) => record.u32(0),
-        (SOL_IP, 4 /* IP_OPTIONS */, _) => record,
-        (SOL_TCP, 11 /* TCP_INFO */, SocketId::Tcp(key)) => information(&net.tcp.sockets[key]),
+        (SOL_SOCKET, SO_DOMAIN, _) => record.u32(common.family as u32),
+        (SOL_SOCKET, SO_INCOMING_NAPI_ID, _) => record.u32(0),
+        (SOL_IP, IP_OPTIONS, _) => record,
+        (SOL_TCP, TCP_INFO, SocketId::Tcp(key)) => information(&net.tcp.sockets[key]),
         (SOL_TCP, TCP_CONGESTION, _) => record.bytes(b"cubic").padded(16),
         _ => record.u32(options.get(setting(level, name)?)),
     })

@@ -2,11 +2,9 @@
 
 use std::collections::VecDeque;
 
-use syscalls::Errno;
-
 use super::Network;
 use super::table::Key;
-use crate::abi::{O_ACCMODE, O_CLOEXEC, O_NONBLOCK, O_RDONLY, O_WRONLY, PAGE};
+use crate::abi::*;
 use crate::call::{Call, OnSignal, Outcome, Stop};
 use crate::descriptors::{FileId, Object};
 use crate::kernel::Kernel;
@@ -205,7 +203,6 @@ pub(super) fn unread(net: &Network, end: PipeEnd) -> usize {
 
 /// `F_SETPIPE_SZ` and `F_GETPIPE_SZ`.
 pub(crate) fn size(call: &mut Call<'_>, file: FileId, command: u32, argument: u64) -> Outcome {
-    const F_SETPIPE_SZ: u32 = 1031;
     let end = end_of(call.kernel, file)?;
     let pipe = &mut call.kernel.net.pipes[end.pipe];
     if command == F_SETPIPE_SZ {

@@ -2,9 +2,8 @@
 
 use std::collections::VecDeque;
 
-use syscalls::Errno;
-
 use super::options::Options;
+use crate::abi::*;
 use crate::descriptors::FileId;
 use crate::poll::{ERR, HUP, IN, RDHUP, Readiness, when};
 

@@ -3,8 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 
-use syscalls::Errno;
-
 use super::address::{self, Scope};
 use super::connection::{Connection, LINGERING, State};
 use super::ip;
@@ -12,6 +10,7 @@ use super::options::{SO_RCVLOWAT, SO_REUSEADDR, SO_REUSEPORT};
 use super::packet::{Body, Control, Segment};
 use super::socket::{Common, Incoming, Shutdown};
 use super::table::{Key, Table};
+use crate::abi::*;
 use crate::clock::Nanos;
 use crate::kernel::Kernel;
 use crate::poll::{HUP, IN, OUT, Readiness, when};

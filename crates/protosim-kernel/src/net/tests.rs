@@ -4,12 +4,11 @@
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
-use syscalls::Errno;
-
 use super::packet::{Body, Control, Segment};
 use super::socket::{Common, Family, Shutdown, Type};
 use super::table::Key;
 use super::{Network, Packet, address, tcp};
+use crate::abi::*;
 use crate::clock::{MILLISECOND, Nanos, SECOND};
 use crate::config::Config;
 use crate::event::Event;

@@ -1,35 +1,20 @@
 //! The calls that send and receive.
 
-use syscalls::Errno;
-
 use super::calls::{read_name, socket_in, wait, write_name};
-use super::options::SOL_SOCKET;
 use super::socket::{Incoming, Outgoing, Type};
 use super::{SocketId, netlink, tcp, udp, unix};
-use crate::abi::{Fields as _, Record};
+use crate::abi::*;
 use crate::call::{Buffers, Call, OnSignal, Outcome, Stop};
 use crate::descriptors::{self, FileId};
 use crate::process::Signal;
 
-const MSG_OOB: u32 = 1;
-const MSG_PEEK: u32 = 2;
-const MSG_CTRUNC: u32 = 8;
-const MSG_TRUNC: u32 = 0x20;
-const MSG_DONTWAIT: u32 = 0x40;
-const MSG_WAITALL: u32 = 0x100;
-const MSG_ERRQUEUE: u32 = 0x2000;
-const MSG_NOSIGNAL: u32 = 0x4000;
 const MSG_WAITFORONE: u32 = 0x1_0000;
 const MSG_FASTOPEN: u32 = 0x2000_0000;
-const MSG_CMSG_CLOEXEC: u32 = 0x4000_0000;
 
-const SCM_RIGHTS: u32 = 1;
 const FILES_MAX: usize = 253;
 
-/// The sizes of `msghdr`, `mmsghdr` and `cmsghdr`.
-const HEADER_SIZE: usize = 56;
+/// The size of `mmsghdr`.
 const BATCH_ENTRY_SIZE: u64 = 64;
-const CONTROL_HEADER_SIZE: usize = 16;
 
 /// The result of a call that has transferred `done` bytes or messages, and cannot go on.
 const fn partial(done: u64, stop: Stop) -> Outcome {
@@ -105,14 +90,14 @@ pub(crate) fn sendto(
 }
 
 pub(crate) fn sendmsg(call: &mut Call<'_>, descriptor: u64, address: u64, flags: u32) -> Outcome {
-    let (file, header) = (call.file_id(descriptor)?, call.read(address, HEADER_SIZE)?);
-    let to = match header.u64_at(0) {
+    let (file, header) = (call.file_id(descriptor)?, call.read_struct::<Msghdr>(address)?);
+    let to = match header.name {
         0 => Vec::new(),
-        name => read_name(call, name, header.u32_at(8).min(128).into())?,
+        name => read_name(call, name, header.name_size.min(128).into())?,
     };
-    let buffers = call.read_buffers(header.u64_at(16), header.u64_at(24))?;
+    let buffers = call.read_buffers(header.iov, header.iov_count)?;
     let bytes = call.gather(&buffers)?;
-    let files = read_files(call, header.u64_at(32), header.u64_at(40))?;
+    let files = read_files(call, header.control, header.control_size)?;
     send(call, file, Outgoing { bytes: &bytes, to: &to, files: &files }, flags)
 }
 
@@ -123,10 +108,11 @@ fn read_files(call: &mut Call<'_>, address: u64, size: u64) -> Result<Vec<FileId
     }
     let (control, mut files) = (call.read(address, size as usize)?, Vec::new());
     let mut rest = &control[..];
-    while rest.len() >= CONTROL_HEADER_SIZE {
-        let length = rest.u64_at(0) as usize;
-        let contents = rest.get(CONTROL_HEADER_SIZE..length).ok_or(Errno::EINVAL)?;
-        if (rest.u32_at(8), rest.u32_at(12)) == (SOL_SOCKET, SCM_RIGHTS) {
+    while rest.len() >= Cmsghdr::SIZE {
+        let header = Cmsghdr::from_bytes(rest);
+        let length = header.length as usize;
+        let contents = rest.get(Cmsghdr::SIZE..length).ok_or(Errno::EINVAL)?;
+        if (header.level, header.kind) == (SOL_SOCKET, SCM_RIGHTS) {
             for number in contents.chunks_exact(4) {
                 files.push(call.file_id(number.u32_at(0).into())?);
             }
@@ -152,10 +138,10 @@ pub(crate) fn sendmmsg(
             Ok(sent) => sent,
             Err(stop) => return partial(index, stop),
         };
-        call.write(entry + HEADER_SIZE as u64, &(sent as u32).to_le_bytes())?;
+        call.write(entry + Msghdr::SIZE as u64, &(sent as u32).to_le_bytes())?;
         call.attempt.progress = 0;
-        let header = call.read(entry, HEADER_SIZE)?;
-        if sent < call.read_buffers(header.u64_at(16), header.u64_at(24))?.size() as u64 {
+        let header = call.read_struct::<Msghdr>(entry)?;
+        if sent < call.read_buffers(header.iov, header.iov_count)?.size() as u64 {
             return Ok(index + 1);
         }
     }
@@ -263,14 +249,14 @@ pub(crate) fn recvfrom(
 }
 
 pub(crate) fn recvmsg(call: &mut Call<'_>, descriptor: u64, address: u64, flags: u32) -> Outcome {
-    let (file, header) = (call.file_id(descriptor)?, call.read(address, HEADER_SIZE)?);
-    let buffers = call.read_buffers(header.u64_at(16), header.u64_at(24))?;
+    let (file, header) = (call.file_id(descriptor)?, call.read_struct::<Msghdr>(address)?);
+    let buffers = call.read_buffers(header.iov, header.iov_count)?;
     let (count, incoming) = receive_into(call, file, &buffers, flags)?;
-    let room = if header.u64_at(32) == 0 { 0 } else { header.u64_at(40) as usize };
+    let room = if header.control == 0 { 0 } else { header.control_size as usize };
     let (control, is_cut) = control_messages(call, &incoming, room, flags & MSG_CMSG_CLOEXEC != 0);
-    call.write(header.u64_at(32), &control)?;
-    if header.u64_at(0) != 0 {
-        write_name(call, header.u64_at(0), address + 8, &incoming.from)?;
+    call.write(header.control, &control)?;
+    if header.name != 0 {
+        write_name(call, header.name, address + 8, &incoming.from)?;
     }
     let result = flags & MSG_CMSG_CLOEXEC
         | if is_cut { MSG_CTRUNC } else { 0 }
@@ -288,11 +274,11 @@ fn control_messages(
     closes_on_exec: bool,
 ) -> (Vec<u8>, bool) {
     let append = |control: Record, level: u32, kind: u32, contents: &[u8]| {
-        let length = CONTROL_HEADER_SIZE + contents.len();
+        let length = Cmsghdr::SIZE + contents.len();
         let end = control.0.len() + length.next_multiple_of(8);
         control.u64(length as u64).u32(level).u32(kind).bytes(contents).padded(end.min(room))
     };
-    let fits = |control: &Record, size| control.0.len() + CONTROL_HEADER_SIZE + size <= room;
+    let fits = |control: &Record, size| control.0.len() + Cmsghdr::SIZE + size <= room;
     let (mut control, mut numbers, mut is_cut) = (Record::default(), Record::default(), false);
     for (level, kind, contents) in &incoming.control {
         if fits(&control, contents.len()) {
@@ -329,7 +315,7 @@ pub(crate) fn recvmmsg(
         let entry = entries.wrapping_add(index * BATCH_ENTRY_SIZE);
         let has_enough = index > 0 && flags & MSG_WAITFORONE != 0;
         match recvmsg(call, descriptor, entry, flags | if has_enough { MSG_DONTWAIT } else { 0 }) {
-            Ok(size) => call.write(entry + HEADER_SIZE as u64, &(size as u32).to_le_bytes())?,
+            Ok(size) => call.write(entry + Msghdr::SIZE as u64, &(size as u32).to_le_bytes())?,
             Err(stop) => return partial(index, stop),
         }
         call.attempt.progress = index + 1;

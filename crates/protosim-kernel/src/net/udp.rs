@@ -3,18 +3,16 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use syscalls::Errno;
-
 use super::address::{self, Scope};
 use super::options::{
     IP_MULTICAST_ALL, IP_MULTICAST_LOOP, IP_PKTINFO, IP_RECVERR, IPV6_RECVPKTINFO, SO_BROADCAST,
-    SO_RCVBUF, SO_REUSEADDR, SO_REUSEPORT, SOL_IP, SOL_IPV6,
+    SO_RCVBUF, SO_REUSEADDR, SO_REUSEPORT,
 };
 use super::packet::Body;
 use super::socket::{Common, Family, Incoming, Outgoing, true_size};
 use super::table::Key;
 use super::{interfaces, ip};
-use crate::abi::{Fields as _, Record};
+use crate::abi::*;
 use crate::kernel::Kernel;
 use crate::poll::{IN, OUT, Readiness, when};
 
@@ -173,7 +171,7 @@ pub(super) fn receive(kernel: &mut Kernel, key: Key, peeks: bool) -> Result<Inco
     let (mut control, index) = (Vec::new(), interfaces::index_of(to));
     if socket.common.options.is_on(IPV6_RECVPKTINFO) {
         let information = Record::default().bytes(&address::to_ipv6(to).octets()).u32(index);
-        control.push((SOL_IPV6, 50 /* IPV6_PKTINFO */, information.0));
+        control.push((SOL_IPV6, IPV6_PKTINFO, information.0));
     }
     if let (IpAddr::V4(to), true) = (to, socket.common.options.is_on(IP_PKTINFO)) {
         let own = if to.is_loopback() { to } else { kernel.config.address };
@@ -234,14 +232,22 @@ pub(super) fn membership(
     value: &[u8],
 ) -> Option<Result<(IpAddr, bool), Errno>> {
     let group = match (level, name) {
-        (SOL_IP, 35 | 36) if value.len() >= 8 => Ok(value.array_at::<4>(0).into()),
-        (SOL_IPV6, 20 | 21) if value.len() >= 20 => Ok(value.array_at::<16>(0).into()),
-        (SOL_IP | SOL_IPV6, 42 | 45) if value.len() >= 136 => {
+        (SOL_IP, IP_ADD_MEMBERSHIP | IP_DROP_MEMBERSHIP) if value.len() >= 8 => {
+            Ok(value.array_at::<4>(0).into())
+        }
+        (SOL_IPV6, IPV6_ADD_MEMBERSHIP | IPV6_DROP_MEMBERSHIP) if value.len() >= 20 => {
+            Ok(value.array_at::<16>(0).into())
+        }
+        (SOL_IP | SOL_IPV6, MCAST_JOIN_GROUP | MCAST_LEAVE_GROUP) if value.len() >= 136 => {
             let family = if level == SOL_IP { Family::Inet } else { Family::Inet6 };
             address::decode(family, &value[8..]).map(|group| group.ip())
         }
-        (SOL_IP, 35 | 36 | 42 | 45) | (SOL_IPV6, 20 | 21 | 42 | 45) => Err(Errno::EINVAL),
+        (SOL_IP, IP_ADD_MEMBERSHIP | IP_DROP_MEMBERSHIP)
+        | (SOL_IPV6, IPV6_ADD_MEMBERSHIP | IPV6_DROP_MEMBERSHIP)
+        | (SOL_IP | SOL_IPV6, MCAST_JOIN_GROUP | MCAST_LEAVE_GROUP) => Err(Errno::EINVAL),
         _ => return None,
     };
-    Some(group.map(|group| (group, matches!(name, 35 | 20 | 42))))
+    Some(group.map(|group| {
+        (group, matches!(name, IP_ADD_MEMBERSHIP | IPV6_ADD_MEMBERSHIP | MCAST_JOIN_GROUP))
+    }))
 }

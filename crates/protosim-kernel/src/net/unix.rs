@@ -2,13 +2,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use syscalls::Errno;
-
 use super::address;
-use super::options::{SO_PASSCRED, SO_SNDBUF, SOL_SOCKET};
+use super::options::{SO_PASSCRED, SO_SNDBUF};
 use super::socket::{Common, Family, Incoming, Outgoing, Shutdown, Type, true_size};
 use super::table::{Key, Table};
-use crate::abi::{Fields as _, Record, USER};
+use crate::abi::*;
 use crate::call::Call;
 use crate::descriptors::{self, FileId};
 use crate::fs;
@@ -335,7 +333,7 @@ pub(super) fn receive(
     let (mut incoming, pid) = (Incoming::default(), first.pid);
     let passes_credentials = socket.common.options.is_on(SO_PASSCRED);
     if passes_credentials {
-        incoming.control.push((SOL_SOCKET, 2 /* SCM_CREDENTIALS */, credentials(pid)));
+        incoming.control.push((SOL_SOCKET, SCM_CREDENTIALS, credentials(pid)));
     }
     if !first.name.is_empty() {
         incoming.from = encode(&first.name);

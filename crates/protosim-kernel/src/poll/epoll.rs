@@ -2,20 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use syscalls::Errno;
-
 use super::{ERR, HUP, IN, Notifier, OUT, Readiness, notifier, wait, when};
-use crate::abi::{Fields as _, O_CLOEXEC, O_RDWR, Record};
+use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::clock::Nanos;
 use crate::descriptors::{FileId, Object};
 use crate::io;
 use crate::kernel::Kernel;
 use crate::process::Pid;
-
-const EXCLUSIVE: u32 = 1 << 28;
-const ONE_SHOT: u32 = 1 << 30;
-const EDGE_TRIGGERED: u32 = 1 << 31;
 
 /// The longest chain of instances that watch each other.
 const NESTING_MAX: u32 = 4;
@@ -37,7 +31,7 @@ impl Interest {
     fn pending(&self, file: Readiness) -> u32 {
         let events = file.events & self.events;
         match self.reported {
-            Some((reads, writes)) if self.events & EDGE_TRIGGERED != 0 => {
+            Some((reads, writes)) if self.events & EPOLLET != 0 => {
                 let wakes_readers = self.events & IN != 0 || events & !OUT != 0;
                 let has_edge = wakes_readers && reads != file.read_edges
                     || self.events & OUT != 0 && writes != file.write_edges;
@@ -118,38 +112,36 @@ pub(crate) fn control(
     descriptor: u64,
     event: u64,
 ) -> Outcome {
-    const ADD: u32 = 1;
-    const DELETE: u32 = 2;
-    const MODIFY: u32 = 3;
-    let event = if operation == DELETE { vec![0; 12] } else { call.read(event, 12)? };
+    let event =
+        if operation == EPOLL_CTL_DEL { EpollEvent::ZERO } else { call.read_struct(event)? };
     let (id, file) = (call.file_id(epoll)?, call.file_id(descriptor)?);
     let object = &call.kernel.files[file].object;
     if matches!(object, Object::Node(_)) {
         return Err(Errno::EPERM.into());
     }
     let is_network = matches!(object, Object::Socket(_) | Object::Pipe(_));
-    if id == file || operation == MODIFY && event.u32_at(0) & EXCLUSIVE != 0 {
+    if id == file || operation == EPOLL_CTL_MOD && event.events & EPOLLEXCLUSIVE != 0 {
         return Err(Errno::EINVAL.into());
     }
-    if operation == ADD && nests_badly(call.kernel, id, file, 0) {
+    if operation == EPOLL_CTL_ADD && nests_badly(call.kernel, id, file, 0) {
         return Err(Errno::ELOOP.into());
     }
     let (epoll, key) = (instance_mut(call.kernel, id)?, (descriptor as u32, file));
     match (operation, epoll.interests.contains_key(&key)) {
-        (ADD, true) => return Err(Errno::EEXIST.into()),
-        (DELETE | MODIFY, false) => return Err(Errno::ENOENT.into()),
-        (DELETE, true) => drop(epoll.interests.remove(&key)),
-        (ADD | MODIFY, _) => {
+        (EPOLL_CTL_ADD, true) => return Err(Errno::EEXIST.into()),
+        (EPOLL_CTL_DEL | EPOLL_CTL_MOD, false) => return Err(Errno::ENOENT.into()),
+        (EPOLL_CTL_DEL, true) => drop(epoll.interests.remove(&key)),
+        (EPOLL_CTL_ADD | EPOLL_CTL_MOD, _) => {
             epoll.turns += 1;
             epoll.controls += 1;
             epoll.quiet_at = None;
-            let (events, data, turn) = (event.u32_at(0) | ERR | HUP, event.u64_at(4), epoll.turns);
+            let (events, data, turn) = (event.events | ERR | HUP, event.data, epoll.turns);
             let interest = Interest { events, data, reported: None, turn, is_network };
             epoll.interests.insert(key, interest);
         }
         _ => return Err(Errno::EINVAL.into()),
     }
-    if operation == ADD {
+    if operation == EPOLL_CTL_ADD {
         forget_closed_files(call.kernel, id, key)?;
     }
     Ok(0)
@@ -188,14 +180,14 @@ pub(crate) fn collect(
     }
     ready.sort_by_key(|(_, interest, _)| interest.turn);
     ready.truncate(count as usize);
-    let events = ready.iter().fold(Record::default(), |record, (_, interest, file)| {
-        record.u32(interest.pending(*file)).u64(interest.data)
+    let events = ready.iter().flat_map(|(_, interest, file)| {
+        EpollEvent { events: interest.pending(*file), data: interest.data }.to_bytes()
     });
-    call.write(address, &events.0)?;
+    call.write(address, &Vec::from_iter(events))?;
     let epoll = instance_mut(call.kernel, id)?;
     for (key, interest, file) in &ready {
         epoll.turns += 1;
-        let events = when(interest.events & ONE_SHOT == 0, interest.events);
+        let events = when(interest.events & EPOLLONESHOT == 0, interest.events);
         let reported = Some((file.read_edges, file.write_edges));
         epoll.interests.insert(*key, Interest { events, reported, turn: epoll.turns, ..*interest });
     }

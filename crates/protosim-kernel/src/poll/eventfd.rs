@@ -1,13 +1,9 @@
 //! eventfd.
 
-use syscalls::Errno;
-
 use super::{IN, Notifier, OUT, Readiness, when};
-use crate::abi::{O_CLOEXEC, O_NONBLOCK, O_RDWR};
+use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::descriptors::Object;
-
-const SEMAPHORE: u32 = 1;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Counter {
@@ -42,10 +38,10 @@ impl Counter {
 }
 
 pub(crate) fn create(call: &mut Call<'_>, value: u32, flags: u32) -> Outcome {
-    if flags & !(SEMAPHORE | O_CLOEXEC | O_NONBLOCK) != 0 {
+    if flags & !(EFD_SEMAPHORE | O_CLOEXEC | O_NONBLOCK) != 0 {
         return Err(Errno::EINVAL.into());
     }
-    let is_semaphore = flags & SEMAPHORE != 0;
+    let is_semaphore = flags & EFD_SEMAPHORE != 0;
     let counter = Counter { value: value.into(), is_semaphore, reads: 0, writes: 0 };
-    call.open(Object::Notifier(Notifier::Counter(counter)), flags & !SEMAPHORE | O_RDWR)
+    call.open(Object::Notifier(Notifier::Counter(counter)), flags & !EFD_SEMAPHORE | O_RDWR)
 }

@@ -1,14 +1,10 @@
 //! `poll` and `select`.
 
-use syscalls::Errno;
-
 use super::{ERR, HUP, IN, OUT, PRI, wait};
-use crate::abi::{Fields as _, Record};
+use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::clock::Nanos;
 use crate::io;
-
-const INVALID: u32 = 0x20;
 
 fn events(call: &mut Call<'_>, descriptor: u32) -> Result<u32, Errno> {
     let file = call.file_id(descriptor.into())?;
@@ -19,15 +15,14 @@ pub(crate) fn poll(call: &mut Call<'_>, at: u64, count: u32, timeout: Option<Nan
     if u64::from(count) > call.process().limits.open_files() {
         return Err(Errno::EINVAL.into());
     }
-    let mut entries = call.read(at, count as usize * 8)?;
+    let mut entries = call.read(at, count as usize * PollFd::SIZE)?;
     let mut ready = 0;
-    for entry in entries.chunks_mut(8) {
-        let (descriptor, wanted) = (entry.u32_at(0), u32::from(entry.u16_at(4)) | ERR | HUP);
-        let found = match descriptor as i32 {
-            ..0 => 0,
-            _ => events(call, descriptor).map_or(INVALID, |events| events & wanted),
-        };
-        entry[6..].copy_from_slice(&(found as u16).to_le_bytes());
+    for entry in entries.chunks_mut(PollFd::SIZE) {
+        let request = PollFd::from_bytes(entry);
+        let wanted = u32::from(request.events) | ERR | HUP;
+        let found = u32::try_from(request.fd)
+            .map_or(0, |fd| events(call, fd).map_or(POLLNVAL, |events| events & wanted));
+        entry.copy_from_slice(&PollFd { revents: found as u16, ..request }.to_bytes());
         ready += u64::from(found != 0);
     }
     if ready == 0 {
@@ -47,14 +42,14 @@ pub(crate) fn ppoll(
     let timeout = call.read_timespec(time)?;
     call.mask_during_call(mask)?;
     let ready = poll(call, entries, count, timeout)?;
-    write_rest(call, time, timeout, Record::timespec);
+    write_rest(call, time, timeout, Timespec::new);
     Ok(ready)
 }
 
 pub(crate) fn select(call: &mut Call<'_>, count: i32, sets: [u64; 3], time: u64) -> Outcome {
-    let timeout = (time != 0).then(|| call.read(time, 16)?.timeval_at(0)).transpose()?;
+    let timeout = call.read_optional(time)?.map(Timeval::get).transpose()?;
     let ready = select_sets(call, count, sets, timeout)?;
-    write_rest(call, time, timeout, Record::timeval);
+    write_rest(call, time, timeout, Timeval::new);
     Ok(ready)
 }
 
@@ -67,11 +62,11 @@ pub(crate) fn pselect6(
 ) -> Outcome {
     let timeout = call.read_timespec(time)?;
     if mask != 0 {
-        let mask = call.read_u64(mask)?;
+        let mask = call.read_struct::<u64>(mask)?;
         call.mask_during_call(mask)?;
     }
     let ready = select_sets(call, count, sets, timeout)?;
-    write_rest(call, time, timeout, Record::timespec);
+    write_rest(call, time, timeout, Timespec::new);
     Ok(ready)
 }
 
@@ -108,15 +103,15 @@ fn select_sets(
 }
 
 /// Replaces a timeout by what is left of it.
-fn write_rest(
+fn write_rest<T: Layout>(
     call: &mut Call<'_>,
     address: u64,
     timeout: Option<Nanos>,
-    format: fn(Record, Nanos) -> Record,
+    format: fn(Nanos) -> T,
 ) {
     if let Some(timeout @ 1..) = timeout {
         let rest = (call.attempt.started + timeout).saturating_sub(call.kernel.now());
         // Linux accepts a timeout in read-only memory.
-        call.write(address, &format(Record::default(), rest).0).ok();
+        call.write(address, &format(rest).to_bytes()).ok();
     }
 }

@@ -2,17 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use syscalls::Errno;
-
 use super::{IN, Notifier, Readiness, notifier, when};
-use crate::abi::{Fields as _, O_CLOEXEC, O_NONBLOCK, O_RDWR, Record};
+use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::clock::{ClockId, Nanos};
 use crate::descriptors::{FileId, Object};
 use crate::kernel::Kernel;
-
-const ABSOLUTE: u32 = 1;
-const CANCEL_ON_SET: u32 = 2;
 
 /// When the timers of a machine become readable. An entry may outlive its file.
 pub(crate) type Alarms = BTreeSet<(Nanos, FileId)>;
@@ -40,7 +35,7 @@ impl Timer {
 
     fn itimerspec(self, now: Nanos) -> Vec<u8> {
         let rest = self.upcoming(now).map_or(0, |next| next - now);
-        Record::default().timespec(self.interval).timespec(rest).0
+        [self.interval, rest].map(Timespec::new).to_bytes()
     }
 
     pub(super) fn readiness(self, now: Nanos) -> Readiness {
@@ -97,16 +92,16 @@ pub(crate) fn create(call: &mut Call<'_>, clock: u64, flags: u32) -> Outcome {
 }
 
 pub(crate) fn set(call: &mut Call<'_>, descriptor: u64, flags: u32, new: u64, old: u64) -> Outcome {
-    let setting = call.read(new, 32)?;
-    let (interval, value) = (setting.timespec_at(0)?, setting.timespec_at(16)?);
-    if flags & !(ABSOLUTE | CANCEL_ON_SET) != 0 {
+    let setting: Itimerspec = call.read_struct(new)?;
+    let (interval, value) = (setting.interval.get()?, setting.value.get()?);
+    if flags & !(TFD_TIMER_ABSTIME | TFD_TIMER_CANCEL_ON_SET) != 0 {
         return Err(Errno::EINVAL.into());
     }
     let (id, clocks) = (call.file_id(descriptor)?, call.kernel.clocks);
     let timer = timer(call.kernel, id)?;
     let before = timer.itimerspec(clocks.monotonic);
     timer.interval = interval;
-    let next = match flags & ABSOLUTE {
+    let next = match flags & TFD_TIMER_ABSTIME {
         0 => clocks.monotonic + value,
         _ => clocks.deadline(timer.clock, value),
     };

@@ -3,15 +3,10 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use syscalls::Errno;
-
 use super::Pid;
+use crate::abi::*;
 use crate::descriptors::FileId;
 use crate::platform::{ADDRESS_END, Backing};
-
-pub(super) const PROT_READ: u32 = 1;
-pub(super) const PROT_WRITE: u32 = 2;
-pub(super) const PROT_EXEC: u32 = 4;
 
 /// The lowest address that a program can map.
 pub(super) const ADDRESS_START: u64 = 0x1_0000;

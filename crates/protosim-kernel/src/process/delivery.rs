@@ -1,27 +1,11 @@
 //! What a signal does to the thread that takes it: frames for handlers, and default actions.
 
-use syscalls::Errno;
-
 use super::signal::{self, Action, Effect, Info};
 use super::{Signal, SignalSet, exit};
-use crate::abi::{Fields as _, Record};
+use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::event::{Event, Exit};
 use crate::platform::{Backing, Registers};
-
-const SA_ONSTACK: u64 = 0x800_0000;
-pub(super) const SA_RESTART: u64 = 0x1000_0000;
-const SA_NODEFER: u64 = 0x4000_0000;
-const SA_RESETHAND: u64 = 0x8000_0000;
-
-/// Offsets in Linux's `ucontext_t`, and its size.
-const REGISTERS: usize = 40;
-const VECTORS: usize = 224;
-const MASK: usize = 296;
-const CONTEXT_SIZE: usize = 304;
-
-/// The bytes below the stack pointer that a function may use without moving it.
-const RED_ZONE: u64 = 128;
 
 /// The stack of `sigaltstack`. It is disabled if it is empty.
 #[derive(Clone, Copy, Debug, Default)]
@@ -31,16 +15,14 @@ pub(super) struct AlternateStack {
 }
 
 impl AlternateStack {
-    pub(super) const DISABLE: u32 = 2;
-
     pub(super) const fn contains(self, pointer: u64) -> bool {
         pointer > self.start && pointer - self.start <= self.size
     }
 
-    /// Appends the `stack_t` for a thread with this stack pointer.
-    pub(super) fn encode(self, record: Record, pointer: u64) -> Record {
-        let flags = if self.size == 0 { Self::DISABLE } else { self.contains(pointer).into() };
-        record.u64(self.start).u64(flags.into()).u64(self.size)
+    /// The `stack_t` for a thread with this stack pointer.
+    pub(super) fn describe(self, pointer: u64) -> SigStack {
+        let flags = if self.size == 0 { SS_DISABLE } else { self.contains(pointer).into() };
+        SigStack { start: self.start, flags, pad: 0, size: self.size }
     }
 }
 
@@ -133,32 +115,37 @@ impl Call<'_> {
         let action = self.process().action(info.signal);
         let vector_size = self.platform.vector_size();
         let thread = self.thread();
-        let (Registers(old), stack) = (thread.registers, thread.alternate_stack);
-        let pointer = old[Registers::RSP];
+        let (old, stack) = (thread.registers, thread.alternate_stack);
+        let pointer = old.0[Registers::RSP];
         let switches = action.flags & SA_ONSTACK != 0 && stack.size > 0 && !stack.contains(pointer);
         let top = if switches {
             stack.start.wrapping_add(stack.size)
         } else {
             pointer.wrapping_sub(RED_ZONE)
         };
-        let vectors = top.wrapping_sub(vector_size) & !63;
-        let frame = (vectors.wrapping_sub(8 + CONTEXT_SIZE as u64 + 128) & !15).wrapping_sub(8);
+        let (frame, vectors) = SignalFrame::place(top, vector_size);
         let mask = thread.saved_mask.take().unwrap_or(thread.mask);
 
-        let context = stack.encode(Record::default().u64(7).u64(0), pointer);
-        let context = old[..18].iter().fold(context, |record, register| record.u64(*register));
-        let context =
-            context.u64(0x2b << 48 | 0x33).u64(exception[0]).u64(exception[1]).u64(mask.0);
         let fault_address = if exception == [0; 2] { 0 } else { info.fields[0] };
-        let context = context.u64(fault_address).u64(vectors).padded(MASK).u64(mask.0);
-        let bytes = Record::default().u64(action.restorer).bytes(&context.0).bytes(&info.encode());
+        let context = UContext {
+            stack: stack.describe(pointer),
+            exception,
+            fault_address,
+            vectors,
+            ..UContext::new(&old, mask.0)
+        };
+        let bytes = SignalFrame {
+            restorer: action.restorer,
+            context,
+            info: SigInfo::from_bytes(&info.encode()),
+        };
         if self.kernel.tasks.memory(self.space).check(frame, top.wrapping_sub(frame), true).is_err()
         {
             self.die(Signal::SEGV);
             return false;
         }
         self.activate_vectors();
-        self.platform.write(self.space, frame, &bytes.0);
+        self.platform.write(self.space, frame, &bytes.to_bytes());
         self.platform.save_vectors(self.space, vectors);
         self.platform.load_vectors(self.space, None);
 
@@ -166,13 +153,7 @@ impl Call<'_> {
         let own = if action.flags & SA_NODEFER == 0 { SignalSet::of(info.signal).0 } else { 0 };
         thread.mask = SignalSet::blocking(thread.mask.0 | action.mask.0 | own);
         thread.was_spinning = false;
-        let Registers(new) = &mut thread.registers;
-        (new[Registers::RSP], new[Registers::RIP], new[Registers::RAX]) =
-            (frame, action.handler, 0);
-        new[Registers::RDI] = info.signal.0.into();
-        (new[Registers::RSI], new[Registers::RDX]) = (frame + 8 + CONTEXT_SIZE as u64, frame + 8);
-        // Functions expect the direction flag to be clear.
-        new[Registers::FLAGS] &= !0x400;
+        thread.registers.enter_handler(action.handler, info.signal.0, frame);
         if action.flags & SA_RESETHAND != 0 {
             self.process().actions.remove(&info.signal);
         }
@@ -183,8 +164,8 @@ impl Call<'_> {
 pub(super) fn sigreturn(call: &mut Call<'_>) -> Outcome {
     let restore = |call: &mut Call<'_>| {
         let address = call.thread().registers.0[Registers::RSP];
-        let context = call.read(address, CONTEXT_SIZE)?;
-        let (vectors, size) = (context.u64_at(VECTORS), call.platform.vector_size());
+        let context: UContext = call.read_struct(address)?;
+        let (vectors, size) = (context.vectors, call.platform.vector_size());
         call.kernel.tasks.memory(call.space).check(
             vectors,
             size * u64::from(vectors != 0),
@@ -193,10 +174,8 @@ pub(super) fn sigreturn(call: &mut Call<'_>) -> Outcome {
         call.activate_vectors();
         call.platform.load_vectors(call.space, (vectors != 0).then_some(vectors));
         let thread = call.thread();
-        for (index, register) in thread.registers.0[..18].iter_mut().enumerate() {
-            *register = context.u64_at(REGISTERS + 8 * index);
-        }
-        thread.mask = SignalSet::blocking(context.u64_at(MASK));
+        thread.registers.0[..context.registers.len()].copy_from_slice(&context.registers);
+        thread.mask = SignalSet::blocking(context.mask);
         Ok::<_, Errno>(thread.registers.0[Registers::RAX])
     };
     Ok(restore(call).inspect_err(|_| call.die(Signal::SEGV))?)

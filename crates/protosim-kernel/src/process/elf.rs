@@ -1,19 +1,12 @@
 //! Reads and maps ELF executables.
 
-use syscalls::Errno;
-
-use super::address_space::{ADDRESS_START, Area, PROT_EXEC, PROT_READ, PROT_WRITE};
+use super::address_space::{ADDRESS_START, Area};
 use super::memory;
-use crate::abi::{Fields as _, PAGE};
+use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::descriptors::FileId;
 use crate::fs;
 use crate::platform::{ADDRESS_END, Backing};
-
-pub(super) const HEADER_SIZE: usize = 56;
-
-const PT_LOAD: u32 = 1;
-const PT_INTERP: u32 = 3;
 
 #[derive(Debug)]
 struct Segment {
@@ -46,32 +39,32 @@ fn read_exact(call: &mut Call<'_>, file: FileId, offset: u64, size: usize) -> Ou
 
 impl Elf {
     pub(super) fn read(call: &mut Call<'_>, file: FileId) -> Outcome<Self> {
-        const X86_64: u16 = 62;
-        let header = read_exact(call, file, 0, 64)?;
-        let (kind, machine) = (header.u16_at(16), header.u16_at(18));
-        if !header.starts_with(b"\x7fELF\x02\x01") || machine != X86_64 || !matches!(kind, 2 | 3) {
+        let ElfHeader {
+            ident, kind, machine, entry, segments: table, segment_count: count, ..
+        } = ElfHeader::from_bytes(&read_exact(call, file, 0, ElfHeader::SIZE)?);
+        if ident[..6] != ELF_IDENT[..6]
+            || machine != ELF_MACHINE
+            || !matches!(kind, ET_EXEC | ET_DYN)
+        {
             return Err(Errno::ENOEXEC.into());
         }
-        let (table, count) = (header.u64_at(32), header.u16_at(56));
         let mut elf = Self {
             file,
-            is_relocatable: kind == 3,
-            entry: header.u64_at(24),
+            is_relocatable: kind == ET_DYN,
+            entry,
             headers: (0, count.into()),
             interpreter: None,
             end: 0,
             segments: Vec::new(),
         };
-        for entry in
-            read_exact(call, file, table, HEADER_SIZE * usize::from(count))?.chunks(HEADER_SIZE)
-        {
-            let [offset, address, file_size, memory_size] =
-                [8, 16, 32, 40].map(|at| entry.u64_at(at));
-            if entry.u32_at(0) == PT_INTERP {
+        let headers = read_exact(call, file, table, ElfSegment::SIZE * usize::from(count))?;
+        for header in headers.chunks(ElfSegment::SIZE).map(ElfSegment::from_bytes) {
+            let ElfSegment { kind, flags, offset, address, file_size, memory_size, .. } = header;
+            if kind == PT_INTERP {
                 let path = read_exact(call, file, offset, file_size.min(PAGE) as usize)?;
                 elf.interpreter = path.split(|byte| *byte == 0).next().map(<[u8]>::to_vec);
             }
-            if entry.u32_at(0) != PT_LOAD {
+            if kind != PT_LOAD {
                 continue;
             }
             let end = address.checked_add(memory_size).filter(|end| *end < ADDRESS_END / 16);
@@ -82,8 +75,7 @@ impl Elf {
             if table.wrapping_sub(offset) < file_size {
                 elf.headers.0 = address + table - offset;
             }
-            let flags = entry.u32_at(4);
-            let bits = [(4, PROT_READ), (2, PROT_WRITE), (1, PROT_EXEC)];
+            let bits = [(PF_R, PROT_READ), (PF_W, PROT_WRITE), (PF_X, PROT_EXEC)];
             let protection =
                 bits.iter().filter(|(flag, _)| flags & flag != 0).map(|bit| bit.1).sum();
             let backing = fs::map(call, file, offset - offset % PAGE, false)?;

@@ -2,15 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use syscalls::Errno;
-use syscalls::x86_64::Sysno;
-
-use super::address_space::{Area, PROT_READ, PROT_WRITE, STACK_TOP};
-use super::elf::{self, Elf};
+use super::address_space::{Area, STACK_TOP};
+use super::elf::Elf;
 use super::limits::Limits;
 use super::signal::SIG_IGN;
 use super::{AddressSpace, INIT, Process, Thread, exit, memory, time};
-use crate::abi::{Fields as _, O_RDONLY, O_WRONLY, PAGE, USER};
+use crate::abi::*;
 use crate::call::{Attempt, Call, Outcome, Stop};
 use crate::config::Command;
 use crate::console::Console;
@@ -59,7 +56,6 @@ pub(crate) fn execveat(
     arguments: u64,
     environment: u64,
 ) -> Outcome {
-    const AT_FDCWD: i32 = -100;
     let mut path = call.read_path(path)?;
     if directory as i32 != AT_FDCWD && !path.starts_with(b"/") {
         call.file_id(directory)?;
@@ -197,23 +193,23 @@ fn load(
     }
     let user = USER.into();
     let auxiliary = [
-        [3 /* AT_PHDR */, base + program.headers.0],
-        [4 /* AT_PHENT */, elf::HEADER_SIZE as u64],
-        [5 /* AT_PHNUM */, program.headers.1],
-        [6 /* AT_PAGESZ */, PAGE],
-        [7 /* AT_BASE */, linker_base],
-        [9 /* AT_ENTRY */, base.wrapping_add(program.entry)],
-        [11 /* AT_UID */, user],
-        [12 /* AT_EUID */, user],
-        [13 /* AT_GID */, user],
-        [14 /* AT_EGID */, user],
-        [15 /* AT_PLATFORM */, random + 16],
-        [17 /* AT_CLKTCK */, 100],
-        [23 /* AT_SECURE */, 0],
-        [25 /* AT_RANDOM */, random],
-        [31 /* AT_EXECFN */, next],
-        [33 /* AT_SYSINFO_EHDR */, VDSO],
-        [51 /* AT_MINSIGSTKSZ */, call.platform.vector_size() + 1024],
+        [AT_PHDR.into(), base + program.headers.0],
+        [AT_PHENT.into(), ElfSegment::SIZE as u64],
+        [AT_PHNUM.into(), program.headers.1],
+        [AT_PAGESZ.into(), PAGE],
+        [AT_BASE.into(), linker_base],
+        [AT_ENTRY.into(), base.wrapping_add(program.entry)],
+        [AT_UID.into(), user],
+        [AT_EUID.into(), user],
+        [AT_GID.into(), user],
+        [AT_EGID.into(), user],
+        [AT_PLATFORM.into(), random + 16],
+        [AT_CLKTCK.into(), 100],
+        [AT_SECURE.into(), 0],
+        [AT_RANDOM.into(), random],
+        [AT_EXECFN.into(), next],
+        [AT_SYSINFO_EHDR.into(), VDSO],
+        [AT_MINSIGSTKSZ.into(), call.platform.vector_size() + 1024],
         [0; 2],
     ];
     words.extend(auxiliary.as_flattened());

@@ -1,20 +1,13 @@
 //! The end of threads and processes, and waiting for it.
 
-use syscalls::Errno;
-
-use super::signal::{self, Info, SA_NOCLDWAIT, SIG_IGN};
+use super::signal::{self, Info, SIG_IGN};
 use super::{INIT, Pid, Signal, Zombie, futex, memory};
+use crate::abi::*;
 use crate::call::{BLOCKED, Call, Outcome};
 use crate::event::{Event, Exit};
 use crate::kernel::Kernel;
 use crate::platform::Platform;
 use crate::{console, descriptors};
-
-const WNOHANG: u64 = 1;
-const WSTOPPED: u64 = 2;
-const WEXITED: u64 = 4;
-const WCONTINUED: u64 = 8;
-const WNOWAIT: u64 = 0x100_0000;
 
 /// The status of `wait` for a process that has continued.
 pub(super) const CONTINUED: u32 = 0xffff;
@@ -62,7 +55,12 @@ pub(crate) fn exit_process(call: &mut Call<'_>, code: u8) -> Outcome {
 pub(crate) fn end_process(kernel: &mut Kernel, platform: &mut dyn Platform, pid: Pid, exit: Exit) {
     let space = kernel.tasks.process(pid).space;
     // Only other processes can notice abandoned locks.
-    if kernel.tasks.memory(space).areas().any(|area| area.is_shared && area.protection & 2 != 0) {
+    if kernel
+        .tasks
+        .memory(space)
+        .areas()
+        .any(|area| area.is_shared && area.protection & PROT_WRITE != 0)
+    {
         for tid in kernel.tasks.tids(pid) {
             futex::exit_robust_list(&mut Call::idle(kernel, platform, tid));
         }
@@ -142,8 +140,6 @@ fn wait(call: &mut Call<'_>, children: Children, flags: u64) -> Outcome<Option<(
     }
 }
 
-const RUSAGE_SIZE: usize = 144;
-
 pub(crate) fn wait4(call: &mut Call<'_>, pid: i32, status: u64, flags: u64, usage: u64) -> Outcome {
     let children = match pid {
         -1 => Children::All,
@@ -151,9 +147,13 @@ pub(crate) fn wait4(call: &mut Call<'_>, pid: i32, status: u64, flags: u64, usag
         ..-1 => Children::Group(pid.unsigned_abs()),
         1.. => Children::Process(pid as Pid),
     };
-    let Some((pid, found)) = wait(call, children, flags & 0xb | WEXITED)? else { return Ok(0) };
+    let Some((pid, found)) =
+        wait(call, children, flags & (WNOHANG | WSTOPPED | WCONTINUED) | WEXITED)?
+    else {
+        return Ok(0);
+    };
     call.write_optional(status, &found.to_le_bytes())?;
-    call.write_optional(usage, &[0; RUSAGE_SIZE])?;
+    call.write_optional(usage, &[0; Rusage::SIZE])?;
     Ok(pid.into())
 }
 
@@ -166,14 +166,14 @@ pub(crate) fn waitid(
 ) -> Outcome {
     let children = match which {
         _ if flags & (WEXITED | WSTOPPED | WCONTINUED) == 0 => return Err(Errno::EINVAL.into()),
-        (0, _) => Children::All,
-        (1, pid) => Children::Process(pid),
-        (2, 0) => Children::Group(call.process().group),
-        (2, group) => Children::Group(group),
+        (P_ALL, _) => Children::All,
+        (P_PID, pid) => Children::Process(pid),
+        (P_PGID, 0) => Children::Group(call.process().group),
+        (P_PGID, group) => Children::Group(group),
         _ => return Err(Errno::EINVAL.into()),
     };
     let found = wait(call, children, flags)?.map(|(pid, status)| Info::child(pid, status).encode());
-    call.write_optional(info, &found.unwrap_or_else(|| vec![0; 128]))?;
-    call.write_optional(usage, &[0; RUSAGE_SIZE])?;
+    call.write_optional(info, &found.unwrap_or_else(|| vec![0; SigInfo::SIZE]))?;
+    call.write_optional(usage, &[0; Rusage::SIZE])?;
     Ok(0)
 }

@@ -2,26 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use syscalls::Errno;
-
 use super::{Pid, Process, Thread};
-use crate::abi::Fields as _;
+use crate::abi::*;
 use crate::call::{Call, OnSignal, Outcome, Stop};
 use crate::platform::{Registers, VECTOR_AREAS};
-
-const CLONE_VM: u64 = 0x100;
-const CLONE_FS: u64 = 0x200;
-const CLONE_FILES: u64 = 0x400;
-const CLONE_SIGHAND: u64 = 0x800;
-const CLONE_VFORK: u64 = 0x4000;
-const CLONE_THREAD: u64 = 0x1_0000;
-const CLONE_SYSVSEM: u64 = 0x4_0000;
-const CLONE_SETTLS: u64 = 0x8_0000;
-const CLONE_PARENT_SETTID: u64 = 0x10_0000;
-const CLONE_CHILD_CLEARTID: u64 = 0x20_0000;
-const CLONE_DETACHED: u64 = 0x40_0000;
-const CLONE_CHILD_SETTID: u64 = 0x100_0000;
-const CLONE_CLEAR_SIGHAND: u64 = 1 << 32;
 
 const THREAD: u64 = CLONE_THREAD | CLONE_VM | CLONE_FS | CLONE_FILES | CLONE_SIGHAND;
 const FOR_ALL: u64 = CLONE_SYSVSEM
@@ -59,13 +43,15 @@ pub(crate) fn clone(call: &mut Call<'_>, request: Request) -> Outcome {
 }
 
 pub(crate) fn clone3(call: &mut Call<'_>, address: u64, size: u64) -> Outcome {
-    if size < 64 {
+    if size < CloneArgs::SIZE as u64 {
         return Err(Errno::EINVAL.into());
     }
-    let bytes = call.read(address, 64)?;
-    let [flags, _, child_tid, parent_tid, _, stack, size, tls] =
-        std::array::from_fn(|index| bytes.u64_at(8 * index));
-    create(call, Request { flags, stack: stack.wrapping_add(size), parent_tid, child_tid, tls })
+    let CloneArgs { flags, child_tid, parent_tid, stack, stack_size, tls, .. } =
+        call.read_struct(address)?;
+    create(
+        call,
+        Request { flags, stack: stack.wrapping_add(stack_size), parent_tid, child_tid, tls },
+    )
 }
 
 fn create(call: &mut Call<'_>, request: Request) -> Outcome {

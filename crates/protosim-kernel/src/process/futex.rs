@@ -1,14 +1,9 @@
 //! Futexes: the queues in which threads wait for locks.
 
-use syscalls::Errno;
-
+use crate::abi::*;
 use crate::call::{Call, OnSignal, Outcome};
 use crate::clock::ClockId;
 use crate::platform::Space;
-
-const PRIVATE: u32 = 128;
-const CLOCK_REALTIME: u32 = 256;
-const ALL_BITS: u32 = u32::MAX;
 
 /// Identifies a futex in all processes that can see it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,7 +23,7 @@ fn key(call: &mut Call<'_>, address: u64, operation: u32) -> Result<Key, Errno> 
     if !address.is_multiple_of(4) {
         return Err(Errno::EINVAL);
     }
-    if operation & PRIVATE != 0 {
+    if operation & FUTEX_PRIVATE_FLAG != 0 {
         return Ok(Key::Private(call.space, address));
     }
     let area = call.kernel.tasks.memory(call.space).area_at(address).ok_or(Errno::EFAULT)?;
@@ -53,7 +48,7 @@ fn wake(call: &mut Call<'_>, key: Key, bits: u32, most: u32, target: Option<Key>
 
 pub(super) fn wake_one(call: &mut Call<'_>, address: u64) {
     if let Ok(key) = key(call, address, 0) {
-        wake(call, key, ALL_BITS, 1, None);
+        wake(call, key, FUTEX_BITSET_MATCH_ANY, 1, None);
     }
 }
 
@@ -67,33 +62,35 @@ pub(crate) fn futex(
     let first = key(call, address, operation)?;
     // Linux wakes one thread even if it is asked for none.
     let most = (value as i32).max(1) as u32;
-    match operation & !(PRIVATE | CLOCK_REALTIME) {
-        9 | 10 if third == 0 => Err(Errno::EINVAL.into()),
-        0 /* WAIT */ => {
+    match operation & !(FUTEX_PRIVATE_FLAG | FUTEX_CLOCK_REALTIME) {
+        FUTEX_WAIT_BITSET | FUTEX_WAKE_BITSET if third == 0 => Err(Errno::EINVAL.into()),
+        FUTEX_WAIT => {
             let until = call.read_timespec(timeout)?.map(|span| call.attempt.started + span);
-            wait(call, first, ALL_BITS, until)
+            wait(call, first, FUTEX_BITSET_MATCH_ANY, until)
         }
-        9 /* WAIT_BITSET */ => {
-            let is_realtime = operation & CLOCK_REALTIME != 0;
+        FUTEX_WAIT_BITSET => {
+            let is_realtime = operation & FUTEX_CLOCK_REALTIME != 0;
             let clock = if is_realtime { ClockId::Realtime } else { ClockId::Monotonic };
             let reading = call.read_timespec(timeout)?;
             let until = reading.map(|reading| call.kernel.clocks.deadline(clock, reading));
             wait(call, first, third, until)
         }
-        1 /* WAKE */ => Ok(wake(call, first, ALL_BITS, most, None)),
-        10 /* WAKE_BITSET */ => Ok(wake(call, first, third, most, None)),
-        4 /* CMP_REQUEUE */ if call.read_u32(address)? != third => Err(Errno::EAGAIN.into()),
-        3 /* REQUEUE */ | 4 => {
-            let second = key(call, other, operation)?;
-            let woken = wake(call, first, ALL_BITS, value, None);
-            Ok(woken + wake(call, first, ALL_BITS, timeout as u32, Some(second)))
+        FUTEX_WAKE => Ok(wake(call, first, FUTEX_BITSET_MATCH_ANY, most, None)),
+        FUTEX_WAKE_BITSET => Ok(wake(call, first, third, most, None)),
+        FUTEX_CMP_REQUEUE if call.read_struct::<u32>(address)? != third => {
+            Err(Errno::EAGAIN.into())
         }
-        5 /* WAKE_OP */ => {
+        FUTEX_REQUEUE | FUTEX_CMP_REQUEUE => {
+            let second = key(call, other, operation)?;
+            let woken = wake(call, first, FUTEX_BITSET_MATCH_ANY, value, None);
+            Ok(woken + wake(call, first, FUTEX_BITSET_MATCH_ANY, timeout as u32, Some(second)))
+        }
+        FUTEX_WAKE_OP => {
             let second = key(call, other, operation)?;
             let holds = modify(call, other, third)?;
-            let woken = wake(call, first, ALL_BITS, most, None);
+            let woken = wake(call, first, FUTEX_BITSET_MATCH_ANY, most, None);
             let most = if holds { (timeout as u32).max(1) } else { 0 };
-            Ok(woken + wake(call, second, ALL_BITS, most, None))
+            Ok(woken + wake(call, second, FUTEX_BITSET_MATCH_ANY, most, None))
         }
         command => Err(call.unsupported(format_args!("operation {command}"), Errno::ENOSYS)),
     }
@@ -101,7 +98,7 @@ pub(crate) fn futex(
 
 fn wait(call: &mut Call<'_>, key: Key, bits: u32, until: Option<u64>) -> Outcome {
     if !call.attempt.is_retry {
-        if call.read_u32(call.args[0])? != call.args[2] as u32 {
+        if call.read_struct::<u32>(call.args[0])? != call.args[2] as u32 {
             return Err(Errno::EAGAIN.into());
         }
         call.kernel.tasks.waits += 1;
@@ -122,7 +119,7 @@ fn modify(call: &mut Call<'_>, address: u64, code: u32) -> Result<bool, Errno> {
     if code >> 31 == 1 {
         argument = 1 << (argument & 31);
     }
-    let old = call.read_u32(address)? as i32;
+    let old = call.read_struct::<u32>(address)? as i32;
     let results =
         [argument, old.wrapping_add(argument), old | argument, old & !argument, old ^ argument];
     let new = results.get((code >> 28 & 7) as usize).ok_or(Errno::ENOSYS)?;
@@ -139,18 +136,19 @@ pub(crate) fn set_robust_list(call: &mut Call<'_>, head: u64) -> Outcome {
 
 /// Marks the robust mutexes of an ending thread, so that their next owners know.
 pub(super) fn exit_robust_list(call: &mut Call<'_>) -> Option<()> {
-    const WAITERS: u32 = 1 << 31;
-    const OWNER_DIED: u32 = 1 << 30;
     let head = call.thread().robust_list;
-    let (mut entry, offset) = (call.read_u64(head).ok()?, call.read_u64(head + 8).ok()?);
-    let mut entries = vec![call.read_u64(head + 16).ok()?];
+    let (mut entry, offset) =
+        (call.read_struct::<u64>(head).ok()?, call.read_struct::<u64>(head + 8).ok()?);
+    let mut entries = vec![call.read_struct::<u64>(head + 16).ok()?];
     while entry != head && entries.len() < 2048 {
         entries.push(entry);
-        entry = call.read_u64(entry & !1).unwrap_or(head);
+        entry = call.read_struct::<u64>(entry & !1).unwrap_or(head);
     }
     for address in entries.into_iter().map(|entry| (entry & !1).wrapping_add(offset)) {
-        if let Some(word) = call.read_u32(address).ok().filter(|word| word << 2 >> 2 == call.tid) {
-            call.write(address, &(word & WAITERS | OWNER_DIED).to_le_bytes()).ok();
+        if let Some(word) =
+            call.read_struct::<u32>(address).ok().filter(|word| word << 2 >> 2 == call.tid)
+        {
+            call.write(address, &(word & FUTEX_WAITERS | FUTEX_OWNER_DIED).to_le_bytes()).ok();
             wake_one(call, address);
         }
     }

@@ -5,9 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use syscalls::x86_64::Sysno;
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::abi::*;
 use crate::call::Call;
 use crate::clock::Nanos;
 use crate::event::Event;

@@ -1,9 +1,7 @@
 //! The numbers, names and settings of a process or a thread.
 
-use syscalls::Errno;
-
 use super::{Pid, Process, Signal};
-use crate::abi::{Record, USER};
+use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::platform::{ADDRESS_END, Registers};
 
@@ -59,11 +57,9 @@ pub(crate) fn get_ids(call: &mut Call<'_>, results: [u64; 3]) -> Outcome {
 
 /// A process has no capabilities.
 pub(crate) fn capget(call: &mut Call<'_>, header: u64, result: u64) -> Outcome {
-    const VERSION_1: u32 = 0x1998_0330;
-    const VERSION_3: u32 = 0x2008_0522;
-    match call.read_u32(header)? {
-        VERSION_1 => call.write_optional(result, &[0; 12])?,
-        _ if result == 0 => call.write(header, &VERSION_3.to_le_bytes())?,
+    match call.read_struct::<u32>(header)? {
+        _LINUX_CAPABILITY_VERSION_1 => call.write_optional(result, &[0; 12])?,
+        _ if result == 0 => call.write(header, &_LINUX_CAPABILITY_VERSION_3.to_le_bytes())?,
         _ => call.write(result, &[0; 24])?,
     }
     Ok(0)
@@ -86,10 +82,10 @@ pub(crate) fn arch_prctl(call: &mut Call<'_>, command: u32, address: u64) -> Out
     let Registers(registers) = &mut call.thread().registers;
     let (fs, gs) = (registers[Registers::FS_BASE], registers[Registers::GS_BASE]);
     match command {
-        0x1001 => registers[Registers::GS_BASE] = segment_base(address)?,
-        0x1002 => registers[Registers::FS_BASE] = segment_base(address)?,
-        0x1003 => call.write(address, &fs.to_le_bytes())?,
-        0x1004 => call.write(address, &gs.to_le_bytes())?,
+        ARCH_SET_GS => registers[Registers::GS_BASE] = segment_base(address)?,
+        ARCH_SET_FS => registers[Registers::FS_BASE] = segment_base(address)?,
+        ARCH_GET_FS => call.write(address, &fs.to_le_bytes())?,
+        ARCH_GET_GS => call.write(address, &gs.to_le_bytes())?,
         // The others concern features that the simulated CPU lacks.
         _ => return Err(Errno::EINVAL.into()),
     }
@@ -98,20 +94,21 @@ pub(crate) fn arch_prctl(call: &mut Call<'_>, command: u32, address: u64) -> Out
 
 pub(crate) fn prctl(call: &mut Call<'_>, option: u32, argument: u64) -> Outcome {
     match option {
-        1 /* SET_PDEATHSIG */ => call.process().death_signal = Signal::new(argument),
-        3 /* GET_DUMPABLE */ => return Ok(1),
-        15 /* SET_NAME */ => {
+        PR_SET_PDEATHSIG => call.process().death_signal = Signal::new(argument),
+        PR_GET_DUMPABLE => return Ok(1),
+        PR_SET_NAME => {
             let name = call.read_string(argument, 16).or_else(|_| call.read(argument, 15))?;
             call.thread().name = name;
         }
-        16 /* GET_NAME */ => {
+        PR_GET_NAME => {
             let name = Record::default().bytes(&call.thread().name).padded(16);
             call.write(argument, &name.0)?;
         }
-        // Dumps, capabilities, timer slack, privileges, huge pages and tracers.
-        4 | 23 | 27 | 29 | 38 | 39 | 41 | 42 | 47 | 0x5961_6d61 => {}
+        PR_SET_DUMPABLE | PR_CAPBSET_READ | PR_GET_SECUREBITS | PR_SET_TIMERSLACK
+        | PR_SET_NO_NEW_PRIVS | PR_GET_NO_NEW_PRIVS | PR_SET_THP_DISABLE | PR_GET_THP_DISABLE
+        | PR_CAP_AMBIENT | PR_SET_PTRACER => {}
         // Linux can be built without names for anonymous memory.
-        0x5356_4d41 => return Err(Errno::EINVAL.into()),
+        PR_SET_VMA => return Err(Errno::EINVAL.into()),
         _ => return Err(call.unsupported(option, Errno::EINVAL)),
     }
     Ok(0)

@@ -1,9 +1,7 @@
 //! Resource limits. Those of open files and of the stack have an effect.
 
-use syscalls::Errno;
-
 use super::Pid;
-use crate::abi::{Fields as _, PAGE, Record};
+use crate::abi::*;
 use crate::call::{Call, Outcome};
 
 pub(super) const UNLIMITED: u64 = u64::MAX;
@@ -40,16 +38,16 @@ impl Limits {
 }
 
 pub(crate) fn prlimit(call: &mut Call<'_>, pid: Pid, resource: u32, new: u64, old: u64) -> Outcome {
-    let bytes = (new != 0).then(|| call.read(new, 16)).transpose()?;
+    let new: Option<Rlimit> = call.read_optional(new)?;
     let process = call.kernel.tasks.processes.get_mut(&if pid == 0 { call.pid } else { pid });
     let limit =
         process.ok_or(Errno::ESRCH)?.limits.0.get_mut(resource as usize).ok_or(Errno::EINVAL)?;
     let before = *limit;
-    *limit = match bytes.map_or(before, |bytes| [bytes.u64_at(0), bytes.u64_at(8)]) {
+    *limit = match new.map_or(before, |new| [new.soft, new.hard]) {
         [soft, hard] if soft > hard => return Err(Errno::EINVAL.into()),
         [_, hard] if hard > before[1] => return Err(Errno::EPERM.into()),
         limit => limit,
     };
-    call.write_optional(old, &Record::default().u64(before[0]).u64(before[1]).0)?;
+    call.write_optional(old, &before.to_bytes())?;
     Ok(0)
 }

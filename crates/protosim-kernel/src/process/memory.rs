@@ -2,23 +2,13 @@
 
 use std::ops::Range;
 
-use syscalls::Errno;
-
-use super::address_space::{ADDRESS_START, Area, PROT_READ, PROT_WRITE};
-use crate::abi::PAGE;
+use super::address_space::{ADDRESS_START, Area};
+use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::descriptors::{Object, release};
 use crate::fs;
 use crate::kernel::{Kernel, REGION_SIZE};
 use crate::platform::{ADDRESS_END, Backing, Change, Platform, Space};
-
-const MAP_SHARED: u64 = 1;
-const MAP_FIXED: u64 = 0x10;
-const MAP_ANONYMOUS: u64 = 0x20;
-const MAP_32BIT: u64 = 0x40;
-const MAP_HUGETLB: u64 = 0x4_0000;
-const MAP_SYNC: u64 = 0x8_0000;
-const MAP_FIXED_NOREPLACE: u64 = 0x10_0000;
 
 /// The pages that contain `length` bytes from the start of a page on.
 fn pages(address: u64, length: u64) -> Result<Range<u64>, Errno> {
@@ -195,8 +185,8 @@ pub(crate) fn mprotect(call: &mut Call<'_>, address: u64, length: u64, bits: u32
 pub(crate) fn madvise(call: &mut Call<'_>, address: u64, length: u64, advice: u32) -> Outcome {
     let (range, areas) = mapped(call, address, length)?;
     match advice {
-        9 /* REMOVE */ if areas.iter().any(|area| !area.is_shared) => Err(Errno::EINVAL.into()),
-        9 if areas.iter().all(|area| area.file.is_none()) => {
+        MADV_REMOVE if areas.iter().any(|area| !area.is_shared) => Err(Errno::EINVAL.into()),
+        MADV_REMOVE if areas.iter().all(|area| area.file.is_none()) => {
             for area in areas {
                 let ends = [range.start.max(area.range.start), range.end.min(area.range.end)];
                 let [start, end] = ends.map(|address| area.shared_offset(address).unwrap_or(0));
@@ -205,14 +195,17 @@ pub(crate) fn madvise(call: &mut Call<'_>, address: u64, length: u64, advice: u3
             Ok(0)
         }
         // `MADV_FREE` would leave it to the host whether a page keeps its contents.
-        4 /* DONTNEED */ | 8 /* FREE */ if !range.is_empty() => {
+        MADV_DONTNEED | MADV_FREE if !range.is_empty() => {
             call.platform.change(call.space, range, Change::Discard);
             Ok(0)
         }
         // Hints that change no bytes. A child of `fork` gets pages that it was not meant to have.
-        0..=4 | 8 | 10..=17 | 20..=23 | 25 => Ok(0),
+        MADV_NORMAL..=MADV_DONTNEED | MADV_FREE | MADV_DONTFORK..=MADV_DODUMP => Ok(0),
+        MADV_COLD..=MADV_POPULATE_WRITE | MADV_COLLAPSE => Ok(0),
         // Libraries probe for `MADV_WIPEONFORK` and guard regions, and for the refusal of nonsense.
-        18 | 19 | 102 | 103 | u32::MAX => Err(Errno::EINVAL.into()),
+        MADV_WIPEONFORK | MADV_KEEPONFORK | MADV_GUARD_INSTALL | MADV_GUARD_REMOVE | u32::MAX => {
+            Err(Errno::EINVAL.into())
+        }
         _ => Err(call.unsupported(advice, Errno::EINVAL)),
     }
 }
@@ -224,9 +217,7 @@ pub(crate) fn mremap(
     flags: u64,
     target: u64,
 ) -> Outcome {
-    const MAYMOVE: u64 = 1;
-    const FIXED: u64 = 2;
-    if !matches!(flags, 0 | MAYMOVE | 3) || length == 0 || old_length == 0 {
+    if !matches!(flags, 0 | MREMAP_MAYMOVE | 3) || length == 0 || old_length == 0 {
         return Err(Errno::EINVAL.into());
     }
     let (old, length) = (pages(address, old_length)?, pages(0, length)?.end);
@@ -236,12 +227,12 @@ pub(crate) fn mremap(
     if shared_offset.is_some_and(|offset| offset % REGION_SIZE + length > REGION_SIZE) {
         return Err(Errno::ENOMEM.into());
     }
-    let new = if flags & FIXED != 0 {
+    let new = if flags & MREMAP_FIXED != 0 {
         let new = pages(target, length).ok().filter(|new| new.start >= ADDRESS_START);
         new.filter(|new| new.end <= old.start || old.end <= new.start).ok_or(Errno::EINVAL)?
     } else if address + length <= old.end || memory.is_free(&(old.end..address + length)) {
         address..address + length
-    } else if flags & MAYMOVE != 0 {
+    } else if flags & MREMAP_MAYMOVE != 0 {
         memory.find_free(length)?
     } else {
         return Err(Errno::ENOMEM.into());
@@ -255,7 +246,6 @@ pub(crate) fn mremap(
 }
 
 pub(crate) fn msync(call: &mut Call<'_>, address: u64, length: u64, flags: u64) -> Outcome {
-    const MS_SYNC: u64 = 4;
     if flags & !7 != 0 || flags & 5 == 5 {
         return Err(Errno::EINVAL.into());
     }

@@ -6,7 +6,7 @@ use super::address_space::STACK_TOP;
 use super::limits::{NOFILE, UNLIMITED};
 use super::time::CLOCK_TICK;
 use super::{AddressSpace, Pid};
-use crate::abi::{PAGE, USER};
+use crate::abi::*;
 use crate::fs;
 use crate::kernel::Kernel;
 

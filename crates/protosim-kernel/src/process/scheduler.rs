@@ -3,14 +3,13 @@
 //! One thread runs at a time, and threads change only at calls and reads of clocks. Computing takes
 //! no time, but each call does.
 
-use syscalls::Errno;
-use syscalls::x86_64::Sysno;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::delivery::{SA_RESTART, SignalOutcome};
+use super::delivery::SignalOutcome;
 use super::holds::{self, Holds};
 use super::signal::{self, Info};
 use super::{Blocked, Pid, Signal, State, Thread, time};
+use crate::abi::*;
 use crate::call::{Attempt, Call, OnSignal, Stop};
 use crate::clock::{MICROSECOND, MILLISECOND, Nanos};
 use crate::event::{Event, RunError};
@@ -169,7 +168,7 @@ fn step(call: &mut Call<'_>) {
         let killed = crate::event::Exit::Signal(Signal::KILL);
         return super::exit::end_process(call.kernel, call.platform, call.pid, killed);
     }
-    call.args = call.thread().arguments();
+    call.args = call.thread().registers.arguments();
     match std::mem::replace(&mut call.thread().state, State::Running { from: 0 }) {
         State::Running { .. } => execute(call),
         State::Entering { .. } => enter(call),
@@ -297,7 +296,7 @@ fn block(
             if action.flags & SA_RESTART != 0 =>
         {
             // The program makes the call again when the handler has returned.
-            thread.registers.0[Registers::RIP] -= 2;
+            thread.registers.0[Registers::RIP] -= SYSCALL_SIZE;
             thread.waiter = None;
             None
         }

@@ -2,12 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use syscalls::Errno;
-
 use super::Pid;
-use super::address_space::{Area, PROT_READ, PROT_WRITE};
+use super::address_space::Area;
 use super::memory;
-use crate::abi::{PAGE, Record, USER};
+use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::kernel::REGION_SIZE;
 use crate::platform::Backing;
@@ -98,10 +96,10 @@ pub(crate) fn shmctl(call: &mut Call<'_>, id: u64, command: u32, result: u64) ->
             memory::free_region(call.kernel, call.platform, segment.region);
         }
         2 /* IPC_STAT */ => {
-            let owners = Record::default().u32(segment.key).bytes(&USER.to_le_bytes().repeat(4));
-            let sized = owners.u32(segment.mode).padded(48).u64(segment.size).padded(80);
-            let attached = memory::users_of_region(call.kernel, segment.region) as u64;
-            call.write(result, &sized.u32(segment.creator).u32(0).u64(attached).padded(112).0)?;
+            let Segment { key, mode, size, creator, .. } = segment;
+let attached = memory::users_of_region(call.kernel, segment.region) as u64;
+            let status = ShmidDs { key, owners: [USER; 4], mode, size, creator, attached, ..ShmidDs::ZERO };
+call.write(result, &status.to_bytes())?;
         }
         _ => return Err(call.unsupported(command, Errno::EINVAL)),
     }

@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::exit::CONTINUED;
 use super::{INIT, Pid, Process, Thread};
-use crate::abi::{Record, USER};
+use crate::abi::*;
 use crate::call::Call;
 use crate::kernel::Kernel;
 
@@ -14,27 +14,27 @@ pub struct Signal(pub u8);
 
 impl Signal {
     /// `SIGKILL`.
-    pub const KILL: Self = Self(9);
+    pub const KILL: Self = Self(SIGKILL as u8);
     /// `SIGTERM`.
-    pub const TERM: Self = Self(15);
+    pub const TERM: Self = Self(SIGTERM as u8);
     /// `SIGCONT`.
-    pub const CONT: Self = Self(18);
+    pub const CONT: Self = Self(SIGCONT as u8);
     /// `SIGSTOP`.
-    pub const STOP: Self = Self(19);
-    pub(crate) const SEGV: Self = Self(11);
-    pub(crate) const PIPE: Self = Self(13);
-    pub(super) const ALRM: Self = Self(14);
-    pub(super) const CHLD: Self = Self(17);
+    pub const STOP: Self = Self(SIGSTOP as u8);
+    pub(crate) const SEGV: Self = Self(SIGSEGV as u8);
+    pub(crate) const PIPE: Self = Self(SIGPIPE as u8);
+    pub(super) const ALRM: Self = Self(SIGALRM as u8);
+    pub(super) const CHLD: Self = Self(SIGCHLD as u8);
 
     pub(super) fn new(number: u64) -> Option<Self> {
         (1..=64).contains(&(number as u32)).then_some(Self(number as u8))
     }
 
     pub(super) const fn default_effect(self) -> Effect {
-        match self.0 {
-            17 | 18 | 23 | 28 => Effect::Ignore,
-            19..=22 => Effect::Stop,
-            4..=8 | 11 | 31 => Effect::Crash,
+        match self.0 as u32 {
+            SIGCHLD | SIGCONT | SIGURG | SIGWINCH => Effect::Ignore,
+            SIGSTOP | SIGTSTP | SIGTTIN | SIGTTOU => Effect::Stop,
+            SIGILL | SIGTRAP | SIGABRT | SIGBUS | SIGFPE | SIGSEGV | SIGSYS => Effect::Crash,
             _ => Effect::Terminate,
         }
     }
@@ -89,8 +89,6 @@ impl SignalSet {
 
 pub(super) const SIG_DFL: u64 = 0;
 pub(super) const SIG_IGN: u64 = 1;
-const SA_NOCLDSTOP: u64 = 1;
-pub(super) const SA_NOCLDWAIT: u64 = 2;
 
 /// Linux's `struct sigaction`.
 #[derive(Clone, Copy, Debug, Default)]
@@ -121,18 +119,18 @@ impl Info {
     /// The `SIGCHLD` for a status of `wait`.
     pub(super) const fn child(pid: Pid, status: u32) -> Self {
         let (code, value) = match status & 0x7f {
-            _ if status == CONTINUED => (6, Signal::CONT.0 as u32),
-            0 => (1, status >> 8),
-            0x7f => (5, status >> 8),
-            signal => (2, signal),
+            _ if status == CONTINUED => (CLD_CONTINUED, Signal::CONT.0 as u32),
+            0 => (CLD_EXITED, status >> 8),
+            0x7f => (CLD_STOPPED, status >> 8),
+            signal => (CLD_KILLED, signal),
         };
         let sender = Self::user(Signal::CHLD, pid).fields[0];
-        Self { signal: Signal::CHLD, code, fields: [sender, value as u64] }
+        Self { signal: Signal::CHLD, code: code as i32, fields: [sender, value as u64] }
     }
 
     pub(super) fn encode(self) -> Vec<u8> {
-        let head = Record::default().u32(self.signal.0.into()).u32(0).u32(self.code as u32).u32(0);
-        head.u64(self.fields[0]).u64(self.fields[1]).padded(128).0
+        let Self { signal, code, fields } = self;
+        SigInfo { signal: signal.0.into(), code, fields, ..SigInfo::ZERO }.to_bytes()
     }
 }
 

@@ -1,11 +1,9 @@
 //! The calls that send, block, handle and wait for signals.
 
-use syscalls::Errno;
-
 use super::delivery::{self, AlternateStack};
 use super::signal::{self, Action, Effect, Info};
 use super::{INIT, Pid, Signal, SignalSet};
-use crate::abi::{Fields as _, O_CLOEXEC, O_NONBLOCK, O_RDWR, Record};
+use crate::abi::*;
 use crate::call::{BLOCKED, Call, OnSignal, Outcome, Stop};
 use crate::descriptors::{FileId, Object};
 use crate::kernel::Kernel;
@@ -17,7 +15,7 @@ impl Call<'_> {
     /// It may be called in each attempt.
     pub(crate) fn mask_during_call(&mut self, address: u64) -> Result<(), Errno> {
         if address != 0 && !self.attempt.is_retry {
-            let mask = SignalSet::blocking(self.read_u64(address)?);
+            let mask = SignalSet::blocking(self.read_struct::<u64>(address)?);
             let thread = self.thread();
             thread.saved_mask = Some(std::mem::replace(&mut thread.mask, mask));
         }
@@ -36,8 +34,7 @@ pub(crate) fn sigaction(call: &mut Call<'_>, number: u64, new: u64, old: u64) ->
         if matches!(signal, Signal::KILL | Signal::STOP) {
             return Err(Errno::EINVAL.into());
         }
-        let bytes = call.read(new, 32)?;
-        let [handler, flags, restorer, mask] = [0, 8, 16, 24].map(|at| bytes.u64_at(at));
+        let SigAction { handler, flags, restorer, mask } = call.read_struct(new)?;
         let process = call.process();
         process
             .actions
@@ -49,15 +46,15 @@ pub(crate) fn sigaction(call: &mut Call<'_>, number: u64, new: u64, old: u64) ->
             }
         }
     }
-    let record = Record::default().u64(before.handler).u64(before.flags).u64(before.restorer);
-    call.write_optional(old, &record.u64(before.mask.0).0)?;
+    let Action { handler, flags, restorer, mask } = before;
+    call.write_optional(old, &SigAction { handler, flags, restorer, mask: mask.0 }.to_bytes())?;
     Ok(0)
 }
 
 pub(crate) fn sigprocmask(call: &mut Call<'_>, how: u32, new: u64, old: u64) -> Outcome {
     let before = call.thread().mask.0;
     if new != 0 {
-        let set = call.read_u64(new)?;
+        let set = call.read_struct::<u64>(new)?;
         let mask = [before | set, before & !set, set].get(how as usize).copied();
         call.thread().mask = SignalSet::blocking(mask.ok_or(Errno::EINVAL)?);
     }
@@ -66,21 +63,20 @@ pub(crate) fn sigprocmask(call: &mut Call<'_>, how: u32, new: u64, old: u64) -> 
 }
 
 pub(crate) fn sigaltstack(call: &mut Call<'_>, new: u64, old: u64) -> Outcome {
-    const MINSIGSTKSZ: u64 = 2048;
     let (before, pointer) =
         (call.thread().alternate_stack, call.thread().registers.0[Registers::RSP]);
     if new != 0 {
-        let bytes = call.read(new, 24)?;
-        let stack = AlternateStack { start: bytes.u64_at(0), size: bytes.u64_at(16) };
-        call.thread().alternate_stack = match bytes.u32_at(8) {
+        let SigStack { start, flags, size, .. } = call.read_struct(new)?;
+        let stack = AlternateStack { start, size };
+        call.thread().alternate_stack = match flags {
             _ if before.contains(pointer) => return Err(Errno::EPERM.into()),
-            AlternateStack::DISABLE => AlternateStack::default(),
-            0 | 1 if stack.size < MINSIGSTKSZ => return Err(Errno::ENOMEM.into()),
-            0 | 1 => stack,
+            SS_DISABLE => AlternateStack::default(),
+            0 | SS_ONSTACK if stack.size < MINSIGSTKSZ => return Err(Errno::ENOMEM.into()),
+            0 | SS_ONSTACK => stack,
             flags => return Err(call.unsupported(format_args!("{flags:#x}"), Errno::EINVAL)),
         };
     }
-    call.write_optional(old, &before.encode(Record::default(), pointer).0)?;
+    call.write_optional(old, &before.describe(pointer).to_bytes())?;
     Ok(0)
 }
 
@@ -101,7 +97,7 @@ pub(crate) fn suspend(call: &mut Call<'_>, mask: u64) -> Outcome {
 }
 
 pub(crate) fn sigtimedwait(call: &mut Call<'_>, set: u64, info: u64, timeout: u64) -> Outcome {
-    let set = SignalSet::blocking(call.read_u64(set)?);
+    let set = SignalSet::blocking(call.read_struct::<u64>(set)?);
     let until = call.read_timespec(timeout)?.map(|span| call.attempt.started + span);
     if let Some(taken) = call.take_signal(set) {
         call.write_optional(info, &taken.encode())?;
@@ -160,20 +156,20 @@ pub(crate) fn queue(
     number: u64,
     info: u64,
 ) -> Outcome {
-    let (signal, bytes) = (optional_signal(number)?, call.read(info, 32)?);
+    let (signal, SigInfo { code, fields, .. }) =
+        (optional_signal(number)?, call.read_struct(info)?);
     let threads = call.kernel.tasks.tids(pid);
     if threads.is_empty() || tid.is_some_and(|tid| !threads.contains(&tid)) {
         return Err(Errno::ESRCH.into());
     }
     if let Some(signal) = signal {
-        let (code, fields) = (bytes.u32_at(8) as i32, [bytes.u64_at(16), bytes.u64_at(24)]);
         signal::send(call.kernel, pid, tid, Info { signal, code, fields });
     }
     Ok(0)
 }
 
 pub(crate) fn signalfd(call: &mut Call<'_>, descriptor: u64, set: u64, flags: u32) -> Outcome {
-    let object = Object::Signals(SignalSet::blocking(call.read_u64(set)?));
+    let object = Object::Signals(SignalSet::blocking(call.read_struct::<u64>(set)?));
     if flags & !(O_CLOEXEC | O_NONBLOCK) != 0 {
         return Err(Errno::EINVAL.into());
     }
@@ -194,17 +190,17 @@ pub(crate) fn read_signals(
     set: SignalSet,
     size: usize,
 ) -> Outcome<Vec<u8>> {
-    const RECORD_SIZE: usize = 128;
     let encode = |Info { signal, code, fields: [sender, value] }| {
-        let head = Record::default().u32(signal.0.into()).u32(0).u32(code as u32).u64(sender);
         let (status, value) = if signal == Signal::CHLD { (value, 0) } else { (0, value) };
-        head.padded(40).u32(status as u32).u32(value as u32).u64(value).padded(RECORD_SIZE).0
+        let (signal, status, int) = (signal.0.into(), status as u32, value as u32);
+        SignalfdInfo { signal, code, sender, status, int, pointer: value, ..SignalfdInfo::ZERO }
+            .to_bytes()
     };
-    let taken = std::iter::from_fn(|| call.take_signal(set)).take(size / RECORD_SIZE);
+    let taken = std::iter::from_fn(|| call.take_signal(set)).take(size / SignalfdInfo::SIZE);
     let bytes: Vec<u8> = taken.flat_map(encode).collect();
     match bytes.is_empty() {
         false => Ok(bytes),
-        true if size < RECORD_SIZE => Err(Errno::EINVAL.into()),
+        true if size < SignalfdInfo::SIZE => Err(Errno::EINVAL.into()),
         true if call.kernel.files[id].is_nonblocking() => Err(Errno::EAGAIN.into()),
         true => Err(BLOCKED),
     }

@@ -1,9 +1,7 @@
 //! What a program can learn about its machine.
 
-use syscalls::Errno;
-
 use super::Pid;
-use crate::abi::Record;
+use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::clock::SECOND;
 
@@ -33,9 +31,16 @@ pub(crate) fn uname(call: &mut Call<'_>, result: u64) -> Outcome {
 
 pub(crate) fn sysinfo(call: &mut Call<'_>, result: u64) -> Outcome {
     let (memory, threads) = (call.kernel.config.memory, call.kernel.tasks.threads.len());
-    let record = Record::default().u64(call.kernel.now() / SECOND).padded(32).u64(memory);
-    let record = record.u64(memory / 4 * 3).padded(80).u16(threads as u16).padded(104).u32(1);
-    call.write(result, &record.padded(112).0)?;
+    let uptime = call.kernel.now() / SECOND;
+    let info = Sysinfo {
+        uptime,
+        total: memory,
+        free: memory / 4 * 3,
+        threads: threads as u64,
+        unit: 1,
+        ..Sysinfo::ZERO
+    };
+    call.write(result, &info.to_bytes())?;
     Ok(0)
 }
 
@@ -53,15 +58,14 @@ pub(crate) fn sched_getaffinity(call: &mut Call<'_>, tid: Pid, size: u32, result
 /// Whether a scheduling policy is one for real time.
 const fn is_real_time(policy: u32) -> Result<bool, Errno> {
     match policy {
-        1 /* FIFO */ | 2 /* RR */ => Ok(true),
-        0 /* OTHER */ | 3 /* BATCH */ | 5 /* IDLE */ => Ok(false),
+        SCHED_FIFO | SCHED_RR => Ok(true),
+        SCHED_NORMAL | SCHED_BATCH | SCHED_IDLE => Ok(false),
         _ => Err(Errno::EINVAL),
     }
 }
 
 pub(crate) fn sched_setscheduler(policy: u32) -> Outcome {
-    const RESET_ON_FORK: u32 = 1 << 30;
-    if is_real_time(policy & !RESET_ON_FORK)? { Err(Errno::EPERM.into()) } else { Ok(0) }
+    if is_real_time(policy & !SCHED_RESET_ON_FORK)? { Err(Errno::EPERM.into()) } else { Ok(0) }
 }
 
 pub(crate) fn priority_bound(policy: u32, for_real_time: u64) -> Outcome {

@@ -1,10 +1,8 @@
 //! Reading clocks, sleeping, and timers that send signals.
 
-use syscalls::Errno;
-
 use super::signal::{self, Info};
 use super::{Pid, Signal};
-use crate::abi::{Fields as _, Record};
+use crate::abi::*;
 use crate::call::{Call, OnSignal, Outcome, Stop};
 use crate::clock::{ClockId, MICROSECOND, MILLISECOND, Nanos, SECOND};
 use crate::kernel::Kernel;
@@ -12,7 +10,6 @@ use crate::kernel::Kernel;
 /// Linux wakes a sleeping thread up to this much later, so that it can serve several timers at
 /// once.
 const TIMER_SLACK: Nanos = 50 * MICROSECOND;
-const TIMER_ABSTIME: u64 = 1;
 
 /// The key of the timer of `alarm` and `setitimer`. POSIX timers count from zero.
 pub(super) const ALARM: i32 = -1;
@@ -74,18 +71,18 @@ pub(crate) fn clock_gettime(call: &mut Call<'_>, clock: u64, result: u64) -> Out
         ClockId::CpuTime if is_thread => call.thread().cpu_time,
         ClockId::CpuTime => call.process().cpu_time,
     };
-    call.write(result, &Record::default().timespec(reading).0)?;
+    call.write(result, &Timespec::new(reading).to_bytes())?;
     Ok(0)
 }
 
 pub(crate) fn clock_getres(call: &mut Call<'_>, clock: u64, result: u64) -> Outcome {
     ClockId::new(clock)?;
-    call.write_optional(result, &Record::default().timespec(1).0)?;
+    call.write_optional(result, &Timespec::new(1).to_bytes())?;
     Ok(0)
 }
 
 pub(crate) fn gettimeofday(call: &mut Call<'_>, result: u64, zone: u64) -> Outcome {
-    call.write_optional(result, &Record::default().timeval(call.kernel.clocks.realtime).0)?;
+    call.write_optional(result, &Timeval::new(call.kernel.clocks.realtime).to_bytes())?;
     call.write_optional(zone, &[0; 8])?;
     Ok(0)
 }
@@ -101,7 +98,7 @@ pub(super) const CLOCK_TICK: Nanos = 10 * MILLISECOND;
 
 pub(crate) fn times(call: &mut Call<'_>, result: u64) -> Outcome {
     let used = call.process().cpu_time / CLOCK_TICK;
-    call.write_optional(result, &Record::default().u64(used).padded(32).0)?;
+    call.write_optional(result, &[used, 0, 0, 0].to_bytes())?;
     Ok(call.kernel.now() / CLOCK_TICK)
 }
 
@@ -112,7 +109,7 @@ pub(crate) fn getrusage(call: &mut Call<'_>, who: i32, result: u64) -> Outcome {
         1 => call.thread().cpu_time,
         _ => return Err(Errno::EINVAL.into()),
     };
-    call.write(result, &Record::default().timeval(used).padded(144).0)?;
+    call.write(result, &Rusage { user_time: Timeval::new(used), ..Rusage::ZERO }.to_bytes())?;
     Ok(0)
 }
 
@@ -137,7 +134,7 @@ pub(crate) fn nanosleep(
     let tasks = &call.kernel.tasks;
     let (thread, process) = (&tasks.threads[&call.tid], &tasks.processes[&call.pid]);
     if !is_absolute && signal::first_pending(thread, process, thread.mask.complement()).is_some() {
-        call.write_optional(left, &Record::default().timespec(remaining).0)?;
+        call.write_optional(left, &Timespec::new(remaining).to_bytes())?;
     }
     Err(call.sleep(Some(until), OnSignal::Fail))
 }
@@ -163,34 +160,33 @@ pub(crate) fn alarm(call: &mut Call<'_>, seconds: u32) -> Outcome {
 
 /// `setitimer`, and `getitimer` with a null setting.
 pub(crate) fn setitimer(call: &mut Call<'_>, which: u32, new: u64, old: u64) -> Outcome {
-    let bytes = (new != 0).then(|| call.read(new, 32)).transpose()?;
-    let setting = bytes.map(|bytes| Ok::<_, Errno>([bytes.timeval_at(0)?, bytes.timeval_at(16)?]));
+    let new: Option<Itimerval> = call.read_optional(new)?;
+    let setting = new.map(|new| Ok::<_, Errno>([new.interval.get()?, new.value.get()?]));
     let [interval, left] = match (which, setting.transpose()?) {
         (0, setting) => swap_alarm(call, setting),
         (1 | 2, None | Some([_, 0])) => [0; 2],
         _ => return Err(call.unsupported("on CPU time", Errno::EINVAL)),
     };
-    call.write_optional(old, &Record::default().timeval(interval).timeval(left).0)?;
+    call.write_optional(old, &[interval, left].map(Timeval::new).to_bytes())?;
     Ok(0)
 }
 
 pub(crate) fn timer_create(call: &mut Call<'_>, clock: u64, event: u64, result: u64) -> Outcome {
-    const SI_TIMER: i32 = -2;
     let clock = ClockId::new(clock)?;
     if clock == ClockId::CpuTime {
         return Err(call.unsupported("on CPU time", Errno::EINVAL));
     }
     let id = call.process().timers.last_key_value().map_or(0, |(last, _)| last + 1);
-    let default = Record::default().u64(id as u64).u32(Signal::ALRM.0.into()).padded(20).0;
-    let event = if event == 0 { default } else { call.read(event, 20)? };
-    let (signal, thread) = match (event.u32_at(12), Signal::new(event.u32_at(8).into())) {
-        (1 /* SIGEV_NONE */, _) => (None, None),
-        (0 /* SIGEV_SIGNAL */, signal @ Some(_)) => (signal, None),
-        (4 /* SIGEV_THREAD_ID */, signal @ Some(_)) => (signal, Some(event.u32_at(16))),
+    let default = SigEvent { value: id as u64, signal: SIGALRM, ..SigEvent::ZERO };
+    let event = call.read_optional(event)?.unwrap_or(default);
+    let (signal, thread) = match (event.notify, Signal::new(event.signal.into())) {
+        (SIGEV_NONE, _) => (None, None),
+        (SIGEV_SIGNAL, signal @ Some(_)) => (signal, None),
+        (SIGEV_THREAD_ID, signal @ Some(_)) => (signal, Some(event.thread)),
         _ => return Err(Errno::EINVAL.into()),
     };
     let info =
-        signal.map(|signal| Info { signal, code: SI_TIMER, fields: [id as u64, event.u64_at(0)] });
+        signal.map(|signal| Info { signal, code: SI_TIMER, fields: [id as u64, event.value] });
     call.write(result, &id.to_le_bytes())?;
     call.process().timers.insert(id, Timer { clock, due: None, interval: 0, info, thread });
     Ok(0)
@@ -204,19 +200,19 @@ pub(crate) fn timer_settime(
     new: u64,
     old: u64,
 ) -> Outcome {
-    let (bytes, clocks) = ((new != 0).then(|| call.read(new, 32)).transpose()?, call.kernel.clocks);
+    let (new, clocks) = (call.read_optional::<Itimerspec>(new)?, call.kernel.clocks);
     let timer = call.process().timers.get_mut(&id).filter(|_| id != ALARM).ok_or(Errno::EINVAL)?;
     let [interval, left] = timer.setting(clocks.monotonic);
-    if let Some(bytes) = bytes {
-        let time = bytes.timespec_at(16)?;
+    if let Some(new) = new {
+        let time = new.value.get()?;
         let due = if flags & TIMER_ABSTIME == 0 {
             clocks.monotonic + time
         } else {
             clocks.deadline(timer.clock, time)
         };
-        (timer.interval, timer.due) = (bytes.timespec_at(0)?, (time > 0).then_some(due));
+        (timer.interval, timer.due) = (new.interval.get()?, (time > 0).then_some(due));
     }
-    call.write_optional(old, &Record::default().timespec(interval).timespec(left).0)?;
+    call.write_optional(old, &[interval, left].map(Timespec::new).to_bytes())?;
     Ok(0)
 }
 

@@ -2,18 +2,15 @@
 
 #![expect(trivial_numeric_casts, reason = "some arguments are as wide as their registers")]
 
-use syscalls::Errno;
-use syscalls::x86_64::Sysno;
-
 use super::{Argument, Declaration, Support, Trait};
-use crate::abi::USER;
+use crate::abi::*;
 use crate::call::{Buffers, Call, Outcome};
 use crate::fs::{self, At, inotify};
 use crate::net::{calls as net, options, pipe, transfer};
 use crate::poll::{epoll, eventfd, milliseconds, select, timerfd};
 use crate::process::{exec, exit, fork, futex, identity, limits, memory, segments};
 use crate::process::{signal_calls as signals, system, time};
-use crate::{descriptors, io};
+use crate::{abi, descriptors, io};
 
 /// The type of an argument: what it is, and the integer that a handler gets.
 trait Type {
@@ -43,20 +40,20 @@ types! {
     Input: u64 = Argument::Input;
     Output: u64 = Argument::Output;
     Gather: u64 = Argument::Gather;
-    Scatter: u64 = Argument::Array(16);
-    PollFds: u64 = Argument::Array(8);
+    Scatter: u64 = Argument::Array(Iovec::SIZE as u16);
+    PollFds: u64 = Argument::Array(PollFd::SIZE as u16);
     Bytes: u64 = Argument::Array(1);
     SentMsg: u64 = Argument::SentMessage;
     RecvMsg: u64 = Argument::ReceivedMessage;
     IntPtr: u64 = Argument::Struct(4);
     SigSet: u64 = Argument::Struct(8);
-    EpollEvent: u64 = Argument::Struct(12);
-    Time: u64 = Argument::Struct(16);
-    SigStack: u64 = Argument::Struct(24);
-    Timer: u64 = Argument::Struct(32);
-    SigAction: u64 = Argument::Struct(32);
-    Flock: u64 = Argument::Struct(32);
-    SigFrame: u64 = Argument::Stack(304);
+    EpollEvent: u64 = Argument::Struct(abi::EpollEvent::SIZE as u16);
+    Time: u64 = Argument::Struct(Timespec::SIZE as u16);
+    SigStack: u64 = Argument::Struct(abi::SigStack::SIZE as u16);
+    Timer: u64 = Argument::Struct(Itimerspec::SIZE as u16);
+    SigAction: u64 = Argument::Struct(abi::SigAction::SIZE as u16);
+    Flock: u64 = Argument::Struct(abi::Flock::SIZE as u16);
+    SigFrame: u64 = Argument::Stack(UContext::SIZE as u16);
 }
 
 /// Each entry is `Support name(argument: Type, ...) [Trait, ...] => handler;`.
@@ -197,7 +194,7 @@ syscalls! { |call|
     Partial fallocate(fd: Fd, mode: Flags, start: Long, size: Long)
         => fs::fallocate(call, fd, mode, start, size);
     Full fadvise64(fd: Fd, _start: Long, _size: Long, advice: Uint) => fs::advise(call, fd, advice);
-    Ignored readahead(fd: Fd) => fs::advise(call, fd, 3 /* POSIX_FADV_WILLNEED */);
+    Ignored readahead(fd: Fd) => fs::advise(call, fd, POSIX_FADV_WILLNEED);
     Full sendfile(to: Fd, from: Fd, offset: Ptr, size: Long)
         => fs::sendfile(call, to, from, offset, size);
     Full copy_file_range(from: Fd, source: Ptr, to: Fd, target: Ptr, size: Long, flags: Flags)
@@ -221,7 +218,7 @@ syscalls! { |call|
     Full linkat(from: Fd, old: Path, to: Fd, new: Path, flags: Bits)
         => fs::link(call, At::new(from, old), At::new(to, new), flags);
     Full unlink(path: Path) => fs::unlink(call, At::path(path), 0);
-    Full rmdir(path: Path) => fs::unlink(call, At::path(path), 0x200 /* AT_REMOVEDIR */);
+    Full rmdir(path: Path) => fs::unlink(call, At::path(path), AT_REMOVEDIR);
     Full unlinkat(at: Fd, path: Path, flags: Flags) => fs::unlink(call, At::new(at, path), flags);
     Full rename(old: Path, new: Path) => fs::rename(call, At::path(old), At::path(new), 0);
     Full renameat(from: Fd, old: Path, to: Fd, new: Path)
@@ -359,7 +356,7 @@ syscalls! { |call|
     Partial times(to: Ptr) => time::times(call, to);
     Partial getrusage(who: Int, to: Ptr) => time::getrusage(call, who, to);
     Full nanosleep(span: Time, left: Ptr) [Local, Polls]
-        => time::nanosleep(call, 1 /* CLOCK_MONOTONIC */, 0, span, left);
+        => time::nanosleep(call, CLOCK_MONOTONIC.into(), 0, span, left);
     Full clock_nanosleep(clock: Long, flags: Bits, span: Time, left: Ptr) [Local, Polls]
         => time::nanosleep(call, clock, flags, span, left);
     Full alarm(seconds: Uint) => time::alarm(call, seconds);

@@ -1,8 +1,7 @@
 //! Calls in the notation of `strace`.
 
-use syscalls::Errno;
-
 use super::Argument;
+use crate::abi::*;
 use crate::call::Call;
 
 /// The most bytes of a buffer that a line shows.

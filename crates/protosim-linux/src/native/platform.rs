@@ -23,7 +23,7 @@ use super::mailbox::{
 use super::pool::Pool;
 use super::shared_memory::{SharedFile, SharedMemory};
 use super::stub::Stub;
-use super::{arch, execute, vdso};
+use super::{arch, execute};
 use crate::SpinLoop;
 
 const READ_WRITE: u32 = (libc::PROT_READ | libc::PROT_WRITE) as u32;
@@ -67,7 +67,9 @@ impl Processes {
                     false,
                 )
             })
-            .and_then(|()| empty.write(VDSO, &vdso::image([CLOCK_GETTIME, GETTIMEOFDAY, TIME])))
+            .and_then(|()| {
+                empty.write(VDSO, &platform::vdso_image([CLOCK_GETTIME, GETTIMEOFDAY, TIME]))
+            })
             .and_then(|()| empty.write(PREFETCH_TABLE, &prefetch_table()));
         Self {
             pool: Rc::clone(&empty.pool),

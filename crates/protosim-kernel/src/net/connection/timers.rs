@@ -1,8 +1,7 @@
 //! When a connection repeats a segment, probes its peer, and gives up.
 
-use syscalls::Errno;
-
 use super::{Connection, Retry, State};
+use crate::abi::*;
 use crate::clock::{MILLISECOND, Nanos, SECOND};
 use crate::net::options::{
     Options, SO_KEEPALIVE, TCP_KEEPCNT, TCP_KEEPIDLE, TCP_KEEPINTVL, TCP_SYNCNT, TCP_USER_TIMEOUT,
