@@ -200,8 +200,11 @@ pub(crate) fn madvise(call: &mut Call<'_>, address: u64, length: u64, advice: u3
             Ok(0)
         }
         // Hints that change no bytes. A child of `fork` gets pages that it was not meant to have.
-        MADV_NORMAL..=MADV_DONTNEED | MADV_FREE | MADV_DONTFORK..=MADV_DODUMP => Ok(0),
-        MADV_COLD..=MADV_POPULATE_WRITE | MADV_COLLAPSE => Ok(0),
+        MADV_NORMAL..=MADV_DONTNEED
+        | MADV_FREE
+        | MADV_DONTFORK..=MADV_DODUMP
+        | MADV_COLD..=MADV_POPULATE_WRITE
+        | MADV_COLLAPSE => Ok(0),
         // Libraries probe for `MADV_WIPEONFORK` and guard regions, and for the refusal of nonsense.
         MADV_WIPEONFORK | MADV_KEEPONFORK | MADV_GUARD_INSTALL | MADV_GUARD_REMOVE | u32::MAX => {
             Err(Errno::EINVAL.into())
