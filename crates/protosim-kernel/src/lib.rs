@@ -38,7 +38,7 @@ pub use config::{Command, Config};
 pub use error::Error;
 pub use event::{CrashPoint, Event, Exit, Job, Phase, RunError, Stream};
 pub use fs::{DiskFault, Persistence, STRICT_ONLY};
-pub use machine::{Hold, Machine, Snapshot};
+pub use machine::{Hold, Machine};
 pub use net::Packet;
 pub use platform::Platform;
 pub use process::Signal;

@@ -33,17 +33,6 @@ pub struct Machine {
     jobs: u32,
 }
 
-/// A stopped machine from which any number of runs can start.
-#[derive(Debug)]
-pub struct Snapshot(Machine);
-
-impl Snapshot {
-    /// A [fork](Machine::fork) of the machine.
-    pub fn resume(&mut self) -> Machine {
-        self.0.fork()
-    }
-}
-
 impl Machine {
     /// A machine without programs. It has the empty directories `/data` and `/tmp`.
     #[must_use]
@@ -58,12 +47,6 @@ impl Machine {
     #[must_use]
     pub fn fork(&mut self) -> Self {
         Self { kernel: self.kernel.clone(), platform: self.platform.duplicate(), jobs: self.jobs }
-    }
-
-    /// Stops the machine for good, so that runs can start from its state.
-    #[must_use]
-    pub const fn snapshot(self) -> Snapshot {
-        Snapshot(self)
     }
 
     /// Replaces the seed of all later schedules, latencies and random bytes.

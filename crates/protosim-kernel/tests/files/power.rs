@@ -77,9 +77,9 @@ fn prepare(old: &str, steps: &str) -> Guest {
 fn outcomes(old: &str, steps: &str, is_strict: bool) -> Vec<(String, Vec<String>)> {
     let mut machine = prepare(old, steps).machine;
     machine.set_strict(is_strict);
-    let (before, mut snapshot, mut texts) = (machine.files(), machine.snapshot(), BTreeMap::new());
+    let (before, mut snapshot, mut texts) = (machine.files(), machine, BTreeMap::new());
     let outcome = |seed| {
-        let mut machine = snapshot.resume();
+        let mut machine = snapshot.fork();
         let (losses, after) = (machine.lose_power(seed), machine.files());
         assert!(
             before == after || !losses.is_empty(),

@@ -355,9 +355,9 @@ fn filtered(arguments: &[String]) {
     let job =
         common::start(&mut machine, &["sh", "-c", "read name; echo hello $name | tr a-z A-Z"]);
     common::run_until(&mut machine, |_| false);
-    let mut snapshot = machine.snapshot();
+    let mut snapshot = machine;
     for name in ["one\n", "two\n"] {
-        let mut machine = snapshot.resume();
+        let mut machine = snapshot.fork();
         machine.write_input(job, name.as_bytes());
         print!("{}", common::finish(&mut machine, job));
     }

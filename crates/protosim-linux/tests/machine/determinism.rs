@@ -107,9 +107,9 @@ fn run_from_a_snapshot_equals_a_cold_one() {
         machine.close_input(job);
         (common::finish(&mut machine, job), machine.hash())
     };
-    let mut snapshot = machine.snapshot();
+    let mut snapshot = machine;
     for seed in [1, 2, 1] {
-        let resumed = finish(snapshot.resume(), seed);
+        let resumed = finish(snapshot.fork(), seed);
         assert!(resumed.0.contains("1 105 2 \"x\""), "{}", resumed.0);
         assert_eq!(resumed, finish(boot().0, seed));
     }
@@ -156,7 +156,7 @@ fn forks_go_on_independently() {
             live.remove(index);
             ended += 1;
         } else if turn % 5 == 0 && turn < 200 {
-            let copy = (machine.fork().snapshot().resume(), events.clone());
+            let copy = (machine.fork().fork(), events.clone());
             live.push(copy);
             live.drain(..usize::from(live.len() > 4));
         }
