@@ -1,6 +1,7 @@
 //! The command line of the checker. Another program may offer it as one of its own commands.
 
 mod args;
+mod directory;
 mod explain_appends;
 mod explain_store;
 mod input;
@@ -17,7 +18,9 @@ pub use record::CheckRecord;
 
 use crate::Budget;
 use crate::read::{Content, Object, ReadError, ReadErrorKind, Recording, Stop, lines, read_texts};
+use crate::transactions::Level;
 use args::{Amount, Output};
+use directory::Test;
 use record::ExhaustedRecord;
 use std::fmt::Write as _;
 use std::{fs, io};
@@ -96,6 +99,8 @@ struct Context<'a> {
     host: Host<'a>,
     /// The name of the file.
     name: &'a str,
+    /// The isolation level that the user or the test asked for.
+    level: Option<Level>,
     begin: u64,
 }
 
@@ -151,8 +156,9 @@ pub fn run(args: &CheckArgs, host: Host<'_>) -> Result<u8, CommandError> {
     let limits = Limits::of(args);
     let names: Vec<String> = args.files.iter().map(|file| file.display().to_string()).collect();
     let name = names.join(" ");
-    let context = Context { args, limits, host, name: &name, begin: (host.now)() };
-    let recording = match load(&context, &names) {
+    let (level, test) = (args.level.map(Level::from), Test::of(args));
+    let mut context = Context { args, limits, host, name: &name, level, begin: (host.now)() };
+    let mut recording = match load(&context, &names, &test) {
         Ok(recording) => recording,
         Err((_, ReadError { line, kind: ReadErrorKind::TooLarge { .. } })) => {
             let limit = limits.bytes;
@@ -172,11 +178,20 @@ pub fn run(args: &CheckArgs, host: Host<'_>) -> Result<u8, CommandError> {
     if recording.completed == 0 {
         return give_up(&context, "no operation completed, so there is nothing to check", None);
     }
+    if level.is_none() && matches!(recording.content, Content::Transactions(..)) {
+        context.level = test.level()?;
+        let note = |level| format!("jepsen.log asks for {level}. For another level, use --level");
+        recording.notes.extend(context.level.map(note));
+    }
     check(&context, recording)
 }
 
 /// Reads the files. An error has the name of its file, and the line in it.
-fn load<'a>(context: &Context<'_>, names: &'a [String]) -> Result<Recording, (&'a str, ReadError)> {
+fn load<'a>(
+    context: &Context<'_>,
+    names: &'a [String],
+    test: &Test,
+) -> Result<Recording, (&'a str, ReadError)> {
     let (stop, mut left) = (|| context.must_stop(), context.limits.bytes);
     let mut texts = Vec::new();
     for (path, name) in context.args.files.iter().zip(names) {
@@ -191,11 +206,13 @@ fn load<'a>(context: &Context<'_>, names: &'a [String]) -> Result<Recording, (&'
         offsets.push(offsets[offsets.len() - 1] + lines(text));
     }
     let texts: Vec<&[u8]> = texts.iter().map(Vec::as_slice).collect();
-    let options = args::options(context.args, context.limits.bytes);
+    let mut options = args::options(context.args, context.limits.bytes);
+    let note = test.complete(&mut options, context.args);
     let mut recording = read_texts(&texts, &options, &stop).map_err(|error| {
         let file = offsets.partition_point(|offset| *offset < error.line).saturating_sub(1);
         (names[file].as_str(), ReadError { line: error.line - offsets[file], ..error })
     })?;
+    recording.notes.extend(note);
     if names.len() > 1 && !recording.notes.iter().any(|note| note.contains("line numbers count")) {
         let starts = names.iter().zip(offsets).skip(1);
         let starts: Vec<String> =

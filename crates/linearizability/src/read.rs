@@ -9,8 +9,8 @@
 //! | Porcupine's operations | `{"ClientId":0,"Input":{..},"Call":10,"Output":{..},"Return":12}` |
 //! | sessions of dbcop, Plume and AWDIT | `w(1,2,0,5)`, or `history.bincode` |
 //!
-//! Objects may be one on a line, in one list, or in a field of one object. Equal texts and numbers
-//! are equal, so `3` is `"3"`. The id of an operation is the number of its first line.
+//! Objects may be one on a line, in one list, or in a field of one object. Values of different types
+//! differ, so `3` is not `"3"`. The id of an operation is the number of its first line.
 //!
 //! ```
 //! use linearizability::read::{Content, ReadOptions, read};
@@ -46,6 +46,7 @@ mod text;
 mod time;
 mod timing;
 mod transactions;
+mod types;
 mod verb;
 mod workloads;
 
@@ -208,6 +209,16 @@ pub enum Nil {
     Absent,
 }
 
+/// When two values are equal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Compare {
+    /// They have the same type and the same text.
+    #[default]
+    Typed,
+    /// They have the same text, as in a store that returns `"3"` for `3`.
+    Text,
+}
+
 /// The first value of each key.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum Initial {
@@ -229,6 +240,8 @@ pub struct ReadOptions {
     pub initial: Initial,
     /// The meaning of nil.
     pub nil: Nil,
+    /// When two values are equal.
+    pub compare: Compare,
     /// Names of functions in the file, each with the usual name.
     pub functions: Vec<(String, String)>,
     /// Fields such as `error`, or fields with a value such as `status:500`, and what they mean.
@@ -246,6 +259,7 @@ impl Default for ReadOptions {
             model: None,
             initial: Initial::default(),
             nil: Nil::default(),
+            compare: Compare::default(),
             functions: Vec::new(),
             outcomes: Vec::new(),
             order: None,

@@ -102,7 +102,9 @@ const AFTER_DIFFERENCE: usize = 24;
 /// A text, in quotes if it is not a plain word.
 fn quote(text: &str) -> String {
     let is_plain = |letter: char| letter.is_alphanumeric() || "_-.:/".contains(letter);
-    match !text.is_empty() && text.chars().all(is_plain) {
+    // A reader keeps the quotes of a string that looks like a value of another type.
+    let inner = text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(text);
+    match !inner.is_empty() && inner.chars().all(is_plain) {
         true => text.to_owned(),
         false => format!("{text:?}"),
     }

@@ -1,6 +1,6 @@
 //! The options of the command.
 
-use crate::read::{Ending, Initial, ModelName, Nil, Order, ReadOptions};
+use crate::read::{Compare, Ending, Initial, ModelName, Nil, Order, ReadOptions};
 use crate::transactions::Level;
 use clap::{Args, ValueEnum};
 use std::path::PathBuf;
@@ -11,19 +11,22 @@ pub struct CheckArgs {
     /// The history; `-` reads from stdin. Several files are merged by their times.
     #[arg(value_name = "FILE", required = true)]
     pub(super) files: Vec<PathBuf>,
-    /// The model to check against. By default, it is inferred from the functions in the file.
+    /// The model to check against. By default, it is inferred from the file and its directory.
     #[arg(long, value_name = "MODEL")]
     model: Option<ModelArg>,
-    /// The isolation level. Defaults to the strongest one that the file has enough information to
-    /// check.
+    /// The isolation level. Defaults to the one in `jepsen.log`, or else to the strongest one that
+    /// the file has enough information to check.
     #[arg(long, value_name = "LEVEL")]
     pub(super) level: Option<LevelArg>,
     /// The initial value of every key, or `absent`. By default, it is inferred from the reads.
     #[arg(long, value_name = "VALUE")]
     pub(super) initial: Option<String>,
-    /// What a read of nil means: an unknown value, or a missing one.
-    #[arg(long, value_name = "MEANING", default_value = "unknown")]
-    nil: NilArg,
+    /// What a read of nil means: an unknown value (the default), or a missing one.
+    #[arg(long, value_name = "MEANING")]
+    pub(super) nil: Option<NilArg>,
+    /// When two values are equal.
+    #[arg(long, value_name = "HOW", default_value = "typed")]
+    compare: CompareArg,
     /// Map a function in the file to a known one, such as `save=write`. May be repeated.
     #[arg(long, value_name = "NAME=KNOWN", value_parser = parse_function)]
     function: Vec<(String, String)>,
@@ -122,11 +125,19 @@ pub(super) enum LevelArg {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum NilArg {
+pub(super) enum NilArg {
     /// The client does not know the value.
     Unknown,
     /// There is no value.
     Absent,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum CompareArg {
+    /// Values of different types differ, such as 7 and "7".
+    Typed,
+    /// Values with the same text are equal, as in a store that returns numbers as strings.
+    Text,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -214,8 +225,12 @@ pub(super) fn options(args: &CheckArgs, bytes_max: usize) -> ReadOptions {
             Some(value) => Initial::Value(value.to_owned()),
         },
         nil: match args.nil {
-            NilArg::Unknown => Nil::Unknown,
-            NilArg::Absent => Nil::Absent,
+            None | Some(NilArg::Unknown) => Nil::Unknown,
+            Some(NilArg::Absent) => Nil::Absent,
+        },
+        compare: match args.compare {
+            CompareArg::Typed => Compare::Typed,
+            CompareArg::Text => Compare::Text,
         },
         functions: args.function.clone(),
         outcomes: args.outcome.clone(),

@@ -15,7 +15,7 @@ pub(super) fn judge(
     names: &dyn Names,
 ) -> Result<u8, CommandError> {
     let strongest = if history.has_times() { Level::StrictSerializable } else { Level::Sequential };
-    let level = context.args.level.map_or(strongest, Level::from);
+    let level = context.level.unwrap_or(strongest);
     let stop = || context.must_stop();
     let checker = Checker::with_budget(history, context.budget(&stop));
     let checker = if context.args.all { checker.exhaustive() } else { checker };

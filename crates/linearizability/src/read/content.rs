@@ -6,13 +6,13 @@ use super::tape::Tape;
 use super::verb::Verb;
 use super::{
     Content, Initial, ModelName, Nil, ReadError, ReadErrorKind, ReadOptions, Recording, Stop,
-    functions, initial, objects, recognize, source, store, transactions,
+    functions, initial, objects, recognize, source, store, transactions, types,
 };
 use crate::KeyValue;
 use std::collections::BTreeMap;
 
 pub(super) fn of_calls(
-    tape: Tape,
+    mut tape: Tape,
     mut calls: Calls,
     format: &str,
     options: &ReadOptions,
@@ -23,8 +23,10 @@ pub(super) fn of_calls(
     }
     let verbs = functions::verbs(&tape, &calls.calls, &options.functions)?;
     end_by_results(&tape, &mut calls, &verbs, options)?;
-    let model = options.model.map_or_else(|| recognize::model(&tape, &calls, &verbs), Ok)?;
     let mut notes = std::mem::take(&mut calls.notes);
+    let recognized = || recognize::model(&tape, &calls, &verbs, &mut notes);
+    let model = options.model.map_or_else(recognized, Ok)?;
+    notes.extend(types::distinguish(&mut tape, (&calls, &verbs), model, options.compare)?);
     let has_sessions = model == ModelName::Transactions && calls.gap.is_some();
     if let (Some(Gap::Files(line)), false) =
         (calls.gap, has_sessions || model == ModelName::UniqueIds)

@@ -57,8 +57,8 @@ where
             End::Failed => continue,
             End::Unknown => None,
             End::Ok(output) => {
-                let repeats = calls.has_events
-                    && output.map(|node| tape.show(node)) == call.input.map(|node| tape.show(node));
+                let value = |node: Option<Node>| node.map(|node| json(tape, node));
+                let repeats = calls.has_events && value(output) == value(call.input);
                 let output = output.filter(|_| !repeats);
                 let output = output.map_or(Json::Null, |output| json(tape, output));
                 Some(serde_json::from_value(output).map_err(fail)?)
@@ -75,11 +75,12 @@ where
     })
 }
 
-/// A value as JSON. Integers that fit are numbers.
+/// A value as JSON. Integers that fit and have no quotes are numbers.
 fn json(tape: &Tape, node: Node) -> Json {
     match tape.value(node) {
         Value::Nil | Value::Missing => Json::Null,
         Value::Bool(value) => value.into(),
+        Value::Scalar(scalar) if tape.is_string(node) => tape.text(scalar).into(),
         Value::Scalar(scalar) => {
             let text = tape.text(scalar);
             text.parse::<i64>().map_or_else(|_| text.as_ref().into(), Json::from)

@@ -73,7 +73,7 @@ impl<'a> Parser<'a> {
         match byte {
             b'"' => {
                 self.string()?;
-                let added = tape.push_text(&self.plain);
+                let added = tape.push_string(&self.plain);
                 self.fit(added)
             }
             b'[' => self.list(tape, b']', Brackets::List, depth),

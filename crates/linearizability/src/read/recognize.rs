@@ -1,4 +1,4 @@
-//! Finds the model of a file from its functions and from what they return.
+//! Finds the model of a file from its functions, what they return, and its final reads.
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "few functions decide")]
 
@@ -7,8 +7,54 @@ use super::tape::{Node, Tape, Value};
 use super::verb::Verb;
 use super::{ModelName, ReadError, ReadErrorKind, logs, porcupine, store};
 
+/// The model of a file. A note names the other one if a set or a counter may only have to converge.
+pub(super) fn model(
+    tape: &Tape,
+    calls: &Calls,
+    verbs: &[Verb],
+    notes: &mut Vec<String>,
+) -> Result<ModelName, ReadError> {
+    let model = by_functions(tape, calls, verbs)?;
+    let (eventual, name, adds) = match model {
+        ModelName::Set => (ModelName::EventualSet, "set", &[Verb::Add, Verb::Write][..]),
+        ModelName::Counter => (
+            ModelName::EventualCounter,
+            "counter",
+            &[Verb::Add, Verb::Increase, Verb::Decrease][..],
+        ),
+        _ => return Ok(model),
+    };
+    let other = verbs.iter().position(|verb| *verb != Verb::Read && !adds.contains(verb));
+    match (calls.calls.iter().find(|call| call.is_final), other) {
+        (Some(_), None) => {
+            notes.push(format!(
+                "the file has final reads, so the {name} only has to converge. If it must be \
+                 linearizable, use --model {name}"
+            ));
+            Ok(eventual)
+        }
+        (Some(last), Some(other)) => {
+            let problem = format!(
+                "a final read suggests a {name} that only converges, but that has no function such \
+                 as the one in line {}",
+                calls.calls[other].line
+            );
+            let remedy = format!("If it must be linearizable, use --model {name}.");
+            Err(ReadError { line: last.line, kind: ReadErrorKind::invalid(problem, remedy) })
+        }
+        (None, None) => {
+            notes.push(format!(
+                "no read is marked as `final`, so the {name} must be linearizable. If it only has \
+                 to converge, use --model eventual-{name}"
+            ));
+            Ok(model)
+        }
+        (None, Some(_)) => Ok(model),
+    }
+}
+
 /// The model that has all these functions.
-pub(super) fn model(tape: &Tape, calls: &Calls, verbs: &[Verb]) -> Result<ModelName, ReadError> {
+fn by_functions(tape: &Tape, calls: &Calls, verbs: &[Verb]) -> Result<ModelName, ReadError> {
     let has_keys = calls.has_events && store::are_keyed(tape, &calls.calls, verbs);
     let calls = &calls.calls;
     if calls.iter().any(|call| porcupine::verb(tape, call.input).is_some()) {

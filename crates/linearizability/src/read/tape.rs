@@ -3,12 +3,12 @@
 use crate::Symbols;
 use std::borrow::Cow;
 
-/// A string, a keyword or a number. Equal texts are one scalar, so `3` and `"3"` are equal.
+/// A string, a keyword or a number. Equal texts are one scalar. Only its node knows its type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Scalar(u32);
 
 /// The position of a value.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Node(u32);
 
 /// The parts of a list, set or map.
@@ -42,6 +42,9 @@ const MAP: u32 = 4;
 const OTHER: u32 = 5;
 const KIND_BITS: u32 = 28;
 const NUMBER_MAX: u32 = (1 << KIND_BITS) - 1;
+
+/// A scalar with this bit had quotes in the file.
+const STRING: u32 = 8 << KIND_BITS;
 
 const NIL: u32 = OTHER << KIND_BITS;
 const MISSING: u32 = NIL + 1;
@@ -106,6 +109,29 @@ impl Tape {
         Ok(())
     }
 
+    /// Adds a text that had quotes.
+    pub(super) fn push_string(&mut self, text: &[u8]) -> Result<(), Full> {
+        let scalar = self.scalar(text)?;
+        self.tokens.push(scalar.0 | STRING);
+        Ok(())
+    }
+
+    pub(super) fn is_string(&self, node: Node) -> bool {
+        self.tokens[node.0 as usize] & STRING != 0
+    }
+
+    /// Gives a string another text.
+    pub(super) fn replace(&mut self, string: Node, text: &[u8]) -> Result<(), Full> {
+        assert!(self.is_string(string));
+        self.tokens[string.0 as usize] = self.scalar(text)?.0 | STRING;
+        Ok(())
+    }
+
+    /// The scalar with a text that is no integer, if the tape has it.
+    pub(super) fn find(&self, text: &str) -> Option<Scalar> {
+        self.texts.find(text.as_bytes()).map(|symbol| Scalar(TEXT << KIND_BITS | symbol.0))
+    }
+
     /// The scalar with this text.
     pub(super) fn scalar(&mut self, text: &[u8]) -> Result<Scalar, Full> {
         if let Some(integer) = small_integer(text) {
@@ -153,7 +179,7 @@ impl Tape {
                 MISSING => Value::Missing,
                 _ => Value::Bool(token == TRUE),
             },
-            _ => Value::Scalar(Scalar(token)),
+            _ => Value::Scalar(Scalar(token & !STRING)),
         }
     }
 
@@ -190,8 +216,8 @@ impl Tape {
     /// The scalars in a list, if it has nothing else. It is fast for long lists.
     pub(super) fn scalars(&self, parts: Parts) -> Option<impl ExactSizeIterator<Item = Scalar>> {
         let tokens = &self.tokens[parts.start as usize..parts.end as usize];
-        let is_flat = tokens.iter().all(|token| token >> KIND_BITS <= TEXT);
-        is_flat.then(|| tokens.iter().map(|&token| Scalar(token)))
+        let is_flat = tokens.iter().all(|token| (token & !STRING) >> KIND_BITS <= TEXT);
+        is_flat.then(|| tokens.iter().map(|&token| Scalar(token & !STRING)))
     }
 
     /// The number of a text that [`Tape::new`] got.

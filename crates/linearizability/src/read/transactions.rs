@@ -199,7 +199,10 @@ pub(super) fn is_transaction(tape: &Tape, value: Node) -> bool {
 }
 
 /// The accesses of a transaction with their parts.
-fn parts(tape: &Tape, value: Option<Node>) -> impl Iterator<Item = (Node, [Option<Node>; 3])> {
+pub(super) fn parts(
+    tape: &Tape,
+    value: Option<Node>,
+) -> impl Iterator<Item = (Node, [Option<Node>; 3])> {
     let accesses = value.and_then(|value| tape.list(value)).map(|list| tape.parts(list));
     accesses.into_iter().flatten().map(|node| (node, access(tape, node)))
 }

@@ -49,6 +49,24 @@ fn a_counter_ends_with_its_acknowledged_adds_and_any_of_the_others() {
 }
 
 #[test]
+fn final_reads_show_that_an_object_only_converges() {
+    for (stale, fresh, name) in [("0", "3", "counter"), ("[]", "[3]", "set")] {
+        let history = |last: &str| {
+            let stale = format!(r#""f":"read","output":{stale}"#);
+            let last = format!(r#""f":"read","output":{last},"final":true"#);
+            in_turn(&[(0, r#""f":"add","value":3"#), (1, &stale), (1, &last)])
+        };
+        expect(&history(fresh), &[], 0, &["PASS  eventually consistent", "has final reads"]);
+        expect(&history(stale), &[], 11, &["not eventually consistent"]);
+        expect(&history(fresh), &["--model", name], 11, &["not linearizable"]);
+        let unmarked = history(fresh).replace(r#","final":true"#, "");
+        expect(&unmarked, &[], 11, &["not linearizable", &format!("--model eventual-{name}")]);
+    }
+    let removal = [(0, r#""f":"remove","value":3"#), (0, r#""f":"read","output":[],"final":true"#)];
+    expect(&in_turn(&removal), &[], 2, &["line 2", "use --model set"]);
+}
+
+#[test]
 fn ids_are_unique() {
     let ids = [r#""f":"generate","output":[1,"a"]"#, r#""f":"generate","output":[1,"b"]"#];
     expect(&in_turn(&[(0, ids[0]), (1, ids[1])]), &[], 0, &["PASS  unique"]);

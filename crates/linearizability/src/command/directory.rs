@@ -1,0 +1,107 @@
+//! What the directory of a history says about its test. Jepsen and Maelstrom write
+//! `store/WORKLOAD/TIME/history.edn`, and the command line of the test to `jepsen.log` beside it.
+
+use super::CommandError;
+use super::args::{CheckArgs, LevelArg};
+use crate::read::{Initial, ModelName, Nil, ReadOptions};
+use crate::transactions::Level;
+use clap::ValueEnum as _;
+use std::fs::{self, File};
+use std::io::Read as _;
+use std::path::Path;
+
+/// The workloads of Maelstrom for which the history alone does not say enough.
+const WORKLOADS: [(&str, ModelName); 6] = [
+    ("g-set", ModelName::EventualSet),
+    ("g-counter", ModelName::EventualCounter),
+    ("pn-counter", ModelName::EventualCounter),
+    ("lin-kv", ModelName::Store),
+    ("txn-list-append", ModelName::Transactions),
+    ("txn-rw-register", ModelName::Transactions),
+];
+
+/// The command line is within so many bytes from the start of the log.
+const HEAD_SIZE: u64 = 1 << 14;
+
+/// The test that recorded a history, as far as it is known.
+#[derive(Debug, Default)]
+pub(super) struct Test {
+    workload: Option<(&'static str, ModelName)>,
+    /// The value of `--consistency-models`.
+    levels: Option<String>,
+}
+
+impl Test {
+    /// Looks at the directory of the only file.
+    pub(super) fn of(args: &CheckArgs) -> Self {
+        let [file] = &args.files[..] else { return Self::default() };
+        let Ok(file) = fs::canonicalize(file) else { return Self::default() };
+        let is_named = |path: &Path, name: &str| path.file_name().is_some_and(|it| it == name);
+        let is_jepsen = |name: &str| name.starts_with("history.") || name == "jepsen.log";
+        if !file.file_name().and_then(|name| name.to_str()).is_some_and(is_jepsen) {
+            return Self::default();
+        }
+        // The history of a single key is in `independent/KEY`.
+        let is_part = file.ancestors().nth(2).is_some_and(|path| is_named(path, "independent"));
+        let Some(run) = file.ancestors().nth(if is_part { 3 } else { 1 }) else {
+            return Self::default();
+        };
+        let line = command_line(&run.join("jepsen.log")).unwrap_or_default();
+        let stated = option(&line, &["-w", "--workload"]);
+        let is_workload = |(name, _): &(&str, ModelName)| match stated {
+            Some(stated) => stated == *name,
+            None => run.parent().is_some_and(|parent| is_named(parent, name)),
+        };
+        Self {
+            workload: WORKLOADS.into_iter().find(is_workload),
+            levels: option(&line, &["--consistency-models"]).map(str::to_owned),
+        }
+    }
+
+    /// Fills in the options that the user left open. Returns a note if there are any.
+    pub(super) fn complete(&self, options: &mut ReadOptions, args: &CheckArgs) -> Option<String> {
+        let (name, model) =
+            self.workload.filter(|it| options.model.is_none_or(|own| own == it.1))?;
+        options.model = Some(model);
+        let mut note = format!("the directory shows Maelstrom's workload {name}");
+        if options.initial == Initial::Unknown && model != ModelName::EventualSet {
+            options.initial = Initial::Absent;
+            note.push_str(", which starts empty");
+        }
+        if model == ModelName::Store && args.nil.is_none() {
+            options.nil = Nil::Absent;
+            note.push_str(", and where nil is a missing value");
+        }
+        Some(note)
+    }
+
+    /// The isolation level that the test asked for.
+    pub(super) fn level(&self) -> Result<Option<Level>, CommandError> {
+        let Some(names) = &self.levels else { return Ok(None) };
+        let level = |name| LevelArg::from_str(name, true).ok().map(Level::from);
+        let levels: Option<Vec<Level>> = names.split(',').map(level).collect();
+        let levels = levels.unwrap_or_default();
+        let strongest = levels.iter().find(|one| levels.iter().all(|other| one.implies(*other)));
+        let doubt = || {
+            CommandError::Usage(format!(
+                "jepsen.log asks for --consistency-models {names}, which is not one of the levels \
+                 here. Choose one with --level."
+            ))
+        };
+        strongest.map(|level| Some(*level)).ok_or_else(doubt)
+    }
+}
+
+fn command_line(log: &Path) -> Option<String> {
+    let mut head = Vec::new();
+    // Opening a pipe would block.
+    File::open(log.is_file().then_some(log)?).ok()?.take(HEAD_SIZE).read_to_end(&mut head).ok()?;
+    let head = String::from_utf8_lossy(&head);
+    head.lines().skip_while(|line| !line.ends_with("Command line:")).nth(1).map(str::to_owned)
+}
+
+/// The last value of the option with one of these names.
+fn option<'a>(line: &'a str, names: &[&str]) -> Option<&'a str> {
+    let words: Vec<&str> = line.split([' ', '=']).filter(|word| !word.is_empty()).collect();
+    words.windows(2).rfind(|pair| names.contains(&pair[0])).map(|pair| pair[1].trim_matches('"'))
+}
