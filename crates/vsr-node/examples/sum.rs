@@ -6,22 +6,20 @@
 
 use vsr_node::storage::{self, Files};
 use vsr_node::transport::{Tcp, TcpClient};
-use vsr_node::vsr_core::{configuration::Configuration, state_machine::StateMachine};
-use vsr_node::{Client, Node};
+use vsr_node::typed::{Typed, TypedClient};
+use vsr_node::vsr_core::configuration::Configuration;
+use vsr_node::{Client, Node, Service};
 
-#[derive(Default)]
+#[derive(Default, serde::Serialize, serde::Deserialize)]
 struct Sum(u64);
 
-impl StateMachine for Sum {
-    fn apply(&mut self, operation: &[u8], reply: &mut Vec<u8>) {
-        self.0 += u64::from(operation[0]);
-        reply.extend_from_slice(&self.0.to_le_bytes());
-    }
-    fn snapshot(&self, snapshot: &mut Vec<u8>) {
-        snapshot.extend_from_slice(&self.0.to_le_bytes());
-    }
-    fn restore(&mut self, snapshot: &[u8]) {
-        self.0 = u64::from_le_bytes(snapshot.try_into().expect("what `snapshot` wrote"));
+impl Service for Sum {
+    type Operation = u64;
+    type Reply = u64;
+
+    fn apply(&mut self, number: u64) -> u64 {
+        self.0 += number;
+        self.0
     }
 }
 
@@ -35,12 +33,12 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         let files = Files::create(directory.path().join(me.to_string()), &configuration)?;
         storage::format(&configuration, me, &files)?;
         let tcp = Tcp::bind(configuration, me, &addresses).await?;
-        nodes.push(Node::start(configuration, me, Sum::default(), files, tcp)?);
+        nodes.push(Node::start(configuration, me, Typed(Sum::default()), files, tcp)?);
     }
     let client = Client::new(configuration, 1, TcpClient::new(configuration, &addresses)?);
+    let client = TypedClient::<Sum>::new(client);
     for number in 1..=10 {
-        let sum = client.call([number]).await?;
-        assert_eq!(*sum, (1..=u64::from(number)).sum::<u64>().to_le_bytes());
+        assert_eq!(client.call(number).await?, (1..=number).sum::<u64>());
     }
     Ok(())
 }

@@ -4,8 +4,10 @@
 //! one that the simulator tests. A [`Client`] finds the primary, repeats requests, and executes
 //! each operation once.
 //!
+//! The shortest way to start is a [`Service`], which has typed operations, in a [`LocalCluster`].
+//!
 //! [`storage`] has files and memory, and [`transport`] has TCP and channels. Both are traits, so a
-//! program can bring its own.
+//! program can bring its own. This example puts the parts together, for a state machine on bytes:
 //!
 //! ```
 //! use vsr_node::vsr_core::{configuration::Configuration, state_machine::StateMachine};
@@ -71,15 +73,23 @@ mod clock_telemetry;
 mod disk;
 mod inbox;
 mod level;
+mod local_cluster;
 mod log_name;
 mod node;
 mod state;
 pub mod storage;
 mod telemetry;
 pub mod transport;
+pub mod typed;
 
 pub use client::Client;
 pub use level::Level;
+pub use local_cluster::LocalCluster;
 pub use node::{Membership, Node, StartError};
 pub use state::{Ended, State};
+pub use typed::Service;
 pub use vsr_core;
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

@@ -81,8 +81,8 @@ pub enum StartError {
     #[error("invalid configuration: {0}")]
     Configuration(#[from] ConfigurationError),
     /// The cluster has no such replica.
-    #[error("{0} does not exist in a cluster of {1} replicas")]
-    NoSuchReplica(ReplicaIndex, u8),
+    #[error("r{0} does not exist in a cluster of {1} replicas")]
+    NoSuchReplica(u8, u8),
     /// The operating system refused a thread or a socket.
     #[error(transparent)]
     System(#[from] io::Error),
@@ -120,7 +120,7 @@ impl Node {
     ) -> Result<Self, StartError> {
         configuration.validate()?;
         if me.get() >= configuration.replica_count {
-            return Err(StartError::NoSuchReplica(me, configuration.replica_count));
+            return Err(StartError::NoSuchReplica(me.get(), configuration.replica_count));
         }
         let (inbox, inputs) = Inbox::new();
         let arrivals = inbox.arrivals().clone();
