@@ -16,7 +16,7 @@ class Cluster:
         self.ports, self.nodes = range(port, port + 3), []
         peers = ",".join(f"127.0.0.1:{port + 10}" for port in self.ports)
         for index, port in enumerate(self.ports):
-            place = ["--folder", f"{folder}/{port}", "--index", str(index), "--nodes", peers]
+            place = ["--directory", f"{folder}/{port}", "--index", str(index), "--nodes", peers]
             subprocess.run([server, "format", *place], check=True)
             serve = [server, "serve", *place, "--listen", f"127.0.0.1:{port}", "--follow-stdin"]
             node = subprocess.Popen(serve, stdin=subprocess.PIPE, env={"RUST_LOG": "off"})

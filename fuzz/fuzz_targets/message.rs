@@ -12,10 +12,6 @@ fuzz_target!(|input: &[u8]| {
     for bytes in common::raw_and_sealed(input, <[u8]>::len) {
         let Ok(frame) = wire::decode(&bytes) else { continue };
         assert!(common::is_sealed(&bytes));
-        // The messages of release 0.1.0 have fields that are skipped.
-        if matches!(frame, wire::Frame::Message(_)) && bytes[20] == 8 {
-            continue;
-        }
         let mut again = Vec::new();
         wire::encode(&frame, &mut again);
         assert_eq!(again, bytes);

@@ -16,9 +16,7 @@
 //!     ...            the fields of this kind of message
 //! ```
 //!
-//! Messages between replicas have version 9, and those of and to clients have version 8. Each has
-//! exactly one encoding in its version. [`decode`] also reads the messages of release 0.1.0, which
-//! [`encode_old`] writes.
+//! Each message has exactly one encoding.
 //!
 //! Decoding checks the form, such as checksums, bounds and counts. The receiver checks the meaning.
 
@@ -36,15 +34,11 @@ use crate::message::{
 use crate::number::{ClientId, ClusterId, Nonce, ReplicaIndex, Session, ViewNumber};
 use crate::time::Instant;
 
-mod old;
 mod output;
 mod reader;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use old::STARTS_COMPARED;
-pub use old::encode_old;
-use old::old_command_of;
 use output::{Size, put_frame, put_long};
 use reader::Reader;
 
@@ -56,9 +50,6 @@ const SIZE_KNOWN_AFTER: usize = 28;
 
 const MAGIC: [u8; 4] = *b"VSRw";
 const VERSION: u16 = 9;
-
-/// The version of release 0.1.0. Clients still use it.
-const VERSION_OLD: u16 = 8;
 
 /// The sender field in messages of clients.
 const FROM_CLIENT: u8 = 255;
@@ -121,10 +112,7 @@ impl fmt::Display for DecodeError {
             Self::Short => write!(formatter, "a frame has at least {PREFIX_SIZE} bytes"),
             Self::Magic => write!(formatter, "the bytes do not start with a frame"),
             Self::Version(version) => {
-                write!(
-                    formatter,
-                    "frame version {version}: only {VERSION_OLD} and {VERSION} are known"
-                )
+                write!(formatter, "frame version {version}: only {VERSION} is known")
             }
             Self::Size { stated, actual } => {
                 write!(formatter, "the frame states a size of {stated} bytes, but has {actual}")
@@ -162,7 +150,7 @@ pub fn frame_size(bytes: &[u8]) -> Result<Option<u32>, DecodeError> {
         return Err(DecodeError::Magic);
     }
     let version = u16::from_le_bytes(reader.array()?);
-    if version != VERSION && version != VERSION_OLD {
+    if version != VERSION {
         return Err(DecodeError::Version(version));
     }
     let [_kind, _from] = reader.array()?;
@@ -187,12 +175,6 @@ pub fn size(frame: &Frame) -> u32 {
 ///
 /// When the frame has 4 GiB or more.
 pub fn encode(frame: &Frame, bytes: &mut Vec<u8>) {
-    let version = if matches!(frame, Frame::Message(_)) { VERSION } else { VERSION_OLD };
-    encode_with(version, frame, bytes, |bytes| put_frame(bytes, frame));
-}
-
-/// Appends the prefix of `frame`, and the fields that `put` appends.
-fn encode_with(version: u16, frame: &Frame, bytes: &mut Vec<u8>, put: impl FnOnce(&mut Vec<u8>)) {
     let start = bytes.len();
     let (kind, from, cluster, view) = envelope(frame);
     let agreement = match frame {
@@ -201,13 +183,13 @@ fn encode_with(version: u16, frame: &Frame, bytes: &mut Vec<u8>, put: impl FnOnc
     };
     bytes.extend_from_slice(&[0; 16]);
     bytes.extend_from_slice(&MAGIC);
-    bytes.extend_from_slice(&version.to_le_bytes());
+    bytes.extend_from_slice(&VERSION.to_le_bytes());
     bytes.extend_from_slice(&[kind as u8, from]);
     bytes.extend_from_slice(&[0; 4]);
     bytes.extend_from_slice(&agreement.to_le_bytes());
     put_long(bytes, cluster.get());
     put_long(bytes, view.get());
-    put(bytes);
+    put_frame(bytes, frame);
     let size = u32::try_from(bytes.len() - start).expect("a frame is smaller than 4 GiB");
     bytes[start + 24..start + 28].copy_from_slice(&size.to_le_bytes());
     let checksum = Checksum::of(&bytes[start + 16..]);
@@ -237,7 +219,6 @@ pub fn decode(bytes: &[u8]) -> Result<Frame, DecodeError> {
     let agreement = reader.word()?;
     let envelope = Envelope {
         agreement,
-        is_old: bytes[20..22] == VERSION_OLD.to_le_bytes(),
         kind: Kind::from_code(bytes[22]).ok_or(DecodeError::Kind(bytes[22]))?,
         from: bytes[23],
         cluster: ClusterId::new(reader.long()?),
@@ -253,9 +234,6 @@ pub fn decode(bytes: &[u8]) -> Result<Frame, DecodeError> {
             | Kind::NewView
             | Kind::Introduction
     );
-    if is_of_client && !envelope.is_old {
-        return Err(DecodeError::Version(VERSION));
-    }
     if is_of_client && envelope.agreement != 0 {
         return Err(DecodeError::Padding);
     }
@@ -319,7 +297,6 @@ kinds! {
 /// The fields of the prefix that the receiver needs.
 struct Envelope {
     agreement: u32,
-    is_old: bool,
     kind: Kind,
     from: u8,
     cluster: ClusterId,
@@ -414,11 +391,8 @@ fn frame_of(envelope: &Envelope, reader: &mut Reader<'_>) -> Result<Frame, Decod
         }),
         _ => {
             let (from, disk) = (envelope.replica()?, reader.disk()?);
-            let (clock, command) = if envelope.is_old {
-                (0, old_command_of(kind, reader)?)
-            } else {
-                (reader.long()?, command_of(kind, reader)?)
-            };
+            let clock = reader.long()?;
+            let command = command_of(kind, reader)?;
             return Ok(Frame::Message(Message {
                 cluster,
                 from,

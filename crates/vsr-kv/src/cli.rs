@@ -35,7 +35,7 @@ enum Command {
     /// Confirm that a copied data directory is complete and current
     AcceptCopy {
         /// The directory of the node
-        #[arg(long, alias = "folder")]
+        #[arg(long)]
         directory: PathBuf,
     },
     /// Back up a running cluster, without pausing it

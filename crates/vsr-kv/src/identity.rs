@@ -14,7 +14,7 @@ use crate::store::VALUE_SIZE_MAX;
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Identity {
     /// The directory for the files of this node
-    #[arg(long, alias = "folder")]
+    #[arg(long)]
     pub(crate) directory: PathBuf,
     /// The position of this node in --nodes, starting at 0
     #[arg(long)]

@@ -23,7 +23,7 @@ const PORTS: u16 = 1000;
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Local {
     /// The directory for the files of all nodes
-    #[arg(long, alias = "folder", default_value = "vsr-kv-data")]
+    #[arg(long, default_value = "vsr-kv-data")]
     directory: PathBuf,
     /// The first of three ports for Redis clients
     #[arg(long, default_value_t = 6379, value_parser = clap::value_parser!(u16).range(1..=60000))]

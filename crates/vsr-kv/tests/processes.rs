@@ -364,7 +364,7 @@ fn limits_for_all_clients_close_the_largest_and_refuse_the_next() -> Tested {
 
 /// Whether r0 answers the greeting of a client at its port for nodes.
 fn is_welcome(mut stream: impl Read + Write) -> bool {
-    let greeting = [&b"vsrnode2"[..], &[0; 12], &[255, 0, 0, 0]].concat();
+    let greeting = [&b"vsrnode2"[..], &[0; 12], &[255, 0, 1, 0]].concat();
     stream.write_all(&greeting).and_then(|()| stream.read_exact(&mut [0; 9])).is_ok()
 }
 
@@ -373,7 +373,7 @@ fn old_cluster_gets_new_commands_when_all_nodes_agree() -> Tested {
     let mut cluster = Cluster::format(3)?;
     let root = cluster.directory.path().to_owned();
     for node in 0..3 {
-        // These are the files of release 0.1.0.
+        // These are the files of level 1.
         fs::remove_dir(root.join(format!("r{node}/log")))?;
         fs::rename(root.join(format!("r{node}/log.2")), root.join(format!("r{node}/log")))?;
     }

@@ -10,7 +10,7 @@ use tokio::sync::{oneshot, watch};
 use vsr_core::checkpoint::Checkpoint;
 use vsr_core::io::{DiskError, ReadError, Token};
 use vsr_core::message::{ClientMessage, Message, Request};
-use vsr_core::number::{ClusterId, Incarnation, REPLICA_COUNT_MAX, ReplicaIndex};
+use vsr_core::number::{ClusterId, REPLICA_COUNT_MAX, ReplicaIndex};
 
 /// The number of inputs that may wait. Messages beyond it are lost, and sent again later.
 const INPUTS_MAX: usize = 4096;
@@ -74,7 +74,6 @@ pub enum Greeted {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Greetings {
     has_started: bool,
-    incarnation: Incarnation,
     pub(crate) cluster: ClusterId,
     pub(crate) ancestor: ClusterId,
     /// The last answer of each address since `cluster` was set.
@@ -133,16 +132,6 @@ impl Inbox {
         self.greetings.borrow().has_started
     }
 
-    /// The start of the replica, for [`encode_old`](vsr_core::wire::encode_old).
-    #[must_use]
-    pub fn incarnation(&self) -> Incarnation {
-        self.greetings.borrow().incarnation
-    }
-
-    pub(crate) fn set_incarnation(&self, incarnation: Incarnation) {
-        self.greetings.send_modify(|greetings| greetings.incarnation = incarnation);
-    }
-
     /// Waits until [`Inbox::cluster`] is no longer `cluster`.
     pub async fn cluster_changed(&self, cluster: ClusterId) {
         let mut greetings = self.greetings.subscribe();
@@ -155,7 +144,7 @@ impl Inbox {
             let is_news = !old.has_started || old.cluster.is_none() && !cluster.is_none();
             if is_news {
                 let answers = Default::default();
-                *old = Greetings { has_started: true, cluster, ancestor, answers, ..*old };
+                *old = Greetings { has_started: true, cluster, ancestor, answers };
             }
             is_news
         });

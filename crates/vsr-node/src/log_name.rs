@@ -1,8 +1,7 @@
 //! The name of the log records the [`Level`](crate::Level): `log` at level 1, `log.2` at level 2.
 //!
-//! One atomic rename raises the level, and release 0.1.0, which has no levels, finds no log after
-//! it. An empty directory then takes the name `log`, so that this release cannot create another log
-//! beside the real one.
+//! One atomic rename raises the level, and an empty directory then takes the name `log`. So no
+//! other log can be created beside the real one.
 
 use std::fs::{self, File};
 use std::io;

@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use vsr_core::Replica;
 use vsr_core::configuration::{Configuration, ConfigurationError};
-use vsr_core::io::{Effect, Effects, Event, Input, Status};
+use vsr_core::io::{Effect, Effects, Input, Status};
 use vsr_core::number::{ClientId, ClusterId, OpNumber, ReplicaIndex};
 use vsr_core::quorum::ReplicaSet;
 use vsr_core::state_machine::StateMachine;
@@ -355,12 +355,7 @@ impl<S: StateMachine, T: Transport> Run<S, T> {
                 Effect::Read { token, zone, offset, size } => {
                     self.disk.add(Job::Read { token, zone, offset, size });
                 }
-                Effect::Event(event) => {
-                    if let Event::Started { incarnation, .. } = event {
-                        self.inbox.set_incarnation(incarnation);
-                    }
-                    self.telemetry.event(now, event);
-                }
+                Effect::Event(event) => self.telemetry.event(now, event),
             }
         }
         self.disk.submit();

@@ -1,8 +1,6 @@
 //! Clusters in one process, with files and TCP, and without.
 
 use std::error::Error;
-use std::io::{Read as _, Write as _};
-use std::net::TcpListener;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::time::Duration;
@@ -305,25 +303,4 @@ async fn replica_with_an_abandoned_root_joins_the_cluster_of_the_others() -> Tes
     };
     let joined = tokio::time::timeout(Duration::from_secs(60), joined).await;
     joined.map_err(|_| format!("r0 had {abandoned}, and has {:?}", node.state()))?
-}
-
-/// Release 0.1.0 answers a greeting with its cluster, and ends a connection at a newer frame.
-#[tokio::test(flavor = "multi_thread")]
-async fn only_a_peer_that_announces_version_9_gets_its_frames() -> Tested {
-    let cluster = Cluster::format()?;
-    let peers = [1, 2].map(|it| TcpListener::bind(&cluster.addresses[it]));
-    let _node = cluster.node(ReplicaIndex::new(0)).await?;
-    for (peer, (answer, version)) in peers.into_iter().zip([(&[0; 9], 8), (b"\0frames 9", 9)]) {
-        let peer = peer?;
-        let prefix = tokio::task::block_in_place(|| {
-            // The node gives up a connection whose answer is late.
-            peer.incoming().find_map(|stream| {
-                let (mut stream, mut bytes) = (stream.ok()?, [0; 24]);
-                stream.read_exact(&mut bytes).and_then(|()| stream.write_all(answer)).ok()?;
-                stream.read_exact(&mut bytes).ok().map(|()| bytes)
-            })
-        });
-        assert_eq!(prefix.ok_or("no frame")?[20..22], [version, 0]);
-    }
-    Ok(())
 }

@@ -16,7 +16,9 @@ use crate::state_machine::StateMachine;
 use crate::superblock::{COPIES, SUPERBLOCK_FORMAT, Superblock, SuperblockWriter};
 use crate::timeout::Timeout;
 use crate::token::Subject;
-use crate::wire::STARTS_COMPARED;
+
+/// How many starts of a peer release 0.1.0 compares with those that it remembers.
+const STARTS_COMPARED: u64 = 8;
 
 /// The progress of a start.
 #[derive(Debug, Default)]

@@ -13,9 +13,6 @@ use crate::timeline::Timelines;
 
 /// Receives the encoding of a frame.
 pub(super) trait Output {
-    /// Whether the frame is one for release 0.1.0.
-    const LACKS_TIMELINES: bool = false;
-
     fn put(&mut self, bytes: &[u8]);
 
     fn put_header(&mut self, header: &Header) {
@@ -78,10 +75,7 @@ fn put_headers(bytes: &mut impl Output, headers: &[Header]) {
     }
 }
 
-fn put_timelines<O: Output>(bytes: &mut O, timelines: &Timelines) {
-    if O::LACKS_TIMELINES {
-        return;
-    }
+fn put_timelines(bytes: &mut impl Output, timelines: &Timelines) {
     put_long(bytes, timelines.end.get());
     put_long(bytes, timelines.list.len() as u64);
     for timeline in &timelines.list {
@@ -108,7 +102,7 @@ fn put_do_view_change(bytes: &mut impl Output, promise: &DoViewChange) {
     put_headers(bytes, &promise.headers);
 }
 
-pub(super) fn put_command(bytes: &mut impl Output, command: &Command) {
+fn put_command(bytes: &mut impl Output, command: &Command) {
     match command {
         Command::Prepare(prepare) => {
             put_long(bytes, prepare.commit.get());

@@ -17,13 +17,11 @@ use crate::timeline::{Timeline, Timelines};
 #[derive(Debug)]
 pub(super) struct Reader<'a> {
     rest: &'a [u8],
-    /// Whether the frame is one of release 0.1.0.
-    pub(super) lacks_timelines: bool,
 }
 
 impl<'a> Reader<'a> {
     pub(super) const fn new(bytes: &'a [u8]) -> Self {
-        Self { rest: bytes, lacks_timelines: false }
+        Self { rest: bytes }
     }
 
     /// Rejects remaining bytes.
@@ -120,9 +118,6 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) fn timelines(&mut self) -> Result<Timelines, DecodeError> {
-        if self.lacks_timelines {
-            return Ok(Timelines::default());
-        }
         let (end, count) = (self.op()?, self.long()?);
         let list = (0..count).map(|_| Ok(Timeline { first: self.op()?, id: self.long()? }));
         Ok(Timelines { list: list.collect::<Result<_, _>>()?, end })

@@ -5,7 +5,7 @@ use super::*;
 use crate::header::{Entry, Header, Operation};
 use crate::jitter::Jitter;
 use crate::message::Reply;
-use crate::number::{DiskId, Incarnation, OpNumber, RequestNumber};
+use crate::number::{DiskId, OpNumber, RequestNumber};
 use crate::quorum::ReplicaSet;
 use crate::timeline::{Timeline, Timelines};
 
@@ -283,9 +283,7 @@ fn accepted_frame_has_exactly_one_encoding() {
             bytes[at] = byte;
         }
         let bytes = sealed(bytes);
-        // The messages of release 0.1.0 have fields that are skipped.
-        let is_old = |frame: &Frame| matches!(frame, Frame::Message(_)) && bytes[20] == 8;
-        if let Some(frame) = decode(&bytes).ok().filter(|frame| !is_old(frame)) {
+        if let Ok(frame) = decode(&bytes) {
             assert_eq!(encoded(&frame), bytes);
             accepted += 1;
         }
@@ -343,27 +341,4 @@ fn each_invalid_field_has_its_own_error() {
     two.extend_from_within(..);
     assert_eq!(decode(&two), Err(DecodeError::Size { stated: 64, actual: 128 }));
     // A later assertion would stop the receiver because of an invalid message.
-}
-
-#[test]
-fn frames_for_the_old_release_lack_only_what_it_does_not_know() {
-    for frame in frames() {
-        let Frame::Message(mut message) = frame else {
-            assert_eq!(encoded(&frame)[20], 8, "its clients stay as they are");
-            continue;
-        };
-        let mut bytes = Vec::new();
-        encode_old(&message, Incarnation::new(9), &mut bytes);
-        if matches!(message.command, Command::Recovery(_) | Command::RecoveryResponse(_)) {
-            assert_eq!(bytes, []);
-            continue;
-        }
-        message.clock = 0;
-        if let Command::DoViewChange(promise) = &mut message.command {
-            Arc::make_mut(promise).timelines = Timelines::default();
-        } else if let Command::StartView(start) = &mut message.command {
-            Arc::make_mut(start).timelines = Timelines::default();
-        }
-        assert_eq!((bytes[20], decode(&bytes)), (8, Ok(Frame::Message(message))));
-    }
 }

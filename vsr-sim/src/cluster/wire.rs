@@ -1,22 +1,14 @@
 //! The network of a run carries messages, not bytes. So a sample of them takes the way of a real
-//! one here: in both versions of the encoding, and with damage.
-
-use std::sync::Arc;
+//! one here: encoded, and with damage.
 
 use protosim_engine::engine::random::Dice;
 use vsr_core::checksum::Checksum;
-use vsr_core::message::{Command, Message};
-use vsr_core::number::{Incarnation, REPLICA_COUNT_MAX};
-use vsr_core::timeline::Timelines;
+use vsr_core::number::REPLICA_COUNT_MAX;
 use vsr_core::wire::{self, Frame, PREFIX_SIZE};
 
-/// The end of the checksum of a frame, and the offsets of its version and its size.
+/// The end of the checksum of a frame, and the offset of its size.
 const CHECKSUM_END: usize = 16;
-const VERSION_AT: usize = 20;
 const SIZE_AT: usize = 24;
-
-/// The version of release 0.1.0, whose messages have fields that nobody reads.
-const VERSION_OLD: u8 = 8;
 
 /// Values at the limits of flags, codes and numbers of replicas.
 const EXTREMES: [u8; 8] = [0, 1, 2, 6, 7, 8, 128, 255];
@@ -33,15 +25,7 @@ pub(super) fn check(frame: &Frame, bytes: &mut Vec<u8>) -> Result<(), String> {
     if sizes.0 as usize != bytes.len() || sizes.1 != Ok(Some(sizes.0)) {
         return Err(format!("it has {} bytes, but its sizes are {sizes:?}", bytes.len()));
     }
-    check_damaged(bytes)?;
-    let Frame::Message(message) = frame else { return Ok(()) };
-    bytes.clear();
-    wire::encode_old(message, Incarnation::new(1), bytes);
-    match in_old_version(message) {
-        Some(old) => arrives_as(&Frame::Message(old), bytes),
-        None if bytes.is_empty() => Ok(()),
-        None => Err("release 0.1.0 gets a message that it does not know".to_owned()),
-    }
+    check_damaged(bytes)
 }
 
 fn arrives_as(expected: &Frame, bytes: &[u8]) -> Result<(), String> {
@@ -50,17 +34,6 @@ fn arrives_as(expected: &Frame, bytes: &[u8]) -> Result<(), String> {
         Ok(frame) => Err(format!("decoded: {frame:?}")),
         Err(error) => Err(format!("decoding fails: {error}")),
     }
-}
-
-/// What is left of a message in release 0.1.0, if anything.
-fn in_old_version(message: &Message) -> Option<Message> {
-    let mut old = Message { clock: 0, ..message.clone() };
-    if let Command::StartView(start) = &mut old.command {
-        Arc::make_mut(start).timelines = Timelines::default();
-    } else if let Command::DoViewChange(promise) = &mut old.command {
-        Arc::make_mut(promise).timelines = Timelines::default();
-    }
-    (!matches!(old.command, Command::Recovery(_) | Command::RecoveryResponse(_))).then_some(old)
 }
 
 /// Changes a byte or the length of a frame, which must then be refused. A faulty sender gives such
@@ -95,13 +68,8 @@ fn check_damaged(bytes: &mut Vec<u8>) -> Result<(), String> {
     let checksum = Checksum::of(&bytes[CHECKSUM_END..]);
     bytes[..CHECKSUM_END].copy_from_slice(&checksum.get().to_le_bytes());
     let Ok(frame) = wire::decode(bytes) else { return Ok(()) };
-    if let Frame::Message(message) = &frame {
-        if message.from.get() >= REPLICA_COUNT_MAX {
-            return Err(format!("a sender that no cluster has is accepted: {frame:?}"));
-        }
-        if bytes[VERSION_AT] == VERSION_OLD {
-            return Ok(());
-        }
+    if matches!(&frame, Frame::Message(message) if message.from.get() >= REPLICA_COUNT_MAX) {
+        return Err(format!("a sender that no cluster has is accepted: {frame:?}"));
     }
     let mut again = Vec::new();
     wire::encode(&frame, &mut again);

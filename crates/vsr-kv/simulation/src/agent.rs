@@ -157,7 +157,7 @@ impl Agent<'_> {
             return Ok(());
         };
         let mut command = Command::new(&unit.program);
-        command.args(["serve", "--folder", &unit.directory, "--nodes", &unit.nodes]);
+        command.args(["serve", "--directory", &unit.directory, "--nodes", &unit.nodes]);
         command.args(self.options);
         command.args(unit.distrusts_disk.then_some("--distrust-disk"));
         let mut child = command.stderr(Stdio::piped()).spawn()?;

@@ -23,7 +23,7 @@ const DEADLINE: i64 = 4_000_000_000_000;
 /// This file exists if the cluster has believed a single clock. The check is another process.
 const NO_MEDIAN: &str = "no-median";
 
-/// Notes that the cluster has a single node, or one of release 0.1.0.
+/// Notes that the cluster has a single node.
 pub(crate) fn forgo_median() {
     fs::write(NO_MEDIAN, "").expect("the disks of clients work");
 }

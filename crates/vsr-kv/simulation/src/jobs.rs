@@ -72,11 +72,12 @@ impl Operator {
     /// "Restart or upgrade"
     fn upgrade(&mut self, nodes @ [a, b, c]: Nodes) {
         const UPGRADE: &str = "redis-cli -e CLUSTER UPGRADE";
-        forgo_median();
         let old = self.machines[a].unit.program.clone();
         self.restart_with(a, THIS_RELEASE);
+        let info = eventually("a node reports its level", || self.machines[a].info());
+        let raises_level = info.text("level") != info.text("level_max");
         self.sometimes_fill(a, 40, CHECKPOINT);
-        if self.one_in(3) {
+        if raises_level && self.one_in(3) {
             note("mistake: CLUSTER UPGRADE beside old nodes");
             if let Ok(reply) = self.machines[a].try_run(UPGRADE) {
                 broken("CLUSTER UPGRADE fails unless all members run the new version", &reply);
@@ -103,12 +104,15 @@ impl Operator {
                 let info = self.machines[node].info()?;
                 require(info.text("level") == info.text("level_max"), || format!("{info:?}"))
             });
-            if self.one_in(6) {
+            if raises_level && self.one_in(6) {
                 note("mistake: the old version after CLUSTER UPGRADE");
                 let machine = &mut self.machines[node];
                 machine.terminate();
                 machine.unit.program.clone_from(&old);
-                machine.start_in_vain("the old version refuses upgraded files", "Is a directory");
+                machine.start_in_vain(
+                    "the old version refuses upgraded files",
+                    "needs a newer version",
+                );
             }
             self.restart_with(node, THIS_RELEASE);
         }

@@ -105,7 +105,7 @@ impl Machine {
     pub(crate) fn start_expecting(&mut self, words: Option<&str>) {
         let unit = Unit { may_end_with: words.map(str::to_owned), ..self.unit.clone() };
         let flag = if unit.distrusts_disk { " --distrust-disk" } else { "" };
-        let text = format!("{} serve --folder {}{flag} &", unit.program, unit.directory);
+        let text = format!("{} serve --directory {}{flag} &", unit.program, unit.directory);
         let _always_ok = self.order(&text, Order::Start(unit));
     }
 
@@ -141,7 +141,7 @@ impl Machine {
         let Unit { program, directory, nodes, .. } = &self.unit;
         let place = format!("--index {} --nodes {nodes}", self.index);
         self.run(&format!(
-            "rm -rf {directory} && {program} {command} --folder {directory} {place}"
+            "rm -rf {directory} && {program} {command} --directory {directory} {place}"
         ));
     }
 
@@ -153,6 +153,6 @@ impl Machine {
 
     pub(crate) fn accept_copy(&mut self) {
         let Unit { program, directory, .. } = &self.unit;
-        self.run(&format!("{program} accept-copy --folder {directory}"));
+        self.run(&format!("{program} accept-copy --directory {directory}"));
     }
 }

@@ -1,7 +1,7 @@
 //! Keys with their values, deadlines and watches.
 //!
 //! Until the first command of level 2, the map has keys and values as they are, and the snapshot is
-//! empty. So the checkpoints equal those of release 0.1.0, byte for byte. From then on, the first
+//! empty. So the checkpoints equal those of level 1, byte for byte. From then on, the first
 //! byte `ff` is reserved in the map:
 //!
 //! | key in the map | value |

@@ -141,7 +141,7 @@ fn keys_that_look_like_deadlines_survive_the_upgrade() {
     }
     let mut snapshot = Vec::new();
     test.store.snapshot(&mut snapshot);
-    assert!(snapshot.is_empty() && test.store.keys.map.contains_key(b"\xff\0a"), "as in 0.1.0");
+    assert!(snapshot.is_empty() && test.store.keys.map.contains_key(b"\xff\0a"), "as at level 1");
     assert_eq!(test.apply(&["SET a 1 EX 5"]), "+OK");
     assert_eq!(test.apply(&["TTL a"]), ":5");
     assert_eq!(test.apply_one(&Command::GetMany(keys.to_vec())), "*5,$1,0,$1,1,$1,2,$1,3,$1,4");

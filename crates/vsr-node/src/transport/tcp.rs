@@ -26,7 +26,7 @@ use vsr_core::wire::{self, Frame};
 
 use super::{Inbox, ReplyPath, Transport};
 use crate::client::{ClientTransport, Replies};
-use greeting::{GREETING_SIZE, Greeting, IS_CURRENT, Refusal, TLS_HANDSHAKE, answer};
+use greeting::{GREETING_SIZE, Greeting, Refusal, TLS_HANDSHAKE, answer};
 pub use options::{Handshake, Secured, Stream, TcpOptions};
 use stream::{Outbox, frame_size_max, outbox};
 
@@ -44,7 +44,6 @@ pub struct Tcp {
     peers: Vec<Peer>,
     tasks: JoinSet<()>,
     runtime: Option<Handle>,
-    inbox: Option<Inbox>,
 }
 
 /// The connections of a client. Its methods need a tokio runtime.
@@ -89,7 +88,6 @@ impl Tcp {
             peers: Vec::new(),
             tasks: JoinSet::new(),
             runtime: None,
-            inbox: None,
         })
     }
 
@@ -114,7 +112,6 @@ impl Drop for Tcp {
 impl Transport for Tcp {
     fn start(&mut self, inbox: Inbox) -> io::Result<()> {
         self.runtime = Some(Handle::current());
-        self.inbox = Some(inbox.clone());
         for (to, address) in self.configuration.replicas().zip(&self.addresses) {
             let (outbox, outgoing) = outbox();
             self.peers.push(Peer { outbox, frames: Vec::new() });
@@ -134,13 +131,7 @@ impl Transport for Tcp {
     }
 
     fn send(&mut self, to: ReplicaIndex, message: Message) {
-        let peer = &mut self.peers[to.index()];
-        match &self.inbox {
-            Some(inbox) if !peer.outbox.is_current() => {
-                wire::encode_old(&message, inbox.incarnation(), &mut peer.frames);
-            }
-            Some(_) | None => wire::encode(&Frame::Message(message), &mut peer.frames),
-        }
+        wire::encode(&Frame::Message(message), &mut self.peers[to.index()].frames);
     }
 
     fn flush(&mut self) {
@@ -272,9 +263,7 @@ impl Host {
             .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "an unknown protocol"))?;
         let ours = self.inbox.cluster();
         let refusal = self.admit(&greeting, ours)?;
-        stream
-            .write_all(&answer(refusal, if refusal.is_some() { ours } else { IS_CURRENT }))
-            .await?;
+        stream.write_all(&answer(refusal, ours)).await?;
         stream.flush().await?;
         if refusal == Some(Refusal::NotUpgraded) && greeting.from.is_none() {
             // The client has asked `knows_level`, or it is ahead of the upgrade by a moment.

@@ -8,7 +8,7 @@ use vsr_core::number::{ClusterId, ReplicaIndex};
 /// In bytes.
 pub(super) const GREETING_SIZE: usize = 24;
 
-/// The size of an answer: a byte, and the cluster of a replica that refuses or [`IS_CURRENT`].
+/// The size of an answer: a byte, and the cluster of the replica.
 pub(super) const ANSWER_SIZE: usize = 9;
 
 /// The first bytes of TLS records (RFC 8446, 5.1). No greeting or answer begins with them.
@@ -16,10 +16,6 @@ pub(super) const TLS_ALERT: u8 = 21;
 pub(super) const TLS_HANDSHAKE: u8 = 22;
 
 const MAGIC: [u8; 8] = *b"vsrnode2";
-
-/// A replica that accepts a caller sends this to show that it reads frames of version 9. Release
-/// 0.1.0 sends its cluster in this place, and ignores what it receives there.
-pub(super) const IS_CURRENT: ClusterId = ClusterId::new(u64::from_le_bytes(*b"frames 9"));
 
 const FROM_CLIENT: u8 = 255;
 
@@ -34,8 +30,7 @@ pub(super) struct Greeting {
     /// The calling replica, or `None` for a client.
     pub(super) from: Option<ReplicaIndex>,
     to: u8,
-    /// The [`Level`](crate::Level) of the caller. It is sent minus 1: release 0.1.0 has no levels,
-    /// and accepts only a zero there.
+    /// The [`Level`](crate::Level) of the caller.
     pub(super) level: u8,
 }
 
@@ -78,7 +73,7 @@ impl Greeting {
         bytes[16..20].copy_from_slice(&self.agreement.to_le_bytes());
         bytes[20] = self.from.map_or(FROM_CLIENT, ReplicaIndex::get);
         bytes[21] = self.to;
-        bytes[22] = self.level - 1;
+        bytes[22] = self.level;
         bytes
     }
 
@@ -87,8 +82,7 @@ impl Greeting {
         let (magic, rest) = bytes.split_first_chunk()?;
         let (cluster, rest) = rest.split_first_chunk()?;
         let (agreement, sides) = rest.split_first_chunk()?;
-        let [from, to, level, 0] = *sides else { return None };
-        let level = level.checked_add(1)?;
+        let [from, to, level @ (1..), 0] = *sides else { return None };
         let from = if from == FROM_CLIENT { None } else { Some(ReplicaIndex::checked(from)?) };
         (*magic == MAGIC).then(|| Self {
             cluster: ClusterId::new(u64::from_le_bytes(*cluster)),
@@ -241,7 +235,6 @@ mod tests {
         let refusal = |from: Option<u8>, level| {
             let from = from.map(|from| (ReplicaIndex::new(from), ClusterId::NONE));
             let greeting = Greeting::new(&Configuration::of(3), from, ReplicaIndex::new(0), level);
-            assert_eq!(greeting.encode()[22..] == [0, 0], level == 1, "the bytes of 0.1.0");
             Greeting::decode(&greeting.encode()).unwrap().refusal_of_level(2, 3)
         };
         let (higher, unknown) = (Some(Refusal::NotUpgraded), Some(Refusal::UnknownLevel));

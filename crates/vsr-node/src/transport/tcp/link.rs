@@ -10,7 +10,7 @@ use vsr_core::configuration::Configuration;
 use vsr_core::number::{ClusterId, ReplicaIndex};
 use vsr_core::wire::Frame;
 
-use super::greeting::{ANSWER_SIZE, Greeting, IS_CURRENT, Refusal, TLS_ALERT, decode_answer};
+use super::greeting::{ANSWER_SIZE, Greeting, Refusal, TLS_ALERT, decode_answer};
 use super::options::{Stream, TcpOptions};
 use super::stream::{self, Outgoing};
 use crate::inbox::{Greeted, Inbox};
@@ -112,7 +112,6 @@ impl Link {
             }
         };
         let Some(refusal) = refusal else {
-            self.outgoing.set_is_current(theirs == IS_CURRENT);
             note(Greeted::Accepted);
             return Ok(stream);
         };

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use socket2::SockRef;
@@ -38,7 +38,6 @@ pub(super) fn frame_size_max(configuration: &Configuration) -> u32 {
 pub(super) struct Outbox {
     chunks: UnboundedSender<Vec<u8>>,
     queued: Arc<AtomicUsize>,
-    is_current: Arc<AtomicBool>,
 }
 
 /// The queue of a connection.
@@ -46,15 +45,12 @@ pub(super) struct Outbox {
 pub(super) struct Outgoing {
     chunks: UnboundedReceiver<Vec<u8>>,
     queued: Arc<AtomicUsize>,
-    is_current: Arc<AtomicBool>,
 }
 
 pub(super) fn outbox() -> (Outbox, Outgoing) {
     let (sender, receiver) = unbounded_channel();
-    let (queued, is_current) = (Arc::default(), Arc::new(AtomicBool::new(true)));
-    let outbox =
-        Outbox { chunks: sender, queued: Arc::clone(&queued), is_current: Arc::clone(&is_current) };
-    (outbox, Outgoing { chunks: receiver, queued, is_current })
+    let queued = Arc::default();
+    (Outbox { chunks: sender, queued: Arc::clone(&queued) }, Outgoing { chunks: receiver, queued })
 }
 
 impl Outbox {
@@ -68,23 +64,12 @@ impl Outbox {
         }
     }
 
-    /// Whether the receiver reads frames of version 9.
-    pub(super) fn is_current(&self) -> bool {
-        self.is_current.load(Ordering::Relaxed)
-    }
-
     pub(super) fn is_closed(&self) -> bool {
         self.chunks.is_closed()
     }
 }
 
 impl Outgoing {
-    /// Notes what the receiver has said in its answer. If it has just changed, a frame that is
-    /// being encoded may have the other version, and break the connection once.
-    pub(super) fn set_is_current(&self, is_current: bool) {
-        self.is_current.store(is_current, Ordering::Relaxed);
-    }
-
     /// Forgets everything that waits.
     pub(super) fn clear(&mut self) {
         while let Ok(chunk) = self.chunks.try_recv() {
