@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use protosim_engine::engine::{Dropped, Kinds, PacketFault, PacketName, Seed, Time};
 use protosim_engine::faults::Fault;
-use protosim_engine::run::{Listener, PacketView};
+use protosim_engine::run::{Listener, Notice};
 use protosim_engine::sut::Runner as _;
 use protosim_engine::sut::Workload as _;
 use vsr_sim::cluster::Node;
@@ -100,31 +100,24 @@ impl Packets {
 }
 
 impl Listener for Packets {
-    fn packet_sent(&mut self, now: Time, packet: PacketView<'_>) {
-        if self.is_healed {
-            return;
+    #[expect(clippy::wildcard_enum_match_arm, reason = "it follows only packets")]
+    fn notify(&mut self, now: Time, notice: Notice<'_>) {
+        match notice {
+            Notice::PacketSent(packet) if !self.is_healed => {
+                let earlier = self.sent.insert(packet.name, now);
+                self.ambiguous.extend(earlier.map(|_| packet.name));
+            }
+            Notice::PacketDropped(packet, Dropped::Cut) => {
+                self.cut.insert(packet.name);
+            }
+            Notice::PacketDelivered(packet) if packet.copy == 0 => {
+                if let Some(sent) = self.sent.get(&packet.name) {
+                    self.took.insert(packet.name, now.since(*sent).as_ns());
+                }
+            }
+            Notice::PhaseBegins(_) => self.is_healed = true,
+            _ => {}
         }
-        if self.sent.insert(packet.name, now).is_some() {
-            self.ambiguous.insert(packet.name);
-        }
-    }
-
-    fn packet_dropped(&mut self, _: Time, packet: PacketView<'_>, reason: Dropped) {
-        if reason == Dropped::Cut {
-            self.cut.insert(packet.name);
-        }
-    }
-
-    fn packet_delivered(&mut self, now: Time, packet: PacketView<'_>) {
-        if packet.copy == 0
-            && let Some(sent) = self.sent.get(&packet.name)
-        {
-            self.took.insert(packet.name, now.since(*sent).as_ns());
-        }
-    }
-
-    fn phase_begins(&mut self, _: Time, _: &str) {
-        self.is_healed = true;
     }
 }
 

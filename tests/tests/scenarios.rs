@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::PathBuf;
 
-use protosim_engine::engine::{NodeIndex, Time};
+use protosim_engine::engine::Time;
 use protosim_engine::report::transcript::Transcript;
-use protosim_engine::run::{EventView, Listener};
+use protosim_engine::run::{Listener, Notice};
 use protosim_engine::sut::Runner as _;
 use vsr_core::io::{Event as ReplicaEvent, Ignored};
 use vsr_sim::cluster::event::Event;
@@ -273,7 +273,8 @@ fn most_scenarios_have_a_bug_that_breaks_them() {
 struct Droppings(BTreeMap<Ignored, u64>);
 
 impl Listener for Droppings {
-    fn event(&mut self, _: Time, _: NodeIndex, event: &dyn EventView) {
+    fn notify(&mut self, _: Time, notice: Notice<'_>) {
+        let Notice::Event(_, event) = notice else { return };
         let event = event.event().downcast_ref().expect("a system has one type of events");
         if let Event::Replica(ReplicaEvent::Ignored { reason, .. }) = event {
             *self.0.entry(*reason).or_default() += 1;

@@ -5,9 +5,9 @@
 
 use std::fs;
 
-use protosim_engine::engine::{NodeIndex, Span, Time};
+use protosim_engine::engine::{Span, Time};
 use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration};
-use protosim_engine::run::{EventView, Listener};
+use protosim_engine::run::{Listener, Notice};
 use protosim_engine::sut::{ClientEvent, Runner as _};
 use vsr_sim::checkers::CoverageMark;
 use vsr_sim::cluster::workload::Workload;
@@ -36,7 +36,8 @@ impl Listener for Tenths {
         self.answered = 0;
     }
 
-    fn event(&mut self, now: Time, _: NodeIndex, event: &dyn EventView) {
+    fn notify(&mut self, now: Time, notice: Notice<'_>) {
+        let Notice::Event(_, event) = notice else { return };
         if !matches!(event.client_event(), Some(ClientEvent::Returned(()))) {
             return;
         }

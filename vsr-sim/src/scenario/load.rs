@@ -14,7 +14,7 @@ use protosim_engine::engine::disk::{HUNG, ORDINARY};
 use protosim_engine::engine::{NodeIndex, NodeSet, NodeState, Process as _, Span, Time, Zone};
 use protosim_engine::faults::{Fault, FaultId, Skipped, TriggerContext};
 use protosim_engine::format;
-use protosim_engine::run::{Ended, FindingKind, Monitor as _};
+use protosim_engine::run::{Ended, FindingKind, Monitor as _, Notice};
 
 /// How often the driver checks the progress, in hundredths of the suspicion timeout.
 const LOOK_PERCENT: u64 = 5;
@@ -158,8 +158,7 @@ impl Run<'_> {
         let hung: NodeSet = self.core.iter().filter(|node| self.is_hung(*node)).collect();
         let driver = &mut self.driver;
         driver.progress.injector.end(driver.world, id);
-        let now = driver.world.now();
-        driver.world.observer_mut().1.listener().fault_ends(now, fault);
+        driver.notify(Notice::FaultEnds(fault));
         for node in hung.iter() {
             driver.world.crash(node);
             driver.world.restart(node);

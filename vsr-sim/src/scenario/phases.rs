@@ -17,7 +17,7 @@ use crate::cluster::service::AnyService;
 use protosim_engine::engine::node::{NodeIndex, NodeSet};
 use protosim_engine::engine::random::Keyed;
 use protosim_engine::engine::time::Time;
-use protosim_engine::run::{Driver, Ended, FindingKind, QUIET_TIMEOUTS};
+use protosim_engine::run::{Driver, Ended, FindingKind, Notice, QUIET_TIMEOUTS};
 
 /// Operations that each client requests after the faults have stopped.
 pub(super) const LATE_REQUESTS: u32 = 2;
@@ -99,8 +99,7 @@ impl<'a> Run<'a> {
     }
 
     pub(super) fn begin_phase(&mut self, name: &str) {
-        let now = self.driver.world.now();
-        self.driver.world.observer_mut().1.listener().phase_begins(now, name);
+        self.driver.notify(Notice::PhaseBegins(name));
     }
 
     /// Runs the workload and the steps of the scenario until they are done or the time is up.

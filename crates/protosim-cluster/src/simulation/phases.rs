@@ -12,7 +12,7 @@ use std::sync::Arc;
 use protosim_engine::engine::{NodeIndex, NodeSet, RateChange, Span, Time};
 use protosim_engine::faults::{Fault, Gate};
 use protosim_engine::model::HistoryVerdict;
-use protosim_engine::run::{Driver, Ended, Finding, FindingKind, Monitor as _};
+use protosim_engine::run::{Driver, Ended, Finding, FindingKind, Monitor as _, Notice};
 
 use super::boot;
 use crate::cluster::Cluster;
@@ -190,7 +190,7 @@ impl Phases {
         {
             run.world.nodes().for_each(|node| run.world.command(node, Order::EndHolds));
         }
-        run.world.observer_mut().1.listener().phase_begins(now, "the faults stop");
+        run.notify(Notice::PhaseBegins("the faults stop"));
         if has_decayed(run) {
             run.waive("progress, or the health of a machine: a fault has corrupted a file there");
         }

@@ -145,16 +145,16 @@ impl Observer<Puppet> for Recorder {
     }
 }
 
-type TestWorld = World<Puppet, (Recorder, ())>;
+type TestWorld = World<Puppet, Recorder>;
 
 const ONE: NodeIndex = NodeIndex::new(1);
 
 fn test_world(setup: Setup) -> TestWorld {
-    World::new((), setup, Seed::new(1), (Recorder::default(), ()))
+    World::new((), setup, Seed::new(1), Recorder::default())
 }
 
 fn reports(world: &mut TestWorld) -> Vec<Report> {
-    std::mem::take(&mut world.observer_mut().0.reports)
+    std::mem::take(&mut world.observer_mut().reports)
         .into_iter()
         .map(|(_, reports)| reports)
         .collect()
@@ -166,7 +166,7 @@ fn panic_stops_the_world_until_its_reset() {
     world.command(ONE, Act::Panic);
     let panicked = Panicked { node: ONE, message: "panic on command at node n1".to_owned() };
     assert_eq!(world.run_until(Time::MAX), Stop::Panicked(panicked.clone()));
-    assert_eq!(world.observer().0.panics, ["panic on command at node n1"]);
+    assert_eq!(world.observer().panics, ["panic on command at node n1"]);
     assert_eq!(world.run_until(Time::MAX), Stop::Panicked(panicked), "it never runs on");
     world.reset(Setup::of(3), Seed::new(1));
     world.command(ONE, Act::Report(7));
@@ -180,10 +180,10 @@ fn observer_and_budget_stop_a_run_at_the_exact_event() {
     for number in 0..10 {
         world.command(ONE, Act::Report(number));
     }
-    world.observer_mut().0.last_word = Some(1);
+    world.observer_mut().last_word = Some(1);
     assert_eq!(world.run_until(Time::MAX), Stop::Observer);
     assert_eq!(world.counters().events, 4, "two boots, two commands");
-    world.observer_mut().0.last_word = None;
+    world.observer_mut().last_word = None;
     assert_eq!(world.run_events(Time::MAX, 1), Stop::Budget);
     assert_eq!(world.counters().events, 5);
     assert_eq!(world.run_until(Time::MAX), Stop::Budget);
@@ -319,7 +319,7 @@ fn step_continues_after_a_breakpoint() {
             reports(&mut world),
             [Report::Number(1)].into_iter().chain(second).collect::<Vec<_>>()
         );
-        let (before, after) = world.observer().0.steps;
+        let (before, after) = world.observer().steps;
         assert_eq!(before - after, u32::from(crashes), "a step cut short is never over");
     }
 }

@@ -4,14 +4,14 @@
 use std::collections::BTreeMap;
 
 use crate::engine::disk::{DiskIncident, Resolution, Write};
-use crate::engine::{
-    Dropped, Incarnation, NodeIndex, NodeSet, PacketName, Span, Time, Token, Trace,
-};
+use crate::engine::{Dropped, NodeIndex, NodeSet, PacketName, Span, Time, Token};
 use crate::faults::Fault;
 use crate::fields::Fields;
 use crate::format;
 use crate::names::NodeNames;
-use crate::run::{ClientEvent, EventView, Listener, NodeView, PacketView, Relevance, Stimulus};
+use crate::run::{
+    ClientEvent, EventView, Listener, NodeView, Notice, PacketView, Relevance, Stimulus,
+};
 use crate::scenario::Scenario;
 use crate::system::System;
 
@@ -274,8 +274,7 @@ impl CausalTrace {
         if !self.is_server(node) || self.nodes[node.index()].current.is_none() {
             return;
         }
-        let mut fields = Fields::default();
-        process.inspect(&mut fields);
+        let fields = process.fields();
         let known = &mut self.nodes[node.index()];
         let before_crash = known.before_crash.as_ref().filter(|_| known.restart == known.current);
         let mut changes = changes(before_crash.unwrap_or(&known.fields), &fields);
@@ -305,11 +304,59 @@ fn changes(before: &Fields, after: &Fields) -> Vec<String> {
 }
 
 impl Listener for CausalTrace {
-    fn event_begins(&mut self, _: Time, number: u64, _: &Trace) {
-        self.is_on = number > self.skipped;
+    fn notify(&mut self, now: Time, notice: Notice<'_>) {
+        match notice {
+            Notice::EventBegins(number, _) => self.is_on = number > self.skipped,
+            Notice::PacketSent(packet) => self.packet_sent(packet),
+            Notice::PacketDropped(PacketView { name, .. }, reason) => {
+                if let Some(sent) = self.sent(name).filter(|sent| sent.arrival.is_none()) {
+                    sent.dropped = Some(reason);
+                }
+                if matches!(reason, Dropped::Lost | Dropped::Listed) {
+                    self.packet_fault(now, name, Sort::Incident, "lost", Part::Packet(name));
+                }
+            }
+            Notice::PacketLate(PacketView { name, .. }, arrives) => {
+                self.sent(name).into_iter().for_each(|sent| sent.is_late = true);
+                let how = format!("delayed to {}", format::time(arrives));
+                self.packet_fault(now, name, Sort::Incident, &how, Part::Packet(name));
+            }
+            Notice::PacketDuplicated(PacketView { name, .. }, arrives) => {
+                let how = format!("duplicated, again at {}", format::time(arrives));
+                self.packet_fault(now, name, Sort::Incident, &how, Part::Packet(name));
+            }
+            Notice::PacketDelivered(packet) => self.packet_delivered(now, packet),
+            Notice::Stimulus(node, stimulus) => self.stimulus(now, node, stimulus),
+            Notice::WriteStarted(write, zone) => self.write_started(write, zone),
+            Notice::WriteResolved(write, zone, how) => self.write_resolved(write, zone, how),
+            Notice::DiskIncident(incident, zone) => self.disk_incident(now, incident, zone),
+            Notice::NodeCrashed(node, process) => self.node_crashed(now, node, process),
+            Notice::NodeBooted(node, _) => {
+                self.nodes[node.index()].is_down = false;
+                self.nodes[node.index()].writes.clear();
+            }
+            Notice::Event(node, event) => self.event(now, node, event),
+            Notice::AfterStep(node, process) => self.note_state(node, process),
+            Notice::Panicked(node, _) => {
+                if let Some(entry) = self.current(node) {
+                    entry.events.push(("panics".to_owned(), Relevance::Turn));
+                }
+            }
+            Notice::StepBegins(step, _) => self.step = Some(step),
+            Notice::StepDone(_) => self.step = None,
+            Notice::StepEnds(step) => self.step_ends(now, step),
+            Notice::FaultBegins(fault, nodes) => self.fault_begins(now, fault, nodes),
+            Notice::PhaseBegins(text) => {
+                let place = self.push(now, None, Sort::Fault, text.to_owned());
+                self.healed = self.healed.or(place);
+            }
+            Notice::WriteCompleted(..) | Notice::FaultEnds(_) | Notice::FaultsStop(_) => {}
+        }
     }
+}
 
-    fn packet_sent(&mut self, _: Time, packet: PacketView<'_>) {
+impl CausalTrace {
+    fn packet_sent(&mut self, packet: PacketView<'_>) {
         let name = packet.name;
         let Some(entry) = self.nodes[name.from.index()].current else { return };
         let sent = &mut self.entries[entry].sent;
@@ -324,26 +371,6 @@ impl Listener for CausalTrace {
             arrival: None,
             is_late: false,
         });
-    }
-
-    fn packet_dropped(&mut self, now: Time, packet: PacketView<'_>, reason: Dropped) {
-        if let Some(sent) = self.sent(packet.name).filter(|sent| sent.arrival.is_none()) {
-            sent.dropped = Some(reason);
-        }
-        if matches!(reason, Dropped::Lost | Dropped::Listed) {
-            self.packet_fault(now, packet.name, Sort::Incident, "lost", Part::Packet(packet.name));
-        }
-    }
-
-    fn packet_late(&mut self, now: Time, packet: PacketView<'_>, arrives: Time) {
-        self.sent(packet.name).into_iter().for_each(|sent| sent.is_late = true);
-        let how = format!("delayed to {}", format::time(arrives));
-        self.packet_fault(now, packet.name, Sort::Incident, &how, Part::Packet(packet.name));
-    }
-
-    fn packet_duplicated(&mut self, now: Time, packet: PacketView<'_>, arrives: Time) {
-        let how = format!("duplicated, again at {}", format::time(arrives));
-        self.packet_fault(now, packet.name, Sort::Incident, &how, Part::Packet(packet.name));
     }
 
     fn packet_delivered(&mut self, now: Time, packet: PacketView<'_>) {
@@ -389,7 +416,7 @@ impl Listener for CausalTrace {
         self.begin(now, node, Sort::Input, &what, trigger);
     }
 
-    fn write_started(&mut self, _: Time, write: &Write, zone: &'static str) {
+    fn write_started(&mut self, write: &Write, zone: &'static str) {
         let Node { writes, current, .. } = &mut self.nodes[write.node.index()];
         writes.push(OpenWrite {
             token: write.token,
@@ -403,7 +430,7 @@ impl Listener for CausalTrace {
     }
 
     /// Appends a lost or torn write to the crash. The step that began the write is its trigger.
-    fn write_resolved(&mut self, _: Time, write: &Write, zone: &'static str, how: Resolution) {
+    fn write_resolved(&mut self, write: &Write, zone: &'static str, how: Resolution) {
         let what = match how {
             Resolution::Lost => format!(" and loses a write to {zone}"),
             Resolution::Torn { .. } => format!(" and tears a write to {zone}"),
@@ -442,12 +469,6 @@ impl Listener for CausalTrace {
         }
     }
 
-    fn node_booted(&mut self, _: Time, node: NodeIndex, _: Incarnation) {
-        let node = &mut self.nodes[node.index()];
-        node.is_down = false;
-        node.writes.clear();
-    }
-
     fn event(&mut self, now: Time, node: NodeIndex, event: &dyn EventView) {
         let Some(trigger) = self.current(node).map(|entry| entry.trigger) else { return };
         match event.client_event() {
@@ -467,24 +488,6 @@ impl Listener for CausalTrace {
                 entry.events.push((event.text(), event.relevance()));
             }
         }
-    }
-
-    fn after_step(&mut self, _: Time, node: NodeIndex, process: &dyn NodeView) {
-        self.note_state(node, process);
-    }
-
-    fn panicked(&mut self, _: Time, node: NodeIndex, _: &str) {
-        if let Some(entry) = self.current(node) {
-            entry.events.push(("panics".to_owned(), Relevance::Turn));
-        }
-    }
-
-    fn step_begins(&mut self, _: Time, step: usize, _: NodeSet) {
-        self.step = Some(step);
-    }
-
-    fn step_done(&mut self, _: Time, _: &str) {
-        self.step = None;
     }
 
     fn fault_begins(&mut self, now: Time, fault: &Fault, nodes: NodeSet) {
@@ -526,10 +529,5 @@ impl Listener for CausalTrace {
         if let Some(began) = began.filter(|_| now <= self.until) {
             began.changes = vec![format!("until {}", format::time(now))];
         }
-    }
-
-    fn phase_begins(&mut self, now: Time, text: &str) {
-        let place = self.push(now, None, Sort::Fault, text.to_owned());
-        self.healed = self.healed.or(place);
     }
 }

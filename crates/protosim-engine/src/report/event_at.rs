@@ -4,8 +4,8 @@ use std::io::{self, Write};
 use std::sync::{Arc, MutexGuard, PoisonError};
 
 use super::grid::{Detail, Grid};
-use crate::engine::{Time, Trace};
-use crate::run::Listener;
+use crate::engine::Time;
+use crate::run::{Listener, Notice};
 use crate::scenario::Scenario;
 use crate::system::System;
 
@@ -34,7 +34,8 @@ pub fn event_at(system: &System, scenario: &Scenario, event: u64) -> String {
 }
 
 impl Listener for EventAt {
-    fn event_begins(&mut self, _: Time, number: u64, _: &Trace) {
+    fn notify(&mut self, _: Time, notice: Notice<'_>) {
+        let Notice::EventBegins(number, _) = notice else { return };
         // The grid comes first, so it has written the previous event by now.
         if number <= self.event {
             drop(self.text.take());

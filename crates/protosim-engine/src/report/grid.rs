@@ -3,12 +3,10 @@
 use std::fmt;
 use std::io::Write;
 
-use crate::engine::disk::{Resolution, Write as DiskWrite};
-use crate::engine::{Dropped, Incarnation, NodeIndex, NodeSet, Time, Trace};
-use crate::faults::Fault;
+use crate::engine::{Dropped, Incarnation, NodeIndex, Time};
 use crate::format;
 use crate::names::NodeNames;
-use crate::run::{EventView, Listener, NodeView, PacketView};
+use crate::run::{Listener, Notice, PacketView};
 
 /// How much a trace shows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -89,6 +87,12 @@ impl Grid {
         self.pending.push((now, format!("{from} → {to} {how}{words}{copy}")));
     }
 
+    /// Writes a line that belongs to no step of a node.
+    fn announce(&mut self, now: Time, what: String) {
+        self.pending.push((now, what));
+        self.flush();
+    }
+
     fn flush(&mut self) {
         let pending = std::mem::take(&mut self.pending);
         let last = pending.len().saturating_sub(1);
@@ -114,104 +118,63 @@ fn line(time: &str, what: &str, columns: impl IntoIterator<Item = String>) -> St
 }
 
 impl Listener for Grid {
-    fn event_begins(&mut self, _: Time, _: u64, _: &Trace) {
-        if self.detail == Detail::Full && !self.pending.is_empty() {
-            self.flush();
+    #[expect(clippy::wildcard_enum_match_arm, reason = "a trace shows only a part")]
+    fn notify(&mut self, now: Time, notice: Notice<'_>) {
+        let is_full = self.detail == Detail::Full;
+        match notice {
+            Notice::EventBegins(..) if is_full => self.flush(),
+            Notice::PacketSent(packet) if is_full => self.note_packet(now, packet, ""),
+            Notice::PacketDropped(packet, reason) if is_full => {
+                let how = match reason {
+                    Dropped::Lost => "lost: ",
+                    Dropped::Listed => "lost as listed: ",
+                    Dropped::Cut => "cut: ",
+                    Dropped::NodeDown => "node down: ",
+                };
+                self.note_packet(now, packet, how);
+            }
+            Notice::PacketDelivered(packet) if is_full => {
+                self.note_packet(now, packet, "arrives: ")
+            }
+            Notice::WriteCompleted(write, zone) if is_full => {
+                let what = format!("has {} bytes durable in {zone}", write.bytes.len());
+                self.note(now, write.node, &what);
+            }
+            Notice::WriteResolved(write, zone, how) => {
+                self.note(now, write.node, &format::resolution(how, zone));
+            }
+            Notice::NodeCrashed(node, _) => {
+                self.note(now, node, "crashes");
+                if let Some(column) = self.columns.get_mut(node.index()) {
+                    "-".clone_into(column);
+                }
+            }
+            Notice::NodeBooted(node, incarnation) if incarnation != Incarnation::FIRST => {
+                self.note(now, node, "restarts");
+            }
+            Notice::Event(node, event) if is_full || !event.is_minor() => {
+                self.note(now, node, &event.text());
+            }
+            Notice::AfterStep(node, process) => {
+                if let Some(column) = self.columns.get_mut(node.index())
+                    && let Some(state) = process.state_text()
+                {
+                    *column = state;
+                }
+                self.flush();
+            }
+            Notice::Panicked(node, message) => {
+                self.note(now, node, &format!("PANICS: {message}"));
+                self.flush();
+            }
+            Notice::FaultBegins(fault, nodes) => {
+                self.announce(now, format::fault(fault, nodes, self.names));
+            }
+            Notice::FaultEnds(fault) => self.announce(now, format!("{} ends", fault.name())),
+            Notice::StepDone(text) | Notice::PhaseBegins(text) => {
+                self.announce(now, text.to_owned());
+            }
+            _ => {}
         }
-    }
-
-    fn packet_sent(&mut self, now: Time, packet: PacketView<'_>) {
-        if self.detail == Detail::Full {
-            self.note_packet(now, packet, "");
-        }
-    }
-
-    fn packet_dropped(&mut self, now: Time, packet: PacketView<'_>, reason: Dropped) {
-        if self.detail == Detail::Full {
-            let how = match reason {
-                Dropped::Lost => "lost: ",
-                Dropped::Listed => "lost as listed: ",
-                Dropped::Cut => "cut: ",
-                Dropped::NodeDown => "node down: ",
-            };
-            self.note_packet(now, packet, how);
-        }
-    }
-
-    fn packet_delivered(&mut self, now: Time, packet: PacketView<'_>) {
-        if self.detail == Detail::Full {
-            self.note_packet(now, packet, "arrives: ");
-        }
-    }
-
-    fn write_completed(&mut self, now: Time, write: &DiskWrite, zone: &'static str) {
-        if self.detail == Detail::Full {
-            let what = format!("has {} bytes durable in {zone}", write.bytes.len());
-            self.note(now, write.node, &what);
-        }
-    }
-
-    fn write_resolved(
-        &mut self,
-        now: Time,
-        write: &DiskWrite,
-        zone: &'static str,
-        how: Resolution,
-    ) {
-        self.note(now, write.node, &format::resolution(how, zone));
-    }
-
-    fn node_crashed(&mut self, now: Time, node: NodeIndex, _: &dyn NodeView) {
-        self.note(now, node, "crashes");
-        if let Some(column) = self.columns.get_mut(node.index()) {
-            "-".clone_into(column);
-        }
-    }
-
-    fn node_booted(&mut self, now: Time, node: NodeIndex, incarnation: Incarnation) {
-        if incarnation != Incarnation::FIRST {
-            self.note(now, node, "restarts");
-        }
-    }
-
-    fn event(&mut self, now: Time, node: NodeIndex, event: &dyn EventView) {
-        if self.detail == Detail::Full || !event.is_minor() {
-            self.note(now, node, &event.text());
-        }
-    }
-
-    fn after_step(&mut self, _: Time, node: NodeIndex, process: &dyn NodeView) {
-        if let Some(column) = self.columns.get_mut(node.index())
-            && let Some(state) = process.state_text()
-        {
-            *column = state;
-        }
-        self.flush();
-    }
-
-    fn panicked(&mut self, now: Time, node: NodeIndex, message: &str) {
-        let what = format!("PANICS: {message}");
-        self.note(now, node, &what);
-        self.flush();
-    }
-
-    fn fault_begins(&mut self, now: Time, fault: &Fault, nodes: NodeSet) {
-        self.pending.push((now, format::fault(fault, nodes, self.names)));
-        self.flush();
-    }
-
-    fn fault_ends(&mut self, now: Time, fault: &Fault) {
-        self.pending.push((now, format!("{} ends", fault.name())));
-        self.flush();
-    }
-
-    fn step_done(&mut self, now: Time, text: &str) {
-        self.pending.push((now, text.to_owned()));
-        self.flush();
-    }
-
-    fn phase_begins(&mut self, now: Time, text: &str) {
-        self.pending.push((now, text.to_owned()));
-        self.flush();
     }
 }

@@ -6,13 +6,12 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::engine::disk::{Resolution, Write};
-use crate::engine::{Dropped, Incarnation, NodeIndex, NodeSet, PacketName, Time};
+use crate::engine::{NodeIndex, NodeSet, PacketName, Time, Write};
 use crate::faults::Fault;
 use crate::fields::Fields;
 use crate::format;
 use crate::names::NodeNames;
-use crate::run::{ClientEvent, EventView, Listener, NodeView, PacketView};
+use crate::run::{ClientEvent, Listener, NodeView, Notice, PacketView};
 
 /// Follows a run, which stops at the moment.
 #[derive(Debug)]
@@ -20,7 +19,7 @@ pub struct Moment {
     names: NodeNames,
     nodes: Vec<Node>,
     /// The packets on their way, with the number of the copy.
-    packets: BTreeMap<(PacketName, u8), Packet>,
+    packets: BTreeMap<(PacketName, u8), PacketRecord>,
     /// The faults whose steps have not ended, and the nodes that they still affect.
     faults: Vec<(Fault, NodeSet)>,
 }
@@ -89,13 +88,6 @@ struct Node {
     writes: Vec<(Time, String)>,
 }
 
-#[derive(Debug)]
-struct Packet {
-    sent: Time,
-    arrives: Option<Time>,
-    text: String,
-}
-
 /// The state of a cluster at one moment.
 #[derive(Debug, Serialize, JsonSchema)]
 pub struct MomentRecord {
@@ -122,7 +114,7 @@ struct NodeRecord {
 }
 
 /// A packet on its way.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, JsonSchema)]
 struct PacketRecord {
     from: String,
     to: String,
@@ -152,15 +144,7 @@ impl Moment {
             state: node.fields.iter().map(|(name, value)| (name, value.to_string())).collect(),
             open: node.request.iter().chain(&node.writes).map(since).collect(),
         });
-        let packets =
-            self.packets.iter().map(|((packet, _), Packet { sent, arrives, text })| PacketRecord {
-                from: name(packet.from),
-                to: name(packet.to),
-                message: text.clone(),
-                sent_ns: sent.as_ns(),
-                arrives_ns: arrives.map(Time::as_ns),
-            });
-        let mut packets: Vec<_> = packets.collect();
+        let mut packets: Vec<_> = self.packets.values().cloned().collect();
         packets.sort_by_key(|packet| packet.sent_ns);
         let faults = self.faults.iter().filter(|(_, nodes)| !nodes.is_empty());
         MomentRecord {
@@ -180,106 +164,85 @@ impl Moment {
         }
     }
 
-    fn end_write(&mut self, write: &Write, zone: &str) {
-        let text = write_text(write, zone);
-        let writes = &mut self.nodes[write.node.index()].writes;
-        if let Some(place) = writes.iter().position(|known| *known == (write.started, text.clone()))
-        {
-            writes.remove(place);
-        }
+    fn add_packet(&mut self, now: Time, packet: PacketView<'_>, arrives: Option<Time>) {
+        let record = PacketRecord {
+            from: self.names.label(packet.name.from),
+            to: self.names.label(packet.name.to),
+            message: packet.message.text() + if packet.copy > 0 { " (copy)" } else { "" },
+            sent_ns: now.as_ns(),
+            arrives_ns: arrives.map(Time::as_ns),
+        };
+        self.packets.insert((packet.name, packet.copy), record);
     }
 }
 
-fn write_text(write: &Write, zone: &str) -> String {
-    format!("writes {} bytes to {zone}", write.bytes.len())
+/// The start and the text of a write.
+fn open_write(write: &Write, zone: &str) -> (Time, String) {
+    (write.started, format!("writes {} bytes to {zone}", write.bytes.len()))
+}
+
+/// The inspected state of a process, or else its short text.
+fn state_of(process: &dyn NodeView) -> Fields {
+    let mut fields = process.fields();
+    if fields == Fields::default()
+        && let Some(state) = process.state_text().filter(|state| !state.is_empty())
+    {
+        fields.add("state", state);
+    }
+    fields
 }
 
 impl Listener for Moment {
-    fn packet_sent(&mut self, now: Time, packet: PacketView<'_>) {
-        let text = packet.message.text();
-        self.packets.insert((packet.name, packet.copy), Packet { sent: now, arrives: None, text });
-    }
-
-    fn packet_dropped(&mut self, _: Time, packet: PacketView<'_>, _: Dropped) {
-        self.packets.remove(&(packet.name, packet.copy));
-    }
-
-    fn packet_late(&mut self, _: Time, packet: PacketView<'_>, arrives: Time) {
-        if let Some(packet) = self.packets.get_mut(&(packet.name, packet.copy)) {
-            packet.arrives = Some(arrives);
-        }
-    }
-
-    fn packet_duplicated(&mut self, now: Time, packet: PacketView<'_>, arrives: Time) {
-        let text = format!("{} (copy)", packet.message.text());
-        let copy = Packet { sent: now, arrives: Some(arrives), text };
-        self.packets.insert((packet.name, packet.copy), copy);
-    }
-
-    fn packet_delivered(&mut self, _: Time, packet: PacketView<'_>) {
-        self.packets.remove(&(packet.name, packet.copy));
-    }
-
-    fn write_started(&mut self, now: Time, write: &Write, zone: &'static str) {
-        self.nodes[write.node.index()].writes.push((now, write_text(write, zone)));
-    }
-
-    fn write_completed(&mut self, _: Time, write: &Write, zone: &'static str) {
-        self.end_write(write, zone);
-    }
-
-    fn write_resolved(&mut self, _: Time, write: &Write, zone: &'static str, _: Resolution) {
-        self.end_write(write, zone);
-    }
-
-    fn node_crashed(&mut self, _: Time, node: NodeIndex, _: &dyn NodeView) {
-        let writes = std::mem::take(&mut self.nodes[node.index()].writes);
-        self.nodes[node.index()] = Node { writes, ..Node::default() };
-    }
-
-    fn node_booted(&mut self, _: Time, node: NodeIndex, _: Incarnation) {
-        self.nodes[node.index()].is_up = true;
-    }
-
-    fn event(&mut self, now: Time, node: NodeIndex, event: &dyn EventView) {
-        let node = &mut self.nodes[node.index()];
-        match event.client_event() {
-            Some(ClientEvent::Invoked(())) => node.request = Some((now, event.text())),
-            Some(ClientEvent::Returned(()) | ClientEvent::Restarted) => node.request = None,
-            None => {}
-        }
-    }
-
-    fn after_step(&mut self, _: Time, node: NodeIndex, process: &dyn NodeView) {
-        let node = &mut self.nodes[node.index()];
-        node.fields = Fields::default();
-        process.inspect(&mut node.fields);
-        if node.fields == Fields::default()
-            && let Some(state) = process.state_text().filter(|state| !state.is_empty())
-        {
-            node.fields.add("state", state);
-        }
-    }
-
-    fn fault_begins(&mut self, _: Time, fault: &Fault, nodes: NodeSet) {
-        if Effect::of(fault).is_some() {
-            self.faults.push((fault.clone(), nodes));
-        } else if matches!(fault, Fault::Heal {}) {
-            self.lift(Effect::Network, nodes);
-        } else if matches!(fault, Fault::Restart { .. }) {
-            self.lift(Effect::Down, nodes);
-        }
-    }
-
-    fn faults_stop(&mut self, healed: NodeSet) {
-        self.faults.retain(|(fault, _)| Effect::of(fault) != Some(Effect::Network));
-        self.lift(Effect::Down, healed);
-        self.lift(Effect::Impaired, healed);
-    }
-
-    fn fault_ends(&mut self, _: Time, fault: &Fault) {
-        if let Some(place) = self.faults.iter().position(|(known, _)| known == fault) {
-            self.faults.remove(place);
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others change no state")]
+    fn notify(&mut self, now: Time, notice: Notice<'_>) {
+        match notice {
+            Notice::PacketSent(packet) => self.add_packet(now, packet, None),
+            Notice::PacketDuplicated(packet, arrives) => {
+                self.add_packet(now, packet, Some(arrives));
+            }
+            Notice::PacketLate(packet, arrives) => {
+                if let Some(packet) = self.packets.get_mut(&(packet.name, packet.copy)) {
+                    packet.arrives_ns = Some(arrives.as_ns());
+                }
+            }
+            Notice::PacketDropped(packet, _) | Notice::PacketDelivered(packet) => {
+                self.packets.remove(&(packet.name, packet.copy));
+            }
+            Notice::WriteStarted(write, zone) => {
+                self.nodes[write.node.index()].writes.push(open_write(write, zone));
+            }
+            Notice::WriteCompleted(write, zone) | Notice::WriteResolved(write, zone, _) => {
+                let writes = &mut self.nodes[write.node.index()].writes;
+                if let Some(place) = writes.iter().position(|it| *it == open_write(write, zone)) {
+                    writes.remove(place);
+                }
+            }
+            Notice::NodeCrashed(node, _) => {
+                let writes = std::mem::take(&mut self.nodes[node.index()].writes);
+                self.nodes[node.index()] = Node { writes, ..Node::default() };
+            }
+            Notice::NodeBooted(node, _) => self.nodes[node.index()].is_up = true,
+            Notice::Event(node, event) if let Some(effect) = event.client_event() => {
+                let is_open = matches!(effect, ClientEvent::Invoked(()));
+                self.nodes[node.index()].request = is_open.then(|| (now, event.text()));
+            }
+            Notice::AfterStep(node, process) => self.nodes[node.index()].fields = state_of(process),
+            Notice::FaultBegins(Fault::Heal {}, nodes) => self.lift(Effect::Network, nodes),
+            Notice::FaultBegins(Fault::Restart { .. }, nodes) => self.lift(Effect::Down, nodes),
+            Notice::FaultBegins(fault, nodes) if Effect::of(fault).is_some() => {
+                self.faults.push((fault.clone(), nodes));
+            }
+            Notice::FaultsStop(healed) => {
+                self.faults.retain(|(fault, _)| Effect::of(fault) != Some(Effect::Network));
+                self.lift(Effect::Down, healed);
+                self.lift(Effect::Impaired, healed);
+            }
+            Notice::FaultEnds(fault) => {
+                if let Some(place) = self.faults.iter().position(|(known, _)| known == fault) {
+                    self.faults.remove(place);
+                }
+            }
+            _ => {}
         }
     }
 }

@@ -6,12 +6,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::engine::disk::{Resolution, Write as DiskWrite};
-use crate::engine::{Dropped, Incarnation, NodeIndex, NodeSet, Time};
-use crate::faults::Fault;
+use crate::engine::{Dropped, Incarnation, NodeIndex, Time};
 use crate::format;
 use crate::names::NodeNames;
-use crate::run::{EventView, Listener, NodeView, PacketView};
+use crate::run::{EventView, Listener, Notice, PacketView};
 use crate::scenario::Scenario;
 
 /// The widths of the event and of each column, in letters.
@@ -117,6 +115,15 @@ impl Transcript {
         self.series = Some((node, prefix, first, number));
     }
 
+    fn note_event(&mut self, now: Time, node: NodeIndex, event: &dyn EventView) {
+        match event.repeat_key() {
+            Some(key) if !self.repeated.insert((node, key)) => {}
+            None if event.is_minor() => {}
+            _ if event.is_series() => self.note_series(now, node, &event.text()),
+            _ => self.note_node(now, node, &event.text()),
+        }
+    }
+
     fn note_step(&mut self, now: Time, text: &str) {
         let reason = std::mem::take(&mut self.reason);
         let apart = if reason.is_empty() { "" } else { ": " };
@@ -190,85 +197,55 @@ fn line(time: &str, text: &str, columns: impl IntoIterator<Item = String>) -> St
 }
 
 impl Listener for Transcript {
-    fn packet_dropped(&mut self, now: Time, packet: PacketView<'_>, reason: Dropped) {
-        match reason {
-            Dropped::Lost | Dropped::Listed => self.note_packet(now, packet, "lost"),
-            Dropped::Cut => self.note_packet(now, packet, "cut off"),
-            Dropped::NodeDown => {}
+    #[expect(clippy::wildcard_enum_match_arm, reason = "a transcript shows only a part")]
+    fn notify(&mut self, now: Time, notice: Notice<'_>) {
+        match notice {
+            Notice::PacketDropped(packet, Dropped::Lost | Dropped::Listed) => {
+                self.note_packet(now, packet, "lost");
+            }
+            Notice::PacketDropped(packet, Dropped::Cut) => self.note_packet(now, packet, "cut off"),
+            Notice::WriteResolved(write, zone, how) => {
+                self.note_node(now, write.node, &format::resolution(how, zone));
+            }
+            Notice::NodeCrashed(node, _) => {
+                self.note_node(now, node, "crashes");
+                if let Some(column) = self.columns.get_mut(node.index()) {
+                    "-".clone_into(column);
+                }
+            }
+            Notice::NodeBooted(node, incarnation) if incarnation != Incarnation::FIRST => {
+                self.note_node(now, node, "restarts");
+            }
+            Notice::Event(node, event) => self.note_event(now, node, event),
+            Notice::AfterStep(node, process) => {
+                if let Some(state) = process.state_text() {
+                    self.columns[node.index()] = state;
+                }
+                self.flush();
+            }
+            Notice::Panicked(node, message) => {
+                self.note_node(now, node, &format!("PANICS: {message}"));
+                self.flush();
+            }
+            Notice::StepBegins(step, _) => {
+                self.begin(now);
+                self.flush();
+                self.reason = self.reasons.get(step).cloned().unwrap_or_default();
+            }
+            Notice::FaultBegins(fault, nodes) => {
+                self.note_step(now, &format::fault(fault, nodes, self.names));
+            }
+            Notice::FaultEnds(fault) => {
+                self.note(now, format!("{} ends", fault.name()));
+                self.flush();
+            }
+            Notice::StepDone(text) => self.note_step(now, text),
+            Notice::PhaseBegins(_) => {
+                self.begin(Time::ZERO);
+                self.flush();
+                self.phase = Phase::Over;
+            }
+            _ => {}
         }
-    }
-
-    fn write_resolved(
-        &mut self,
-        now: Time,
-        write: &DiskWrite,
-        zone: &'static str,
-        how: Resolution,
-    ) {
-        self.note_node(now, write.node, &format::resolution(how, zone));
-    }
-
-    fn node_crashed(&mut self, now: Time, node: NodeIndex, _: &dyn NodeView) {
-        self.note_node(now, node, "crashes");
-        if node.number() < self.names.servers {
-            "-".clone_into(&mut self.columns[node.index()]);
-        }
-    }
-
-    fn node_booted(&mut self, now: Time, node: NodeIndex, incarnation: Incarnation) {
-        if incarnation != Incarnation::FIRST {
-            self.note_node(now, node, "restarts");
-        }
-    }
-
-    fn event(&mut self, now: Time, node: NodeIndex, event: &dyn EventView) {
-        match event.repeat_key() {
-            Some(key) if !self.repeated.insert((node, key)) => return,
-            None if event.is_minor() => return,
-            Some(_) | None => {}
-        }
-        let text = event.text();
-        if event.is_series() {
-            self.note_series(now, node, &text);
-        } else {
-            self.note_node(now, node, &text);
-        }
-    }
-
-    fn after_step(&mut self, _: Time, node: NodeIndex, process: &dyn NodeView) {
-        if let Some(state) = process.state_text() {
-            self.columns[node.index()] = state;
-        }
-        self.flush();
-    }
-
-    fn panicked(&mut self, now: Time, node: NodeIndex, message: &str) {
-        self.note_node(now, node, &format!("PANICS: {message}"));
-        self.flush();
-    }
-
-    fn step_begins(&mut self, now: Time, step: usize, _: NodeSet) {
-        self.begin(now);
-        self.flush();
-        self.reason = self.reasons.get(step).cloned().unwrap_or_default();
-    }
-
-    fn fault_begins(&mut self, now: Time, fault: &Fault, nodes: NodeSet) {
-        self.note_step(now, &format::fault(fault, nodes, self.names));
-    }
-
-    fn fault_ends(&mut self, now: Time, fault: &Fault) {
-        self.note(now, format!("{} ends", fault.name()));
-        self.flush();
-    }
-
-    fn step_done(&mut self, now: Time, text: &str) {
-        self.note_step(now, text);
-    }
-
-    fn phase_begins(&mut self, _: Time, _: &str) {
-        self.begin(Time::ZERO);
-        self.flush();
-        self.phase = Phase::Over;
     }
 }

@@ -4,7 +4,8 @@ use std::fmt;
 
 use super::driven::{Driven, Monitor as _, Totals, Watched, Work};
 use super::{
-    Controls, FaultCounts, Finding, FindingKind, Outcome, Unfired, Verdict, Watch, flood, panics,
+    Controls, FaultCounts, Finding, FindingKind, Notice, Outcome, Unfired, Verdict, Watch, flood,
+    panics,
 };
 use crate::engine::{
     Incarnation, NodeIndex, NodeSet, NodeState, Panicked, Seed, Span, Stop, Stream, Time,
@@ -211,7 +212,13 @@ impl<'a, G: Driven> Driver<'a, G> {
         self.progress.scheduler.disarm(self.world);
         self.progress.active.fill(None);
         self.progress.injector.heal(self.world, healed);
-        self.world.observer_mut().1.listener().faults_stop(healed);
+        self.notify(Notice::FaultsStop(healed));
+    }
+
+    /// Tells the listener what the world does not know.
+    pub fn notify(&mut self, notice: Notice<'_>) {
+        let now = self.world.now();
+        self.world.observer_mut().1.notify(now, notice);
     }
 
     /// Runs until the next check after the faults have stopped.
@@ -382,25 +389,21 @@ impl<'a, G: Driven> Driver<'a, G> {
         let (id, nodes) =
             self.progress.injector.inject(self.world, fault, context, &mut self.roles)?;
         self.progress.faults[fault.index()] += 1;
-        let now = self.world.now();
-        let (monitor, watch) = self.world.observer_mut();
-        let listener = watch.listener();
         if let Some(step) = step {
-            listener.step_begins(now, step, nodes);
+            self.notify(Notice::StepBegins(step, nodes));
         }
-        listener.fault_begins(now, fault, nodes);
-        monitor.fault_begins(now, fault);
+        self.notify(Notice::FaultBegins(fault, nodes));
+        let now = self.world.now();
+        self.world.observer_mut().0.fault_begins(now, fault);
         Ok(id)
     }
 
     fn end_step(&mut self, step: usize) {
         let Some(id) = self.progress.active[step].take() else { return };
         self.progress.injector.end(self.world, id);
-        let now = self.world.now();
-        let listener = self.world.observer_mut().1.listener();
-        listener.step_ends(now, step);
+        self.notify(Notice::StepEnds(step));
         if let Action::Fault(fault) = &self.scenario.steps[step].action {
-            listener.fault_ends(now, fault);
+            self.notify(Notice::FaultEnds(fault));
         }
     }
 
@@ -464,10 +467,8 @@ impl<'a, G: Driven> Driver<'a, G> {
     /// A request or an expectation is done.
     fn report_step(&mut self, step: usize, nodes: NodeSet, description: &str) {
         self.progress.steps[step] = StepState::Done;
-        let now = self.world.now();
-        let listener = self.world.observer_mut().1.listener();
-        listener.step_begins(now, step, nodes);
-        listener.step_done(now, description);
+        self.notify(Notice::StepBegins(step, nodes));
+        self.notify(Notice::StepDone(description));
     }
 
     /// Ends the run: the outcome of this step differs from the scenario.

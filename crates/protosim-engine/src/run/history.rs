@@ -15,7 +15,7 @@ use crate::sut::{ClientEvent, Seen, SystemUnderTest};
 /// stays open.
 #[derive(Debug)]
 pub struct History<G: SystemUnderTest> {
-    service: G::Service,
+    pub(super) service: G::Service,
     processes: u64,
     /// For each client: its process, and its open operation.
     clients: BTreeMap<NodeIndex, (u64, Option<usize>)>,

@@ -71,8 +71,8 @@ pub trait NodeView {
     /// The state of a server in a few letters.
     fn state_text(&self) -> Option<String>;
 
-    /// Names the interesting parts of a server's state.
-    fn inspect(&self, fields: &mut Fields);
+    /// The interesting parts of a server's state.
+    fn fields(&self) -> Fields;
 
     /// Whether the node is a server that leads.
     fn is_leader(&self) -> bool;
@@ -103,7 +103,60 @@ pub enum Stimulus {
     Deadline,
 }
 
-/// Watches a run, which may happen on another thread. Every method does nothing by default.
+/// Something that happens in a run. A text beside a write or an incident is the name of its zone.
+#[derive(Clone, Copy)]
+#[expect(missing_debug_implementations, reason = "the views have texts of their own")]
+pub enum Notice<'a> {
+    /// An event of the event loop is about to run. Its number counts from one, and the trace covers
+    /// everything before it.
+    EventBegins(u64, &'a Trace),
+    /// A process sent a packet. A notice of its outcome follows.
+    PacketSent(PacketView<'a>),
+    /// The network dropped a packet, at the time of sending or arrival.
+    PacketDropped(PacketView<'a>, Dropped),
+    /// The network delays a packet by more than the jitter of its link, until this time.
+    PacketLate(PacketView<'a>, Time),
+    /// The network duplicated a packet. The duplicate arrives at this time.
+    PacketDuplicated(PacketView<'a>, Time),
+    /// A packet arrived, and the process is about to take it.
+    PacketDelivered(PacketView<'a>),
+    /// A process is about to take an input that is no packet.
+    Stimulus(NodeIndex, Stimulus),
+    /// A write started.
+    WriteStarted(&'a Write, &'static str),
+    /// A write was reported durable.
+    WriteCompleted(&'a Write, &'static str),
+    /// A crash or a failure ended a write.
+    WriteResolved(&'a Write, &'static str, Resolution),
+    /// A disk fault took effect.
+    DiskIncident(&'a DiskIncident, &'static str),
+    /// A process crashed. Its writes under way are resolved next.
+    NodeCrashed(NodeIndex, &'a dyn NodeView),
+    /// A process was booted and is about to take its first input.
+    NodeBooted(NodeIndex, Incarnation),
+    /// A process reported an event.
+    Event(NodeIndex, &'a dyn EventView),
+    /// All effects of a step were carried out. A step that a crash interrupts has no such notice.
+    AfterStep(NodeIndex, &'a dyn NodeView),
+    /// A process panicked with this message. The world has stopped for good.
+    Panicked(NodeIndex, &'a str),
+    /// The scenario's step with this index begins, and affects these nodes.
+    StepBegins(usize, NodeSet),
+    /// The scenario's step with this index ends.
+    StepEnds(usize),
+    /// A fault begins, and affects these nodes.
+    FaultBegins(&'a Fault, NodeSet),
+    /// A fault that lasts is lifted.
+    FaultEnds(&'a Fault),
+    /// All faults of the network and of these nodes end, without [`Self::FaultEnds`].
+    FaultsStop(NodeSet),
+    /// A step that is no fault is done: a request is sent, or an expectation is met.
+    StepDone(&'a str),
+    /// The run enters its next phase.
+    PhaseBegins(&'a str),
+}
+
+/// Watches a run, which may happen on another thread.
 pub trait Listener: Any + Send {
     /// Whether the listener can watch the same scenario again, from [`Self::run_begins`] on.
     ///
@@ -116,121 +169,8 @@ pub trait Listener: Any + Send {
     /// A run is about to begin.
     fn run_begins(&mut self) {}
 
-    /// An event of the event loop is about to run. `number` counts from one, and `trace` covers
-    /// everything before it.
-    fn event_begins(&mut self, now: Time, number: u64, trace: &Trace) {
-        let _ = (now, number, trace);
-    }
-
-    /// A process sent a packet. A call for its outcome follows.
-    fn packet_sent(&mut self, now: Time, packet: PacketView<'_>) {
-        let _ = (now, packet);
-    }
-
-    /// The network dropped a packet, at the time of sending or arrival.
-    fn packet_dropped(&mut self, now: Time, packet: PacketView<'_>, reason: Dropped) {
-        let _ = (now, packet, reason);
-    }
-
-    /// The network delays a packet by more than the jitter of its link, until `arrives`.
-    fn packet_late(&mut self, now: Time, packet: PacketView<'_>, arrives: Time) {
-        let _ = (now, packet, arrives);
-    }
-
-    /// The network duplicated a packet. The duplicate arrives later.
-    fn packet_duplicated(&mut self, now: Time, packet: PacketView<'_>, arrives: Time) {
-        let _ = (now, packet, arrives);
-    }
-
-    /// A packet arrived, and the process is about to take it.
-    fn packet_delivered(&mut self, now: Time, packet: PacketView<'_>) {
-        let _ = (now, packet);
-    }
-
-    /// A process is about to take an input that is no packet.
-    fn stimulus(&mut self, now: Time, node: NodeIndex, stimulus: Stimulus) {
-        let _ = (now, node, stimulus);
-    }
-
-    /// A write to `zone` started.
-    fn write_started(&mut self, now: Time, write: &Write, zone: &'static str) {
-        let _ = (now, write, zone);
-    }
-
-    /// A write to `zone` was reported durable.
-    fn write_completed(&mut self, now: Time, write: &Write, zone: &'static str) {
-        let _ = (now, write, zone);
-    }
-
-    /// A crash or a failure ended a write to `zone`.
-    fn write_resolved(&mut self, now: Time, write: &Write, zone: &'static str, how: Resolution) {
-        let _ = (now, write, zone, how);
-    }
-
-    /// A disk fault took effect in `zone`.
-    fn disk_incident(&mut self, now: Time, incident: &DiskIncident, zone: &'static str) {
-        let _ = (now, incident, zone);
-    }
-
-    /// A process crashed. Its writes under way are resolved next.
-    fn node_crashed(&mut self, now: Time, node: NodeIndex, process: &dyn NodeView) {
-        let _ = (now, node, process);
-    }
-
-    /// A process was booted and is about to take its first input.
-    fn node_booted(&mut self, now: Time, node: NodeIndex, incarnation: Incarnation) {
-        let _ = (now, node, incarnation);
-    }
-
-    /// A process reported an event.
-    fn event(&mut self, now: Time, node: NodeIndex, event: &dyn EventView) {
-        let _ = (now, node, event);
-    }
-
-    /// All effects of a step were carried out. A step that a crash interrupts has no such call.
-    fn after_step(&mut self, now: Time, node: NodeIndex, process: &dyn NodeView) {
-        let _ = (now, node, process);
-    }
-
-    /// A process panicked. The world has stopped for good.
-    fn panicked(&mut self, now: Time, node: NodeIndex, message: &str) {
-        let _ = (now, node, message);
-    }
-
-    /// The scenario's step number `step` begins, and affects `nodes`.
-    fn step_begins(&mut self, now: Time, step: usize, nodes: NodeSet) {
-        let _ = (now, step, nodes);
-    }
-
-    /// The scenario's step number `step` ends.
-    fn step_ends(&mut self, now: Time, step: usize) {
-        let _ = (now, step);
-    }
-
-    /// `fault` begins, and affects `nodes`.
-    fn fault_begins(&mut self, now: Time, fault: &Fault, nodes: NodeSet) {
-        let _ = (now, fault, nodes);
-    }
-
-    /// Called when a fault that lasts is lifted.
-    fn fault_ends(&mut self, now: Time, fault: &Fault) {
-        let _ = (now, fault);
-    }
-
-    /// All faults of the network and of the nodes `healed` end, without [`Self::fault_ends`].
-    fn faults_stop(&mut self, healed: NodeSet) {
-        let _ = healed;
-    }
-
-    /// A step that is no fault is done: a request is sent, or an expectation is met.
-    fn step_done(&mut self, now: Time, text: &str) {
-        let _ = (now, text);
-    }
-
-    /// The run enters its next phase.
-    fn phase_begins(&mut self, now: Time, text: &str) {
-        let _ = (now, text);
-    }
+    /// Something happens at the time `now`.
+    fn notify(&mut self, now: Time, notice: Notice<'_>);
 }
 
 /// No listener.
@@ -238,6 +178,8 @@ impl Listener for () {
     fn is_repeatable(&self) -> bool {
         true
     }
+
+    fn notify(&mut self, _: Time, _: Notice<'_>) {}
 }
 
 /// Both listeners, the first one first.
@@ -251,119 +193,9 @@ impl<A: Listener, B: Listener> Listener for (A, B) {
         self.1.run_begins();
     }
 
-    fn event_begins(&mut self, now: Time, number: u64, trace: &Trace) {
-        self.0.event_begins(now, number, trace);
-        self.1.event_begins(now, number, trace);
-    }
-
-    fn packet_sent(&mut self, now: Time, packet: PacketView<'_>) {
-        self.0.packet_sent(now, packet);
-        self.1.packet_sent(now, packet);
-    }
-
-    fn packet_dropped(&mut self, now: Time, packet: PacketView<'_>, reason: Dropped) {
-        self.0.packet_dropped(now, packet, reason);
-        self.1.packet_dropped(now, packet, reason);
-    }
-
-    fn packet_late(&mut self, now: Time, packet: PacketView<'_>, arrives: Time) {
-        self.0.packet_late(now, packet, arrives);
-        self.1.packet_late(now, packet, arrives);
-    }
-
-    fn packet_duplicated(&mut self, now: Time, packet: PacketView<'_>, arrives: Time) {
-        self.0.packet_duplicated(now, packet, arrives);
-        self.1.packet_duplicated(now, packet, arrives);
-    }
-
-    fn packet_delivered(&mut self, now: Time, packet: PacketView<'_>) {
-        self.0.packet_delivered(now, packet);
-        self.1.packet_delivered(now, packet);
-    }
-
-    fn stimulus(&mut self, now: Time, node: NodeIndex, stimulus: Stimulus) {
-        self.0.stimulus(now, node, stimulus);
-        self.1.stimulus(now, node, stimulus);
-    }
-
-    fn write_started(&mut self, now: Time, write: &Write, zone: &'static str) {
-        self.0.write_started(now, write, zone);
-        self.1.write_started(now, write, zone);
-    }
-
-    fn write_completed(&mut self, now: Time, write: &Write, zone: &'static str) {
-        self.0.write_completed(now, write, zone);
-        self.1.write_completed(now, write, zone);
-    }
-
-    fn write_resolved(&mut self, now: Time, write: &Write, zone: &'static str, how: Resolution) {
-        self.0.write_resolved(now, write, zone, how);
-        self.1.write_resolved(now, write, zone, how);
-    }
-
-    fn disk_incident(&mut self, now: Time, incident: &DiskIncident, zone: &'static str) {
-        self.0.disk_incident(now, incident, zone);
-        self.1.disk_incident(now, incident, zone);
-    }
-
-    fn node_crashed(&mut self, now: Time, node: NodeIndex, process: &dyn NodeView) {
-        self.0.node_crashed(now, node, process);
-        self.1.node_crashed(now, node, process);
-    }
-
-    fn node_booted(&mut self, now: Time, node: NodeIndex, incarnation: Incarnation) {
-        self.0.node_booted(now, node, incarnation);
-        self.1.node_booted(now, node, incarnation);
-    }
-
-    fn event(&mut self, now: Time, node: NodeIndex, event: &dyn EventView) {
-        self.0.event(now, node, event);
-        self.1.event(now, node, event);
-    }
-
-    fn after_step(&mut self, now: Time, node: NodeIndex, process: &dyn NodeView) {
-        self.0.after_step(now, node, process);
-        self.1.after_step(now, node, process);
-    }
-
-    fn panicked(&mut self, now: Time, node: NodeIndex, message: &str) {
-        self.0.panicked(now, node, message);
-        self.1.panicked(now, node, message);
-    }
-
-    fn step_begins(&mut self, now: Time, step: usize, nodes: NodeSet) {
-        self.0.step_begins(now, step, nodes);
-        self.1.step_begins(now, step, nodes);
-    }
-
-    fn step_ends(&mut self, now: Time, step: usize) {
-        self.0.step_ends(now, step);
-        self.1.step_ends(now, step);
-    }
-
-    fn fault_begins(&mut self, now: Time, fault: &Fault, nodes: NodeSet) {
-        self.0.fault_begins(now, fault, nodes);
-        self.1.fault_begins(now, fault, nodes);
-    }
-
-    fn fault_ends(&mut self, now: Time, fault: &Fault) {
-        self.0.fault_ends(now, fault);
-        self.1.fault_ends(now, fault);
-    }
-
-    fn faults_stop(&mut self, healed: NodeSet) {
-        self.0.faults_stop(healed);
-        self.1.faults_stop(healed);
-    }
-
-    fn step_done(&mut self, now: Time, text: &str) {
-        self.0.step_done(now, text);
-        self.1.step_done(now, text);
-    }
-
-    fn phase_begins(&mut self, now: Time, text: &str) {
-        self.0.phase_begins(now, text);
-        self.1.phase_begins(now, text);
+    fn notify(&mut self, now: Time, notice: Notice<'_>) {
+        self.0.notify(now, notice);
+        self.1.notify(now, notice);
     }
 }
 

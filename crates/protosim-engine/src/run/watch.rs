@@ -4,41 +4,31 @@ use std::any::Any;
 use std::fmt;
 
 use super::history::History;
-use super::listener::{EventView, MessageView, NodeView, PacketView, Stimulus};
+use super::listener::{EventView, MessageView, NodeView, Notice, PacketView, Stimulus};
 use super::{ClientEvent, Listener, Relevance};
-use crate::engine::disk::{Disk, DiskIncident, Resolution, Write};
+use crate::engine::disk::{Disk, DiskContent, DiskIncident, Resolution, Write};
 use crate::engine::{
     Dropped, Incarnation, Input, NodeIndex, Nodes, Observer, Packet, Process, Time, Trace, Zone,
 };
 use crate::fields::Fields;
 use crate::sut::SystemUnderTest;
 
-/// The place of a listener in a run. A run without a listener pays almost nothing for it.
-pub struct Watch<G: SystemUnderTest> {
-    /// The listener until the run begins, and whether the history is recorded.
-    waiting: Option<(Box<dyn Listener>, bool)>,
-    watching: Option<Box<Watching<G>>>,
-    /// Takes the place of an absent listener.
-    nobody: (),
-}
+type Message<G> = <<G as SystemUnderTest>::Node as Process>::Message;
+type Event<G> = <<G as SystemUnderTest>::Node as Process>::Event;
 
-struct Watching<G: SystemUnderTest> {
-    listener: Box<dyn Listener>,
-    service: G::Service,
-    history: History<G>,
+/// The place of a listener in a run. A run without a listener pays almost nothing for it.
+#[derive(Default)]
+pub struct Watch<G: SystemUnderTest> {
+    listener: Option<Box<dyn Listener>>,
     /// Whether the history is recorded.
     has_history: bool,
-}
-
-impl<G: SystemUnderTest> Default for Watch<G> {
-    fn default() -> Self {
-        Self { waiting: None, watching: None, nobody: () }
-    }
+    /// It exists once a run with a listener has begun.
+    history: Option<History<G>>,
 }
 
 impl<G: SystemUnderTest> fmt::Debug for Watch<G> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("Watch").field("is_on", &self.watching.is_some()).finish()
+        formatter.debug_struct("Watch").field("is_on", &self.listener.is_some()).finish()
     }
 }
 
@@ -46,30 +36,20 @@ impl<G: SystemUnderTest> Watch<G> {
     /// Lets `listener` watch a run. Records the clients' history too if `has_history` is set.
     #[must_use]
     pub fn new(listener: Box<dyn Listener>, has_history: bool) -> Self {
-        Self { waiting: Some((listener, has_history)), ..Self::default() }
+        Self { listener: Some(listener), has_history, history: None }
     }
 
-    /// The listener, to tell it what the world does not know.
-    pub fn listener(&mut self) -> &mut dyn Listener {
-        match &mut self.watching {
-            Some(watching) => &mut *watching.listener,
-            None => &mut self.nobody,
-        }
-    }
-
-    /// Before its first run, whether the same scenario may run again: see [`Listener::is_repeatable`].
+    /// Whether the same scenario may run again: see [`Listener::is_repeatable`].
     #[must_use]
     pub fn is_repeatable(&self) -> bool {
-        self.waiting.as_ref().is_none_or(|(it, has_history)| it.is_repeatable() && !has_history)
+        self.listener.as_ref().is_none_or(|listener| listener.is_repeatable() && !self.has_history)
     }
 
     /// A run of `service` is about to begin.
     pub fn run_begins(&mut self, service: &G::Service) {
-        let earlier = self.watching.take().map(|it| (it.listener, it.has_history));
-        if let Some((mut listener, has_history)) = earlier.or_else(|| self.waiting.take()) {
+        if let Some(listener) = &mut self.listener {
             listener.run_begins();
-            let (service, history) = (service.clone(), History::new(service));
-            self.watching = Some(Box::new(Watching { listener, service, history, has_history }));
+            self.history = Some(History::new(service));
         }
     }
 
@@ -80,8 +60,39 @@ impl<G: SystemUnderTest> Watch<G> {
     /// When nothing watched the run.
     #[must_use]
     pub fn into_parts(self) -> (Box<dyn Listener>, History<G>) {
-        let watching = self.watching.expect("a run returns what it was given");
-        (watching.listener, watching.history)
+        self.listener.zip(self.history).expect("a run returns what it was given")
+    }
+
+    pub(super) fn notify(&mut self, now: Time, notice: Notice<'_>) {
+        if let Some(listener) = &mut self.listener {
+            listener.notify(now, notice);
+        }
+    }
+
+    /// Passes on a notice about `value`, in the words of the system.
+    fn notify_of<T>(
+        &mut self,
+        now: Time,
+        value: &T,
+        notice: impl for<'a> FnOnce(&'a View<'a, G, T>) -> Notice<'a>,
+    ) {
+        if let (Some(listener), Some(history)) = (&mut self.listener, &self.history) {
+            listener.notify(now, notice(&View(&history.service, value)));
+        }
+    }
+
+    fn notify_of_packet(
+        &mut self,
+        now: Time,
+        &Packet { name, copy, ref message, .. }: &Packet<Message<G>>,
+        notice: impl FnOnce(PacketView<'_>) -> Notice<'_>,
+    ) {
+        self.notify_of(now, message, |message| notice(PacketView { name, copy, message }));
+    }
+
+    /// The history, if it is recorded.
+    fn recorded(&mut self) -> Option<&mut History<G>> {
+        self.history.as_mut().filter(|_| self.has_history)
     }
 }
 
@@ -92,19 +103,7 @@ fn zone_name<G: SystemUnderTest>(zone: Zone) -> &'static str {
 /// A value of the system, and the service that gives it a text.
 struct View<'a, G: SystemUnderTest, T>(&'a G::Service, &'a T);
 
-impl<G: SystemUnderTest> Watching<G> {
-    /// Passes a packet to the listener.
-    fn packet(
-        &mut self,
-        packet: &Packet<<G::Node as Process>::Message>,
-        tell: impl FnOnce(&mut dyn Listener, PacketView<'_>),
-    ) {
-        let message = &View::<G, _>(&self.service, &packet.message);
-        tell(&mut *self.listener, PacketView { name: packet.name, copy: packet.copy, message });
-    }
-}
-
-impl<G: SystemUnderTest> MessageView for View<'_, G, <G::Node as Process>::Message> {
+impl<G: SystemUnderTest> MessageView for View<'_, G, Message<G>> {
     fn text(&self) -> String {
         G::message_text(self.0, self.1)
     }
@@ -118,7 +117,7 @@ impl<G: SystemUnderTest> MessageView for View<'_, G, <G::Node as Process>::Messa
     }
 }
 
-impl<G: SystemUnderTest> EventView for View<'_, G, <G::Node as Process>::Event> {
+impl<G: SystemUnderTest> EventView for View<'_, G, Event<G>> {
     fn text(&self) -> String {
         G::event_text(self.0, self.1)
     }
@@ -172,8 +171,10 @@ impl<G: SystemUnderTest> NodeView for View<'_, G, G::Node> {
         G::state_text(self.1)
     }
 
-    fn inspect(&self, fields: &mut Fields) {
-        G::inspect(self.1, fields);
+    fn fields(&self) -> Fields {
+        let mut fields = Fields::default();
+        G::inspect(self.1, &mut fields);
+        fields
     }
 
     fn is_leader(&self) -> bool {
@@ -185,113 +186,92 @@ impl<G: SystemUnderTest> NodeView for View<'_, G, G::Node> {
     }
 }
 
-impl<G: SystemUnderTest> Observer<G::Node> for Watch<G> {
+/// The monitor of a system observes everything first, and then the listener.
+#[expect(clippy::redundant_closure, reason = "a variant is not generic over its lifetime")]
+impl<G: SystemUnderTest, M: Observer<G::Node>> Observer<G::Node> for (M, Watch<G>) {
     fn event_begins(&mut self, now: Time, number: u64, trace: &Trace) {
-        if let Some(watching) = &mut self.watching {
-            watching.listener.event_begins(now, number, trace);
-        }
+        self.0.event_begins(now, number, trace);
+        self.1.notify(now, Notice::EventBegins(number, trace));
     }
 
-    fn packet_sent(&mut self, now: Time, packet: &Packet<<G::Node as Process>::Message>) {
-        if let Some(watching) = &mut self.watching {
-            watching.packet(packet, |listener, packet| listener.packet_sent(now, packet));
-        }
+    fn packet_sent(&mut self, now: Time, packet: &Packet<Message<G>>) {
+        self.0.packet_sent(now, packet);
+        self.1.notify_of_packet(now, packet, |packet| Notice::PacketSent(packet));
     }
 
-    fn packet_dropped(
-        &mut self,
-        now: Time,
-        packet: &Packet<<G::Node as Process>::Message>,
-        reason: Dropped,
-    ) {
-        if let Some(watching) = &mut self.watching {
-            watching.packet(packet, |listener, packet| {
-                listener.packet_dropped(now, packet, reason);
-            });
-        }
+    fn packet_dropped(&mut self, now: Time, packet: &Packet<Message<G>>, reason: Dropped) {
+        self.0.packet_dropped(now, packet, reason);
+        self.1.notify_of_packet(now, packet, |packet| Notice::PacketDropped(packet, reason));
     }
 
-    fn packet_late(
-        &mut self,
-        now: Time,
-        packet: &Packet<<G::Node as Process>::Message>,
-        arrives: Time,
-    ) {
-        if let Some(watching) = &mut self.watching {
-            watching.packet(packet, |listener, packet| listener.packet_late(now, packet, arrives));
-        }
+    fn packet_late(&mut self, now: Time, packet: &Packet<Message<G>>, arrives: Time) {
+        self.0.packet_late(now, packet, arrives);
+        self.1.notify_of_packet(now, packet, |packet| Notice::PacketLate(packet, arrives));
     }
 
-    fn packet_duplicated(
-        &mut self,
-        now: Time,
-        packet: &Packet<<G::Node as Process>::Message>,
-        arrives: Time,
-    ) {
-        if let Some(watching) = &mut self.watching {
-            watching.packet(packet, |listener, packet| {
-                listener.packet_duplicated(now, packet, arrives);
-            });
-        }
+    fn packet_duplicated(&mut self, now: Time, packet: &Packet<Message<G>>, arrives: Time) {
+        self.0.packet_duplicated(now, packet, arrives);
+        self.1.notify_of_packet(now, packet, |packet| Notice::PacketDuplicated(packet, arrives));
     }
 
-    fn packet_delivered(&mut self, now: Time, packet: &Packet<<G::Node as Process>::Message>) {
-        if let Some(watching) = &mut self.watching {
-            watching.packet(packet, |listener, packet| listener.packet_delivered(now, packet));
-        }
+    fn packet_delivered(&mut self, now: Time, packet: &Packet<Message<G>>) {
+        self.0.packet_delivered(now, packet);
+        self.1.notify_of_packet(now, packet, |packet| Notice::PacketDelivered(packet));
     }
 
-    fn write_started(&mut self, now: Time, write: &Write, _: &Disk) {
-        if let Some(watching) = &mut self.watching {
-            watching.listener.write_started(now, write, zone_name::<G>(write.zone));
-        }
+    fn write_started(&mut self, now: Time, write: &Write, disk: &Disk) {
+        self.0.write_started(now, write, disk);
+        self.1.notify(now, Notice::WriteStarted(write, zone_name::<G>(write.zone)));
     }
 
-    fn write_completed(&mut self, now: Time, write: &Write, _: &Disk) {
-        if let Some(watching) = &mut self.watching {
-            watching.listener.write_completed(now, write, zone_name::<G>(write.zone));
-        }
+    fn write_completed(&mut self, now: Time, write: &Write, disk: &Disk) {
+        self.0.write_completed(now, write, disk);
+        self.1.notify(now, Notice::WriteCompleted(write, zone_name::<G>(write.zone)));
     }
 
-    fn write_resolved(&mut self, now: Time, write: &Write, how: Resolution, _: &Disk) {
-        if let Some(watching) = &mut self.watching {
-            watching.listener.write_resolved(now, write, zone_name::<G>(write.zone), how);
-        }
+    fn write_resolved(&mut self, now: Time, write: &Write, how: Resolution, disk: &Disk) {
+        self.0.write_resolved(now, write, how, disk);
+        self.1.notify(now, Notice::WriteResolved(write, zone_name::<G>(write.zone), how));
     }
 
-    fn disk_incident(&mut self, now: Time, incident: &DiskIncident, _: &Disk) {
-        if let Some(watching) = &mut self.watching {
-            watching.listener.disk_incident(now, incident, zone_name::<G>(incident.zone));
-        }
+    fn disk_incident(&mut self, now: Time, incident: &DiskIncident, disk: &Disk) {
+        self.0.disk_incident(now, incident, disk);
+        self.1.notify(now, Notice::DiskIncident(incident, zone_name::<G>(incident.zone)));
+    }
+
+    fn disk_replaced(&mut self, now: Time, node: NodeIndex, content: &DiskContent, disk: &Disk) {
+        self.0.disk_replaced(now, node, content, disk);
     }
 
     fn node_crashed(&mut self, now: Time, node: NodeIndex, process: &G::Node) {
-        if let Some(watching) = &mut self.watching {
-            let process = View::<G, _>(&watching.service, process);
-            watching.listener.node_crashed(now, node, &process);
-        }
+        self.0.node_crashed(now, node, process);
+        self.1.notify_of(now, process, |process| Notice::NodeCrashed(node, process));
     }
 
     fn node_booted(&mut self, now: Time, node: NodeIndex, incarnation: Incarnation) {
-        if let Some(watching) = &mut self.watching {
-            if watching.has_history {
-                watching.history.node_booted(node);
-            }
-            watching.listener.node_booted(now, node, incarnation);
+        self.0.node_booted(now, node, incarnation);
+        if let Some(history) = self.1.recorded() {
+            history.node_booted(node);
         }
+        self.1.notify(now, Notice::NodeBooted(node, incarnation));
     }
 
-    fn event(&mut self, now: Time, node: NodeIndex, event: &<G::Node as Process>::Event) {
-        if let Some(watching) = &mut self.watching {
-            if watching.has_history {
-                watching.history.event(now, node, event);
-            }
-            watching.listener.event(now, node, &View::<G, _>(&watching.service, event));
+    fn event(&mut self, now: Time, node: NodeIndex, event: &Event<G>) {
+        self.0.event(now, node, event);
+        if let Some(history) = self.1.recorded() {
+            history.event(now, node, event);
         }
+        self.1.notify_of(now, event, |event| Notice::Event(node, event));
     }
 
-    fn before_step(&mut self, now: Time, node: NodeIndex, _: &G::Node, input: &Input<'_, G::Node>) {
-        let Some(watching) = &mut self.watching else { return };
+    fn before_step(
+        &mut self,
+        now: Time,
+        node: NodeIndex,
+        process: &G::Node,
+        input: &Input<'_, G::Node>,
+    ) {
+        self.0.before_step(now, node, process, input);
         let stimulus = match input {
             Input::Message { .. } => return,
             Input::Start => Stimulus::Start,
@@ -303,19 +283,20 @@ impl<G: SystemUnderTest> Observer<G::Node> for Watch<G> {
             Input::Read { .. } => Stimulus::Read,
             Input::Deadline => Stimulus::Deadline,
         };
-        watching.listener.stimulus(now, node, stimulus);
+        self.1.notify(now, Notice::Stimulus(node, stimulus));
     }
 
     fn after_step(&mut self, now: Time, node: NodeIndex, nodes: Nodes<'_, G::Node>) {
-        if let Some(watching) = &mut self.watching {
-            let process = View::<G, _>(&watching.service, nodes.latest(node));
-            watching.listener.after_step(now, node, &process);
-        }
+        self.0.after_step(now, node, nodes);
+        self.1.notify_of(now, nodes.latest(node), |process| Notice::AfterStep(node, process));
     }
 
     fn panicked(&mut self, now: Time, node: NodeIndex, message: &str) {
-        if let Some(watching) = &mut self.watching {
-            watching.listener.panicked(now, node, message);
-        }
+        self.0.panicked(now, node, message);
+        self.1.notify(now, Notice::Panicked(node, message));
+    }
+
+    fn stops(&self) -> bool {
+        self.0.stops()
     }
 }

@@ -14,7 +14,7 @@ use protosim_engine::model::HistoryVerdict;
 use protosim_engine::run::panics::{self, RunGuard};
 use protosim_engine::run::watchdog::Watchdog;
 use protosim_engine::run::{
-    self, Controls, Driver, Ended, FindingKind, Outcome, Verdict, Watch, Watched,
+    self, Controls, Driver, Ended, FindingKind, Notice, Outcome, Verdict, Watch, Watched,
 };
 use protosim_engine::scenario::Scenario as AnyScenario;
 use protosim_engine::sut;
@@ -147,8 +147,7 @@ fn heal<P: Protocol>(driver: &mut SimpleDriver<'_, P>, heals_all: bool) -> NodeS
     if !cut_off.is_empty() {
         text += &format!("; still cut off: {}", format::nodes(cut_off, driver.scenario.names()));
     }
-    let now = driver.world.now();
-    driver.world.observer_mut().1.listener().phase_begins(now, &text);
+    driver.notify(Notice::PhaseBegins(&text));
     cut_off
 }
 

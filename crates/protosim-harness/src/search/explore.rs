@@ -293,8 +293,7 @@ fn power_losses(moments: &Moments, states: usize, last: Option<&Deviation>) -> V
         }
         _ => true,
     };
-    let all =
-        moments.crash_points().iter().flat_map(|it| (0..states).map(move |state| (it, state)));
+    let all = moments.crash_points.iter().flat_map(|it| (0..states).map(move |state| (it, state)));
     all.filter(|(point, state)| follows(point, *state))
         .map(|(point, state)| Deviation {
             at: point.at,
@@ -306,7 +305,7 @@ fn power_losses(moments: &Moments, states: usize, last: Option<&Deviation>) -> V
 /// All faults of packets in a run.
 fn packet_faults(moments: &Moments, timeout: Span) -> Vec<Deviation> {
     let mut deviations = Vec::new();
-    for packet in moments.packets() {
+    for packet in &moments.packets {
         let mut add = |fault| {
             let change = Change::Packet(packet.name, fault);
             deviations.push(Deviation { at: packet.sent, change });

@@ -3,12 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use protosim_engine::engine::{
-    Incarnation, NodeIndex, NodeSet, PacketName, Resolution, Time, Write,
-};
+use protosim_engine::engine::{NodeIndex, NodeSet, PacketName, Time};
 use protosim_engine::faults::plan::CRASH_POINT;
 use protosim_engine::faults::{Selector, Trigger, WorldEventName};
-use protosim_engine::run::{EventView, Listener, NodeView, PacketView};
+use protosim_engine::run::{Listener, NodeView, Notice};
 use protosim_engine::scenario::Scenario;
 
 /// Where faults may happen.
@@ -34,7 +32,7 @@ pub(super) struct SentPacket {
 }
 
 /// The end of a server's step.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Place {
     pub(super) node: NodeIndex,
     pub(super) at: Time,
@@ -72,12 +70,12 @@ pub(super) struct StepTimes {
 }
 
 impl Listener for StepTimes {
-    fn step_begins(&mut self, now: Time, step: usize, nodes: NodeSet) {
-        self.begun.insert(step, (now, nodes));
-    }
-
-    fn step_ends(&mut self, now: Time, step: usize) {
-        self.ended.insert(step, now);
+    fn notify(&mut self, now: Time, notice: Notice<'_>) {
+        if let Notice::StepBegins(step, nodes) = notice {
+            self.begun.insert(step, (now, nodes));
+        } else if let Notice::StepEnds(step) = notice {
+            self.ended.insert(step, now);
+        }
     }
 }
 
@@ -95,11 +93,11 @@ struct Server {
 pub(super) struct Moments {
     which: Places,
     servers: Vec<Server>,
-    packets: Vec<SentPacket>,
+    pub(super) packets: Vec<SentPacket>,
     /// The indexes of `packets`.
     by_name: BTreeMap<PacketName, usize>,
     places: Vec<Place>,
-    crash_points: Vec<CrashPoint>,
+    pub(super) crash_points: Vec<CrashPoint>,
     is_over: bool,
 }
 
@@ -109,104 +107,80 @@ impl Moments {
         Self { which, servers, ..Self::default() }
     }
 
-    pub(super) fn packets(&self) -> &[SentPacket] {
-        &self.packets
-    }
-
-    pub(super) fn crash_points(&self) -> &[CrashPoint] {
-        &self.crash_points
-    }
-
     /// The times of the inputs of a server that follow `time`.
     pub(super) fn inputs_after(&self, node: NodeIndex, time: Time) -> impl Iterator<Item = Time> {
         let inputs = self.servers.get(node.index()).map_or(&[][..], |server| &server.inputs);
         inputs[inputs.partition_point(|at| *at <= time)..].iter().copied()
     }
 
-    pub(super) fn places(&self) -> impl Iterator<Item = Place> {
-        let is_everywhere = self.which == Places::Everywhere;
-        let servers = (0..self.servers.len()).filter_map(|index| u8::try_from(index).ok());
-        let nodes: Vec<NodeIndex> = servers.map(NodeIndex::new).collect();
-        self.places.iter().flat_map(move |place| {
-            let others = if is_everywhere { &nodes[..] } else { &[] };
-            let others: Vec<Place> = others
-                .iter()
-                .filter(|node| **node != place.node)
+    pub(super) fn places(&self) -> Vec<Place> {
+        let mut places = Vec::new();
+        for place in &self.places {
+            places.push(*place);
+            if self.which == Places::Everywhere {
+                let others = (0..).map(NodeIndex::new).take(self.servers.len());
+                let others = others.filter(|node| *node != place.node);
                 // Another server may write as well.
-                .map(|node| Place { node: *node, is_writing: true, ..*place })
-                .collect();
-            std::iter::once(*place).chain(others)
-        })
-    }
-
-    fn server(&mut self, node: NodeIndex) -> Option<&mut Server> {
-        self.servers.get_mut(node.index())
-    }
-}
-
-impl Listener for Moments {
-    fn packet_sent(&mut self, now: Time, packet: PacketView<'_>) {
-        if !self.is_over {
-            self.by_name.insert(packet.name, self.packets.len());
-            self.packets.push(SentPacket { name: packet.name, sent: now, arrives: None });
+                places.extend(others.map(|node| Place { node, is_writing: true, ..*place }));
+            }
         }
-    }
-
-    fn packet_delivered(&mut self, now: Time, packet: PacketView<'_>) {
-        let is_server = packet.name.to.index() < self.servers.len();
-        if let Some(place) = self.by_name.get(&packet.name).filter(|_| is_server) {
-            self.packets[*place].arrives.get_or_insert(now);
-        }
-    }
-
-    fn write_started(&mut self, _: Time, write: &Write, _: &'static str) {
-        self.server(write.node).into_iter().for_each(|server| server.writes += 1);
-    }
-
-    fn write_completed(&mut self, _: Time, write: &Write, _: &'static str) {
-        if let Some(server) = self.server(write.node) {
-            server.writes = server.writes.saturating_sub(1);
-        }
-    }
-
-    fn write_resolved(&mut self, now: Time, write: &Write, zone: &'static str, _: Resolution) {
-        self.write_completed(now, write, zone);
-    }
-
-    fn node_booted(&mut self, _: Time, node: NodeIndex, _: Incarnation) {
-        self.server(node).into_iter().for_each(|server| server.writes = 0);
-    }
-
-    fn event(&mut self, now: Time, node: NodeIndex, event: &dyn EventView) {
-        let words = event.crash_point().filter(|_| !self.is_over).map(Arc::<str>::from);
-        if let (Some(words), Some(server)) = (words, self.server(node)) {
-            let nth = server.crash_points.entry(Arc::clone(&words)).or_default();
-            *nth += 1;
-            let point = CrashPoint { at: now, node, words, nth: *nth };
-            self.crash_points.push(point);
-        }
+        places
     }
 
     fn after_step(&mut self, now: Time, node: NodeIndex, process: &dyn NodeView) {
-        let (is_over, which) = (self.is_over, self.which);
-        let Some(server) = self.server(node).filter(|_| !is_over) else { return };
+        let server = &mut self.servers[node.index()];
         server.inputs.push(now);
-        let is_writing = server.writes > 0;
-        if which == Places::Changes {
+        if self.which == Places::Changes {
             let state = process.state_text();
             if state == server.state {
                 return;
             }
             server.state = state;
         }
-        let is_same =
-            |last: &Place| (last.node, last.at, last.is_writing) == (node, now, is_writing);
-        if !self.places.last().is_some_and(is_same) {
-            self.places.push(Place { node, at: now, is_writing });
+        let place = Place { node, at: now, is_writing: server.writes > 0 };
+        if self.places.last() != Some(&place) {
+            self.places.push(place);
         }
     }
+}
 
-    fn phase_begins(&mut self, _: Time, _: &str) {
-        self.is_over = true;
+impl Listener for Moments {
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others mark no moment")]
+    fn notify(&mut self, now: Time, notice: Notice<'_>) {
+        let is_server = |node: NodeIndex| node.index() < self.servers.len();
+        match notice {
+            // A packet may still arrive after the faults have stopped.
+            Notice::PacketDelivered(packet) if is_server(packet.name.to) => {
+                if let Some(place) = self.by_name.get(&packet.name) {
+                    self.packets[*place].arrives.get_or_insert(now);
+                }
+            }
+            _ if self.is_over => {}
+            Notice::PacketSent(packet) => {
+                self.by_name.insert(packet.name, self.packets.len());
+                self.packets.push(SentPacket { name: packet.name, sent: now, arrives: None });
+            }
+            Notice::WriteStarted(write, _) if is_server(write.node) => {
+                self.servers[write.node.index()].writes += 1;
+            }
+            Notice::WriteCompleted(write, _) | Notice::WriteResolved(write, ..)
+                if is_server(write.node) =>
+            {
+                let server = &mut self.servers[write.node.index()];
+                server.writes = server.writes.saturating_sub(1);
+            }
+            Notice::NodeBooted(node, _) if is_server(node) => self.servers[node.index()].writes = 0,
+            Notice::Event(node, event) if is_server(node) => {
+                let Some(words) = event.crash_point().map(Arc::<str>::from) else { return };
+                let nth = self.servers[node.index()].crash_points.entry(words.clone()).or_default();
+                *nth += 1;
+                self.crash_points.push(CrashPoint { at: now, node, words, nth: *nth });
+            }
+            Notice::AfterStep(node, process) if is_server(node) => {
+                self.after_step(now, node, process);
+            }
+            Notice::PhaseBegins(_) => self.is_over = true,
+            _ => {}
+        }
     }
 }

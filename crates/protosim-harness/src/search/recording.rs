@@ -3,8 +3,8 @@
 
 use std::fmt::Write as _;
 
-use protosim_engine::engine::{Time, Trace};
-use protosim_engine::run::Listener;
+use protosim_engine::engine::Time;
+use protosim_engine::run::{Listener, Notice};
 
 use crate::scenario::file::Invalid;
 
@@ -168,10 +168,9 @@ impl Recorder {
 }
 
 impl Listener for Recorder {
-    fn event_begins(&mut self, now: Time, _: u64, trace: &Trace) {
-        if self.current.is_some() {
-            self.close(trace.hash());
-        }
+    fn notify(&mut self, now: Time, notice: Notice<'_>) {
+        let Notice::EventBegins(_, trace) = notice else { return };
+        self.close(trace.hash());
         self.current = Some(now);
     }
 }

@@ -6,13 +6,12 @@ use serde::Serialize;
 
 use super::states::{Role, States};
 use super::texts::Texts;
-use crate::engine::disk::{DiskIncident, Resolution, Write};
-use crate::engine::{Dropped, Incarnation, NodeIndex, NodeSet, PacketName, Time, Trace, Zone};
-use crate::faults::Fault;
+use crate::engine::disk::{Resolution, Write};
+use crate::engine::{Dropped, Incarnation, NodeIndex, PacketName, Time, Zone};
 use crate::fields::Fields;
 use crate::format;
 use crate::names::NodeNames;
-use crate::run::{EventView, Listener, NodeView, PacketView, Relevance};
+use crate::run::{EventView, Listener, NodeView, Notice, PacketView, Relevance};
 
 /// The most events that a diagram shows. Of a longer run, it shows the end.
 const EVENTS_MAX: u64 = 1 << 17;
@@ -80,16 +79,16 @@ type Open = (usize, Time);
 /// Records a run.
 #[derive(Debug, Default)]
 pub struct Diagram {
-    names: NodeNames,
+    pub(super) names: NodeNames,
     /// The number of the first recorded event.
     first: u64,
     is_on: bool,
     /// The step that has begun.
     step: usize,
-    rows: Rows,
+    pub(super) rows: Rows,
     messages: BTreeMap<(PacketName, u8), Open>,
     writes: BTreeMap<(NodeIndex, Zone, u64, u32), Open>,
-    texts: Texts,
+    pub(super) texts: Texts,
 }
 
 const MESSAGE_WIDTH: usize = 7;
@@ -103,22 +102,6 @@ impl Diagram {
         Self { names, first, ..Self::default() }
     }
 
-    pub(super) const fn rows(&self) -> &Rows {
-        &self.rows
-    }
-
-    pub(super) const fn texts(&self) -> &Texts {
-        &self.texts
-    }
-
-    pub(super) const fn texts_mut(&mut self) -> &mut Texts {
-        &mut self.texts
-    }
-
-    pub(super) const fn names(&self) -> NodeNames {
-        self.names
-    }
-
     fn push_event(&mut self, now: Time, node: NodeIndex, text: &str, sort: Sort) {
         if self.is_on {
             let text = self.texts.place(text);
@@ -128,9 +111,6 @@ impl Diagram {
     }
 
     fn begin_message(&mut self, now: Time, packet: PacketView<'_>) {
-        if !self.is_on {
-            return;
-        }
         let name = packet.name;
         let text = packet.message.evidence(self.names.servers);
         let text = self.texts.place(&text);
@@ -147,6 +127,14 @@ impl Diagram {
         }
     }
 
+    fn begin_write(&mut self, now: Time, write: &Write) {
+        let key = (write.node, write.zone, write.offset, write.nth);
+        self.writes.insert(key, (self.rows.writes.len(), now));
+        let (node, size) = (write.node.number().into(), write.bytes.len() as u64);
+        let outcome = Outcome::UnderWay as u64;
+        self.rows.writes.extend([now.as_ns(), 0, node, write.zone.0.into(), size, outcome]);
+    }
+
     fn end_write(&mut self, now: Time, write: &Write, outcome: Outcome) {
         let key = (write.node, write.zone, write.offset, write.nth);
         if let Some(open) = self.writes.remove(&key) {
@@ -154,9 +142,27 @@ impl Diagram {
         }
     }
 
-    fn push_state(&mut self, now: Time, node: NodeIndex, role: Role, fields: &Fields) {
+    /// Adds the state of a server. It has no process while it is down.
+    fn push_state(&mut self, now: Time, node: NodeIndex, process: Option<&dyn NodeView>) {
         if self.is_on && node.number() < self.names.servers {
-            self.rows.states.push(now, node, role, fields, &mut self.texts);
+            let (role, fields) = match process {
+                None => (Role::Down, Fields::default()),
+                Some(process) if process.is_leader() => (Role::Leader, process.fields()),
+                Some(process) => (Role::Follower, process.fields()),
+            };
+            self.rows.states.push(now, node, role, &fields, &mut self.texts);
+        }
+    }
+
+    fn push_report(&mut self, now: Time, node: NodeIndex, event: &dyn EventView) {
+        let sort = match event.relevance() == Relevance::Turn {
+            _ if event.is_minor() => Sort::Minor,
+            true => Sort::Turn,
+            false => Sort::Ordinary,
+        };
+        self.push_event(now, node, &event.text(), sort);
+        if let Some(line) = event.log_line().filter(|_| self.is_on) {
+            self.rows.logs.extend([now.as_ns(), node.number().into(), self.texts.place(line)]);
         }
     }
 }
@@ -168,127 +174,73 @@ fn end_row(rows: &mut [u64], width: usize, (place, began): Open, now: Time, outc
 }
 
 impl Listener for Diagram {
-    fn event_begins(&mut self, now: Time, number: u64, _: &Trace) {
-        if !self.is_on && number > self.first {
-            self.is_on = true;
-            self.rows.begins = if self.first == 0 { 0 } else { now.as_ns() };
+    #[expect(clippy::wildcard_enum_match_arm, reason = "a diagram shows only a part")]
+    fn notify(&mut self, now: Time, notice: Notice<'_>) {
+        match notice {
+            Notice::EventBegins(number, _) if !self.is_on && number > self.first => {
+                self.is_on = true;
+                self.rows.begins = if self.first == 0 { 0 } else { now.as_ns() };
+            }
+            Notice::PacketSent(packet) | Notice::PacketDuplicated(packet, _) if self.is_on => {
+                self.begin_message(now, packet);
+            }
+            Notice::PacketDropped(packet, reason) => {
+                let outcome = match reason {
+                    Dropped::Lost | Dropped::Listed => Outcome::Lost,
+                    Dropped::Cut => Outcome::CutOff,
+                    Dropped::NodeDown => Outcome::NodeDown,
+                };
+                self.end_message(now, packet, outcome);
+            }
+            Notice::PacketDelivered(packet) => self.end_message(now, packet, Outcome::Done),
+            Notice::WriteStarted(write, _) if self.is_on => self.begin_write(now, write),
+            Notice::WriteCompleted(write, _) => self.end_write(now, write, Outcome::Done),
+            Notice::WriteResolved(write, _, how) => {
+                let outcome = match how {
+                    Resolution::Kept => Outcome::Kept,
+                    Resolution::Lost => Outcome::Lost,
+                    Resolution::Torn { .. } => Outcome::Torn,
+                    Resolution::Late => Outcome::Late,
+                };
+                self.end_write(now, write, outcome);
+            }
+            Notice::DiskIncident(incident, zone) => {
+                let text = format!("{} in {zone}", format::incident(incident.kind));
+                self.push_event(now, incident.node, &text, Sort::Disk);
+            }
+            Notice::NodeCrashed(node, process) => {
+                self.push_event(now, node, &format!("crashes{}", process.role_text()), Sort::Crash);
+                self.push_state(now, node, None);
+            }
+            Notice::NodeBooted(node, incarnation) if incarnation != Incarnation::FIRST => {
+                self.push_event(now, node, "restarts", Sort::Restart);
+            }
+            Notice::Event(node, event) => self.push_report(now, node, event),
+            Notice::AfterStep(node, process) => self.push_state(now, node, Some(process)),
+            Notice::Panicked(node, message) => {
+                self.push_event(now, node, &format!("panics: {message}"), Sort::Crash);
+            }
+            Notice::StepBegins(step, _) => self.step = step,
+            Notice::StepEnds(step) => {
+                let mut bands = self.rows.bands.iter_mut();
+                if let Some(band) = bands.rfind(|band| band.step == step && band.end.is_none()) {
+                    band.end = Some(now.as_ns());
+                }
+            }
+            Notice::FaultBegins(fault, nodes) => {
+                let text = format::fault(fault, nodes, self.names);
+                let nodes = nodes.iter().map(NodeIndex::number).collect();
+                let begin = now.as_ns();
+                self.rows.bands.push(Band { step: self.step, begin, end: None, nodes, text });
+            }
+            Notice::PhaseBegins(text) => {
+                // Longer faults end here, too, at least on the nodes that must make progress.
+                for band in &mut self.rows.bands {
+                    band.end.get_or_insert(now.as_ns());
+                }
+                self.rows.phases.push((now.as_ns(), text.to_owned()));
+            }
+            _ => {}
         }
-    }
-
-    fn packet_sent(&mut self, now: Time, packet: PacketView<'_>) {
-        self.begin_message(now, packet);
-    }
-
-    fn packet_duplicated(&mut self, now: Time, packet: PacketView<'_>, _: Time) {
-        self.begin_message(now, packet);
-    }
-
-    fn packet_dropped(&mut self, now: Time, packet: PacketView<'_>, reason: Dropped) {
-        let outcome = match reason {
-            Dropped::Lost | Dropped::Listed => Outcome::Lost,
-            Dropped::Cut => Outcome::CutOff,
-            Dropped::NodeDown => Outcome::NodeDown,
-        };
-        self.end_message(now, packet, outcome);
-    }
-
-    fn packet_delivered(&mut self, now: Time, packet: PacketView<'_>) {
-        self.end_message(now, packet, Outcome::Done);
-    }
-
-    fn write_started(&mut self, now: Time, write: &Write, _: &'static str) {
-        if self.is_on {
-            let key = (write.node, write.zone, write.offset, write.nth);
-            self.writes.insert(key, (self.rows.writes.len(), now));
-            let (node, size) = (write.node.number().into(), write.bytes.len() as u64);
-            let outcome = Outcome::UnderWay as u64;
-            self.rows.writes.extend([now.as_ns(), 0, node, write.zone.0.into(), size, outcome]);
-        }
-    }
-
-    fn write_completed(&mut self, now: Time, write: &Write, _: &'static str) {
-        self.end_write(now, write, Outcome::Done);
-    }
-
-    fn write_resolved(&mut self, now: Time, write: &Write, _: &'static str, how: Resolution) {
-        let outcome = match how {
-            Resolution::Kept => Outcome::Kept,
-            Resolution::Lost => Outcome::Lost,
-            Resolution::Torn { .. } => Outcome::Torn,
-            Resolution::Late => Outcome::Late,
-        };
-        self.end_write(now, write, outcome);
-    }
-
-    fn disk_incident(&mut self, now: Time, incident: &DiskIncident, zone: &'static str) {
-        let text = format!("{} in {zone}", format::incident(incident.kind));
-        self.push_event(now, incident.node, &text, Sort::Disk);
-    }
-
-    fn node_crashed(&mut self, now: Time, node: NodeIndex, process: &dyn NodeView) {
-        let text = format!("crashes{}", process.role_text());
-        self.push_event(now, node, &text, Sort::Crash);
-        self.push_state(now, node, Role::Down, &Fields::default());
-    }
-
-    fn node_booted(&mut self, now: Time, node: NodeIndex, incarnation: Incarnation) {
-        if incarnation != Incarnation::FIRST {
-            self.push_event(now, node, "restarts", Sort::Restart);
-        }
-    }
-
-    fn event(&mut self, now: Time, node: NodeIndex, event: &dyn EventView) {
-        let sort = match event.relevance() {
-            _ if event.is_minor() => Sort::Minor,
-            Relevance::Turn => Sort::Turn,
-            Relevance::Side { .. }
-            | Relevance::Step { .. }
-            | Relevance::Hint
-            | Relevance::Routine
-            | Relevance::Transport => Sort::Ordinary,
-        };
-        self.push_event(now, node, &event.text(), sort);
-        if let Some(line) = event.log_line().filter(|_| self.is_on) {
-            self.rows.logs.extend([now.as_ns(), node.number().into(), self.texts.place(line)]);
-        }
-    }
-
-    fn after_step(&mut self, now: Time, node: NodeIndex, process: &dyn NodeView) {
-        if self.is_on && node.number() < self.names.servers {
-            let mut fields = Fields::default();
-            process.inspect(&mut fields);
-            let role = if process.is_leader() { Role::Leader } else { Role::Follower };
-            self.push_state(now, node, role, &fields);
-        }
-    }
-
-    fn panicked(&mut self, now: Time, node: NodeIndex, message: &str) {
-        self.push_event(now, node, &format!("panics: {message}"), Sort::Crash);
-    }
-
-    fn step_begins(&mut self, _: Time, step: usize, _: NodeSet) {
-        self.step = step;
-    }
-
-    fn step_ends(&mut self, now: Time, step: usize) {
-        let mut bands = self.rows.bands.iter_mut().rev();
-        if let Some(band) = bands.find(|band| band.step == step && band.end.is_none()) {
-            band.end = Some(now.as_ns());
-        }
-    }
-
-    fn fault_begins(&mut self, now: Time, fault: &Fault, nodes: NodeSet) {
-        let text = format::fault(fault, nodes, self.names);
-        let nodes = nodes.iter().map(NodeIndex::number).collect();
-        let begin = now.as_ns();
-        self.rows.bands.push(Band { step: self.step, begin, end: None, nodes, text });
-    }
-
-    /// The faults that last longer end here, too, at least on the nodes that must make progress.
-    fn phase_begins(&mut self, now: Time, text: &str) {
-        for band in self.rows.bands.iter_mut().filter(|band| band.end.is_none()) {
-            band.end = Some(now.as_ns());
-        }
-        self.rows.phases.push((now.as_ns(), text.to_owned()));
     }
 }

@@ -84,8 +84,8 @@ pub fn run(
     diagram: &mut Diagram,
     history: &dyn ClientHistory,
 ) -> String {
-    let clients = Clients::of_run(history, diagram.texts_mut());
-    let names = diagram.names();
+    let clients = Clients::of_run(history, &mut diagram.texts);
+    let names = diagram.names;
     let mut findings = outcome.findings().map(|finding| {
         let message = system.readable(&finding.message, names.servers);
         let words = system.words_for(finding, &message);
@@ -121,9 +121,9 @@ pub fn run(
         nodes: nodes.map(|node| names.label(node)).collect(),
         kinds: system.names().kinds.messages,
         zones: system.names().kinds.zones,
-        rows: diagram.rows(),
+        rows: &diagram.rows,
         clients,
-        texts: diagram.texts(),
+        texts: &diagram.texts,
     };
     super::page(&title, &page)
 }

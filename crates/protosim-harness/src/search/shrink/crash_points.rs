@@ -31,7 +31,7 @@ pub(super) fn anchor(system: &System, scenario: &mut Scenario, fails: impl Fn(&S
         else {
             return None;
         };
-        let mut points = moments.crash_points().iter();
+        let mut points = moments.crash_points.iter();
         let point = points.rfind(|it| it.at <= at && timed.names().name(it.node) == *node)?;
         (at.since(point.at) <= WINDOW).then(|| (place, at, point.trigger(node.clone())))
     });

@@ -7,7 +7,7 @@
 use protosim_engine::engine::{DiskRates, NodeIndex, NodeSet, Span, Time};
 use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration};
 use protosim_engine::model::HistoryVerdict;
-use protosim_engine::run::{ClientEvent, EventView, Listener};
+use protosim_engine::run::{ClientEvent, Listener, Notice};
 use protosim_engine::scenario::{Action, Request, Scenario, UntypedStep};
 use protosim_engine::system::System;
 
@@ -164,16 +164,17 @@ struct Requests {
 }
 
 impl Listener for Requests {
-    fn event(&mut self, now: Time, node: NodeIndex, event: &dyn EventView) {
-        let Some(ClientEvent::Invoked(())) = event.client_event() else { return };
-        match event.operation_source() {
-            Some(text) => self.sent.push((now, node, text)),
-            None => self.is_lossy = true,
+    fn notify(&mut self, now: Time, notice: Notice<'_>) {
+        if let Notice::Event(node, event) = notice
+            && let Some(ClientEvent::Invoked(())) = event.client_event()
+        {
+            match event.operation_source() {
+                Some(text) => self.sent.push((now, node, text)),
+                None => self.is_lossy = true,
+            }
+        } else if let Notice::PhaseBegins(_) = notice {
+            self.healed.get_or_insert(now);
         }
-    }
-
-    fn phase_begins(&mut self, now: Time, _: &str) {
-        self.healed.get_or_insert(now);
     }
 }
 

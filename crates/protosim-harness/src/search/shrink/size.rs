@@ -2,10 +2,9 @@
 
 use std::fmt;
 
-use protosim_engine::engine::{NodeIndex, NodeSet, Time};
-use protosim_engine::faults::Fault;
+use protosim_engine::engine::{NodeSet, Time};
 use protosim_engine::format::counted;
-use protosim_engine::run::{ClientEvent, EventView, Listener};
+use protosim_engine::run::{ClientEvent, Listener, Notice};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
 
@@ -35,21 +34,19 @@ struct Counting {
 }
 
 impl Listener for Counting {
-    fn event(&mut self, _: Time, node: NodeIndex, event: &dyn EventView) {
-        match event.client_event() {
-            Some(ClientEvent::Invoked(())) if self.refused.contains(node) => self.retries += 1,
-            Some(ClientEvent::Invoked(())) => self.requests += 1,
-            Some(ClientEvent::Restarted) if self.has_healed => self.refused.insert(node),
-            Some(ClientEvent::Restarted | ClientEvent::Returned(_)) | None => {}
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others add nothing to the size")]
+    fn notify(&mut self, _: Time, notice: Notice<'_>) {
+        match notice {
+            Notice::Event(node, event) => match event.client_event() {
+                Some(ClientEvent::Invoked(())) if self.refused.contains(node) => self.retries += 1,
+                Some(ClientEvent::Invoked(())) => self.requests += 1,
+                Some(ClientEvent::Restarted) if self.has_healed => self.refused.insert(node),
+                Some(ClientEvent::Restarted | ClientEvent::Returned(_)) | None => {}
+            },
+            Notice::PhaseBegins(_) => self.has_healed = true,
+            Notice::FaultBegins(..) => self.faults += 1,
+            _ => {}
         }
-    }
-
-    fn phase_begins(&mut self, _: Time, _: &str) {
-        self.has_healed = true;
-    }
-
-    fn fault_begins(&mut self, _: Time, _: &Fault, _: NodeSet) {
-        self.faults += 1;
     }
 }
 
