@@ -98,6 +98,7 @@ pub trait Runner<G: SystemUnderTest>: Sized {
 }
 
 /// A kind of cluster: its nodes, its sections of the scenario file, and its vocabulary.
+#[expect(unused_variables, reason = "the defaults ignore their arguments")]
 pub trait SystemUnderTest: Copy + Debug + Default + Eq + Send + Sync + 'static {
     /// The name of the command, and of its directory below `target/`.
     const NAME: &'static str;
@@ -164,14 +165,12 @@ pub trait SystemUnderTest: Copy + Debug + Default + Eq + Send + Sync + 'static {
     ///
     /// When one of them cannot apply to this system, with a remedy.
     fn check_overrides(service: &Self::Service, overrides: &Overrides) -> Result<(), String> {
-        let _ = (service, overrides);
         Ok(())
     }
 
     /// The first lines in the report of a run that has passed, as labels and values: what has run,
     /// and what was checked.
     fn overview(service: &Self::Service, outcome: &Outcome) -> Vec<(&'static str, String)> {
-        let _ = service;
         let replicas = counted(outcome.replicas.into(), "replica");
         vec![
             ("cluster", format!("{replicas}, {}", counted(outcome.clients.into(), "client"))),
@@ -187,20 +186,15 @@ pub trait SystemUnderTest: Copy + Debug + Default + Eq + Send + Sync + 'static {
     /// What the runs so far have depended on apart from their scenarios and this program, as names
     /// and values. A failure stores it, and a replay says what has changed.
     fn environment(service: &Self::Service) -> Vec<(String, String)> {
-        let _ = service;
         Vec::new()
     }
 
     /// Adds what the system itself fixes to a section that was read from a file.
-    fn complete(service: &Self::Service, cluster: &mut Self::Cluster) {
-        let _ = (service, cluster);
-    }
+    fn complete(service: &Self::Service, cluster: &mut Self::Cluster) {}
 
     /// Adds what the runs so far have found out, and what another process needs to repeat them.
     /// The scenario of a failure has it.
-    fn record(service: &Self::Service, cluster: &mut Self::Cluster) {
-        let _ = (service, cluster);
-    }
+    fn record(service: &Self::Service, cluster: &mut Self::Cluster) {}
 
     /// Reports values of a scenario that make no sense together. Each value alone is valid.
     fn validate(
@@ -208,7 +202,6 @@ pub trait SystemUnderTest: Copy + Debug + Default + Eq + Send + Sync + 'static {
         scenario: &Scenario<Self>,
         validation: &mut Validation<'_>,
     ) {
-        let _ = (service, scenario, validation);
     }
 
     /// Parses an operation that a scenario file requests.
@@ -254,7 +247,6 @@ pub trait SystemUnderTest: Copy + Debug + Default + Eq + Send + Sync + 'static {
         message: &<Self::Node as Process>::Message,
         servers: u8,
     ) -> String {
-        let _ = servers;
         Self::message_text(service, message)
     }
 
@@ -266,33 +258,27 @@ pub trait SystemUnderTest: Copy + Debug + Default + Eq + Send + Sync + 'static {
 
     /// Names the interesting parts of a server's state, the most important ones first. A part that
     /// does not exist at the moment may be absent.
-    fn inspect(node: &Self::Node, fields: &mut Fields) {
-        let _ = (node, fields);
-    }
+    fn inspect(node: &Self::Node, fields: &mut Fields) {}
 
     /// Whether the node is a server that leads.
     fn is_leader(node: &Self::Node) -> bool {
-        let _ = node;
         false
     }
 
     /// The role of a server when it crashed, such as ` (primary of v3)`. The explanation of a
     /// failure shows it.
     fn role_text(node: &Self::Node) -> String {
-        let _ = node;
         String::new()
     }
 
     /// The text of a finding for people, with names in the place of identities.
     fn readable(text: &str, servers: u8) -> String {
-        let _ = servers;
         text.to_owned()
     }
 
     /// Further lines for the report of a test, such as the text of replies that the finding
     /// mentions by checksum.
     fn glossary(service: &Self::Service, scenario: &Scenario<Self>, finding: &Finding) -> String {
-        let _ = (service, scenario, finding);
         String::new()
     }
 
@@ -311,96 +297,81 @@ pub trait SystemUnderTest: Copy + Debug + Default + Eq + Send + Sync + 'static {
 
     /// The line, if the event is a line in the log of a service.
     fn log_line(event: &<Self::Node as Process>::Event) -> Option<&str> {
-        let _ = event;
         None
     }
 
     /// The words of the event, if it is a [crash point](crate::faults::plan::CRASH_POINT).
     fn crash_point(event: &<Self::Node as Process>::Event) -> Option<&str> {
-        let _ = event;
         None
     }
 
     /// Whether a trace leaves the event out unless it shows everything.
     fn is_minor(event: &<Self::Node as Process>::Event) -> bool {
-        let _ = event;
         false
     }
 
     /// A number that equal events share which the trace of a scenario shows only once for each
     /// node, though they are minor.
     fn repeat_key(event: &<Self::Node as Process>::Event) -> Option<u64> {
-        let _ = event;
         None
     }
 
     /// Whether the trace of a scenario joins consecutive events of this kind into one line, such as
     /// `commits op3..7`.
     fn is_series(event: &<Self::Node as Process>::Event) -> bool {
-        let _ = event;
         false
     }
 
     /// Words for the failing operations. A report highlights the messages and events that contain
     /// one of them.
     fn words_for(finding: &Finding, message: &str) -> Vec<String> {
-        let _ = (finding, message);
         Vec::new()
     }
 
     /// The operations that a finding mentions.
     fn operations_in(finding: &Finding, message: &str) -> BTreeSet<u64> {
-        let _ = (finding, message);
         BTreeSet::new()
     }
 
     /// The role of the event in the explanation of a failure.
     fn event_relevance(event: &<Self::Node as Process>::Event) -> Relevance {
-        let _ = event;
         Relevance::Routine
     }
 
     /// The role of the message in the explanation of a failure when it is sent.
     fn message_relevance(message: &<Self::Node as Process>::Message) -> Relevance {
-        let _ = message;
         Relevance::Routine
     }
 
     /// The sender and the receiver of messages of this kind.
     fn ends_of(kind: u8) -> (Party, Party) {
-        let _ = kind;
         (Party::Any, Party::Any)
     }
 
     /// The nodes that emit events of this kind.
     fn emitter_of(kind: u8) -> Party {
-        let _ = kind;
         Party::Any
     }
 
     /// The counter behind the identity of an event of this kind. `None` if it has no identity.
     fn event_subject(kind: u8) -> Option<Subject> {
-        let _ = kind;
         Some(Subject::Other)
     }
 
     /// The counter behind the identity of a message of this kind.
     fn message_subject(kind: u8) -> Subject {
-        let _ = kind;
         Subject::Other
     }
 
     /// The coverage marks that a sweep must reach. A test that misses one proves less than it
     /// claims.
     fn required_marks(service: &Self::Service) -> Vec<&'static str> {
-        let _ = service;
         Vec::new()
     }
 
     /// What the test fixes in every cluster, because its operations or its model depend on it. The
     /// shrinker keeps it.
     fn fixed(service: &Self::Service) -> Overrides {
-        let _ = service;
         Overrides::default()
     }
 

@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use crate::capabilities::Capabilities;
 use crate::command;
-use crate::engine::process::{Kinds, Process as _};
-use crate::engine::{Mutation, PacketFault, PacketName, Seed, Span, Time};
+use crate::engine::process::Kinds;
+use crate::engine::{Mutation, PacketFault, PacketName, Seed, Span};
 use crate::faults::Fault;
 use crate::names::Party;
 use crate::run::history::ClientHistory;
@@ -43,6 +43,21 @@ pub struct Names {
 pub struct System {
     interface: Arc<dyn Interface>,
     mutation: Option<Mutation>,
+    names: Names,
+    /// See [`Self::with_options`].
+    pub options: Vec<String>,
+    /// [`SystemUnderTest::CAPABILITIES`].
+    pub capabilities: Capabilities,
+    /// [`SystemUnderTest::RUN_COST`].
+    pub run_cost: u64,
+    /// The mistakes that the servers can make on purpose.
+    pub mutations: Vec<Mutation>,
+    /// See [`SystemUnderTest::required_marks`].
+    pub required_marks: Vec<&'static str>,
+    /// See [`SystemUnderTest::fixed`].
+    pub fixed: Overrides,
+    /// The types of the system's sections of a scenario.
+    pub section_types: Arc<SectionTypes>,
 }
 
 impl System {
@@ -69,7 +84,36 @@ impl System {
         let words = options.iter().map(|option| command::argument(option.as_ref()));
         // Names live as long as the program, which has a few systems.
         let command = words.fold(command, |command, word| command + " " + &word).leak();
-        Self { interface: Arc::new(Typed::<G> { service, command, options }), mutation: None }
+        let kinds = Kinds::of::<G::Node>();
+        let to_servers =
+            (0..).take(kinds.messages.len()).filter(|it| G::ends_of(*it).1 != Party::Client);
+        let of_engine =
+            Mutation::of_engine(to_servers).filter(|_| G::CAPABILITIES.has_engine_mutations);
+        Self {
+            mutation: None,
+            names: Names {
+                name: G::NAME,
+                command,
+                regressions: G::REGRESSIONS,
+                scenarios: G::SCENARIOS,
+                kinds,
+                steps: G::STEP_TEXTS,
+            },
+            options,
+            capabilities: G::CAPABILITIES,
+            run_cost: G::RUN_COST,
+            mutations: of_engine.chain(G::MUTATIONS.iter().copied()).collect(),
+            required_marks: G::required_marks(&service),
+            fixed: G::fixed(&service),
+            section_types: Arc::new(SectionTypes::of::<G>()),
+            interface: Arc::new(Typed::<G> { service }),
+        }
+    }
+
+    /// The names that the system uses.
+    #[must_use]
+    pub const fn names(&self) -> Names {
+        self.names
     }
 
     /// The same system, whose servers make a mistake on purpose.
@@ -81,7 +125,7 @@ impl System {
     /// Whether the test has clients.
     #[must_use]
     pub fn has_clients(&self) -> bool {
-        self.fixed().clients != Some(0)
+        self.fixed.clients != Some(0)
     }
 
     /// A runner of scenarios.
@@ -103,9 +147,6 @@ impl Deref for System {
 
 /// What the framework asks of a system. Most methods are those of [`SystemUnderTest`].
 pub trait Interface: Debug + Send + Sync {
-    /// The names that the system uses.
-    fn names(&self) -> Names;
-
     /// See [`SystemUnderTest::draw`].
     fn draw(&self, seed: Seed, overrides: &Overrides) -> Scenario;
 
@@ -117,12 +158,6 @@ pub trait Interface: Debug + Send + Sync {
 
     /// See [`SystemUnderTest::validate`].
     fn validate(&self, scenario: &Scenario, validation: &mut Validation<'_>);
-
-    /// See [`System::with_options`].
-    fn options(&self) -> &[String];
-
-    /// See [`SystemUnderTest::RUN_COST`].
-    fn run_cost(&self) -> u64;
 
     /// See [`SystemUnderTest::check_overrides`].
     ///
@@ -139,9 +174,6 @@ pub trait Interface: Debug + Send + Sync {
 
     /// See [`SystemUnderTest::environment`].
     fn environment(&self) -> Vec<(String, String)>;
-
-    /// The types of the system's sections of a scenario.
-    fn section_types(&self) -> SectionTypes;
 
     /// Memory for runs.
     fn any_runner(&self) -> Box<dyn AnyRunner>;
@@ -165,12 +197,6 @@ pub trait Interface: Debug + Send + Sync {
     /// See [`SystemUnderTest::operations_in`].
     fn operations_in(&self, finding: &Finding, message: &str) -> BTreeSet<u64>;
 
-    /// See [`SystemUnderTest::CAPABILITIES`].
-    fn capabilities(&self) -> Capabilities;
-
-    /// The mistakes that the servers can make on purpose.
-    fn mutations(&self) -> Vec<Mutation>;
-
     /// See [`SystemUnderTest::ends_of`].
     fn ends_of(&self, kind: u8) -> (Party, Party);
 
@@ -182,12 +208,6 @@ pub trait Interface: Debug + Send + Sync {
 
     /// See [`SystemUnderTest::message_subject`].
     fn message_subject(&self, kind: u8) -> Subject;
-
-    /// See [`SystemUnderTest::required_marks`].
-    fn required_marks(&self) -> Vec<&'static str>;
-
-    /// See [`SystemUnderTest::fixed`].
-    fn fixed(&self) -> Overrides;
 
     /// See [`SystemUnderTest::suspicion`].
     fn suspicion(&self, scenario: &Scenario) -> Span;
@@ -224,7 +244,8 @@ impl Runner {
         &mut self,
         scenario: &Scenario,
     ) -> (Outcome, Vec<(PacketName, PacketFault)>) {
-        self.0.run_recorded(scenario)
+        self.0.controls().recorded = Some(Vec::new());
+        (self.run(scenario), self.0.controls().recorded.take().unwrap_or_default())
     }
 
     /// Says why two runs of `scenario` differ, if the system can find out.
@@ -232,19 +253,9 @@ impl Runner {
         self.0.explain_difference(scenario)
     }
 
-    /// Gives up each later run as unknown after `count` events.
-    pub fn limit_events(&mut self, count: u64) {
-        self.0.controls().events_max = Some(count);
-    }
-
-    /// See [`Controls::check_steps`].
-    pub fn limit_check(&mut self, steps: u64) {
-        self.0.controls().check_steps = Some(steps);
-    }
-
-    /// Leaves each later run at this time.
-    pub fn stop_at(&mut self, time: Option<Time>) {
-        self.0.controls().until = time;
+    /// The settings for all later runs.
+    pub fn controls(&mut self) -> &mut Controls {
+        self.0.controls()
     }
 }
 
@@ -262,9 +273,6 @@ pub trait AnyRunner {
         has_history: bool,
     ) -> (Outcome, Box<dyn Listener>, Box<dyn ClientHistory>);
 
-    /// See [`sut::Runner::run_recorded`].
-    fn run_recorded(&mut self, scenario: &Scenario) -> (Outcome, Vec<(PacketName, PacketFault)>);
-
     /// See [`sut::Runner::explain_difference`].
     fn explain_difference(&mut self, scenario: &Scenario) -> Option<String>;
 
@@ -276,22 +284,9 @@ pub trait AnyRunner {
 #[derive(Debug)]
 struct Typed<G: SystemUnderTest> {
     service: G::Service,
-    command: &'static str,
-    options: Vec<String>,
 }
 
 impl<G: SystemUnderTest> Interface for Typed<G> {
-    fn names(&self) -> Names {
-        Names {
-            name: G::NAME,
-            command: self.command,
-            regressions: G::REGRESSIONS,
-            scenarios: G::SCENARIOS,
-            kinds: Kinds::of::<G::Node>(),
-            steps: G::STEP_TEXTS,
-        }
-    }
-
     fn draw(&self, seed: Seed, overrides: &Overrides) -> Scenario {
         G::draw(&self.service, seed, overrides).untyped()
     }
@@ -308,14 +303,6 @@ impl<G: SystemUnderTest> Interface for Typed<G> {
         G::validate(&self.service, &scenario.typed(), validation);
     }
 
-    fn options(&self) -> &[String] {
-        &self.options
-    }
-
-    fn run_cost(&self) -> u64 {
-        G::RUN_COST
-    }
-
     fn check_overrides(&self, overrides: &Overrides) -> Result<(), String> {
         G::check_overrides(&self.service, overrides)
     }
@@ -330,10 +317,6 @@ impl<G: SystemUnderTest> Interface for Typed<G> {
 
     fn environment(&self) -> Vec<(String, String)> {
         G::environment(&self.service)
-    }
-
-    fn section_types(&self) -> SectionTypes {
-        SectionTypes::of::<G>()
     }
 
     fn any_runner(&self) -> Box<dyn AnyRunner> {
@@ -360,18 +343,6 @@ impl<G: SystemUnderTest> Interface for Typed<G> {
         G::operations_in(finding, message)
     }
 
-    fn capabilities(&self) -> Capabilities {
-        G::CAPABILITIES
-    }
-
-    fn mutations(&self) -> Vec<Mutation> {
-        let kinds = (0..).take(G::Node::MESSAGE_KINDS.len());
-        let to_servers = kinds.filter(|kind| G::ends_of(*kind).1 != Party::Client);
-        let of_engine =
-            Mutation::of_engine(to_servers).filter(|_| G::CAPABILITIES.has_engine_mutations);
-        of_engine.chain(G::MUTATIONS.iter().copied()).collect()
-    }
-
     fn ends_of(&self, kind: u8) -> (Party, Party) {
         G::ends_of(kind)
     }
@@ -386,14 +357,6 @@ impl<G: SystemUnderTest> Interface for Typed<G> {
 
     fn message_subject(&self, kind: u8) -> Subject {
         G::message_subject(kind)
-    }
-
-    fn required_marks(&self) -> Vec<&'static str> {
-        G::required_marks(&self.service)
-    }
-
-    fn fixed(&self) -> Overrides {
-        G::fixed(&self.service)
     }
 
     fn suspicion(&self, scenario: &Scenario) -> Span {
@@ -418,10 +381,6 @@ impl<G: SystemUnderTest> AnyRunner for TypedRunner<G> {
         let (outcome, watch) = self.0.run_with(&scenario.typed(), watch);
         let (listener, history) = watch.into_parts();
         (outcome, listener, Box::new(history))
-    }
-
-    fn run_recorded(&mut self, scenario: &Scenario) -> (Outcome, Vec<(PacketName, PacketFault)>) {
-        self.0.run_recorded(&scenario.typed())
     }
 
     fn explain_difference(&mut self, scenario: &Scenario) -> Option<String> {

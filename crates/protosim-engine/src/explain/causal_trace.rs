@@ -162,7 +162,7 @@ impl CausalTrace {
         let (servers, clients) = (scenario.cluster.servers(), scenario.cluster.clients());
         Self {
             names: scenario.names(),
-            defers_work: system.capabilities().defers_work,
+            defers_work: system.capabilities.defers_work,
             entries: Vec::new(),
             healed: None,
             last_stop: None,

@@ -82,7 +82,7 @@ impl Decision {
             return None;
         }
         let mut runner = system.runner();
-        runner.limit_events(events_max(outcome.counters.events));
+        runner.controls().events_max = Some(events_max(outcome.counters.events));
         let mut other = scenario.clone();
         let (mut rounds, mut events) = (0, 0);
         while rounds < rounds_max && (events < EVENTS || rounds < ROUNDS_LEAST) {

@@ -46,7 +46,7 @@ impl Nearest {
             return None;
         }
         let mut runner = system.runner();
-        runner.limit_events(super::decision::events_max(events));
+        runner.controls().events_max = Some(super::decision::events_max(events));
         let faults = failing.entries.iter().enumerate().rev();
         let mut variants = faults
             .filter_map(|(place, entry)| Some((place, without(system, scenario, entry.part?)?)))

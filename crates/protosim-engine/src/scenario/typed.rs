@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::untyped::{AnyBudget, AnyCluster, AnyExpectation, AnyWorkload, Opaque, Sections};
+use super::untyped::{AnyBudget, AnyExpectation, Opaque, Sections, any_cluster, any_workload};
 use super::{Action, Expect, Scenario};
 use crate::sut::SystemUnderTest;
 
@@ -18,8 +18,8 @@ impl<G: SystemUnderTest> Scenario<G> {
     #[must_use]
     pub fn untyped(self) -> Scenario {
         self.convert(
-            |cluster| -> Opaque<dyn AnyCluster> { Opaque(Arc::new(cluster)) },
-            |workload| -> Opaque<dyn AnyWorkload> { Opaque(Arc::new(workload)) },
+            any_cluster,
+            any_workload,
             |budget| -> Opaque<dyn AnyBudget> { Opaque(Arc::new(budget)) },
             |expectation| -> Opaque<dyn AnyExpectation> { Opaque(Arc::new(expectation)) },
         )

@@ -3,8 +3,9 @@
 
 use std::any::Any;
 use std::borrow::Cow;
-use std::cell::Cell;
+use std::cell::RefCell;
 use std::fmt::{self, Debug, Display};
+use std::ops::Deref;
 use std::sync::Arc;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator};
@@ -41,25 +42,18 @@ impl Sections for Untyped {
 }
 
 /// A section whose type only its system knows. Copies share it.
+#[derive(Debug)]
 pub struct Opaque<T: ?Sized>(pub(super) Arc<T>);
 
 /// The type of a section, of which only its system knows more.
 #[derive(Debug)]
-pub struct SectionType<T: ?Sized> {
+struct SectionType<T: ?Sized> {
     read: fn(&mut dyn erased_serde::Deserializer<'_>) -> Result<Arc<T>, erased_serde::Error>,
     schema: fn(&mut SchemaGenerator) -> Schema,
 }
 
-// Derived, these would need `T: Copy`.
-impl<T: ?Sized> Copy for SectionType<T> {}
-impl<T: ?Sized> Clone for SectionType<T> {
-    fn clone(&self) -> Self {
-        *self
-    }
-}
-
 /// The types of a system's sections.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub struct SectionTypes {
     cluster: SectionType<dyn AnyCluster>,
     workload: SectionType<dyn AnyWorkload>,
@@ -71,7 +65,7 @@ pub struct SectionTypes {
 
 thread_local! {
     /// Those of the scenario that this thread reads or describes, and only during that.
-    static TYPES: Cell<Option<SectionTypes>> = const { Cell::new(None) };
+    static TYPES: RefCell<Option<Arc<SectionTypes>>> = const { RefCell::new(None) };
 }
 
 impl SectionTypes {
@@ -105,41 +99,22 @@ impl SectionTypes {
     }
 
     /// Calls `action`, which may read or describe scenarios with these sections.
-    pub fn during<T>(self, action: impl FnOnce() -> T) -> T {
-        let before = TYPES.replace(Some(self));
+    pub fn during<T>(self: &Arc<Self>, action: impl FnOnce() -> T) -> T {
+        let before = TYPES.replace(Some(Arc::clone(self)));
         let result = action();
         TYPES.set(before);
         result
     }
-}
 
-/// A section with a place in [`SectionTypes`].
-pub trait HasType: AnySection {
-    /// Its type there.
-    fn type_in(types: &SectionTypes) -> SectionType<Self>;
-}
-
-impl HasType for dyn AnyCluster {
-    fn type_in(types: &SectionTypes) -> SectionType<Self> {
-        types.cluster
+    /// Those of the scenario that this thread reads or describes.
+    fn current() -> Arc<Self> {
+        TYPES.with_borrow(Clone::clone).expect("called inside of `SectionTypes::during`")
     }
-}
 
-impl HasType for dyn AnyWorkload {
-    fn type_in(types: &SectionTypes) -> SectionType<Self> {
-        types.workload
-    }
-}
-
-impl HasType for dyn AnyBudget {
-    fn type_in(types: &SectionTypes) -> SectionType<Self> {
-        types.budget
-    }
-}
-
-impl HasType for dyn AnyExpectation {
-    fn type_in(types: &SectionTypes) -> SectionType<Self> {
-        types.expectation
+    /// The type behind the object `T`.
+    fn behind<T: ?Sized + 'static>(&self) -> &SectionType<T> {
+        let all: [&dyn Any; 4] = [&self.cluster, &self.workload, &self.budget, &self.expectation];
+        all.into_iter().find_map(<dyn Any>::downcast_ref).expect("one of the four sections")
     }
 }
 
@@ -169,30 +144,38 @@ pub trait HasSelectors {
 
 /// A [`Cluster`] as an object.
 pub trait AnyCluster: AnySection + HasNodes {
+    /// The number of servers.
+    fn servers(&self) -> u8 {
+        self.names().servers
+    }
+    /// The number of clients.
+    fn clients(&self) -> u8 {
+        self.names().clients
+    }
     /// The cluster with another number of servers.
-    fn with_servers(&self, count: u8) -> Arc<dyn AnyCluster>;
+    fn with_servers(&self, count: u8) -> Opaque<dyn AnyCluster>;
     /// The cluster with another number of clients.
-    fn with_clients(&self, count: u8) -> Arc<dyn AnyCluster>;
+    fn with_clients(&self, count: u8) -> Opaque<dyn AnyCluster>;
     /// See [`Cluster::validate`].
-    fn validate_any(&self, validation: &mut Validation<'_>, path: &Path);
+    fn validate(&self, validation: &mut Validation<'_>, path: &Path);
     /// See [`Cluster::plainer`].
-    fn any_plainer(&self) -> Vec<Arc<dyn AnyCluster>>;
+    fn plainer(&self) -> Vec<Opaque<dyn AnyCluster>>;
     /// See [`Cluster::smaller`].
-    fn any_smaller(&self) -> Vec<Arc<dyn AnyCluster>>;
+    fn smaller(&self) -> Vec<Opaque<dyn AnyCluster>>;
     /// See [`Cluster::crash_states`].
-    fn any_crash_states(&self) -> Vec<Arc<dyn AnyCluster>>;
+    fn crash_states(&self) -> Vec<Opaque<dyn AnyCluster>>;
 }
 
 /// A [`Workload`] as an object.
 pub trait AnyWorkload: AnySection {
     /// See [`Workload::requests`].
-    fn any_requests(&self) -> u32;
+    fn requests(&self) -> u32;
     /// See [`Workload::with_requests`].
-    fn with_any_requests(&self, count: u32) -> Arc<dyn AnyWorkload>;
+    fn with_requests(&self, count: u32) -> Opaque<dyn AnyWorkload>;
     /// See [`Workload::validate`].
-    fn validate_any(&self, validation: &mut Validation<'_>, path: &Path);
+    fn validate(&self, validation: &mut Validation<'_>, path: &Path);
     /// See [`Workload::plainer`].
-    fn any_plainer(&self) -> Vec<Arc<dyn AnyWorkload>>;
+    fn plainer(&self) -> Vec<Opaque<dyn AnyWorkload>>;
 }
 
 /// A section that a file may leave out.
@@ -207,7 +190,7 @@ pub trait AnyBudget: AnySection + IsDefault {}
 /// A [`Expectation`] as an object.
 pub trait AnyExpectation: AnySection + Display {
     /// See [`Expectation::validate`].
-    fn validate_any(&self, validation: &mut Validation<'_>, path: &Path);
+    fn validate(&self, validation: &mut Validation<'_>, path: &Path);
     /// The expectation with other names. `None` if one of its nodes is gone.
     fn renamed(&self, name: &Rename<'_>) -> Option<Arc<dyn AnyExpectation>>;
 }
@@ -234,51 +217,61 @@ impl HasNodes for Opaque<dyn AnyCluster> {
     }
 }
 
+/// A cluster without its type.
+pub(super) fn any_cluster(cluster: impl Cluster) -> Opaque<dyn AnyCluster> {
+    Opaque(Arc::new(cluster))
+}
+
+/// A workload without its type.
+pub(super) fn any_workload(workload: impl Workload) -> Opaque<dyn AnyWorkload> {
+    Opaque(Arc::new(workload))
+}
+
 impl<C: Cluster> AnyCluster for C {
-    fn with_servers(&self, count: u8) -> Arc<dyn AnyCluster> {
+    fn with_servers(&self, count: u8) -> Opaque<dyn AnyCluster> {
         let mut changed = self.clone();
         changed.set_servers(count);
-        Arc::new(changed)
+        any_cluster(changed)
     }
 
-    fn with_clients(&self, count: u8) -> Arc<dyn AnyCluster> {
+    fn with_clients(&self, count: u8) -> Opaque<dyn AnyCluster> {
         let mut changed = self.clone();
         changed.set_clients(count);
-        Arc::new(changed)
+        any_cluster(changed)
     }
 
-    fn validate_any(&self, validation: &mut Validation<'_>, path: &Path) {
-        self.validate(validation, path);
+    fn validate(&self, validation: &mut Validation<'_>, path: &Path) {
+        Cluster::validate(self, validation, path);
     }
 
-    fn any_plainer(&self) -> Vec<Arc<dyn AnyCluster>> {
-        self.plainer().into_iter().map(|it| -> Arc<dyn AnyCluster> { Arc::new(it) }).collect()
+    fn plainer(&self) -> Vec<Opaque<dyn AnyCluster>> {
+        Cluster::plainer(self).into_iter().map(any_cluster).collect()
     }
 
-    fn any_smaller(&self) -> Vec<Arc<dyn AnyCluster>> {
-        self.smaller().into_iter().map(|it| -> Arc<dyn AnyCluster> { Arc::new(it) }).collect()
+    fn smaller(&self) -> Vec<Opaque<dyn AnyCluster>> {
+        Cluster::smaller(self).into_iter().map(any_cluster).collect()
     }
 
-    fn any_crash_states(&self) -> Vec<Arc<dyn AnyCluster>> {
-        self.crash_states().into_iter().map(|it| -> Arc<dyn AnyCluster> { Arc::new(it) }).collect()
+    fn crash_states(&self) -> Vec<Opaque<dyn AnyCluster>> {
+        Cluster::crash_states(self).into_iter().map(any_cluster).collect()
     }
 }
 
 impl<W: Workload> AnyWorkload for W {
-    fn any_requests(&self) -> u32 {
-        self.requests()
+    fn requests(&self) -> u32 {
+        Workload::requests(self)
     }
 
-    fn with_any_requests(&self, count: u32) -> Arc<dyn AnyWorkload> {
-        Arc::new(self.with_requests(count))
+    fn with_requests(&self, count: u32) -> Opaque<dyn AnyWorkload> {
+        any_workload(Workload::with_requests(self, count))
     }
 
-    fn validate_any(&self, validation: &mut Validation<'_>, path: &Path) {
-        self.validate(validation, path);
+    fn validate(&self, validation: &mut Validation<'_>, path: &Path) {
+        Workload::validate(self, validation, path);
     }
 
-    fn any_plainer(&self) -> Vec<Arc<dyn AnyWorkload>> {
-        self.plainer().into_iter().map(|it| -> Arc<dyn AnyWorkload> { Arc::new(it) }).collect()
+    fn plainer(&self) -> Vec<Opaque<dyn AnyWorkload>> {
+        Workload::plainer(self).into_iter().map(any_workload).collect()
     }
 }
 
@@ -297,8 +290,8 @@ impl IsDefault for Opaque<dyn AnyBudget> {
 impl<B: Section + Default> AnyBudget for B {}
 
 impl<E: Expectation> AnyExpectation for E {
-    fn validate_any(&self, validation: &mut Validation<'_>, path: &Path) {
-        self.validate(validation, path);
+    fn validate(&self, validation: &mut Validation<'_>, path: &Path) {
+        Expectation::validate(self, validation, path);
     }
 
     fn renamed(&self, name: &Rename<'_>) -> Option<Arc<dyn AnyExpectation>> {
@@ -325,9 +318,11 @@ impl<T: ?Sized> Clone for Opaque<T> {
     }
 }
 
-impl<T: ?Sized + AnySection> Debug for Opaque<T> {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(formatter)
+impl<T: ?Sized> Deref for Opaque<T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        &self.0
     }
 }
 
@@ -345,10 +340,6 @@ impl<T: ?Sized + AnySection> Serialize for Opaque<T> {
     }
 }
 
-fn types_of_system() -> SectionTypes {
-    TYPES.get().expect("called inside of `SectionTypes::during`")
-}
-
 /// A section that a file may leave out.
 pub trait Optional {
     /// What the system of the scenario assumes then.
@@ -357,24 +348,26 @@ pub trait Optional {
 
 impl Optional for Opaque<dyn AnyCluster> {
     fn default_of_system() -> Self {
-        Self((types_of_system().default_cluster)())
+        Self((SectionTypes::current().default_cluster)())
     }
 }
 
 impl Optional for Opaque<dyn AnyBudget> {
     fn default_of_system() -> Self {
-        Self((types_of_system().default_budget)())
+        Self((SectionTypes::current().default_budget)())
     }
 }
 
-impl<'de, T: ?Sized + HasType> Deserialize<'de> for Opaque<T> {
+impl<'de, T: ?Sized + 'static> Deserialize<'de> for Opaque<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let mut erased = <dyn erased_serde::Deserializer<'_>>::erase(deserializer);
-        (T::type_in(&types_of_system()).read)(&mut erased).map(Self).map_err(D::Error::custom)
+        (SectionTypes::current().behind::<T>().read)(&mut erased)
+            .map(Self)
+            .map_err(D::Error::custom)
     }
 }
 
-impl<T: ?Sized + HasType> JsonSchema for Opaque<T> {
+impl<T: ?Sized + 'static> JsonSchema for Opaque<T> {
     fn schema_name() -> Cow<'static, str> {
         "Section".into()
     }
@@ -384,7 +377,7 @@ impl<T: ?Sized + HasType> JsonSchema for Opaque<T> {
     }
 
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
-        (T::type_in(&types_of_system()).schema)(generator)
+        (SectionTypes::current().behind::<T>().schema)(generator)
     }
 }
 
@@ -407,83 +400,9 @@ impl<T: ?Sized + AnySection> Opaque<T> {
 }
 
 impl Opaque<dyn AnyCluster> {
-    /// The number of servers.
-    #[must_use]
-    pub fn servers(&self) -> u8 {
-        self.names().servers
-    }
-
-    /// The number of clients.
-    #[must_use]
-    pub fn clients(&self) -> u8 {
-        self.names().clients
-    }
-
-    /// See [`Cluster::crash_states`].
-    #[must_use]
-    pub fn crash_states(&self) -> Vec<Self> {
-        self.0.any_crash_states().into_iter().map(Self).collect()
-    }
-
     pub(crate) fn edit<C: Cluster>(&mut self, edit: impl FnOnce(&mut C)) {
         let mut cluster = self.get::<C>().clone();
         edit(&mut cluster);
-        self.0 = Arc::new(cluster);
-    }
-
-    /// Changes the number of servers.
-    pub fn set_servers(&mut self, count: u8) {
-        self.0 = self.0.with_servers(count);
-    }
-
-    /// Changes the number of clients.
-    pub fn set_clients(&mut self, count: u8) {
-        self.0 = self.0.with_clients(count);
-    }
-
-    pub(super) fn validate(&self, validation: &mut Validation<'_>, path: &Path) {
-        self.0.validate_any(validation, path);
-    }
-
-    /// Clusters in which one more value has its default.
-    #[must_use]
-    pub fn plainer(&self) -> Vec<Self> {
-        self.0.any_plainer().into_iter().map(Self).collect()
-    }
-
-    /// Clusters in which rare events need fewer requests.
-    #[must_use]
-    pub fn smaller(&self) -> Vec<Self> {
-        self.0.any_smaller().into_iter().map(Self).collect()
-    }
-}
-
-impl Opaque<dyn AnyWorkload> {
-    /// The number of requests of all clients together before the faults stop.
-    #[must_use]
-    pub fn requests(&self) -> u32 {
-        self.0.any_requests()
-    }
-
-    /// The same workload with another number of requests.
-    #[must_use]
-    pub fn with_requests(&self, count: u32) -> Self {
-        Self(self.0.with_any_requests(count))
-    }
-
-    pub(super) fn validate(&self, validation: &mut Validation<'_>, path: &Path) {
-        self.0.validate_any(validation, path);
-    }
-
-    /// Simpler workloads.
-    #[must_use]
-    pub fn plainer(&self) -> Vec<Self> {
-        self.0.any_plainer().into_iter().map(Self).collect()
-    }
-}
-
-impl Opaque<dyn AnyExpectation> {
-    pub(super) fn validate(&self, validation: &mut Validation<'_>, path: &Path) {
-        self.0.validate_any(validation, path);
+        *self = any_cluster(cluster);
     }
 }

@@ -69,15 +69,15 @@ pub(super) struct OtherProcess<'a> {
 impl<'a> OtherProcess<'a> {
     /// The more a run costs, the longer a sweep of `all` must be to pay for the process.
     pub(super) fn new(system: &'a System, settings: Settings, all: &Range<u64>) -> Self {
-        let start = all.start.saturating_add(system.run_cost() - 1);
-        let end = all.end.min(start.saturating_add(COMPARED.div_ceil(system.run_cost())));
+        let start = all.start.saturating_add(system.run_cost - 1);
+        let end = all.end.min(start.saturating_add(COMPARED.div_ceil(system.run_cost)));
         Self { system, settings, seeds: start..end, lines: OnceLock::new() }
     }
 
     /// `None` if the process fails. The sweep then compares less.
     fn run(&self) -> Option<BTreeMap<u64, String>> {
         let output = Command::new(std::env::current_exe().ok()?)
-            .args(self.system.options())
+            .args(&self.system.options)
             .args(["hashes", "--seeds", &format!("{:?}", self.seeds)])
             .args(self.settings.flags().split_whitespace())
             .stderr(Stdio::null())

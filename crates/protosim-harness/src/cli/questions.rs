@@ -61,7 +61,7 @@ impl Questions {
         if let Some(at) = self.at {
             let at = Time::ZERO.plus(at);
             let mut runner = system.runner();
-            runner.stop_at(Some(at));
+            runner.controls().until = Some(at);
             let moment = Moment::new(scenario.names());
             let record = runner.run_watched(scenario, moment).1.record(at);
             output.print(&record, &record.to_string())?;

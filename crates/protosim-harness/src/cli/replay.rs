@@ -91,7 +91,7 @@ fn replay(args: &ReplayArgs, system: &System) -> Result<u8, CliError> {
     }
     let stopwatch = Stopwatch::start();
     let mut runner = system.runner();
-    runner.stop_at(args.until.map(|until| Time::ZERO.plus(until)));
+    runner.controls().until = args.until.map(|until| Time::ZERO.plus(until));
     let (outcome, recorder) =
         match args.views.trace.or_else(|| args.until.map(|_| TraceDetail::Grid)) {
             None => runner.run_watched(&scenario, Recorder::default()),

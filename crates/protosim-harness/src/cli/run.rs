@@ -100,9 +100,7 @@ pub(super) fn run(args: &RunArgs, system: &System) -> Result<u8, CliError> {
     }
     let stopwatch = Stopwatch::start();
     let mut runner = system.runner();
-    if let Some(count) = args.events_max {
-        runner.limit_events(count);
-    }
+    runner.controls().events_max = args.events_max;
     let outcome = match args.views.trace {
         None => runner.run(&scenario),
         Some(detail) => detail.run(&mut runner, &scenario, ()).0,

@@ -98,13 +98,13 @@ pub(super) fn run(args: &ShrinkArgs, system: &System) -> Result<u8, CliError> {
 pub(super) fn report<'a>(system: &'a System, shrunk: &Shrunk, wall_ns: u64) -> Report<'a> {
     let mut report = Report::of_shrunk(system, system, shrunk, wall_ns);
     // Hundreds of expensive runs would take longer than the shrinking did.
-    decide(&mut report, system, decision::RUNS / system.run_cost());
+    decide(&mut report, system, decision::RUNS / system.run_cost);
     report
 }
 
 /// Adds the moment of decision, with at most `runs` runs. Expensive runs get more time.
 pub(super) fn decide(report: &mut Report<'_>, system: &System, runs: u64) {
-    let (stopwatch, limit) = (Stopwatch::start(), DECISION_MAX.times(system.run_cost()));
+    let (stopwatch, limit) = (Stopwatch::start(), DECISION_MAX.times(system.run_cost));
     report.add_decision(runs, &|| stopwatch.ns() >= limit.as_ns() || is_interrupted());
 }
 

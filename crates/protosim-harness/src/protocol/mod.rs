@@ -50,6 +50,7 @@ pub use protosim_engine::fields::{Fields, Value};
 ///
 /// A server knows only what [`step`](Self::step) is given. It must not use a clock, random numbers
 /// or hash maps of its own.
+#[expect(unused_variables, reason = "the defaults ignore their arguments")]
 pub trait Protocol: Debug + Sized + 'static {
     /// A message between servers.
     type Message: Clone + Debug + Hash + 'static;
@@ -99,7 +100,6 @@ pub trait Protocol: Debug + Sized + 'static {
 
     /// The place of a message's kind in [`Self::MESSAGES`].
     fn message_kind(message: &Self::Message) -> u8 {
-        let _ = message;
         0
     }
 
@@ -107,21 +107,17 @@ pub trait Protocol: Debug + Sized + 'static {
     /// number, so it should not change when other messages are lost. By default, it is a hash of
     /// the message.
     fn message_identity(message: &Self::Message) -> Option<u64> {
-        let _ = message;
         None
     }
 
     /// Whether the message changes the course of the run, such as a vote. The explanation of a
     /// failure shows it before other messages, if there is room.
     fn is_important(message: &Self::Message) -> bool {
-        let _ = message;
         false
     }
 
     /// Names the interesting parts of the state, for traces, reports and scenario files.
-    fn inspect(&self, fields: &mut Fields) {
-        let _ = fields;
-    }
+    fn inspect(&self, fields: &mut Fields) {}
 }
 
 /// Whether a server leads.

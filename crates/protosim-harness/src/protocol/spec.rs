@@ -98,17 +98,15 @@ impl<P: Protocol> Rules<P> {
 }
 
 /// The definition of a test. Copies share it.
-pub struct Spec<P: Protocol>(Option<Arc<Rules<P>>>);
+pub struct Spec<P: Protocol>(Arc<Rules<P>>);
 
 impl<P: Protocol> Spec<P> {
     pub(super) fn new(rules: Rules<P>) -> Self {
-        Self(Some(Arc::new(rules)))
+        Self(Arc::new(rules))
     }
 
     pub(super) fn rules(&self) -> &Rules<P> {
-        self.0
-            .as_deref()
-            .expect("only listeners start without rules, and they get them before a run")
+        &self.0
     }
 
     /// The scenarios in the directory of regressions. Sweeps report those that cannot be read.
@@ -129,13 +127,7 @@ impl<P: Protocol> Spec<P> {
 
 impl<P: Protocol> Clone for Spec<P> {
     fn clone(&self) -> Self {
-        Self(self.0.clone())
-    }
-}
-
-impl<P: Protocol> Default for Spec<P> {
-    fn default() -> Self {
-        Self(None)
+        Self(Arc::clone(&self.0))
     }
 }
 

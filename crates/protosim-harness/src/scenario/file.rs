@@ -103,7 +103,8 @@ pub fn text_in(bytes: &[u8]) -> Result<&str, Invalid> {
 pub fn parse(text: &str, system: &System) -> Result<Scenario, Vec<Invalid>> {
     refuse_foreign(text).map_err(|error| vec![error])?;
     let mut reader = serde_json::Deserializer::from_str(text);
-    let mut scenario: Scenario = (system.section_types())
+    let mut scenario: Scenario = system
+        .section_types
         .during(|| serde_path_to_error::deserialize(&mut reader))
         .map_err(|error| vec![malformed(text, &error)])?;
     reader.end().map_err(|error| vec![syntax(text, &error)])?;

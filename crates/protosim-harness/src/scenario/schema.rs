@@ -15,7 +15,7 @@ use serde_json::{Map, Value, json};
 #[must_use]
 pub fn schema(system: &System) -> Value {
     let generator = SchemaGenerator::new(SchemaSettings::draft2020_12());
-    let schema = (system.section_types()).during(|| generator.into_root_schema_for::<Scenario>());
+    let schema = system.section_types.during(|| generator.into_root_schema_for::<Scenario>());
     let mut schema = schema.to_value();
     insert_names(&mut schema, system);
     remove_links(&mut schema);

@@ -45,7 +45,7 @@ pub fn mutate(
     let mut review = Review { seeds: originals.len() as u64, failing, tried: Vec::new() };
     let try_one = |(): &mut (), mutation| try_mistake(system, settings, mutation, &originals);
     let _flow = in_order(
-        system.mutations().into_iter(),
+        system.mutations.iter().copied(),
         jobs,
         || (),
         try_one,
@@ -114,7 +114,7 @@ const fn is_clearly_more(broken: u64, repaired: u64) -> bool {
 
 /// Whether each run with requests makes this mistake. If no run changes, the operations are weak.
 fn is_always_made(mutation: Mutation, system: &System) -> bool {
-    system.has_clients() && system.capabilities().certain_mutations.contains(&mutation)
+    system.has_clients() && system.capabilities.certain_mutations.contains(&mutation)
 }
 
 #[cfg(test)]

@@ -66,7 +66,7 @@ pub fn read_all(directory: &Path, system: &System) -> Result<Vec<(PathBuf, Scena
 pub fn variants(scenario: &Scenario, system: &System) -> impl Iterator<Item = Scenario> {
     let expects_more = scenario.expect != Expect::default()
         || scenario.steps.iter().any(|step| matches!(step.action, Action::Expect(_)));
-    let is_fragile = system.capabilities().has_fragile_timing;
+    let is_fragile = system.capabilities.has_fragile_timing;
     let varies = is_fragile && scenario.shrunk_from.is_some() && !expects_more;
     (1..=if varies { VARIANTS } else { 0 }).map(|offset| {
         let seed = Seed::new(scenario.seed.number().wrapping_add(offset));
@@ -84,7 +84,7 @@ pub fn replay(
     judge: Judge<'_>,
 ) -> Regressions {
     let replay_one = |runner: &mut Runner, (path, kept): &(PathBuf, Scenario)| {
-        let mut is_stale = system.capabilities().has_fragile_timing;
+        let mut is_stale = system.capabilities.has_fragile_timing;
         for scenario in std::iter::once(kept.clone()).chain(variants(kept, system)) {
             let seed = Some(scenario.seed).filter(|seed| *seed != kept.seed);
             let outcome = judge(match seed {

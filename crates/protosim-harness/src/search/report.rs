@@ -71,7 +71,7 @@ impl Launcher for System {
             NextStep::advised(label, command, format!("add `{arguments}` to {purpose}"))
         };
         let mut steps = vec![option("look", "--trace grid", "watch the run")];
-        let own = self.capabilities().replay_options.iter();
+        let own = self.capabilities.replay_options.iter();
         steps.extend(own.map(|own| option(own.label, own.arguments, own.purpose)));
         if let Some(finding) = outcome.finding() {
             steps.push(option(

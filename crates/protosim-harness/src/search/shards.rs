@@ -227,8 +227,8 @@ impl Results {
 #[must_use]
 pub fn build_of(system: &System) -> String {
     let mut runner = system.runner();
-    runner.limit_events(BUILD_EVENTS);
-    let hashes = (0..BUILD_SEEDS.div_ceil(system.run_cost()))
+    runner.controls().events_max = Some(BUILD_EVENTS);
+    let hashes = (0..BUILD_SEEDS.div_ceil(system.run_cost))
         .map(|seed| runner.run(&system.draw(Seed::new(seed), &Overrides::default())).trace_hash);
     format!("{:032x}", hashes.fold(0, u128::wrapping_add))
 }

@@ -108,7 +108,7 @@ impl Reporter<'_> {
             file::write(&directory.join(SCENARIO), &scenario).ok();
             let mut report = Report::of_shrunk(system, self.environment, shrunk, stopwatch.ns());
             // A test that limits the runs of the shrinker stays fast.
-            let runs = (decision::RUNS / system.run_cost()).min(shrunk.runs / 2);
+            let runs = (decision::RUNS / system.run_cost).min(shrunk.runs / 2);
             report.add_decision(runs, &|| false);
             (report, SHRUNK)
         } else {

@@ -242,7 +242,7 @@ impl Sweep {
             seeds,
             settings: self.overrides.into(),
             jobs: self.options.jobs,
-            failures_max: FAILURES_MAX.div_ceil(self.system.run_cost()),
+            failures_max: FAILURES_MAX.div_ceil(self.system.run_cost),
             known: &Known::new(),
             is_over: &|| false,
             judge: &require_answers,
@@ -288,9 +288,8 @@ impl Sweep {
 
     /// Fails a sweep that never reached one of its marks.
     fn check_coverage(&self, summary: Summary) -> Result<Summary, Failed> {
-        let required = self.system.required_marks();
-        let missed: Vec<&str> =
-            required.into_iter().filter(|name| summary.coverage.of(name) == 0).collect();
+        let mut missed = self.system.required_marks.clone();
+        missed.retain(|name| summary.coverage.of(name) == 0);
         if missed.is_empty() {
             return Ok(summary);
         }

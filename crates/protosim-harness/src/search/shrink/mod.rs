@@ -113,10 +113,10 @@ fn reduce(
 ) -> Result<Shrunk, NotShrunk> {
     let SameFailure { system, finding, .. } = subject;
     let events = before.counters.events;
-    let events_max = events.saturating_mul(EVENTS_FACTOR).max(EVENTS_LEAST / system.run_cost());
+    let events_max = events.saturating_mul(EVENTS_FACTOR).max(EVENTS_LEAST / system.run_cost);
     let budget = Budget { cost_max: budget.cost_max.min(events_max), ..budget };
     let mut search = Search::new(subject, (scenario.clone(), events), jobs, budget);
-    let is_fragile = system.capabilities().has_fragile_timing;
+    let is_fragile = system.capabilities.has_fragile_timing;
     if is_fragile {
         reduce_fragile(system, &mut search);
     } else {
@@ -171,8 +171,8 @@ impl Reducible for SameFailure {
     }
 
     fn run(&self, runner: &mut Self::Runner, case: &Scenario, cost_max: u64) -> (Trial, u64) {
-        runner.limit_events(cost_max);
-        runner.limit_check(self.check_steps);
+        runner.controls().events_max = Some(cost_max);
+        runner.controls().check_steps = Some(self.check_steps);
         let outcome = runner.run(case);
         let trial = match outcome.finding() {
             _ if outcome.findings().any(|finding| finding.is_form_of(&self.finding)) => {
@@ -225,11 +225,11 @@ fn requests(system: &System) -> Pass<'_> {
 }
 
 fn servers(system: &System) -> Pass<'_> {
-    simplify(remove::some_servers).unless_fixed(system.fixed().replicas)
+    simplify(remove::some_servers).unless_fixed(system.fixed.replicas)
 }
 
 fn clients(system: &System) -> Pass<'_> {
-    thin(client_count, remove::clients).unless_fixed(system.fixed().clients)
+    thin(client_count, remove::clients).unless_fixed(system.fixed.clients)
 }
 
 fn client_count(scenario: &Scenario) -> usize {
@@ -270,7 +270,7 @@ fn while_by_lists(system: &System) -> Vec<Pass<'_>> {
         steps(),
         clients(system),
         thin(client_count, |scenario, part| renumber::without_clients(system, scenario, part))
-            .unless_fixed(system.fixed().clients),
+            .unless_fixed(system.fixed.clients),
         simplify(simplify::smaller_cluster),
         simplify(simplify::fewer_requests),
         servers(system),
@@ -283,7 +283,7 @@ fn while_by_lists(system: &System) -> Vec<Pass<'_>> {
         simplify(simplify::without_late_requests),
         simplify(remove::fates_reseeded),
         simplify(remove::steps_reseeded),
-        simplify(remove::clients_reseeded).unless_fixed(system.fixed().clients),
+        simplify(remove::clients_reseeded).unless_fixed(system.fixed.clients),
     ]
 }
 
@@ -320,7 +320,7 @@ fn reduce_fragile(system: &System, search: &mut Search<'_, SameFailure>) {
         simplify(simplify::named_sides),
         simplify(simplify::smaller_cluster),
     ];
-    let run_cost = system.run_cost();
+    let run_cost = system.run_cost;
     let costly = [
         servers(system),
         simplify(simplify::fewer_requests),

@@ -43,8 +43,8 @@ pub(super) fn clients(scenario: &Scenario, part: Range<usize>) -> Option<Scenari
     let part = u8::try_from(part.start).ok()?..u8::try_from(part.end).ok()?;
     let gone = part.end - part.start;
     let left = scenario.cluster.clients().checked_sub(gone).filter(|left| *left > 0)?;
-    let mut scenario = scenario.clone();
-    scenario.cluster.set_clients(left);
+    let mut scenario =
+        Scenario { cluster: scenario.cluster.with_clients(left), ..scenario.clone() };
     scenario.rename_nodes(&|word| match numbered(word, 'c') {
         Some(number) if part.contains(&number) => None,
         Some(number) if number >= part.end => Some(Selector::new(format!("c{}", number - gone))),
@@ -61,7 +61,7 @@ pub(super) fn some_servers(scenario: &Scenario) -> Candidates<'_, Scenario> {
     let counts = counts.into_iter().filter(move |count| *count < now && *count >= 3);
     Box::new(counts.flat_map(move |count| {
         let mut fewer = scenario.clone();
-        fewer.cluster.set_servers(count);
+        fewer.cluster = scenario.cluster.with_servers(count);
         fewer.rename_nodes(&|word| match numbered(word, 'r') {
             Some(number) if number >= count => None,
             Some(_) | None => Some(word.clone()),
