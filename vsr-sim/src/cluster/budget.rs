@@ -254,9 +254,8 @@ mod tests {
     const ZONES: usize = 4;
 
     fn disk(budget: Budget, configuration: &Configuration, seed: u64) -> Disk {
-        let mut disk = Disk::default();
         let rates = DiskRates::default();
-        disk.reset(Seed::new(seed), (configuration.replica_count, ZONES), rates, drop);
+        let mut disk = Disk::new(Seed::new(seed), configuration.replica_count, ZONES, rates);
         mark(&mut disk, budget, configuration, Seed::new(seed));
         disk
     }

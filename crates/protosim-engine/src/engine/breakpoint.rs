@@ -92,13 +92,6 @@ pub(crate) struct Breakpoints {
 }
 
 impl Breakpoints {
-    pub(crate) fn clear(&mut self) {
-        self.masks = [0; MOMENTS];
-        self.breakpoints.clear();
-        self.count = 0;
-        self.hits.clear();
-    }
-
     /// Sets a breakpoint on the `nth` observation of `pattern`.
     pub(crate) fn add(&mut self, pattern: Pattern, nth: u32) -> BreakpointId {
         assert!(nth > 0);

@@ -517,7 +517,7 @@ mod tests {
         let hold = world.network_mut().hold_back(links, 0b01);
         world.run_until(Time::from_ns(1_000_000_000));
         assert!(world.observer().delivered.is_empty());
-        assert!(world.network().in_flight_count() > 100, "all retries wait");
+        assert!(world.network().in_flight().count() > 100, "all retries wait");
         world.lift(hold);
         finish(&mut world);
     }

@@ -7,7 +7,7 @@ use super::network::{Dropped, Network, NetworkFaultId};
 use super::node::{Incarnation, NodeIndex, NodeSet};
 use super::nodes::Nodes;
 use super::observer::Observer;
-use super::process::{Intervention, Process, Zone};
+use super::process::{Effects, Intervention, Process, Zone};
 use super::random::{Dice, Seed};
 use super::time::{LocalTime, Span, Time, WallTime};
 use super::world::{Counters, NodeState, Scheduled, Setup, World};
@@ -39,7 +39,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         self.observer.node_crashed(self.now, index, process);
         if self.acting == Some(index) {
             self.acting = None;
-            self.effects.clear();
+            self.effects = Effects::default();
         }
         self.resolve_writes(index);
         for scheduled in backlog {
@@ -76,10 +76,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
             Scheduled::Arrive { packet } | Scheduled::Deliver { packet } => {
                 self.drop_packet(packet, Dropped::NodeDown);
             }
-            Scheduled::Written { write } => {
-                let write = self.disk.writes.take(write);
-                self.effects.recycle(write.bytes);
-            }
+            Scheduled::Written { write } => drop(self.disk.writes.take(write)),
             Scheduled::Read { read } => drop(self.disk.reads.take(read)),
             Scheduled::Command { command, .. } => {
                 self.commands.take(command);
@@ -299,12 +296,6 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         let packets = packets.map(|name| (name.from, P::MESSAGE_KINDS[usize::from(name.kind)]));
         let reads = self.disk.reads.iter().map(|read| (read.node, "read"));
         packets.chain(reads).chain(self.disk.writes.iter().map(|write| (write.node, "write")))
-    }
-
-    /// The time of the next event, if there is one.
-    #[must_use]
-    pub fn next_time(&self) -> Option<Time> {
-        self.queue.next_time()
     }
 
     /// The seed of the run.

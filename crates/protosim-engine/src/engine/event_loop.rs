@@ -174,7 +174,6 @@ impl<P: Process, O: Observer<P>> World<P, O> {
             return;
         }
         let write = self.disk.writes.take(slot);
-        self.effects.recycle(write.bytes);
         if let WriteState::Done(result) = state
             && self.is_live(node, incarnation)
             && self.setup.mutation_of(node) != Some(Mutation::DurableTooEarly)
@@ -391,7 +390,8 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         }
         let process = node.process.as_mut().expect("a node that is up has a process");
         self.observer.before_step(self.now, index, process, &input);
-        let mut context = Context::new(&mut self.effects, index, node.clock.wall(self.now));
+        let wall = node.clock.wall(self.now);
+        let mut context = Context { effects: &mut self.effects, node: index, wall };
         self.stepping = Some(index);
         self.pulse.begin(self.now, index, message);
         process.step(node.clock.local(self.now), input, &mut context);
@@ -401,7 +401,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         if let Some(digest) = self.effects.digest.take() {
             self.trace.add([node_word(tag::DIGEST, index, 0), digest]);
         }
-        let cost = self.effects.take_cost().plus(node.step_cost);
+        let cost = std::mem::take(&mut self.effects.cost).plus(node.step_cost);
         if cost > Span::ZERO {
             node.busy_until = self.now.plus(cost);
             self.queue.push(node.busy_until, Scheduled::TakeWaiting { node: index });
@@ -418,7 +418,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
             if self.breakpoints.is_hit() {
                 return;
             }
-            match self.effects.pop() {
+            match self.effects.list.pop_front() {
                 Some(Effect::Send { to, message }) => self.send(node, to, message),
                 Some(Effect::Write { token, zone, offset, bytes }) => {
                     self.start_write(node, token, (zone, offset), bytes);

@@ -36,8 +36,8 @@ pub use nodes::Nodes;
 pub use observer::Observer;
 pub use packet_overrides::PacketFault;
 pub use process::{
-    Boot, Context, DiskError, Effect, Effects, Event, Input, Intervention, Kinds, MessageInfo,
-    Process, Token, Zone,
+    Boot, Context, DiskError, Effect, Event, Input, Intervention, Kinds, MessageInfo, Process,
+    Token, Zone,
 };
 pub use random::{Seed, Stream};
 pub use time::{LocalTime, Span, Time, WallTime};

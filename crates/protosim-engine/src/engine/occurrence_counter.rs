@@ -4,11 +4,9 @@
 //! of its last thousand identities or so. Other streams don't affect it, and memory stays bounded.
 
 /// Counts occurrences by stream and identity.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(crate) struct OccurrenceCounter {
     streams: Vec<Stream>,
-    /// Increasing it clears all streams.
-    epoch: u32,
 }
 
 /// The counts of one stream: a hash table of small sets, up to [`SETS_MAX`].
@@ -17,7 +15,6 @@ pub(crate) struct OccurrenceCounter {
 #[derive(Clone, Debug, Default)]
 struct Stream {
     sets: Vec<Set>,
-    epoch: u32,
     /// The greatest identity that was evicted.
     forgotten_max: Option<u64>,
     /// The number of identities that may have been evicted and occurred again.
@@ -42,62 +39,36 @@ struct Set([Cell; WAYS]);
 #[derive(Clone, Copy, Debug, Default)]
 struct Cell {
     identity: u64,
+    /// Zero in an empty cell.
     count: u32,
-    /// The cell is empty unless it has the epoch of the table.
-    epoch: u32,
 }
 
 impl OccurrenceCounter {
-    /// Clears all counts and makes room for `streams`.
-    pub(crate) fn reset(&mut self, streams: usize) {
-        self.epoch = self.epoch.wrapping_add(1);
-        if self.epoch == 0 {
-            // After an overflow, cells of the first epochs would become valid again.
-            self.streams.clear();
-            self.epoch = 1;
-        }
-        self.streams.resize_with(streams, Stream::default);
+    /// A counter for this many streams.
+    pub(crate) fn new(streams: usize) -> Self {
+        Self { streams: vec![Stream::default(); streams] }
     }
 
     /// Counts an occurrence and returns the number of earlier ones.
     #[inline]
     pub(crate) fn count(&mut self, stream: usize, identity: u64) -> u32 {
-        let epoch = self.epoch;
         let stream = &mut self.streams[stream];
-        if stream.epoch != epoch {
-            stream.begin(epoch);
+        if stream.sets.is_empty() {
+            stream.sets = vec![Set::default(); SETS_MIN];
         }
         let place = stream.set(identity);
-        let set = &mut stream.sets[place].0;
-        let mut empty = WAYS;
-        for (way, cell) in set.iter_mut().enumerate() {
-            if cell.epoch != epoch {
-                empty = way;
-            } else if cell.identity == identity {
-                let before = cell.count;
-                cell.count += 1;
-                return before;
-            }
+        let mut cells = stream.sets[place].0.iter_mut();
+        if let Some(cell) = cells.find(|cell| cell.count > 0 && cell.identity == identity) {
+            cell.count += 1;
+            return cell.count - 1;
         }
         let before = stream.first(identity);
-        let new = Cell { identity, count: before + 1, epoch };
-        match stream.sets[place].0.get_mut(empty) {
-            Some(cell) => *cell = new,
-            None => stream.insert(new),
-        }
+        stream.insert(Cell { identity, count: before + 1 });
         before
     }
 }
 
 impl Stream {
-    fn begin(&mut self, epoch: u32) {
-        // A table that a long run has left would not fit into the cache.
-        self.sets.resize(SETS_MIN, Set::default());
-        self.epoch = epoch;
-        self.forgotten_max = None;
-        self.revived = 0;
-    }
-
     #[expect(clippy::cast_possible_truncation, reason = "masked to the number of sets")]
     #[inline]
     const fn set(&self, identity: u64) -> usize {
@@ -120,7 +91,7 @@ impl Stream {
             let place = self.set(new.identity);
             let is_grown = self.sets.len() == SETS_MAX;
             let set = &mut self.sets[place].0;
-            if let Some(cell) = set.iter_mut().find(|cell| cell.epoch != new.epoch) {
+            if let Some(cell) = set.iter_mut().find(|cell| cell.count == 0) {
                 *cell = new;
                 return;
             }
@@ -140,7 +111,7 @@ impl Stream {
     fn grow(&mut self) {
         let sets = vec![Set::default(); self.sets.len() * 2];
         for cell in std::mem::replace(&mut self.sets, sets).into_iter().flat_map(|set| set.0) {
-            if cell.epoch == self.epoch {
+            if cell.count > 0 {
                 self.insert(cell);
             }
         }
@@ -156,9 +127,8 @@ mod tests {
 
     #[test]
     fn recent_counts_are_exact_and_independent_of_other_streams() {
-        let mut recent = OccurrenceCounter::default();
         for round in 0..3 {
-            recent.reset(3);
+            let mut recent = OccurrenceCounter::new(3);
             let mut model = BTreeMap::new();
             let mut stream = Seed::new(round).stream("recent");
             for turn in 0..20_000 {
@@ -179,8 +149,7 @@ mod tests {
     /// With an old count, a packet whose first copy is always lost would be lost every time.
     #[test]
     fn evicted_identity_never_gets_an_old_count() {
-        let mut recent = OccurrenceCounter::default();
-        recent.reset(1);
+        let mut recent = OccurrenceCounter::new(1);
         let mut seen = BTreeSet::new();
         for round in 1..5 {
             assert!(seen.insert(recent.count(0, 7)));
@@ -194,17 +163,5 @@ mod tests {
             }
         }
         assert_eq!(recent.streams[0].sets.len(), SETS_MAX, "memory is bounded");
-    }
-
-    #[test]
-    fn reset_table_counts_like_a_new_one() {
-        let drive = |recent: &mut OccurrenceCounter| {
-            recent.reset(1);
-            let mut stream = Seed::new(1).stream("recent");
-            (0..50_000).map(|_| recent.count(0, stream.magnitude(1, 1 << 20))).collect::<Vec<_>>()
-        };
-        let mut used = OccurrenceCounter::default();
-        let first = drive(&mut used);
-        assert!(drive(&mut used) == first);
     }
 }

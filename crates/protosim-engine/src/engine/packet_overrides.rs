@@ -3,6 +3,8 @@
 //! A run records its random losses, copies and delays. With these as decided faults and all rates
 //! at zero, the run repeats event by event.
 
+use std::collections::BTreeSet;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -26,20 +28,15 @@ pub enum PacketFault {
     /// The packet is duplicated.
     Twice {
         /// The additional delay of the duplicate.
-        #[serde(default, skip_serializing_if = "is_zero")]
+        #[serde(default, skip_serializing_if = "Span::is_zero")]
         late: Span,
     },
-}
-
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "the signature that serde calls")]
-fn is_zero(span: &Span) -> bool {
-    *span == Span::ZERO
 }
 
 /// The decided faults in order of packets. A packet may be both late and duplicated.
 #[derive(Clone, Debug, Default)]
 pub(super) struct PacketOverrides {
-    faults: Vec<(PacketName, PacketFault)>,
+    faults: BTreeSet<(PacketName, PacketFault)>,
 }
 
 /// The sum of the decided faults of one packet.
@@ -51,31 +48,20 @@ pub(super) struct PacketOverride {
 }
 
 impl PacketOverrides {
-    pub(super) fn clear(&mut self) {
-        self.faults.clear();
-    }
-
     /// Drops each fault with a probability of one half.
     pub(super) fn halve(&mut self, stream: &mut Stream) {
         self.faults.retain(|_| stream.below(2) == 0);
     }
 
     pub(super) fn add(&mut self, name: PacketName, fault: PacketFault) {
-        if let Err(place) = self.faults.binary_search(&(name, fault)) {
-            self.faults.insert(place, (name, fault));
-        }
+        self.faults.insert((name, fault));
     }
 
     /// The decided faults of the packet called `name`.
-    #[inline]
     pub(super) fn of(&self, name: &PacketName) -> PacketOverride {
-        if self.faults.is_empty() { PacketOverride::default() } else { self.look_up(name) }
-    }
-
-    fn look_up(&self, name: &PacketName) -> PacketOverride {
-        let first = self.faults.partition_point(|(other, _)| other < name);
         let mut decision = PacketOverride::default();
-        for (_, fault) in self.faults[first..].iter().take_while(|(other, _)| other == name) {
+        let later = self.faults.range((*name, PacketFault::Lost)..);
+        for (_, fault) in later.take_while(|(other, _)| other == name) {
             match *fault {
                 PacketFault::Lost => decision.is_lost = true,
                 PacketFault::Late { by } => decision.late = decision.late.plus(by),
@@ -85,33 +71,6 @@ impl PacketOverrides {
             }
         }
         decision
-    }
-}
-
-/// Records packet faults between `start` and `take`.
-#[derive(Clone, Debug, Default)]
-pub(super) struct PacketFaultRecorder {
-    recorded: Option<Vec<(PacketName, PacketFault)>>,
-}
-
-impl PacketFaultRecorder {
-    pub(super) fn stop(&mut self) {
-        self.recorded = None;
-    }
-
-    pub(super) fn start(&mut self) {
-        self.recorded = Some(Vec::new());
-    }
-
-    pub(super) fn take(&mut self) -> Vec<(PacketName, PacketFault)> {
-        self.recorded.take().unwrap_or_default()
-    }
-
-    #[inline]
-    pub(super) fn note(&mut self, name: &PacketName, fault: PacketFault) {
-        if let Some(recorded) = &mut self.recorded {
-            recorded.push((*name, fault));
-        }
     }
 }
 

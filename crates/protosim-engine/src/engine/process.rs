@@ -10,8 +10,7 @@ use std::fmt;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::disk::DiskContent;
-use super::disk::DiskFailureMode;
+use super::disk::{DiskContent, DiskFailureMode};
 use super::node::{Incarnation, NodeIndex};
 use super::random::Seed;
 use super::time::{LocalTime, Span, WallTime};
@@ -308,116 +307,31 @@ impl<P: Process<Event: Clone>> Clone for Effect<P> {
     }
 }
 
-/// The effects of one step in order, and a pool of write buffers.
+/// The effects of one step in order.
 #[derive(Debug)]
-pub struct Effects<P: Process> {
-    list: VecDeque<Effect<P>>,
+pub(super) struct Effects<P: Process> {
+    pub(super) list: VecDeque<Effect<P>>,
     /// The virtual time of the step.
-    cost: Span,
+    pub(super) cost: Span,
     /// See [`Context::digest`].
     pub(super) digest: Option<u64>,
-    /// Free buffers by size. In a common pool small writes would take large buffers, which wastes
-    /// cache.
-    buffers: [Vec<Vec<u8>>; 3],
-}
-
-/// The capacity of small buffers and of those for one sector.
-const SMALL_BUFFER: usize = 1024;
-const SECTOR_BUFFER: usize = 4096;
-
-/// The capacity of larger buffers that the next run keeps, for each size.
-const BUFFERS_KEPT: usize = 1 << 18;
-
-/// The pool for buffers of this size.
-fn buffers_for(size: usize) -> usize {
-    usize::from(size > SMALL_BUFFER) + usize::from(size > SECTOR_BUFFER)
 }
 
 impl<P: Process> Default for Effects<P> {
     fn default() -> Self {
-        Self {
-            list: VecDeque::new(),
-            cost: Span::ZERO,
-            digest: None,
-            buffers: [const { Vec::new() }; 3],
-        }
-    }
-}
-
-impl<P: Process> Effects<P> {
-    /// The same effects, without the pool.
-    pub(super) fn copy(&self) -> Self
-    where
-        P::Event: Clone,
-    {
-        Self { list: self.list.clone(), cost: self.cost, digest: self.digest, ..Self::default() }
-    }
-
-    /// Removes the first effect.
-    pub fn pop(&mut self) -> Option<Effect<P>> {
-        self.list.pop_front()
-    }
-
-    /// Whether no effects are left.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.list.is_empty()
-    }
-
-    /// Takes the virtual time that the step was charged.
-    pub(super) const fn take_cost(&mut self) -> Span {
-        std::mem::replace(&mut self.cost, Span::ZERO)
-    }
-
-    /// Drops all effects and keeps the memory.
-    pub fn clear(&mut self) {
-        self.cost = Span::ZERO;
-        while let Some(effect) = self.list.pop_front() {
-            if let Effect::Write { bytes, .. } = effect {
-                self.recycle(bytes);
-            }
-        }
-    }
-
-    /// Frees buffers that most runs don't need.
-    pub(super) fn trim(&mut self) {
-        for buffers in &mut self.buffers[1..] {
-            let mut kept = 0;
-            buffers.retain(|buffer| {
-                kept += buffer.capacity();
-                kept <= BUFFERS_KEPT
-            });
-        }
-    }
-
-    /// An empty buffer, from the pool if possible.
-    pub(super) fn buffer(&mut self, size: usize) -> Vec<u8> {
-        let class = buffers_for(size);
-        let room = [SMALL_BUFFER, SECTOR_BUFFER, size][class];
-        self.buffers[class].pop().unwrap_or_else(|| Vec::with_capacity(room))
-    }
-
-    /// Returns a buffer to the pool.
-    pub(super) fn recycle(&mut self, mut bytes: Vec<u8>) {
-        bytes.clear();
-        self.buffers[buffers_for(bytes.capacity())].push(bytes);
+        Self { list: VecDeque::new(), cost: Span::ZERO, digest: None }
     }
 }
 
 /// The interface of a process to the world during one step.
 #[derive(Debug)]
 pub struct Context<'a, P: Process> {
-    effects: &'a mut Effects<P>,
-    node: NodeIndex,
-    wall: WallTime,
+    pub(super) effects: &'a mut Effects<P>,
+    pub(super) node: NodeIndex,
+    pub(super) wall: WallTime,
 }
 
-impl<'a, P: Process> Context<'a, P> {
-    /// A context for `node` that appends to `effects`.
-    pub const fn new(effects: &'a mut Effects<P>, node: NodeIndex, wall: WallTime) -> Self {
-        Self { effects, node, wall }
-    }
-
+impl<P: Process> Context<'_, P> {
     /// The node that the process runs on.
     #[must_use]
     pub const fn node(&self) -> NodeIndex {
@@ -438,9 +352,7 @@ impl<'a, P: Process> Context<'a, P> {
     /// Starts a write. Several writes may be under way and may end in any order. A write survives a
     /// crash for certain only after its [`Input::Written`].
     pub fn write(&mut self, token: Token, zone: Zone, offset: u64, bytes: &[u8]) {
-        let mut buffer = self.effects.buffer(bytes.len());
-        buffer.extend_from_slice(bytes);
-        self.effects.list.push_back(Effect::Write { token, zone, offset, bytes: buffer });
+        self.carry_out(Effect::Write { token, zone, offset, bytes: bytes.to_vec() });
     }
 
     /// Starts a read of `size` bytes.

@@ -92,20 +92,6 @@ impl<T: Copy> Queue<T> {
         }
     }
 
-    /// Empties the queue, resets it to time zero and keeps the memory.
-    pub fn clear(&mut self) {
-        self.due.clear();
-        self.fine.clear();
-        self.coarse.clear();
-        self.far.clear();
-        self.entries.clear();
-        self.free = NONE;
-        self.cursor = 0;
-        self.sequence = 0;
-        self.length = 0;
-        self.now = Time::ZERO;
-    }
-
     /// The number of entries.
     #[must_use]
     pub const fn len(&self) -> usize {
@@ -139,31 +125,6 @@ impl<T: Copy> Queue<T> {
         self.now = next.time;
         self.length -= 1;
         Some((next.time, next.event))
-    }
-
-    /// The time of the next entry. It searches a list, so it isn't for the event loop.
-    #[must_use]
-    pub fn next_time(&self) -> Option<Time> {
-        if let Some(next) = self.due.last() {
-            return Some(next.time);
-        }
-        let first = self.fine.after(self.cursor_slot(FINE)).map(|slot| self.fine.heads[slot]);
-        let first = first.or_else(|| {
-            self.coarse.after(self.cursor_slot(COARSE)).map(|slot| self.coarse.heads[slot])
-        });
-        match first {
-            Some(head) => self.list(head).map(|entry| entry.time).min(),
-            None => self.far.peek().map(|Reverse(far)| far.time),
-        }
-    }
-
-    fn list(&self, head: u32) -> impl Iterator<Item = &Entry<T>> {
-        let mut next = head;
-        std::iter::from_fn(move || {
-            let linked = self.entries.get(next as usize)?;
-            next = linked.next;
-            Some(&linked.entry)
-        })
     }
 
     /// The cursor's slot in the wheel with slots of `1 << shift` nanoseconds.
@@ -304,15 +265,6 @@ impl Wheel {
         Self { heads: Box::new([NONE; SLOTS]), filled: [0; SLOTS / 64], words: 0 }
     }
 
-    fn clear(&mut self) {
-        while self.words != 0 {
-            let word = self.words.trailing_zeros() as usize;
-            while self.filled[word] != 0 {
-                self.take(word * 64 + self.filled[word].trailing_zeros() as usize);
-            }
-        }
-    }
-
     /// Replaces the head of a list and returns the old one.
     #[inline]
     fn swap(&mut self, slot: usize, head: u32) -> u32 {
@@ -380,8 +332,8 @@ mod tests {
     /// between them and far beyond.
     #[test]
     fn queue_orders_like_a_heap() {
-        let mut queue = Queue::new();
         for seed in 0..200 {
+            let mut queue = Queue::new();
             let mut stream = Seed::new(seed).stream("queue");
             let mut model = Model::default();
             let mut now = Time::ZERO;
@@ -394,10 +346,6 @@ mod tests {
                     model.push(now.plus(distance), event);
                 } else {
                     let limit = now.plus(Span::from_ns(stream.magnitude(1, reach)));
-                    assert_eq!(
-                        queue.next_time(),
-                        model.heap.peek().map(|Reverse((time, ..))| *time)
-                    );
                     for _ in 0..stream.below(4) {
                         let expected = model.pop_until(limit);
                         assert_eq!(queue.pop_until(limit), expected, "seed {seed} thing {event}");
@@ -413,7 +361,6 @@ mod tests {
                 assert_eq!(queue.pop_until(Time::MAX), Some(expected), "seed {seed}");
             }
             assert!(queue.is_empty());
-            queue.clear();
         }
     }
 
@@ -427,21 +374,8 @@ mod tests {
         queue.push(Time::MAX, 'y');
         assert_eq!(queue.pop_until(Time::from_ns(4)), None);
         assert_eq!(queue.pop_until(Time::MAX), Some((Time::from_ns(5), 'a')));
-        assert_eq!(queue.next_time(), Some(Time::MAX));
         assert_eq!(queue.pop_until(Time::MAX), Some((Time::MAX, 'z')));
         assert_eq!(queue.pop_until(Time::MAX), Some((Time::MAX, 'y')));
-        assert_eq!(queue.pop_until(Time::MAX), None);
-    }
-
-    #[test]
-    fn cleared_queue_is_empty() {
-        let mut queue = Queue::new();
-        for distance in [0, 1, 5_000, 5_000_000, 50_000_000, 1 << 40] {
-            queue.push(Time::from_ns(distance), distance);
-        }
-        assert!(queue.pop_until(Time::from_ns(1_000)).is_some());
-        queue.clear();
-        assert_eq!(queue.next_time(), None);
         assert_eq!(queue.pop_until(Time::MAX), None);
     }
 }

@@ -41,20 +41,9 @@ impl<T> Slab<T> {
         self.slots[slot as usize].as_mut().expect("a slot is used while it is filled")
     }
 
-    /// The number of values.
-    pub(crate) const fn count(&self) -> usize {
-        self.slots.len() - self.vacant.len()
-    }
-
     /// The values in order of their keys.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &T> {
         self.slots.iter().flatten()
-    }
-
-    /// Removes all values in order of their keys and keeps the memory.
-    pub(crate) fn drain(&mut self) -> impl Iterator<Item = T> {
-        self.vacant.clear();
-        self.slots.drain(..).flatten()
     }
 }
 
@@ -69,8 +58,7 @@ mod tests {
         assert_eq!(slab.take(a), 'a');
         let c = slab.insert('c');
         assert_eq!(c, a);
-        assert_eq!((*slab.get(b), *slab.get(c), slab.count()), ('b', 'c', 2));
-        assert_eq!(slab.drain().collect::<String>(), "cb");
-        assert_eq!(slab.count(), 0);
+        assert_eq!((*slab.get(b), *slab.get(c), slab.iter().count()), ('b', 'c', 2));
+        assert_eq!(slab.iter().collect::<String>(), "cb");
     }
 }

@@ -24,13 +24,6 @@ impl Default for Trace {
 }
 
 impl Trace {
-    /// Resets the hash.
-    pub fn clear(&mut self) {
-        self.block[..STATE].fill([0; 8]);
-        self.filled = STATE;
-        self.words = 0;
-    }
-
     /// Appends words.
     #[inline]
     pub fn add<const N: usize>(&mut self, words: [u64; N]) {
@@ -113,11 +106,6 @@ mod tests {
         let mut other = long.clone();
         other[3] += 1;
         assert_ne!(hash_of(&long), hash_of(&other));
-        let mut trace = Trace::default();
-        trace.add([9]);
-        trace.clear();
-        trace.add([1, 2]);
-        assert_eq!(trace.hash(), hash_of(&[1, 2]));
     }
 
     /// Recorded trace hashes depend on this value.

@@ -275,8 +275,8 @@ impl<P: Process, O: Observer<P>> World<P, O> {
             now: Time::ZERO,
             queue: Queue::new(),
             nodes: Vec::new(),
-            network: Network::new(),
-            disk: Disk::default(),
+            network: Network::new(seed, setup.nodes, P::MESSAGE_KINDS.len(), setup.links),
+            disk: Disk::new(seed, setup.nodes, P::ZONES.len(), setup.disks),
             commands: Slab::new(),
             effects: Effects::default(),
             acting: None,
@@ -289,7 +289,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
             panicked: None,
             read_buffer: ReadBuffer::default(),
         };
-        world.reset(setup, seed);
+        world.start();
         world
     }
 
@@ -319,7 +319,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
             network: self.network.clone(),
             disk: self.disk.clone(),
             commands: self.commands.clone(),
-            effects: self.effects.copy(),
+            effects: Effects { list: self.effects.list.clone(), ..self.effects },
             pulse: Arc::default(),
             breakpoints: self.breakpoints.clone(),
             trace: self.trace.clone(),
@@ -336,36 +336,36 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         self.disk.reseed(seed);
     }
 
-    /// Starts a new run in the memory of the last one. Blueprint and observer stay the same.
+    /// Starts a new run. Blueprint and observer stay the same, and processes reuse their memory.
     pub fn reset(&mut self, setup: Setup, seed: Seed) {
-        assert!(setup.nodes > 0 && setup.nodes <= NodeIndex::COUNT_MAX);
-        self.seed = seed;
-        self.setup = setup;
-        self.now = Time::ZERO;
-        self.queue.clear();
-        self.effects.clear();
-        let kinds = (setup.nodes, P::MESSAGE_KINDS.len());
-        self.network.reset(seed, kinds, setup.links);
-        let effects = &mut self.effects;
-        let zones = (setup.nodes, P::ZONES.len());
-        self.disk.reset(seed, zones, setup.disks, |bytes| effects.recycle(bytes));
-        self.effects.trim();
-        self.commands.drain().for_each(drop);
-        self.acting = None;
-        self.stepping = None;
-        self.breakpoints.clear();
-        self.trace.clear();
+        (self.seed, self.setup, self.now) = (seed, setup, Time::ZERO);
+        self.queue = Queue::new();
+        self.network = Network::new(seed, setup.nodes, P::MESSAGE_KINDS.len(), setup.links);
+        self.disk = Disk::new(seed, setup.nodes, P::ZONES.len(), setup.disks);
+        self.commands = Slab::new();
+        self.effects = Effects::default();
+        (self.acting, self.stepping) = (None, None);
+        self.breakpoints = Breakpoints::default();
+        self.trace = Trace::default();
         self.counters = Counters::default();
         if self.panicked.take().is_some() {
             // A process that panicked may be in any state, so its memory isn't reused.
             self.nodes.clear();
         }
-        self.nodes.resize_with(setup.nodes.into(), Node::new);
-        for (node, index) in self.nodes.iter_mut().zip(NodeIndex::first(setup.nodes)) {
-            node.begin(setup.clock(seed, index));
+        self.start();
+    }
+
+    /// Lets all nodes boot at time zero.
+    fn start(&mut self) {
+        let Self { seed, setup, .. } = *self;
+        assert!(setup.nodes > 0 && setup.nodes <= NodeIndex::COUNT_MAX);
+        let mut processes = std::mem::take(&mut self.nodes).into_iter().map(|node| node.process);
+        for index in NodeIndex::first(setup.nodes) {
+            let mut node = Node::new(setup.clock(seed, index), processes.next().flatten());
             if index.number() == 0 && setup.mutation_of(index) == Some(Mutation::SlowClock) {
                 node.clock.set_skew(Time::ZERO, -SKEW_PPM_MAX);
             }
+            self.nodes.push(node);
             self.queue.push(Time::ZERO, Scheduled::Boot { node: index });
         }
         self.trace.add([seed.number(), setup.nodes.into()]);
@@ -455,14 +455,15 @@ impl<P: Process, O: Observer<P>> World<P, O> {
 }
 
 impl<P> Node<P> {
-    fn new() -> Self {
+    /// A node that is about to boot, perhaps in the memory of a `process` of the last run.
+    const fn new(clock: Clock, process: Option<P>) -> Self {
         Self {
             state: NodeState::Booting,
-            process: None,
+            process,
             undo: None,
             incarnation: Incarnation::FIRST,
             boots: 0,
-            clock: Clock::default(),
+            clock,
             wake: None,
             deadline: None,
             pauses: 0,
@@ -470,14 +471,6 @@ impl<P> Node<P> {
             step_cost: Span::ZERO,
             backlog: VecDeque::new(),
         }
-    }
-
-    /// Resets the node for the next run. The old process stays, so that its memory can be reused.
-    fn begin(&mut self, clock: Clock) {
-        let process = self.process.take();
-        let mut backlog = std::mem::take(&mut self.backlog);
-        backlog.clear();
-        *self = Self { process, clock, backlog, ..Self::new() };
     }
 
     /// Whether the node can take an input at `now`.

@@ -180,7 +180,7 @@ fn packets_held_back_over_a_restart_reach_the_next_process() {
            {"after":"2ms","do":{"crash":{"node":"n1"}},"for":"2ms"}"#,
     );
     run.run_until(&mut world, ms(3), &mut ());
-    assert_eq!((world.counters().delivered, world.network().in_flight_count()), (0, 16));
+    assert_eq!((world.counters().delivered, world.network().in_flight().count()), (0, 16));
     run.run_until(&mut world, ms(10), &mut ());
     assert_eq!(world.incarnation(NodeIndex::new(1)).number(), 1);
     assert_eq!(world.counters().delivered, 32, "each value at each node, each acknowledgement");

@@ -266,7 +266,7 @@ impl<P: Protocol> Output<'_, '_, P> {
     /// Starts a write at `offset`, in bytes. It is durable when [`Input::Written`] arrives. A crash
     /// before that keeps, loses or tears it.
     pub fn write(&mut self, token: Token, offset: u64, bytes: &[u8]) {
-        self.shell.write(token, offset, bytes, self.context);
+        self.carry_out(Effect::Write { token, zone: Zone(0), offset, bytes: bytes.to_vec() });
     }
 
     /// Writes, and waits until the bytes are durable, as code does that calls `fsync`. The effects

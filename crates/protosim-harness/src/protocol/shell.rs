@@ -73,30 +73,14 @@ impl<P: Protocol> Shell<P> {
         }
     }
 
-    pub(super) fn write(
-        &mut self,
-        token: Token,
-        offset: u64,
-        bytes: &[u8],
-        context: &mut Context<'_, Node<P>>,
-    ) {
-        let zone = Zone(0);
-        if self.is_writing {
-            let bytes = bytes.to_vec();
-            self.held.push_back(Effect::Write { token, zone, offset, bytes });
-        } else {
-            // It has a pool of buffers.
-            context.write(token, zone, offset, bytes);
-        }
-    }
-
     pub(super) fn write_and_wait(
         &mut self,
         offset: u64,
         bytes: &[u8],
         context: &mut Context<'_, Node<P>>,
     ) {
-        self.write(AWAITED, offset, bytes, context);
+        let bytes = bytes.to_vec();
+        self.carry_out(Effect::Write { token: AWAITED, zone: Zone(0), offset, bytes }, context);
         self.is_writing = true;
     }
 

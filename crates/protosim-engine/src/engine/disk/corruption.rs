@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::pages::{Pages, Pool, SECTOR_SIZE, in_sector, sector_number, sector_offset, sectors};
+use super::pages::{Pages, SECTOR_SIZE, in_sector, sector_number, sector_offset, sectors};
 use crate::engine::random::Dice;
 
 /// The actual content of a sector.
@@ -23,22 +23,17 @@ pub(super) struct CorruptSectors {
 pub(super) struct Target<'a> {
     pub(super) place: usize,
     pub(super) pages: &'a Pages,
-    pub(super) pool: &'a Pool,
 }
 
 impl Target<'_> {
     fn sector(&self, sector: usize) -> Box<[u8; SECTOR_SIZE]> {
         let mut bytes = Box::new([0; SECTOR_SIZE]);
-        self.pages.read(self.pool, sector_offset(sector), &mut bytes[..]);
+        self.pages.read(sector_offset(sector), &mut bytes[..]);
         bytes
     }
 }
 
 impl CorruptSectors {
-    pub(super) fn clear(&mut self) {
-        self.sectors.clear();
-    }
-
     #[inline]
     pub(super) fn is_empty(&self) -> bool {
         self.sectors.is_empty()

@@ -22,10 +22,6 @@ pub(super) struct FaultMask {
 }
 
 impl FaultMask {
-    pub(super) fn clear(&mut self) {
-        self.sectors.iter_mut().for_each(Vec::clear);
-    }
-
     pub(super) fn permit(&mut self, class: DiskFaultClass, sectors: Range<usize>) {
         let bits = &mut self.sectors[class as usize];
         for sector in sectors {
@@ -58,7 +54,5 @@ mod tests {
         };
         assert_eq!(allowed(&permits, DiskFaultClass::Detectable), [62, 63, 64, 65, 66]);
         assert_eq!(allowed(&permits, DiskFaultClass::Silent), [3]);
-        permits.clear();
-        assert!(allowed(&permits, DiskFaultClass::Detectable).is_empty());
     }
 }

@@ -4,7 +4,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::corruption::Target;
-use super::pages::{ReadBuffer, SECTOR_SIZE, in_sector, sector_number, sector_offset, sectors};
+use super::fault_mask::FaultMask;
+use super::pages::{
+    Pages, ReadBuffer, SECTOR_SIZE, in_sector, sector_number, sector_offset, sectors,
+};
 use super::{
     Disk, DiskFaultClass, DiskIncident, DiskIncidentKind, Late, Read, Resolution, WriteFault,
     WriteState, lane,
@@ -97,7 +100,7 @@ impl Disk {
     pub fn limit(&mut self) {
         self.is_limited = true;
         self.wipeable = crate::engine::NodeSet::EMPTY;
-        self.permits.iter_mut().for_each(super::fault_mask::FaultMask::clear);
+        self.permits.fill(FaultMask::default());
     }
 
     /// Permits faults in all sectors of these bytes.
@@ -239,7 +242,7 @@ impl Disk {
         bytes: std::ops::Range<usize>,
     ) {
         let place = self.place(node, zone);
-        let target = Target { place, pages: &self.zones[place], pool: &self.pool };
+        let target = Target { place, pages: &self.zones[place] };
         let kind = match corruption {
             Corruption::Bit => {
                 let most = (bytes.len() * 8 - 1) as u64;
@@ -299,7 +302,7 @@ impl Disk {
         }
         for place in node.index() * self.zone_count..(node.index() + 1) * self.zone_count {
             let size = sector_offset(self.zones[place].end());
-            self.zones[place].give_back(&mut self.pool);
+            self.zones[place] = Pages::default();
             self.corrupt_sectors.drop_zone(place);
             self.last[place] = LastWrites::default();
             let number = u8::try_from(place % self.zone_count).expect("zones are few");
@@ -353,10 +356,10 @@ impl Disk {
         let bytes = std::mem::take(&mut write.bytes);
         let place = self.place(node, zone);
         self.supersede(place, offset, bytes.len());
-        let target = Target { place, pages: &self.zones[place], pool: &self.pool };
+        let target = Target { place, pages: &self.zones[place] };
         self.corrupt_sectors.keep(&target, offset, bytes.len());
-        self.zones[place].write(&mut self.pool, offset, &bytes);
-        let target = Target { place, pages: &self.zones[place], pool: &self.pool };
+        self.zones[place].write(offset, &bytes);
+        let target = Target { place, pages: &self.zones[place] };
         self.corrupt_sectors.forget_equal(&target, offset, bytes.len());
         let elsewhere = match fault {
             WriteFault::Misdirected => self.elsewhere(place, offset, bytes.len(), dice),
@@ -369,7 +372,7 @@ impl Disk {
         match elsewhere {
             None => tell(offset, DiskIncidentKind::WriteLost),
             Some(there) => {
-                let target = Target { place, pages: &self.zones[place], pool: &self.pool };
+                let target = Target { place, pages: &self.zones[place] };
                 self.corrupt_sectors.misdirect(&target, there, &bytes);
                 tell(offset, DiskIncidentKind::WriteMisdirected);
                 tell(there, DiskIncidentKind::Overwritten);
@@ -491,7 +494,7 @@ impl Disk {
     ) -> Result<(), DiskError> {
         let (place, size) = (self.place(read.node, read.zone), read.size as usize);
         buffer.begin(size);
-        self.zones[place].read_into(&self.pool, read.offset, buffer);
+        self.zones[place].read_into(read.offset, buffer);
         if !self.corrupt_sectors.is_empty() {
             self.corrupt_sectors.read(place, read.offset, buffer.bytes_mut());
         }

@@ -33,7 +33,7 @@ pub(crate) use request::{Finish, Read, WriteState};
 use corruption::{CorruptSectors, Target};
 use fault_mask::FaultMask;
 use faults::LastWrites;
-use pages::{Pages, Pool, sector_count, sector_offset, sectors};
+use pages::{Pages, sector_count, sector_offset, sectors};
 
 use super::node::{NodeIndex, NodeSet};
 use super::occurrence_counter::OccurrenceCounter;
@@ -52,7 +52,6 @@ pub struct Disk {
     /// The healthy content, by node and zone.
     zones: Vec<Pages>,
     zone_count: usize,
-    pool: Pool,
     /// The actual content of corrupt sectors.
     corrupt_sectors: CorruptSectors,
     /// The last copy of each disk, if one was made.
@@ -125,73 +124,34 @@ mod lane {
     pub(super) const MISREAD_SECTOR: u64 = OTHERS + 11;
 }
 
-impl Default for Disk {
-    /// Disks for no nodes, to be set up by [`Disk::reset`].
-    fn default() -> Self {
-        Self {
-            rates: DiskRates::default(),
-            zones: Vec::new(),
-            zone_count: 0,
-            pool: Pool::default(),
-            corrupt_sectors: CorruptSectors::default(),
-            copies: Vec::new(),
-            last: Vec::new(),
-            permits: Vec::new(),
-            is_limited: false,
-            wipeable: NodeSet::EMPTY,
-            slowness: Vec::new(),
-            failing: Vec::new(),
-            healthy: NodeSet::EMPTY,
-            keyed: Keyed::new(Seed::new(0), "disk"),
-            recent: OccurrenceCounter::default(),
-            writes: Slab::new(),
-            reads: Slab::new(),
-            under_way: Vec::new(),
-            late: Vec::new(),
-            incidents: VecDeque::new(),
-        }
-    }
-}
-
 impl Disk {
-    /// Resets to empty disks. `recycle` gets the buffers of writes under way.
-    pub fn reset(
-        &mut self,
-        seed: Seed,
-        (node_count, zone_count): (u8, usize),
-        rates: DiskRates,
-        recycle: impl FnMut(Vec<u8>),
-    ) {
+    /// Empty disks for `node_count` nodes, with `zone_count` zones each.
+    #[must_use]
+    pub fn new(seed: Seed, node_count: u8, zone_count: usize, rates: DiskRates) -> Self {
         assert!(rates.crash_kept_ppm.saturating_add(rates.crash_lost_ppm) <= MILLION);
         let node_count = usize::from(node_count);
         let place_count = node_count * zone_count;
-        self.rates = rates;
-        for pages in &mut self.zones {
-            pages.give_back(&mut self.pool);
+        Self {
+            rates,
+            zones: vec![Pages::default(); place_count],
+            zone_count,
+            corrupt_sectors: CorruptSectors::default(),
+            copies: vec![None; node_count],
+            last: vec![LastWrites::default(); place_count],
+            permits: vec![FaultMask::default(); place_count],
+            is_limited: false,
+            wipeable: NodeSet::EMPTY,
+            slowness: vec![ORDINARY; place_count],
+            failing: vec![DiskFailureMode::default(); node_count],
+            healthy: NodeSet::EMPTY,
+            keyed: Keyed::new(seed, "disk"),
+            recent: OccurrenceCounter::new(2 * place_count),
+            writes: Slab::new(),
+            reads: Slab::new(),
+            under_way: vec![Vec::new(); node_count],
+            late: Vec::new(),
+            incidents: VecDeque::new(),
         }
-        self.pool.trim();
-        self.zones.resize_with(place_count, Pages::default);
-        self.zone_count = zone_count;
-        self.corrupt_sectors.clear();
-        self.copies.clear();
-        self.copies.resize(node_count, None);
-        self.last.clear();
-        self.last.resize(place_count, LastWrites::default());
-        self.permits.resize_with(place_count, FaultMask::default);
-        self.is_limited = false;
-        self.slowness.clear();
-        self.slowness.resize(place_count, ORDINARY);
-        self.failing.clear();
-        self.failing.resize(node_count, DiskFailureMode::default());
-        self.healthy = NodeSet::EMPTY;
-        self.keyed = Keyed::new(seed, "disk");
-        self.recent.reset(2 * place_count);
-        self.writes.drain().map(|write| write.bytes).for_each(recycle);
-        self.reads.drain().for_each(drop);
-        self.under_way.iter_mut().for_each(Vec::clear);
-        self.under_way.resize_with(node_count, Vec::new);
-        self.late.clear();
-        self.incidents.clear();
     }
 
     /// Draws the outcomes of later requests from another seed.
@@ -205,7 +165,7 @@ impl Disk {
     }
 
     fn read_place(&self, place: usize, offset: u64, bytes: &mut [u8]) {
-        self.zones[place].read(&self.pool, offset, bytes);
+        self.zones[place].read(offset, bytes);
         if !self.corrupt_sectors.is_empty() {
             self.corrupt_sectors.read(place, offset, bytes);
         }
@@ -213,7 +173,7 @@ impl Disk {
 
     /// Reads the bytes that a disk without faults would hold.
     pub fn read_pristine(&self, node: NodeIndex, zone: Zone, offset: u64, bytes: &mut [u8]) {
-        self.zones[self.place(node, zone)].read(&self.pool, offset, bytes);
+        self.zones[self.place(node, zone)].read(offset, bytes);
     }
 
     /// Whether any of these bytes is in a corrupt sector.
@@ -239,9 +199,7 @@ impl Disk {
     /// Loses all durable bytes of a disk.
     pub(crate) fn forget(&mut self, node: NodeIndex) {
         let first = node.index() * self.zone_count;
-        for pages in &mut self.zones[first..first + self.zone_count] {
-            pages.give_back(&mut self.pool);
-        }
+        self.zones[first..first + self.zone_count].fill(Pages::default());
     }
 
     /// Makes a copy of the durable bytes of a disk, as they would be without faults.
@@ -257,7 +215,7 @@ impl Disk {
                     end += 1;
                 }
                 let mut bytes = vec![0; (end - first) * SECTOR_SIZE];
-                pages.read(&self.pool, sector_offset(first), &mut bytes);
+                pages.read(sector_offset(first), &mut bytes);
                 content.push((Zone(number), sector_offset(first), bytes));
             }
         }
@@ -322,9 +280,9 @@ impl Disk {
         if !self.late.is_empty() {
             self.supersede(place, offset, bytes.len());
         }
-        self.zones[place].write(&mut self.pool, offset, bytes);
+        self.zones[place].write(offset, bytes);
         if !self.corrupt_sectors.is_empty() {
-            let target = Target { place, pages: &self.zones[place], pool: &self.pool };
+            let target = Target { place, pages: &self.zones[place] };
             self.corrupt_sectors.written(&target, offset, bytes);
         }
     }

@@ -40,13 +40,6 @@ pub(super) const fn sector_offset(sector: usize) -> u64 {
     (sector * SECTOR_SIZE) as u64
 }
 
-/// A pool of pages for all disks, reused in later runs.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Pool {
-    pages: Vec<Page>,
-    free: Vec<u32>,
-}
-
 /// The beginning of a page, which zeros follow. Most records are much shorter than a sector, so
 /// this saves memory and copying.
 #[derive(Clone, Debug, Default)]
@@ -78,33 +71,6 @@ fn without_padding(mut bytes: &[u8]) -> &[u8] {
         bytes = rest;
     }
     bytes
-}
-
-/// The memory of pages that the next run keeps, in bytes.
-const POOL_KEPT: usize = 32 << 20;
-
-impl Pool {
-    /// Frees memory that most runs don't need. No page may be in use.
-    pub(super) fn trim(&mut self) {
-        assert_eq!(self.free.len(), self.pages.len());
-        let mut kept = 0;
-        for page in &mut self.pages {
-            kept += page.0.capacity();
-            if kept > POOL_KEPT {
-                page.0 = Vec::new();
-            }
-        }
-    }
-
-    fn page(&mut self) -> u32 {
-        if let Some(page) = self.free.pop() {
-            self.pages[page as usize].0.clear();
-            page
-        } else {
-            self.pages.push(Page::default());
-            u32::try_from(self.pages.len() - 1).expect("simulated disks are small")
-        }
-    }
 }
 
 /// A reusable buffer for reads. It is zero outside the bytes read, and only used parts are cleared.
@@ -142,13 +108,13 @@ impl ReadBuffer {
 /// The pages of a zone, without those that were never written.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Pages {
-    pages: Vec<Option<std::num::NonZeroU32>>,
+    pages: Vec<Option<Page>>,
 }
 
 impl Pages {
-    pub(super) fn read(&self, pool: &Pool, offset: u64, bytes: &mut [u8]) {
+    pub(super) fn read(&self, offset: u64, bytes: &mut [u8]) {
         for part in sectors(offset, bytes.len()) {
-            let written = self.written(pool, offset + part.start as u64, part.len());
+            let written = self.written(offset + part.start as u64, part.len());
             let (target, rest) = bytes[part].split_at_mut(written.len());
             target.copy_from_slice(written);
             rest.fill(0);
@@ -156,9 +122,9 @@ impl Pages {
     }
 
     /// As [`Self::read`] into an empty buffer. It copies only written bytes.
-    pub(super) fn read_into(&self, pool: &Pool, offset: u64, buffer: &mut ReadBuffer) {
+    pub(super) fn read_into(&self, offset: u64, buffer: &mut ReadBuffer) {
         for part in sectors(offset, buffer.size) {
-            let written = self.written(pool, offset + part.start as u64, part.len());
+            let written = self.written(offset + part.start as u64, part.len());
             if !written.is_empty() {
                 let end = part.start + written.len();
                 buffer.bytes[part.start..end].copy_from_slice(written);
@@ -168,24 +134,20 @@ impl Pages {
     }
 
     /// The written bytes of a part of one sector. Zeros follow.
-    fn written<'a>(&self, pool: &'a Pool, at: u64, size: usize) -> &'a [u8] {
-        let page = self.pages.get(sector_number(at)).copied().flatten();
-        page.map_or(&[], |page| pool.pages[page.get() as usize - 1].written(in_sector(at), size))
+    fn written(&self, at: u64, size: usize) -> &[u8] {
+        let page = self.pages.get(sector_number(at)).and_then(Option::as_ref);
+        page.map_or(&[], |page| page.written(in_sector(at), size))
     }
 
-    pub(super) fn write(&mut self, pool: &mut Pool, offset: u64, bytes: &[u8]) {
+    pub(super) fn write(&mut self, offset: u64, bytes: &[u8]) {
         for part in sectors(offset, bytes.len()) {
             let at = offset + part.start as u64;
-            let source = &bytes[part];
             let sector = sector_number(at);
             assert!(sector < ZONE_SECTORS_MAX);
             if sector >= self.pages.len() {
                 self.pages.resize(sector + 1, None);
             }
-            let page = *self.pages[sector].get_or_insert_with(|| {
-                std::num::NonZeroU32::new(pool.page() + 1).expect("a number plus one is not zero")
-            });
-            pool.pages[page.get() as usize - 1].write(in_sector(at), source);
+            self.pages[sector].get_or_insert_default().write(in_sector(at), &bytes[part]);
         }
     }
 
@@ -196,11 +158,7 @@ impl Pages {
 
     /// Whether the sector was ever written.
     pub(super) fn is_written(&self, sector: usize) -> bool {
-        self.pages.get(sector).copied().flatten().is_some()
-    }
-
-    pub(super) fn give_back(&mut self, pool: &mut Pool) {
-        pool.free.extend(self.pages.drain(..).flatten().map(|page| page.get() - 1));
+        self.pages.get(sector).is_some_and(Option::is_some)
     }
 }
 
@@ -209,34 +167,32 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reused_page_is_clean() {
-        let (mut pool, mut pages) = (Pool::default(), Pages::default());
-        pages.write(&mut pool, 0, &[7; SECTOR_SIZE]);
-        pages.give_back(&mut pool);
-        pages.write(&mut pool, 100, &[1, 2]);
+    fn bytes_that_were_never_written_are_zero() {
+        let mut pages = Pages::default();
+        pages.write(100, &[1, 2]);
         let mut expected = [0; 2 * SECTOR_SIZE];
         expected[100..102].copy_from_slice(&[1, 2]);
         let mut read = [9; 2 * SECTOR_SIZE];
-        pages.read(&pool, 0, &mut read);
+        pages.read(0, &mut read);
         assert_eq!(read, expected);
         // A write beyond the end of a page leaves zeros in between.
-        pages.write(&mut pool, 4_000, &[3]);
+        pages.write(4_000, &[3]);
         expected[4_000] = 3;
-        pages.read(&pool, 0, &mut read);
+        pages.read(0, &mut read);
         assert_eq!(read, expected);
-        assert_eq!(pool.pages.len(), 1);
+        assert_eq!(pages.end(), 1);
     }
 
     #[test]
     fn reused_read_buffer_is_clean() {
-        let (mut pool, mut pages) = (Pool::default(), Pages::default());
-        pages.write(&mut pool, 5_000, &[7; 10]);
+        let mut pages = Pages::default();
+        pages.write(5_000, &[7; 10]);
         let mut buffer = ReadBuffer::default();
         for (offset, size) in [(4_096, 4_096), (0, 8_192), (5_005, 3), (0, 100), (904, 8_192)] {
             let mut plain = vec![9; size];
-            pages.read(&pool, offset, &mut plain);
+            pages.read(offset, &mut plain);
             buffer.begin(size);
-            pages.read_into(&pool, offset, &mut buffer);
+            pages.read_into(offset, &mut buffer);
             assert_eq!(buffer.bytes(), plain);
             if size == 100 {
                 buffer.bytes_mut().fill(9);

@@ -8,9 +8,7 @@ const NODE: NodeIndex = NodeIndex::new(0);
 const ZONE: Zone = Zone(1);
 
 fn disk(seed: u64, rates: DiskRates) -> Disk {
-    let mut disk = Disk::default();
-    disk.reset(Seed::new(seed), (2, 2), rates, drop);
-    disk
+    Disk::new(Seed::new(seed), 2, 2, rates)
 }
 
 fn write(offset: u64, bytes: Vec<u8>) -> Write {
@@ -33,8 +31,6 @@ fn write_becomes_visible_at_its_completion() {
     let seen = contents(&disk, 0, 10_000);
     assert!((0..10_000).all(|place| seen[place] == u8::from((4_000..9_000).contains(&place))));
     assert_eq!(disk.writes_under_way(NODE).len(), 0);
-    disk.reset(Seed::new(2), (2, 2), DiskRates::default(), drop);
-    assert!(contents(&disk, 0, 10_000).iter().all(|byte| *byte == 0), "pages come back clean");
 }
 
 /// Each sector is entirely old or entirely new. Over many seeds the write is kept, lost and torn.
