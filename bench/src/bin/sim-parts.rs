@@ -17,7 +17,7 @@ const PARTS: [(&str, &str); 22] = [
     ("engine/network.rs", "network"),
     ("engine/recent.rs", "network"),
     ("engine/decided.rs", "network"),
-    ("engine/slab.rs", "network"),
+    ("/slab-", "network"),
     ("engine/random.rs", "network"),
     ("engine/trace.rs", "trace hash"),
     ("engine/disk/", "disks"),

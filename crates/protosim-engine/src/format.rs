@@ -129,8 +129,7 @@ pub fn fault(fault: &Fault, struck: NodeSet, names: NodeNames) -> String {
 /// A moment in seconds, to the microsecond.
 #[must_use]
 pub fn time(time: Time) -> String {
-    let us = time.as_ns() / 1_000;
-    format!("{}.{:06}s", us / 1_000_000, us % 1_000_000)
+    time.to_string()
 }
 
 /// A span of virtual time, to the millisecond, or to the microsecond below 100 ms.

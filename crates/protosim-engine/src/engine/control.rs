@@ -55,7 +55,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         }
         while let Some((slot, resolution)) = self.disk.resolve_next(self.now, node) {
             self.counters.writes_resolved += 1;
-            let write = self.disk.writes.get(slot);
+            let write = &self.disk.writes[slot];
             let (new, old) = match resolution {
                 Resolution::Kept => (1, 0),
                 Resolution::Lost | Resolution::Late => (0, 1),
@@ -76,10 +76,10 @@ impl<P: Process, O: Observer<P>> World<P, O> {
             Scheduled::Arrive { packet } | Scheduled::Deliver { packet } => {
                 self.drop_packet(packet, Dropped::NodeDown);
             }
-            Scheduled::Written { write } => drop(self.disk.writes.take(write)),
-            Scheduled::Read { read } => drop(self.disk.reads.take(read)),
+            Scheduled::Written { write } => drop(self.disk.writes.remove(write)),
+            Scheduled::Read { read } => drop(self.disk.reads.remove(read)),
             Scheduled::Command { command, .. } => {
-                self.commands.take(command);
+                self.commands.remove(command);
                 self.counters.commands_dropped += 1;
             }
             Scheduled::Drain { .. }
@@ -272,7 +272,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         self.network.lift(fault, |packet, latency| {
             let time = now.plus(latency).plus(Span::from_ns(place));
             place += 1;
-            trace.add([tag::RELEASED.into(), packet.into(), time.as_ns()]);
+            trace.add([tag::RELEASED.into(), packet as u64, time.as_ns()]);
             queue.push(time, Scheduled::Arrive { packet });
         })
     }
@@ -292,10 +292,10 @@ impl<P: Process, O: Observer<P>> World<P, O> {
 
     /// The node that has begun each packet, read and write under way, and a name for it.
     pub(crate) fn under_way(&self) -> impl Iterator<Item = (NodeIndex, &'static str)> {
-        let packets = self.network.packets.iter().map(|packet| packet.name);
+        let packets = self.network.packets.iter().map(|(_, packet)| packet.name);
         let packets = packets.map(|name| (name.from, P::MESSAGE_KINDS[usize::from(name.kind)]));
-        let reads = self.disk.reads.iter().map(|read| (read.node, "read"));
-        packets.chain(reads).chain(self.disk.writes.iter().map(|write| (write.node, "write")))
+        let reads = self.disk.reads.iter().map(|(_, read)| (read.node, "read"));
+        packets.chain(reads).chain(self.disk.writes.iter().map(|(_, write)| (write.node, "write")))
     }
 
     /// The seed of the run.

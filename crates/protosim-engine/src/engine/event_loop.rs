@@ -84,8 +84,8 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         }
     }
 
-    fn arrive(&mut self, slot: u32) {
-        let name = self.network.packets.get(slot).name;
+    fn arrive(&mut self, slot: usize) {
+        let name = self.network.packets[slot].name;
         if self.network.is_delayed(&name) {
             self.network.hold(slot);
         } else if name.from != name.to && self.network.is_cut(name.from, name.to) {
@@ -95,8 +95,8 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         }
     }
 
-    pub(super) fn drop_packet(&mut self, slot: u32, reason: Dropped) {
-        let packet = self.network.packets.take(slot);
+    pub(super) fn drop_packet(&mut self, slot: usize, reason: Dropped) {
+        let packet = self.network.packets.remove(slot);
         self.note_dropped(&packet, reason);
     }
 
@@ -116,15 +116,15 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         self.trace.add([ends | u64::from(name.nth) << 32, packet.digest, more ^ copied]);
     }
 
-    fn deliver(&mut self, slot: u32) {
-        let to = self.network.packets.get(slot).name.to;
+    fn deliver(&mut self, slot: usize) {
+        let to = self.network.packets[slot].name.to;
         if self.nodes[to.index()].state != NodeState::Up {
             return self.drop_packet(slot, Dropped::NodeDown);
         }
         if self.must_wait(to, Scheduled::Deliver { packet: slot }) {
             return;
         }
-        let packet = self.network.packets.take(slot);
+        let packet = self.network.packets.remove(slot);
         self.counters.delivered += 1;
         self.trace_packet(tag::DELIVERED, &packet, self.now.as_ns());
         self.observer.packet_delivered(self.now, &packet);
@@ -151,21 +151,21 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         }
     }
 
-    fn written(&mut self, slot: u32) {
+    fn written(&mut self, slot: usize) {
         let undo = self.undo_of(slot);
         let finish = self.disk.finish_write(self.now, slot);
         if let Finish::NotYet(time) = finish {
-            let write = self.disk.writes.get(slot);
+            let write = &self.disk.writes[slot];
             self.count_hung(write.node, write.zone, write.due);
             self.queue.push(time, Scheduled::Written { write: slot });
             return;
         }
         if let (Some(undo), Finish::Durable) = (undo, finish) {
-            let node = self.disk.writes.get(slot).node;
+            let node = self.disk.writes[slot].node;
             self.nodes[node.index()].undo = Some(undo);
         }
         self.write_finished(slot, finish);
-        let write = self.disk.writes.get(slot);
+        let write = &self.disk.writes[slot];
         let (node, incarnation) = (write.node, write.incarnation);
         let state = write.state();
         if self.is_live(node, incarnation)
@@ -173,7 +173,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         {
             return;
         }
-        let write = self.disk.writes.take(slot);
+        let write = self.disk.writes.remove(slot);
         if let WriteState::Done(result) = state
             && self.is_live(node, incarnation)
             && self.setup.mutation_of(node) != Some(Mutation::DurableTooEarly)
@@ -184,8 +184,8 @@ impl<P: Process, O: Observer<P>> World<P, O> {
 
     /// Reports a write that is still under way. Its completion comes later and frees the slot.
     #[cold]
-    fn written_early(&mut self, slot: u32) {
-        let Write { node, incarnation, token, .. } = *self.disk.writes.get(slot);
+    fn written_early(&mut self, slot: usize) {
+        let Write { node, incarnation, token, .. } = self.disk.writes[slot];
         if self.is_live(node, incarnation)
             && !self.must_wait(node, Scheduled::WrittenEarly { write: slot })
         {
@@ -194,9 +194,9 @@ impl<P: Process, O: Observer<P>> World<P, O> {
     }
 
     /// How to undo a write that is about to complete, if the server loses its last one on purpose.
-    fn undo_of(&self, slot: u32) -> Option<Undo> {
+    fn undo_of(&self, slot: usize) -> Option<Undo> {
         self.setup.mutation?;
-        let write = self.disk.writes.get(slot);
+        let write = &self.disk.writes[slot];
         if self.setup.mutation_of(write.node) != Some(Mutation::LastWriteLost) {
             return None;
         }
@@ -223,8 +223,8 @@ impl<P: Process, O: Observer<P>> World<P, O> {
     }
 
     /// Records the result of a write.
-    fn write_finished(&mut self, slot: u32, finish: Finish) {
-        let write = self.disk.writes.get(slot);
+    fn write_finished(&mut self, slot: usize, finish: Finish) {
+        let write = &self.disk.writes[slot];
         let (node, zone) = (write.node, write.zone);
         let words = [self.now.as_ns(), write.offset];
         match finish {
@@ -261,11 +261,11 @@ impl<P: Process, O: Observer<P>> World<P, O> {
     }
 
     #[inline(never)]
-    fn read(&mut self, slot: u32) {
-        let read = self.disk.reads.get(slot);
+    fn read(&mut self, slot: usize) {
+        let read = &self.disk.reads[slot];
         let node = read.node;
         if !self.is_live(node, read.incarnation) {
-            self.disk.reads.take(slot);
+            self.disk.reads.remove(slot);
             return;
         }
         if let Some(time) = self.disk.next_look_at_read(self.now, slot) {
@@ -276,7 +276,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         if self.must_wait(node, Scheduled::Read { read: slot }) {
             return;
         }
-        let read = self.disk.reads.take(slot);
+        let read = self.disk.reads.remove(slot);
         let mut buffer = std::mem::take(&mut self.read_buffer);
         let result = self.disk.finish_read(&read, &mut buffer);
         let words = [self.now.as_ns(), digest(buffer.bytes())];
@@ -307,11 +307,11 @@ impl<P: Process, O: Observer<P>> World<P, O> {
     }
 
     #[inline(never)]
-    fn command_arrives(&mut self, node: NodeIndex, slot: u32) {
+    fn command_arrives(&mut self, node: NodeIndex, slot: usize) {
         if self.must_wait(node, Scheduled::Command { node, command: slot }) {
             return;
         }
-        let command = self.commands.take(slot);
+        let command = self.commands.remove(slot);
         if self.nodes[node.index()].state == NodeState::Up {
             self.trace.add(node_words(tag::COMMAND, node, 0, [self.now.as_ns(), 0]));
             self.step(node, Input::Command(command));
@@ -490,7 +490,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
             self.queue.push(self.now, Scheduled::WrittenEarly { write: slot });
         }
         self.queue.push(self.now.plus(delay), Scheduled::Written { write: slot });
-        self.observer.write_started(self.now, self.disk.writes.get(slot), &self.disk);
+        self.observer.write_started(self.now, &self.disk.writes[slot], &self.disk);
         self.see(WorldEvent::WriteStarted, place.0.0, (node, None), None);
     }
 

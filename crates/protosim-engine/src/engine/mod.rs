@@ -17,7 +17,6 @@ pub mod process;
 pub(crate) mod pulse;
 pub mod queue;
 pub mod random;
-mod slab;
 #[cfg(test)]
 mod tests;
 pub mod time;

@@ -7,7 +7,6 @@
 //! All sampling uses integer code in this file, so no library update can change a value.
 
 use std::convert::Infallible;
-use std::fmt;
 use std::str::FromStr;
 
 use rand_chacha::ChaCha8Rng;
@@ -57,16 +56,9 @@ impl Seed {
 }
 
 /// Invalid text for a seed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("a seed is a number such as 42 or 0x2a, below 2^64")]
 pub struct NoSeed;
-
-impl fmt::Display for NoSeed {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("a seed is a number such as 42 or 0x2a, below 2^64")
-    }
-}
-
-impl std::error::Error for NoSeed {}
 
 /// Reads a decimal number, or a hexadecimal one after `0x`.
 impl FromStr for Seed {
@@ -104,8 +96,7 @@ impl Stream {
         // Lemire's method: the high half of the product is the sample. The low half identifies the
         // few biased draws.
         loop {
-            let product = u128::from(self.bits()) * u128::from(bound);
-            let [high, low] = halves(product);
+            let (low, high) = self.bits().carrying_mul(bound, 0);
             if low >= bound || low >= bound.wrapping_neg() % bound {
                 return high;
             }
@@ -202,14 +193,6 @@ impl TryRng for Stream {
     }
 }
 
-#[inline]
-fn halves(product: u128) -> [u64; 2] {
-    let bytes = product.to_be_bytes();
-    let (high, low) = bytes.split_at(8);
-    [high, low]
-        .map(|half| u64::from_be_bytes(half.try_into().expect("half of sixteen bytes is eight")))
-}
-
 /// A keyed hash that gives each packet or disk request its [`Dice`].
 #[derive(Clone, Copy, Debug)]
 pub struct Keyed {
@@ -272,7 +255,9 @@ impl Dice {
     #[must_use]
     #[inline]
     pub fn up_to(self, lane: u64, most: u64) -> u64 {
-        halves(u128::from(self.lane(lane)) * (u128::from(most) + 1))[0]
+        // The high half of `bits * (most + 1)`.
+        let bits = self.lane(lane);
+        bits.carrying_mul(most, bits).1
     }
 }
 

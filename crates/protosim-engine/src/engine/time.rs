@@ -65,6 +65,14 @@ macro_rules! moment {
                 Span(self.0.saturating_sub(earlier.0))
             }
         }
+
+        /// Seconds with microseconds, rounded down.
+        impl fmt::Display for $name {
+            fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+                let us = self.0 / 1_000;
+                write!(formatter, "{}.{:06}s", us / 1_000_000, us % 1_000_000)
+            }
+        }
     };
 }
 
@@ -159,32 +167,12 @@ impl Span {
     }
 }
 
-/// Writes `ns` with the largest unit that keeps it exact.
-fn write_exact(formatter: &mut fmt::Formatter<'_>, ns: u64) -> fmt::Result {
-    let (unit, name) = UNITS
-        .into_iter()
-        .find(|(unit, _)| ns != 0 && ns.is_multiple_of(*unit))
-        .unwrap_or((1, "ns"));
-    write!(formatter, "{}{name}", ns / unit)
-}
-
 const UNITS: [(u64, &str); 4] = [(1_000_000_000, "s"), (1_000_000, "ms"), (1_000, "us"), (1, "ns")];
 
 /// Invalid text for a [`Span`].
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("invalid duration `{0}`: use a number and a unit, such as 250ms or 1.25s")]
 pub struct SpanError(String);
-
-impl fmt::Display for SpanError {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            formatter,
-            "invalid duration `{}`: use a number and a unit, such as 250ms or 1.25s",
-            self.0
-        )
-    }
-}
-
-impl core::error::Error for SpanError {}
 
 impl FromStr for Span {
     type Err = SpanError;
@@ -206,9 +194,12 @@ impl FromStr for Span {
     }
 }
 
+/// With the largest unit that keeps it exact.
 impl fmt::Display for Span {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write_exact(formatter, self.0)
+        let is_exact = |(unit, _): &(u64, &str)| self.0 != 0 && self.0.is_multiple_of(*unit);
+        let (unit, name) = UNITS.into_iter().find(is_exact).unwrap_or((1, "ns"));
+        write!(formatter, "{}{name}", self.0 / unit)
     }
 }
 
@@ -275,25 +266,6 @@ impl Serialize for Time {
 impl<'de> Deserialize<'de> for Time {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         Ok(Self(Span::deserialize(deserializer)?.0))
-    }
-}
-
-/// Seconds with microseconds, rounded down.
-impl fmt::Display for Time {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{}.{:06}s", self.0 / 1_000_000_000, self.0 % 1_000_000_000 / 1_000)
-    }
-}
-
-impl fmt::Display for LocalTime {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        Time(self.0).fmt(formatter)
-    }
-}
-
-impl fmt::Display for WallTime {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        Time(self.0).fmt(formatter)
     }
 }
 

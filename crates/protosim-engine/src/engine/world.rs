@@ -10,6 +10,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 
 use serde::Serialize;
+use slab::Slab;
 
 use super::breakpoint::{BreakpointHit, BreakpointId, Breakpoints, Pattern};
 use super::clock::{Clock, ORIGIN, SKEW_PPM_MAX};
@@ -22,7 +23,6 @@ use super::process::{Effects, Process, Zone};
 use super::pulse::Pulse;
 use super::queue::Queue;
 use super::random::{Keyed, Seed};
-use super::slab::Slab;
 use super::time::{LocalTime, Span, Time};
 use super::trace::Trace;
 
@@ -170,19 +170,19 @@ pub struct Counters {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Scheduled {
     /// A packet reaches its node.
-    Arrive { packet: u32 },
+    Arrive { packet: usize },
     /// A process takes a packet that has reached its node.
-    Deliver { packet: u32 },
+    Deliver { packet: usize },
     /// A write completes.
-    Written { write: u32 },
+    Written { write: usize },
     /// A write that has just started is reported, for [`Mutation::DurableTooEarly`].
-    WrittenEarly { write: u32 },
+    WrittenEarly { write: usize },
     /// A read completes.
-    Read { read: u32 },
+    Read { read: usize },
     /// A deadline may be due.
     Wake { node: NodeIndex },
     /// A command reaches its node.
-    Command { node: NodeIndex, command: u32 },
+    Command { node: NodeIndex, command: usize },
     /// A process learns that it will stop soon.
     Drain { node: NodeIndex },
     /// A process boots.

@@ -1,16 +1,14 @@
 //! Finds the line and the column of a value in JSON text, from its path of fields and items.
 
-use std::fmt;
+use serde::de::{DeserializeOwned, IgnoredAny};
 
 /// A segment of a path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Segment {
-    /// A field of an object.
+    /// A field of an object, or the variant of an enum. A variant without content is a plain string.
     Field(String),
     /// An item of a list.
     Item(usize),
-    /// The field that names the variant of an enum. A variant without content is a plain string.
-    Variant(String),
 }
 
 /// The path from the whole text to a value.
@@ -30,12 +28,6 @@ impl Path {
         self.with(Segment::Item(place))
     }
 
-    /// The path of a variant of this enum.
-    #[must_use]
-    pub fn variant(&self, name: &str) -> Self {
-        self.with(Segment::Variant(name.to_owned()))
-    }
-
     fn with(&self, segment: Segment) -> Self {
         let mut path = self.clone();
         path.0.push(segment);
@@ -49,8 +41,9 @@ impl From<&serde_path_to_error::Path> for Path {
         use serde_path_to_error::Segment as Tracked;
         let segment = |segment: &Tracked| match segment {
             Tracked::Seq { index } => Some(Segment::Item(*index)),
-            Tracked::Map { key } => Some(Segment::Field(key.clone())),
-            Tracked::Enum { variant } => Some(Segment::Variant(variant.clone())),
+            Tracked::Map { key } | Tracked::Enum { variant: key } => {
+                Some(Segment::Field(key.clone()))
+            }
             Tracked::Unknown => None,
         };
         Self(path.iter().map_while(segment).collect())
@@ -87,12 +80,6 @@ impl Place {
     }
 }
 
-impl fmt::Display for Place {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{}:{}", self.line, self.column)
-    }
-}
-
 /// The place of the value at `path`, or of the last value on the way to it that exists.
 pub fn locate(text: &str, path: &Path, part: Part) -> Place {
     let mut scanner = Scanner { text, offset: 0 };
@@ -102,7 +89,7 @@ pub fn locate(text: &str, path: &Path, part: Part) -> Place {
         let is_last = depth + 1 == path.0.len();
         let entered = match segment {
             Segment::Item(place) => scanner.enter_item(*place).map(|()| scanner.offset),
-            Segment::Field(name) | Segment::Variant(name) => {
+            Segment::Field(name) => {
                 let nth = if is_last && part == Part::SecondName { 2 } else { 1 };
                 scanner.enter_field(name, nth)
             }
@@ -123,7 +110,7 @@ struct Scanner<'a> {
     offset: usize,
 }
 
-impl<'a> Scanner<'a> {
+impl Scanner<'_> {
     fn peek(&self) -> Option<u8> {
         self.text.as_bytes().get(self.offset).copied()
     }
@@ -146,7 +133,7 @@ impl<'a> Scanner<'a> {
     fn enter_item(&mut self, place: usize) -> Option<()> {
         self.pass(b'[')?;
         for _ in 0..place {
-            self.skip_value()?;
+            self.read::<IgnoredAny>()?;
             self.pass(b',')?;
         }
         self.peek().map(drop)
@@ -155,24 +142,18 @@ impl<'a> Scanner<'a> {
     /// Enters the value of the field `name`, and returns the offset of the name. Of several fields
     /// with that name it takes the `nth`, or the last one.
     fn enter_field(&mut self, name: &str, nth: usize) -> Option<usize> {
-        if self.peek() != Some(b'{') {
-            return None;
-        }
         let (mut found, mut count) = (None, 0);
         let mut inside = *self;
         inside.pass(b'{')?;
-        while count < nth {
-            let at = inside.offset;
-            let Some(key) = inside.string() else { break };
-            inside.skip_space();
-            if inside.pass(b':').is_none() {
-                break;
-            }
+        while count < nth
+            && let (at, Some(key)) = (inside.offset, inside.read::<String>())
+            && inside.pass(b':').is_some()
+        {
             if key == name {
                 found = Some((at, inside));
                 count += 1;
             }
-            if inside.skip_value().is_none() || inside.pass(b',').is_none() {
+            if inside.read::<IgnoredAny>().is_none() || inside.pass(b',').is_none() {
                 break;
             }
         }
@@ -181,60 +162,13 @@ impl<'a> Scanner<'a> {
         Some(at)
     }
 
-    /// Skips a string and returns its content.
-    fn string(&mut self) -> Option<String> {
-        let start = self.offset;
-        self.skip_string()?;
-        serde_json::from_str(&self.text[start..self.offset]).ok()
-    }
-
-    fn skip_string(&mut self) -> Option<()> {
-        if self.peek() != Some(b'"') {
-            return None;
-        }
-        self.offset += 1;
-        loop {
-            match self.peek()? {
-                b'"' => break,
-                b'\\' => self.offset += 2,
-                _ => self.offset += 1,
-            }
-        }
-        self.offset += 1;
-        Some(())
-    }
-
-    /// Skips a value and the white space behind it.
-    fn skip_value(&mut self) -> Option<()> {
-        let mut depth = 0_u32;
-        loop {
-            match self.peek()? {
-                b'"' => self.skip_string()?,
-                b'{' | b'[' => {
-                    depth += 1;
-                    self.offset += 1;
-                }
-                b'}' | b']' => {
-                    depth = depth.checked_sub(1)?;
-                    self.offset += 1;
-                }
-                b',' | b':' => self.offset += 1,
-                byte if byte.is_ascii_whitespace() => self.offset += 1,
-                _ => self.skip_word(),
-            }
-            if depth == 0 {
-                self.skip_space();
-                return Some(());
-            }
-        }
-    }
-
-    /// Skips a number, `true`, `false` or `null`.
-    fn skip_word(&mut self) {
-        let ends = |byte: u8| b"{}[],:\"".contains(&byte) || byte.is_ascii_whitespace();
-        while self.peek().is_some_and(|byte| !ends(byte)) {
-            self.offset += 1;
-        }
+    /// Reads a value, and skips the white space behind it.
+    fn read<T: DeserializeOwned>(&mut self) -> Option<T> {
+        let mut values = serde_json::Deserializer::from_str(&self.text[self.offset..]).into_iter();
+        let value = values.next()?.ok()?;
+        self.offset += values.byte_offset();
+        self.skip_space();
+        Some(value)
     }
 }
 
@@ -282,7 +216,7 @@ mod tests {
         assert_eq!(at(&root.field("a").item(1).field("x"), Part::Name), (2, 12));
         assert_eq!(at(&root.field("a").item(9), Part::Value), (2, 8));
         // A variant without content is located at its name.
-        let named = root.field("é").field("kind").with(Segment::Variant("é".to_owned()));
+        let named = root.field("é").field("kind").field("é");
         assert_eq!(at(&named, Part::Name), (3, 18));
     }
 

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use protosim_engine::engine::process::{self, Context, MessageInfo, Process};
 use protosim_engine::engine::{Boot, LocalTime, Mutation, Seed, Span};
 use protosim_engine::faults::plan::REPORTED;
-use xxhash_rust::xxh3::{Xxh3, xxh3_64};
+use smallvec::SmallVec;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::client::{Client, Work};
 use super::connection::Segment;
@@ -398,52 +399,25 @@ fn name_of<P: Protocol>(input: &Input<'_, P>) -> &'static str {
 
 /// A hash that is the same on every machine and in every build.
 pub(super) fn stable_hash<T: Hash + ?Sized>(value: &T) -> u64 {
-    let mut hasher = StableHasher { last: [0; SHORT], filled: 0, earlier: None };
+    let mut hasher = StableHasher(SmallVec::new());
     value.hash(&mut hasher);
     hasher.finish()
 }
 
-/// Values up to this number of bytes are hashed at once, without the large state of a stream.
-const SHORT: usize = 240;
+/// Values up to this number of bytes are hashed without an allocation.
+const SHORT: usize = 256;
 
 /// Feeds integers in one byte order and one size to the hash.
-struct StableHasher {
-    last: [u8; SHORT],
-    /// The number of bytes in `last`.
-    filled: usize,
-    /// The bytes before, of a long value.
-    earlier: Option<Box<Xxh3>>,
-}
-
-impl StableHasher {
-    #[cold]
-    fn write_long(&mut self, bytes: &[u8]) {
-        let earlier = self.earlier.get_or_insert_with(Box::default);
-        earlier.update(&self.last[..self.filled]);
-        earlier.update(bytes);
-        self.filled = 0;
-    }
-}
+struct StableHasher(SmallVec<[u8; SHORT]>);
 
 impl Hasher for StableHasher {
     fn finish(&self) -> u64 {
-        let last = &self.last[..self.filled];
-        let Some(earlier) = &self.earlier else { return xxh3_64(last) };
-        let mut hash = earlier.clone();
-        hash.update(last);
-        hash.digest()
+        xxh3_64(&self.0)
     }
 
     #[inline]
     fn write(&mut self, bytes: &[u8]) {
-        let end = self.filled + bytes.len();
-        match self.last.get_mut(self.filled..end) {
-            Some(free) => {
-                free.copy_from_slice(bytes);
-                self.filled = end;
-            }
-            None => self.write_long(bytes),
-        }
+        self.0.extend_from_slice(bytes);
     }
 
     fn write_u16(&mut self, number: u16) {

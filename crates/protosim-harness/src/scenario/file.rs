@@ -1,24 +1,23 @@
 //! Reads and writes scenario files. Unknown fields are errors, and every error has a line and a
 //! column.
 
-use std::fmt;
 use std::fs;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use protosim_engine::names::NodeNames;
 use protosim_engine::scenario::check::problems;
-use protosim_engine::scenario::source_location::{self, Part, Place};
+use protosim_engine::scenario::source_location::{self, Part, Place, locate};
 use protosim_engine::scenario::untyped::{HasNodes, HasSelectors, Sections};
 use protosim_engine::scenario::{FORMAT, Scenario};
 use protosim_engine::system::System;
 use serde::{Deserialize, Serialize};
-use serde_json::error::Category;
 
 /// Why a scenario could not be read or written.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum FileError {
     /// The file system refused.
+    #[error("{path}: {error}")]
     Io {
         /// The file.
         path: PathBuf,
@@ -26,6 +25,7 @@ pub enum FileError {
         error: io::Error,
     },
     /// The text is no valid scenario.
+    #[error("{path}:{error}")]
     Invalid {
         /// The file.
         path: PathBuf,
@@ -35,7 +35,8 @@ pub enum FileError {
 }
 
 /// An error in the text of a scenario.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{line}:{column}: {message}")]
 pub struct Invalid {
     /// The line, starting at 1.
     pub line: usize,
@@ -45,30 +46,11 @@ pub struct Invalid {
     pub message: String,
 }
 
-impl fmt::Display for Invalid {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{}:{}: {}", self.line, self.column, self.message)
-    }
-}
-
-impl std::error::Error for Invalid {}
-
 impl Invalid {
     fn at(place: Place, message: String) -> Self {
         Self { line: place.line, column: place.column, message }
     }
 }
-
-impl fmt::Display for FileError {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Io { path, error } => write!(formatter, "{}: {error}", path.display()),
-            Self::Invalid { path, error } => write!(formatter, "{}:{error}", path.display()),
-        }
-    }
-}
-
-impl std::error::Error for FileError {}
 
 /// Reads a scenario.
 ///
@@ -112,9 +94,7 @@ pub fn parse(text: &str, system: &System) -> Result<Scenario, Vec<Invalid>> {
     scenario.translate(NodeNames::canonical);
     let mut errors: Vec<Invalid> = problems(&scenario, system)
         .into_iter()
-        .map(|problem| {
-            Invalid::at(source_location::locate(text, &problem.path, problem.part), problem.message)
-        })
+        .map(|problem| Invalid::at(locate(text, &problem.path, problem.part), problem.message))
         .collect();
     errors.sort_by_key(|error| (error.line, error.column));
     if errors.is_empty() { Ok(scenario) } else { Err(errors) }
@@ -139,39 +119,27 @@ fn refuse_foreign(text: &str) -> Result<(), Invalid> {
     } else {
         format!("format {format} is not supported: use format {FORMAT}")
     };
-    Err(Invalid::at(
-        source_location::locate(
-            text,
-            &source_location::Path::default().field("format"),
-            Part::Value,
-        ),
-        message,
-    ))
+    let path = source_location::Path::default().field("format");
+    Err(Invalid::at(locate(text, &path, Part::Value), message))
 }
 
 /// An error of the deserializer, located at the value that caused it.
 fn malformed(text: &str, error: &serde_path_to_error::Error<serde_json::Error>) -> Invalid {
     let inner = error.inner();
-    match inner.classify() {
-        Category::Syntax | Category::Eof | Category::Io => syntax(text, inner),
-        Category::Data => {
-            let message = message_of(inner);
-            let path = source_location::Path::from(error.path());
-            let place = match message.split('`').collect::<Vec<_>>()[..] {
-                // The deserializer has left a field when it finds the duplicate.
-                ["duplicate field ", name, ..] => {
-                    source_location::locate(text, &path.field(name), Part::SecondName)
-                }
-                ["unknown field ", ..] => source_location::locate(text, &path, Part::Name),
-                // The deserializer does not enter an unknown variant.
-                ["unknown variant ", name, ..] => {
-                    source_location::locate(text, &path.variant(name), Part::Name)
-                }
-                _ => source_location::locate(text, &path, Part::Value),
-            };
-            Invalid::at(place, message)
-        }
+    if !inner.is_data() {
+        return syntax(text, inner);
     }
+    let message = message_of(inner);
+    let path = source_location::Path::from(error.path());
+    let place = match message.split('`').collect::<Vec<_>>()[..] {
+        // The deserializer has left a field when it finds the duplicate.
+        ["duplicate field ", name, ..] => locate(text, &path.field(name), Part::SecondName),
+        ["unknown field ", ..] => locate(text, &path, Part::Name),
+        // The deserializer does not enter an unknown variant.
+        ["unknown variant ", name, ..] => locate(text, &path.field(name), Part::Name),
+        _ => locate(text, &path, Part::Value),
+    };
+    Invalid::at(place, message)
 }
 
 /// An error in the JSON syntax.

@@ -79,31 +79,18 @@ pub struct Results {
 }
 
 /// Why results cannot be read or joined.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum ResultsError {
     /// The file cannot be read, or has other contents.
+    #[error("{0}: {1}")]
     Invalid(PathBuf, String),
     /// Two shards have some seeds in common, and each has seeds that the other one lacks.
+    #[error("the seeds {0:?} and {1:?} overlap")]
     Overlap(Range<u64>, Range<u64>),
     /// The same seeds gave different runs.
+    #[error("two sweeps ran the seeds {0:?} differently")]
     Differ(Range<u64>),
 }
-
-impl std::fmt::Display for ResultsError {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Invalid(path, error) => write!(formatter, "{}: {error}", path.display()),
-            Self::Overlap(one, other) => {
-                write!(formatter, "the seeds {one:?} and {other:?} overlap")
-            }
-            Self::Differ(seeds) => {
-                write!(formatter, "two sweeps ran the seeds {seeds:?} differently")
-            }
-        }
-    }
-}
-
-impl std::error::Error for ResultsError {}
 
 impl Results {
     /// Joins shards in any order. Of two shards with the same seeds, one counts.

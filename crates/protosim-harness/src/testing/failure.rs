@@ -20,7 +20,8 @@ use crate::search::report::Report;
 use crate::search::shrink::{Budget, Shrunk, shrink};
 
 /// The reason why a sweep failed.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{text}")]
 pub struct Failed {
     /// The report, with commands that reproduce the failure.
     pub text: String,
@@ -33,14 +34,6 @@ impl Failed {
         Self { text: reason.to_string(), shrunk: None }
     }
 }
-
-impl fmt::Display for Failed {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(&self.text)
-    }
-}
-
-impl std::error::Error for Failed {}
 
 /// Reports the runs of a sweep.
 pub(super) struct Reporter<'a> {

@@ -273,8 +273,8 @@ impl Disk {
         fault: WriteFault,
     ) -> bool {
         let place = self.place(node, zone);
-        let may = |slot: &&u32| {
-            let write = self.writes.get(**slot);
+        let may = |slot: &&usize| {
+            let write = &self.writes[**slot];
             write.zone == zone
                 && write.fault.is_none()
                 && (!fault.is_silent()
@@ -283,14 +283,14 @@ impl Disk {
         let Some(slot) = self.under_way[node.index()].iter().rev().find(may).copied() else {
             return false;
         };
-        self.writes.get_mut(slot).fault = Some(fault);
+        self.writes[slot].fault = Some(fault);
         true
     }
 
     /// Makes all writes under way fail. Returns false if there are none.
     pub(crate) fn fail_all_under_way(&mut self, node: NodeIndex) -> bool {
         for slot in &self.under_way[node.index()] {
-            self.writes.get_mut(*slot).fault = Some(WriteFault::Failed);
+            self.writes[*slot].fault = Some(WriteFault::Failed);
         }
         !self.under_way[node.index()].is_empty()
     }
@@ -316,8 +316,8 @@ impl Disk {
     }
 
     /// The fault of a write that is due: its own, that of its disk, or a random one.
-    pub(super) fn fault_of(&self, slot: u32) -> Option<WriteFault> {
-        let write = self.writes.get(slot);
+    pub(super) fn fault_of(&self, slot: usize) -> Option<WriteFault> {
+        let write = &self.writes[slot];
         if self.lacks_rest_of_sector(write) {
             return Some(WriteFault::Failed);
         }
@@ -350,8 +350,8 @@ impl Disk {
 
     /// Reports a write as durable that is lost or misdirected.
     #[cold]
-    pub(super) fn complete_silently(&mut self, slot: u32, fault: WriteFault) {
-        let write = self.writes.get_mut(slot);
+    pub(super) fn complete_silently(&mut self, slot: usize, fault: WriteFault) {
+        let write = &mut self.writes[slot];
         let (node, zone, offset, dice) = (write.node, write.zone, write.offset, write.dice);
         let bytes = std::mem::take(&mut write.bytes);
         let place = self.place(node, zone);
@@ -378,7 +378,7 @@ impl Disk {
                 tell(there, DiskIncidentKind::Overwritten);
             }
         }
-        self.writes.get_mut(slot).bytes = bytes;
+        self.writes[slot].bytes = bytes;
     }
 
     /// The address for a misdirected write: in sectors that may become corrupt, at the same offset
@@ -400,8 +400,8 @@ impl Disk {
 
     /// Fails a write. Each of its sectors is old or new. On a full disk all are old.
     #[cold]
-    pub(super) fn fail(&mut self, slot: u32, fault: WriteFault) -> Resolution {
-        let write = self.writes.get_mut(slot);
+    pub(super) fn fail(&mut self, slot: usize, fault: WriteFault) -> Resolution {
+        let write = &mut self.writes[slot];
         let error = if fault == WriteFault::Full { DiskError::Full } else { DiskError::Failed };
         write.state = WriteState::Done(Err(error));
         let (node, zone, offset, dice) = (write.node, write.zone, write.offset, write.dice);
@@ -420,8 +420,8 @@ impl Disk {
     }
 
     /// Corrupts a durable write at random.
-    pub(super) fn corrupt_written(&mut self, slot: u32) {
-        let write = self.writes.get(slot);
+    pub(super) fn corrupt_written(&mut self, slot: usize) {
+        let write = &self.writes[slot];
         if self.rates.rot_ppm == 0
             || self.healthy.contains(write.node)
             || !write.dice.chance_ppm(lane::ROT, self.rates.rot_ppm)
@@ -448,10 +448,10 @@ impl Disk {
 
     /// Carries out a late write, except for sectors that were written in the meantime.
     #[cold]
-    pub(super) fn land(&mut self, slot: u32) {
+    pub(super) fn land(&mut self, slot: usize) {
         let place = self.late.iter().position(|late| late.slot == slot);
         let late = self.late.remove(place.expect("a late write is on the list"));
-        let write = self.writes.get_mut(slot);
+        let write = &mut self.writes[slot];
         write.state = WriteState::Over;
         let (node, zone, offset) = (write.node, write.zone, write.offset);
         let size = write.bytes.len() as u64;

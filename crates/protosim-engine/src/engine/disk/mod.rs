@@ -22,6 +22,8 @@ mod tests;
 
 use std::collections::VecDeque;
 
+use slab::Slab;
+
 pub use fault_mask::DiskFaultClass;
 pub use faults::{Corruption, CorruptionTarget, DiskFailureMode};
 pub(crate) use pages::ReadBuffer;
@@ -39,7 +41,6 @@ use super::node::{NodeIndex, NodeSet};
 use super::occurrence_counter::OccurrenceCounter;
 use super::process::Zone;
 use super::random::{Dice, Keyed, MILLION, Seed};
-use super::slab::Slab;
 use super::time::{Span, Time};
 
 /// The bytes of a disk with their offsets, from the first zone to the last. All others are zero.
@@ -71,7 +72,7 @@ pub struct Disk {
     pub(crate) writes: Slab<Write>,
     pub(crate) reads: Slab<Read>,
     /// The writes under way by node, oldest first.
-    under_way: Vec<Vec<u32>>,
+    under_way: Vec<Vec<usize>>,
     /// Lost writes that will still reach the disk.
     late: Vec<Late>,
     /// The incidents that observers haven't seen yet.
@@ -81,7 +82,7 @@ pub struct Disk {
 /// A write that reaches the disk after its process has crashed.
 #[derive(Clone, Debug)]
 struct Late {
-    slot: u32,
+    slot: usize,
     node: NodeIndex,
     place: usize,
     offset: u64,
@@ -233,7 +234,7 @@ impl Disk {
     #[must_use]
     pub fn requests_end(&self, now: Time, node: NodeIndex) -> Time {
         let latest = now.plus(RECOVERY_MAX);
-        let reads = self.reads.iter().filter(|read| read.node == node).map(|read| read.due);
+        let reads = self.reads.iter().filter(|(_, it)| it.node == node).map(|(_, it)| it.due);
         let writes = self.writes_under_way(node).map(|write| write.due);
         let ends = reads.chain(writes).map(|due| if due < now { latest } else { due.min(latest) });
         ends.max().unwrap_or(now)
@@ -241,7 +242,7 @@ impl Disk {
 
     /// The writes under way at `node`, oldest first.
     pub fn writes_under_way(&self, node: NodeIndex) -> impl ExactSizeIterator<Item = &Write> {
-        self.under_way[node.index()].iter().map(|slot| self.writes.get(*slot))
+        self.under_way[node.index()].iter().map(|slot| &self.writes[*slot])
     }
 
     /// Makes the disk of `node` take `percent` of its ordinary time in one zone, or in all;
@@ -289,8 +290,8 @@ impl Disk {
 
     /// Makes the sectors durable for whose number `is_new` is true.
     #[cold]
-    fn put_sectors(&mut self, slot: u32, is_new: impl Fn(u64) -> bool) -> Resolution {
-        let write = self.writes.get_mut(slot);
+    fn put_sectors(&mut self, slot: usize, is_new: impl Fn(u64) -> bool) -> Resolution {
+        let write = &mut self.writes[slot];
         let (node, zone, offset) = (write.node, write.zone, write.offset);
         let bytes = std::mem::take(&mut write.bytes);
         let place = self.place(node, zone);
@@ -304,7 +305,7 @@ impl Disk {
                 old += 1;
             }
         }
-        self.writes.get_mut(slot).bytes = bytes;
+        self.writes[slot].bytes = bytes;
         match (new, old) {
             (_, 0) => Resolution::Kept,
             (0, _) => Resolution::Lost,
@@ -363,13 +364,13 @@ impl Disk {
     }
 
     /// As [`Self::next_look`], for the read in `slot`.
-    pub(crate) fn next_look_at_read(&self, now: Time, slot: u32) -> Option<Time> {
-        let read = self.reads.get(slot);
+    pub(crate) fn next_look_at_read(&self, now: Time, slot: usize) -> Option<Time> {
+        let read = &self.reads[slot];
         self.next_look(now, self.place(read.node, read.zone), read.due)
     }
 
     /// Starts a write. Returns its key, and when to look at it first.
-    pub(crate) fn start_write(&mut self, mut write: Write) -> (u32, Span) {
+    pub(crate) fn start_write(&mut self, mut write: Write) -> (usize, Span) {
         let (dice, nth) = self.dice(Way::Write, write.node, write.zone, write.offset);
         (write.dice, write.nth) = (dice, nth);
         let sectors = sector_count(write.offset, write.bytes.len());
@@ -388,8 +389,8 @@ impl Disk {
     }
 
     /// Completes a write that is due.
-    pub(crate) fn finish_write(&mut self, now: Time, slot: u32) -> Finish {
-        let write = self.writes.get(slot);
+    pub(crate) fn finish_write(&mut self, now: Time, slot: usize) -> Finish {
+        let write = &self.writes[slot];
         match write.state {
             WriteState::UnderWay => {
                 let place = self.place(write.node, write.zone);
@@ -405,7 +406,7 @@ impl Disk {
             WriteState::Done(_) | WriteState::Over => return Finish::Over,
         }
         let fault = self.fault_of(slot);
-        let write = self.writes.get_mut(slot);
+        let write = &mut self.writes[slot];
         let under_way = &mut self.under_way[write.node.index()];
         let place = under_way.iter().position(|other| *other == slot);
         under_way.remove(place.expect("a write is on its node's list while it is under way"));
@@ -425,15 +426,15 @@ impl Disk {
         Finish::Durable
     }
 
-    fn put_whole(&mut self, place: usize, slot: u32) {
-        let write = self.writes.get_mut(slot);
+    fn put_whole(&mut self, place: usize, slot: usize) {
+        let write = &mut self.writes[slot];
         let (offset, bytes) = (write.offset, std::mem::take(&mut write.bytes));
         self.put(place, offset, &bytes);
-        self.writes.get_mut(slot).bytes = bytes;
+        self.writes[slot].bytes = bytes;
     }
 
     /// Starts a read. Returns its key, and when to look at it first.
-    pub(crate) fn start_read(&mut self, now: Time, mut read: Read) -> (u32, Span) {
+    pub(crate) fn start_read(&mut self, now: Time, mut read: Read) -> (usize, Span) {
         let (dice, _) = self.dice(Way::Read, read.node, read.zone, read.offset);
         read.dice = dice;
         let sectors = sector_count(read.offset, read.size as usize);
@@ -445,12 +446,16 @@ impl Disk {
 
     /// Resolves the oldest write under way of a crashed node. Its slot stays in use until the
     /// scheduled completion.
-    pub(crate) fn resolve_next(&mut self, now: Time, node: NodeIndex) -> Option<(u32, Resolution)> {
+    pub(crate) fn resolve_next(
+        &mut self,
+        now: Time,
+        node: NodeIndex,
+    ) -> Option<(usize, Resolution)> {
         if self.under_way[node.index()].is_empty() {
             return None;
         }
         let slot = self.under_way[node.index()].remove(0);
-        let write = self.writes.get_mut(slot);
+        let write = &mut self.writes[slot];
         write.state = WriteState::Over;
         let dice = write.dice;
         let draw = dice.up_to(lane::CRASH, u64::from(MILLION) - 1);
@@ -468,9 +473,9 @@ impl Disk {
 
     /// Schedules a lost write to reach the disk later.
     #[cold]
-    fn put_off(&mut self, now: Time, slot: u32) {
+    fn put_off(&mut self, now: Time, slot: usize) {
         let (most, place_count) = (self.rates.crash_late.as_ns(), self.zone_count);
-        let write = self.writes.get_mut(slot);
+        let write = &mut self.writes[slot];
         let later = Span::from_ns(write.dice.up_to(lane::LATE_LENGTH, most));
         write.state = WriteState::Late(now.plus(later));
         let place = write.node.index() * place_count + write.zone.index();

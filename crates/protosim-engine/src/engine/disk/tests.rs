@@ -27,7 +27,7 @@ fn write_becomes_visible_at_its_completion() {
     let (slot, _) = disk.start_write(write(4_000, vec![1; 5_000]));
     assert!(contents(&disk, 0, 10_000).iter().all(|byte| *byte == 0));
     assert_eq!(disk.finish_write(Time::ZERO, slot), Finish::Durable);
-    assert_eq!(disk.writes.take(slot).state(), WriteState::Done(Ok(())));
+    assert_eq!(disk.writes.remove(slot).state(), WriteState::Done(Ok(())));
     let seen = contents(&disk, 0, 10_000);
     assert!((0..10_000).all(|place| seen[place] == u8::from((4_000..9_000).contains(&place))));
     assert_eq!(disk.writes_under_way(NODE).len(), 0);
@@ -102,7 +102,7 @@ fn single_zone_can_be_slow() {
 
 /// Looks at a write whenever the disk asks for it. Returns the time of completion and the number of
 /// looks.
-fn complete(disk: &mut Disk, slot: u32, first: Span, recovers: Time) -> (Time, u32) {
+fn complete(disk: &mut Disk, slot: usize, first: Span, recovers: Time) -> (Time, u32) {
     let (mut now, mut looks) = (Time::ZERO.plus(first), 1);
     loop {
         if now >= recovers {
@@ -146,7 +146,7 @@ fn slow_disk_takes_any_time_until_it_recovers() {
 fn read(disk: &mut Disk, offset: u64, size: u32) -> Result<Vec<u8>, DiskError> {
     let read = Read::new((NODE, Incarnation::FIRST), Token(0), (ZONE, offset, size));
     let (slot, _) = disk.start_read(Time::ZERO, read);
-    let read = disk.reads.take(slot);
+    let read = disk.reads.remove(slot);
     let mut buffer = ReadBuffer::default();
     disk.finish_read(&read, &mut buffer).map(|()| buffer.bytes().to_vec())
 }
@@ -211,7 +211,7 @@ fn failed_write_leaves_each_sector_old_or_new() {
     );
     let (slot, _) = disk.start_write(write(0, vec![9; 3 * SECTOR_SIZE]));
     assert_eq!(disk.finish_write(Time::ZERO, slot), Finish::Failed(Resolution::Lost));
-    assert_eq!(disk.writes.get(slot).state(), WriteState::Done(Err(DiskError::Full)));
+    assert_eq!(disk.writes[slot].state(), WriteState::Done(Err(DiskError::Full)));
     assert_eq!(contents(&disk, 0, 1), [1]);
 }
 
