@@ -35,7 +35,6 @@ pub struct Failure {
     /// The violation.
     pub finding: Finding,
     /// The signatures of the run's findings that come before this one.
-    #[serde(default)]
     pub earlier: Vec<u64>,
     /// The number of servers.
     pub replicas: u8,
@@ -65,20 +64,16 @@ pub struct Unmet {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed: Option<Seed>,
     /// Its title: the rule that it shows.
-    #[serde(default)]
     pub title: String,
     /// The first violated property.
-    #[serde(default)]
     pub property: Option<String>,
     /// The expected verdict.
     pub expected: String,
     /// The actual verdict.
     pub found: String,
     /// What the violated property says about the run.
-    #[serde(default)]
     pub message: String,
     /// The lines that explain the violation.
-    #[serde(default)]
     pub causes: Vec<String>,
     /// The exit code of the actual verdict.
     pub exit_code: u8,
@@ -108,13 +103,10 @@ pub struct Summary {
     /// Seeds that passed.
     pub passed: u64,
     /// Those of them that passed with a caveat: see [`Outcome::caveats`].
-    #[serde(default)]
     pub with_caveats: u64,
     /// How many seeds passed with each caveat.
-    #[serde(default)]
     pub caveats: BTreeMap<String, u64>,
     /// How many steps of passed seeds did nothing, for each reason.
-    #[serde(default)]
     pub skipped: BTreeMap<String, u64>,
     /// Seeds that failed.
     pub failed: u64,
@@ -140,7 +132,6 @@ pub struct Summary {
     /// The coverage marks that were reached.
     pub coverage: Coverage,
     /// How many seeds reached each mark.
-    #[serde(default)]
     pub seeds_by_mark: Coverage,
     /// The wall times of the slowest seeds in nanoseconds, in ascending order.
     pub slowest: BTreeSet<(u64, Seed)>,

@@ -7,6 +7,7 @@ use linearizability::Evidence;
 use serde::Serialize;
 
 use super::texts::Texts;
+use crate::engine::Time;
 use crate::model::HistoryVerdict;
 use crate::run::history::ClientHistory;
 
@@ -30,24 +31,8 @@ pub(super) struct Clients {
 }
 
 impl Clients {
-    /// Adds an operation.
-    pub(super) fn push(
-        &mut self,
-        lane: u64,
-        (call, returned): (i64, Option<i64>),
-        (operation, answer): (u64, u64),
-    ) {
-        let [lane, operation, answer] = [lane, operation, answer].map(u64::cast_signed);
-        self.operations.extend([lane, call, returned.unwrap_or(-1), operation, answer]);
-    }
-
-    /// Sets the order that was found.
-    pub(super) fn explain(&mut self, order: impl Iterator<Item = usize>) {
-        self.order = order.collect();
-    }
-
     /// Sets the contradiction, and why no order explains it.
-    pub(super) fn refuse(&mut self, evidence: &Evidence, reason: String) {
+    fn refuse(&mut self, evidence: &Evidence, reason: String) {
         self.order.clone_from(&evidence.longest);
         // Without a known contradiction, the other operations only came before.
         let is_shown = |index: &usize| evidence.is_sufficient || *index == evidence.unplaced;
@@ -56,30 +41,26 @@ impl Clients {
         self.reason = reason;
     }
 
-    /// Sets the budget that ran out.
-    pub(super) fn give_up(&mut self, budget: String) {
-        self.reason = budget;
-    }
-
     /// The operations of a simulated run.
     pub(super) fn of_run(history: &dyn ClientHistory, texts: &mut Texts) -> Self {
         let mut clients = Self::default();
         for seen in history.operations() {
-            let at = |time: crate::engine::Time| time.as_ns().cast_signed();
-            let words = (texts.place(&seen.operation), texts.place(&seen.answer));
-            let times = (at(seen.call), seen.returned.map(at));
-            clients.push(seen.node.number().into(), times, words);
+            let at = |time: Time| time.as_ns().cast_signed();
+            let (call, returned) = (at(seen.call), seen.returned.map_or(-1, at));
+            let words = [&seen.operation, &seen.answer].map(|it| texts.place(it).cast_signed());
+            clients.operations.extend([seen.node.number().into(), call, returned]);
+            clients.operations.extend(words);
         }
         // The panic of a model may be the failure that this report is about.
         let verdict = catch_unwind(AssertUnwindSafe(|| history.judge(STEPS_MAX)));
         match verdict.unwrap_or_else(|_| HistoryVerdict::Unknown("the model panics".to_owned())) {
-            HistoryVerdict::Linearizable(witness) => clients.explain(witness.order()),
+            HistoryVerdict::Linearizable(witness) => clients.order = witness.order().collect(),
             HistoryVerdict::Holds => {}
             HistoryVerdict::NotLinearizable(evidence, finding) => {
                 let reason = finding.message.split("\n\n").next().unwrap_or_default().to_owned();
                 clients.refuse(&evidence, reason);
             }
-            HistoryVerdict::Unknown(budget) => clients.give_up(budget),
+            HistoryVerdict::Unknown(budget) => clients.reason = budget,
         }
         clients
     }

@@ -1,81 +1,24 @@
 //! The page of a run: the finding, its causes, the diagram and the clients.
 
-use serde::Serialize;
+use serde_json::{Value, json};
 
 use super::clients::Clients;
-use super::diagram::{Diagram, Rows};
-use super::texts::Texts;
+use super::diagram::Diagram;
 use crate::engine::NodeIndex;
 use crate::engine::clock::EPOCH;
-use crate::explain::decision::Decision;
 use crate::explain::{Cause, Explanation};
 use crate::report::text::FailureContext;
 use crate::run::history::ClientHistory;
 use crate::run::{Outcome, Verdict};
 use crate::system::System;
 
-/// The data of a page with a diagram. `run.js` reads it.
-#[derive(Serialize)]
-struct Page<'a> {
-    kind: &'static str,
-    /// What the page is about.
-    subject: String,
-    virtual_ns: u64,
-    steps: u64,
-    /// The number of answered requests.
-    answered: u64,
-    finding: Option<Finding>,
-    /// The other violated properties.
-    further: Vec<Finding>,
-    /// Why the run has no verdict.
-    unknown: Option<String>,
-    /// What led to the finding.
-    causes: Vec<Line<'a>>,
-    violation: Option<Line<'a>>,
-    /// The nearest passing run: a sentence, and the events that only this run has.
-    passing: Option<(String, Vec<Line<'a>>)>,
-    /// The moment of decision: a sentence, and the curve.
-    decision: Option<(String, &'a Decision)>,
-    /// The wall time at which a run begins, in milliseconds since 1970.
-    epoch_ms: u64,
-    commands: Vec<(&'static str, String)>,
-    servers: u8,
-    /// The names of the lanes: servers first, then clients.
-    nodes: Vec<String>,
-    kinds: &'static [&'static str],
-    zones: &'static [&'static str],
-    rows: &'a Rows,
-    clients: Clients,
-    texts: &'a Texts,
+/// A cause of the finding, as the page shows it.
+fn line(Cause { at, node, what, effects }: &Cause) -> Value {
+    let lane = node.map(NodeIndex::number);
+    json!({ "at": at.as_ns(), "lane": lane, "what": what, "effects": effects })
 }
 
-/// A cause of the finding.
-#[derive(Serialize)]
-struct Line<'a> {
-    at: u64,
-    lane: Option<u8>,
-    what: &'a str,
-    effects: &'a [String],
-}
-
-impl<'a> Line<'a> {
-    fn of(Cause { at, node, what, effects }: &'a Cause) -> Self {
-        Self { at: at.as_ns(), lane: node.map(NodeIndex::number), what, effects }
-    }
-}
-
-/// A violated property.
-#[derive(Serialize)]
-struct Finding {
-    property: &'static str,
-    at: u64,
-    /// Both sides of the contradiction.
-    message: String,
-    /// Messages and events with one of these words are highlighted.
-    words: Vec<String>,
-}
-
-/// The page of a run that was recorded by these listeners.
+/// The page of a run that was recorded by these listeners. `run.js` reads its data.
 #[must_use]
 pub fn run(
     system: &System,
@@ -88,8 +31,10 @@ pub fn run(
     let names = diagram.names;
     let mut findings = outcome.findings().map(|finding| {
         let message = system.readable(&finding.message, names.servers);
+        // Messages and events with one of these words are highlighted.
         let words = system.words_for(finding, &message);
-        Finding { property: finding.property, at: finding.at.as_ns(), message, words }
+        let (property, at) = (finding.property, finding.at.as_ns());
+        json!({ "property": property, "at": at, "message": message, "words": words })
     });
     let (verdict, unknown) = match &outcome.verdict {
         Verdict::Pass => ("pass", None),
@@ -100,30 +45,36 @@ pub fn run(
     let title = format!("{verdict} · {subject}");
     let nodes = NodeIndex::first(outcome.replicas + outcome.clients);
     let Explanation { causes, violation, passing, decision, .. } = &context.explanation;
-    let page = Page {
-        kind: "run",
-        subject,
-        virtual_ns: outcome.virtual_time.as_ns(),
-        steps: outcome.counters.events,
-        answered: outcome.requests,
-        finding: findings.next(),
-        further: findings.collect(),
-        unknown,
-        causes: causes.iter().map(Line::of).collect(),
-        violation: violation.as_ref().map(Line::of),
-        passing: passing
-            .as_ref()
-            .map(|it| (it.sentence(), it.instead.iter().map(Line::of).collect())),
-        decision: decision.as_ref().map(|decision| (decision.sentence(), decision)),
-        epoch_ms: EPOCH.as_ns() / 1_000_000,
-        commands: context.commands().collect(),
-        servers: names.servers,
-        nodes: nodes.map(|node| names.label(node)).collect(),
-        kinds: system.names().kinds.messages,
-        zones: system.names().kinds.zones,
-        rows: &diagram.rows,
-        clients,
-        texts: &diagram.texts,
-    };
-    super::page(&title, &page)
+    let lines = |causes: &[Cause]| causes.iter().map(line).collect::<Value>();
+    let run = json!({
+        "kind": "run",
+        "subject": subject,
+        "virtual_ns": outcome.virtual_time.as_ns(),
+        "steps": outcome.counters.events,
+        "answered": outcome.requests,
+        "finding": findings.next(),
+        // The other violated properties.
+        "further": findings.collect::<Value>(),
+        // Why the run has no verdict.
+        "unknown": unknown,
+        // What led to the finding.
+        "causes": lines(causes),
+        "violation": violation.as_ref().map(line),
+        // The nearest passing run: a sentence, and the events that only this run has.
+        "passing": passing.as_ref().map(|it| (it.sentence(), lines(&it.instead))),
+        // The moment of decision: a sentence, and the curve.
+        "decision": decision.as_ref().map(|decision| (decision.sentence(), decision)),
+        // The wall time at which a run begins, in milliseconds since 1970.
+        "epoch_ms": EPOCH.as_ns() / 1_000_000,
+        "commands": context.commands().collect::<Vec<_>>(),
+        "servers": names.servers,
+        // The names of the lanes: servers first, then clients.
+        "nodes": nodes.map(|node| names.label(node)).collect::<Value>(),
+        "kinds": system.names().kinds.messages,
+        "zones": system.names().kinds.zones,
+        "rows": diagram.rows,
+        "clients": clients,
+        "texts": diagram.texts,
+    });
+    super::page(&title, &run)
 }
