@@ -9,7 +9,7 @@ use protosim_engine::faults::{
 };
 use protosim_engine::format;
 use protosim_engine::scenario::around::{few, situation};
-use protosim_engine::scenario::{Action, Clocks, Expect, FORMAT, Overrides, Profile, Scenario};
+use protosim_engine::scenario::{Action, Clocks, Overrides, Profile, Scenario};
 
 use super::{Cluster, Protocol, Simple, Spec, Workload};
 
@@ -215,29 +215,20 @@ pub(super) fn scenario<P: Protocol>(
     }
     let steps = swarm.plan.steps.into_iter().map(|step| named(step, replicas));
     let mut scenario = Scenario {
-        format: FORMAT,
-        title: String::new(),
-        description: Vec::new(),
-        catches: Vec::new(),
-        seed,
-        shrunk_from: None,
-        redraw: None,
         cluster: Cluster {
             replicas: overrides.replicas.unwrap_or(replicas),
             clients: overrides.clients.unwrap_or(clients),
         },
         network: swarm.links,
         disk: swarm.disks,
-        budget: (),
         clock: Clocks { uptime: swarm.uptime, ..Clocks::default() },
         workload: has_clients.then(|| Workload {
             requests: overrides.requests.unwrap_or(workload.requests),
             ..workload
         }),
-        packet_faults: Vec::new(),
         duration,
         steps: steps.map(|step| step.map(Action::Fault)).collect(),
-        expect: Expect::default(),
+        ..Scenario::empty(seed)
     };
     restrict(&mut scenario, overrides, spec);
     scenario

@@ -26,16 +26,11 @@ pub fn mutate(
 ) -> Result<Review, String> {
     let mut originals = Vec::new();
     let original = |(): &mut (), seed| run(system, settings, Seed::new(seed));
-    let _flow = in_order(
-        seeds.clone(),
-        jobs,
-        || (),
-        original,
-        |outcome| {
-            originals.push(outcome);
-            ControlFlow::<()>::Continue(())
-        },
-    );
+    let keep = |outcome| {
+        originals.push(outcome);
+        ControlFlow::<()>::Continue(())
+    };
+    let _flow = in_order(seeds.clone(), jobs, || (), original, keep);
     let failing: Vec<&Outcome> = originals.iter().filter(|run| run.finding().is_some()).collect();
     let command = failing.first().map(|run| system.by_seed(run.seed, &settings.of(run.seed)));
     if let Some(command) = command.as_ref().filter(|_| failing.len() == originals.len()) {
@@ -44,17 +39,12 @@ pub fn mutate(
     let failing = command.map(|command| (failing.len() as u64, command));
     let mut review = Review { seeds: originals.len() as u64, failing, tried: Vec::new() };
     let try_one = |(): &mut (), mutation| try_mistake(system, settings, mutation, &originals);
-    let _flow = in_order(
-        system.mutations.iter().copied(),
-        jobs,
-        || (),
-        try_one,
-        |tried| {
-            done(&tried);
-            review.tried.push(tried);
-            ControlFlow::<()>::Continue(())
-        },
-    );
+    let report = |tried| {
+        done(&tried);
+        review.tried.push(tried);
+        ControlFlow::<()>::Continue(())
+    };
+    let _flow = in_order(system.mutations.iter().copied(), jobs, || (), try_one, report);
     Ok(review)
 }
 

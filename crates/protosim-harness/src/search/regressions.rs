@@ -100,21 +100,16 @@ pub fn replay(
         if is_stale { Replayed::Stale(path.display().to_string()) } else { Replayed::AsExpected }
     };
     let mut regressions = Regressions::default();
-    let _flow = in_order(
-        scenarios.iter(),
-        jobs,
-        || system.runner(),
-        replay_one,
-        |replayed| {
-            regressions.replayed += 1;
-            match replayed {
-                Replayed::AsExpected => {}
-                Replayed::Stale(path) => regressions.stale.push(path),
-                Replayed::Unmet(unmet) => regressions.unmet.push(*unmet),
-            }
-            ControlFlow::<()>::Continue(())
-        },
-    );
+    let count = |replayed| {
+        regressions.replayed += 1;
+        match replayed {
+            Replayed::AsExpected => {}
+            Replayed::Stale(path) => regressions.stale.push(path),
+            Replayed::Unmet(unmet) => regressions.unmet.push(*unmet),
+        }
+        ControlFlow::<()>::Continue(())
+    };
+    let _flow = in_order(scenarios.iter(), jobs, || system.runner(), replay_one, count);
     regressions
 }
 

@@ -307,7 +307,7 @@ fn reduce_fragile(system: &System, search: &mut Search<'_, SameFailure>) {
         simplify(shortcuts::times_alone),
         simplify(shortcuts::without_end),
         simplify(simplify::shorter_run),
-        thin(remove::fault_count, remove::faults),
+        thin(|scenario| remove::fault_places(scenario).len(), remove::faults),
         // Before requests go: faults that fill a log would have to stay in their place.
         simplify(shortcuts::request_after_fault),
         requests(system),

@@ -11,6 +11,7 @@ use protosim_engine::run::{ClientEvent, Listener, Notice};
 use protosim_engine::scenario::{Action, Request, Scenario, UntypedStep};
 use protosim_engine::system::System;
 
+use super::remove::keeping;
 use super::search::Candidates;
 use super::simplify::{last_time, round_up};
 use crate::search::moments::StepTimes;
@@ -39,13 +40,8 @@ pub(super) fn packet_faults<'a>(
 /// The steps that happened, and no others.
 pub(super) fn fired<'a>(system: &System, scenario: &'a Scenario) -> Candidates<'a, Scenario> {
     let times = StepTimes::of(system, scenario);
-    let mut scenario = scenario.clone();
-    let mut place = 0;
-    scenario.steps.retain(|step| {
-        place += 1;
-        is_expectation(step) || times.begun.contains_key(&(place - 1))
-    });
-    Box::new(std::iter::once(scenario))
+    let is_kept = |place, step: &_| is_expectation(step) || times.begun.contains_key(&place);
+    Box::new(std::iter::once(keeping(scenario, is_kept)))
 }
 
 /// Steps at the times that they had, with the names of the nodes that they affected: all steps at

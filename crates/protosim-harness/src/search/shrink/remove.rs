@@ -4,38 +4,53 @@ use std::ops::Range;
 
 use protosim_engine::engine::Seed;
 use protosim_engine::faults::Selector;
-use protosim_engine::scenario::Scenario;
+use protosim_engine::scenario::{Scenario, UntypedStep};
 
 use super::search::Candidates;
 
 /// How many other seeds to try where removing a node changes all randomness anyway.
 const SEEDS: u64 = 48;
 
+/// The scenario with a change.
+pub(super) fn with(scenario: &Scenario, change: impl FnOnce(&mut Scenario)) -> Scenario {
+    let mut scenario = scenario.clone();
+    change(&mut scenario);
+    scenario
+}
+
+/// The scenario with the steps that are kept, given their places.
+pub(super) fn keeping(
+    scenario: &Scenario,
+    is_kept: impl Fn(usize, &UntypedStep) -> bool,
+) -> Scenario {
+    let kept = scenario.steps.iter().enumerate().filter(|(place, step)| is_kept(*place, step));
+    with(scenario, |fewer| fewer.steps = kept.map(|(_, step)| step.clone()).collect())
+}
+
+/// The scenario without the steps at these places.
+pub(super) fn without(scenario: &Scenario, places: &[usize]) -> Scenario {
+    keeping(scenario, |place, _| !places.contains(&place))
+}
+
+/// The places of the faults among the steps.
+pub(super) fn fault_places(scenario: &Scenario) -> Vec<usize> {
+    let is_fault = |place: &usize| scenario.steps[*place].action.fault().is_some();
+    (0..scenario.steps.len()).filter(is_fault).collect()
+}
+
 /// The scenario without some of its steps.
 pub(super) fn steps(scenario: &Scenario, part: Range<usize>) -> Option<Scenario> {
-    let mut scenario = scenario.clone();
-    scenario.steps.drain(part);
-    Some(scenario)
+    Some(keeping(scenario, |place, _| !part.contains(&place)))
 }
 
-/// The number of steps that are faults.
-pub(super) fn fault_count(scenario: &Scenario) -> usize {
-    scenario.steps.iter().filter(|step| step.action.fault().is_some()).count()
-}
-
-/// The scenario without some of these steps. The requests between them stay.
+/// The scenario without some of its faults. The requests between them stay.
 pub(super) fn faults(scenario: &Scenario, part: Range<usize>) -> Option<Scenario> {
-    let (mut scenario, mut places) = (scenario.clone(), 0..);
-    let mut is_removed = || places.next().is_some_and(|place| part.contains(&place));
-    scenario.steps.retain(|step| step.action.fault().is_none() || !is_removed());
-    Some(scenario)
+    Some(without(scenario, fault_places(scenario).get(part)?))
 }
 
 /// The scenario without some of its packet faults.
 pub(super) fn packet_faults(scenario: &Scenario, part: Range<usize>) -> Option<Scenario> {
-    let mut scenario = scenario.clone();
-    scenario.packet_faults.drain(part);
-    Some(scenario)
+    Some(with(scenario, |fewer| drop(fewer.packet_faults.drain(part))))
 }
 
 /// The scenario without some of its clients. Later clients move up. At least one client stays.

@@ -8,8 +8,7 @@ use protosim_engine::scenario::{Action, Scenario};
 use protosim_engine::sut::Subject;
 use protosim_engine::system::System;
 
-use super::remove;
-use super::remove::numbered;
+use super::remove::{self, keeping, numbered};
 
 /// The scenario without some of the requests in its steps.
 pub(super) fn without_requests(
@@ -20,12 +19,7 @@ pub(super) fn without_requests(
     let requests: Vec<(usize, &Selector)> = requests(scenario).collect();
     let gone = requests.get(part)?;
     let clients: Vec<Selector> = gone.iter().map(|(_, client)| (*client).clone()).collect();
-    let mut fewer = scenario.clone();
-    let mut place = 0;
-    fewer.steps.retain(|_| {
-        place += 1;
-        !gone.iter().any(|(gone, _)| *gone == place - 1)
-    });
+    let mut fewer = keeping(scenario, |place, _| gone.iter().all(|(gone, _)| *gone != place));
     renumber(system, &mut fewer, clients.len(), &clients);
     Some(fewer)
 }

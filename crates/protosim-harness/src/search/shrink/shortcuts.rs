@@ -5,8 +5,7 @@ use protosim_engine::engine::Time;
 use protosim_engine::faults::{Fault, Gate, Selector, StepDuration};
 use protosim_engine::scenario::{Action, Scenario, UntypedStep};
 
-use super::remove::numbered;
-use super::remove::{self, reseeded};
+use super::remove::{self, fault_places, numbered, reseeded, without};
 use super::search::Candidates;
 
 /// The most faults that are tried as the whole cause of a failure.
@@ -46,7 +45,7 @@ pub(super) fn without_end(scenario: &Scenario) -> Candidates<'_, Scenario> {
 /// their roles.
 pub(super) fn other_servers(scenario: &Scenario) -> Candidates<'_, Scenario> {
     let servers = scenario.cluster.servers();
-    let singles = faults(scenario).into_iter().map(|place| without(scenario, &[place]));
+    let singles = fault_places(scenario).into_iter().map(|place| without(scenario, &[place]));
     Box::new(last_faults(scenario).chain(singles).flat_map(move |fewer| {
         let pairs = (0..servers).flat_map(|one| (0..one).map(move |other| (one, other)));
         std::iter::once((0, 0)).chain(pairs).map(move |pair| swapped(&fewer, pair))
@@ -56,7 +55,7 @@ pub(super) fn other_servers(scenario: &Scenario) -> Candidates<'_, Scenario> {
 /// The scenario with one of its faults, at whose end the last request begins. Other faults may only
 /// keep a server in the state that it has for a moment after a restart.
 pub(super) fn request_after_fault(scenario: &Scenario) -> Candidates<'_, Scenario> {
-    let all = faults(scenario);
+    let all = fault_places(scenario);
     let kept = if all.len() + scenario.packet_faults.len() > 1 { all.clone() } else { Vec::new() };
     Box::new(kept.into_iter().rev().filter_map(move |kept| {
         let step = &scenario.steps[kept];
@@ -73,7 +72,7 @@ pub(super) fn request_after_fault(scenario: &Scenario) -> Candidates<'_, Scenari
 
 /// The scenario with none of its faults or with a single one, the last one first.
 pub(super) fn one_fault(scenario: &Scenario) -> Candidates<'_, Scenario> {
-    let all = faults(scenario);
+    let all = fault_places(scenario);
     let kept = std::iter::once(None).chain(all.clone().into_iter().rev().map(Some));
     Box::new(kept.map(move |kept| {
         let others: Vec<usize> = all.iter().copied().filter(|place| Some(*place) != kept).collect();
@@ -109,28 +108,13 @@ pub(super) fn other_seeds(scenario: &Scenario, run_cost: u64) -> Candidates<'_, 
     Box::new(fewer.flat_map(move |fewer| reseeded(fewer, SEEDS.div_ceil(run_cost))))
 }
 
-/// The places of the faults among the steps.
-fn faults(scenario: &Scenario) -> Vec<usize> {
-    let is_fault = |place: &usize| scenario.steps[*place].action.fault().is_some();
-    (0..scenario.steps.len()).filter(is_fault).collect()
-}
-
 /// The scenario with none of its faults, with the last one, the last two, and so on.
 fn last_faults(scenario: &Scenario) -> impl Iterator<Item = Scenario> {
-    let all = faults(scenario);
+    let all = fault_places(scenario);
     (0..all.len().min(LAST_FAULTS + 1)).map(move |kept| Scenario {
         packet_faults: Vec::new(),
         ..without(scenario, &all[..all.len() - kept])
     })
-}
-
-/// The scenario without the steps at these places, which are sorted.
-fn without(scenario: &Scenario, places: &[usize]) -> Scenario {
-    let mut scenario = scenario.clone();
-    for place in places.iter().rev() {
-        scenario.steps.remove(*place);
-    }
-    scenario
 }
 
 fn swapped(scenario: &Scenario, (one, other): (u8, u8)) -> Scenario {

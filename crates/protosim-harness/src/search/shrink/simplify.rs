@@ -3,10 +3,9 @@
 use protosim_engine::engine::random::MILLION;
 use protosim_engine::engine::{DiskRates, LinkRates, NodeIndex, Span, Time};
 use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration, Trigger};
-use protosim_engine::scenario::{Action, Clocks, Scenario};
+use protosim_engine::scenario::{Action, Clocks, Scenario, UntypedStep};
 
-use super::remove::numbered;
-use super::remove::reseeded;
+use super::remove::{numbered, reseeded, with};
 use super::search::Candidates;
 
 /// How many other seeds to try where a change moves all randomness.
@@ -16,49 +15,48 @@ const SEEDS: u64 = 12;
 const SEEDS_WITHOUT_TAIL: u64 = 24;
 const SEEDS_SLOW: u64 = 4;
 
-fn with(scenario: &Scenario, change: impl FnOnce(&mut Scenario)) -> Scenario {
-    let mut scenario = scenario.clone();
-    change(&mut scenario);
-    scenario
+/// One candidate for each change.
+fn each<'a>(scenario: &'a Scenario, changes: &'a [fn(&mut Scenario)]) -> Candidates<'a, Scenario> {
+    Box::new(changes.iter().map(move |change| with(scenario, change)))
 }
 
-/// One candidate for each change.
-fn each<'a, const N: usize>(
+/// The candidates of each step, one step after the other.
+fn each_step<'a, I: IntoIterator<Item = UntypedStep> + 'a>(
     scenario: &'a Scenario,
-    changes: [fn(&mut Scenario); N],
+    simpler: impl Fn(&'a UntypedStep) -> I + 'a,
 ) -> Candidates<'a, Scenario> {
-    Box::new(changes.into_iter().map(move |change| with(scenario, change)))
+    Box::new(scenario.steps.iter().enumerate().flat_map(move |(place, step)| {
+        simpler(step).into_iter().map(move |step| with(scenario, |it| it.steps[place] = step))
+    }))
 }
 
 /// No random loss, duplication, delay or failure, and exact clocks.
 pub(super) fn calm(scenario: &Scenario) -> Candidates<'_, Scenario> {
-    each(
-        scenario,
-        [
-            |scenario| {
-                let links = &mut scenario.network;
-                (links.loss_ppm, links.duplicate_ppm, links.tail_ppm) = (0, 0, 0);
-            },
-            |scenario| scenario.network.loss_ppm = 0,
-            |scenario| scenario.network.duplicate_ppm = 0,
-            |scenario| (scenario.network.tail_ppm, scenario.network.tail) = (0, Span::ZERO),
-            |scenario| scenario.clock = Clocks::default(),
-            |scenario| (scenario.disk.tail_ppm, scenario.disk.tail) = (0, Span::ZERO),
-            |scenario| {
-                let disk = &mut scenario.disk;
-                (disk.error_ppm, disk.rot_ppm, disk.lost_ppm) = (0, 0, 0);
-                (disk.misdirected_ppm, disk.misread_ppm) = (0, 0);
-            },
-            |scenario| scenario.disk.error_ppm = 0,
-            |scenario| scenario.disk.rot_ppm = 0,
-            |scenario| scenario.disk.lost_ppm = 0,
-            |scenario| scenario.disk.misdirected_ppm = 0,
-            |scenario| scenario.disk.misread_ppm = 0,
-            |scenario| {
-                (scenario.disk.crash_late_ppm, scenario.disk.crash_late) = (0, Span::ZERO);
-            },
-        ],
-    )
+    let changes: &[fn(&mut Scenario)] = &[
+        |scenario| {
+            let links = &mut scenario.network;
+            (links.loss_ppm, links.duplicate_ppm, links.tail_ppm) = (0, 0, 0);
+        },
+        |scenario| scenario.network.loss_ppm = 0,
+        |scenario| scenario.network.duplicate_ppm = 0,
+        |scenario| (scenario.network.tail_ppm, scenario.network.tail) = (0, Span::ZERO),
+        |scenario| scenario.clock = Clocks::default(),
+        |scenario| (scenario.disk.tail_ppm, scenario.disk.tail) = (0, Span::ZERO),
+        |scenario| {
+            let disk = &mut scenario.disk;
+            (disk.error_ppm, disk.rot_ppm, disk.lost_ppm) = (0, 0, 0);
+            (disk.misdirected_ppm, disk.misread_ppm) = (0, 0);
+        },
+        |scenario| scenario.disk.error_ppm = 0,
+        |scenario| scenario.disk.rot_ppm = 0,
+        |scenario| scenario.disk.lost_ppm = 0,
+        |scenario| scenario.disk.misdirected_ppm = 0,
+        |scenario| scenario.disk.misread_ppm = 0,
+        |scenario| {
+            (scenario.disk.crash_late_ppm, scenario.disk.crash_late) = (0, Span::ZERO);
+        },
+    ];
+    each(scenario, changes)
 }
 
 /// Default sizes and latencies, under other seeds too.
@@ -89,37 +87,27 @@ pub(super) fn smaller_cluster(scenario: &Scenario) -> Candidates<'_, Scenario> {
 
 /// Equal latencies for all packets and writes, and crashes that keep all writes or none.
 pub(super) fn even(scenario: &Scenario) -> Candidates<'_, Scenario> {
-    each(
-        scenario,
-        [
-            |scenario| scenario.network.jitter = Span::ZERO,
-            |scenario| scenario.disk.jitter = Span::ZERO,
-            |scenario| scenario.disk.sector_latency = Span::ZERO,
-            |scenario| (scenario.disk.crash_kept_ppm, scenario.disk.crash_lost_ppm) = (MILLION, 0),
-            |scenario| {
-                if scenario.disk.crash_kept_ppm != MILLION {
-                    (scenario.disk.crash_kept_ppm, scenario.disk.crash_lost_ppm) = (0, MILLION);
-                }
-            },
-        ],
-    )
+    let changes: &[fn(&mut Scenario)] = &[
+        |scenario| scenario.network.jitter = Span::ZERO,
+        |scenario| scenario.disk.jitter = Span::ZERO,
+        |scenario| scenario.disk.sector_latency = Span::ZERO,
+        |scenario| (scenario.disk.crash_kept_ppm, scenario.disk.crash_lost_ppm) = (MILLION, 0),
+        |scenario| {
+            if scenario.disk.crash_kept_ppm != MILLION {
+                (scenario.disk.crash_kept_ppm, scenario.disk.crash_lost_ppm) = (0, MILLION);
+            }
+        },
+    ];
+    each(scenario, changes)
 }
 
 /// Fewer requests, under other seeds too.
 pub(super) fn fewer_requests(scenario: &Scenario) -> Candidates<'_, Scenario> {
     let Some(workload) = &scenario.workload else { return Box::new(std::iter::empty()) };
     let requests = workload.requests();
-    let fewer = [
-        0,
-        1,
-        2,
-        3,
-        requests / 4,
-        requests / 2,
-        requests - requests / 4,
-        requests.saturating_sub(1),
-    ];
-    Box::new(fewer.into_iter().filter(move |fewer| *fewer < requests).flat_map(move |fewer| {
+    let parts = [requests / 4, requests / 2, requests - requests / 4, requests.saturating_sub(1)];
+    let fewer = (0..4).chain(parts);
+    Box::new(fewer.filter(move |fewer| *fewer < requests).flat_map(move |fewer| {
         let workload = Some(workload.with_requests(fewer));
         reseeded(with(scenario, |scenario| scenario.workload = workload), SEEDS)
     }))
@@ -172,50 +160,47 @@ pub(super) fn round_up(span: Span) -> Span {
 
 /// Shorter faults, one step at a time.
 pub(super) fn shorter_faults(scenario: &Scenario) -> Candidates<'_, Scenario> {
-    Box::new((0..scenario.steps.len()).flat_map(move |place| {
-        scenario.steps[place].lasts.span().into_iter().flat_map(move |span| {
-            let shorter = [Span::from_ms(1), span.percent(10), span.percent(50)];
-            let rounded = [1_000_000_000, 100_000_000, 10_000_000, 1_000_000]
-                .map(|grain| Span::from_ns(span.as_ns() / grain * grain));
-            shorter
-                .into_iter()
-                .chain(rounded)
-                .filter(move |shorter| *shorter < span && *shorter >= Span::from_ms(1))
-                .map(move |shorter| {
-                    with(scenario, |scenario| {
-                        scenario.steps[place].lasts = StepDuration::For(shorter);
-                    })
-                })
-        })
-    }))
+    each_step(scenario, |step| {
+        let span = step.lasts.span().unwrap_or_default();
+        let shorter = [Span::from_ms(1), span.percent(10), span.percent(50)];
+        let rounded = [1_000_000_000, 100_000_000, 10_000_000, 1_000_000]
+            .map(|grain| Span::from_ns(span.as_ns() / grain * grain));
+        let spans = shorter.into_iter().chain(rounded);
+        let spans = spans.filter(move |shorter| (Span::from_ms(1)..span).contains(shorter));
+        spans.map(|shorter| Step { lasts: StepDuration::For(shorter), ..step.clone() })
+    })
 }
 
 /// Steps that wait for an earlier event of their kind, one step at a time.
 pub(super) fn earlier(scenario: &Scenario) -> Candidates<'_, Scenario> {
-    Box::new((0..scenario.steps.len()).flat_map(move |place| {
-        let nth = scenario.steps[place].on.as_ref().map_or(1, |on| on.nth);
-        let less = [1, 2, nth / 2, nth - nth / 4, nth - 1];
-        less.into_iter().filter(move |less| *less > 0 && *less < nth).map(move |less| {
-            with(scenario, |scenario| {
-                if let Some(on) = &mut scenario.steps[place].on {
-                    on.nth = less;
-                }
-            })
-        })
-    }))
+    each_step(scenario, |step| {
+        let nth = step.on.as_ref().map_or(1, |on| on.nth);
+        let less = [1, 2, nth / 2, nth - nth / 4, nth - 1].into_iter();
+        let less = less.filter(move |less| (1..nth).contains(less));
+        less.map(|nth| Step { on: step.on.clone().map(|on| Trigger { nth, ..on }), ..step.clone() })
+    })
 }
 
 /// A single node in the place of a selector for many, and fewer nodes on the sides of a partition.
 pub(super) fn single_nodes(scenario: &Scenario) -> Candidates<'_, Scenario> {
-    Box::new((0..scenario.steps.len()).flat_map(move |place| narrower_step(scenario, place)))
+    each_fault(scenario, narrower)
 }
 
-fn narrower_step(scenario: &Scenario, place: usize) -> Vec<Scenario> {
-    let Some(fault) = scenario.steps[place].action.fault() else { return Vec::new() };
+/// As [`each_step`], for the faults in steps.
+fn each_fault(
+    scenario: &Scenario,
+    simpler: fn(&Scenario, &Fault) -> Vec<Fault>,
+) -> Candidates<'_, Scenario> {
+    each_step(scenario, move |step| {
+        let faults = step.action.fault().into_iter().flat_map(move |it| simpler(scenario, it));
+        faults.map(|fault| Step { action: Action::Fault(fault), ..step.clone() })
+    })
+}
+
+fn narrower(scenario: &Scenario, fault: &Fault) -> Vec<Fault> {
     if let Fault::Partition { sides } = fault {
-        return narrower_sides(scenario, place, sides);
+        return narrower_sides(sides);
     }
-    let names = scenario.names();
     let mut narrower = Vec::new();
     for (end, word) in fault.selectors().into_iter().enumerate() {
         if numbered(word, 'r').is_some() || numbered(word, 'c').is_some() {
@@ -223,9 +208,8 @@ fn narrower_step(scenario: &Scenario, place: usize) -> Vec<Scenario> {
         }
         for node in NodeIndex::first(scenario.cluster.servers()) {
             let mut fault = fault.clone();
-            *fault.selectors_mut()[end] = names.name(node);
-            let action = Action::Fault(fault);
-            narrower.push(with(scenario, |scenario| scenario.steps[place].action = action));
+            *fault.selectors_mut()[end] = scenario.names().name(node);
+            narrower.push(fault);
         }
     }
     narrower
@@ -233,22 +217,20 @@ fn narrower_step(scenario: &Scenario, place: usize) -> Vec<Scenario> {
 
 /// Names in the place of a role, in each partition between one server and all others.
 pub(super) fn named_sides(scenario: &Scenario) -> Candidates<'_, Scenario> {
-    let has_role = |place: &usize| {
-        matches!(scenario.steps[*place].action.fault(), Some(Fault::Partition { sides })
-            if sides.len() == 2 && sides[1] == [Selector::new("replicas")])
-    };
-    let servers = || NodeIndex::first(scenario.cluster.servers());
-    Box::new((0..scenario.steps.len()).filter(has_role).flat_map(move |place| {
-        servers().map(move |one| {
-            let name = |node| scenario.names().name(node);
+    each_fault(scenario, |scenario, fault| {
+        let has_role = matches!(fault, Fault::Partition { sides }
+            if sides.len() == 2 && sides[1] == [Selector::new("replicas")]);
+        let servers = || NodeIndex::first(scenario.cluster.servers());
+        let name = |node| scenario.names().name(node);
+        let alone = |one| {
             let others = servers().filter(|other| *other != one).map(name).collect();
-            let action = Action::Fault(Fault::Partition { sides: vec![vec![name(one)], others] });
-            with(scenario, |scenario| scenario.steps[place].action = action)
-        })
-    }))
+            Fault::Partition { sides: vec![vec![name(one)], others] }
+        };
+        servers().filter(|_| has_role).map(alone).collect()
+    })
 }
 
-fn narrower_sides(scenario: &Scenario, place: usize, sides: &[Vec<Selector>]) -> Vec<Scenario> {
+fn narrower_sides(sides: &[Vec<Selector>]) -> Vec<Fault> {
     let mut narrower = Vec::new();
     for (side, words) in sides.iter().enumerate() {
         for word in 0..words.len() {
@@ -256,8 +238,7 @@ fn narrower_sides(scenario: &Scenario, place: usize, sides: &[Vec<Selector>]) ->
             sides[side].remove(word);
             sides.retain(|side| !side.is_empty());
             if sides.len() > 1 {
-                let action = Action::Fault(Fault::Partition { sides });
-                narrower.push(with(scenario, |scenario| scenario.steps[place].action = action));
+                narrower.push(Fault::Partition { sides });
             }
         }
     }
@@ -266,8 +247,7 @@ fn narrower_sides(scenario: &Scenario, place: usize, sides: &[Vec<Selector>]) ->
 
 /// Steps that wait for a time or for an event, but not for both, and round times.
 pub(super) fn plain_triggers(scenario: &Scenario) -> Candidates<'_, Scenario> {
-    Box::new((0..scenario.steps.len()).flat_map(move |place| {
-        let step = &scenario.steps[place];
+    each_step(scenario, |step| {
         let mut gates: Vec<(Gate, Option<Trigger>)> = Vec::new();
         if let (Gate::At(time), Some(on)) = (step.gate, &step.on) {
             let waits = [1, 2, 3].map(|nth| Some(Trigger { nth, ..on.clone() }));
@@ -283,24 +263,14 @@ pub(super) fn plain_triggers(scenario: &Scenario) -> Candidates<'_, Scenario> {
             let rounder = both.filter(|other| zeros(*other) > zeros(time));
             gates.extend(rounder.map(|time| (Gate::At(time), step.on.clone())));
         }
-        gates.into_iter().map(move |(gate, on)| {
-            with(scenario, |scenario| {
-                let step = &mut scenario.steps[place];
-                (step.gate, step.on) = (gate, on);
-            })
-        })
-    }))
+        gates.into_iter().map(|(gate, on)| Step { gate, on, ..step.clone() })
+    })
 }
 
 /// The number of zeros at the end of a time in nanoseconds.
-fn zeros(time: Time) -> u32 {
-    let mut rest = time.as_ns();
-    let mut zeros = 0;
-    while rest > 0 && rest.is_multiple_of(10) {
-        rest /= 10;
-        zeros += 1;
-    }
-    if rest == 0 { u32::MAX } else { zeros }
+fn zeros(time: Time) -> usize {
+    let digits = time.as_ns().to_string();
+    if time == Time::ZERO { usize::MAX } else { digits.len() - digits.trim_end_matches('0').len() }
 }
 
 /// No random disk delays, or one disk that is slow all the time in their place.
