@@ -167,7 +167,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         self.write_finished(slot, finish);
         let write = &self.disk.writes[slot];
         let (node, incarnation) = (write.node, write.incarnation);
-        let state = write.state();
+        let state = write.state;
         if self.is_live(node, incarnation)
             && self.must_wait(node, Scheduled::Written { write: slot })
         {
@@ -195,7 +195,6 @@ impl<P: Process, O: Observer<P>> World<P, O> {
 
     /// How to undo a write that is about to complete, if the server loses its last one on purpose.
     fn undo_of(&self, slot: usize) -> Option<Undo> {
-        self.setup.mutation?;
         let write = &self.disk.writes[slot];
         if self.setup.mutation_of(write.node) != Some(Mutation::LastWriteLost) {
             return None;
@@ -363,7 +362,6 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         }
         self.pulse.end();
         self.stepping = None;
-        self.counters.boots += 1;
         self.trace.add(node_words(tag::BOOTED, index, 0, [self.now.as_ns(), number]));
         self.observer.node_booted(self.now, index, boot.incarnation);
         self.see(WorldEvent::Booted, 0, (index, None), None);
@@ -503,7 +501,6 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         size: u32,
     ) {
         let incarnation = self.nodes[node.index()].incarnation;
-        self.counters.reads += 1;
         self.trace.add(node_words(tag::READ_STARTED, node, zone.0, [offset, size.into()]));
         let read = Read::new((node, incarnation), token, (zone, offset, size));
         let (slot, delay) = self.disk.start_read(self.now, read);

@@ -146,14 +146,10 @@ pub struct Counters {
     pub dropped: [u64; Dropped::COUNT],
     /// Writes started.
     pub writes: u64,
-    /// Reads started.
-    pub reads: u64,
     /// Crashed processes.
     pub crashes: u64,
     /// Crashes during a write.
     pub crashes_while_writing: u64,
-    /// Booted processes, the first ones included.
-    pub boots: u64,
     /// Writes under way at a crash.
     pub writes_resolved: u64,
     /// Writes that a crash tore.

@@ -41,7 +41,7 @@ impl CorruptSectors {
 
     /// Whether a read of these bytes fails.
     pub(super) fn is_unreadable(&self, place: usize, offset: u64, size: usize) -> bool {
-        self.within(place, offset, size).any(|(_, overlay)| overlay.is_unreadable)
+        self.within(place, offset, size).any(|overlay| overlay.is_unreadable)
     }
 
     /// Whether any of these bytes is in a corrupt sector.
@@ -54,12 +54,10 @@ impl CorruptSectors {
         place: usize,
         offset: u64,
         size: usize,
-    ) -> impl Iterator<Item = (usize, &CorruptSector)> {
+    ) -> impl Iterator<Item = &CorruptSector> {
         let first = sector_number(offset);
         let last = sector_number(offset + size.max(1) as u64 - 1);
-        self.sectors
-            .range((place, first)..=(place, last))
-            .map(|((_, sector), overlay)| (*sector, overlay))
+        self.sectors.range((place, first)..=(place, last)).map(|(_, overlay)| overlay)
     }
 
     /// Replaces healthy `bytes` by the actual content.
@@ -78,13 +76,9 @@ impl CorruptSectors {
     pub(super) fn written(&mut self, target: &Target<'_>, offset: u64, bytes: &[u8]) {
         for part in sectors(offset, bytes.len()) {
             let at = offset + part.start as u64;
-            let sector = sector_number(at);
-            let Some(overlay) = self.sectors.get_mut(&(target.place, sector)) else { continue };
-            overlay.is_unreadable = false;
-            let length = part.len();
-            overlay.bytes[in_sector(at)..][..length].copy_from_slice(&bytes[part]);
-            if overlay.bytes == target.sector(sector) {
-                self.sectors.remove(&(target.place, sector));
+            if self.touches(target.place, at, 1) {
+                self.overwrite(target, at, &bytes[part]);
+                self.forget_equal(target, at, 1);
             }
         }
     }
@@ -111,14 +105,13 @@ impl CorruptSectors {
         }
     }
 
-    /// Puts bytes of a misdirected write over the actual content.
-    pub(super) fn misdirect(&mut self, target: &Target<'_>, offset: u64, bytes: &[u8]) {
+    /// Puts bytes over the actual content, as a misdirected write does.
+    pub(super) fn overwrite(&mut self, target: &Target<'_>, offset: u64, bytes: &[u8]) {
         for part in sectors(offset, bytes.len()) {
             let at = offset + part.start as u64;
             let overlay = self.overlay(target, sector_number(at));
             overlay.is_unreadable = false;
-            let length = part.len();
-            overlay.bytes[in_sector(at)..][..length].copy_from_slice(&bytes[part]);
+            overlay.bytes[in_sector(at)..][..part.len()].copy_from_slice(&bytes[part]);
         }
     }
 

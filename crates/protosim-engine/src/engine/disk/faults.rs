@@ -69,31 +69,7 @@ impl DiskFailureMode {
 }
 
 /// The number of recent writes kept for each zone.
-const LAST_WRITES: usize = 8;
-
-/// The recent writes of a zone that were reported durable.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct LastWrites {
-    ring: [(u64, u32); LAST_WRITES],
-    count: usize,
-}
-
-impl LastWrites {
-    pub(super) fn add(&mut self, offset: u64, size: usize) {
-        let size = u32::try_from(size).expect("writes are small");
-        self.ring[self.count % LAST_WRITES] = (offset, size);
-        self.count += 1;
-    }
-
-    /// The writes, newest first.
-    fn iter(&self) -> impl Iterator<Item = (u64, usize)> + '_ {
-        let kept = self.count.min(LAST_WRITES);
-        (0..kept).map(|back| {
-            let (offset, size) = self.ring[(self.count - 1 - back) % LAST_WRITES];
-            (offset, size as usize)
-        })
-    }
-}
+pub(super) const LAST_WRITES: usize = 8;
 
 impl Disk {
     /// Restricts faults to the sectors that [`Self::permit`] marks from now on.
@@ -137,8 +113,7 @@ impl Disk {
     ) -> bool {
         !self.is_limited
             || sectors(offset, size).all(|part| {
-                let sector = sector_number(offset + part.start as u64);
-                self.permits[place].allows(class, sector)
+                self.permits[place].allows(class, sector_number(offset + part.start as u64))
             })
     }
 
@@ -167,20 +142,15 @@ impl Disk {
         let place = self.place(node, zone);
         match target {
             CorruptionTarget::LastWritten => {
-                let last = self.last[place];
-                let found = last.iter().find_map(|(offset, size)| {
-                    self.pick_sector(
-                        place,
-                        sector_number(offset)..sector_number(offset + size.max(1) as u64 - 1) + 1,
-                        dice,
-                    )
-                    .map(|sector| (sector, offset, size))
+                let found = self.last[place].iter().find_map(|&(offset, size)| {
+                    let end = sector_number(offset + size.max(1) as u64 - 1) + 1;
+                    Some((self.pick_sector(place, sector_number(offset)..end, dice)?, offset, size))
                 });
                 let Some((sector, offset, size)) = found else { return false };
                 let first = offset.max(sector_offset(sector)) - sector_offset(sector);
                 let end =
                     (offset + size as u64).min(sector_offset(sector + 1)) - sector_offset(sector);
-                let (first, end) = (in_sector(first), end_in_sector(end));
+                let (first, end) = (in_sector(first), usize::try_from(end).expect("in a sector"));
                 self.corrupt_sector((node, zone), sector, corruption, dice, first..end);
             }
             CorruptionTarget::Anywhere => {
@@ -216,10 +186,7 @@ impl Disk {
             self.zones[place].is_written(*sector)
                 && self.allows_sector(DiskFaultClass::Detectable, place, *sector)
         };
-        let most = among.clone().filter(may).count().checked_sub(1)?;
-        let nth =
-            usize::try_from(dice.up_to(lane::ROT_SECTOR, most as u64)).expect("below a count");
-        among.filter(may).nth(nth)
+        pick(among.filter(may), dice, lane::ROT_SECTOR)
     }
 
     /// A byte of the sector that isn't zero, so that a change to it matters.
@@ -304,7 +271,7 @@ impl Disk {
             let size = sector_offset(self.zones[place].end());
             self.zones[place] = Pages::default();
             self.corrupt_sectors.drop_zone(place);
-            self.last[place] = LastWrites::default();
+            self.last[place].clear();
             let number = u8::try_from(place % self.zone_count).expect("zones are few");
             let (zone, kind) = (Zone(number), DiskIncidentKind::Wiped);
             self.incidents.push_back(DiskIncident { node, zone, offset: 0, size, kind });
@@ -373,7 +340,7 @@ impl Disk {
             None => tell(offset, DiskIncidentKind::WriteLost),
             Some(there) => {
                 let target = Target { place, pages: &self.zones[place] };
-                self.corrupt_sectors.misdirect(&target, there, &bytes);
+                self.corrupt_sectors.overwrite(&target, there, &bytes);
                 tell(offset, DiskIncidentKind::WriteMisdirected);
                 tell(there, DiskIncidentKind::Overwritten);
             }
@@ -392,9 +359,7 @@ impl Disk {
                     .all(|sector| self.allows_sector(DiskFaultClass::Detectable, place, sector))
         };
         let among = 0..self.zones[place].end().saturating_sub(count - 1);
-        let most = among.clone().filter(may).count().checked_sub(1)?;
-        let nth = usize::try_from(dice.up_to(lane::ELSEWHERE, most as u64)).expect("below a count");
-        let first = among.filter(may).nth(nth)?;
+        let first = pick(among.filter(may), dice, lane::ELSEWHERE)?;
         Some(sector_offset(first) + in_sector(offset) as u64)
     }
 
@@ -404,19 +369,11 @@ impl Disk {
         let write = &mut self.writes[slot];
         let error = if fault == WriteFault::Full { DiskError::Full } else { DiskError::Failed };
         write.state = WriteState::Done(Err(error));
-        let (node, zone, offset, dice) = (write.node, write.zone, write.offset, write.dice);
-        let size = write.bytes.len() as u64;
+        let dice = write.dice;
+        self.incidents.push_back(write.incident(DiskIncidentKind::WriteFailed));
         let is_new =
             |number| fault != WriteFault::Full && dice.lane(lane::FAILED_SECTOR + number) & 1 == 1;
-        let resolution = self.put_sectors(slot, is_new);
-        self.incidents.push_back(DiskIncident {
-            node,
-            zone,
-            offset,
-            size,
-            kind: DiskIncidentKind::WriteFailed,
-        });
-        resolution
+        self.put_sectors(slot, is_new)
     }
 
     /// Corrupts a durable write at random.
@@ -453,19 +410,11 @@ impl Disk {
         let late = self.late.remove(place.expect("a late write is on the list"));
         let write = &mut self.writes[slot];
         write.state = WriteState::Over;
-        let (node, zone, offset) = (write.node, write.zone, write.offset);
-        let size = write.bytes.len() as u64;
         let is_new = |number: u64| {
             !late.superseded[usize::try_from(number).expect("a write has few sectors")]
         };
         if self.put_sectors(slot, is_new) != Resolution::Lost {
-            self.incidents.push_back(DiskIncident {
-                node,
-                zone,
-                offset,
-                size,
-                kind: DiskIncidentKind::WriteLate,
-            });
+            self.incidents.push_back(self.writes[slot].incident(DiskIncidentKind::WriteLate));
         }
     }
 
@@ -532,11 +481,8 @@ impl Disk {
 
     /// Replaces one sector of the result by another one of the zone.
     fn misread(&self, place: usize, read: &Read, bytes: &mut [u8]) {
-        let mut parts = sectors(read.offset, bytes.len());
-        let most = (parts.clone().count().max(1) - 1) as u64;
-        let nth =
-            usize::try_from(read.dice.up_to(lane::MISREAD_SECTOR, most)).expect("below a count");
-        let Some(part) = parts.nth(nth) else { return };
+        let parts = sectors(read.offset, bytes.len());
+        let Some(part) = pick(parts, read.dice, lane::MISREAD_SECTOR) else { return };
         let at = read.offset + part.start as u64;
         let end = self.zones[place].end().max(2) as u64 - 1;
         let other = usize::try_from(read.dice.up_to(lane::ELSEWHERE, end)).expect("below a count");
@@ -545,10 +491,11 @@ impl Disk {
     }
 }
 
+/// One of the items, by a lane of the dice.
+fn pick<I: Iterator + Clone>(mut items: I, dice: Dice, lane: u64) -> Option<I::Item> {
+    let most = items.clone().count().checked_sub(1)?;
+    items.nth(usize::try_from(dice.up_to(lane, most as u64)).expect("below a count"))
+}
+
 /// The maximum number of bytes that one fault corrupts.
 const ZONE_BYTES_MAX: usize = 1 << 30;
-
-/// An end offset within a sector, up to its size.
-fn end_in_sector(end: u64) -> usize {
-    usize::try_from(end).expect("at most a sector")
-}

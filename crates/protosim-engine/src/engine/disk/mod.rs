@@ -34,7 +34,7 @@ pub(crate) use request::{Finish, Read, WriteState};
 
 use corruption::{CorruptSectors, Target};
 use fault_mask::FaultMask;
-use faults::LastWrites;
+use faults::LAST_WRITES;
 use pages::{Pages, sector_count, sector_offset, sectors};
 
 use super::node::{NodeIndex, NodeSet};
@@ -57,8 +57,8 @@ pub struct Disk {
     corrupt_sectors: CorruptSectors,
     /// The last copy of each disk, if one was made.
     copies: Vec<Option<DiskContent>>,
-    /// The recent writes, by node and zone.
-    last: Vec<LastWrites>,
+    /// By node and zone: offset and size of the writes that were reported durable, newest first.
+    last: Vec<VecDeque<(u64, usize)>>,
     permits: Vec<FaultMask>,
     is_limited: bool,
     wipeable: NodeSet,
@@ -138,7 +138,7 @@ impl Disk {
             zone_count,
             corrupt_sectors: CorruptSectors::default(),
             copies: vec![None; node_count],
-            last: vec![LastWrites::default(); place_count],
+            last: vec![VecDeque::new(); place_count],
             permits: vec![FaultMask::default(); place_count],
             is_limited: false,
             wipeable: NodeSet::EMPTY,
@@ -187,8 +187,7 @@ impl Disk {
     /// Whether a read of these bytes fails because of an unreadable sector.
     #[must_use]
     pub fn is_unreadable(&self, node: NodeIndex, zone: Zone, offset: u64, size: usize) -> bool {
-        !self.corrupt_sectors.is_empty()
-            && self.corrupt_sectors.is_unreadable(self.place(node, zone), offset, size)
+        self.corrupt_sectors.is_unreadable(self.place(node, zone), offset, size)
     }
 
     /// Changes durable bytes directly, to prepare a disk before a run.
@@ -415,7 +414,8 @@ impl Disk {
         }
         write.state = WriteState::Done(Ok(()));
         let place = write.node.index() * self.zone_count + write.zone.index();
-        self.last[place].add(write.offset, write.bytes.len());
+        self.last[place].truncate(LAST_WRITES - 1);
+        self.last[place].push_front((write.offset, write.bytes.len()));
         match fault {
             Some(fault) => self.complete_silently(slot, fault),
             None => {

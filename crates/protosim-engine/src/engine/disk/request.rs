@@ -27,7 +27,7 @@ pub struct Write {
     /// When the disk completes it, unless the disk hangs.
     pub(crate) due: Time,
     pub(super) dice: Dice,
-    pub(super) state: WriteState,
+    pub(crate) state: WriteState,
     /// The fault that was set for this write alone.
     pub(super) fault: Option<WriteFault>,
 }
@@ -138,8 +138,10 @@ impl Write {
         }
     }
 
-    pub(crate) const fn state(&self) -> WriteState {
-        self.state
+    /// An incident that affects all of the write.
+    pub(super) const fn incident(&self, kind: DiskIncidentKind) -> DiskIncident {
+        let Self { node, zone, offset, .. } = *self;
+        DiskIncident { node, zone, offset, size: self.bytes.len() as u64, kind }
     }
 }
 

@@ -27,7 +27,7 @@ fn write_becomes_visible_at_its_completion() {
     let (slot, _) = disk.start_write(write(4_000, vec![1; 5_000]));
     assert!(contents(&disk, 0, 10_000).iter().all(|byte| *byte == 0));
     assert_eq!(disk.finish_write(Time::ZERO, slot), Finish::Durable);
-    assert_eq!(disk.writes.remove(slot).state(), WriteState::Done(Ok(())));
+    assert_eq!(disk.writes.remove(slot).state, WriteState::Done(Ok(())));
     let seen = contents(&disk, 0, 10_000);
     assert!((0..10_000).all(|place| seen[place] == u8::from((4_000..9_000).contains(&place))));
     assert_eq!(disk.writes_under_way(NODE).len(), 0);
@@ -168,13 +168,8 @@ const SECTOR: u64 = SECTOR_SIZE as u64;
 /// Eight sectors. Sector `n` is full of `n + 1`.
 fn eight_sectors(rates: DiskRates) -> Disk {
     let mut disk = disk(5, rates);
-    for sector in 0..8 {
-        disk.overwrite(
-            NODE,
-            ZONE,
-            sector * SECTOR,
-            &[u8::try_from(sector).unwrap() + 1; SECTOR_SIZE],
-        );
+    for byte in 1..=8 {
+        disk.overwrite(NODE, ZONE, u64::from(byte - 1) * SECTOR, &[byte; SECTOR_SIZE]);
     }
     disk
 }
@@ -211,7 +206,7 @@ fn failed_write_leaves_each_sector_old_or_new() {
     );
     let (slot, _) = disk.start_write(write(0, vec![9; 3 * SECTOR_SIZE]));
     assert_eq!(disk.finish_write(Time::ZERO, slot), Finish::Failed(Resolution::Lost));
-    assert_eq!(disk.writes[slot].state(), WriteState::Done(Err(DiskError::Full)));
+    assert_eq!(disk.writes[slot].state, WriteState::Done(Err(DiskError::Full)));
     assert_eq!(contents(&disk, 0, 1), [1]);
 }
 
@@ -348,18 +343,16 @@ fn misread_returns_one_sector_from_the_wrong_place() {
     assert_eq!(read(&mut disk, 0, 4096), Ok(vec![1; 4096]), "the disk itself is whole");
 }
 
+fn always_late() -> DiskRates {
+    let (crash_lost_ppm, crash_late_ppm) = (MILLION, MILLION);
+    DiskRates { crash_kept_ppm: 0, crash_lost_ppm, crash_late_ppm, ..DiskRates::default() }
+}
+
 /// After a crash a lost write reaches the disk. The next process has already written one of its two
 /// sectors.
 #[test]
 fn late_write_never_replaces_a_newer_one() {
-    let rates = DiskRates {
-        crash_kept_ppm: 0,
-        crash_lost_ppm: MILLION,
-        crash_late_ppm: MILLION,
-        crash_late: Span::from_ms(5),
-        ..DiskRates::default()
-    };
-    let mut disk = eight_sectors(rates);
+    let mut disk = eight_sectors(DiskRates { crash_late: Span::from_ms(5), ..always_late() });
     let (slot, _) = disk.start_write(write(SECTOR, vec![8; 2 * SECTOR_SIZE]));
     assert_eq!(disk.resolve_next(Time::ZERO, NODE), Some((slot, Resolution::Late)));
     let Finish::NotYet(time) = disk.finish_write(Time::ZERO, slot) else {
@@ -378,14 +371,7 @@ fn late_write_never_replaces_a_newer_one() {
 /// The next process relies on a write that the disk has lost.
 #[test]
 fn late_write_never_replaces_a_newer_lost_one() {
-    let rates = DiskRates {
-        crash_kept_ppm: 0,
-        crash_lost_ppm: MILLION,
-        crash_late_ppm: MILLION,
-        lost_ppm: MILLION,
-        ..DiskRates::default()
-    };
-    let mut disk = eight_sectors(rates);
+    let mut disk = eight_sectors(DiskRates { lost_ppm: MILLION, ..always_late() });
     let (slot, _) = disk.start_write(write(SECTOR, vec![8; SECTOR_SIZE]));
     assert_eq!(disk.resolve_next(Time::ZERO, NODE), Some((slot, Resolution::Late)));
     write_out(&mut disk, SECTOR, vec![9; SECTOR_SIZE]);
