@@ -60,7 +60,7 @@ fn parts(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("parts");
     group.throughput(Throughput::Elements(1));
     group.bench_function("queue: one in, one out, 100 waiting", |bencher| {
-        let mut queue = Queue::new();
+        let mut queue = Queue::default();
         let mut stream = Seed::new(1).stream("bench");
         let delays: Vec<Span> =
             (0..1_024).map(|_| Span::from_ns(stream.below(10_000_000))).collect();

@@ -163,7 +163,7 @@ pub struct Counters {
 }
 
 /// A scheduled event. It holds only numbers, so that the queue stays small.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Scheduled {
     /// A packet reaches its node.
     Arrive { packet: usize },
@@ -269,7 +269,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
             seed,
             setup,
             now: Time::ZERO,
-            queue: Queue::new(),
+            queue: Queue::default(),
             nodes: Vec::new(),
             network: Network::new(seed, setup.nodes, P::MESSAGE_KINDS.len(), setup.links),
             disk: Disk::new(seed, setup.nodes, P::ZONES.len(), setup.disks),
@@ -335,7 +335,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
     /// Starts a new run. Blueprint and observer stay the same, and processes reuse their memory.
     pub fn reset(&mut self, setup: Setup, seed: Seed) {
         (self.seed, self.setup, self.now) = (seed, setup, Time::ZERO);
-        self.queue = Queue::new();
+        self.queue = Queue::default();
         self.network = Network::new(seed, setup.nodes, P::MESSAGE_KINDS.len(), setup.links);
         self.disk = Disk::new(seed, setup.nodes, P::ZONES.len(), setup.disks);
         self.commands = Slab::new();
