@@ -27,13 +27,14 @@ where
     T: Default + Clone + Eq + Hash + Debug,
     K: Clone + Ord + Debug,
 {
-    Functions::new(key, move |state: &T, input: &I, output: Option<&A>, next: &mut Vec<T>| {
+    let step = move |state: &T, input: &I, output: Option<&A>, next: &mut Vec<T>| {
         let mut state = state.clone();
         let answer = step(&mut state, input);
         if output.is_none_or(|output| *output == answer) {
             next.push(state);
         }
-    })
+    };
+    Functions { key, step, types: PhantomData }
 }
 
 /// As [`sequential`], but `step` returns all states that are possible after an answer.
@@ -47,9 +48,10 @@ where
     T: Default + Clone + Eq + Hash + Debug,
     K: Clone + Ord + Debug,
 {
-    Functions::new(key, move |state: &T, input: &I, output: Option<&A>, next: &mut Vec<T>| {
+    let step = move |state: &T, input: &I, output: Option<&A>, next: &mut Vec<T>| {
         next.extend(step(state, input, output));
-    })
+    };
+    Functions { key, step, types: PhantomData }
 }
 
 /// A model whose second function adds the possible states to a list.
@@ -57,12 +59,6 @@ struct Functions<I, A, T, P, F> {
     key: P,
     step: F,
     types: PhantomData<fn(&T, &I) -> A>,
-}
-
-impl<I, A, T, P, F> Functions<I, A, T, P, F> {
-    const fn new(key: P, step: F) -> Self {
-        Self { key, step, types: PhantomData }
-    }
 }
 
 impl<I, A, T, K, P, F> Model for Functions<I, A, T, P, F>

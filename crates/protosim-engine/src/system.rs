@@ -133,7 +133,7 @@ impl System {
     pub fn runner(&self) -> Runner {
         let mut runner = self.interface.any_runner();
         runner.controls().mutation = self.mutation;
-        Runner(runner)
+        runner
     }
 }
 
@@ -214,18 +214,12 @@ pub trait Interface: Debug + Send + Sync {
 }
 
 /// Runs the scenarios of a system, one after the other in the same memory.
-#[expect(missing_debug_implementations, reason = "a runner is memory that nobody reads")]
-pub struct Runner(Box<dyn AnyRunner>);
+pub type Runner = Box<dyn AnyRunner>;
 
-impl Runner {
-    /// Runs `scenario`.
-    pub fn run(&mut self, scenario: &Scenario) -> Outcome {
-        self.0.run(scenario)
-    }
-
+impl dyn AnyRunner {
     /// Runs `scenario` and lets `listener` watch it.
     pub fn run_watched<L: Listener>(&mut self, scenario: &Scenario, listener: L) -> (Outcome, L) {
-        let (outcome, listener, _) = self.0.run_watched(scenario, Box::new(listener), false);
+        let (outcome, listener, _) = self.run_boxed(scenario, Box::new(listener), false);
         (outcome, downcast(listener))
     }
 
@@ -235,7 +229,7 @@ impl Runner {
         scenario: &Scenario,
         listener: L,
     ) -> (Outcome, L, Box<dyn ClientHistory>) {
-        let (outcome, listener, history) = self.0.run_watched(scenario, Box::new(listener), true);
+        let (outcome, listener, history) = self.run_boxed(scenario, Box::new(listener), true);
         (outcome, downcast(listener), history)
     }
 
@@ -244,18 +238,8 @@ impl Runner {
         &mut self,
         scenario: &Scenario,
     ) -> (Outcome, Vec<(PacketName, PacketFault)>) {
-        self.0.controls().recorded = Some(Vec::new());
-        (self.run(scenario), self.0.controls().recorded.take().unwrap_or_default())
-    }
-
-    /// Says why two runs of `scenario` differ, if the system can find out.
-    pub fn explain_difference(&mut self, scenario: &Scenario) -> Option<String> {
-        self.0.explain_difference(scenario)
-    }
-
-    /// The settings for all later runs.
-    pub fn controls(&mut self) -> &mut Controls {
-        self.0.controls()
+        self.controls().recorded = Some(Vec::new());
+        (self.run(scenario), self.controls().recorded.take().unwrap_or_default())
     }
 }
 
@@ -266,7 +250,7 @@ pub trait AnyRunner {
 
     /// Runs `scenario` and lets `listener` watch it. Records the clients' history if `has_history`
     /// is set.
-    fn run_watched(
+    fn run_boxed(
         &mut self,
         scenario: &Scenario,
         listener: Box<dyn Listener>,
@@ -371,7 +355,7 @@ impl<G: SystemUnderTest> AnyRunner for TypedRunner<G> {
         sut::Runner::run(&mut self.0, &scenario.typed())
     }
 
-    fn run_watched(
+    fn run_boxed(
         &mut self,
         scenario: &Scenario,
         listener: Box<dyn Listener>,

@@ -133,7 +133,7 @@ impl Runner {
         mut watch: Watch<Vsr>,
         operations_kept: Option<u64>,
     ) -> (Outcome, Watch<Vsr>) {
-        let running = RunGuard::new();
+        let running = RunGuard::enter();
         watch.run_begins(&self.service);
         let mut world = self.begin(scenario, watch, operations_kept);
         let _watchdog = Watchdog::new(scenario, &world);

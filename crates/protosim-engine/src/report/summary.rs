@@ -202,7 +202,7 @@ impl Summary {
     }
 
     fn add_faults(&mut self, more: &FaultCounts) {
-        for (mine, more) in self.faults.iter_mut().zip(&more.0) {
+        for (mine, more) in self.faults.0.iter_mut().zip(&more.0) {
             *mine += more;
         }
     }

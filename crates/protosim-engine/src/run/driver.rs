@@ -388,7 +388,7 @@ impl<'a, G: Driven> Driver<'a, G> {
     ) -> Result<Option<FaultId>, Skipped> {
         let (id, nodes) =
             self.progress.injector.inject(self.world, fault, context, &mut self.roles)?;
-        self.progress.faults[fault.index()] += 1;
+        self.progress.faults.0[fault.index()] += 1;
         if let Some(step) = step {
             self.notify(Notice::StepBegins(step, nodes));
         }

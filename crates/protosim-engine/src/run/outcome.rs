@@ -1,7 +1,7 @@
 //! The outcome of a run: the verdict, and what reports need.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::{Deref, DerefMut};
+use std::ops::Deref;
 
 use super::{Coverage, Finding};
 use crate::engine::world::Counters;
@@ -60,12 +60,6 @@ impl Deref for FaultCounts {
 
     fn deref(&self) -> &[u64] {
         &self.0
-    }
-}
-
-impl DerefMut for FaultCounts {
-    fn deref_mut(&mut self) -> &mut [u64] {
-        &mut self.0
     }
 }
 

@@ -108,16 +108,10 @@ pub struct RunGuard(());
 impl RunGuard {
     /// Marks this thread.
     #[must_use]
-    pub fn new() -> Self {
+    pub fn enter() -> Self {
         let run = ActiveRun { thread: thread::current().id(), panicked: None };
         RUNS.lock().unwrap_or_else(PoisonError::into_inner).push(run);
         Self(())
-    }
-}
-
-impl Default for RunGuard {
-    fn default() -> Self {
-        Self::new()
     }
 }
 
@@ -174,7 +168,7 @@ mod tests {
     #[test]
     fn a_panic_is_kept_only_while_this_thread_runs_a_scenario() {
         assert_eq!(with_active_run(|_| ()), None);
-        let guard = RunGuard::new();
+        let guard = RunGuard::enter();
         let place = Some("a:1:1".to_owned());
         let panicked = Panicked { place, text: String::new(), backtrace: Backtrace::disabled() };
         assert_eq!(with_active_run(|run| run.panicked = Some(panicked)), Some(()));

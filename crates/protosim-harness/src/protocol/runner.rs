@@ -60,7 +60,7 @@ impl<P: Protocol> sut::Runner<Simple<P>> for Runner<P> {
         scenario: &Scenario<P>,
         mut watch: Watch<Simple<P>>,
     ) -> (Outcome, Watch<Simple<P>>) {
-        let guard = RunGuard::new();
+        let guard = RunGuard::enter();
         watch.run_begins(&self.spec);
         let mut world = self.world(scenario, watch);
         let _watchdog = Watchdog::new(scenario, &world);
