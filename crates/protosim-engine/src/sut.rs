@@ -16,7 +16,6 @@ use crate::fields::Fields;
 use crate::format::{count, counted};
 use crate::model::HistoryVerdict;
 use crate::names::Party;
-use crate::run::history::History;
 use crate::run::{Controls, Finding, Listener, Outcome, Watch, downcast};
 use crate::scenario::validate::Validation;
 use crate::scenario::{Overrides, Scenario};
@@ -67,17 +66,6 @@ pub trait Runner<G: SystemUnderTest>: Sized {
     fn run_watched<L: Listener>(&mut self, scenario: &Scenario<G>, listener: L) -> (Outcome, L) {
         let (outcome, watch) = self.run_with(scenario, Watch::new(Box::new(listener), false));
         (outcome, downcast(watch.into_parts().0))
-    }
-
-    /// As [`Self::run_watched`], and returns the history of the clients.
-    fn run_with_history<L: Listener>(
-        &mut self,
-        scenario: &Scenario<G>,
-        listener: L,
-    ) -> (Outcome, L, History<G>) {
-        let (outcome, watch) = self.run_with(scenario, Watch::new(Box::new(listener), true));
-        let (listener, history) = watch.into_parts();
-        (outcome, downcast(listener), history)
     }
 
     /// Runs `scenario`, and returns each packet that was lost, duplicated or delayed by chance.

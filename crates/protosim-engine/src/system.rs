@@ -56,6 +56,20 @@ pub struct System {
     pub required_marks: Vec<&'static str>,
     /// See [`SystemUnderTest::fixed`].
     pub fixed: Overrides,
+    /// [`SystemUnderTest::has_fault`].
+    pub has_fault: fn(&Fault) -> bool,
+    /// [`SystemUnderTest::words_for`].
+    pub words_for: fn(&Finding, &str) -> Vec<String>,
+    /// [`SystemUnderTest::operations_in`].
+    pub operations_in: fn(&Finding, &str) -> BTreeSet<u64>,
+    /// [`SystemUnderTest::ends_of`].
+    pub ends_of: fn(u8) -> (Party, Party),
+    /// [`SystemUnderTest::emitter_of`].
+    pub emitter_of: fn(u8) -> Party,
+    /// [`SystemUnderTest::event_subject`].
+    pub event_subject: fn(u8) -> Option<Subject>,
+    /// [`SystemUnderTest::message_subject`].
+    pub message_subject: fn(u8) -> Subject,
     /// The types of the system's sections of a scenario.
     pub section_types: Arc<SectionTypes>,
 }
@@ -105,6 +119,13 @@ impl System {
             mutations: of_engine.chain(G::MUTATIONS.iter().copied()).collect(),
             required_marks: G::required_marks(&service),
             fixed: G::fixed(&service),
+            has_fault: G::has_fault,
+            words_for: G::words_for,
+            operations_in: G::operations_in,
+            ends_of: G::ends_of,
+            emitter_of: G::emitter_of,
+            event_subject: G::event_subject,
+            message_subject: G::message_subject,
             section_types: Arc::new(SectionTypes::of::<G>()),
             interface: Arc::new(Typed::<G> { service }),
         }
@@ -169,9 +190,6 @@ pub trait Interface: Debug + Send + Sync {
     /// See [`SystemUnderTest::overview`].
     fn overview(&self, outcome: &Outcome) -> Vec<(&'static str, String)>;
 
-    /// See [`SystemUnderTest::has_fault`].
-    fn has_fault(&self, fault: &Fault) -> bool;
-
     /// See [`SystemUnderTest::environment`].
     fn environment(&self) -> Vec<(String, String)>;
 
@@ -190,24 +208,6 @@ pub trait Interface: Debug + Send + Sync {
 
     /// See [`SystemUnderTest::glossary`].
     fn glossary(&self, scenario: &Scenario, finding: &Finding) -> String;
-
-    /// See [`SystemUnderTest::words_for`].
-    fn words_for(&self, finding: &Finding, message: &str) -> Vec<String>;
-
-    /// See [`SystemUnderTest::operations_in`].
-    fn operations_in(&self, finding: &Finding, message: &str) -> BTreeSet<u64>;
-
-    /// See [`SystemUnderTest::ends_of`].
-    fn ends_of(&self, kind: u8) -> (Party, Party);
-
-    /// See [`SystemUnderTest::emitter_of`].
-    fn emitter_of(&self, kind: u8) -> Party;
-
-    /// See [`SystemUnderTest::event_subject`].
-    fn event_subject(&self, kind: u8) -> Option<Subject>;
-
-    /// See [`SystemUnderTest::message_subject`].
-    fn message_subject(&self, kind: u8) -> Subject;
 
     /// See [`SystemUnderTest::suspicion`].
     fn suspicion(&self, scenario: &Scenario) -> Span;
@@ -295,10 +295,6 @@ impl<G: SystemUnderTest> Interface for Typed<G> {
         G::overview(&self.service, outcome)
     }
 
-    fn has_fault(&self, fault: &Fault) -> bool {
-        G::has_fault(fault)
-    }
-
     fn environment(&self) -> Vec<(String, String)> {
         G::environment(&self.service)
     }
@@ -317,30 +313,6 @@ impl<G: SystemUnderTest> Interface for Typed<G> {
 
     fn glossary(&self, scenario: &Scenario, finding: &Finding) -> String {
         G::glossary(&self.service, &scenario.typed(), finding)
-    }
-
-    fn words_for(&self, finding: &Finding, message: &str) -> Vec<String> {
-        G::words_for(finding, message)
-    }
-
-    fn operations_in(&self, finding: &Finding, message: &str) -> BTreeSet<u64> {
-        G::operations_in(finding, message)
-    }
-
-    fn ends_of(&self, kind: u8) -> (Party, Party) {
-        G::ends_of(kind)
-    }
-
-    fn emitter_of(&self, kind: u8) -> Party {
-        G::emitter_of(kind)
-    }
-
-    fn event_subject(&self, kind: u8) -> Option<Subject> {
-        G::event_subject(kind)
-    }
-
-    fn message_subject(&self, kind: u8) -> Subject {
-        G::message_subject(kind)
     }
 
     fn suspicion(&self, scenario: &Scenario) -> Span {

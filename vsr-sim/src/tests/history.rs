@@ -3,6 +3,7 @@
 use linearizability::read::{Initial, ReadOptions, read};
 use linearizability::{Budget, Verdict};
 use protosim_engine::engine::Seed;
+use protosim_engine::run::Watch;
 use protosim_engine::run::history::ClientHistory as _;
 use protosim_engine::sut::Runner as _;
 
@@ -13,8 +14,9 @@ use crate::scenario::{Overrides, draw};
 fn history_file_is_linearizable_like_the_run() {
     for number in 0..12 {
         let scenario = draw::scenario(Seed::new(number), &Overrides::default());
-        let (outcome, (), history) = Runner::default().run_with_history(&scenario, ());
-        let lines = history.lines();
+        let watch = Watch::new(Box::new(()), true);
+        let (outcome, watch) = Runner::default().run_with(&scenario, watch);
+        let lines = watch.into_parts().1.lines();
         let options = ReadOptions { initial: Initial::Absent, ..ReadOptions::default() };
         let recording = read(lines.as_bytes(), &options)
             .unwrap_or_else(|error| panic!("seed {number}: {error}\n{lines}"));

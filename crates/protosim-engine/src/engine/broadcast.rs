@@ -300,13 +300,15 @@ mod tests {
     }
 
     const SENDER: NodeIndex = NodeIndex::new(0);
-    const FINISHED: Pattern = Pattern {
-        moment: WorldEvent::Event,
-        kind: 1,
-        nodes: NodeSet::only(SENDER),
-        peers: NodeSet::EMPTY,
+    /// A value that any node sends.
+    const ANYWHERE: Pattern = Pattern {
+        moment: WorldEvent::Sent,
+        kind: 0,
+        nodes: NodeSet::first(5),
+        peers: NodeSet::first(5),
         identity: None,
     };
+    const FINISHED: Pattern = Pattern { moment: WorldEvent::Event, kind: 1, ..ANYWHERE };
 
     fn harsh() -> Setup {
         let links = LinkRates {
@@ -425,14 +427,7 @@ mod tests {
         for seed in 0..40 {
             let mut world = world(harsh(), 60, seed);
             for nth in 1..6 {
-                let start = Pattern {
-                    moment: WorldEvent::WriteStarted,
-                    kind: 0,
-                    nodes: NodeSet::first(5),
-                    peers: NodeSet::EMPTY,
-                    identity: None,
-                };
-                world.watch(start, nth);
+                world.watch(Pattern { moment: WorldEvent::WriteStarted, ..ANYWHERE }, nth);
                 assert_eq!(world.run_until(Time::MAX), Stop::BreakpointHit);
                 let hit = world.take_hit().expect("the run stopped for it");
                 assert_eq!(hit.observation.node, SENDER);
@@ -470,14 +465,7 @@ mod tests {
     #[test]
     fn crash_between_two_sends_drops_the_second() {
         let mut world = world(Setup::of(5), 1, 6);
-        let pattern = Pattern {
-            moment: WorldEvent::Sent,
-            kind: 0,
-            nodes: NodeSet::only(SENDER),
-            peers: NodeSet::first(5),
-            identity: None,
-        };
-        world.watch(pattern, 2);
+        world.watch(Pattern { nodes: NodeSet::only(SENDER), ..ANYWHERE }, 2);
         assert_eq!(world.run_until(Time::MAX), Stop::BreakpointHit);
         let hit = world.take_hit().expect("the run stopped for it");
         assert_eq!(hit.observation.peer, Some(NodeIndex::new(2)));

@@ -15,9 +15,6 @@ enum Act {
     ReportTwice,
 }
 
-#[derive(Clone, Debug)]
-struct Word(u64);
-
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Report {
     Number(u64),
@@ -50,7 +47,7 @@ struct Puppet {
 }
 
 impl Process for Puppet {
-    type Message = Word;
+    type Message = u64;
     type Event = Report;
     type Command = Act;
     type Blueprint = ();
@@ -59,14 +56,8 @@ impl Process for Puppet {
     const EVENT_KINDS: &'static [&'static str] = &["report"];
     const ZONES: &'static [&'static str] = &["zone"];
 
-    fn describe(message: &Word) -> MessageInfo {
-        MessageInfo {
-            kind: 0,
-            identity: message.0,
-            digest: message.0,
-            size: 8,
-            resent_after: Span::ZERO,
-        }
+    fn describe(&word: &u64) -> MessageInfo {
+        MessageInfo { kind: 0, identity: word, digest: word, size: 8, resent_after: Span::ZERO }
     }
 
     fn boot((): &(), _: &Boot) -> Self {
@@ -76,12 +67,10 @@ impl Process for Puppet {
     fn step(&mut self, now: LocalTime, input: Input<'_, Self>, context: &mut Context<'_, Self>) {
         match input {
             Input::Start | Input::Drain => {}
-            Input::Message { from, message } => context.event(Report::Heard(from, message.0)),
+            Input::Message { from, message } => context.event(Report::Heard(from, message)),
             Input::Written { token, .. } => context.event(Report::Written(token)),
             Input::Read { result: Ok(bytes), .. } => context.event(Report::Bytes(bytes.to_vec())),
-            Input::Read { result: Err(_), .. } => {
-                context.event(Report::Failed);
-            }
+            Input::Read { result: Err(_), .. } => context.event(Report::Failed),
             Input::Deadline => {
                 self.deadline = None;
                 context.event(Report::Deadline(now));
@@ -96,7 +85,7 @@ impl Process for Puppet {
             }
             Input::Command(Act::Report(number)) => context.event(Report::Number(number)),
             Input::Command(Act::SetDeadline(deadline)) => self.deadline = Some(deadline),
-            Input::Command(Act::Send(to, word)) => context.send(to, Word(word)),
+            Input::Command(Act::Send(to, word)) => context.send(to, word),
             Input::Command(Act::Work(span)) => {
                 context.charge(span);
                 context.event(Report::Deadline(now));
@@ -116,15 +105,15 @@ impl Process for Puppet {
 /// Records events. It ends the run at a certain one.
 #[derive(Debug, Default)]
 struct Recorder {
-    reports: Vec<(NodeIndex, Report)>,
+    reports: Vec<Report>,
     last_word: Option<u64>,
     panics: Vec<String>,
     steps: (u32, u32),
 }
 
 impl Observer<Puppet> for Recorder {
-    fn event(&mut self, _: Time, node: NodeIndex, event: &Report) {
-        self.reports.push((node, event.clone()));
+    fn event(&mut self, _: Time, _: NodeIndex, event: &Report) {
+        self.reports.push(event.clone());
     }
 
     fn before_step(&mut self, _: Time, _: NodeIndex, _: &Puppet, _: &Input<'_, Puppet>) {
@@ -140,13 +129,13 @@ impl Observer<Puppet> for Recorder {
     }
 
     fn stops(&self) -> bool {
-        let last = self.last_word.map(Report::Number);
-        last.is_some_and(|last| self.reports.iter().any(|(_, reports)| *reports == last))
+        self.last_word.is_some_and(|last| self.reports.contains(&Report::Number(last)))
     }
 }
 
 type TestWorld = World<Puppet, Recorder>;
 
+const ONLY: NodeIndex = NodeIndex::new(0);
 const ONE: NodeIndex = NodeIndex::new(1);
 
 fn test_world(setup: Setup) -> TestWorld {
@@ -155,9 +144,6 @@ fn test_world(setup: Setup) -> TestWorld {
 
 fn reports(world: &mut TestWorld) -> Vec<Report> {
     std::mem::take(&mut world.observer_mut().reports)
-        .into_iter()
-        .map(|(_, reports)| reports)
-        .collect()
 }
 
 #[test]
@@ -193,16 +179,15 @@ fn observer_and_budget_stop_a_run_at_the_exact_event() {
 #[test]
 fn read_returns_the_bytes_at_its_completion() {
     let mut world = test_world(Setup::of(1));
-    let only = NodeIndex::new(0);
-    world.command(only, Act::Write { offset: 4_094, bytes: vec![5; 4] });
-    world.command(only, Act::Read { offset: 4_094, size: 4 });
+    world.command(ONLY, Act::Write { offset: 4_094, bytes: vec![5; 4] });
+    world.command(ONLY, Act::Read { offset: 4_094, size: 4 });
     world.run_until(Time::MAX);
     let events = reports(&mut world);
     let [Report::Bytes(first), Report::Written(Token(1))] = &events[..] else {
         panic!("by default a read is quicker: {events:?}")
     };
     assert_eq!(*first, [0; 4]);
-    world.command(only, Act::Read { offset: 4_090, size: 9 });
+    world.command(ONLY, Act::Read { offset: 4_090, size: 9 });
     world.run_until(Time::MAX);
     assert_eq!(reports(&mut world), [Report::Bytes(vec![0, 0, 0, 0, 5, 5, 5, 5, 0])]);
 }
@@ -210,24 +195,23 @@ fn read_returns_the_bytes_at_its_completion() {
 #[test]
 fn deadline_follows_the_clock() {
     let mut world = test_world(Setup::of(1));
-    let only = NodeIndex::new(0);
     let deadline = clock::ORIGIN.plus(Span::from_ms(10));
-    world.command(only, Act::SetDeadline(deadline));
+    world.command(ONLY, Act::SetDeadline(deadline));
     world.run_until(Time::from_ns(1_000_000));
     // The clock shows the remaining nine milliseconds in six.
-    world.set_skew(only, 500_000);
+    world.set_skew(ONLY, 500_000);
     world.run_until(Time::from_ns(6_999_999));
     assert!(reports(&mut world).is_empty());
     world.run_until(Time::from_ns(7_000_000));
     assert_eq!(reports(&mut world), [Report::Deadline(deadline)]);
     // A later deadline replaces the earlier one. An overdue one is served at once.
-    let now = world.local_time(only);
-    world.command(only, Act::SetDeadline(now.plus(Span::from_ms(1))));
+    let now = world.local_time(ONLY);
+    world.command(ONLY, Act::SetDeadline(now.plus(Span::from_ms(1))));
     world.run_until(world.now());
-    world.command(only, Act::SetDeadline(now.plus(Span::from_ms(9))));
+    world.command(ONLY, Act::SetDeadline(now.plus(Span::from_ms(9))));
     world.run_until(world.now().plus(Span::from_ms(5)));
     assert!(reports(&mut world).is_empty());
-    world.command(only, Act::SetDeadline(LocalTime::ZERO));
+    world.command(ONLY, Act::SetDeadline(LocalTime::ZERO));
     world.run_until(world.now());
     assert_eq!(reports(&mut world).len(), 1);
     assert_eq!(world.run_until(Time::MAX), Stop::Idle);
@@ -237,12 +221,11 @@ fn deadline_follows_the_clock() {
 #[test]
 fn busy_process_takes_inputs_one_by_one() {
     let mut world = test_world(Setup::of(1));
-    let only = NodeIndex::new(0);
     let at = |ms| clock::ORIGIN.plus(Span::from_ms(ms));
-    world.command(only, Act::SetDeadline(at(3)));
+    world.command(ONLY, Act::SetDeadline(at(3)));
     for number in 1..4 {
-        world.command(only, Act::Work(Span::from_ms(10)));
-        world.command(only, Act::Report(number));
+        world.command(ONLY, Act::Work(Span::from_ms(10)));
+        world.command(ONLY, Act::Report(number));
     }
     world.run_until(Time::MAX);
     let expected = [
@@ -261,13 +244,12 @@ fn busy_process_takes_inputs_one_by_one() {
 #[test]
 fn crash_ends_the_step_of_a_busy_process() {
     let mut world = test_world(Setup::of(1));
-    let only = NodeIndex::new(0);
-    world.command(only, Act::Work(Span::from_secs(9)));
-    world.command(only, Act::Report(1));
+    world.command(ONLY, Act::Work(Span::from_secs(9)));
+    world.command(ONLY, Act::Report(1));
     world.run_until(Time::from_ns(1));
-    assert!(world.crash(only) && world.restart(only));
+    assert!(world.crash(ONLY) && world.restart(ONLY));
     world.run_until(world.now());
-    world.command(only, Act::Report(2));
+    world.command(ONLY, Act::Report(2));
     world.run_until(world.now());
     assert_eq!(reports(&mut world), [Report::Deadline(clock::ORIGIN), Report::Number(2)]);
 }

@@ -9,7 +9,6 @@ use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 
-use serde::Serialize;
 use slab::Slab;
 
 use super::breakpoint::{BreakpointHit, BreakpointId, Breakpoints, Pattern};
@@ -128,7 +127,7 @@ pub(crate) fn message_of(payload: &(dyn Any + Send)) -> String {
 }
 
 /// Event counts since the start of the run.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
     /// Events of the event loop.
     pub events: u64,

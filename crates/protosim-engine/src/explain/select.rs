@@ -39,7 +39,7 @@ impl<'a> Subject<'a> {
         let named = numbers_in(message, "r").filter_map(|number| u8::try_from(number).ok());
         Self {
             finding,
-            operations: system.operations_in(finding, message),
+            operations: (system.operations_in)(finding, message),
             servers: named.filter(|number| *number < servers).map(NodeIndex::new).collect(),
             is_waiting: finding.kind.is_slowness(),
         }

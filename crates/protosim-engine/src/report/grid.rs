@@ -26,7 +26,7 @@ const COLUMN_WIDTH: usize = 22;
 ///
 /// The system decides what a column shows. A dash marks a server that is down.
 pub struct Grid {
-    out: Option<Box<dyn Write + Send>>,
+    out: Box<dyn Write + Send>,
     detail: Detail,
     columns: Vec<String>,
     /// Events of the current step. The columns show the state after it.
@@ -45,7 +45,7 @@ impl Grid {
     #[must_use]
     pub fn new(out: Box<dyn Write + Send>, detail: Detail, names: NodeNames) -> Self {
         let mut grid = Self {
-            out: Some(out),
+            out,
             detail,
             columns: vec!["-".to_owned(); names.servers.into()],
             pending: Vec::new(),
@@ -60,18 +60,12 @@ impl Grid {
     /// Writes the rest.
     pub fn finish(&mut self) {
         self.flush();
-        if let Some(out) = &mut self.out {
-            // The reader may have closed the other end.
-            out.flush().ok();
-        }
+        self.out.flush().ok();
     }
 
     fn write(&mut self, text: &str) {
-        if let Some(out) = &mut self.out
-            && writeln!(out, "{text}").is_err()
-        {
-            self.out = None;
-        }
+        // The reader may have closed the other end.
+        writeln!(self.out, "{text}").ok();
     }
 
     fn note(&mut self, now: Time, node: NodeIndex, what: &str) {
@@ -134,7 +128,7 @@ impl Listener for Grid {
                 self.note_packet(now, packet, how);
             }
             Notice::PacketDelivered(packet) if is_full => {
-                self.note_packet(now, packet, "arrives: ")
+                self.note_packet(now, packet, "arrives: ");
             }
             Notice::WriteCompleted(write, zone) if is_full => {
                 let what = format!("has {} bytes durable in {zone}", write.bytes.len());

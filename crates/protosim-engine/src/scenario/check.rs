@@ -1,7 +1,5 @@
 //! Checks a scenario that parses: finds values that make no sense, and where they are in the file.
 
-use std::collections::BTreeMap;
-
 use serde_json::Value;
 
 use super::action::{Action, Request};
@@ -71,7 +69,12 @@ impl Check<'_> {
     fn rates(&mut self, path: &Path) {
         let Scenario { network, disk, clock, .. } = self.scenario;
         let whole = serde_json::to_value(self.scenario).expect("a scenario can be written");
-        self.rates_in(path, &whole);
+        for (path, name, value) in leaves(path, "", &whole) {
+            let is_rate = name.ends_with("_ppm") && name != "skew_ppm";
+            if is_rate && value.as_u64().is_some_and(|rate| rate > MILLION.into()) {
+                self.refuse(&path, format!("{value} ppm exceeds the maximum of {MILLION}"));
+            }
+        }
         if self.kinds().zones.is_empty() && !disk.is_default() {
             let message = "`disk` has no effect on this system: use a fault such as `slow-disk`";
             self.validation.refuse_field(&path.field("disk"), message);
@@ -108,27 +111,6 @@ impl Check<'_> {
         }
     }
 
-    fn rates_in(&mut self, path: &Path, value: &Value) {
-        match value {
-            Value::Object(fields) => {
-                for (name, value) in fields {
-                    let path = path.field(name);
-                    let is_rate = name.ends_with("_ppm") && name != "skew_ppm";
-                    if is_rate && value.as_u64().is_some_and(|rate| rate > MILLION.into()) {
-                        self.refuse(&path, format!("{value} ppm exceeds the maximum of {MILLION}"));
-                    }
-                    self.rates_in(&path, value);
-                }
-            }
-            Value::Array(items) => {
-                for (place, value) in items.iter().enumerate() {
-                    self.rates_in(&path.item(place), value);
-                }
-            }
-            Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
-        }
-    }
-
     fn packet_fault(&mut self, path: &Path, fault: &NamedPacketFault) {
         for (field, node) in [("from", &fault.from), ("to", &fault.to)] {
             if !NodeNames::is_numbered(node) {
@@ -144,7 +126,7 @@ impl Check<'_> {
         let Some(number) = number_of(self.kinds().messages, kind) else {
             return self.refuse(&path.field("kind"), format!("unknown kind `{kind}`"));
         };
-        let (sender, receiver) = self.system.ends_of(number);
+        let (sender, receiver) = (self.system.ends_of)(number);
         let validation = &mut self.validation;
         validation.must_be(&path.field("from"), from, sender, &format!("sends a {kind}"));
         validation.must_be(&path.field("to"), to, receiver, &format!("receives a {kind}"));
@@ -182,7 +164,7 @@ impl Check<'_> {
                 if let Err(error) = fault.check_trigger(step.on.as_ref()) {
                     self.validation.refuse_field(&path, error.to_string());
                 }
-                if !self.system.has_fault(fault) {
+                if !(self.system.has_fault)(fault) {
                     let message = format!("`{name}` does not apply to this kind of system");
                     self.validation.refuse_field(&path, message);
                 }
@@ -207,7 +189,11 @@ impl Check<'_> {
             return self.refuse(&field, error.to_string());
         }
         let kind = trigger.kind.as_deref().unwrap_or_default();
-        if trigger.identity.is_some() && !has_identity(self.system, trigger.moment, kind) {
+        let is_packet = matches!(trigger.moment, WorldEventName::Sent | WorldEventName::Delivered);
+        let event = number_of(self.kinds().events, kind);
+        let event = event.filter(|_| trigger.moment == WorldEventName::Event);
+        let has_identity = is_packet || event.and_then(self.system.event_subject).is_some();
+        if trigger.identity.is_some() && !has_identity {
             self.validation.refuse_field(&path.field("identity"), "this event has no identity");
         }
         let has_text = [REPORTED, CRASH_POINT].contains(&kind);
@@ -291,7 +277,7 @@ impl Check<'_> {
 /// The party that emits events of this kind, and the party at the other end.
 fn parties(system: &System, event: WorldEventName, kind: &str) -> (Party, Party) {
     let kinds = system.names().kinds;
-    let ends = number_of(kinds.messages, kind).map(|kind| system.ends_of(kind));
+    let ends = number_of(kinds.messages, kind).map(|kind| (system.ends_of)(kind));
     match (event, ends) {
         (WorldEventName::Sent, Some((from, to))) => (from, to),
         (WorldEventName::Delivered, Some((from, to))) => (to, from),
@@ -300,57 +286,34 @@ fn parties(system: &System, event: WorldEventName, kind: &str) -> (Party, Party)
             (Party::Server, Party::None)
         }
         (WorldEventName::Event, _) => {
-            let emitter = number_of(kinds.events, kind).map(|kind| system.emitter_of(kind));
+            let emitter = number_of(kinds.events, kind).map(|kind| (system.emitter_of)(kind));
             (emitter.unwrap_or(Party::Any), Party::None)
         }
         (WorldEventName::Booted | WorldEventName::Crashed, _) => (Party::Any, Party::None),
     }
 }
 
-fn has_identity(system: &System, event: WorldEventName, kind: &str) -> bool {
-    match event {
-        WorldEventName::Sent | WorldEventName::Delivered => true,
-        WorldEventName::Event => {
-            let kind = number_of(system.names().kinds.events, kind);
-            kind.and_then(|kind| system.event_subject(kind)).is_some()
-        }
-        WorldEventName::WriteStarted
-        | WorldEventName::WriteEnded
-        | WorldEventName::Booted
-        | WorldEventName::Crashed => false,
-    }
-}
-
 /// All selectors in a fault, and where each is in the file.
 fn selectors_in(path: &Path, fault: &Fault) -> Vec<(Path, Selector)> {
-    let mut places: BTreeMap<String, Vec<Path>> = BTreeMap::new();
     let written = serde_json::to_value(fault).expect("a fault can be written");
-    for content in written.as_object().into_iter().flat_map(serde_json::Map::values) {
-        strings_in(path, content, &mut places);
-    }
-    let mut selectors: Vec<Selector> = fault.selectors().into_iter().cloned().collect();
-    selectors.sort();
-    selectors.dedup();
-    let located = |selector: &Selector| {
-        let places = places.get(selector.word()).cloned().unwrap_or_default();
-        places.into_iter().map(|path| (path, selector.clone())).collect::<Vec<_>>()
+    let selector = |(path, _, value): (Path, _, &Value)| {
+        let selector = Selector::new(value.as_str()?);
+        fault.selectors().contains(&&selector).then_some((path, selector))
     };
-    selectors.iter().flat_map(located).collect()
+    leaves(path, "", &written[fault.name()]).into_iter().filter_map(selector).collect()
 }
 
-fn strings_in(path: &Path, value: &Value, places: &mut BTreeMap<String, Vec<Path>>) {
+/// All plain values in `value`, each with its path and the name of its field.
+fn leaves<'a>(path: &Path, name: &'a str, value: &'a Value) -> Vec<(Path, &'a str, &'a Value)> {
     match value {
-        Value::String(text) => places.entry(text.clone()).or_default().push(path.clone()),
         Value::Object(fields) => {
-            for (name, value) in fields {
-                strings_in(&path.field(name), value, places);
-            }
+            fields.iter().flat_map(|(name, it)| leaves(&path.field(name), name, it)).collect()
         }
         Value::Array(items) => {
-            for (place, value) in items.iter().enumerate() {
-                strings_in(&path.item(place), value, places);
-            }
+            (0..).zip(items).flat_map(|(place, it)| leaves(&path.item(place), "", it)).collect()
         }
-        Value::Null | Value::Bool(_) | Value::Number(_) => {}
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {
+            vec![(path.clone(), name, value)]
+        }
     }
 }

@@ -15,7 +15,7 @@ pub mod validate;
 use std::fmt;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
-use serde::de::{DeserializeOwned, Deserializer, Error as _};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::engine::world::UPTIME;
@@ -49,7 +49,6 @@ pub const FORMAT: u32 = 1;
 )]
 pub struct Scenario<S: Sections = Untyped> {
     /// Always [`FORMAT`].
-    #[serde(deserialize_with = "format_version")]
     #[schemars(schema_with = "format_schema")]
     pub format: u32,
     /// The rule or the failure that the scenario shows, in one sentence. Empty if the scenario was
@@ -245,14 +244,6 @@ const fn default_duration() -> Span {
 /// The only format.
 fn format_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "description": "The version of the format.", "const": FORMAT })
-}
-
-fn format_version<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u32, D::Error> {
-    let version = u32::deserialize(deserializer)?;
-    if version == FORMAT {
-        return Ok(version);
-    }
-    Err(D::Error::custom(format!("format {version} is not supported: use format {FORMAT}")))
 }
 
 /// The clocks at the start of the run. The share of each node follows from the seed.

@@ -135,7 +135,7 @@ impl<P: Protocol> Client<P> {
 
     /// Whether the client has waited for too long.
     fn gives_up(&self, now: LocalTime) -> bool {
-        let most = self.config.spec.rules().timing.give_up;
+        let most = self.config.spec.rules().give_up;
         self.open.is_some() && most.is_some_and(|most| now.since(self.since) >= most)
     }
 
@@ -172,6 +172,6 @@ impl<P: Protocol> Client<P> {
         let Some(operation) = self.open.clone() else { return };
         let packet = Packet::Request { request: self.request(), operation };
         context.send(NodeIndex::new(self.server), packet);
-        self.deadline = Some(now.plus(self.config.spec.rules().timing.retry));
+        self.deadline = Some(now.plus(self.config.spec.rules().retry));
     }
 }

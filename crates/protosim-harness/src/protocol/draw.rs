@@ -243,7 +243,7 @@ fn restrict<P: Protocol>(
     if overrides.profile == Profile::Calm {
         calm_down(scenario);
     }
-    if let Some(most) = spec.rules().timing.latency_max {
+    if let Some(most) = spec.rules().latency_max {
         limit_latency(scenario, most);
     }
     let names = scenario.names();

@@ -4,9 +4,7 @@ use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use linearizability::Recorder;
-use protosim_engine::engine::{
-    Dropped, Incarnation, NodeIndex, Nodes, Observer, Packet, Process, Time,
-};
+use protosim_engine::engine::{Dropped, Incarnation, NodeIndex, Nodes, Observer, Packet, Time};
 use protosim_engine::format;
 use protosim_engine::model::{HistoryVerdict, process_of};
 use protosim_engine::run::{Coverage, Finding, FindingKind, Totals, panics};
@@ -64,7 +62,7 @@ pub struct Monitor<P: Protocol> {
     /// The server that took the last step.
     latest: NodeIndex,
     /// When the faults stopped.
-    healed: Option<Time>,
+    pub(super) healed: Option<Time>,
 }
 
 impl<P: Protocol> Monitor<P> {
@@ -95,10 +93,6 @@ impl<P: Protocol> Monitor<P> {
             latest: NodeIndex::new(0),
             healed: None,
         }
-    }
-
-    pub(super) const fn heal(&mut self, now: Time) {
-        self.healed = Some(now);
     }
 
     /// The servers as properties see them.
@@ -192,18 +186,13 @@ impl<P: Protocol> protosim_engine::run::Monitor<Simple<P>> for Monitor<P> {
 }
 
 impl<P: Protocol> Observer<Node<P>> for Monitor<P> {
-    fn packet_dropped(
-        &mut self,
-        _: Time,
-        _: &Packet<<Node<P> as Process>::Message>,
-        reason: Dropped,
-    ) {
+    fn packet_dropped(&mut self, _: Time, _: &Packet<node::Packet<P>>, reason: Dropped) {
         if matches!(reason, Dropped::Lost | Dropped::Listed) {
             self.mark("message-lost");
         }
     }
 
-    fn packet_duplicated(&mut self, _: Time, _: &Packet<<Node<P> as Process>::Message>, _: Time) {
+    fn packet_duplicated(&mut self, _: Time, _: &Packet<node::Packet<P>>, _: Time) {
         self.mark("message-duplicated");
     }
 
@@ -254,9 +243,7 @@ impl<P: Protocol> Observer<Node<P>> for Monitor<P> {
                 let (process, step) = (client.process, client.step);
                 self.requests += 1;
                 self.recorder.complete(process, at, answer.clone()).map(|operation| {
-                    if let Some(step) = step {
-                        self.steps.answered(operation, step);
-                    }
+                    self.steps.answers.extend(step.map(|step| (operation, step)));
                 })
             }
             Event::GaveUp => {
@@ -267,7 +254,7 @@ impl<P: Protocol> Observer<Node<P>> for Monitor<P> {
             Event::Reported(_) | Event::Logged(_) => Ok(()),
             Event::Leads => {
                 self.leader_changes += 1;
-                self.steps.leads(now, node);
+                self.steps.leaders.push((now, node));
                 return self.mark("leader-change");
             }
         };

@@ -108,7 +108,7 @@ fn phases<P: Protocol>(driver: &mut SimpleDriver<'_, P>, heals_all: bool) -> Res
     driver.refuse_unfired()?;
     let cut_off = heal(driver, heals_all);
     let healed = driver.world.now();
-    driver.world.observer_mut().0.heal(healed);
+    driver.world.observer_mut().0.healed = Some(healed);
     progress(driver, cut_off)?;
     convergence(driver, healed)
 }
@@ -155,7 +155,7 @@ fn heal<P: Protocol>(driver: &mut SimpleDriver<'_, P>, heals_all: bool) -> NodeS
 fn progress<P: Protocol>(driver: &mut SimpleDriver<'_, P>, cut_off: NodeSet) -> Result<(), Ended> {
     let has_workload = driver.scenario.workload.is_some();
     driver.assign_late(if has_workload { LATE_REQUESTS } else { 0 });
-    let end = driver.world.now().plus(driver.world.blueprint().spec.rules().timing.progress);
+    let end = driver.world.now().plus(driver.world.blueprint().spec.rules().progress);
     loop {
         while !driver.clients_are_done() {
             driver.assign();
@@ -189,7 +189,7 @@ fn leaders<P: Protocol>(driver: &SimpleDriver<'_, P>, cut_off: NodeSet) -> &'sta
 
 /// Describes a cluster that does not answer: the open requests, and the state of each server.
 fn stuck<P: Protocol>(driver: &SimpleDriver<'_, P>, cut_off: NodeSet) -> String {
-    let span = driver.world.blueprint().spec.rules().timing.progress;
+    let span = driver.world.blueprint().spec.rules().progress;
     let mut text = format!("Requests are not answered {span} after the faults stopped.\n");
     for (_, node) in driver.clients() {
         let client = driver.world.process(node).and_then(Node::client);

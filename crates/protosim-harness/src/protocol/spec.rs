@@ -53,16 +53,6 @@ pub(super) struct Rules<P: Protocol> {
     pub(super) sometimes: Vec<(&'static str, Box<Mark<P>>)>,
     /// Whether all servers are healed when the faults stop, instead of a random majority.
     pub(super) heals_all: bool,
-    pub(super) timing: Timing,
-    /// Settings of the test that apply to every scenario.
-    pub(super) fixed: Overrides,
-    /// The scenarios in the directory of regressions, once they are needed.
-    pub(super) regressions: OnceLock<Vec<Scenario<Simple<P>>>>,
-}
-
-/// The time scales of a test. All defaults are multiples of [`Protocol::TIMEOUT`].
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Timing {
     /// The longest way of a packet, if the test limits it.
     pub(super) latency_max: Option<Span>,
     /// When a client sends its request again.
@@ -71,17 +61,10 @@ pub(super) struct Timing {
     pub(super) give_up: Option<Span>,
     /// How long the healed servers may take to answer all requests.
     pub(super) progress: Span,
-}
-
-impl Timing {
-    pub(super) fn of<P: Protocol>() -> Self {
-        Self {
-            latency_max: None,
-            retry: P::TIMEOUT.percent(50).max(Span::from_ns(1)),
-            give_up: None,
-            progress: P::TIMEOUT.times(200),
-        }
-    }
+    /// Settings of the test that apply to every scenario.
+    pub(super) fixed: Overrides,
+    /// The scenarios in the directory of regressions, once they are needed.
+    pub(super) regressions: OnceLock<Vec<Scenario<Simple<P>>>>,
 }
 
 impl<P: Protocol> Rules<P> {

@@ -39,19 +39,11 @@ pub(super) struct AnswerStep {
 #[derive(Debug, Default)]
 pub(super) struct AnswerSteps {
     /// By the place of the operation in the history.
-    answers: BTreeMap<usize, AnswerStep>,
-    leaders: Vec<(Time, NodeIndex)>,
+    pub(super) answers: BTreeMap<usize, AnswerStep>,
+    pub(super) leaders: Vec<(Time, NodeIndex)>,
 }
 
 impl AnswerSteps {
-    pub(super) fn answered(&mut self, operation: usize, step: AnswerStep) {
-        self.answers.insert(operation, step);
-    }
-
-    pub(super) fn leads(&mut self, now: Time, server: NodeIndex) {
-        self.leaders.push((now, server));
-    }
-
     /// The kind of step that gave the wrong answer, and the role of its server.
     pub(super) fn place_of(&self, evidence: &Evidence) -> String {
         let Some(wrong) = self.answers.get(&evidence.unplaced) else { return String::new() };

@@ -10,7 +10,7 @@ use protosim_engine::report::summary::Summary;
 use protosim_engine::scenario::{Overrides, Profile};
 use protosim_engine::system::System;
 
-use super::spec::{BootServer, DrawOperation, Eventual, Invariant, Rules, Timing};
+use super::spec::{BootServer, DrawOperation, Eventual, Invariant, Rules};
 use super::{Draw, Protocol, Servers, Simple, Spec};
 use crate::search::review::Review;
 use crate::testing::{Failed, Judge, Options, Sweep, Unmodelled};
@@ -60,7 +60,10 @@ impl<P: Protocol> Untested<P> {
             always: Vec::new(),
             eventually: Vec::new(),
             sometimes: Vec::new(),
-            timing: Timing::of::<P>(),
+            latency_max: None,
+            retry: P::TIMEOUT.percent(50).max(Span::from_ns(1)),
+            give_up: None,
+            progress: P::TIMEOUT.times(200),
             heals_all: false,
             fixed: Overrides::default(),
             regressions: OnceLock::new(),
@@ -135,28 +138,28 @@ impl<P: Protocol> Test<P> {
     /// No packet takes longer than `span`. It may still be lost, and a connection then sends it
     /// again. By default, some packets arrive seconds late.
     pub fn latency_max(mut self, span: Span) -> Self {
-        self.rules.timing.latency_max = Some(span);
+        self.rules.latency_max = Some(span);
         self
     }
 
     /// A client sends its request to another server after this time. The default is half of
     /// [`Protocol::TIMEOUT`].
     pub fn retry_after(mut self, span: Span) -> Self {
-        self.rules.timing.retry = span;
+        self.rules.retry = span;
         self
     }
 
     /// A client gives its request up after this time, as most clients do. The model then allows
     /// both: it took effect, or it never will. By default, clients never give up.
     pub fn give_up_after(mut self, span: Span) -> Self {
-        self.rules.timing.give_up = Some(span);
+        self.rules.give_up = Some(span);
         self
     }
 
     /// The healed servers must answer all requests within this time. The default is 200 times
     /// [`Protocol::TIMEOUT`].
     pub fn progress_within(mut self, span: Span) -> Self {
-        self.rules.timing.progress = span;
+        self.rules.progress = span;
         self
     }
 

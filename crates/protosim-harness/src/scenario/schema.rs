@@ -91,7 +91,7 @@ fn trigger(system: &System) -> Value {
     let kinds_with = |has_identity: bool| -> Vec<&str> {
         let numbered = (0..).zip(kinds.events);
         numbered
-            .filter(|(number, _)| system.event_subject(*number).is_some() == has_identity)
+            .filter(|(number, _)| (system.event_subject)(*number).is_some() == has_identity)
             .map(|(_, kind)| *kind)
             .collect()
     };

@@ -1,5 +1,7 @@
 //! What a server does after [`Output::write_and_wait`] happens only once the bytes are durable.
 
+#![expect(clippy::wildcard_enum_match_arm, reason = "the server needs few inputs")]
+
 use std::collections::BTreeMap;
 
 use protosim_engine::engine::Mutation;
@@ -51,12 +53,7 @@ impl Protocol for Tally {
                 let known = self.told.entry(from).or_default();
                 *known = message.max(*known);
             }
-            Input::Request { .. }
-            | Input::Written { .. }
-            | Input::Deadline
-            | Input::Connected { .. }
-            | Input::Disconnected { .. }
-            | Input::Drain => {}
+            _ => {}
         }
     }
 }

@@ -1,5 +1,7 @@
 //! The report of a lost write names the operations, the clients, and the crash that lost the write.
 
+#![expect(clippy::wildcard_enum_match_arm, reason = "the server needs few inputs")]
+
 use protosim_harness::{Boot, Input, LocalTime, Output, Protocol, Test, Token};
 
 /// A register that keeps the greatest number, so repeated requests are harmless. It answers a write
@@ -34,14 +36,7 @@ impl Protocol for Register {
                 }
                 out.answer(request, operation.unwrap_or(self.value));
             }
-            Input::Request { .. }
-            | Input::Message { .. }
-            | Input::Written { .. }
-            | Input::Timer { .. }
-            | Input::Connected { .. }
-            | Input::Disconnected { .. }
-            | Input::Deadline
-            | Input::Drain => {}
+            _ => {}
         }
     }
 }

@@ -32,7 +32,7 @@ pub fn run(
     let mut findings = outcome.findings().map(|finding| {
         let message = system.readable(&finding.message, names.servers);
         // Messages and events with one of these words are highlighted.
-        let words = system.words_for(finding, &message);
+        let words = (system.words_for)(finding, &message);
         let (property, at) = (finding.property, finding.at.as_ns());
         json!({ "property": property, "at": at, "message": message, "words": words })
     });

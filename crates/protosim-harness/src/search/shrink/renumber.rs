@@ -65,9 +65,9 @@ fn renumber(system: &System, scenario: &mut Scenario, operations: usize, clients
     };
     let kinds = system.names().kinds;
     let of_message =
-        |kind: &str| number_of(kinds.messages, kind).map(|kind| system.message_subject(kind));
+        |kind: &str| number_of(kinds.messages, kind).map(|kind| (system.message_subject)(kind));
     let of_event =
-        |kind: &str| number_of(kinds.events, kind).and_then(|kind| system.event_subject(kind));
+        |kind: &str| number_of(kinds.events, kind).and_then(|kind| (system.event_subject)(kind));
     for fault in &mut scenario.packet_faults {
         let less = less(of_message(&fault.kind), [Some(&fault.from), Some(&fault.to)]);
         fault.identity = fault.identity.saturating_sub(less);

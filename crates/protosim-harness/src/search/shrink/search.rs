@@ -236,35 +236,30 @@ impl<'a, S: Reducible> Search<'a, S> {
         let run = |runner: &mut S::Runner, index: usize| {
             (!is_over()).then(|| (index, subject.run(runner, &chunk[index].1, cost_max)))
         };
-        in_order(
-            0..chunk.len(),
-            jobs.min(chunk.len()),
-            || subject.runner(),
-            run,
-            |result| {
-                let Some((index, (trial, cost))) = result else {
-                    self.end = End::Stopped;
-                    return ControlFlow::Break(None);
-                };
-                self.runs += 1;
-                self.spent += cost;
-                match trial {
-                    Trial::Same => {
-                        let (place, case) = &chunk[index];
-                        self.best = case.clone();
-                        self.cost = cost;
-                        // The others have no result, so a later pass may try them again.
-                        for (_, case) in &chunk[index + 1..] {
-                            self.seen.remove(&subject.key(case));
-                        }
-                        return ControlFlow::Break(Some(*place));
+        let take = |result: Option<(usize, _)>| {
+            let Some((index, (trial, cost))) = result else {
+                self.end = End::Stopped;
+                return ControlFlow::Break(None);
+            };
+            self.runs += 1;
+            self.spent += cost;
+            match trial {
+                Trial::Same => {
+                    let (place, case) = &chunk[index];
+                    self.best = case.clone();
+                    self.cost = cost;
+                    // The others have no result, so a later pass may try them again.
+                    for (_, case) in &chunk[index + 1..] {
+                        self.seen.remove(&subject.key(case));
                     }
-                    Trial::Other(name) => *self.others.entry(name).or_default() += 1,
-                    Trial::Fine => {}
+                    return ControlFlow::Break(Some(*place));
                 }
-                ControlFlow::Continue(())
-            },
-        )
+                Trial::Other(name) => *self.others.entry(name).or_default() += 1,
+                Trial::Fine => {}
+            }
+            ControlFlow::Continue(())
+        };
+        in_order(0..chunk.len(), jobs.min(chunk.len()), || subject.runner(), run, take)
     }
 }
 
