@@ -39,6 +39,9 @@ fn the_command_on_the_card_passes_and_says_what_it_did() {
     assert_eq!((code, stderr.as_str()), (0, ""));
     let first = stdout.lines().next().unwrap();
     assert!(first.starts_with("PASS  seed 42  after "), "{first}");
+    assert!(!stdout.contains("caveat") && !stdout.contains("skipped"), "{stdout}");
+    let (_, verbose, _) = run(&["--seed", "42", "--replicas", "5", "-v"]);
+    assert!(verbose.contains("\n  skipped ") && verbose.contains("no node matched"), "{verbose}");
     for word in ["5 replicas", "answered, history linearizable", "messages", "faults", "trace"] {
         assert!(stdout.contains(word), "{word} is missing in:\n{stdout}");
     }

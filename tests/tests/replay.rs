@@ -72,8 +72,10 @@ fn the_commands_that_a_failure_prints_bring_it_back() {
 
 #[test]
 fn replay_answers_questions_about_a_run() {
-    let (directory, _, done) = failed();
-    let state = run_in(directory.path(), &advised(&done, "state"));
+    let (directory, ..) = failed();
+    let record = replay(directory.path(), &["latest", "--format", "json"]).record();
+    let (_, command) = record["commands"]["state"].as_str().unwrap().split_once(" -- ").unwrap();
+    let state = run_in(directory.path(), &command.split(' ').collect::<Vec<_>>());
     assert_eq!(state.code, 0, "{state:?}");
     assert!(state.printed.contains("At 0.060000s") && state.printed.contains("  r0   "));
     let moment =

@@ -70,7 +70,9 @@ impl<'a> Run<'a> {
         let has_votes = self.vouch_for_disks();
         self.heal();
         if !self.driver.scenario.budget.is_within() {
-            return self.run_without_progress("progress: the faults may exceed the budget");
+            return self.run_without_progress(
+                "progress: the disk faults may be more than a cluster can survive",
+            );
         }
         if !has_votes {
             return self.run_without_progress("progress: too many disks had lost their votes");

@@ -16,10 +16,9 @@ use crate::cluster::node::{Blueprint, node_of};
 use crate::cluster::replica::zone_of;
 use crate::cluster::service::AnyService;
 use protosim_engine::engine::{Incarnation, World};
-use protosim_engine::faults::Skipped;
 use protosim_engine::run::panics::{self, RunGuard};
 use protosim_engine::run::watchdog::Watchdog;
-use protosim_engine::run::{Controls, Outcome, Unfired, Verdict, Watch, prepare, setup};
+use protosim_engine::run::{Controls, Outcome, Verdict, Watch, prepare, setup};
 use protosim_engine::sut;
 
 /// The event budget of a run. A run with many requests has a budget per request instead.
@@ -149,10 +148,9 @@ impl Runner {
         let verdict = verdict.unwrap_or_else(|panic| panic.verdict(run.driver.world.now()));
         self.cost = run.cost;
         if run.monitor().was_unconfirmed() {
-            run.driver.waive("that each client finds the cluster: one needed its name");
+            run.driver.waive("that clients find their cluster: one had to be given its ID");
         }
-        let mut finished = run.driver.finish(verdict, &mut self.controls);
-        note_unfired(&mut finished.0);
+        let finished = run.driver.finish(verdict, &mut self.controls);
         self.world = Some(world);
         drop(running);
         finished
@@ -250,24 +248,6 @@ impl Runner {
                 }
             }
         }
-    }
-}
-
-/// Makes caveats of the steps that did nothing.
-///
-/// The simulator has withheld a fault if it was due, and not permitted. All other such steps were
-/// moot: their moment never came, no node had their role, or their nodes were already in the state
-/// that they cause.
-fn note_unfired(outcome: &mut Outcome) {
-    let is_withheld = |step: &Unfired| match step.skipped {
-        Some(Skipped::NotPermitted | Skipped::TooManyDown) => true,
-        Some(Skipped::NoNode | Skipped::NoEffect) | None => false,
-    };
-    if outcome.unfired.iter().any(is_withheld) {
-        outcome.waived.push("all drawn faults: the budget or the state of a disk ruled some out");
-    }
-    if !outcome.unfired.iter().all(is_withheld) {
-        outcome.waived.push("all drawn faults: some found no moment or no node to strike");
     }
 }
 

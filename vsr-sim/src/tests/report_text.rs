@@ -4,9 +4,12 @@ use protosim_engine::engine::world::Counters;
 use protosim_engine::engine::{Seed, Span, Time};
 use protosim_engine::explain::decision::Decision;
 use protosim_engine::explain::{Cause, Explanation, Passing};
+use protosim_engine::faults::Skipped;
 use protosim_engine::report::summary::{Regressions, Summary, Unmet};
 use protosim_engine::report::text::{self, FailureContext, NextStep, SweepContext};
-use protosim_engine::run::{Coverage, FaultCounts, Finding, FindingKind, Outcome, Verdict};
+use protosim_engine::run::{
+    Coverage, FaultCounts, Finding, FindingKind, Outcome, Unfired, Verdict,
+};
 use protosim_harness::search::report::Launcher as _;
 
 use crate::cluster::service::AnyService;
@@ -82,11 +85,28 @@ FAIL  seed 42  agreement  after 1.847 s of virtual time, 31,204 events
 
   reproduce   PROGRAM replay f/s.json
   look        add `--trace grid` to watch the run
-  state       add `--at 1.847000s` to see the state of each node
-  shrink      replace `replay` by `shrink` to find a shorter run
-  keep        copy the file to scenarios/regressions/, where each sweep replays it
+  shrink      replace `replay` with `shrink` to find a shorter run
 ";
     assert_eq!(text, expected.replace("PROGRAM", system.names().command));
+}
+
+#[test]
+fn withheld_faults_are_always_shown_and_are_no_caveat() {
+    let unfired = [Some(Skipped::NotPermitted), Some(Skipped::NoNode), Some(Skipped::NoNode)];
+    let unfired = unfired.map(|skipped| Unfired { step: 0, skipped }).to_vec();
+    let outcome = Outcome { unfired, ..outcome(Verdict::Pass) };
+    let system = crate::system(AnyService::default());
+    let run = text::run(&system, &outcome, 0, &FailureContext::default());
+    let mut summary = Summary::default();
+    summary.add(&outcome, 1);
+    let [brief, verbose] = [false, true].map(|is_verbose| {
+        text::sweep(&summary, &SweepContext { is_verbose, ..SweepContext::default() })
+    });
+    for text in [&run, &brief, &verbose] {
+        assert!(text.contains(" 1 fault that the fault budget") && !text.contains("caveat"));
+    }
+    assert!(verbose.contains(" 2 steps: no node matched (2)\n"), "{verbose}");
+    assert!(!brief.contains("skipped"), "{brief}");
 }
 
 #[test]

@@ -167,7 +167,7 @@ fn unfired_faults_are_reported_and_do_not_fail_the_run() {
     let unfired: Vec<_> =
         outcome.unfired.iter().map(|unfired| (unfired.step, unfired.skipped)).collect();
     assert_eq!(unfired, [(1, Some(protosim_engine::faults::Skipped::NoEffect)), (2, None)]);
-    assert_eq!(outcome.waived, ["all drawn faults: some found no moment or no node to strike"]);
+    assert_eq!((outcome.caveats().count(), outcome.withheld()), (0, 0));
 }
 
 /// The cluster settles in the next view some time after the primary has crashed, even if an

@@ -45,7 +45,7 @@ impl Skipped {
         match self {
             Self::NoNode => "no node matched",
             Self::TooManyDown => "too many servers would have been down",
-            Self::NoEffect => "its nodes were in no state that it changes",
+            Self::NoEffect => "nothing would have changed",
             Self::NotPermitted => "the budget or the state of the disk ruled it out",
         }
     }

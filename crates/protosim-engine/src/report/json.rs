@@ -37,7 +37,9 @@ pub struct RunRecord {
     wall_ns: u64,
     /// The properties that did not apply.
     caveats: Vec<String>,
-    /// How many steps did nothing, for each reason.
+    /// How many faults were due, but not permitted.
+    withheld: u64,
+    /// How many other steps did nothing, for each reason.
     skipped: BTreeMap<String, u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     property: Option<&'static str>,
@@ -197,7 +199,9 @@ pub struct SweepRecord {
     with_caveats: u64,
     /// How many seeds passed with each caveat.
     caveats: BTreeMap<String, u64>,
-    /// How many steps of passed seeds did nothing, for each reason.
+    /// How many faults of passed seeds were due, but not permitted.
+    withheld: u64,
+    /// How many other steps of passed seeds did nothing, for each reason.
     skipped: BTreeMap<String, u64>,
     failed: u64,
     unknown: u64,
@@ -264,6 +268,7 @@ impl RunRecord {
             messages: outcome.counters.sent,
             requests: outcome.requests,
             caveats: outcome.caveats().collect(),
+            withheld: outcome.withheld(),
             skipped: outcome.skipped(),
             virtual_ns: outcome.virtual_time.as_ns(),
             wall_ns,
@@ -304,6 +309,7 @@ impl SweepRecord {
             passed: summary.passed,
             with_caveats: summary.with_caveats,
             caveats: summary.caveats.clone(),
+            withheld: summary.withheld,
             skipped: summary.skipped.clone(),
             failed: summary.failed,
             unknown: summary.unknown,

@@ -106,7 +106,9 @@ pub struct Summary {
     pub with_caveats: u64,
     /// How many seeds passed with each caveat.
     pub caveats: BTreeMap<String, u64>,
-    /// How many steps of passed seeds did nothing, for each reason.
+    /// How many faults of passed seeds were withheld.
+    pub withheld: u64,
+    /// How many other steps of passed seeds did nothing, for each reason.
     pub skipped: BTreeMap<String, u64>,
     /// Seeds that failed.
     pub failed: u64,
@@ -174,6 +176,7 @@ impl Summary {
                 self.passed += 1;
                 self.with_caveats += u64::from(!outcome.waived.is_empty());
                 add_counts(&mut self.caveats, outcome.caveats().map(|what| (what, 1)));
+                self.withheld += outcome.withheld();
                 add_counts(&mut self.skipped, outcome.skipped());
             }
             Verdict::Unknown(what) => {
@@ -252,6 +255,7 @@ impl Summary {
         self.passed += other.passed;
         self.with_caveats += other.with_caveats;
         add_counts(&mut self.caveats, other.caveats);
+        self.withheld += other.withheld;
         add_counts(&mut self.skipped, other.skipped);
         self.failed += other.failed;
         self.unknown += other.unknown;

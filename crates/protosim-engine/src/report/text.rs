@@ -18,6 +18,9 @@ pub const INTERRUPTED: u8 = 130;
 /// The width of a line without its indentation, if its parts are short enough.
 const COLUMNS: usize = 96;
 
+/// How many next steps a terminal shows. Records and web pages have all of them.
+const NEXT_STEPS_SHOWN: usize = 3;
+
 /// A span of virtual time, however long.
 fn virtual_time(ns: u128) -> String {
     let seconds = ns / 1_000_000_000;
@@ -31,14 +34,16 @@ fn virtual_time(ns: u128) -> String {
     }
 }
 
-/// The number of steps that did nothing, and perhaps the reasons.
-fn skipped(reasons: &BTreeMap<String, u64>, is_verbose: bool) -> String {
-    let all = counted(reasons.values().sum(), "step");
-    if !is_verbose {
-        return all + " (-v says why)";
-    }
-    let reasons = reasons.iter().map(|(why, steps)| format!(" · {} as {why}", count(*steps)));
-    all + &reasons.collect::<String>()
+/// The number of steps that did nothing, and the reasons.
+fn skipped(reasons: &BTreeMap<String, u64>) -> String {
+    let each: Vec<String> =
+        reasons.iter().map(|(why, steps)| format!("{why} ({})", count(*steps))).collect();
+    format!("{}: {}", counted(reasons.values().sum(), "step"), each.join(" · "))
+}
+
+/// The number of faults that the simulator did not permit.
+fn withheld(faults: u64) -> String {
+    format!("{} that the fault budget or the state of a disk ruled out", counted(faults, "fault"))
 }
 
 /// A line with a label and a value.
@@ -73,8 +78,12 @@ fn passed(system: &System, outcome: &Outcome, wall_ns: u64) -> String {
     if outcome.view_changes > 0 {
         line("views", counted(outcome.view_changes, "view change"));
     }
-    if !outcome.unfired.is_empty() {
-        line("skipped", skipped(&outcome.skipped(), true));
+    if outcome.withheld() > 0 {
+        line("withheld", withheld(outcome.withheld()));
+    }
+    let reasons = outcome.skipped();
+    if !reasons.is_empty() {
+        line("skipped", skipped(&reasons));
     }
     outcome.caveats().for_each(|what| line("caveat", what));
     line("trace", format!("{:032x}", outcome.trace_hash));
@@ -111,7 +120,7 @@ fn fault_counts(faults: &FaultCounts) -> String {
 pub struct FailureContext {
     /// The events that led to it.
     pub explanation: Explanation,
-    /// What the user can do next.
+    /// What the user can do next, the most useful step first.
     pub next_steps: Vec<NextStep>,
 }
 
@@ -164,7 +173,7 @@ pub fn run(system: &System, outcome: &Outcome, wall_ns: u64, context: &FailureCo
     text += &paragraph(&findings(system, outcome));
     text += &paragraph(&explanation(&context.explanation).join("\n"));
     text += &format!("\n{}", not_simulated(outcome));
-    for NextStep { label, command, advice } in &context.next_steps {
+    for NextStep { label, command, advice } in context.next_steps.iter().take(NEXT_STEPS_SHOWN) {
         text += &row(label, advice.as_ref().unwrap_or(command));
     }
     text
@@ -332,10 +341,13 @@ pub fn sweep(summary: &Summary, context: &SweepContext) -> String {
         line("caveats", format!("{} of the passed seeds", count(summary.with_caveats)));
     }
     for (what, seeds) in &summary.caveats {
-        line("", format!("{} {what}", count(*seeds)));
+        line("", format!("{} {what}", counted(*seeds, "seed")));
     }
-    if !summary.skipped.is_empty() {
-        line("skipped", skipped(&summary.skipped, is_verbose));
+    if summary.withheld > 0 {
+        line("withheld", withheld(summary.withheld));
+    }
+    if is_verbose && !summary.skipped.is_empty() {
+        line("skipped", skipped(&summary.skipped));
     }
     for (label, value) in reached(summary, is_verbose) {
         line(label, value);
@@ -403,7 +415,7 @@ fn reached(summary: &Summary, is_verbose: bool) -> Vec<(&'static str, String)> {
         let faults: u64 = summary.faults.iter().sum();
         let kinds = summary.faults.iter().filter(|times| **times > 0).count();
         let kinds = counted(kinds as u64, "kind");
-        let text = format!("{} of {kinds} (-v lists them)", count(faults));
+        let text = format!("{} injected, of {kinds} (-v lists them)", count(faults));
         lines.push(("faults", if faults == 0 { "none".to_owned() } else { text }));
     }
     let marks = summary.coverage.iter().count();

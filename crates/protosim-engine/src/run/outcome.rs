@@ -76,7 +76,16 @@ impl Unfired {
     /// Why the step did nothing.
     #[must_use]
     pub fn reason(&self) -> &'static str {
-        self.skipped.map_or("its trigger did not happen", Skipped::text)
+        self.skipped.map_or("the trigger never fired", Skipped::text)
+    }
+
+    /// Whether the fault was due and had a target, but the simulator did not permit it.
+    #[must_use]
+    pub const fn is_withheld(&self) -> bool {
+        match self.skipped {
+            Some(Skipped::NotPermitted | Skipped::TooManyDown) => true,
+            Some(Skipped::NoNode | Skipped::NoEffect) | None => false,
+        }
     }
 }
 
@@ -131,12 +140,18 @@ impl Outcome {
         self.waived.iter().map(|what| format!("did not check {what}"))
     }
 
-    /// How many steps did nothing, for each reason. The run had fewer faults than were drawn, and
-    /// was checked like any other.
+    /// The number of [withheld](Unfired::is_withheld) faults.
+    #[must_use]
+    pub fn withheld(&self) -> u64 {
+        self.unfired.iter().filter(|unfired| unfired.is_withheld()).count() as u64
+    }
+
+    /// How many other steps did nothing, for each reason. The run had fewer faults than were drawn,
+    /// and was checked like any other.
     #[must_use]
     pub fn skipped(&self) -> BTreeMap<String, u64> {
         let mut steps = BTreeMap::new();
-        for unfired in &self.unfired {
+        for unfired in self.unfired.iter().filter(|unfired| !unfired.is_withheld()) {
             *steps.entry(unfired.reason().to_owned()).or_default() += 1;
         }
         steps

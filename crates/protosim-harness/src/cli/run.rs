@@ -8,7 +8,7 @@ use protosim_engine::engine::Seed;
 use protosim_engine::report::grid::{Detail, Grid};
 use protosim_engine::report::json::RunRecord;
 use protosim_engine::report::transcript::Transcript;
-use protosim_engine::run::{Listener, Outcome, Verdict};
+use protosim_engine::run::{Listener, Outcome, Unfired, Verdict};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::{Runner, System};
 
@@ -43,6 +43,9 @@ pub(super) struct RunArgs {
     /// The output directory if the run fails. Defaults to a new directory in `target`.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
+    /// Also count the drawn faults that found no target.
+    #[arg(short, long)]
+    verbose: bool,
 }
 
 /// The ways to look at a run.
@@ -124,6 +127,13 @@ pub(super) fn run(args: &RunArgs, system: &System) -> Result<u8, CliError> {
     let record = RunRecord::of(&report.outcome, wall_ns, file, report.explained());
     if let Some(directory) = directory {
         directory.write_record(SUMMARY, &record);
+    }
+    if args.seed.is_some() {
+        // The user has just typed the first step.
+        report.context.next_steps.rotate_left(1);
+    }
+    if !args.verbose {
+        report.outcome.unfired.retain(Unfired::is_withheld);
     }
     args.views.show(&report, &record, wall_ns)?;
     if kept.is_some_and(|(_, is_same)| !is_same) {

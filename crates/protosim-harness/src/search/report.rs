@@ -32,7 +32,7 @@ const TRACE_MAX: usize = 16 << 20;
 const FILES: &str = "\
 | file | content |
 |---|---|
-| `report.html` | the run as a diagram, for a browser |
+| `report.html` | the run as a diagram, for a browser, with more commands to try |
 | `scenario.json` | everything that the run is a function of |
 | `history.jsonl` | what the clients saw |
 | `trace.txt` | what the nodes did, with a column for each server |
@@ -70,9 +70,17 @@ impl Launcher for System {
             let command = format!("{} {arguments}", self.by_file(path, None));
             NextStep::advised(label, command, format!("add `{arguments}` to {purpose}"))
         };
-        let mut steps = vec![option("look", "--trace grid", "watch the run")];
         let own = self.capabilities.replay_options.iter();
-        steps.extend(own.map(|own| option(own.label, own.arguments, own.purpose)));
+        let mut steps: Vec<_> =
+            own.map(|own| option(own.label, own.arguments, own.purpose)).collect();
+        steps.push(option("look", "--trace grid", "watch the run"));
+        let file = argument(path);
+        steps.push(if path.ends_with(SHRUNK) {
+            option("needs", "--without each", "find the steps that the failure needs")
+        } else {
+            let advice = "replace `replay` with `shrink` to find a shorter run".to_owned();
+            NextStep::advised("shrink", format!("{command} shrink {file}"), advice)
+        });
         if let Some(finding) = outcome.finding() {
             steps.push(option(
                 "state",
@@ -80,13 +88,6 @@ impl Launcher for System {
                 "see the state of each node",
             ));
         }
-        let file = argument(path);
-        steps.push(if path.ends_with(SHRUNK) {
-            option("needs", "--without each", "find the steps that the failure needs")
-        } else {
-            let advice = "replace `replay` by `shrink` to find a shorter run".to_owned();
-            NextStep::advised("shrink", format!("{command} shrink {file}"), advice)
-        });
         let keep = format!("mkdir -p {regressions} && cp {file} {regressions}/NAME.json");
         let advice = format!("copy the file to {regressions}/, where each sweep replays it");
         steps.push(NextStep::advised("keep", keep, advice));
