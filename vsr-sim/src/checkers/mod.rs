@@ -17,6 +17,7 @@ mod checker;
 mod checkpoint_equal;
 mod checkpoint_kept;
 mod cluster_time;
+mod contract;
 mod cost;
 mod coverage;
 mod determinism;
@@ -54,6 +55,7 @@ mod view_monotone;
 mod view_quorum;
 mod view_survival;
 
+pub use contract::Breach;
 pub use coverage::{Coverage, CoverageMark};
 pub use observer::{Checkers, Delivery, DiskBytes};
 pub use protosim_engine::run::{Finding, FindingKind};

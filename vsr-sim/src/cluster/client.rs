@@ -15,6 +15,7 @@ use super::forgery::{self, Forger};
 use super::node::{Blueprint, Node, client_id, instant, node_of};
 use super::service::{AnyService, Assignment, Script};
 use super::workload::Pace;
+use crate::checkers::Breach;
 use protosim_engine::engine::Mutation;
 use protosim_engine::engine::node::NodeIndex;
 use protosim_engine::engine::process::{Boot, Context, Input};
@@ -60,6 +61,8 @@ pub struct ClientNode {
     client: Client,
     effects: ClientEffects,
     forger: Forger,
+    /// The first promise of its interface that it has broken.
+    pub(super) breach: Option<Breach>,
     service: AnyService,
     script: Box<dyn Script>,
     pace: Pace,
@@ -104,6 +107,7 @@ impl ClientNode {
             client: new_client(configuration, remembered, boot.node, boot.seed, 0),
             effects: ClientEffects::new(),
             forger: Forger::new(*configuration, boot.seed),
+            breach: None,
             service: service.clone(),
             script: service.script(&assignment),
             pace: Pace::new(workload, seed, client),
@@ -149,22 +153,22 @@ impl ClientNode {
         now: LocalTime,
         input: Input<'_, Node>,
         context: &mut Context<'_, Node>,
-    ) {
+    ) -> Result<(), Breach> {
         let now = instant(now);
         match input {
             Input::Command(work) => self.accept(now, work),
             Input::Message { message: Frame::ClientMessage(message), .. } => {
-                self.forger.try_client(&mut self.client, (now, &message), &mut self.effects);
+                self.forger.try_client(&mut self.client, (now, &message), &mut self.effects)?;
                 self.client.step(now, ClientInput::Message(message), &mut self.effects);
-                self.perform(now, context);
+                self.perform(now, context)?;
             }
             Input::Deadline => {
                 if self.client.deadline().is_some_and(|deadline| deadline <= now) {
                     self.client.step(now, ClientInput::Deadline, &mut self.effects);
-                    self.perform(now, context);
+                    self.perform(now, context)?;
                 }
                 if self.send_at.is_some_and(|send_at| send_at <= now) {
-                    self.send_next(now, context);
+                    self.send_next(now, context)?;
                 }
             }
             // A client has no disk and receives only client messages.
@@ -174,6 +178,7 @@ impl ClientNode {
             | Input::Read { .. }
             | Input::Message { message: Frame::Message(_) | Frame::Request(_), .. } => {}
         }
+        Ok(())
     }
 
     fn accept(&mut self, now: Instant, work: Work) {
@@ -208,10 +213,10 @@ impl ClientNode {
         }
     }
 
-    fn send_next(&mut self, now: Instant, context: &mut Context<'_, Node>) {
+    fn send_next(&mut self, now: Instant, context: &mut Context<'_, Node>) -> Result<(), Breach> {
         self.send_at = None;
         if self.next >= self.until {
-            return;
+            return Ok(());
         }
         let number = self.next;
         self.next += 1;
@@ -225,7 +230,7 @@ impl ClientNode {
             let invoked = ClientEvent::Invoked { number, operation: Arc::clone(&operation) };
             context.event(Event::Client(invoked));
         }
-        self.submit(number, operation, now, context);
+        self.submit(number, operation, now, context)
     }
 
     fn submit(
@@ -234,16 +239,16 @@ impl ClientNode {
         operation: Arc<[u8]>,
         now: Instant,
         context: &mut Context<'_, Node>,
-    ) {
+    ) -> Result<(), Breach> {
         // A fork needs entries, so its reads go through the log.
         let is_direct =
             self.is_recorded && self.service.is_read(&operation) && self.pace.skips_log(number);
         let input = if is_direct { ClientInput::Read } else { ClientInput::Submit };
         self.client.step(now, input(operation), &mut self.effects);
-        self.perform(now, context);
+        self.perform(now, context)
     }
 
-    fn perform(&mut self, now: Instant, context: &mut Context<'_, Node>) {
+    fn perform(&mut self, now: Instant, context: &mut Context<'_, Node>) -> Result<(), Breach> {
         let (mut evicted, mut needs_name) = (false, false);
         for effect in self.effects.drain() {
             match effect {
@@ -254,11 +259,8 @@ impl ClientNode {
                     context.event(Event::Client(ClientEvent::Registered { session }));
                 }
                 ClientEffect::Completed { mut result, op, .. } => {
-                    assert!(
-                        op >= self.known,
-                        "a result is of {op}, and the last one of {}",
-                        self.known
-                    );
+                    let evidence = || format!("it is of {op}, and the last one of {}", self.known);
+                    Breach::unless(op >= self.known, "returned an older result", evidence)?;
                     self.known = op;
                     if let Some(operation) = self.pending.take() {
                         self.script.completed(&operation, &result);
@@ -271,12 +273,10 @@ impl ClientNode {
                     }
                 }
                 ClientEffect::Evicted { unanswered, .. } => {
-                    let was_open = self.pending.take().is_some();
-                    assert_eq!(
-                        unanswered.is_some(),
-                        was_open,
-                        "an eviction names the open request"
-                    );
+                    let (is_open, is_named) = (self.pending.take().is_some(), unanswered.is_some());
+                    let what = "misreported its open request after an eviction";
+                    let evidence = || format!("a request is open: {is_open}, reported: {is_named}");
+                    Breach::unless(is_open == is_named, what, evidence)?;
                     evicted = true;
                     context.event(Event::Client(ClientEvent::Evicted));
                 }
@@ -299,7 +299,7 @@ impl ClientNode {
         }
         if evicted {
             let late = ClientInput::Submit([].into());
-            forgery::expect_ignored(&mut self.client, (now, &late), &mut self.effects);
+            forgery::expect_ignored(&mut self.client, (now, &late), &mut self.effects)?;
         }
         if evicted || needs_name {
             // The pending request never returns. The client continues under a new client id.
@@ -310,9 +310,10 @@ impl ClientNode {
         }
         if needs_name && let Some(operation) = self.pending.clone() {
             // The user has read the error, and names the right cluster. Nothing was executed.
-            self.submit(self.next - 1, operation, now, context);
+            self.submit(self.next - 1, operation, now, context)?;
         }
         self.schedule(now);
+        Ok(())
     }
 }
 

@@ -25,6 +25,11 @@ use vsr_core::time::Instant;
 use vsr_core::timeline::Timelines;
 use vsr_core::timeout::Timeout;
 
+use crate::checkers::Breach;
+
+/// What a node has done that does not refuse a forgery.
+const ACCEPTED: &str = "accepted an invalid input that the simulator forged";
+
 /// One in this many inputs is preceded by a forgery.
 const SAMPLE: u64 = 16;
 
@@ -55,7 +60,7 @@ impl Forger {
 
     /// Tries a replica that is about to get `input`. `effects` is empty before and after.
     ///
-    /// # Panics
+    /// # Errors
     ///
     /// When the replica does not refuse the forgery.
     pub(super) fn try_replica<S: StateMachine>(
@@ -63,8 +68,8 @@ impl Forger {
         replica: &mut Replica<S>,
         (now, input): (Instant, &Input<'_>),
         effects: &mut Effects,
-    ) {
-        let Some(dice) = self.due() else { return };
+    ) -> Result<(), Breach> {
+        let Some(dice) = self.due() else { return Ok(()) };
         let forgery = if let Input::Message(message) = input {
             self.message(replica, message, dice).map(Input::Message)
         } else if let Input::Request(request) = input {
@@ -72,14 +77,13 @@ impl Forger {
         } else {
             None
         };
-        let Some(forgery) = forgery else { return };
+        let Some(forgery) = forgery else { return Ok(()) };
         replica.step(now, forgery.clone(), effects);
         let all = effects.as_slice();
-        assert!(
-            !all.is_empty() && all.iter().all(is_refusal),
-            "a replica accepts an invalid input\n{forgery:?}\n{all:?}"
-        );
+        let is_refused = !all.is_empty() && all.iter().all(is_refusal);
+        let result = Breach::unless(is_refused, ACCEPTED, || format!("{forgery:?}\n{all:?}"));
         drop(effects.drain());
+        result
     }
 
     fn message<S: StateMachine>(
@@ -225,18 +229,16 @@ impl Forger {
         client: &mut Client,
         (now, message): (Instant, &ClientMessage),
         effects: &mut ClientEffects,
-    ) {
-        let ClientMessage::Reply(reply) = message else { return };
-        let Some(dice) = self.due() else { return };
+    ) -> Result<(), Breach> {
+        let ClientMessage::Reply(reply) = message else { return Ok(()) };
+        let Some(dice) = self.due() else { return Ok(()) };
         let forgery = match dice.up_to(0, 12) {
             0 => Some(ClientInput::Submit(self.too_large())),
             1 => (!client.is_ready()).then(|| ClientInput::Submit([].into())),
             2 => client.deadline().is_none_or(|at| at > now).then_some(ClientInput::Deadline),
             way => self.answer(client, reply, way).map(ClientInput::Message),
         };
-        if let Some(forgery) = forgery {
-            expect_ignored(client, (now, &forgery), effects);
-        }
+        forgery.map_or(Ok(()), |forgery| expect_ignored(client, (now, &forgery), effects))
     }
 
     fn answer(&self, to: &Client, real: &Reply, way: u64) -> Option<ClientMessage> {
@@ -278,14 +280,15 @@ pub(super) fn expect_ignored(
     client: &mut Client,
     (now, input): (Instant, &ClientInput),
     effects: &mut ClientEffects,
-) {
+) -> Result<(), Breach> {
     client.step(now, input.clone(), effects);
     let is_ignored = match effects.as_slice() {
         [] => matches!(input, ClientInput::Deadline),
         all => matches!(all, [ClientEffect::Ignored(_)]),
     };
-    assert!(is_ignored, "a client accepts an invalid input\n{input:?}\n{effects:?}");
+    let result = Breach::unless(is_ignored, ACCEPTED, || format!("{input:?}\n{effects:?}"));
     drop(effects.drain());
+    result
 }
 
 /// Whether the effect reports a refusal, or says what the sender would have to know: that its

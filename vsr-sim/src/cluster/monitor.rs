@@ -32,6 +32,7 @@ use protosim_engine::engine::observer::Observer;
 use protosim_engine::engine::process::{DiskError, Input};
 use protosim_engine::engine::time::{Span, Time};
 use protosim_engine::faults::Fault;
+use protosim_engine::names::NodeNames;
 use protosim_engine::run::Monitor as _;
 use protosim_engine::run::Totals;
 
@@ -609,6 +610,10 @@ impl Observer<Node> for Monitor {
             if let Some(finding) = running.rules().finding(now) {
                 self.report(finding);
             }
+        }
+        if let Some(breach) = nodes.latest(node).breach() {
+            let name = NodeNames::of(self.configuration.replica_count, 0).label(node);
+            self.report(breach.finding(&name, now));
         }
         self.was_unconfirmed |=
             nodes.latest(node).client().is_some_and(ClientNode::was_unconfirmed);

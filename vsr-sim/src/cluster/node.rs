@@ -17,6 +17,7 @@ use super::replica::{ReplicaNode, zone_of};
 use super::service::AnyService;
 use super::workload::Workload;
 use super::wrong_state::WrongState;
+use crate::checkers::Breach;
 use protosim_engine::engine::disk::DiskContent;
 use protosim_engine::engine::node::{Incarnation, NodeIndex};
 use protosim_engine::engine::process::{Boot, Context, Input, MessageInfo, Process};
@@ -75,6 +76,14 @@ impl Node {
             Self::Client(client) => Some(client),
         }
     }
+
+    /// The first promise of its interface that the replica or the client has broken.
+    pub(super) const fn breach(&self) -> Option<&Breach> {
+        match self {
+            Self::Replica(replica) => replica.breach.as_ref(),
+            Self::Client(client) => client.breach.as_ref(),
+        }
+    }
 }
 
 impl Process for Node {
@@ -130,9 +139,12 @@ impl Process for Node {
     }
 
     fn step(&mut self, now: LocalTime, input: Input<'_, Self>, context: &mut Context<'_, Self>) {
-        match self {
-            Self::Replica(replica) => replica.step(now, input, context),
-            Self::Client(client) => client.step(now, input, context),
+        let (result, first) = match self {
+            Self::Replica(replica) => (replica.step(now, input, context), &mut replica.breach),
+            Self::Client(client) => (client.step(now, input, context), &mut client.breach),
+        };
+        if let Err(breach) = result {
+            first.get_or_insert(breach);
         }
     }
 

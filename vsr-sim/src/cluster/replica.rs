@@ -14,7 +14,7 @@ use super::node::{Blueprint, Node, instant, node_of, node_of_client};
 use super::recorded::Recorded;
 use super::removal::Removal;
 use super::service::Machine;
-use crate::checkers::StepRules;
+use crate::checkers::{Breach, StepRules};
 use protosim_engine::engine::process::{self, Boot, Context, Input, Zone};
 use protosim_engine::engine::time::LocalTime;
 use protosim_engine::engine::{Incarnation, Span};
@@ -32,6 +32,8 @@ pub struct ReplicaNode {
     effects: Effects,
     forger: Forger,
     rules: Box<StepRules>,
+    /// The first promise of its interface that it has broken.
+    pub(super) breach: Option<Breach>,
     clocks: (u64, u64),
     /// The replicas that an operator removes, and the time of the next request.
     removal: Option<(Removal, Instant)>,
@@ -56,7 +58,15 @@ impl ReplicaNode {
         let removal = blueprint.removal.map(|removal| (removal, Instant::ZERO));
         let forger = Forger::new(configuration, boot.seed);
         let rules = Box::new(StepRules::new(configuration, &replica));
-        Self { replica, effects: Effects::new(), forger, rules, clocks: (0, 0), removal }
+        Self {
+            replica,
+            effects: Effects::new(),
+            forger,
+            rules,
+            breach: None,
+            clocks: (0, 0),
+            removal,
+        }
     }
 
     /// Takes the buffers of an earlier process. They are empty between steps.
@@ -91,7 +101,7 @@ impl ReplicaNode {
         now: LocalTime,
         input: Input<'_, Node>,
         context: &mut Context<'_, Node>,
-    ) {
+    ) -> Result<(), Breach> {
         let now = instant(now);
         self.clocks = (context.wall().as_ns(), now.as_ns());
         match input {
@@ -100,11 +110,11 @@ impl ReplicaNode {
                 self.sample_clock(now);
             }
             Input::Message { message: Frame::Message(message), .. } => {
-                self.receive(now, &io::Input::Message(message));
+                self.receive(now, &io::Input::Message(message))?;
             }
             Input::Message { message: Frame::Request(request), .. } => {
                 self.sample_clock(now);
-                self.receive(now, &io::Input::Request(request));
+                self.receive(now, &io::Input::Request(request))?;
             }
             Input::Written { token, result } => {
                 let result = result.map_err(|_| DiskError);
@@ -129,12 +139,13 @@ impl ReplicaNode {
         if snapshot_size > 0 {
             context.charge(Span::from_ns(snapshot_size.div_ceil(1_024) * SNAPSHOT_NS_PER_KIB));
         }
-        self.perform(context);
+        self.perform(context)
     }
 
-    fn receive(&mut self, now: Instant, input: &io::Input<'_>) {
-        self.forger.try_replica(&mut self.replica, (now, input), &mut self.effects);
+    fn receive(&mut self, now: Instant, input: &io::Input<'_>) -> Result<(), Breach> {
+        self.forger.try_replica(&mut self.replica, (now, input), &mut self.effects)?;
         self.call(now, input);
+        Ok(())
     }
 
     fn call(&mut self, now: Instant, input: &io::Input<'_>) {
@@ -165,13 +176,15 @@ impl ReplicaNode {
         self.replica.step(now, sample, &mut self.effects);
     }
 
-    fn perform(&mut self, context: &mut Context<'_, Node>) {
+    fn perform(&mut self, context: &mut Context<'_, Node>) -> Result<(), Breach> {
         let (effects, bytes) = self.effects.drain();
         for effect in effects {
             match effect {
                 Effect::Send { to, message } => context.send(node_of(to), Frame::Message(message)),
                 Effect::Reply { to, message } => {
-                    assert_eq!(to, message.client(), "a transport finds the client by the message");
+                    // A transport finds the client by the message.
+                    let what = "sent a message to another client than it names";
+                    Breach::unless(to == message.client(), what, || format!("{to}: {message:?}"))?;
                     context.send(node_of_client(to), Frame::ClientMessage(message));
                 }
                 Effect::Write { token, zone, offset, bytes: range } => {
@@ -183,6 +196,7 @@ impl ReplicaNode {
                 Effect::Event(event) => context.event(Event::Replica(event)),
             }
         }
+        Ok(())
     }
 }
 
