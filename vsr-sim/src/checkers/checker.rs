@@ -8,6 +8,7 @@ use vsr_core::message::{Eviction, Message, Refusal, Reply};
 use vsr_core::number::{ClientId, OpNumber, ReplicaIndex, RequestNumber, ViewNumber};
 use vsr_core::superblock::CheckpointRecord;
 
+use crate::cluster::recorded::ReadTime;
 use protosim_engine::engine::time::Time;
 
 use super::Finding;
@@ -215,4 +216,6 @@ pub(super) struct StepEnded {
     /// What the clocks of its machine show, in nanoseconds.
     pub(super) wall: u64,
     pub(super) monotonic: u64,
+    /// The time that its service got for a read in this step.
+    pub(super) read: Option<ReadTime>,
 }

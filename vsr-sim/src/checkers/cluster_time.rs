@@ -7,6 +7,10 @@
 //!
 //! A primary that has heard from no other member has only its own clock. That is so if it is alone,
 //! and at the first start of a cluster whose disks were formatted with their root.
+//!
+//! A read without the log gets a time too, by which a service decides whether a lease or a key has
+//! expired. That time has the same lower bound, and is not before the last executed operation. A
+//! later one does no harm: the service then sends the read through the log.
 
 use vsr_core::header::Header;
 use vsr_core::message::{Command, Message};
@@ -16,10 +20,14 @@ use vsr_core::quorum::ReplicaSet;
 use super::checker::{Checker, Delivered, Judgement, StepEnded};
 use super::ground_truth::GroundTruth;
 use super::property::Property;
+use crate::cluster::recorded::ReadTime;
 use protosim_engine::engine::time::Time;
 
 const CLUSTER_TIME: Property =
     Property::safety("cluster-time", "One wrong clock moved the time of the log.");
+
+const READ_TIME: Property =
+    Property::safety("read-time", "A read got a time from the past, and may return expired data.");
 
 /// The latest time that a primary takes from clocks: the year 2262.
 const LATEST: i128 = 1 << 63;
@@ -53,9 +61,45 @@ pub(super) struct ClusterTime {
     unchecked: Option<i128>,
     /// Whether the primary of the first view has heard another replica before its first restart.
     has_first_primary_heard: bool,
+    /// The replicas that any log has removed. A primary may ignore their clocks.
+    removed: ReplicaSet,
 }
 
 impl ClusterTime {
+    /// How much the monotonic clocks may have moved a reading.
+    fn drift(&self) -> i128 {
+        2 * self.machines.iter().fold(0, |most, it| it.drift.max(most)) + SLACK_NS
+    }
+
+    fn walls(&self) -> impl Iterator<Item = (i128, i128)> {
+        self.machines.iter().filter_map(|it| it.wall)
+    }
+
+    /// The least offset that the clocks of `members` allow in this step.
+    fn least(&self, step: &StepEnded, members: ReplicaSet) -> i128 {
+        let own = &self.machines[step.replica.index()];
+        let heard = members.iter().filter_map(|it| own.heard[it.index()]);
+        let recent = heard.filter(|at| step.now.since(*at).as_ns() <= RECENT_NS);
+        let (lowest, second_lowest) = least_two(self.walls().map(|(low, _)| low));
+        let least = if recent.count() >= 2 { second_lowest } else { lowest };
+        least.min(LATEST - i128::from(step.now.as_ns())) - i128::from(own.delay_ns) - self.drift()
+    }
+
+    fn judge_read(&self, facts: &GroundTruth, step: &StepEnded) -> Judgement {
+        let ReadTime { time, applied } = step.read?;
+        let removed = self.removed.either(facts.root.0.removed);
+        let least = self.least(step, facts.those(|it| !removed.contains(it)));
+        let bounds = [
+            ("its last operation", i128::from(applied)),
+            ("the clocks", least + i128::from(step.now.as_ns())),
+        ];
+        let (what, bound) = bounds.into_iter().find(|(_, bound)| i128::from(time) < *bound)?;
+        let (by, behind) = (step.replica, (bound - i128::from(time)) / 1_000);
+        let evidence =
+            format!("{by} answers a read with a time at least {behind} µs behind {what}");
+        Some(facts.finding(&READ_TIME, what, &evidence))
+    }
+
     /// Whether the time has stood still since an entry whose primary had only its own clock. A
     /// crash may have kept that primary from sending it.
     fn inherits<'a>(&self, facts: &'a GroundTruth, mut header: &'a Header) -> bool {
@@ -95,8 +139,13 @@ impl Checker for ClusterTime {
     }
 
     fn message_sent(&mut self, facts: &GroundTruth, message: &Message) -> Judgement {
+        if let Command::StartView(start) = &message.command {
+            self.removed =
+                start.headers.iter().fold(self.removed, |all, it| all.either(it.removed));
+        }
         let Command::Prepare(prepare) = &message.command else { return None };
         let header = prepare.entry.header();
+        self.removed = self.removed.either(header.removed);
         // An entry that is sent again keeps its timestamp.
         if facts.log.get(header.op).is_none_or(|known| known.header(header.checksum).is_none()) {
             let stays = members_around(facts, header);
@@ -129,19 +178,15 @@ impl Checker for ClusterTime {
         own.drift += (monotonic - std::mem::replace(&mut own.monotonic, monotonic)).abs();
         own.wall =
             Some(own.wall.map_or((wall, wall), |(low, high)| (low.min(wall), high.max(wall))));
-        let header = own.stamped.take()?;
-        let (Header { op, timestamp, .. }, members) = (header, members_around(facts, &header));
-        let (heard, delay_ns, offset) = (own.heard, own.delay_ns, i128::from(timestamp) - now);
-
-        let heard = members.iter().filter_map(|it| heard[it.index()]);
-        let recent = heard.filter(|at| step.now.since(*at).as_ns() <= RECENT_NS);
-        let drift = 2 * self.machines.iter().map(|it| it.drift).max()? + SLACK_NS;
-        let walls = || self.machines.iter().filter_map(|it| it.wall);
-        let (lowest, second_lowest) = least_two(walls().map(|(low, _)| low));
-        let highs = least_two(walls().map(|(_, high)| -high));
+        let stamped = own.stamped.take();
+        if let Some(finding) = self.judge_read(facts, step) {
+            return Some(finding);
+        }
+        let header = stamped?;
+        let (op, offset) = (header.op, i128::from(header.timestamp) - now);
+        let (least, drift) = (self.least(step, members_around(facts, &header)), self.drift());
+        let highs = least_two(self.walls().map(|(_, high)| -high));
         let (highest, second_highest) = (-highs.0, -highs.1);
-        let least = if recent.count() >= 2 { second_lowest } else { lowest };
-        let least = least.min(LATEST - now) - i128::from(delay_ns) - drift;
         let most = self.unchecked.unwrap_or(i128::MIN).max(second_highest) + drift;
         if (least..=most).contains(&offset) {
             return None;

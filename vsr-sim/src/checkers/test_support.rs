@@ -293,7 +293,7 @@ impl TestCluster {
 
     /// The replica completes a step. `wall` is what its wall clock shows.
     pub(super) fn clock(&mut self, replica: u8, wall: u64) {
-        self.checkers.step_ended(Time::ZERO, ReplicaIndex::new(replica), (wall, 0));
+        self.checkers.step_ended(Time::ZERO, ReplicaIndex::new(replica), (wall, 0), None);
     }
 
     pub(super) fn ack(&mut self, from: u8, view: u64, entry: &Entry) {

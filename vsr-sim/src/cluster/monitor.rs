@@ -599,8 +599,9 @@ impl Observer<Node> for Monitor {
     fn after_step(&mut self, now: Time, node: NodeIndex, nodes: Nodes<'_, Node>) {
         if let (Some(replica), Some(running)) = (self.replica(node), nodes.latest(node).replica()) {
             let checkers = &mut self.checkers;
-            checkers.step_ended(now, replica, running.clocks());
-            running.replica().state_machine().collect(|call| match call {
+            let service = running.replica().state_machine();
+            checkers.step_ended(now, replica, running.clocks(), service.take_read());
+            service.collect(|call| match call {
                 Call::Applied { operation, reply, digest } => {
                     checkers.applied(now, replica, operation, reply, digest);
                 }

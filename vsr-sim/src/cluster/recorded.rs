@@ -1,6 +1,6 @@
 //! Records the calls of a service. The checkers compare them with the committed log.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 
 use vsr_core::paged_map::PagedMap;
 use vsr_core::state_machine::StateMachine;
@@ -26,6 +26,15 @@ pub enum Call<'a> {
     Corrupted,
 }
 
+/// The time with which a service has answered a read, in nanoseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReadTime {
+    /// The argument of [`StateMachine::read_at`].
+    pub time: u64,
+    /// The time of the last operation that the service had applied.
+    pub applied: u64,
+}
+
 /// How many bytes of the buffer are kept between two steps.
 const BYTES_KEPT: usize = 1 << 15;
 
@@ -36,6 +45,10 @@ const BYTES_KEPT: usize = 1 << 15;
 pub struct Recorded<S> {
     service: S,
     calls: RefCell<Calls>,
+    /// The time of the last operation.
+    applied: u64,
+    /// The last read since [`Self::take_read`].
+    read: Cell<Option<ReadTime>>,
     /// The number of operations until the state is corrupted, and the operation that does it.
     corruption: Option<(u32, Vec<u8>)>,
 }
@@ -62,7 +75,13 @@ enum Kept {
 impl<S> Recorded<S> {
     /// Wraps `service`.
     pub fn new(service: S) -> Self {
-        Self { service, calls: RefCell::default(), corruption: None }
+        Self {
+            service,
+            calls: RefCell::default(),
+            applied: 0,
+            read: Cell::new(None),
+            corruption: None,
+        }
     }
 
     /// Applies `operation` after `count` others, without the knowledge of the replica.
@@ -97,6 +116,11 @@ impl<S> Recorded<S> {
         calls.list.clear();
     }
 
+    /// Takes the time of the last read since the last call, if there was one.
+    pub fn take_read(&self) -> Option<ReadTime> {
+        self.read.take()
+    }
+
     /// Takes the size of the snapshots since the last call, in bytes.
     pub fn take_snapshot_size(&self) -> usize {
         std::mem::take(&mut self.calls.borrow_mut().snapshot_size)
@@ -110,6 +134,7 @@ impl<S: StateMachine> StateMachine for Recorded<S> {
 
     fn apply_at(&mut self, time: u64, operation: &[u8], reply: &mut Vec<u8>) {
         self.service.apply_at(time, operation, reply);
+        self.applied = time;
         let calls = self.calls.get_mut();
         calls.bytes.extend_from_slice(operation);
         let operation = calls.bytes.len();
@@ -126,6 +151,7 @@ impl<S: StateMachine> StateMachine for Recorded<S> {
     }
 
     fn read_at(&self, time: u64, operation: &[u8], reply: &mut Vec<u8>) -> bool {
+        self.read.set(Some(ReadTime { time, applied: self.applied }));
         self.service.read_at(time, operation, reply)
     }
 

@@ -14,6 +14,7 @@ use super::super::ground_truth::{
 };
 use super::{Checkers, Delivery};
 use crate::cluster::packet;
+use crate::cluster::recorded::ReadTime;
 use protosim_engine::engine::time::Time;
 
 impl<S: StateMachine> Checkers<S> {
@@ -245,9 +246,16 @@ impl<S: StateMachine> Checkers<S> {
     }
 
     /// A replica has completed a step, in which its machine's clocks showed these nanoseconds.
-    pub fn step_ended(&mut self, now: Time, replica: ReplicaIndex, (wall, monotonic): (u64, u64)) {
+    /// Its service may have answered a read.
+    pub fn step_ended(
+        &mut self,
+        now: Time,
+        replica: ReplicaIndex,
+        (wall, monotonic): (u64, u64),
+        read: Option<ReadTime>,
+    ) {
         self.judge(|all, facts| {
-            all.step_ended(facts, &StepEnded { replica, now, wall, monotonic })
+            all.step_ended(facts, &StepEnded { replica, now, wall, monotonic, read })
         });
     }
 
