@@ -48,6 +48,20 @@ fn the_command_on_the_card_passes_and_says_what_it_did() {
 }
 
 #[test]
+fn help_omits_what_only_ci_and_contributors_need() {
+    for (command, shown, hidden) in [
+        ("--help", "--seed 42", "mutate"),
+        ("run --help", "harsh-disk", "harsh-disk-beyond"),
+        ("sweep --help", "--duration", "--partition"),
+        ("replay --help", "--trace", "--bisect"),
+    ] {
+        let Done { code, printed, .. } =
+            command::run_in(Path::new("."), &command.split(' ').collect::<Vec<_>>());
+        assert!(code == 0 && printed.contains(shown) && !printed.contains(hidden), "{printed}");
+    }
+}
+
+#[test]
 fn a_seed_has_one_trace_hash_however_it_is_run() {
     let run = ["--seed", "7", "--format", "json"];
     let once = record(&run);
