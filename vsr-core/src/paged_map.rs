@@ -407,6 +407,9 @@ mod tests {
         page.replace(b"key", Some(b"value"));
         let bytes = page.bytes().to_vec();
         assert!(Page::read(page.checksum(), &bytes).is_some());
+        let mut flipped = bytes.clone();
+        *flipped.last_mut().unwrap() ^= 1;
+        assert!(Page::read(page.checksum(), &flipped).is_none());
         for size in 0..bytes.len() {
             let cut = &bytes[..size];
             assert!(Page::read(page.checksum(), cut).is_none());

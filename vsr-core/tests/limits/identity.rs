@@ -1,11 +1,11 @@
 //! Disks and clusters that must not be mixed up, and disks that went back in time.
 
 use vsr_core::configuration::Configuration;
-use vsr_core::io::{Effects, Halt, Zone};
+use vsr_core::io::{Effects, Event, Halt, Zone};
 use vsr_core::number::{DiskId, ReplicaIndex};
 use vsr_core::time::Duration;
 
-use super::world::World;
+use super::world::{Parcel, World};
 
 const SECOND: Duration = Duration::from_ms(1_000);
 
@@ -172,4 +172,45 @@ fn replica_keeps_what_the_others_have_lost() {
             assert!(world.disks[0][&zone].starts_with(&kept[&zone]), "{case:?}: {zone:?}");
         }
     }
+}
+
+fn restart_with_distrust(world: &mut World, replica: usize) {
+    let mut configuration = world.configurations[replica];
+    configuration.distrusts_disk = true;
+    world.restart_with(replica, configuration);
+}
+
+/// After a crash, the replica would have its old identity, and the cluster the new one.
+#[test]
+fn disk_does_not_join_before_its_new_identity_is_durable() {
+    let mut world = working();
+    settle(&mut world);
+    let me = ReplicaIndex::new(2);
+    let old = world.replica(0).member(me);
+    restart_with_distrust(&mut world, 2);
+    assert!(world.run_until(SECOND, |world| world.events.contains(&(2, Event::Rejoining))));
+    world.parcels.retain(|_, parcel| !matches!(parcel, Parcel::Written(2, ..)));
+    world.run(SECOND);
+    assert_eq!(world.replica(0).member(me), old);
+}
+
+/// The original may have joined and voted after the copy was taken.
+#[test]
+fn old_copy_of_a_joining_disk_gets_a_new_identity() {
+    let mut world = working();
+    let (me, disk, mut effects) = (ReplicaIndex::new(2), DiskId::new(77), Effects::new());
+    world.crash(2);
+    world.disks[2].clear();
+    vsr_core::format_replacement(&world.configurations[2], me, disk, &[], &[], &mut effects)
+        .expect("the disk is blank");
+    world.carry_out(2, &mut effects);
+    let copy = world.disks[2].clone();
+    world.start(2);
+    settle(&mut world);
+    assert_eq!(world.replica(0).member(me), Some(disk));
+    world.disks[2] = copy;
+    restart_with_distrust(&mut world, 2);
+    world.run(SECOND);
+    settle(&mut world);
+    assert_ne!(world.replica(0).member(me), Some(disk));
 }
