@@ -3,7 +3,7 @@
 use vsr_core::Replica;
 use vsr_core::configuration::Configuration;
 use vsr_core::header::HEADER_SIZE;
-use vsr_core::io::{Halt, Zone};
+use vsr_core::io::{Halt, Status, Zone};
 
 use crate::group::{Diary, Disk, Group, SECTOR};
 
@@ -166,6 +166,23 @@ fn replica_with_an_unknown_log_end_sends_no_nacks_after_a_restart() {
     assert!(group.run_until(STEPS, |group| all_hold(group, OPERATIONS)));
     assert!(group.run_until(STEPS, leads));
     // Otherwise the uncertainty would become a nack at the next start.
+}
+
+/// A backup makes no promise when it starts, so only its rings can show the next start that the end
+/// of its log is unknown.
+#[test]
+fn backup_with_an_unknown_log_end_keeps_the_evidence() {
+    let mut disks = stopped(3);
+    corrupt(&mut disks[1], Zone::Prepares, HEAD);
+    corrupt(&mut disks[1], Zone::Headers, HEAD);
+    erase(&mut disks[0], HEAD);
+    let mut group = start(disks, &[1]);
+    let has_started = |it: &Replica<Diary>| it.status() != Status::Recovering;
+    assert!(group.run_until(STEPS, |group| group.replicas.iter().flatten().all(has_started)));
+    let mut group = start(group.disks, &[0, 1]);
+    assert!(!group.run_until(STEPS, leads), "a promise with an unknown log end is not a nack");
+    group.start(2);
+    assert!(group.run_until(STEPS, |group| all_hold(group, OPERATIONS)));
 }
 
 #[test]

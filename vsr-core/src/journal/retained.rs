@@ -72,9 +72,12 @@ mod tests {
     fn retained_entries_stay_within_their_size() {
         let entry = Arc::new(Entry::new(Header::root(ClusterId::new(1)), &[]).unwrap());
         let mut retained = RetainedEntries { size_max: 3 * HEADER_SIZE, ..Default::default() };
-        for count in 1..10 {
-            retained.push(Arc::clone(&entry));
-            assert_eq!(retained.entries.len(), count.min(3));
+        for _transfer in 0..2 {
+            for count in 1..10 {
+                retained.push(Arc::clone(&entry));
+                assert_eq!(retained.entries.len(), count.min(3));
+            }
+            retained.clear();
         }
     }
 }

@@ -1,7 +1,8 @@
 //! Disks and clusters that must not be mixed up, and disks that went back in time.
 
 use vsr_core::configuration::Configuration;
-use vsr_core::io::{Effects, Event, Halt, Zone};
+use vsr_core::io::{Effects, Event, Halt, Input, Status, Zone};
+use vsr_core::message::{Command, Message};
 use vsr_core::number::{DiskId, ReplicaIndex};
 use vsr_core::time::Duration;
 
@@ -210,7 +211,45 @@ fn old_copy_of_a_joining_disk_gets_a_new_identity() {
     assert_eq!(world.replica(0).member(me), Some(disk));
     world.disks[2] = copy;
     restart_with_distrust(&mut world, 2);
+    // The copy gets the answers of the others before it learns that the original has joined.
+    let is_late = |parcel: &Parcel| {
+        let Parcel::Message(2, message) = parcel else { return false };
+        !matches!(message.command, Command::RecoveryResponse(_))
+    };
+    let end = world.now.plus(SECOND);
+    while !world.events.contains(&(2, Event::Rejoining)) {
+        assert!(world.now < end, "the copy gets no answers");
+        world.run(Duration::from_us(100));
+        world.parcels.retain(|_, parcel| !is_late(parcel));
+    }
     world.run(SECOND);
     settle(&mut world);
     assert_ne!(world.replica(0).member(me), Some(disk));
+}
+
+/// In a later view, a replica ignores the log that says that it was removed.
+#[test]
+fn removed_replica_stops_although_it_is_in_a_later_view() {
+    let mut world = working();
+    settle(&mut world);
+    let (me, cluster) = (ReplicaIndex::new(2), world.replica(0).cluster());
+    let (primary, view) = (world.primary().expect("it has settled"), world.replica(0).view());
+    world.crash(2);
+    for _ in 0..20 {
+        world.step(primary, Input::Remove(me));
+        world.run(Duration::from_ms(30));
+    }
+    assert_eq!(world.replica(0).member(me), None);
+    world.start(2);
+    assert!(world.run_until(SECOND, |world| world.replica(2).status() == Status::Normal));
+    // Old votes of the others arrive only now.
+    for from in [0, 1].map(ReplicaIndex::new) {
+        let disk = world.replica(0).member(from).expect("it is a member");
+        let (agreement, command) = (world.configurations[0].agreement(), Command::StartViewChange);
+        let vote = Message { cluster, from, disk, view, agreement, clock: 0, command };
+        world.step(2, Input::Message(vote));
+    }
+    assert!(world.replica(2).view() > view);
+    world.run(SECOND);
+    assert_eq!(world.halts(), [None, None, Some(Halt::Removed)]);
 }

@@ -9,14 +9,14 @@ use vsr_core::token::Subject;
 
 use super::world::{Line, Parcel, World};
 
-const R0: ReplicaIndex = ReplicaIndex::new(0);
-const R1: ReplicaIndex = ReplicaIndex::new(1);
-const R2: ReplicaIndex = ReplicaIndex::new(2);
-const SECOND: Duration = Duration::from_ms(1_000);
+pub(super) const R0: ReplicaIndex = ReplicaIndex::new(0);
+pub(super) const R1: ReplicaIndex = ReplicaIndex::new(1);
+pub(super) const R2: ReplicaIndex = ReplicaIndex::new(2);
+pub(super) const SECOND: Duration = Duration::from_ms(1_000);
 
 /// A log of 32 operations, a checkpoint after every eighth, and one client that sends requests on
 /// demand.
-fn cluster() -> World {
+pub(super) fn cluster() -> World {
     let mut configuration = Configuration::of(3);
     configuration.slots = 32;
     configuration.checkpoint_interval = 8;
@@ -27,7 +27,7 @@ fn cluster() -> World {
 }
 
 /// Sends requests until the log of `of` ends at `op`.
-fn fill_log(world: &mut World, of: ReplicaIndex, op: u64) {
+pub(super) fn fill_log(world: &mut World, of: ReplicaIndex, op: u64) {
     while world.replica(of).op() < OpNumber::new(op) {
         let before = world.answers;
         world.submit(0);
@@ -51,7 +51,7 @@ fn is_superblock(parcel: &Parcel) -> bool {
     is_written(parcel, |subject| matches!(subject, Subject::SuperblockCopy(2 | 3)))
 }
 
-fn is_written(parcel: &Parcel, wanted: impl Fn(Subject) -> bool) -> bool {
+pub(super) fn is_written(parcel: &Parcel, wanted: impl Fn(Subject) -> bool) -> bool {
     matches!(parcel, Parcel::Written(R2, _, token) if Subject::of(*token).is_some_and(wanted))
 }
 

@@ -2,4 +2,5 @@
 
 mod catch_up;
 mod fetched_checkpoint;
+mod rare_states;
 mod world;

@@ -31,6 +31,11 @@ impl StateMachine for Counter {
         reply.extend_from_slice(&self.count.to_le_bytes());
     }
 
+    fn read(&self, _: &[u8], reply: &mut Vec<u8>) -> bool {
+        reply.extend_from_slice(&self.count.to_le_bytes());
+        true
+    }
+
     fn snapshot(&self, snapshot: &mut Vec<u8>) {
         snapshot.extend_from_slice(&self.count.to_le_bytes());
         snapshot.resize(snapshot.len() + self.ballast, 7);
@@ -253,6 +258,11 @@ impl World {
         }
     }
 
+    /// Takes the delayed parcels, so that they never arrive.
+    pub(crate) fn take_held(&mut self) -> Vec<Parcel> {
+        std::mem::take(&mut self.held)
+    }
+
     pub(crate) fn holds(&self, wanted: impl Fn(&Parcel) -> bool) -> bool {
         self.held.iter().any(wanted)
     }
@@ -322,6 +332,11 @@ impl World {
 
     pub(crate) fn submit(&mut self, client: usize) {
         self.step_client(client, ClientInput::Submit(Arc::from(&[0; 8][..])));
+    }
+
+    /// Asks for the count without the log.
+    pub(crate) fn read(&mut self, client: usize) {
+        self.step_client(client, ClientInput::Read(Arc::from([])));
     }
 
     fn step(&mut self, of: ReplicaIndex, input: Input<'_>) {

@@ -46,7 +46,7 @@ pub(super) fn run(only: &[String]) -> Result<bool, String> {
 fn head(rows: &BTreeMap<&str, String>) -> String {
     let count = |text| rows.values().filter(|row| row.contains(text)).count();
     let (all, seeds, nothing) = (rows.len(), count("| seed "), count(NOT_FOUND));
-    let (scenarios, known) = (all - seeds - nothing, count(UNDETECTED));
+    let scenarios = all - seeds - nothing;
     format!(
         "\
 # Track record
@@ -71,8 +71,8 @@ the row names a stored scenario that does. The limit is low, so a longer sweep m
 | nothing | {nothing} |
 | all | {all} |
 
-For the {known} bugs that are marked as undetected,
-[this page](../tests/planted/README.md#undetected-bugs) says why they are harmless or out of reach.
+For the bugs that nothing finds, [this page](../tests/planted/README.md#undetected-bugs) names a
+test of the replica that fails, or says why they are harmless.
 `unfired-step` and `expectation` mean that a scenario did not run as its file expects, not that
 an invariant was violated.
 

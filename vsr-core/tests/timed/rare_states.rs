@@ -1,0 +1,135 @@
+//! States that need several delays at once, so that seeds hardly ever reach them.
+
+use std::cell::Cell;
+
+use vsr_core::configuration::Configuration;
+use vsr_core::io::Status;
+use vsr_core::message::{Command, Message};
+use vsr_core::number::{OpNumber, ReplicaIndex};
+use vsr_core::time::Duration;
+use vsr_core::token::Subject;
+
+use super::fetched_checkpoint::{R0, R1, R2, SECOND, cluster, fill_log, is_written};
+use super::world::{Line, Parcel, World};
+
+fn is_message(parcel: &Parcel, wanted: impl Fn(ReplicaIndex, &Message) -> bool) -> bool {
+    matches!(parcel, Parcel::Message(to, message) if wanted(*to, message))
+}
+
+#[test]
+fn new_primary_answers_no_read_before_it_has_executed_the_log_of_its_view() {
+    let mut world = cluster();
+    let reader = world.add_client();
+    world.submit(reader);
+    world.run(SECOND);
+    fill_log(&mut world, R0, 5);
+    // A client knows operation 5, but r1 does not know that it is committed.
+    world.crash(R0);
+    let is_ack =
+        |parcel: &Parcel| is_message(parcel, |_, it| matches!(it.command, Command::PrepareOk(_)));
+    world.hold(move |parcel| is_ack(parcel) || matches!(parcel, Parcel::Request(R0, _)));
+    assert!(world.run_until(SECOND, |world| world.primary() == Some(R1)));
+    world.read(reader);
+    world.run(Duration::from_ms(1));
+    let request = world.take_held().into_iter().find_map(|parcel| {
+        if let Parcel::Request(R0, request) = parcel { Some(request) } else { None }
+    });
+    let answers = world.answers;
+    world.deliver(Parcel::Request(R1, request.expect("the reader asks the old primary")));
+    world.run(Duration::from_ms(10));
+    assert_eq!(world.answers, answers, "the read is stale");
+    assert_eq!(world.replica(R1).commit(), OpNumber::new(4));
+    world.hold(|_| false);
+    assert!(world.run_until(SECOND, |world| world.answers > answers));
+}
+
+#[test]
+fn restart_restores_a_log_that_fills_all_slots() {
+    let mut world = cluster();
+    world.hold(|parcel| is_written(parcel, |subject| subject == Subject::CheckpointIndex));
+    fill_log(&mut world, R0, 32);
+    assert!(world.run_until(SECOND, |world| world.replica(R2).durable() == OpNumber::new(32)));
+    assert_eq!(world.replica(R2).checkpoint(), OpNumber::ZERO);
+    world.crash(R2);
+    world.hold(|parcel| is_message(parcel, |to, _| to == R2));
+    world.start(R2);
+    assert!(world.run_until(SECOND, |world| world.replica(R2).status() == Status::Normal));
+    assert_eq!(world.replica(R2).op(), OpNumber::new(32), "r2 has acknowledged this operation");
+}
+
+/// r0 has prepared operation 5 alone. The others have committed another one in view 1.
+fn cluster_with_a_deposed_primary() -> World {
+    let mut world = cluster();
+    fill_log(&mut world, R0, 4);
+    world.hold(|parcel| is_message(parcel, |to, message| to == R0 || message.from == R0));
+    world.submit(0);
+    let answers = world.answers;
+    assert!(world.run_until(SECOND, |world| world.answers > answers));
+    assert_eq!((world.primary(), world.replica(R0).op()), (Some(R1), OpNumber::new(5)));
+    world.take_held();
+    world
+}
+
+/// After a crash, the superblock would describe the old log, and the slot hold the new one.
+#[test]
+fn truncated_entry_is_not_overwritten_before_the_truncation_is_durable() {
+    let subject = |parcel: &Parcel| {
+        if let Parcel::Written(R0, _, token) = parcel { Subject::of(*token) } else { None }
+    };
+    let is_copy =
+        move |parcel: &Parcel| matches!(subject(parcel), Some(Subject::SuperblockCopy(_)));
+    let is_slot = move |parcel: &Parcel| subject(parcel) == Some(Subject::Prepare(5));
+    let is_overwritten_after = |copies: u32| {
+        let (mut world, written) = (cluster_with_a_deposed_primary(), Cell::new(0));
+        world.hold(move |parcel| {
+            is_slot(parcel) || is_copy(parcel) && written.replace(written.get() + 1) >= copies
+        });
+        world.run(SECOND);
+        assert!(!world.holds(is_slot) || !world.holds(is_copy), "after {copies} copies");
+        world.holds(is_slot)
+    };
+    assert!((0..16).any(is_overwritten_after));
+}
+
+/// r2 waits for the log after the checkpoint of r1, and gets a later checkpoint instead. r1 fails
+/// during that transfer, and r0 has only a still later one.
+#[test]
+fn stuck_transfer_takes_a_checkpoint_from_any_replica() {
+    let mut configuration = Configuration::of(5);
+    (configuration.slots, configuration.checkpoint_interval) = (32, 8);
+    let line = Line::new(Duration::from_us(50), 1_000);
+    let mut world = World::new(configuration, 1 << 20, line, line);
+    world.add_client();
+    world.crash(R2);
+    fill_log(&mut world, R0, 44);
+    // r2 gets checkpoints only from r1, and no entries.
+    let is_withheld = |parcel: &Parcel, offset_max: u32| {
+        is_message(parcel, |to, message| {
+            to == R2
+                && if let Command::Checkpoint(piece) = &message.command {
+                    message.from != R1 || piece.offset > offset_max
+                } else {
+                    !matches!(message.command, Command::Commit(_))
+                }
+        })
+    };
+    world.hold(move |parcel| is_withheld(parcel, u32::MAX));
+    world.start(R2);
+    assert!(
+        world.run_until(Duration::from_ms(10_000), |world| world.replica(R2).commit().get() == 40)
+    );
+    // r1 forgets the log that it kept for r2.
+    world.hold(|parcel| is_message(parcel, |to, message| to == R2 || message.from == R2));
+    fill_log(&mut world, R0, 84);
+    world.crash(R1);
+    world.start(R1);
+    world.hold(move |parcel| is_withheld(parcel, 0));
+    assert!(world.run_until(SECOND, |world| world.nodes[R2.index()].transfers == 2));
+    world.crash(R1);
+    fill_log(&mut world, R0, 124);
+    world.take_held();
+    world.hold(|_| false);
+    let has_caught_up =
+        world.run_until(Duration::from_ms(30_000), |world| world.has_caught_up(R2, 0));
+    assert!(has_caught_up, "{}", world.describe());
+}
