@@ -71,11 +71,6 @@ pub struct Configuration {
     /// This costs availability. While only a minority votes, the cluster waits until enough
     /// replicas start without this setting. So the first start of a new cluster must not have it.
     pub distrusts_disk: bool,
-    /// Whether the disk and the log stay readable for release 0.1.0, during a rolling upgrade. Logs
-    /// that fork in this time are not protected by [timelines](crate::timeline).
-    ///
-    /// Turn it off when all replicas run this release. That is final for a disk.
-    pub keeps_old_formats: bool,
     /// All timeouts.
     pub timeouts: Timeouts,
 }
@@ -233,7 +228,6 @@ impl Configuration {
             queue_max: 64,
             fetch_window: 1 << 20,
             distrusts_disk: false,
-            keeps_old_formats: false,
             timeouts: Timeouts::default(),
         }
     }

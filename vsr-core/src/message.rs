@@ -27,7 +27,7 @@ pub struct Message {
     pub view: ViewNumber,
     /// The sender's [`Configuration::agreement`](crate::configuration::Configuration::agreement).
     pub agreement: u32,
-    /// The wall clock of the sender in nanoseconds, or 0 from release 0.1.0.
+    /// The wall clock of the sender in nanoseconds.
     pub clock: u64,
     /// The content.
     pub command: Command,

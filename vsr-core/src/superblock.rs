@@ -31,17 +31,8 @@ pub const COPIES: u32 = 4;
 /// The version of the format.
 pub const SUPERBLOCK_FORMAT: u16 = 8;
 
-/// The format of release 0.1.0. It has the same fields, and a log without timelines.
-const OLD_FORMAT: u16 = 7;
-
-/// The formats that can be read.
-const KNOWN_FORMATS: [u16; 2] = [OLD_FORMAT, SUPERBLOCK_FORMAT];
-
 /// The size of the fields before the headers.
 const FIXED_SIZE: usize = 1024;
-
-/// The same in formats before the sixth one.
-const FIXED_SIZE_BEFORE: usize = 512;
 
 /// The offset of the number of headers, followed by the format version. It is the same in all
 /// formats, so that a later format can be distinguished from corruption.
@@ -122,8 +113,6 @@ pub struct Superblock {
     pub is_joining: bool,
     /// An entry that names the disk. Earlier ones may name the disk before it.
     pub joined: OpNumber,
-    /// Whether release 0.1.0 can use the disk: see [`Configuration::keeps_old_formats`].
-    pub is_old_format: bool,
     /// The number of starts.
     pub incarnation: Incarnation,
     /// The promised view.
@@ -164,7 +153,6 @@ impl Superblock {
             is_new: true,
             is_joining: false,
             joined: OpNumber::ZERO,
-            is_old_format: configuration.keeps_old_formats,
             incarnation: Incarnation::ZERO,
             view: ViewNumber::ZERO,
             log_view: ViewNumber::ZERO,
@@ -229,8 +217,7 @@ impl Superblock {
         for word in [self.slots, self.body_size_max, self.pipeline_max, header_count] {
             bytes.extend_from_slice(&word.to_le_bytes());
         }
-        let format = if self.is_old_format { OLD_FORMAT } else { SUPERBLOCK_FORMAT };
-        bytes.extend_from_slice(&format.to_le_bytes());
+        bytes.extend_from_slice(&SUPERBLOCK_FORMAT.to_le_bytes());
         bytes.extend_from_slice(&[self.replica.get(), self.replica_count]);
         bytes.extend_from_slice(&self.checkpoint_interval.to_le_bytes());
         bytes.resize(start + CHECKPOINT_AT, 0);
@@ -272,9 +259,9 @@ impl Superblock {
     /// cannot read. The number of the copy does not matter.
     #[must_use]
     pub fn foreign_format(bytes: &[u8]) -> Option<u16> {
-        let format = format_of(bytes.get(..FIXED_SIZE_BEFORE)?);
+        let format = format_of(bytes.get(..FIXED_SIZE)?);
         // The format is checked first, because a checksum takes longer.
-        (!KNOWN_FORMATS.contains(&format) && whole(bytes).is_some()).then_some(format)
+        (format != SUPERBLOCK_FORMAT && whole(bytes).is_some()).then_some(format)
     }
 
     /// Decodes copy number `copy`. `None` if the bytes are invalid or another copy. Later bytes are
@@ -287,7 +274,7 @@ impl Superblock {
         let word = |at: usize| Some(u32::from_le_bytes(fixed.get(at..at + 4)?.try_into().ok()?));
         let (_, found) = Self::split(bytes)?;
         let whole = whole(bytes)?;
-        if !KNOWN_FORMATS.contains(&format_of(whole)) || found != u64::from(copy) {
+        if format_of(whole) != SUPERBLOCK_FORMAT || found != u64::from(copy) {
             return None;
         }
         let mut headers = Vec::with_capacity((whole.len() - FIXED_SIZE) / HEADER_SIZE);
@@ -298,7 +285,6 @@ impl Superblock {
             parent: Checksum::new(wide(16)?),
             sequence: long(32)?,
             root: Header::decode(&fixed[ROOT_AT..])?,
-            is_old_format: format_of(whole) == OLD_FORMAT,
             incarnation: Incarnation::new(long(48)?),
             view: ViewNumber::new(long(56)?),
             log_view: ViewNumber::new(long(64)?),
@@ -368,9 +354,7 @@ fn end_copy(copy: u32, bytes: &mut Vec<u8>) {
 fn version_size(bytes: &[u8]) -> Option<usize> {
     let count = bytes.get(HEADER_COUNT_AT..HEADER_COUNT_AT + 4)?;
     let count = usize::try_from(u32::from_le_bytes(count.try_into().ok()?)).ok()?;
-    let is_old = format_of(bytes.get(..FIXED_SIZE_BEFORE)?) < 6;
-    let fixed_size = if is_old { FIXED_SIZE_BEFORE } else { FIXED_SIZE };
-    fixed_size.checked_add(count.checked_mul(HEADER_SIZE)?)
+    FIXED_SIZE.checked_add(count.checked_mul(HEADER_SIZE)?)
 }
 
 /// The version at the start of `bytes`, if its checksum matches.

@@ -191,20 +191,6 @@ fn encodings_match_the_golden_files() {
     // If a field moves, existing disks become unreadable. The version must change then.
 }
 
-#[test]
-fn reads_the_superblock_of_format_seven() {
-    let mut bytes = Vec::new();
-    superblock().encode(0, &mut bytes);
-    // It remembered other replicas there.
-    bytes[768..1008].fill(0xc1);
-    bytes[112] = 6;
-    let size = bytes.len() - 8;
-    with_later_version(&mut bytes[..size], 112);
-    assert_eq!(Superblock::foreign_format(&bytes), None);
-    let old = Superblock { is_old_format: true, ..superblock() };
-    assert_eq!(Superblock::decode(0, &bytes), Some(old));
-}
-
 /// Increases the version at `at` in bytes that start with their own checksum.
 fn with_later_version(bytes: &mut [u8], at: usize) {
     bytes[at] += 1;

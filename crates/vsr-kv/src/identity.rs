@@ -46,8 +46,6 @@ impl Identity {
         // The store has a limit of its own, which refuses data before a replica would halt.
         configuration.snapshot_size_max = SNAPSHOT_SIZE_LIMIT;
         configuration.timeouts = timeouts();
-        // A node turns this off when it starts with a higher level than that of release 0.1.0.
-        configuration.keeps_old_formats = true;
         Ok((configuration, ReplicaIndex::new(self.index)))
     }
 }

@@ -143,7 +143,6 @@ impl Serve {
         }
         let files = open(&self.identity.directory, &configuration)?;
         let level = files.level(LEVEL).map_err(Failed::other)?;
-        configuration.keeps_old_formats = level.get() == 1;
         warn_if_readable(&self.identity.directory);
         // Metrics are recorded from here on.
         let pages = match &self.metrics {

@@ -93,10 +93,10 @@ impl<S: StateMachine> Replica<S> {
         self.time_at(self.clocks.log.map_or(early, |log| log.clamp(early, late)))
     }
 
-    /// Notes the clock in a message. Release 0.1.0 sends none, and counts as agreeing.
+    /// Notes the clock in a message.
     pub(super) fn read_clock(&mut self, from: ReplicaIndex, wall: u64) {
         let now = self.now;
-        let current = if wall == 0 { self.own_offset() } else { offset(wall, now) };
+        let current = offset(wall, now);
         let known = &mut self.clocks.peers[from.index()];
         *known = Some(match known.filter(|it| it.is_recent(now)) {
             Some(it) if now.since(it.period_began) < PERIOD => {

@@ -28,11 +28,6 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
-    /// Whether this primary marks its timeline. Release 0.1.0 could not read the entry.
-    pub(super) fn has_timelines(&self) -> bool {
-        !self.superblock_newest().is_old_format || !self.timelines.list.is_empty()
-    }
-
     /// The timelines for a message.
     pub(super) fn last_timelines(&self) -> Timelines {
         self.timelines.last(SENT_MAX)

@@ -17,9 +17,6 @@ use crate::superblock::{COPIES, SUPERBLOCK_FORMAT, Superblock, SuperblockWriter}
 use crate::timeout::Timeout;
 use crate::token::Subject;
 
-/// How many starts of a peer release 0.1.0 compares with those that it remembers.
-const STARTS_COMPARED: u64 = 8;
-
 /// The progress of a start.
 #[derive(Debug, Default)]
 pub(super) struct Recovery {
@@ -88,11 +85,7 @@ impl<S: StateMachine> Replica<S> {
         self.journal.set_root(&found.root);
         // The new incarnation must be durable before the replica participates. This write also
         // spreads the selected version to all four copies.
-        let is_old_format = found.is_old_format && self.configuration.keeps_old_formats;
-        // Release 0.1.0 would look for the starts that it remembers among the last ones.
-        let starts = if is_old_format { STARTS_COMPARED } else { 1 };
-        let incarnation = found.incarnation.plus(starts);
-        let next = Superblock { is_old_format, incarnation, ..found.clone() };
+        let next = Superblock { incarnation: found.incarnation.plus(1), ..found.clone() };
         recovery.found = Some(found.clone());
         let mut writer = SuperblockWriter::new(&self.configuration, found);
         writer.write(next, &mut self.tokens, effects);

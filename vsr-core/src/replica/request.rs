@@ -368,7 +368,7 @@ impl<S: StateMachine> Replica<S> {
             timestamp: self.next_timestamp(),
             size: u32::try_from(body.len()).expect("the size was checked before"),
             clients_max: self.configuration.clients_max,
-            begins_timeline: head.op == self.primary.first_op && self.has_timelines(),
+            begins_timeline: head.op == self.primary.first_op,
             ..header
         };
         header.seal();

@@ -128,7 +128,6 @@ impl Cluster {
         configuration.clients_max = self.sessions;
         configuration.fetch_window = self.fetch_window;
         configuration.timeouts = self.timeouts.timeouts();
-        configuration.keeps_old_formats = self.upgrade.is_some_and(|it| it.from_old_formats);
         configuration
     }
 

@@ -104,7 +104,7 @@ impl Run<'_> {
     ) -> Option<String> {
         let configuration = self.driver.scenario.cluster.configuration_after_restart();
         let is_later = stream.chance_ppm(500_000);
-        let format = if is_later { SUPERBLOCK_FORMAT + 1 } else { SUPERBLOCK_FORMAT - 2 };
+        let format = if is_later { SUPERBLOCK_FORMAT + 1 } else { SUPERBLOCK_FORMAT - 1 };
         let read = |zone, offset, bytes: &mut [u8]| {
             reader(self.driver.world.disk(), me)(zone, offset, bytes)?;
             if zone == Zone::Superblock

@@ -23,19 +23,11 @@ pub struct Upgrade {
     /// The new limit for the size of a checkpoint, in bytes, if it changes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub snapshot_size: Option<u32>,
-    /// Whether replicas keep the formats of release 0.1.0 until they restart.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub from_old_formats: bool,
 }
 
 impl Default for Upgrade {
     fn default() -> Self {
-        Self {
-            sessions_percent: 100,
-            timeouts_percent: 100,
-            snapshot_size: None,
-            from_old_formats: false,
-        }
+        Self { sessions_percent: 100, timeouts_percent: 100, snapshot_size: None }
     }
 }
 
@@ -50,7 +42,6 @@ impl Upgrade {
         changed.clients_max = u32::try_from(sessions).unwrap_or(u32::MAX);
         changed.timeouts = timeouts.scaled(self.timeouts_percent.into()).timeouts();
         changed.snapshot_size_max = self.snapshot_size.unwrap_or(configuration.snapshot_size_max);
-        changed.keeps_old_formats = false;
         changed
     }
 }
@@ -81,7 +72,6 @@ pub(super) fn draw(
         // primary that is still on the old ones.
         timeouts_percent: number(80, 100),
         snapshot_size: None,
-        from_old_formats: number(0, 1) == 1,
     };
     cluster.sessions = u32::from(cluster.clients) + number(1, 3);
     if number(0, 1) == 1 {
@@ -118,12 +108,8 @@ mod tests {
     fn upgrade_changes_what_it_names() {
         let configuration = Configuration::of(3);
         assert_eq!(Upgrade::default().apply(configuration), configuration);
-        let upgrade = Upgrade {
-            sessions_percent: 200,
-            timeouts_percent: 50,
-            snapshot_size: Some(5_000),
-            ..Upgrade::default()
-        };
+        let upgrade =
+            Upgrade { sessions_percent: 200, timeouts_percent: 50, snapshot_size: Some(5_000) };
         let upgraded = upgrade.apply(configuration);
         assert_eq!(upgraded.clients_max, 128);
         assert_eq!(upgraded.snapshot_size_max, 5_000);
