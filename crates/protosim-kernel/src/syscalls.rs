@@ -92,6 +92,11 @@ pub(crate) fn made_no_progress(number: Sysno, result: Result<u64, Errno>) -> boo
     has(number, Trait::Idle) || matches!(result, Err(Errno::EAGAIN | Errno::ETIMEDOUT))
 }
 
+/// The same for an event loop that is told of an event again and again, and never takes it.
+pub(crate) fn only_looks(number: Sysno, result: Result<u64, Errno>) -> bool {
+    has(number, Trait::Polls) || number == Sysno::epoll_ctl && result.is_err()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -268,7 +268,7 @@ fn serve(call: &mut Call<'_>) {
     if let Some(mask) = thread.saved_mask.take_if(|_| result != Err(Errno::EINTR)) {
         thread.mask = mask;
     }
-    if made_no_progress {
+    if made_no_progress || !call.attempt.is_retry && table::only_looks(call.number, result) {
         thread.state = State::Running { from: now + thread.back_off() };
     } else {
         thread.polls = 0;

@@ -13,6 +13,7 @@ use crate::common::{self, SECOND, machine_with};
 use crate::{Guest, Test, named, run, start};
 
 pub(crate) const TESTS: &[Test] = named![
+    event_loop_that_spins_backs_off,
     equal_seeds_give_equal_runs,
     trace_does_not_change_the_run,
     run_from_a_snapshot_equals_a_cold_one,
@@ -21,7 +22,8 @@ pub(crate) const TESTS: &[Test] = named![
     held_thread_is_overtaken,
     crash_has_a_backtrace,
 ];
-pub(crate) const GUESTS: &[Guest] = named![observe, serve, share, count_while_waiting, race, crash];
+pub(crate) const GUESTS: &[Guest] =
+    named![ignores_an_event, observe, serve, share, count_while_waiting, race, crash];
 
 /// Prints everything that differs between two real runs.
 fn observe(_: &[String]) {
@@ -246,4 +248,21 @@ fn crash_has_a_backtrace() {
     let place = |name| backtrace.iter().position(|frame| frame.contains(name));
     let frames = ["abort", "determinism::give_up", "machine::main"].map(place);
     assert!(frames.is_sorted() && frames[0].is_some(), "{backtrace:#?}");
+}
+
+fn ignores_an_event(_: &[String]) {
+    let mut output = libc::pollfd { fd: 1, events: libc::POLLOUT, revents: 0 };
+    let (began, mut rounds) = (std::time::Instant::now(), 0);
+    while began.elapsed() < Duration::from_millis(100) {
+        rounds += unsafe { libc::poll(&raw mut output, 1, -1) };
+    }
+    println!("{rounds}");
+}
+
+fn event_loop_that_spins_backs_off() {
+    let rounds: u32 = run(&mut machine_with(Options::default(), 1), &["ignores_an_event"])
+        .trim()
+        .parse()
+        .unwrap();
+    assert!((16..200).contains(&rounds), "{rounds}");
 }
