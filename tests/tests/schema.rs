@@ -192,7 +192,7 @@ fn changes_of_steps() -> Vec<(&'static str, Value)> {
         ("/steps/7/on/kind", json!("Returned")),
         ("/steps/7/do/partition/sides", json!(["r0"])),
         ("/steps/9/do/hang-disk/zone", json!("Log")),
-        ("/steps/10/do/slow-process/step", json!("2h")),
+        ("/steps/10/do/slow-process/step", json!("2d")),
         ("/steps/11/do/wall-set/to", json!(0)),
         ("/expect/verdict", json!("unknown")),
         ("/expect/signature", json!("0123")),

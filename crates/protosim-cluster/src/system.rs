@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use protosim_engine::capabilities::{Capabilities, ReplayOption};
 use protosim_engine::engine::world::UPTIME;
-use protosim_engine::engine::{Mutation, NodeIndex, Seed, Span};
+use protosim_engine::engine::{Mutation, NodeIndex, NodeSet, Seed, Span};
 use protosim_engine::faults::{Fault, TriggerContext};
 use protosim_engine::fields::Fields;
 use protosim_engine::model::HistoryVerdict;
@@ -19,7 +19,7 @@ use protosim_harness::protocol::{Expectation, Workload};
 use serde_json::{Map, Value};
 
 use crate::cluster::Cluster;
-use crate::config::{FaultKind, Origin};
+use crate::config::{FaultKind, MachineConfig, Origin};
 use crate::history::{Answer, History, Operation};
 use crate::machine::{EVENT_KINDS, Event, Message, Node, Order, Work};
 use crate::pool::lock;
@@ -127,19 +127,34 @@ impl SystemUnderTest for Programs {
             validation.refuse_field(&whole.field("clock").field("uptime"), message);
         }
         if !config.load.has_requests && scenario.workload.is_some_and(|it| it.requests > 0) {
-            let message = "`requests` has no effect: only a `driver` or a `client` has requests";
+            let message =
+                "`requests` has no effect: only a `driver`, a `client` or `submit` has requests";
             validation.refuse(&whole.field("workload"), message);
         }
         // The shrinker would otherwise move the fault of another machine there.
         for (position, step) in scenario.steps.iter().enumerate() {
-            let words = step.action.fault().into_iter().flat_map(Fault::selectors);
-            let mut struck =
-                words.filter_map(|word| config.machines.get(config.names.node(word)?.index()));
-            if let Some(machine) = struck.find(|machine| machine.is_reliable) {
-                let message =
-                    format!("`{}` belongs to the simulator, and never fails", machine.name);
-                validation.refuse(&whole.field("steps").item(position), message);
-            }
+            let Some(fault) = step.action.fault() else { continue };
+            let nodes =
+                fault.selectors().into_iter().filter_map(|word| config.names.possible(word));
+            let is_spared = |it: &MachineConfig| {
+                FaultKind::of(fault).is_some_and(|kind| it.spared.contains(&kind))
+            };
+            let named = fault.selectors().into_iter().filter_map(|word| config.names.node(word));
+            let machine = |node: NodeIndex| config.machines.get(node.index());
+            let reliable = named.filter_map(machine).find(|it| it.is_reliable);
+            let trusted =
+                nodes.flat_map(NodeSet::iter).filter_map(machine).find(|it| is_spared(it));
+            let message = match (reliable, trusted) {
+                (Some(machine), _) => {
+                    format!("`{}` belongs to the simulator, and never fails", machine.name)
+                }
+                (None, Some(machine)) => format!(
+                    "`{}` is trusted: add this fault to its `faults`, or use `outage`",
+                    machine.name
+                ),
+                (None, None) => continue,
+            };
+            validation.refuse(&whole.field("steps").item(position), message);
         }
     }
 
@@ -205,7 +220,11 @@ impl SystemUnderTest for Programs {
     fn is_minor(event: &Event) -> bool {
         matches!(
             event,
-            Event::Mark { .. } | Event::CrashPoint(_) | Event::Renamed | Event::Commanded
+            Event::Mark { .. }
+                | Event::CrashPoint(_)
+                | Event::Renamed
+                | Event::Commanded
+                | Event::Job(_)
         )
     }
 

@@ -75,6 +75,8 @@ pub fn fault(fault: &Fault, struck: NodeSet, names: NodeNames) -> String {
             format!("hold {kinds} from {} to {}, {struck}", word(from), word(to))
         }
         Fault::Isolate { .. } => format!("isolate {struck}"),
+        Fault::Outage { silent: false, .. } => format!("outage of {struck}, with resets"),
+        Fault::Outage { silent: true, .. } => format!("silent outage of {struck}"),
         Fault::Sleep { .. } => format!("sleep {struck}, whose monotonic clock stands still"),
         Fault::Stall { span, places: Some(group), .. } => {
             format!(

@@ -223,7 +223,7 @@ impl dyn AnyRunner {
         (outcome, downcast(listener))
     }
 
-    /// As [`Self::run_watched`], and returns the history of the clients.
+    /// Runs a scenario with a listener, and returns the history of the clients.
     pub fn run_with_history<L: Listener>(
         &mut self,
         scenario: &Scenario,

@@ -88,6 +88,13 @@ impl Machine {
         net::receive(&mut self.kernel, packet);
     }
 
+    /// Resets all TCP connections to other machines. Calls on them fail with `ECONNRESET`, and the
+    /// next [`run`](Self::run) returns the packets that tell the peers.
+    pub fn reset_connections(&mut self) {
+        self.kernel.changes += 1;
+        net::reset_connections(&mut self.kernel);
+    }
+
     /// Starts a program in a session of its own. Its standard input stays open until
     /// [`close_input`](Self::close_input).
     ///

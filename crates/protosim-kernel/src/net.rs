@@ -37,7 +37,7 @@ pub use packet::Packet;
 pub(crate) use pipe::{
     PipeEnd, close as close_pipe, open_fifo, readiness as pipe_readiness, size as pipe_size,
 };
-pub(crate) use tcp::{deadline, expire, listeners};
+pub(crate) use tcp::{deadline, expire, listeners, reset_connections};
 
 /// The sockets and pipes of a machine. A power loss replaces it by a new one.
 #[derive(Clone, Debug, Default)]

@@ -100,8 +100,11 @@ fn for_programs(command: Command) -> Command {
 
 fn all_commands() -> Command {
     let shell = Arg::new("shell").required(true).value_parser(clap::value_parser!(Shell));
+    let starter =
+        Arg::new("kind").value_parser(clap::value_parser!(Starter)).default_value("store");
+    let starter = starter.help("The kind of system to test");
     commands().subcommands([
-        Command::new("init").about("Write a first protosim.toml and a client for it"),
+        Command::new("init").about("Write a first protosim.toml, and programs for it").arg(starter),
         Command::new(MAELSTROM)
             .about("Test a node for Maelstrom, with the options of `maelstrom test`"),
         Command::new("schema").about("Print the JSON Schema of protosim.toml, for editors"),
@@ -173,7 +176,9 @@ fn with<A: Args>(command: Command) -> Command {
 
 fn run(matches: &ArgMatches) -> Result<ExitCode, CliError> {
     match matches.subcommand() {
-        Some(("init", _)) => return init(),
+        Some(("init", matches)) => {
+            return init(*matches.get_one("kind").expect("it has a default"));
+        }
         Some(("schema", _)) => return print(schema().as_bytes()),
         Some(("completions", matches)) => {
             let shell = *matches.get_one::<Shell>("shell").expect("it is required");
@@ -251,14 +256,36 @@ fn print(bytes: &[u8]) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn init() -> Result<ExitCode, CliError> {
+/// The first tests that `init` can write.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Starter {
+    /// A server that must keep what clients write.
+    Store,
+    /// An application with a queue and workers, which must do each job once.
+    Jobs,
+}
+
+fn init(starter: Starter) -> Result<ExitCode, CliError> {
     let schema = schema();
-    let files = [
-        (FILE, include_str!("../template/protosim.toml")),
-        ("protosim.schema.json", &schema),
-        ("server.py", include_str!("../template/server.py")),
-        ("client.py", include_str!("../template/client.py")),
-    ];
+    let (own, culprit) = match starter {
+        Starter::Store => (
+            [
+                (FILE, include_str!("../template/store/protosim.toml")),
+                ("server.py", include_str!("../template/store/server.py")),
+                ("client.py", include_str!("../template/store/client.py")),
+            ],
+            "server",
+        ),
+        Starter::Jobs => (
+            [
+                (FILE, include_str!("../template/jobs/protosim.toml")),
+                ("web.py", include_str!("../template/jobs/web.py")),
+                ("worker.py", include_str!("../template/jobs/worker.py")),
+            ],
+            "worker",
+        ),
+    };
+    let files = [&own[..], &[("protosim.schema.json", &*schema)]].concat();
     if let Some((name, _)) = files.iter().find(|(name, _)| Path::new(name).exists()) {
         return Err(
             CliError::usage(format!("{name} exists")).hint("run this in an empty directory")
@@ -268,5 +295,5 @@ fn init() -> Result<ExitCode, CliError> {
         std::fs::write(name, text).map_err(|error| CliError::usage(format!("{name}: {error}")))?;
         writeln!(io::stdout(), "wrote {name}").ok();
     }
-    print(b"\nThe server has a bug. Find it with: protosim sweep\n")
+    print(format!("\nThe {culprit} has a bug. Find it with: protosim sweep\n").as_bytes())
 }

@@ -31,7 +31,7 @@ use protosim_engine::engine::node::{Incarnation, NodeIndex, NodeSet};
 use protosim_engine::engine::observer::Observer;
 use protosim_engine::engine::process::{DiskError, Input};
 use protosim_engine::engine::time::{Span, Time};
-use protosim_engine::faults::Fault;
+use protosim_engine::faults::{Fault, FaultId};
 use protosim_engine::names::NodeNames;
 use protosim_engine::run::Monitor as _;
 use protosim_engine::run::Totals;
@@ -380,7 +380,7 @@ impl protosim_engine::run::Monitor<Vsr> for Monitor {
         Totals { requests: self.requests(), view_changes: self.view_changes, coverage }
     }
 
-    fn fault_begins(&mut self, now: Time, fault: &Fault) {
+    fn fault_begins(&mut self, now: Time, fault: &Fault, _: NodeSet, _: Option<FaultId>) {
         if matches!(fault, Fault::Partition { .. } | Fault::Cut { .. } | Fault::Isolate { .. }) {
             self.checkers.network_fault(now);
         }

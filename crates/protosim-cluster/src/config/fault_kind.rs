@@ -31,6 +31,8 @@ pub enum FaultKind {
     Partition,
     /// Packets are lost, duplicated, delayed and reordered.
     Packets,
+    /// A machine loses its connections and takes no new ones, but keeps its data.
+    Outage,
 }
 
 impl FaultKind {
@@ -38,7 +40,7 @@ impl FaultKind {
     pub(crate) const STOPS: [Self; 3] = [Self::Kill, Self::Terminate, Self::PowerLoss];
 
     /// All kinds.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::Kill,
         Self::Terminate,
         Self::PowerLoss,
@@ -50,6 +52,7 @@ impl FaultKind {
         Self::Decay,
         Self::Partition,
         Self::Packets,
+        Self::Outage,
     ];
 
     /// The group of a fault in the key `faults`. `None` if programs cannot have it.
@@ -76,6 +79,7 @@ impl FaultKind {
             | Fault::ReadError { .. }
             | Fault::FullDisk { .. } => Self::Disk,
             Fault::Decay { .. } => Self::Decay,
+            Fault::Outage { .. } => Self::Outage,
             Fault::Restart { .. }
             | Fault::Heal {}
             | Fault::Drain { .. }

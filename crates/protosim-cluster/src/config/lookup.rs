@@ -43,6 +43,8 @@ pub struct Lookup {
     root: Option<PathBuf>,
     /// The directories of the key `path`.
     path: Vec<PathBuf>,
+    /// The directories that the host's `PATH` has before those of the system.
+    preferred: Vec<PathBuf>,
     /// The directories of the host's `PATH` in which a program was found.
     discovered: Vec<PathBuf>,
     visible: BTreeSet<PathBuf>,
@@ -53,7 +55,11 @@ impl Lookup {
     #[must_use]
     pub fn new(directory: &Path, root: Option<PathBuf>) -> Self {
         let visible = BTreeSet::from([directory.to_owned()]);
+        let is_system = |path: &PathBuf| SYSTEM_PATH.iter().any(|system| path == Path::new(system));
+        let preferred = host_path(root.as_deref()).into_iter().take_while(|it| !is_system(it));
         Self {
+            // The shim of a version manager needs the user's home, and is slow to simulate.
+            preferred: preferred.filter(|it| !it.ends_with("shims")).collect(),
             directory: directory.to_owned(),
             root,
             path: Vec::new(),
@@ -100,10 +106,12 @@ impl Lookup {
         self.searched().map(Path::to_string_lossy).collect::<Vec<_>>().join(":")
     }
 
-    /// Discovered directories come last, so that their other programs shadow none of the system.
+    /// A discovered directory keeps its side of those of the system.
     fn searched(&self) -> impl Iterator<Item = &Path> {
-        let [own, discovered] = [&self.path, &self.discovered].map(|it| it.iter().map(Path::new));
-        own.chain(SYSTEM_PATH.map(Path::new)).chain(discovered)
+        let early = self.preferred.iter().filter(|it| self.discovered.contains(it));
+        let late = self.discovered.iter().filter(|it| !self.preferred.contains(it));
+        let own = self.path.iter().chain(early).map(Path::new);
+        own.chain(SYSTEM_PATH.map(Path::new)).chain(late.map(Path::new))
     }
 
     /// The directories that machines see in addition to those of the system.
@@ -173,9 +181,9 @@ impl Lookup {
 
     /// All programs with this name, the preferred one first.
     pub(crate) fn candidates(&self, program: &str) -> Vec<PathBuf> {
-        let of_host = std::env::var_os("PATH").filter(|_| self.root.is_none());
-        let of_host: Vec<_> = of_host.iter().flat_map(std::env::split_paths).collect();
-        let directories = self.searched().chain(of_host.iter().map(Path::new));
+        let of_host = host_path(self.root.as_deref());
+        let first = self.path.iter().chain(&self.preferred).map(Path::new);
+        let directories = first.chain(self.searched()).chain(of_host.iter().map(Path::new));
         let paths = directories.map(|directory| directory.join(program));
         paths.filter(|path| path.is_absolute() && self.has(path)).collect()
     }
@@ -234,6 +242,12 @@ impl Lookup {
             _ => path.to_owned(),
         }
     }
+}
+
+/// The user's `PATH`, unless machines have an image.
+fn host_path(root: Option<&Path>) -> Vec<PathBuf> {
+    let path = std::env::var_os("PATH").filter(|_| root.is_none());
+    path.iter().flat_map(std::env::split_paths).collect()
 }
 
 fn needs_shell(text: &str) -> bool {

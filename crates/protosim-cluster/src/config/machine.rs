@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use protosim_engine::engine::NodeIndex;
+use protosim_engine::engine::{NodeIndex, Span};
 use protosim_kernel::Command;
 use regex::Regex;
 
@@ -18,6 +18,14 @@ pub struct MachineConfig {
     pub name: String,
     /// The name that it shares with equal machines. Signatures have it.
     pub kind: String,
+    /// Its other host names.
+    pub aliases: Vec<String>,
+    /// Whether it is a dependency that is not under test.
+    pub is_trusted: bool,
+    /// The faults that it is trusted not to have. No scenario may give it one.
+    pub spared: Vec<FaultKind>,
+    /// Whether it must be able to do jobs alone.
+    pub is_worker: bool,
     /// Whether it runs the workload. Clients follow the servers.
     pub is_client: bool,
     /// Whether it is a part of the simulator, which no fault may strike.
@@ -34,13 +42,19 @@ pub struct MachineConfig {
     pub upgrade: Vec<Arc<Program>>,
     /// Whether a second upgrade returns to [`Self::run`].
     pub rolls_back: bool,
+    /// How long its programs have after `SIGTERM`. Without it, they have until the fault ends.
+    pub grace: Option<Span>,
+    /// Whether new programs may start while the old ones use their grace period.
+    pub overlaps: bool,
     /// The conditions that it meets when it is ready.
     pub ready: Readiness,
     /// Must succeed at the end of a run.
     pub check: Option<Arc<Program>>,
+    /// The named checks that run on it.
+    pub checks: Vec<Arc<Check>>,
     /// The command that is the workload of a client.
     pub workload: Option<Arc<Program>>,
-    /// The administrative scripts that a client may run, by name.
+    /// The administrative scripts or the commands for jobs that a client may run, by name.
     pub scripts: BTreeMap<String, Arc<Program>>,
     /// Whether programs that exit are started again.
     pub restarts: bool,
@@ -76,6 +90,34 @@ pub struct Program {
     pub name: String,
     /// What the kernel starts.
     pub command: Command,
+}
+
+/// In the arguments of a command for jobs, this stands for the ID.
+pub(crate) const JOB_ID: &str = "{id}";
+
+/// Where a check finds the history so far.
+pub(crate) const HISTORY_FILE: &str = "/run/protosim/history.jsonl";
+
+/// A command that prints what is wrong. It passes if it prints nothing, and exits with 0.
+#[derive(Debug)]
+pub struct Check {
+    /// Its name in the file.
+    pub name: String,
+    /// The command.
+    pub program: Arc<Program>,
+    /// When it must pass.
+    pub holds: Holds,
+}
+
+/// When a check must pass.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Holds {
+    /// At any moment of a run.
+    Always,
+    /// When the run has ended.
+    AtEnd,
+    /// At most this long after that.
+    Within(Span),
 }
 
 /// The conditions that a machine meets when it is ready.

@@ -8,7 +8,7 @@ mod machine;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use protosim_engine::engine::{NodeIndex, Span};
+use protosim_engine::engine::{NodeIndex, NodeSet, Span};
 use protosim_engine::names::NodeNames;
 use protosim_engine::run::intern;
 use protosim_engine::scenario::Profile;
@@ -18,7 +18,8 @@ pub use self::error::ConfigError;
 pub use self::fault_kind::FaultKind;
 pub(crate) use self::lookup::interpreter;
 pub use self::lookup::{Environment, Lookup};
-pub use self::machine::{MachineConfig, Program, Readiness, address};
+pub use self::machine::{Check, Holds, MachineConfig, Program, Readiness, address};
+pub(crate) use self::machine::{HISTORY_FILE, JOB_ID};
 
 /// The most machines of a cluster, including those of clients.
 pub const MACHINES_MAX: u8 = protosim_engine::names::MACHINE_COUNT_MAX;
@@ -46,6 +47,8 @@ pub struct Config {
     pub recovery: Span,
     /// The faults of the network that seeds may draw. Each machine has its own list of the others.
     pub faults: Vec<FaultKind>,
+    /// Whether most seeds draw the faults of operations, such as deploys and long outages.
+    pub is_application: bool,
     /// The share of seeds that begin before the programs start, in parts per million.
     pub boot_ppm: u32,
     /// Whether seeds may split the segments of TCP, so that a read returns a part of a write.
@@ -126,6 +129,14 @@ pub struct Load {
     pub settle: Span,
     /// How long a client may take to report an outcome.
     pub give_up: Span,
+    /// How long jobs may take without faults. Zero if the workload has none.
+    pub within: Span,
+}
+
+impl Load {
+    pub(crate) const fn has_jobs(&self) -> bool {
+        !self.within.is_zero()
+    }
 }
 
 impl Config {
@@ -155,6 +166,7 @@ impl Config {
             faults: FaultKind::ALL.into(),
             // Each of these runs may cost as much as twenty others.
             boot_ppm: 25_000,
+            is_application: false,
             splits: false,
             wrong_clocks: false,
             profile: Profile::Swarm,
@@ -186,6 +198,17 @@ impl Config {
 
     pub(crate) fn servers(&self) -> &[Arc<MachineConfig>] {
         &self.machines[..self.names.servers.into()]
+    }
+
+    /// The machines that must each be able to do jobs alone.
+    pub(crate) fn workers(&self) -> NodeSet {
+        let all = (0..).map(NodeIndex::new).zip(&self.machines);
+        all.filter(|(_, machine)| machine.is_worker).map(|(node, _)| node).collect()
+    }
+
+    /// How long anything may take after the faults. An application may back off for minutes.
+    pub(crate) fn patience(&self) -> Span {
+        self.recovery.max(self.load.within)
     }
 
     /// The host name of the machine at this position.

@@ -3,6 +3,7 @@
 //! Real programs are slow to simulate, so runs are short, with few requests and few faults. The
 //! faults are patterns that meet work, and those of the engine's swarm, as far as the file allows.
 
+mod operations;
 mod patterns;
 
 use protosim_engine::engine::{LinkRates, NodeIndex, Seed, Span, Stream, Time};
@@ -21,6 +22,9 @@ use crate::workload::{Duty, burst};
 const FRESH_PPM: u32 = 250_000;
 const SPLIT_PPM: u32 = 100_000;
 const EVEN_PPM: u32 = 500_000;
+
+/// The share of an application's runs with the faults of operations. The others have those of stores.
+const OPERATIONS_PPM: u32 = 850_000;
 
 /// The share of further runs with lossy links, for [basic faults](Plan::basic_faults).
 const YOUNG_LOSSY_PPM: u32 = 600_000;
@@ -44,15 +48,14 @@ pub(crate) fn scenario(config: &Config, seed: Seed, overrides: &Overrides) -> Sc
     let duration = longest.percent(stream.within(50, 100)).max(least.min(longest));
     let clients = overrides.clients.unwrap_or(u8::MAX).min(config.names.clients);
     let is_calm = overrides.profile == Profile::Calm;
-    let may_stop = |node: NodeIndex| {
-        FaultKind::STOPS.iter().any(|kind| config.machines[node.index()].faults.contains(kind))
-    };
-    let has_boot =
-        NodeIndex::first(config.names.servers).any(|it| may_stop(it) && !config.serves_setup(it));
-    let boot = stream.chance_ppm(config.boot_ppm) && has_boot && !is_calm;
+    let strict = overrides.profile == Profile::HarshDisk;
+    let operates =
+        config.is_application && !strict && seed.stream("operations").chance_ppm(OPERATIONS_PPM);
+    let boot = stream.chance_ppm(config.boot_ppm) && has_boot(config) && !is_calm && !operates;
     let names = NodeNames { clients, ..config.names };
     // Clients need two rounds to be idle in between.
-    let rounds = requests.div_ceil(u32::from(clients.max(1)) * burst(seed, config)).max(2);
+    let burst = if config.load.has_jobs() { 1 } else { burst(seed, config) };
+    let rounds = requests.div_ceil(u32::from(clients.max(1)) * burst).max(2);
     let think_max = Span::from_us(duration.as_ns() / u64::from(rounds) / 1_000);
     let mut plan = Plan {
         config,
@@ -65,7 +68,6 @@ pub(crate) fn scenario(config: &Config, seed: Seed, overrides: &Overrides) -> Sc
     let mut network = plan.swarm(seed);
     let theme = Theme::draw(config, stream, Duty::draw(seed));
     plan.patterns(theme, boot);
-    let strict = overrides.profile == Profile::HarshDisk;
     if strict {
         plan.disk_errors();
         plan.decay();
@@ -80,7 +82,8 @@ pub(crate) fn scenario(config: &Config, seed: Seed, overrides: &Overrides) -> Sc
     if theme == Theme::Focus {
         plan.interrupted_compactions();
     }
-    if is_calm || !config.faults.contains(&FaultKind::Packets) || !is_lossy {
+    let duration = if operates { plan.operations() } else { duration };
+    if is_calm || !config.faults.contains(&FaultKind::Packets) || !is_lossy || operates {
         network = network.without_faults();
     }
     let fresh = stream.chance_ppm(FRESH_PPM) && !is_calm && !boot;
@@ -105,6 +108,14 @@ pub(crate) fn scenario(config: &Config, seed: Seed, overrides: &Overrides) -> Sc
         steps: steps.map(|step| step.map(Action::Fault)).collect(),
         ..Scenario::empty(seed)
     }
+}
+
+/// Whether a server may stop during its first start.
+fn has_boot(config: &Config) -> bool {
+    let may_stop = |node: NodeIndex| {
+        FaultKind::STOPS.iter().any(|kind| config.machines[node.index()].faults.contains(kind))
+    };
+    NodeIndex::first(config.names.servers).any(|it| may_stop(it) && !config.serves_setup(it))
 }
 
 fn small(number: u64) -> u32 {

@@ -355,7 +355,7 @@ impl Plan<'_> {
 
     /// Adds a step that only waits for an event, so that the next one can count from there. It
     /// starts a machine that is on, which does nothing.
-    fn wait_for(&mut self, gate: Gate, on: Trigger) {
+    pub(super) fn wait_for(&mut self, gate: Gate, on: Trigger) {
         let step = Step::on(on, Fault::Restart { node: Selector::subject() });
         self.steps.push(Step { gate, why: "the next step counts from here".to_owned(), ..step });
     }

@@ -9,6 +9,7 @@ use protosim_engine::model::HistoryVerdict;
 use protosim_engine::names::NodeNames;
 use protosim_engine::run::{Finding, FindingKind};
 use protosim_engine::sut::{ClientEvent, Seen};
+use serde_json::json;
 
 use super::operation::{Answer, Operation, Output};
 
@@ -68,6 +69,17 @@ impl History {
             recorded.expect("a client has one open request at a time");
         }
         Self { entries: recorder.finish().into_operations(), given_up, outages, names }
+    }
+
+    /// One line of JSON for each entry, with the fields of a history file.
+    pub(crate) fn to_json_lines(&self) -> String {
+        let line = |entry: &Entry| {
+            let mut line = json!({"process": entry.process, "call": entry.call});
+            entry.completion.iter().for_each(|completion| line["return"] = completion.at.into());
+            entry.input.line(entry.output()).into_iter().for_each(|(name, it)| line[name] = it);
+            format!("{line}\n")
+        };
+        self.entries.iter().map(line).collect()
     }
 
     /// The verdict that the entries at the positions `members` violate a property. `place` is the

@@ -5,7 +5,7 @@ use protosim_engine::faults::plan::CRASH_POINT;
 use protosim_engine::run::{ClientEvent, FindingKind, Relevance};
 
 use super::output;
-use crate::history::{Answer, Operation};
+use crate::history::{Answer, JobId, Operation};
 use crate::oracle::Facts;
 
 /// The names of the kinds of [`Event`], for the triggers of a scenario.
@@ -22,6 +22,7 @@ pub(crate) const KINDS: &[&str] = &[
     CRASH_POINT,
     "Commanded",
     "Renamed",
+    "Job",
 ];
 
 /// What a machine reports about itself.
@@ -59,6 +60,10 @@ pub enum Event {
     CrashPoint(String),
     /// The machine is at the crash point after a rename.
     Renamed,
+    /// A packet with the ID of this job has reached the server.
+    Job(JobId),
+    /// This probe is done, so its worker must leave the next one to the others.
+    Served(JobId),
     /// The facts of the server have changed, as the words say. These are all of them.
     Shown(String, Facts),
     /// Any other change of the machine.
@@ -117,6 +122,8 @@ impl Event {
             Self::Syncing(path) => format!("begins to sync {path}"),
             Self::CrashPoint(words) => format!("is at the moment {words}"),
             Self::Renamed => "has renamed a file".to_owned(),
+            Self::Job(job) => format!("hears of job {job}"),
+            Self::Served(job) => format!("sees that job {job} is done"),
             Self::Shown(text, _) | Self::Noted(text) | Self::Aborted(text) => text.clone(),
             Self::Mark { name, is_reached: true } => format!("reaches {name}"),
             Self::Mark { name, is_reached: false } => format!("declares {name}"),
@@ -147,6 +154,8 @@ impl Event {
             | Self::Syncing(_)
             | Self::CrashPoint(_)
             | Self::Renamed
+            | Self::Job(_)
+            | Self::Served(_)
             | Self::Commanded
             | Self::Sent(_)
             | Self::Ready
@@ -168,6 +177,7 @@ impl process::Event for Event {
             Self::Logged(_) => 6,
             Self::Syncing(_) => 7,
             Self::Sent(_)
+            | Self::Served(_)
             | Self::Shown(..)
             | Self::Noted(_)
             | Self::Mark { .. }
@@ -176,6 +186,7 @@ impl process::Event for Event {
             Self::CrashPoint(_) => 9,
             Self::Commanded => 10,
             Self::Renamed => 11,
+            Self::Job(_) => 12,
         };
         (kind, identity_of_text(&self.text()))
     }

@@ -4,6 +4,7 @@ mod agent;
 mod assertions;
 mod event;
 mod node;
+mod outage;
 pub(crate) mod output;
 mod supervisor;
 

@@ -18,6 +18,7 @@ use protosim_linux::Host;
 use super::agent::{Agent, Counters, Machine, Work};
 use super::assertions;
 use super::event::{self, Event};
+use super::outage::Outages;
 use super::supervisor::{Goal, Purpose, Supervisor};
 use crate::config::{Config, ConfigError, MachineConfig, Program, address};
 use crate::history::Entry;
@@ -76,6 +77,8 @@ pub enum Order {
     Conclude(Vec<Entry>),
     /// The run ends: report unfinished lines, and start the command in the key `check`.
     Check,
+    /// Create the file at this path, with this text.
+    Install(&'static str, String),
     /// Run a program, and keep its output.
     Exec(Arc<Program>),
 }
@@ -106,6 +109,7 @@ pub struct Node {
     /// How often it has got [`Order::Exec`], and the result of the last one.
     pub(crate) executions: u32,
     pub(crate) execution: Execution,
+    outages: Outages,
     /// The errors for packets to addresses without a running machine, and when they are due.
     errors: VecDeque<(u64, Packet)>,
     /// The node's clock at the start of the run.
@@ -138,8 +142,12 @@ impl Surroundings {
         seed: Seed,
     ) -> Result<kernel::Machine, ConfigError> {
         let machines = (0..).zip(&self.config.machines);
+        let hosts = machines.flat_map(|(position, machine)| {
+            let names = std::iter::once(&machine.name).chain(&machine.aliases);
+            names.map(move |name| (name.clone(), address(position)))
+        });
         let config = kernel::Config {
-            hosts: machines.map(|(position, it)| (it.name.clone(), address(position))).collect(),
+            hosts: hosts.collect(),
             visible: self.config.host.shared.clone(),
             ..kernel::Config::new(&own.name, address(node.number()))
         };
@@ -177,6 +185,7 @@ impl Node {
             crash_point: None,
             executions: 0,
             execution: Execution::default(),
+            outages: Outages::default(),
             errors: VecDeque::new(),
             began: LocalTime::ZERO,
             booted: (LocalTime::ZERO, 0),
@@ -201,6 +210,7 @@ impl Node {
             syscalls: RefCell::default(),
             crash_point: self.crash_point.clone(),
             execution: self.execution.clone(),
+            outages: self.outages.clone(),
             errors: self.errors.clone(),
             ..*self
         }
@@ -218,13 +228,24 @@ impl Node {
 
     fn receive(&mut self, Message { packet, identity }: Message) {
         self.machine.cause = identity;
-        if !self.agent.as_mut().is_some_and(|agent| agent.on_packet(&mut self.machine, &packet)) {
+        if self.outages.is_on() {
+            self.machine.outbox.extend(self.outages.refuse(&packet, self.machine.uptime));
+        } else if !self
+            .agent
+            .as_mut()
+            .is_some_and(|agent| agent.on_packet(&mut self.machine, &packet))
+        {
             self.machine.kernel.receive(packet);
         }
     }
 
     fn obey(&mut self, order: Order) {
         let Machine { kernel, supervisor, now, uptime, .. } = &mut self.machine;
+        if let Order::Intervene(Intervention::Outage { silent }) = order {
+            self.outages.begin(silent);
+        } else if let Order::Intervene(Intervention::EndOutage) = order {
+            self.outages.end();
+        }
         match (order, &mut self.agent) {
             (Order::Reach(goal), _) => supervisor.goal = supervisor.goal.max(goal),
             (Order::Intervene(what), _) => supervisor.intervene(kernel, *uptime, what),
@@ -233,6 +254,10 @@ impl Node {
             (Order::Conclude(entries), Some(agent)) => agent.conclude(*now, &entries),
             (Order::Work(_) | Order::Conclude(_), None) => {}
             (Order::Check, _) => supervisor.check(kernel),
+            (Order::Install(path, text), _) => {
+                let error = kernel.install(path, Some(text.as_bytes()), 0o644).err();
+                supervisor.events.extend(error.map(|error| Event::Aborted(error.to_string())));
+            }
             (Order::Exec(program), _) => {
                 self.executions += 1;
                 self.execution = Execution::default();
@@ -271,7 +296,7 @@ impl Node {
                 }
             }
             kernel::Event::Exited { job, exit } => {
-                let is_script = has(job, Purpose::Script);
+                let is_script = has(job, Purpose::Script) || has(job, Purpose::Request);
                 if has(job, Purpose::Exec) {
                     execution.exit = Some(exit);
                 }
@@ -321,6 +346,9 @@ impl Node {
     }
 
     fn send(&mut self, packet: &Packet, context: &mut Context<'_, Self>) {
+        if self.outages.swallow(packet) {
+            return;
+        }
         let (me, Surroundings { nodes, splits, off, .. }) = (context.node(), &*self.surroundings);
         let identity = self.names.name(me.number().into(), self.machine.cause);
         let is_for_all = packet.to.is_multicast() || packet.to.octets()[3] == 255;
@@ -387,6 +415,7 @@ impl Process for Node {
         }
         kernel.reseed(boot.seed.number());
         self.errors.clear();
+        self.outages = Outages::default();
         self.agent.iter_mut().for_each(|agent| agent.lose_power());
         self.booted = (boot.now, UPTIME.as_ns());
     }

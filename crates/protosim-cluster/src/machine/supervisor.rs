@@ -47,9 +47,18 @@ pub(crate) enum Purpose {
     Workload,
     /// An administrative script. Faults may make it fail.
     Script,
+    /// A command that is one operation of a client.
+    Request,
     Check,
     /// A command of the user, who judges its end.
     Exec,
+}
+
+impl Purpose {
+    /// Whether the start and the end of such a program are events.
+    const fn is_reported(self) -> bool {
+        !matches!(self, Self::Probe | Self::Request)
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -61,6 +70,8 @@ struct Task {
     may_exit: bool,
     /// The panic that it is reporting. `None` if it may panic.
     panic: Option<Panic>,
+    /// When its grace period ends.
+    killed_at: Option<u64>,
 }
 
 /// The end of a process that violates a property.
@@ -108,6 +119,9 @@ pub(crate) struct Supervisor {
     probes: u64,
     /// The last probe or service that ended without being a failure.
     last_exit: Option<(Task, Exit)>,
+    /// How many times in a row a service has failed in the same way, and that way.
+    pub(crate) equal_exits: u32,
+    failure: Option<(Exit, String)>,
     /// What has happened since the node last took this list.
     pub(crate) events: Vec<Event>,
 }
@@ -130,6 +144,8 @@ impl Supervisor {
             wait_until: None,
             probes: 0,
             last_exit: None,
+            equal_exits: 0,
+            failure: None,
             events: Vec::new(),
         }
     }
@@ -159,8 +175,8 @@ impl Supervisor {
         }
     }
 
-    pub(crate) const fn deadline(&self) -> Option<u64> {
-        self.wait_until
+    pub(crate) fn deadline(&self) -> Option<u64> {
+        self.tasks.values().filter_map(|task| task.killed_at).chain(self.wait_until).min()
     }
 
     pub(crate) fn job(&self, purpose: Purpose) -> Option<Job> {
@@ -186,6 +202,7 @@ impl Supervisor {
     /// Starts whatever is due. Returns whether it has started a program.
     pub(crate) fn advance(&mut self, kernel: &mut Machine, now: u64) -> bool {
         self.wait_until.take_if(|time| *time <= now);
+        self.end_grace_periods(kernel, now);
         if self.goal == Goal::Idle || self.is_ready() || self.job(Purpose::Setup).is_some() {
             return false;
         }
@@ -195,7 +212,8 @@ impl Supervisor {
         if self.goal < Goal::Running || self.stops > 0 || self.has_given_up() {
             return false;
         }
-        if self.stage == Stage::Stopped && self.wait_until.is_none() {
+        let may_start = self.config.overlaps || self.job(Purpose::Stopping).is_none();
+        if self.stage == Stage::Stopped && self.wait_until.is_none() && may_start {
             (self.stage, self.probes) = (Stage::Started, 0);
             let mut has_started = false;
             let services = if self.is_upgraded { &self.config.upgrade } else { &self.config.run };
@@ -207,6 +225,16 @@ impl Supervisor {
             return self.test_readiness(kernel) || has_started;
         }
         self.test_readiness(kernel)
+    }
+
+    fn end_grace_periods(&mut self, kernel: &mut Machine, now: u64) {
+        let is_due = |_: &Job, task: &mut Task| task.killed_at.is_some_and(|time| time <= now);
+        for (job, task) in self.tasks.extract_if(.., is_due) {
+            kernel.kill(job);
+            let name = &task.program.name;
+            self.events.push(Event::Noted(format!("kills {name} after its grace period")));
+            self.wait_until = Some(now + AFTER_KILL.as_ns());
+        }
     }
 
     /// Returns whether it has started a probe.
@@ -243,10 +271,11 @@ impl Supervisor {
                 let may_exit = self.config.restarts || self.has_decayed;
                 let is_judged = matches!(purpose, Purpose::Service(_)) && !self.has_decayed;
                 let panic = (is_judged && !self.config.may_panic).then(Panic::default);
-                if purpose != Purpose::Probe {
+                if purpose.is_reported() {
                     self.events.push(Event::Started(program.name.clone()));
                 }
-                let task = Task { purpose, program, tail: Tail::default(), may_exit, panic };
+                let (tail, killed_at) = (Tail::default(), None);
+                let task = Task { purpose, program, tail, may_exit, panic, killed_at };
                 self.tasks.insert(job, task);
                 true
             }
@@ -285,6 +314,7 @@ impl Supervisor {
                 for (job, task) in &mut self.tasks {
                     if let Purpose::Service(_) = task.purpose {
                         task.purpose = Purpose::Stopping;
+                        task.killed_at = self.config.grace.map(|grace| now + grace.as_ns());
                         kernel.signal(*job, SIGTERM);
                     }
                 }
@@ -293,8 +323,13 @@ impl Supervisor {
             Intervention::Start if self.stops == 0 => {}
             Intervention::Start => {
                 self.stops -= 1;
-                self.kill_services(kernel, now);
+                if self.config.grace.is_none() {
+                    self.kill_services(kernel, now);
+                }
             }
+            // The node keeps the packets away.
+            Intervention::Outage { .. } => kernel.reset_connections(),
+            Intervention::EndOutage => {}
             Intervention::Stall { span, places: Some(group), .. } => {
                 kernel.hold_at_call_sites(group, span.as_ns());
             }
@@ -318,7 +353,11 @@ impl Supervisor {
         self.tasks.retain(|job, task| {
             let ends = matches!(
                 task.purpose,
-                Purpose::Service(_) | Purpose::Stopping | Purpose::Probe | Purpose::Script
+                Purpose::Service(_)
+                    | Purpose::Stopping
+                    | Purpose::Probe
+                    | Purpose::Script
+                    | Purpose::Request
             );
             if ends {
                 kernel.kill(*job);
@@ -417,7 +456,7 @@ impl Supervisor {
             self.forget_facts();
         }
         let (how, is_success) = (exit_text(exit), exit == Exit::Code(0));
-        if task.purpose != Purpose::Probe {
+        if task.purpose.is_reported() {
             self.events.push(Event::Noted(format!("sees that {} {how}", task.program.name)));
         }
         // As in a container, nothing outlives the first process.
@@ -439,9 +478,18 @@ impl Supervisor {
             }
             Purpose::Service(_) if task.may_exit => {
                 (self.stage, self.wait_until) = (Stage::Stopped, Some(now + timeout.as_ns()));
+                if !is_success {
+                    let failure = Some((exit, death.cause));
+                    self.equal_exits =
+                        if self.failure == failure { self.equal_exits + 1 } else { 1 };
+                    self.failure = failure;
+                }
                 self.last_exit = Some((task, exit));
             }
-            Purpose::Stopping | Purpose::Script | Purpose::Exec => {}
+            Purpose::Stopping if self.config.grace.is_some() => {
+                self.wait_until = Some(now + AFTER_KILL.as_ns());
+            }
+            Purpose::Stopping | Purpose::Script | Purpose::Request | Purpose::Exec => {}
             Purpose::Workload | Purpose::Check if is_success => {}
             Purpose::Setup => self.fail(FindingKind::Panic, "setup", &death, ""),
             Purpose::Workload => self.fail(FindingKind::Safety, "workload", &death, ""),

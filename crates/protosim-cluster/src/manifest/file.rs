@@ -14,6 +14,7 @@ use serde::{Deserialize, Deserializer};
 
 use super::placeholders::{self, Values};
 use crate::config::{ConfigError, FaultKind};
+use crate::workload::Delivery;
 
 /// A string that may contain placeholders.
 pub(super) type Text = Spanned<String>;
@@ -67,6 +68,9 @@ pub(super) struct Manifest {
     pub(super) machines: BTreeMap<Text, Kind>,
     /// What clients do, and how their results are judged.
     pub(super) workload: Option<Spanned<Workload>>,
+    /// Commands that print what is wrong, by their names.
+    #[serde(default)]
+    pub(super) checks: BTreeMap<String, Check>,
 }
 
 /// A kind of machine.
@@ -75,7 +79,15 @@ pub(super) struct Manifest {
 pub(super) struct Kind {
     /// The number of machines, which are then called `NAME-0`, `NAME-1` and so on.
     pub(super) count: Option<Spanned<u8>>,
-    /// Kinds or machines above this one that must be ready before it first starts.
+    /// Other host names of the machine.
+    #[serde(default)]
+    pub(super) aliases: Vec<Text>,
+    /// Whether it is a dependency that goes away and comes back, but always keeps its data.
+    #[serde(default)]
+    pub(super) trusted: bool,
+    /// Replaces `run` by a stand-in for an HTTP API, such as that of a payment provider.
+    pub(super) stand_in: Option<Spanned<StandIn>>,
+    /// Kinds or machines that must be ready before it first starts.
     #[serde(default)]
     pub(super) after: Vec<Text>,
     /// Additional environment variables of its programs.
@@ -86,12 +98,16 @@ pub(super) struct Kind {
     pub(super) files: Table,
     /// Commands that run once, in order, before `run`. Their files are durable.
     pub(super) setup: Several<String>,
-    /// The command of the server, or several that run together.
-    pub(super) run: Spanned<OneOrMany<String>>,
+    /// The command of the server, or several that run together. A one-shot step has only `setup`.
+    pub(super) run: Several<String>,
     /// The commands that replace `run` in a rolling upgrade.
     pub(super) upgrade: Several<String>,
     /// Whether machines may return from `upgrade` to `run`.
     pub(super) rollback: Option<Spanned<bool>>,
+    /// How long the programs have between `SIGTERM` and `SIGKILL`.
+    pub(super) grace: Option<Spanned<Span>>,
+    /// Whether a deploy starts the new programs while the old ones still finish their work.
+    pub(super) overlap: Option<Spanned<bool>>,
     /// How to know that the machine is ready. All conditions must hold.
     #[serde(default)]
     pub(super) ready: Ready,
@@ -107,6 +123,48 @@ pub(super) struct Kind {
     pub(super) forbid: Vec<Text>,
     /// A command that must succeed on each of these machines at the end of a run.
     pub(super) check: Option<Text>,
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct StandIn {
+    /// Its TCP port. Defaults to 80.
+    port: Option<u16>,
+    /// The body of each reply. Defaults to `{}`.
+    pub(super) reply: Option<Text>,
+    /// The name of a header. Of the calls with an equal value of it, only the first one acts.
+    #[serde(default)]
+    pub(super) idempotency: String,
+}
+
+impl StandIn {
+    pub(super) fn port(&self) -> u16 {
+        self.port.unwrap_or(80)
+    }
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Check {
+    /// It passes if it prints nothing and exits with 0. `{history}` is the file of the history.
+    pub(super) command: Text,
+    /// When it must pass.
+    #[serde(default)]
+    pub(super) holds: When,
+    /// How long after the end of a run it may still fail.
+    pub(super) within: Option<Spanned<Span>>,
+    /// The kind or the machine on which it runs. Defaults to the first client.
+    pub(super) on: Option<Text>,
+}
+
+#[derive(Clone, Copy, Debug, Default, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum When {
+    /// At any moment of a run.
+    Always,
+    /// When the run has ended.
+    #[default]
+    AtEnd,
 }
 
 #[derive(Debug, Default, Deserialize, JsonSchema)]
@@ -129,6 +187,20 @@ pub(super) struct Workload {
     pub(super) client: Option<Text>,
     /// A command that is the workload, such as a test suite. It must exit with 0.
     pub(super) command: Option<Text>,
+    /// A command that submits the job `{id}`. It exits with 0 if the job was accepted.
+    pub(super) submit: Option<Text>,
+    /// A command that prints the ID of each finished job, once for each time that it was done.
+    pub(super) done: Option<Text>,
+    /// A command that prints the ID of each job that the application has given up.
+    pub(super) failed: Option<Text>,
+    /// A command that prints the state of the job `{id}`, for the report of a failure.
+    pub(super) state: Option<Text>,
+    /// How often an accepted job must be done. Defaults to `exactly-once`.
+    pub(super) expect: Option<Spanned<Delivery>>,
+    /// How long jobs may take after the faults have stopped. Defaults to 5m.
+    pub(super) within: Option<Spanned<Span>>,
+    /// The kinds or machines that must each be able to do a job alone. Defaults to `worker`.
+    pub(super) workers: Option<Spanned<Vec<Text>>>,
     /// The number of client machines.
     pub(super) clients: Option<Spanned<u8>>,
     /// The kinds or machines to which clients send requests.

@@ -13,7 +13,7 @@ use super::resolve;
 use crate::cluster::{Cluster, Parameters};
 use crate::config::{Config, ConfigError, Flags};
 use crate::scenario::Settings;
-use crate::workload::Commands;
+use crate::workload::{Commands, Jobs};
 
 struct Source {
     manifest: Manifest,
@@ -37,6 +37,14 @@ impl Cluster {
         let config = config.finish(flags, &source.directory)?;
         let mut cluster = match operations {
             Some(operations) => operations.cluster(config),
+            None if config.load.has_jobs() => {
+                let table = source.manifest.workload.as_ref();
+                let delivery = table.and_then(|it| Some(*it.get_ref().expect.as_ref()?.get_ref()));
+                let jobs = Arc::new(Jobs { config, delivery: delivery.unwrap_or_default() });
+                let mut cluster = Self::new(Arc::clone(&jobs.config), Arc::<Jobs>::clone(&jobs));
+                cluster.oracles.push(jobs);
+                cluster
+            }
             None => Self::new(Arc::clone(&config), Arc::new(Commands(config))),
         };
         let seeds_per_boot = within(source.manifest.seeds_per_boot.as_ref(), 1..=1_000_000, 16);

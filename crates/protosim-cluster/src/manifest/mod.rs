@@ -1,5 +1,6 @@
 //! Reads a cluster from `protosim.toml`.
 
+mod application;
 mod drivers;
 mod file;
 mod load;

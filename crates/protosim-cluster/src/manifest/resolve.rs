@@ -1,31 +1,41 @@
 //! Checks the file, and turns each kind of machine into its machines.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::ops::{Range, RangeInclusive};
 use std::path::Path;
 use std::sync::Arc;
 
-use protosim_engine::engine::{NodeIndex, Span};
+use protosim_engine::engine::{NodeIndex, NodeSet, Span};
 use protosim_linux::Options;
 use regex::Regex;
 
 use super::drivers::{Driver, Python};
 use super::file::{
-    Kind, Manifest, OneOrMany, Spanned, Table, Text, Workload, within, without_effect,
+    Kind, Manifest, OneOrMany, Spanned, StandIn, Table, Text, Workload, within, without_effect,
 };
 use super::mix::{Operations, level_word, quoted};
 use super::placeholders::{Values, fill};
 use crate::config::{
-    Config, ConfigError, Environment, FaultKind, Load, Lookup, MACHINES_MAX, MachineConfig, Origin,
-    Program, Readiness, address,
+    Config, ConfigError, Environment, Load, Lookup, MACHINES_MAX, MachineConfig, Origin, Program,
+    Readiness, address,
 };
+use crate::history::JobId;
 use crate::scenario::Settings;
 use crate::workload::models;
 
-type Result<T> = std::result::Result<T, ConfigError>;
+pub(super) type Result<T> = std::result::Result<T, ConfigError>;
 
 /// The range of all durations in the file.
-const SPANS: RangeInclusive<Span> = Span::from_ms(1)..=Span::from_secs(3_600);
+pub(super) const SPANS: RangeInclusive<Span> = Span::from_ms(1)..=Span::from_secs(86_400);
+
+/// How long programs have after `SIGTERM`, as in Docker.
+const GRACE: Span = Span::from_secs(10);
+
+/// The most jobs of a drawn run.
+const JOBS: u32 = 12;
+
+/// How long jobs may take after the faults.
+const WITHIN: Span = Span::from_secs(300);
 
 /// The words of scenarios that would be ambiguous as names of machines.
 const RESERVED: [&str; 3] = ["any-server", "all-servers", "last-responder"];
@@ -38,14 +48,14 @@ struct Server<'a> {
     index: u8,
 }
 
-struct Resolver<'a> {
-    manifest: &'a Manifest,
+pub(super) struct Resolver<'a> {
+    pub(super) manifest: &'a Manifest,
     servers: Vec<Server<'a>>,
     lookup: Lookup,
     /// The placeholders and the environment of the current machine.
-    values: Values,
+    pub(super) values: Values,
     environment: Environment,
-    files: Vec<(String, String)>,
+    pub(super) files: Vec<(String, String)>,
     /// The built-in client, and the start of its command.
     driver: Option<(&'static Driver, String)>,
 }
@@ -80,6 +90,7 @@ pub(super) fn config(
     let timeout = within(manifest.timeout.as_ref(), SPANS, Span::from_secs(1))?;
     let positions = 0..small(resolver.servers.len());
     let mut machines: Vec<_> = positions.map(|it| resolver.server(it)).collect::<Result<_>>()?;
+    resolver.refuse_clashes(&machines)?;
     let mut operations = None;
     if let Some(table) = &manifest.workload {
         operations = resolver.operations(table)?;
@@ -89,7 +100,10 @@ pub(super) fn config(
     if let Some(table) = &manifest.workload {
         config.load = resolver.load(table.get_ref(), operations.as_ref(), config.load)?;
     }
-    config.recovery = within(manifest.recovery.as_ref(), SPANS, config.recovery)?;
+    let grace = config.machines.iter().filter_map(|machine| machine.grace).max();
+    let recovery = config.recovery.plus(grace.unwrap_or_default());
+    config.recovery = within(manifest.recovery.as_ref(), SPANS, recovery)?;
+    config.is_application = manifest.is_application();
     config.faults = manifest.faults.clone().unwrap_or(config.faults);
     config.splits = manifest.split_segments;
     config.wrong_clocks = manifest.wrong_clocks;
@@ -108,6 +122,15 @@ fn small(count: usize) -> u8 {
     u8::try_from(count).expect("a cluster has few machines")
 }
 
+fn check_host_name(word: &str) -> Result<()> {
+    let is_plain = |it: char| it.is_ascii_lowercase() || it.is_ascii_digit() || "-_.".contains(it);
+    if word.starts_with(|it: char| it.is_ascii_lowercase()) && word.chars().all(is_plain) {
+        return Ok(());
+    }
+    let hint = "use lowercase letters, digits, `-`, `_` and `.`";
+    Err(ConfigError::new("this is not a host name").hint(hint))
+}
+
 /// The servers in the order of the file.
 fn servers(manifest: &Manifest) -> Result<Vec<Server<'_>>> {
     let mut kinds: Vec<_> = manifest.machines.iter().collect();
@@ -115,13 +138,7 @@ fn servers(manifest: &Manifest) -> Result<Vec<Server<'_>>> {
     let mut servers = Vec::<Server<'_>>::new();
     for (kind, table) in kinds {
         let word = kind.get_ref();
-        let is_plain = |it: char| it.is_ascii_lowercase() || it.is_ascii_digit() || it == '-';
-        if !word.starts_with(|it: char| it.is_ascii_lowercase()) || !word.chars().all(is_plain) {
-            return kind.refuse(
-                ConfigError::new("this is not a host name")
-                    .hint("use lowercase letters, digits and `-`"),
-            );
-        }
+        kind.locate(check_host_name(word))?;
         let number = word.strip_prefix(['c', 'n', 'r']);
         if number.is_some_and(|it| it.parse::<u8>().is_ok()) || RESERVED.contains(&&**word) {
             return kind.refuse(
@@ -183,8 +200,13 @@ impl Resolver<'_> {
         Ok(())
     }
 
-    fn text(&self, text: &Text) -> Result<String> {
+    pub(super) fn text(&self, text: &Text) -> Result<String> {
         text.fill(&self.values)
+    }
+
+    /// The host name of the server at this position.
+    pub(super) fn name(&self, position: u8) -> &str {
+        &self.servers[usize::from(position)].name
     }
 
     fn pattern(&self, text: &Text) -> Result<Regex> {
@@ -196,7 +218,7 @@ impl Resolver<'_> {
         text.locate(Regex::new(&self.text(text)?).map_err(invalid))
     }
 
-    fn program_at(&mut self, text: &str, span: Range<usize>) -> Result<Arc<Program>> {
+    pub(super) fn program_at(&mut self, text: &str, span: Range<usize>) -> Result<Arc<Program>> {
         let is_own =
             |path: &str| path.starts_with("/data/") || self.files.iter().any(|it| it.0 == path);
         let program = fill(text, &self.values)
@@ -221,7 +243,7 @@ impl Resolver<'_> {
     }
 
     /// The positions of the servers of a kind, or of the one with this name.
-    fn select(&self, word: &Text) -> Result<Vec<u8>> {
+    pub(super) fn select(&self, word: &Text) -> Result<Vec<u8>> {
         let is_meant = |it: &Server<'_>| it.kind == word || it.name == *word.get_ref();
         let meant = (0..).zip(&self.servers).filter(|(_, server)| is_meant(server));
         let positions: Vec<u8> = meant.map(|(position, _)| position).collect();
@@ -233,38 +255,55 @@ impl Resolver<'_> {
         Ok(positions)
     }
 
+    /// The programs that keep running on the current machine.
+    fn run(&mut self, table: &Kind, kind: &Text) -> Result<Vec<Arc<Program>>> {
+        match (&table.stand_in, &table.run) {
+            (Some(stand_in), run) => {
+                without_effect("run", run.as_ref(), "the machine is a stand-in")?;
+                Ok(vec![self.stand_in(stand_in.get_ref(), kind)?])
+            }
+            (None, None) if table.setup.is_none() => {
+                let hint = "add `run`, or `setup` for a step that runs once";
+                kind.refuse(ConfigError::new("this machine runs nothing").hint(hint))
+            }
+            (None, run) => self.programs(run.as_ref()),
+        }
+    }
+
     fn server(&mut self, position: u8) -> Result<MachineConfig> {
         let Server { ref name, kind, table, index } = self.servers[usize::from(position)];
         let name = name.clone();
         self.enter(position, &name, index, [&table.environment, &table.files])?;
-        let mut after = Vec::new();
-        for word in &table.after {
-            let positions = self.select(word)?;
-            // So no machines wait for each other.
-            let start = |other: &u8| self.servers[usize::from(*other)].kind.span().start;
-            if positions.iter().any(|other| start(other) >= kind.span().start) {
-                return word.refuse("a machine can only wait for those above it in the file");
-            }
-            after.extend(positions.into_iter().map(NodeIndex::new));
+        let after = table.after.iter().map(|word| self.select(word)).collect::<Result<Vec<_>>>()?;
+        let stand_in = table.stand_in.as_ref().map(|it| it.get_ref());
+        let has_grace = self.manifest.is_application() && stand_in.is_none();
+        if !has_grace {
+            without_effect("overlap", table.overlap.as_ref(), "there is no `grace`")?;
         }
-        let mut faults = self.manifest.faults.clone().unwrap_or_else(|| FaultKind::ALL.into());
-        if let Some(own) = &table.faults {
-            faults.clone_from(own.get_ref());
-            if faults.contains(&FaultKind::Partition) || faults.contains(&FaultKind::Packets) {
-                return own.refuse("network faults belong in the top-level key `faults`");
-            }
-        }
+        let aliases = table.aliases.iter().map(|alias| {
+            let alias = (alias, self.text(alias)?);
+            alias.0.locate(check_host_name(&alias.1)).map(|()| alias.1)
+        });
+        let aliases = aliases.collect::<Result<_>>()?;
         if table.upgrade.is_none() {
             without_effect("rollback", table.rollback.as_ref(), "there is no `upgrade`")?;
         }
+        let ports = table.ready.port.iter().flat_map(|ports| ports.0.clone());
         Ok(MachineConfig {
-            after,
+            aliases,
+            is_trusted: table.is_trusted(),
+            spared: table.spared(),
+            is_worker: self.workers()?.contains(&position),
+            after: after.concat().into_iter().map(NodeIndex::new).collect(),
+            grace: has_grace.then(|| within(table.grace.as_ref(), SPANS, GRACE)).transpose()?,
+            overlaps: table.overlap.as_ref().is_some_and(|it| *it.get_ref()),
+            checks: self.checks(&name)?,
             forbidden: self.forbidden(&table.forbid)?,
             setup: self.programs(table.setup.as_ref())?,
-            run: self.programs(Some(&table.run))?,
+            run: self.run(table, kind)?,
             upgrade: self.programs(table.upgrade.as_ref())?,
             ready: Readiness {
-                ports: table.ready.port.iter().flat_map(|ports| ports.0.clone()).collect(),
+                ports: ports.chain(stand_in.map(StandIn::port)).collect(),
                 log: table.ready.log.as_ref().map(|text| self.pattern(text)).transpose()?,
                 probe: self.program(table.ready.command.as_ref())?,
                 handshake: None,
@@ -274,16 +313,46 @@ impl Resolver<'_> {
             may_panic: table.restart,
             rolls_back: table.rollback.as_ref().is_some_and(|it| *it.get_ref()),
             leader: table.leader.as_ref().map(|text| self.pattern(text)).transpose()?,
-            faults,
+            faults: table.faults(self.manifest)?,
             files: self.files.clone(),
             ..MachineConfig::server(&name, kind.get_ref())
         })
     }
 
+    /// Refuses machines that have the same name, or that wait for each other.
+    fn refuse_clashes(&self, machines: &[MachineConfig]) -> Result<()> {
+        let mut names: BTreeSet<_> = machines.iter().map(|machine| &machine.name).collect();
+        let mut started = NodeSet::EMPTY;
+        for (node, machine) in
+            machines.iter().flat_map(|_| NodeIndex::first(small(machines.len())).zip(machines))
+        {
+            if machine.after.iter().all(|other| started.contains(*other)) {
+                started.insert(node);
+            }
+        }
+        for ((node, machine), server) in (0..).map(NodeIndex::new).zip(machines).zip(&self.servers)
+        {
+            if !started.contains(node) {
+                let error = ConfigError::new("this machine would never start");
+                return server.table.after[0].refuse(error.hint("remove the cycle in `after`"));
+            }
+            for (alias, text) in machine.aliases.iter().zip(&server.table.aliases) {
+                if !names.insert(alias) {
+                    return text.refuse(format!("two machines are called `{alias}`"));
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// What clients request, unless the workload is a command.
     fn operations(&self, spanned: &Spanned<Workload>) -> Result<Option<Operations>> {
         let table = spanned.get_ref();
-        match (&table.driver, &table.client, &table.command) {
+        let choice = "set exactly one of `driver`, `client`, `command` and `submit`";
+        if table.submit.is_none() {
+            table.refuse_keys_of_jobs()?;
+        }
+        match (&table.driver, &table.client, table.command.as_ref().or(table.submit.as_ref())) {
             (None, Some(_), None) if table.model.is_none() => {
                 let hint = format!("use one of: {}", quoted(models::NAMES));
                 spanned.refuse(ConfigError::new("a client needs a `model`").hint(hint))
@@ -291,8 +360,8 @@ impl Resolver<'_> {
             (Some(_), None, None) | (None, Some(_), None) => {
                 Operations::resolve(table, &self.values).map(Some)
             }
-            (None, None, Some(_)) => {
-                let reason = "a `command` gets no requests";
+            (None, None, _) if table.command.is_some() != table.submit.is_some() => {
+                let reason = "only a `driver` or a `client` has it";
                 without_effect("model", table.model.as_ref(), reason)?;
                 without_effect("servers", table.servers.as_ref(), reason)?;
                 without_effect("isolation", table.isolation.as_ref(), reason)?;
@@ -302,10 +371,11 @@ impl Resolver<'_> {
                 without_effect("commands", table.commands.first(), reason)?;
                 without_effect("scripts", table.scripts.keys().next(), reason)?;
                 without_effect("durable_after", table.durable_after.as_ref(), reason)?;
-                without_effect("give_up", table.give_up.as_ref(), reason)?;
+                let give_up = table.give_up.as_ref().filter(|_| table.submit.is_none());
+                without_effect("give_up", give_up, "a `command` gets no requests")?;
                 Ok(None)
             }
-            _ => spanned.refuse("set exactly one of `driver`, `client` and `command`"),
+            _ => spanned.refuse(choice),
         }
     }
 
@@ -319,12 +389,17 @@ impl Resolver<'_> {
     }
 
     fn load(&self, table: &Workload, operations: Option<&Operations>, usual: Load) -> Result<Load> {
+        let (most, usual) = match table.submit {
+            Some(_) => (JobId::COUNT_MAX, Load { requests: JOBS, within: WITHIN, ..usual }),
+            None => (100_000, usual),
+        };
         Ok(Load {
-            servers: self.targets(table)?,
-            has_requests: operations.is_some(),
+            servers: if table.submit.is_some() { Vec::new() } else { self.targets(table)? },
+            has_requests: operations.is_some() || table.submit.is_some(),
+            within: within(table.within.as_ref(), SPANS, usual.within)?,
             has_admin: operations.is_some_and(Operations::has_admin),
             sizes: operations.map(|operations| operations.sizes.clone()).unwrap_or_default(),
-            requests: within(table.requests.as_ref(), 1..=100_000, usual.requests)?,
+            requests: within(table.requests.as_ref(), 1..=most, usual.requests)?,
             duration: within(table.duration.as_ref(), SPANS, usual.duration)?,
             warmup: within(table.warmup.as_ref(), SPANS, usual.warmup)?,
             settle: within(table.settle.as_ref(), SPANS, usual.settle)?,
@@ -367,7 +442,7 @@ impl Resolver<'_> {
         let servers = small(self.servers.len());
         let client = MachineConfig::client(index, servers + index.min(1));
         self.enter(servers + index, &client.name, index, [&table.environment, &table.files])?;
-        let mut scripts = BTreeMap::new();
+        let mut scripts = self.job_commands(table)?;
         for (name, text) in &table.scripts {
             scripts.insert(name.get_ref().clone(), self.program_at(text.get_ref(), text.span())?);
         }
@@ -377,6 +452,7 @@ impl Resolver<'_> {
             check: self.program(table.check.as_ref().filter(|_| index == 0))?,
             workload: self.program(table.command.as_ref())?,
             scripts,
+            checks: self.checks(&client.name)?,
             forbidden: self.forbidden(&[])?,
             files: self.files.clone(),
             ..client
@@ -420,7 +496,7 @@ impl Resolver<'_> {
             let error = ConfigError::new(format!("this driver does not support `{model}`"));
             return text.refuse(error.hint("write a `client` for this model"));
         }
-        let name = |position: u8| &*self.servers[usize::from(position)].name;
+        let name = |position| self.name(position);
         let servers = self.targets(table)?.into_iter().map(name).collect::<Vec<_>>().join(",");
         let millis = timeout.percent(50).as_ns() / 1_000_000;
         let mut command =

@@ -21,6 +21,9 @@ const SEED: Seed = Seed::new(0);
 /// How often the boot looks for machines that may start.
 const LOOK: Span = Span::from_ms(10);
 
+/// A program that starts again and again has no hope after this many equal exits.
+const EXITS_MAX: u32 = 5;
+
 /// A cluster after its boot.
 #[derive(Debug, Default)]
 pub(crate) struct Booted {
@@ -108,16 +111,60 @@ fn world(
 fn run(world: &mut Watched<Programs>, config: &Config, goal: Goal) -> Result<(), Verdict> {
     // Each machine that gets further shows that the boot is not stuck.
     let (mut waiting, mut since) = (usize::MAX, Time::ZERO);
+    let mut excused = vec![0; config.machines.len()];
     while waiting > 0 {
         advance(world, config, LOOK)?;
         let late = start_machines(world, config, goal);
+        // A program may exit until another one is ready.
+        let is_starting = |node: &NodeIndex| {
+            let supervisor = world.view().latest(*node).supervisor();
+            supervisor.goal > Goal::Idle && supervisor.equal_exits == 0
+        };
+        if late.len() < waiting || late.iter().any(is_starting) {
+            excused = exits(world);
+        }
+        refuse_restarts(world, config, &excused)?;
         if late.len() < waiting {
             (waiting, since) = (late.len(), world.now());
         } else if world.now().since(since) > config.recovery {
-            return Err(failed(config, not_ready(world, late[0], "its start")));
+            let event = format!("{} after its start", config.recovery);
+            return Err(failed(config, not_ready(world, late[0], &event)));
         }
     }
-    if goal == Goal::Running { advance(world, config, config.load.warmup) } else { Ok(()) }
+    if goal == Goal::Running {
+        advance(world, config, config.load.warmup)?;
+        // A machine without conditions is ready whenever it has just started.
+        let mut before = vec![0; excused.len()];
+        while exits(world) != before && world.now().since(since) < config.recovery {
+            before = exits(world);
+            for _ in 0..20 {
+                advance(world, config, config.timeout.percent(10))?;
+                refuse_restarts(world, config, &excused)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn exits(world: &Watched<Programs>) -> Vec<u32> {
+    world.nodes().map(|node| world.view().latest(node).supervisor().equal_exits).collect()
+}
+
+/// Fails if a program has exited in the same way too often, apart from the `excused` exits.
+fn refuse_restarts(
+    world: &Watched<Programs>,
+    config: &Config,
+    excused: &[u32],
+) -> Result<(), Verdict> {
+    let is_hopeless = |node: &NodeIndex| {
+        let supervisor = world.view().latest(*node).supervisor();
+        supervisor.equal_exits >= excused[node.index()] + EXITS_MAX
+    };
+    let event = format!("after {EXITS_MAX} starts that end in the same way");
+    world
+        .nodes()
+        .find(is_hopeless)
+        .map_or(Ok(()), |node| Err(failed(config, not_ready(world, node, &event))))
 }
 
 fn advance(world: &mut Watched<Programs>, config: &Config, span: Span) -> Result<(), Verdict> {
@@ -166,13 +213,13 @@ pub(super) fn start_machines(
     late
 }
 
-/// The finding about a machine that is not ready long after an event.
-pub(super) fn not_ready(world: &Watched<Programs>, node: NodeIndex, event: &str) -> Finding {
-    let Node { machine, surroundings, .. } = world.view().latest(node);
-    let (name, recovery) = (&machine.supervisor.config.name, surroundings.config.recovery);
+/// The finding about a machine that is not ready. `when` says how long it has had.
+pub(super) fn not_ready(world: &Watched<Programs>, node: NodeIndex, when: &str) -> Finding {
+    let machine = &world.view().latest(node).machine;
+    let name = &machine.supervisor.config.name;
     let missing = machine.supervisor.missing(&machine.kernel);
     let (place, account) = machine.supervisor.account();
-    let message = format!("{name} is not ready {recovery} after {event}: {missing}.{account}");
+    let message = format!("{name} is not ready {when}: {missing}.{account}");
     let kind = FindingKind::NoProgress;
     Finding { kind, property: "becomes-ready", place, message, at: world.now() }
 }

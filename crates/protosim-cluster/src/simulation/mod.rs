@@ -1,6 +1,7 @@
 //! One run of a cluster.
 
 mod boot;
+mod checks;
 mod monitor;
 mod phases;
 mod roles;

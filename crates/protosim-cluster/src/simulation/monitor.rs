@@ -14,7 +14,7 @@ use std::time::Instant;
 use protosim_engine::engine::{
     Incarnation, Input, Intervention, NodeIndex, NodeSet, Nodes, Observer, Packet, Time,
 };
-use protosim_engine::faults::Fault;
+use protosim_engine::faults::{Fault, FaultId};
 use protosim_engine::model::process_of;
 use protosim_engine::run::{self, Coverage, Finding, Totals, intern};
 use protosim_engine::sut::Seen;
@@ -23,7 +23,7 @@ use super::transcript::{Sort, Transcript};
 use crate::capture::Tap;
 use crate::cluster::Cluster;
 use crate::config::FaultKind;
-use crate::history::{Answer, History, Operation, Outages};
+use crate::history::{Answer, History, JobId, Operation, Outages, Trail};
 use crate::machine::{Event, Message, Node, Order, Surroundings, Violation};
 use crate::oracle::{Facts, Memory, Servers};
 use crate::scenario::Programs;
@@ -73,6 +73,11 @@ pub(crate) struct Record {
     /// Why the simulation could not go on.
     pub(super) aborted: Option<String>,
     outages: Outages,
+    pub(super) trail: Trail,
+    /// A probe that is done, and whose worker still runs.
+    pub(super) served: Option<JobId>,
+    /// Whether a client asks about jobs. The answers are not a part of their way.
+    is_listing: bool,
     /// The servers that have started, and are not ready yet.
     starting: NodeSet,
     processes: u64,
@@ -187,7 +192,27 @@ impl Monitor {
                 self.notes.leader = heard;
             }
         }
+        if self.cluster.config.load.has_jobs() {
+            let operation =
+                if let Event::Invoked { operation, .. } = event { Some(operation) } else { None };
+            let submitted = operation.filter(|operation| operation.function() == "submit");
+            self.record.is_listing = operation.is_some() && submitted.is_none();
+            let jobs = submitted.into_iter().flat_map(|it| JobId::find(it.text.as_bytes()));
+            jobs.for_each(|job| self.record.trail.submit(job));
+        }
         self.record.seen.push(Seen { process, at: now, event: seen });
+    }
+
+    /// Looks for jobs in a packet, or in a log line if there is no receiver.
+    fn follow(&mut self, now: Time, from: NodeIndex, to: Option<NodeIndex>, data: &[u8]) {
+        let config = &self.cluster.config;
+        let is_worker = |node: NodeIndex| config.machines[node.index()].is_worker;
+        if config.load.has_jobs()
+            && !data.is_empty()
+            && (!self.record.is_listing || is_worker(from) || to.is_some_and(is_worker))
+        {
+            self.record.trail.read(now, from, to, data);
+        }
     }
 
     fn tap_syscalls(&mut self, now: Time, node: &Node) {
@@ -218,15 +243,20 @@ impl run::Monitor<Programs> for Monitor {
         self.record.changed
     }
 
-    fn fault_begins(&mut self, now: Time, fault: &Fault) {
-        use FaultKind::{Clock, Decay, Disk, Kill, Packets, Partition, Pause, PowerLoss};
+    fn fault_begins(&mut self, now: Time, fault: &Fault, nodes: NodeSet, id: Option<FaultId>) {
+        use FaultKind::{Clock, Decay, Disk, Kill, Outage, Packets, Partition, Pause, PowerLoss};
         use FaultKind::{Stall, Terminate, Upgrade};
+        self.record.trail.fault_begins(now, fault, nodes, id);
         let outages = &mut self.record.outages;
         match FaultKind::of(fault) {
             Some(Kill | Terminate | PowerLoss | Upgrade) => outages.stops.push(now),
             Some(Pause | Stall | Clock | Disk) => outages.delayed = outages.delayed.or(Some(now)),
-            Some(Partition | Packets | Decay) | None => {}
+            Some(Partition | Packets | Decay | Outage) | None => {}
         }
+    }
+
+    fn fault_ends(&mut self, now: Time, id: FaultId) {
+        self.record.trail.faults_end(now, Some(id));
     }
 
     fn totals(&self) -> Totals {
@@ -243,6 +273,7 @@ impl Observer<Node> for Monitor {
         if let Some(tap) = &mut self.tap {
             tap.packet(now, &packet.message.packet);
         }
+        self.follow(now, packet.name.from, Some(packet.name.to), packet.message.packet.data());
     }
 
     fn packet_delivered(&mut self, _: Time, packet: &Packet<Message>) {
@@ -270,6 +301,7 @@ impl Observer<Node> for Monitor {
     fn event(&mut self, now: Time, node: NodeIndex, event: &Event) {
         match event {
             Event::Logged(line) => {
+                self.follow(now, node, None, line.as_bytes());
                 let name = self.cluster.config.name(node.number());
                 self.tap.iter_mut().for_each(|tap| tap.line(now, name, line));
                 let is_starting = self.record.starting.contains(node);
@@ -283,7 +315,8 @@ impl Observer<Node> for Monitor {
                 }
             }
             // An idle server may sync for ever.
-            Event::Syncing(_) | Event::CrashPoint(_) | Event::Renamed => return,
+            Event::Syncing(_) | Event::CrashPoint(_) | Event::Renamed | Event::Job(_) => return,
+            Event::Served(job) => self.record.served = Some(*job),
             Event::Invoked { .. } | Event::Returned(_) => self.on_client_event(now, node, event),
             Event::GaveUp(_) => {
                 self.on_client_event(now, node, event);
@@ -318,7 +351,9 @@ impl Observer<Node> for Monitor {
 
     fn before_step(&mut self, now: Time, node: NodeIndex, _: &Node, input: &Input<'_, Node>) {
         let Input::Command(Order::Intervene(what)) = input else { return };
-        if matches!(what, Intervention::Kill) {
+        if matches!(what, Intervention::Kill) && self.record.trail.retired.contains(node) {
+            self.notes.transcript.push(now, node, "is stopped to test the others", Sort::Remark);
+        } else if matches!(what, Intervention::Kill) {
             self.notes.transcript.push(now, node, "gets SIGKILL", Sort::Remark);
         } else if matches!(what, Intervention::Terminate | Intervention::Upgrade) {
             self.notes.transcript.push(now, node, "gets SIGTERM", Sort::Remark);

@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use protosim_engine::engine::{NodeIndex, NodeSet, RateChange, Span, Time};
+use protosim_engine::engine::{Intervention, NodeIndex, NodeSet, RateChange, Span, Time};
 use protosim_engine::faults::{Fault, Gate};
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::run::{Driver, Ended, Finding, FindingKind, Monitor as _, Notice};
@@ -41,6 +41,8 @@ enum Phase {
     Settling,
     /// The final requests must succeed.
     Concluding,
+    /// The workers that were stopped meanwhile must become ready again.
+    Rejoining,
     /// The commands of the key `check` must end.
     Checking,
     Done,
@@ -59,6 +61,9 @@ pub(super) struct Phases {
     /// When the current wait fails, and the time between its next two checks.
     deadline: Time,
     interval: Span,
+    /// Whether a worker is about to be stopped for the first time, or has been. The checks of the
+    /// end must come before that.
+    pub(super) is_retiring: bool,
 }
 
 impl Phases {
@@ -71,6 +76,7 @@ impl Phases {
             judged: (Time::ZERO, 0),
             deadline: Time::ZERO,
             interval: Span::ZERO,
+            is_retiring: false,
         }
     }
 
@@ -78,7 +84,7 @@ impl Phases {
         self.phase <= Phase::Faults
     }
 
-    /// Runs until `limit`. Returns whether all phases are over.
+    /// Runs until `limit`, or until [`Self::is_retiring`] changes. Returns whether all phases are over.
     pub(super) fn run_until(&mut self, run: &mut Run<'_>, limit: Time) -> Result<bool, Ended> {
         let cluster = Arc::clone(&run.world.observer().0.cluster);
         while self.phase != Phase::Done {
@@ -88,6 +94,10 @@ impl Phases {
                     self.due = Some(due);
                     return Ok(false);
                 }
+            }
+            if !self.is_retiring && run.world.observer().0.record.served.is_some() {
+                self.is_retiring = true;
+                return Ok(false);
             }
             self.step(run, &cluster)?;
         }
@@ -99,12 +109,15 @@ impl Phases {
         let problem = match self.phase {
             Phase::Starting | Phase::Faults => return self.inject_faults(run, cluster),
             Phase::Converging(checked) => return self.converge(run, cluster, checked),
-            Phase::Recovering => {
+            Phase::Recovering | Phase::Rejoining => {
                 let late = boot::start_machines(run.world, config, Goal::Running);
-                late.first()
-                    .map(|node| boot::not_ready(run.world, *node, "the faults have stopped"))
+                let when = format!("{} after the faults have stopped", config.patience());
+                late.first().map(|node| boot::not_ready(run.world, *node, &when))
             }
-            Phase::Draining | Phase::Concluding => stuck(run, config),
+            Phase::Draining | Phase::Concluding => {
+                retire_worker(run, config);
+                stuck(run, config)
+            }
             Phase::Checking => unfinished_check(run, config),
             Phase::Settling | Phase::Done => None,
         };
@@ -123,7 +136,10 @@ impl Phases {
 
     fn next_phase(&mut self, run: &mut Run<'_>, cluster: &Cluster) {
         let (config, now) = (&*cluster.config, run.world.now());
-        let has_finals = config.load.has_requests && run.scenario.workload.is_some();
+        let has_finals =
+            config.load.has_requests && run.scenario.workload.is_some() || config.load.has_jobs();
+        let has_checks = config.machines.iter().any(|it| it.check.is_some());
+        let retired = run.world.observer().0.record.trail.retired;
         let reads_back = has_finals && cluster.workload.reads_back();
         match self.phase {
             Phase::Starting | Phase::Faults => self.wait(Phase::Recovering, now, config),
@@ -141,9 +157,16 @@ impl Phases {
                 let others = config.load.servers.len().saturating_sub(1) as u64;
                 if reads_back {
                     self.deadline = self.deadline.plus(config.load.give_up.times(others));
+                } else if config.load.has_jobs() {
+                    // The client has deadlines of its own.
+                    self.deadline = Time::MAX;
                 }
             }
-            Phase::Settling | Phase::Concluding => {
+            Phase::Concluding if has_checks && !retired.is_empty() => {
+                retired.iter().for_each(|node| _ = run.world.intervene(node, Intervention::Start));
+                self.wait(Phase::Rejoining, now, config);
+            }
+            Phase::Settling | Phase::Concluding | Phase::Rejoining => {
                 if reads_back && has_silent_kind(run, config) {
                     run.waive(
                         "a kind of machine that has answered no request: is `servers` right?",
@@ -158,10 +181,10 @@ impl Phases {
 
     /// Begins a phase that must end within the time for a recovery. The nodes first take the orders
     /// that they have just got.
-    const fn wait(&mut self, phase: Phase, now: Time, config: &Config) {
+    fn wait(&mut self, phase: Phase, now: Time, config: &Config) {
         self.phase = phase;
         self.due = Some(now);
-        self.deadline = now.plus(config.recovery);
+        self.deadline = now.plus(config.patience());
         self.interval = config.timeout.percent(1);
     }
 
@@ -172,8 +195,10 @@ impl Phases {
             self.judge_early(run, cluster)?;
         }
         // Without clients, only time makes the programs work.
-        let has_work =
-            run.clients().next().is_none() || is_recovering(run, config) || awaits_fault(run);
+        let has_work = run.clients().next().is_none()
+            || is_recovering(run, config)
+            || awaits_fault(run)
+            || config.is_application && is_operating(run, config);
         if run.has_faults_left() || has_work && now < Time::ZERO.plus(run.scenario.duration) {
             boot::start_machines(run.world, config, Goal::Running);
             run.assign();
@@ -183,6 +208,7 @@ impl Phases {
         }
         run.refuse_unfired()?;
         run.stop_faults(NodeSet::first(run.world.setup().nodes));
+        run.world.observer_mut().0.record.trail.faults_end(now, None);
         place_clients(run, config);
         let mut faults = run.scenario.steps.iter().filter_map(|step| step.action.fault());
         if faults.any(|fault| matches!(fault, Fault::Stall { .. }))
@@ -280,6 +306,31 @@ fn awaits_fault(run: &Run<'_>) -> bool {
     })
 }
 
+/// Whether a fault still lasts, or the work of the last request may still meet one.
+fn is_operating(run: &Run<'_>, config: &Config) -> bool {
+    let last = run.world.observer().0.record.seen.last().map_or(Time::ZERO, |seen| seen.at);
+    run.awaits_end_of_fault() || run.world.now().since(last) < config.timeout.times(3)
+}
+
+/// Stops the worker that has done the last probe, so that another one must do the next.
+fn retire_worker(run: &mut Run<'_>, config: &Config) {
+    let monitor = &mut run.world.observer_mut().0;
+    let Some(job) = monitor.record.served.take() else { return };
+    let trail = &mut monitor.record.trail;
+    let left = config.workers().difference(trail.retired);
+    let taker = trail.taker(job, left);
+    let Some(node) = taker.or_else(|| left.iter().next()) else { return };
+    trail.retired.insert(node);
+    let name = config.name(node.number());
+    run.notify(Notice::PhaseBegins(&format!(
+        "{name} is stopped, so that another worker is tested"
+    )));
+    run.world.intervene(node, Intervention::Kill);
+    if taker.is_none() {
+        run.waive("that each worker takes a job: no packet or log line shows which one has");
+    }
+}
+
 /// Whether a server is off, or not ready yet. Faults may wait for its recovery.
 fn is_recovering(run: &Run<'_>, config: &Config) -> bool {
     NodeIndex::first(config.names.servers).any(|node| {
@@ -301,7 +352,7 @@ fn stuck(run: &Run<'_>, config: &Config) -> Option<Finding> {
     if run.clients_are_done() {
         return None;
     }
-    let mut message = format!("Clients are not done after {} without faults.\n", config.recovery);
+    let mut message = format!("Clients are not done after {} without faults.\n", config.patience());
     for problem in running(run).filter_map(|node| node.agent.as_ref()?.problem()) {
         message += &format!("\n    {problem}");
     }
@@ -319,7 +370,7 @@ fn stuck(run: &Run<'_>, config: &Config) -> Option<Finding> {
 fn unfinished_check(run: &Run<'_>, config: &Config) -> Option<Finding> {
     let mut supervisors = running(run).map(Node::supervisor);
     let (place, account) = supervisors.find(|it| it.job(Purpose::Check).is_some())?.account();
-    let message = format!("A check does not end within {}.{account}", config.recovery);
+    let message = format!("A check does not end within {}.{account}", config.patience());
     let kind = FindingKind::NoProgress;
     Some(Finding { kind, property: "check", place, message, at: run.world.now() })
 }

@@ -42,14 +42,16 @@ const EXEC_INTERVAL: Span = Span::from_ms(1);
 /// Pausing it and forking it do not change the run.
 #[derive(Debug)]
 pub struct Simulation {
-    cluster: Arc<Cluster>,
+    pub(super) cluster: Arc<Cluster>,
     scenario: Rc<Scenario>,
-    world: Watched<Programs>,
+    pub(super) world: Watched<Programs>,
     /// `None` only while a driver has it.
     progress: Option<Progress<Operation>>,
     phases: Phases,
     /// How the phases have ended, if they have.
-    ended: Option<Result<(), Ended>>,
+    pub(super) ended: Option<Result<(), Ended>>,
+    /// When the checks that hold always run next.
+    check_due: Option<Time>,
     /// The verdict of a boot that has failed.
     failure: Option<Verdict>,
 }
@@ -129,15 +131,18 @@ impl Simulation {
         run::prepare(scenario, &mut world, controls);
         let mut driver = Driver::new(scenario, cluster, &mut world, u32::MAX, controls.until);
         let phases = Phases::begin(&mut driver, &cluster.config);
-        Self {
+        let mut run = Self {
             cluster: Arc::clone(cluster),
             scenario: Rc::new(scenario.clone()),
             progress: Some(driver.progress),
             world,
             phases,
             ended: failure.as_ref().map(|_| Err(Ended::Violation)),
+            check_due: None,
             failure,
-        }
+        };
+        run.check_due = run.next_check();
+        run
     }
 
     /// The simulated time since the end of the boot.
@@ -154,15 +159,27 @@ impl Simulation {
 
     /// Runs until `time`, unless the run ends before that.
     pub fn run_until(&mut self, time: Time) {
-        if self.has_ended() {
-            return;
+        self.world.observer_mut().0.restart_run_limit();
+        while !self.has_ended() {
+            let (mut phases, due) = (self.phases, self.check_due.filter(|due| *due <= time));
+            self.ended = match self.drive(|run| phases.run_until(run, due.unwrap_or(time))) {
+                Ok(is_done) => is_done.then_some(Ok(())),
+                Err(ended) => Some(Err(ended)),
+            };
+            let was_retiring = std::mem::replace(&mut self.phases, phases).is_retiring;
+            match self.ended {
+                None if phases.is_retiring != was_retiring => {
+                    self.check_due = None;
+                    self.check(true);
+                }
+                None if due.is_some() => {
+                    self.check_due = self.next_check();
+                    self.check(false);
+                }
+                Some(Ok(())) if !was_retiring => self.check(true),
+                None | Some(_) => return,
+            }
         }
-        let mut phases = self.phases;
-        self.ended = match self.drive(|run| phases.run_until(run, time)) {
-            Ok(is_done) => is_done.then_some(Ok(())),
-            Err(ended) => Some(Err(ended)),
-        };
-        self.phases = phases;
     }
 
     /// A copy that runs independently. Left alone, both end with the same trace hash.
@@ -185,6 +202,7 @@ impl Simulation {
             progress: self.progress.clone(),
             phases: self.phases,
             ended: self.ended.clone(),
+            check_due: self.check_due,
             failure: self.failure.clone(),
         }
     }
@@ -234,34 +252,44 @@ impl Simulation {
             return Err(SimulationError::Off(machine.to_owned()));
         }
         self.run_until(self.now());
-        self.world.observer_mut().0.is_executing = true;
-        let result = self.execute(node, command);
-        self.world.observer_mut().0.is_executing = false;
-        match result {
-            Some(execution) if execution.exit.is_some() => Ok(execution),
-            Some(execution) => Err(SimulationError::Unfinished(execution)),
-            None => Err(SimulationError::Off(machine.to_owned())),
-        }
-    }
-
-    fn execute(&mut self, node: NodeIndex, command: &str) -> Option<Execution> {
-        let (config, earlier) =
-            self.world.process(node).map(|it| (&it.supervisor().config, it.executions))?;
-        let program = config.run.first().or(config.workload.as_ref());
+        let config = &self.world.view().latest(node).supervisor().config;
+        let program =
+            config.run.iter().chain(&config.workload).chain(config.scripts.values()).next();
         let usual = program.map(|program| program.command.clone()).unwrap_or_default();
         let arguments = ["/bin/sh", "-c", command].map(str::to_owned).into();
         let command = Command { arguments, directory: "/data".to_owned(), ..usual };
-        self.world.command(node, Order::Exec(Arc::new(Program { name: "sh".to_owned(), command })));
+        self.world.observer_mut().0.is_executing = true;
+        let result = self.execute(node, Arc::new(Program { name: "sh".to_owned(), command }));
+        self.world.observer_mut().0.is_executing = false;
+        match result {
+            Ok(Some(execution)) if execution.exit.is_some() => Ok(execution),
+            Ok(Some(execution)) => Err(SimulationError::Unfinished(execution)),
+            Ok(None) => Err(SimulationError::Off(machine.to_owned())),
+            Err(ended) => {
+                self.ended.get_or_insert(Err(ended));
+                Err(SimulationError::Unfinished(self.world.view().latest(node).execution.clone()))
+            }
+        }
+    }
+
+    /// Runs a program until it ends, or for the time of a recovery. `None` if the machine is off.
+    pub(super) fn execute(
+        &mut self,
+        node: NodeIndex,
+        program: Arc<Program>,
+    ) -> Result<Option<Execution>, Ended> {
+        let Some(earlier) = self.world.process(node).map(|it| it.executions) else {
+            return Ok(None);
+        };
+        self.world.command(node, Order::Exec(program));
         let deadline = self.now().plus(self.cluster.config.recovery);
         loop {
             let next = self.now().plus(EXEC_INTERVAL);
-            let result = self.drive(|run| run.advance(next));
-            let process = self.world.process(node)?;
+            self.drive(|run| run.advance(next))?;
+            let Some(process) = self.world.process(node) else { return Ok(None) };
             let execution = Some(&process.execution).filter(|_| process.executions > earlier);
-            if result.is_err() || next >= deadline || execution.is_some_and(|it| it.exit.is_some())
-            {
-                self.ended = self.ended.take().or_else(|| result.err().map(Err));
-                return Some(execution.cloned().unwrap_or_default());
+            if next >= deadline || execution.is_some_and(|it| it.exit.is_some()) {
+                return Ok(Some(execution.cloned().unwrap_or_default()));
             }
         }
     }
@@ -306,8 +334,7 @@ impl Simulation {
         (outcome, watch)
     }
 
-    fn drive<T>(&mut self, action: impl FnOnce(&mut Driver<'_, Programs>) -> T) -> T {
-        self.world.observer_mut().0.restart_run_limit();
+    pub(super) fn drive<T>(&mut self, action: impl FnOnce(&mut Driver<'_, Programs>) -> T) -> T {
         let progress = self.progress.take().expect("no driver has it");
         let mut run = Driver::resume(&self.scenario, &self.cluster, &mut self.world, progress);
         let result = action(&mut run);
@@ -352,13 +379,16 @@ fn judge(
     }
     // A wrong answer comes before whatever has ended the run.
     let (mut findings, mut unknown) = (Vec::new(), None);
-    for verdict in monitor.cluster.judge(&monitor.history(), true, steps) {
+    let history = monitor.history();
+    for verdict in monitor.cluster.judge(&history, true, steps) {
         match verdict {
             HistoryVerdict::NotLinearizable(_, finding) => findings.push(*finding),
             HistoryVerdict::Unknown(reason) => unknown = Some(reason),
             HistoryVerdict::Linearizable(_) | HistoryVerdict::Holds => {}
         }
     }
+    let oracles = monitor.cluster.oracles.iter();
+    findings.extend(oracles.flat_map(|oracle| oracle.conclude(&history, &monitor.record.trail)));
     findings.extend(monitor.record.findings.iter().cloned());
     match ended {
         None => findings.extend(run.unmet_end_state()),

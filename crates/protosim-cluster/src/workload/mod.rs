@@ -3,6 +3,7 @@
 mod client;
 mod commands;
 mod durability;
+mod jobs;
 mod mix;
 mod model;
 pub(crate) mod models;
@@ -12,6 +13,7 @@ mod source;
 
 pub use self::commands::Commands;
 pub(crate) use self::durability::Durability;
+pub use self::jobs::{Delivery, Jobs};
 pub use self::mix::Mix;
 pub use self::model::{Model, Turn};
 pub(crate) use self::models::register::check as check_registers;

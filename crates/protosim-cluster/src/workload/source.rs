@@ -32,7 +32,7 @@ pub trait Workload: Debug + Send + Sync {
     ///
     /// The reason why no client can send it.
     fn parse(&self, text: &str) -> Result<Operation, String> {
-        Err("only a `driver` or a `client` has requests".to_owned())
+        Err("only a `driver`, a `client` or `submit` has requests".to_owned())
     }
 
     /// Whether the final requests read from each server.

@@ -87,6 +87,30 @@ pub enum Intervention {
         /// Decides which sector it is, and what it holds afterwards.
         seed: u32,
     },
+    /// It loses its connections, and takes no new ones until [`Self::EndOutage`].
+    Outage {
+        /// Whether it sends no resets.
+        silent: bool,
+    },
+    /// Takes back one outage.
+    EndOutage,
+}
+
+impl Intervention {
+    /// What takes it back, unless it is instant.
+    #[must_use]
+    pub const fn end(self) -> Option<Self> {
+        match self {
+            Self::Kill | Self::Terminate | Self::Upgrade => Some(Self::Start),
+            Self::Outage { .. } => Some(Self::EndOutage),
+            Self::Start
+            | Self::Stall { .. }
+            | Self::Disk { .. }
+            | Self::FailFlush
+            | Self::Decay { .. }
+            | Self::EndOutage => None,
+        }
+    }
 }
 
 /// The process of a node.

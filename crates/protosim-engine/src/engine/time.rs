@@ -169,9 +169,12 @@ impl Span {
 
 const UNITS: [(u64, &str); 4] = [(1_000_000_000, "s"), (1_000_000, "ms"), (1_000, "us"), (1, "ns")];
 
+/// These are read, but never written.
+const LONG_UNITS: [(u64, &str); 2] = [(3_600_000_000_000, "h"), (60_000_000_000, "m")];
+
 /// Invalid text for a [`Span`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("invalid duration `{0}`: use a number and a unit, such as 250ms or 1.25s")]
+#[error("invalid duration `{0}`: use a number and a unit, such as 250ms, 1.25s or 15m")]
 pub struct SpanError(String);
 
 impl FromStr for Span {
@@ -181,7 +184,8 @@ impl FromStr for Span {
         let error = || SpanError(text.to_owned());
         let end = text.bytes().take_while(|byte| byte.is_ascii_digit() || *byte == b'.').count();
         let (number, name) = text.split_at(end);
-        let (unit, _) = UNITS.into_iter().find(|(_, unit)| *unit == name).ok_or_else(error)?;
+        let mut units = LONG_UNITS.into_iter().chain(UNITS);
+        let (unit, _) = units.find(|(_, unit)| *unit == name).ok_or_else(error)?;
         let units = |digits: &str| digits.parse::<u64>().ok()?.checked_mul(unit);
         let Some((whole, fraction)) = number.split_once('.') else {
             return units(number).map(Self).ok_or_else(error);
@@ -234,9 +238,9 @@ impl JsonSchema for Span {
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
         json_schema!({
-            "description": "A length of time: a number and a unit, such as 250ms or 1.25s.",
+            "description": "A length of time: a number and a unit, such as 250ms, 1.25s or 15m.",
             "type": "string",
-            "pattern": "^[0-9]+([.][0-9]+)?(ns|us|ms|s)$",
+            "pattern": "^[0-9]+([.][0-9]+)?(ns|us|ms|s|m|h)$",
         })
     }
 }
@@ -282,6 +286,8 @@ mod tests {
         assert_eq!(Span::from_ms(250).to_string(), "250ms");
         assert_eq!(Span::from_us(1_500).to_string(), "1500us");
         assert_eq!("1.002500s".parse(), Ok(Span::from_us(1_002_500)));
+        assert_eq!("1.5h".parse::<Span>(), "90m".parse());
+        assert_eq!("15m".parse(), Ok(Span::from_secs(900)));
         assert_eq!("0.5us".parse(), Ok(Span::from_ns(500)));
     }
 
@@ -298,7 +304,7 @@ mod tests {
             "-1s",
             "1 s",
             "18446744073709551615s",
-            "3m",
+            "3d",
         ] {
             assert!(text.parse::<Span>().is_err(), "{text}");
         }

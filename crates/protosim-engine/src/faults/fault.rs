@@ -272,6 +272,15 @@ pub enum Fault {
         #[serde(default)]
         seed: u32,
     },
+    /// A machine loses its connections, and takes no new ones until the step ends. Its programs
+    /// keep running, so it keeps its data.
+    Outage {
+        /// The machine.
+        node: Selector,
+        /// Whether it sends no resets, as in a failover. Its peers then keep half-open connections.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        silent: bool,
+    },
 }
 
 /// The selectors of a fault, shared or mutable, as the fault is borrowed.
@@ -308,6 +317,7 @@ macro_rules! selectors {
             | Fault::Upgrade { node }
             | Fault::Stall { node, .. }
             | Fault::Decay { node, .. }
+            | Fault::Outage { node, .. }
             | Fault::RestoreDisk { node } => vec![node],
             Fault::Partition { sides } => sides.$iter().flatten().collect(),
             Fault::Cut { from, to }
@@ -321,7 +331,7 @@ macro_rules! selectors {
 
 impl Fault {
     /// The names of all faults, in the order of [`Self::index`].
-    pub const NAMES: [&'static str; 38] = [
+    pub const NAMES: [&'static str; 39] = [
         "crash",
         "restart",
         "power-loss",
@@ -360,6 +370,7 @@ impl Fault {
         "upgrade",
         "stall",
         "decay",
+        "outage",
     ];
 
     /// The index of the kind of fault in [`Self::NAMES`].
@@ -404,6 +415,7 @@ impl Fault {
             Self::Upgrade { .. } => 35,
             Self::Stall { .. } => 36,
             Self::Decay { .. } => 37,
+            Self::Outage { .. } => 38,
         }
     }
 
@@ -454,6 +466,7 @@ impl Fault {
             | Self::Upgrade { .. }
             | Self::Stall { .. }
             | Self::Decay { .. }
+            | Self::Outage { .. }
             | Self::Rot { .. }
             | Self::LoseWrite { .. }
             | Self::MisdirectWrite { .. }
@@ -479,6 +492,7 @@ impl Fault {
                 | Self::Upgrade { .. }
                 | Self::Stall { .. }
                 | Self::Decay { .. }
+                | Self::Outage { .. }
         )
     }
 
@@ -520,6 +534,7 @@ impl Fault {
             | Self::Upgrade { .. }
             | Self::Stall { .. }
             | Self::Decay { .. }
+            | Self::Outage { .. }
             | Self::FailFlush { .. }
             | Self::WriteError { .. }
             | Self::ReadError { .. }

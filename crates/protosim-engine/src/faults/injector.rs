@@ -58,8 +58,8 @@ enum Undo {
     Down(NodeSet),
     /// The nodes were told that they will restart, which takes some time.
     Drained(NodeSet, Span),
-    /// The programs of the machines stay stopped.
-    Stopped(NodeSet),
+    /// The machines wait for this intervention, which takes back an earlier one.
+    Intervened(NodeSet, Intervention),
     Network(NetworkFaultId),
     SlowDisk(NodeSet, Option<Zone>, u64),
     SlowProcess(NodeSet, Span),
@@ -80,7 +80,7 @@ impl Undo {
             | Self::DiskFailureMode(..) => true,
             Self::Down(_)
             | Self::Drained(..)
-            | Self::Stopped(_)
+            | Self::Intervened(..)
             | Self::Network(_)
             | Self::Paused(_) => false,
         }
@@ -202,9 +202,12 @@ impl<P: Process, O: Observer<P>, R: Resolver<P, O>> Injection<'_, P, O, R> {
         let nodes = self.select(node)?;
         let nodes: NodeSet =
             nodes.iter().filter(|node| self.world.intervene(*node, what)).collect();
-        let is_instant = matches!(what, Intervention::Stall { .. } | Intervention::Decay { .. });
-        let undo = (!is_instant).then_some(Undo::Stopped(nodes));
+        let undo = what.end().map(|end| Undo::Intervened(nodes, end));
         if nodes.is_empty() { Err(Skipped::NoEffect) } else { Ok((undo, nodes)) }
+    }
+
+    fn outage(&mut self, node: &Selector, silent: bool) -> Result<Done, Skipped> {
+        self.intervene(node, Intervention::Outage { silent })
     }
 
     /// Applies a fault to one zone of each selected disk.
@@ -290,6 +293,7 @@ impl<P: Process, O: Observer<P>, R: Resolver<P, O>> Injection<'_, P, O, R> {
             | Fault::Upgrade { .. }
             | Fault::Stall { .. }
             | Fault::Decay { .. }
+            | Fault::Outage { .. }
             | Fault::Sleep { .. } => unreachable!("faults of disks alone come here"),
         }
     }
@@ -418,6 +422,7 @@ impl Injector {
             Fault::Decay { node, seed } => {
                 injection.intervene(node, Intervention::Decay { seed: *seed })?
             }
+            &Fault::Outage { ref node, silent } => injection.outage(node, silent)?,
             Fault::Rot { .. }
             | Fault::LoseWrite { .. }
             | Fault::MisdirectWrite { .. }
@@ -493,7 +498,7 @@ impl Injector {
                     self.boot(nodes, down, world);
                 }
             }
-            Undo::Stopped(nodes) => start_programs(nodes, world),
+            Undo::Intervened(nodes, end) => intervene(nodes, end, world),
             Undo::Network(id) => {
                 world.lift(id);
             }
@@ -560,7 +565,7 @@ impl Injector {
                     | Undo::DiskFailureMode(..)
                     | Undo::Down(_)
                     | Undo::Drained(..)
-                    | Undo::Stopped(_)
+                    | Undo::Intervened(..)
                     | Undo::Network(_)
                     | Undo::Paused(_) => {}
                 }
@@ -590,8 +595,8 @@ impl Injector {
                     }
                     nodes
                 }
-                Undo::Stopped(nodes) => {
-                    start_programs(nodes.intersection(healed), world);
+                Undo::Intervened(nodes, end) => {
+                    intervene(nodes.intersection(healed), *end, world);
                     nodes
                 }
                 Undo::Down(nodes)
@@ -642,9 +647,13 @@ fn power_loss<P: Process, O: Observer<P>>(
     if crashed.is_empty() { Err(Skipped::NoEffect) } else { Ok((Some(Undo::Down(nodes)), crashed)) }
 }
 
-fn start_programs<P: Process, O: Observer<P>>(nodes: NodeSet, world: &mut World<P, O>) {
+fn intervene<P: Process, O: Observer<P>>(
+    nodes: NodeSet,
+    what: Intervention,
+    world: &mut World<P, O>,
+) {
     for node in nodes.iter() {
-        world.intervene(node, Intervention::Start);
+        world.intervene(node, what);
     }
 }
 

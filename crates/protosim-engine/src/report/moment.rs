@@ -47,6 +47,7 @@ impl Effect {
             | Fault::Kill { .. }
             | Fault::Terminate { .. }
             | Fault::Upgrade { .. }
+            | Fault::Outage { .. }
             | Fault::Pause { .. }
             | Fault::Sleep { .. }
             | Fault::SlowProcess { .. }

@@ -1,8 +1,8 @@
 //! The parts of a system that the driver of a run needs.
 
 use super::{Coverage, Finding, Watch};
-use crate::engine::{NodeIndex, Observer, Time, World};
-use crate::faults::{Fault, Resolver, TriggerContext};
+use crate::engine::{NodeIndex, NodeSet, Observer, Time, World};
+use crate::faults::{Fault, FaultId, Resolver, TriggerContext};
 use crate::names::NodeNames;
 use crate::sut::SystemUnderTest;
 
@@ -49,9 +49,14 @@ pub trait Monitor<G: SystemUnderTest>: Observer<G::Node> {
     /// The counts of the run so far.
     fn totals(&self) -> Totals;
 
-    /// Called when `fault` is injected.
-    fn fault_begins(&mut self, now: Time, fault: &Fault) {
-        let _ = (now, fault);
+    /// Called when `fault` strikes these nodes. It has an `id` unless it is instant.
+    fn fault_begins(&mut self, now: Time, fault: &Fault, nodes: NodeSet, id: Option<FaultId>) {
+        let _ = (now, fault, nodes, id);
+    }
+
+    /// Called when the step of a fault ends.
+    fn fault_ends(&mut self, now: Time, id: FaultId) {
+        let _ = (now, id);
     }
 }
 

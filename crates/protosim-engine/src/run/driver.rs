@@ -183,6 +183,13 @@ impl<'a, G: Driven> Driver<'a, G> {
             && !(self.clients_are_done() && self.steps_are_done())
     }
 
+    /// Whether a fault has begun that will end after some time.
+    #[must_use]
+    pub fn awaits_end_of_fault(&self) -> bool {
+        let mut steps = self.scenario.steps.iter().zip(&self.progress.active);
+        steps.any(|(step, active)| active.is_some() && step.lasts.span().is_some())
+    }
+
     /// Runs the fault phase until the driver has to check it again.
     ///
     /// # Errors
@@ -394,13 +401,15 @@ impl<'a, G: Driven> Driver<'a, G> {
         }
         self.notify(Notice::FaultBegins(fault, nodes));
         let now = self.world.now();
-        self.world.observer_mut().0.fault_begins(now, fault);
+        self.world.observer_mut().0.fault_begins(now, fault, nodes, id);
         Ok(id)
     }
 
     fn end_step(&mut self, step: usize) {
         let Some(id) = self.progress.active[step].take() else { return };
         self.progress.injector.end(self.world, id);
+        let now = self.world.now();
+        self.world.observer_mut().0.fault_ends(now, id);
         self.notify(Notice::StepEnds(step));
         if let Action::Fault(fault) = &self.scenario.steps[step].action {
             self.notify(Notice::FaultEnds(fault));

@@ -157,6 +157,15 @@ impl Packet {
         Some(Self { from: self.to, to: self.from, ports, body })
     }
 
+    /// The answer of a machine that has no socket for this segment, if TCP has one.
+    #[must_use]
+    pub fn refusal(&self) -> Option<Self> {
+        let Body::Segment(segment) = &self.body else { return None };
+        let (ports, body) = ((self.ports.1, self.ports.0), Body::Segment(segment.reset()));
+        let reset = Self { from: self.to, to: self.from, ports, body };
+        (segment.control != Control::Reset).then_some(reset)
+    }
+
     /// The same bytes of a stream in two segments, as a proxy or a smaller MTU would deliver them.
     /// `draw` decides where the first one ends. `None` if there is nothing to split.
     #[must_use]

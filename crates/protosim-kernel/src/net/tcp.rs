@@ -215,6 +215,16 @@ fn drive(kernel: &mut Kernel, key: Key, change: impl FnOnce(&mut Connection, &mu
     ip::deliver_looped(kernel);
 }
 
+/// Ends all connections to other machines, as if something in between had reset both of their ends.
+pub(crate) fn reset_connections(kernel: &mut Kernel) {
+    let all = kernel.net.tcp.connections.iter();
+    let remote = all.filter(|((_, peer), _)| !ip::is_own(&kernel.config, peer.ip()));
+    let keys: Vec<_> = remote.map(|(_, key)| *key).collect();
+    for key in keys {
+        drive(kernel, key, |connection, common| connection.abort(common, Errno::ECONNRESET));
+    }
+}
+
 /// Lets the connection of a socket act on changed options.
 pub(super) fn refresh(kernel: &mut Kernel, key: Key) {
     drive(kernel, key, |_, _| {});

@@ -14,13 +14,13 @@ fn mistakes_in_the_file_have_a_place_and_a_remedy() {
             "run = 'sh'\nreday = {}",
             "3:1: unknown key `reday`\n\n    reday = {}\n    ^^^^^\nhint: did you mean `ready`?",
         ),
-        ("count = 2", "missing key `run`"),
+        ("count = 2", "1:11: this machine runs nothing"),
         ("run = 'no-such-program'", "2:7: cannot find `no-such-program`"),
         ("run = './arm'", "arm is built for ARM"),
         ("run = 'sh {nmae}'", "2:7: unknown placeholder `{nmae}`"),
         ("run = 'sh'\ncount = 33", "3:9: expected 1 to 32"),
         ("run = 'sh'\nleader = '('", "3:10: invalid regular expression"),
-        ("run = 'sh'\nafter = ['db']", "3:10: a machine can only wait for those above it"),
+        ("run = 'sh'\nafter = ['db']", "3:10: this machine would never start"),
         ("run = 'sh'\nfaults = ['kil']", "did you mean `kill`?"),
         ("run = 'sh'\n[workload]\nclient = 'sh'", "a client needs a `model`"),
         ("run = 'sh'\n[workload]\ndriver = 'mysql'", "4:10: unknown driver"),
@@ -122,10 +122,11 @@ fn machines_see_the_interpreter_of_a_script() {
 }
 
 #[test]
-fn directory_from_the_path_of_the_host_shadows_no_program_of_the_system() {
+fn late_directory_of_the_path_of_the_host_shadows_no_program_of_the_system() {
     let file = r#"machines.db.run = "own-shell -c 'own-shell -c : && exec sleep 1000'""#;
     let project = Project::new("shadow", file);
     std::os::unix::fs::symlink("/bin/sh", project.0.join("own-shell")).unwrap();
     std::os::unix::fs::symlink("/bin/false", project.0.join("sleep")).unwrap();
-    project.run_with(&[("PATH", &project.0)], "run --seed 0 --profile calm").has(0, &[]);
+    let path = format!("/usr/bin:/bin:{}", project.0.display());
+    project.run_with(&[("PATH", path.as_ref())], "run --seed 0 --profile calm").has(0, &[]);
 }

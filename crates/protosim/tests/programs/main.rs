@@ -4,6 +4,7 @@
 #![expect(clippy::unwrap_used, reason = "a helper that fails should fail its test")]
 
 mod file;
+mod jobs;
 mod maelstrom;
 mod properties;
 mod questions;

@@ -1,0 +1,46 @@
+//! What the network does with the packets of a machine that has an outage.
+
+use protosim_engine::engine::Span;
+use protosim_kernel::Packet;
+
+/// Resets are limited, as those of a firewall often are: to this many at once, and one more in each
+/// interval. A client that connects again without a pause would otherwise stop the simulated time.
+const BURST: u64 = 50;
+const INTERVAL: Span = Span::from_ms(200);
+
+/// The active outages of a machine.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Outages {
+    /// For each one, whether it is silent.
+    silent: Vec<bool>,
+    /// The machine's clock when all resets so far are paid for.
+    paid: u64,
+}
+
+impl Outages {
+    pub(super) fn begin(&mut self, is_silent: bool) {
+        self.silent.push(is_silent);
+    }
+
+    pub(super) fn end(&mut self) {
+        self.silent.pop();
+    }
+
+    pub(super) const fn is_on(&self) -> bool {
+        !self.silent.is_empty()
+    }
+
+    /// The answer to a packet that does not reach the machine.
+    pub(super) fn refuse(&mut self, packet: &Packet, now: u64) -> Option<Packet> {
+        let is_allowed = self.paid < now + INTERVAL.times(BURST).as_ns();
+        let reset = packet.refusal().filter(|_| is_allowed)?;
+        self.paid = self.paid.max(now) + INTERVAL.as_ns();
+        Some(reset)
+    }
+
+    /// Whether a packet of the machine is lost.
+    pub(super) fn swallow(&self, packet: &Packet) -> bool {
+        let is_reset = Packet::KINDS[usize::from(packet.kind())] == "Reset";
+        self.silent.iter().any(|is_silent| *is_silent || !is_reset)
+    }
+}

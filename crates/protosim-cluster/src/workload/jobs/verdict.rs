@@ -1,0 +1,95 @@
+//! Judges the jobs of a run, and tells the story of one that has gone wrong.
+
+use protosim_engine::engine::{NodeSet, Time};
+use protosim_engine::format;
+use protosim_engine::run::{Finding, FindingKind};
+
+use super::ledger::{Ledger, Problem, STATE, about};
+use super::promise::Jobs;
+use crate::history::{History, JobId, Trail, output};
+use crate::oracle::Oracle;
+
+/// The most IDs that a message lists.
+const LISTED: usize = 6;
+
+impl Oracle for Jobs {
+    fn conclude(&self, history: &History, trail: &Trail) -> Vec<Finding> {
+        let ledger = Ledger::of(&history.entries);
+        let last = history.entries.last().map_or(0, |entry| entry.call);
+        let finding = |(problem, jobs): (Problem, Vec<JobId>)| {
+            let (kind, property, place, mut message) = self.describe(problem, jobs[0], trail);
+            if jobs.len() > 1 {
+                let others: Vec<_> = jobs[1..].iter().take(LISTED).map(JobId::to_string).collect();
+                let more = if jobs.len() > LISTED + 1 { " and more" } else { "" };
+                message += &format!(" The same goes for {}{more}.", others.join(", "));
+            }
+            if !ledger.has_results() {
+                message += "\n\n`done` lists no job at all. It must print the ID of each finished \
+                            job, as `submit` got it in `{id}`.";
+            }
+            message += &trail.story(jobs[0], &self.config);
+            message.extend(state(history, jobs[0]));
+            Finding { kind, property, place, message, at: Time::from_ns(last.unsigned_abs()) }
+        };
+        ledger.problems(self.delivery).into_iter().map(finding).collect()
+    }
+}
+
+impl Jobs {
+    /// The kind, the property, the place and the first sentence of a finding.
+    fn describe(
+        &self,
+        problem: Problem,
+        job: JobId,
+        trail: &Trail,
+    ) -> (FindingKind, &'static str, String, String) {
+        use FindingKind::{NoProgress, Safety};
+        let (config, within) = (&*self.config, self.config.load.within);
+        let is_done = matches!(problem, Problem::Duplicated | Problem::Misreported | Problem::Late);
+        let fault = trail.fault_of_job(job, is_done, config);
+        let undone =
+            format!("Job {job} was accepted, but is not done after {within} without faults");
+        match problem {
+            Problem::Lost => (Safety, "lost", fault, format!("{undone}, although later jobs are.")),
+            Problem::Duplicated => {
+                (Safety, "duplicated", fault, format!("Job {job} was done more than once."))
+            }
+            Problem::Misreported => (
+                Safety,
+                "misreported",
+                fault,
+                format!("Job {job} was done, but is listed as failed."),
+            ),
+            Problem::Late => {
+                let message = format!("{undone}. It is done only when a new job has come.");
+                (NoProgress, "stuck", format!("one job, {fault}"), message)
+            }
+            Problem::Untaken(0) => {
+                let all = Some(config.workers()).filter(|workers| !workers.is_empty());
+                let all = all.unwrap_or_else(|| NodeSet::first(config.names.servers));
+                let place = format!("all jobs, {}", trail.fault_of_workers(all, config));
+                (NoProgress, "stuck", place, format!("No new job is done any more. {undone}."))
+            }
+            Problem::Untaken(_) => {
+                let left = config.workers().difference(trail.retired);
+                let place = format!("a worker, {}", trail.fault_of_workers(left, config));
+                let [left, retired] =
+                    [left, trail.retired].map(|it| format::nodes(it, config.names));
+                let message = format!(
+                    "No new job is done by {left}. To show this, the test has stopped {retired} \
+                     after a new job there. {undone}."
+                );
+                (NoProgress, "stuck", place, message)
+            }
+        }
+    }
+}
+
+/// A paragraph with the output of the user's query about a job.
+fn state(history: &History, job: JobId) -> Option<String> {
+    let entry = history.entries.iter().find(|entry| entry.input == about(STATE, job))?;
+    let text =
+        output(entry).and_then(|it| it.value().as_str()).unwrap_or("(the command has failed)");
+    let text = if text.trim().is_empty() { "(no output)" } else { text };
+    Some(text.lines().fold("\n\nIts state\n".to_owned(), |all, line| all + "\n    " + line))
+}
