@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Searches for published bugs in released programs, and writes the table of docs/real-bugs.md.
 
-It needs Debian 12, micromamba, pip, and the Debian packages that it names if they are missing.
+It needs Debian 12, micromamba, pip, npm, and the Debian packages that it names if they are missing.
 Each test is a file of examples/. This script chooses versions and recognizes symptoms, and tells
 the search nothing about the bugs. The defaults take about two hours on one core. With 0 for
 --ranges, --shrink or --control, that column of the table stays as it is. With --newest, it sweeps
@@ -33,7 +33,10 @@ RANGE = 1_000_000
 
 DEBIAN = {"etcd-server": "3.4.23", "nats-server": "2.9.10", "libzookeeper-java": "3.8.0",
           "openjdk-17-jre-headless": "", "python3-kazoo": "", "python3-psycopg2": "",
-          "python3-redis": ""}
+          "python3-redis": "", "redis-server": ""}
+
+# Job libraries from PyPI, and the further packages that their reports name.
+PYTHON_QUEUES = {"apscheduler": [], "saq": [], "dramatiq": [], "rq": [], "celery": ["kombu==5.3.7"]}
 
 # `affected` and `control` are a package with a version, flags, or both. `symptom` matches the
 # property and the place of a failure. Its scenario must have one of the faults in `needs`, and
@@ -78,6 +81,20 @@ ROWS = {
     14: Row("ZooKeeper does not start: its first snapshot is never synced",
             "systems/zookeeper/single.toml", "libzookeeper-java=3.8.0",
             "libzookeeper-java=3.8.0 --set rehearsal=yes", "^no-crash.*No snapshot found"),
+    15: Row("APScheduler 1083: the scheduler stops", "queues/apscheduler.toml",
+            "apscheduler=3.11.0", None, "^stuck"),
+    16: Row("SAQ 162: no more jobs run", "queues/saq.toml", "saq=0.16.3", "saq=0.26.4", "^stuck"),
+    17: Row("Dramatiq 527: a delayed job never runs", "queues/dramatiq.toml", "dramatiq=1.14.0",
+            None, "^lost.*outage"),
+    18: Row("BullMQ 2466: a worker takes no more jobs", "queues/bullmq.toml", "bullmq=5.4.2",
+            "bullmq=6.9.0", "^stuck"),
+    19: Row("BullMQ 4585: a worker takes no more jobs", "queues/bullmq.toml", "bullmq=6.1.2",
+            "bullmq=6.9.0", "^stuck"),
+    20: Row("RQ 1553: a job is lost", "queues/rq.toml", "rq=1.12.0", None, "^lost"),
+    21: Row("RQ 2061: a healthy job is marked as failed", "queues/rq.toml", "rq=1.16.1", None,
+            "^misreported"),
+    22: Row("Celery 8091: a worker takes no more jobs", "queues/celery.toml", "celery=5.3.6", None,
+            "^stuck"),
 }
 
 # Each system has a package without a version, and tests with their flags. `unstable/` is Debian's.
@@ -132,6 +149,15 @@ def install(subject):
     if name == "pysyncobj":
         command = [sys.executable, "-m", "pip", "install", "-q", "--target", directory,
                    f"{name}=={version}"]
+        setting = f"packages={directory}"
+    elif name in PYTHON_QUEUES:
+        command = [sys.executable, "-m", "pip", "install", "-q", "--target",
+                   directory / "lib/python", f"{name}=={version}", "redis==5.0.8",
+                   *PYTHON_QUEUES[name]]
+        setting = f"packages={directory}"
+    elif name == "bullmq":
+        command = ["npm", "install", "--silent", "--prefix", directory, f"{name}@{version}",
+                   "ioredis"]
         setting = f"packages={directory}"
     else:
         command = ["micromamba", "create", "-qy", "-c", "conda-forge", "-p", directory, package]
@@ -324,7 +350,7 @@ parser.add_argument("--packages", type=Path, default=ROOT / "target/real-bugs/pa
 parser.add_argument("--out", type=lambda it: Path(it).resolve(), default=ROOT / "target/real-bugs")
 options = parser.parse_args()
 if not options.protosim or not set(options.rows) <= set(ROWS):
-    parser.error("it needs `protosim` on the PATH or in --protosim, and rows from 1 to 14")
+    parser.error("it needs `protosim` on the PATH or in --protosim, and rows of the table")
 for debian_package in DEBIAN:
     require_debian(debian_package)
 options.out.mkdir(parents=True, exist_ok=True)

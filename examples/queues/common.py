@@ -1,0 +1,44 @@
+"""What the tests of all Python libraries share: the job, and a web server that submits it."""
+
+import time
+from http.client import HTTPException
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from urllib.request import Request, urlopen
+
+
+def delay(job):
+    """How many seconds later the job is due."""
+    return [0, 0, 3][job % 3]
+
+
+def duration(job):
+    return [8, 0, 0.1, 1, 0.1][job % 5]
+
+
+def record(job):
+    request = Request("http://results/", str(job).encode(), {"Attempt": str(time.time_ns())})
+    while True:
+        try:
+            return urlopen(request, timeout=5).close()
+        except (OSError, HTTPException):
+            time.sleep(1)
+
+
+def work(job):
+    time.sleep(duration(job))
+    record(job)
+
+
+def serve(submit, failed=list):
+    """`POST /ID` submits a job, and `GET /` lists the failed ones."""
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_POST(self):
+            submit(int(self.path[1:]))
+            self.wfile.write(b"HTTP/1.0 204 Accepted\r\n\r\n")
+
+        def do_GET(self):
+            text = "".join(f"{job}\n" for job in failed())
+            self.wfile.write(f"HTTP/1.0 200 OK\r\n\r\n{text}".encode())
+
+    ThreadingHTTPServer(("", 8000), Handler).serve_forever()
