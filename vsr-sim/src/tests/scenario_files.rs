@@ -110,7 +110,7 @@ fn malformed_steps_are_refused() {
         "unknown kind `Log`",
     );
     refuse_step(
-        ", { \"at\": \"1s\", \"do\": { \"slow-process\": { \"node\": \"r0\", \"step\": ^"2d\" } } }",
+        ", { \"at\": \"1s\", \"do\": { \"slow-process\": { \"node\": \"r0\", \"step\": ^\"2d\" } } }",
         "invalid duration",
     );
     refuse_step(
