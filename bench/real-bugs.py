@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
 """Searches for published bugs in released programs, and writes the table of docs/real-bugs.md.
 
-It needs Debian 12, micromamba, pip, npm, and the Debian packages that it names if they are missing.
-Each test is a file of examples/. This script chooses versions and recognizes symptoms, and tells
-the search nothing about the bugs. The defaults take about two hours on one core. With 0 for
---ranges, --shrink or --control, that column of the table stays as it is. With --newest, it sweeps
-the newest releases instead, which takes two and a half hours.
+It needs Debian 12, micromamba, pip, npm, redis-server, and the Debian packages that it names if
+they are missing. Each test is a file of examples/. This script chooses versions and recognizes
+symptoms, and tells the search nothing about the bugs. The defaults take about two hours on one
+core. With 0 for --ranges, --shrink or --control, that column of the table stays as it is. With
+--newest, it sweeps the newest releases instead, which takes two and a half hours.
 """
 
 import argparse
@@ -33,7 +33,7 @@ RANGE = 1_000_000
 
 DEBIAN = {"etcd-server": "3.4.23", "nats-server": "2.9.10", "libzookeeper-java": "3.8.0",
           "openjdk-17-jre-headless": "", "python3-kazoo": "", "python3-psycopg2": "",
-          "python3-redis": "", "redis-server": ""}
+          "python3-redis": ""}
 
 # Job libraries from PyPI, and the further packages that their reports name.
 PYTHON_QUEUES = {"apscheduler": [], "saq": [], "dramatiq": [], "rq": [], "celery": ["kombu==5.3.7"]}
