@@ -32,17 +32,23 @@ PAGE = ROOT / "docs/real-bugs.md"
 RANGE = 1_000_000
 
 DEBIAN = {"etcd-server": "3.4.23", "nats-server": "2.9.10", "libzookeeper-java": "3.8.0",
-          "openjdk-17-jre-headless": "", "python3-kazoo": "", "python3-psycopg2": "",
+          "openjdk-17-jre-headless": "", "postgresql-15": "", "python3-kazoo": "", "python3-psycopg2": "",
           "python3-redis": ""}
 
 # Job libraries from PyPI, and the further packages that their reports name.
-PYTHON_QUEUES = {"apscheduler": [], "saq": [], "dramatiq": [], "rq": [], "celery": ["kombu==5.3.7"]}
+PYTHON_QUEUES = {"apscheduler": ["redis"], "saq": ["psycopg[binary,pool]"], "dramatiq": ["redis"],
+                 "rq": ["redis"], "celery": ["redis"]}
+
+# The dependencies at the time of the reports. The newest releases get the newest ones.
+PINNED = {"celery=5.3.6": ["kombu==5.3.7", "redis==5.0.8"], "bullmq=6.1.2": ["ioredis@5.11.1"],
+          "bullmq=6.9.0": ["ioredis@5.11.1"], "dramatiq=1.14.0": ["redis==5.0.8"],
+          "rq=1.12.0": ["redis==5.0.8"], "rq=1.16.1": ["redis==5.0.8"]}
 
 # `affected` and `control` are a package with a version, flags, or both. `symptom` matches the
 # property and the place of a failure. Its scenario must have one of the faults in `needs`, and
-# none of those in `unless`.
-Row = collections.namedtuple("Row", "bug test affected control symptom needs unless",
-                             defaults=[(), ()])
+# none of those in `unless`. Its report must match `says`.
+Row = collections.namedtuple("Row", "bug test affected control symptom needs unless says",
+                             defaults=[(), (), ""])
 HISTORY = "^linearizable"
 SQLITE = "^(strict serializable|forbidden-log|requests-answered|no-crash)"
 ROWS = {
@@ -91,8 +97,8 @@ ROWS = {
     19: Row("BullMQ 4585: a worker takes no more jobs", "queues/bullmq.toml", "bullmq=6.1.2",
             "bullmq=6.9.0", "^stuck"),
     20: Row("RQ 1553: a job is lost", "queues/rq.toml", "rq=1.12.0", None, "^lost"),
-    21: Row("RQ 2061: a healthy job is marked as failed", "queues/rq.toml", "rq=1.16.1", None,
-            "^misreported"),
+    21: Row("RQ 2061: a healthy job is marked as failed", "queues/rq.toml", "rq=1.16.1",
+            "rq=2.0.0", "^misreported", says="stuck in intermediate queue"),
     22: Row("Celery 8091: a worker takes no more jobs", "queues/celery.toml", "celery=5.3.6", None,
             "^stuck"),
 }
@@ -114,6 +120,8 @@ NEWEST = {
         "systems/nats/cluster.toml"]),
     "ZooKeeper": ("unstable/libzookeeper-java", [
         "systems/zookeeper/single.toml --set rehearsal=yes", "systems/zookeeper/protosim.toml"]),
+    **{name: (name.lower(), [f"queues/{name.lower()}.toml"])
+       for name in ("APScheduler", "BullMQ", "Celery", "Dramatiq", "RQ", "SAQ")},
 }
 MIRROR = "http://deb.debian.org/debian"
 
@@ -152,12 +160,12 @@ def install(subject):
         setting = f"packages={directory}"
     elif name in PYTHON_QUEUES:
         command = [sys.executable, "-m", "pip", "install", "-q", "--target",
-                   directory / "lib/python", f"{name}=={version}", "redis==5.0.8",
-                   *PYTHON_QUEUES[name]]
+                   directory / "lib/python", f"{name}=={version}", *PYTHON_QUEUES[name],
+                   *PINNED.get(package, [])]
         setting = f"packages={directory}"
     elif name == "bullmq":
         command = ["npm", "install", "--silent", "--prefix", directory, f"{name}@{version}",
-                   "ioredis"]
+                   *PINNED.get(package, ["ioredis"])]
         setting = f"packages={directory}"
     else:
         command = ["micromamba", "create", "-qy", "-c", "conda-forge", "-p", directory, package]
@@ -171,7 +179,9 @@ def newest(package):
     """Installs the newest version of a package. Returns it, and the flags that select it."""
     if package.startswith("unstable/"):
         return unpack_from_unstable(package.removeprefix("unstable/"))
-    if package == "pysyncobj":
+    if package == "bullmq":
+        version = subprocess.check_output(["npm", "view", package, "version"], text=True).strip()
+    elif package == "pysyncobj" or package in PYTHON_QUEUES:
         query = [sys.executable, "-m", "pip", "index", "versions", package]
         version = re.search(r"\((.*)\)", subprocess.check_output(query, text=True))[1]
     else:
@@ -227,9 +237,12 @@ def scenario(number, flags, seed):
 
 def has_cause(number, flags, seed):
     row = ROWS[number]
-    steps = json.loads(scenario(number, flags, seed).read_text()).get("steps", [])
+    path = scenario(number, flags, seed)
+    steps = json.loads(path.read_text()).get("steps", [])
     faults = {fault for step in steps for fault in step["do"]}
-    return (not row.needs or not faults.isdisjoint(row.needs)) and faults.isdisjoint(row.unless)
+    if row.needs and faults.isdisjoint(row.needs) or not faults.isdisjoint(row.unless):
+        return False
+    return not row.says or re.search(row.says, protosim([*flags, "replay", path]))
 
 
 def shrink(number, flags, seed):

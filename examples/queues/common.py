@@ -29,8 +29,8 @@ def work(job):
     record(job)
 
 
-def serve(submit, failed=list):
-    """`POST /ID` submits a job, and `GET /` lists the failed ones."""
+def serve(submit, failed=list, state=None):
+    """`POST /ID` submits a job, `GET /` lists the failed ones, and `GET /ID` describes one."""
 
     class Handler(BaseHTTPRequestHandler):
         def do_POST(self):
@@ -38,7 +38,8 @@ def serve(submit, failed=list):
             self.wfile.write(b"HTTP/1.0 204 Accepted\r\n\r\n")
 
         def do_GET(self):
-            text = "".join(f"{job}\n" for job in failed())
+            lines = state(self.path[1:]) if self.path[1:] else failed()
+            text = "".join(f"{line}\n" for line in lines)
             self.wfile.write(f"HTTP/1.0 200 OK\r\n\r\n{text}".encode())
 
     ThreadingHTTPServer(("", 8000), Handler).serve_forever()

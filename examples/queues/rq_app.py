@@ -10,19 +10,24 @@ queue = Queue(connection=redis, default_timeout=60)
 
 
 def submit(job):
+    options = {"job_id": str(job), "retry": Retry(3) if job % 2 else None}
     if delay := common.delay(job):
-        queue.enqueue_in(timedelta(seconds=delay), common.work, job, retry=Retry(3))
+        queue.enqueue_in(timedelta(seconds=delay), common.work, job, **options)
     else:
-        queue.enqueue(common.work, job, retry=Retry(3))
+        queue.enqueue(common.work, job, **options)
 
 
 def failed():
-    jobs = map(queue.fetch_job, queue.failed_job_registry.get_job_ids())
-    return [job.args[0] for job in jobs if job]
+    return queue.failed_job_registry.get_job_ids()
+
+
+def state(job):
+    found = queue.fetch_job(job)
+    return [found.get_status(), found.exc_info] if found else []
 
 
 def web():
-    common.serve(submit, failed)
+    common.serve(submit, failed, state)
 
 
 def worker():

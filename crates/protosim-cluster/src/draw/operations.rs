@@ -11,13 +11,14 @@ use crate::config::FaultKind;
 
 type Pattern = fn(&mut Plan<'_>);
 
-const PATTERNS: [(u32, Pattern); 8] = [
+const PATTERNS: [(u32, Pattern); 9] = [
     (6, |plan| plan.outage(false)),
     (3, |plan| plan.outage(true)),
     (4, |plan| plan.deploy()),
     (4, |plan| plan.death()),
     (3, |plan| plan.lost_answer()),
     (3, |plan| plan.long_pause()),
+    (3, |plan| plan.straggler()),
     (2, |plan| plan.broken_link()),
     (1, |plan| plan.slow_link()),
 ];
@@ -126,6 +127,25 @@ impl Plan<'_> {
             span,
             "a machine stands still",
         );
+    }
+
+    /// A machine stands still at its work while another one of its kind starts. A program often
+    /// begins by cleaning up after those that it believes to be dead.
+    fn straggler(&mut self) {
+        let Some(slow) = self.victim(FaultKind::Pause, false) else { return };
+        let machine = |node: &NodeIndex| &self.config.machines[node.index()];
+        let is_peer = |node: &NodeIndex| {
+            *node != slow
+                && machine(node).kind == machine(&slow).kind
+                && machine(node).faults.contains(&FaultKind::Terminate)
+        };
+        let Some(peer) = NodeIndex::first(self.names.servers).find(is_peer) else { return };
+        let span = Span::from_ms(self.stream.magnitude(2_000, 20_000));
+        let pause = Fault::Pause { node: self.names.name(slow) };
+        let step = self.at_work(slow, WorldEventName::Delivered, pause);
+        self.add(step, span, "a machine stands still");
+        let restart = Step::after(Span::ZERO, Fault::Terminate { node: self.names.name(peer) });
+        self.add(restart, Span::from_ms(10), "another one restarts meanwhile");
     }
 
     fn broken_link(&mut self) {
