@@ -1,7 +1,11 @@
+import contextlib
+import threading
+import time
 from datetime import timedelta
 
-from redis import Redis
+from redis import Redis, RedisError
 from rq import Queue, Retry, Worker
+from rq.registry import clean_registries
 
 import common
 
@@ -26,9 +30,20 @@ def state(job):
     return [found.get_status(), found.exc_info] if found else []
 
 
+def clean():
+    """Looks for the jobs of dead workers. By default, that can take 20 minutes."""
+    while True:
+        time.sleep(30)
+        with contextlib.suppress(RedisError):
+            clean_registries(queue)
+
+
 def web():
+    threading.Thread(target=clean, daemon=True).start()
     common.serve(submit, failed, state)
 
 
 def worker():
-    Worker([queue], connection=redis, default_worker_ttl=75).work(with_scheduler=True)
+    own = Worker([queue], connection=redis, default_worker_ttl=75)
+    own.maintenance_interval = 30
+    own.work(with_scheduler=True)
