@@ -26,6 +26,7 @@
 //!
 //! | module | purpose |
 //! |---|---|
+//! | `templates` | the commands of a store that is its own model |
 //! | [`config`] | the machines, their programs, and the timeouts of a test |
 //! | [`scenario`] | the section `cluster` of a scenario |
 //! | [`history`] | operations and answers, and the kinds of anomalies among them |
@@ -58,6 +59,7 @@ mod runner;
 pub mod scenario;
 mod simulation;
 mod system;
+mod templates;
 pub mod workload;
 
 pub use cluster::{Cluster, Mark};

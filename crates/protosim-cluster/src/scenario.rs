@@ -1,8 +1,9 @@
 //! The section `cluster` of a scenario.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use protosim_engine::engine::{NodeIndex, Span};
+use protosim_engine::engine::{NodeIndex, Span, Time};
 use protosim_engine::names::NodeNames;
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
@@ -11,6 +12,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::config::Config;
+use crate::templates::{self, Batch, Templates};
 
 /// The most bytes of a value.
 pub(crate) const SIZE_MAX: u32 = 1 << 20;
@@ -56,12 +58,20 @@ pub struct Section {
     /// Which unsynced changes survive a power loss.
     #[serde(skip_serializing_if = "Keeps::is_default")]
     pub(crate) keeps: Keeps,
+    /// The commands for a store with `templates`, in order.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) batches: Vec<Batch>,
+    /// When its `backup` begins. At the end of the run, that is restored.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) backup: Option<Time>,
     /// The loops that wait without a system call. The simulator finds them, and adds them here.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) spin_loops: Vec<SpinLoop>,
     /// The names and the timeout of the cluster, which no file can change.
     #[serde(skip)]
     pub(crate) fixed: (NodeNames, Span),
+    #[serde(skip)]
+    pub(crate) templates: Arc<Templates>,
 }
 
 /// What survives a power loss, apart from what was synced.
@@ -143,6 +153,7 @@ impl Section {
         }
         self.clients.get_or_insert(config.names.clients);
         self.fixed = (config.names, config.timeout);
+        config.store.iter().for_each(|store| self.templates = Arc::clone(&store.templates));
     }
 }
 
@@ -191,13 +202,24 @@ impl sut::Cluster for Section {
         };
         let settings = std::iter::once(Settings::new()).chain(self.settings.keys().map(reset));
         let mut all = vec![Self { size: 0, ..self.clone() }, Self { fresh: false, ..self.clone() }];
-        all.push(Self { split: false, ..self.clone() });
+        all.extend([Self { split: false, ..self.clone() }, Self { backup: None, ..self.clone() }]);
         all.extend(settings.map(|settings| Self { settings, ..self.clone() }));
         all.retain(|other| other != self);
         all
     }
 
+    fn with_fewer_commands(&self) -> Box<dyn Iterator<Item = Self> + '_> {
+        let rest = Self { batches: Vec::new(), ..self.clone() };
+        let lists = templates::fewer(&self.batches, &self.templates);
+        Box::new(lists.map(move |batches| Self { batches, ..rest.clone() }))
+    }
+
     fn validate(&self, validation: &mut Validation<'_>, path: &Path) {
+        for (position, batch) in self.batches.iter().enumerate() {
+            if let Some(rule) = batch.mistake() {
+                validation.refuse(&path.field("batches").item(position), rule);
+            }
+        }
         if self.size > SIZE_MAX {
             validation.refuse(&path.field("size"), format!("expected at most {SIZE_MAX}"));
         }

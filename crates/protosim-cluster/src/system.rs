@@ -131,6 +131,16 @@ impl SystemUnderTest for Programs {
                 "`requests` has no effect: only a `driver`, a `client` or `submit` has requests";
             validation.refuse(&whole.field("workload"), message);
         }
+        let section = whole.field("cluster");
+        if config.store.is_none() && !scenario.cluster.batches.is_empty() {
+            let message = "`batches` has no effect: the workload has no `templates`";
+            validation.refuse(&section.field("batches"), message);
+        }
+        if scenario.cluster.backup.is_some()
+            && config.servers().iter().all(|it| it.backup.is_none())
+        {
+            validation.refuse(&section.field("backup"), "no machine has a `backup`");
+        }
         // The shrinker would otherwise move the fault of another machine there.
         for (position, step) in scenario.steps.iter().enumerate() {
             let Some(fault) = step.action.fault() else { continue };
@@ -225,6 +235,7 @@ impl SystemUnderTest for Programs {
                 | Event::Renamed
                 | Event::Commanded
                 | Event::Job(_)
+                | Event::Responded(_)
         )
     }
 

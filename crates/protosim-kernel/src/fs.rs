@@ -52,6 +52,7 @@ pub use power::{Persistence, STRICT_ONLY};
 pub(crate) use status::{access, chmod, chown, stat, statfs, statx, umask, utimes, xattr};
 pub(crate) use sync::{
     deadline, expire, fdatasync, fsync, sync, sync_all, sync_file_range, sync_mapping, syncfs,
+    unsynced_since,
 };
 
 use tree::Ino;

@@ -50,6 +50,10 @@ pub struct MachineConfig {
     pub ready: Readiness,
     /// Must succeed at the end of a run.
     pub check: Option<Arc<Program>>,
+    /// Makes a backup while the programs run.
+    pub backup: Option<Arc<Program>>,
+    /// Replaces their data by that backup while they are stopped.
+    pub restore: Option<Arc<Program>>,
     /// The named checks that run on it.
     pub checks: Vec<Arc<Check>>,
     /// The command that is the workload of a client.

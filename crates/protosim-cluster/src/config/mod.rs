@@ -4,6 +4,7 @@ mod error;
 mod fault_kind;
 mod lookup;
 mod machine;
+mod store;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -20,6 +21,8 @@ pub(crate) use self::lookup::interpreter;
 pub use self::lookup::{Environment, Lookup};
 pub use self::machine::{Check, Holds, MachineConfig, Program, Readiness, address};
 pub(crate) use self::machine::{HISTORY_FILE, JOB_ID};
+pub use self::store::Store;
+pub(crate) use self::store::{Durability, SERVER, SHELL, Transport};
 
 /// The most machines of a cluster, including those of clients.
 pub const MACHINES_MAX: u8 = protosim_engine::names::MACHINE_COUNT_MAX;
@@ -41,6 +44,8 @@ pub struct Config {
     pub names: NodeNames,
     /// The amount and the timing of the clients' work.
     pub load: Load,
+    /// The commands and the dump of a store that is its own model.
+    pub store: Option<Arc<Store>>,
     /// How long the system takes to suspect a machine. Faults and runs scale with it.
     pub timeout: Span,
     /// How long the system may take to become ready, or to answer, when there are no faults.
@@ -161,6 +166,7 @@ impl Config {
             machines: machines.into_iter().map(Arc::new).collect(),
             names,
             load,
+            store: None,
             timeout,
             recovery: timeout.times(30).max(Span::from_secs(30)),
             faults: FaultKind::ALL.into(),
@@ -209,6 +215,16 @@ impl Config {
     /// How long anything may take after the faults. An application may back off for minutes.
     pub(crate) fn patience(&self) -> Span {
         self.recovery.max(self.load.within)
+    }
+
+    /// The server that gets the commands of a [`Store`]. The other servers of the load follow it.
+    pub(crate) fn target(&self) -> NodeIndex {
+        NodeIndex::new(self.load.servers[0])
+    }
+
+    /// How long a stop of that server usually delays the later commands.
+    pub(crate) const fn pause(&self) -> Span {
+        self.load.settle.plus(self.timeout)
     }
 
     /// The host name of the machine at this position.

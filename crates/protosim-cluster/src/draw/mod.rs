@@ -5,6 +5,7 @@
 
 mod operations;
 mod patterns;
+mod store;
 
 use protosim_engine::engine::{LinkRates, NodeIndex, Seed, Span, Stream, Time};
 use protosim_engine::faults::{self, Fault, Gate, Selector, Step, StepDuration, SwarmConfig};
@@ -39,6 +40,13 @@ const FAILOVER_TIMEOUTS: u64 = 5;
 const SLOW_DISK_PERCENT: u32 = 20_000;
 
 pub(crate) fn scenario(config: &Config, seed: Seed, overrides: &Overrides) -> Scenario {
+    match &config.store {
+        Some(store) => store::scenario(config, store, seed, overrides),
+        None => with_requests(config, seed, overrides),
+    }
+}
+
+fn with_requests(config: &Config, seed: Seed, overrides: &Overrides) -> Scenario {
     let stream = &mut seed.stream("cluster");
     let most = config.load.requests;
     let requests = small(stream.within(most.div_ceil(3).into(), most.into()));

@@ -64,12 +64,12 @@ const RENAMES_PPM: u32 = 300_000;
 const WRONG_CLOCK_PPM: u32 = 100_000;
 const WRONG_CLOCK_MAX: Span = Span::from_secs(86_400);
 
-fn event(kind: &str, nth: u64, node: Option<Selector>) -> Trigger {
+pub(super) fn event(kind: &str, nth: u64, node: Option<Selector>) -> Trigger {
     Trigger { nth: small(nth), node, ..Trigger::first(WorldEventName::Event, kind) }
 }
 
 /// The fault that separates a server from the others, but not from its clients.
-fn apart(node: Selector) -> Fault {
+pub(super) fn apart(node: Selector) -> Fault {
     Fault::Partition { sides: vec![vec![node], vec![Selector::new("replicas")]] }
 }
 
@@ -238,7 +238,7 @@ impl Plan<'_> {
     }
 
     /// Threads stand still at some groups of places, for too short a time to be suspected.
-    fn rare_places(&mut self) {
+    pub(super) fn rare_places(&mut self) {
         let (node, timeout) = (self.leader_or_any(), self.config.timeout.as_ns());
         let at = Time::from_ns(self.stream.below(self.duration.as_ns() / 8));
         let mut groups: Vec<u8> = (0..16).collect();

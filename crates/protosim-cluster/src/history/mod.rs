@@ -1,6 +1,7 @@
 //! What clients have seen, and the checks that all workloads share.
 
 mod anomaly;
+mod dump;
 mod excerpt;
 mod guarantee;
 mod job;
@@ -9,6 +10,8 @@ mod record;
 mod trail;
 
 pub use self::anomaly::{Anomaly, Diagnosis};
+pub use self::dump::Response;
+pub(crate) use self::dump::{Differ, Difference, Dump, Reply, shortened};
 pub use self::guarantee::Breach;
 pub use self::job::JobId;
 pub(crate) use self::operation::is_key;

@@ -5,7 +5,7 @@ use std::fmt::Debug;
 
 use dyn_clone::DynClone;
 use protosim_engine::engine::process::identity_of_text;
-use protosim_engine::engine::{Mutation, Seed, Span};
+use protosim_engine::engine::{Mutation, Seed, Span, Time};
 use protosim_kernel::{Job, Packet, Stream};
 
 use super::event::Event;
@@ -29,6 +29,9 @@ pub trait Agent: Debug + DynClone {
 
     /// Takes the operations that a client must request.
     fn assign(&mut self, now: u64, work: Work) {}
+
+    /// Takes commands that a client must send now.
+    fn send(&mut self, now: u64, errand: Errand) {}
 
     /// The faults have stopped: a client makes the requests that show a recovery after `entries`.
     fn conclude(&mut self, now: u64, entries: &[Entry]) {}
@@ -81,7 +84,7 @@ pub struct Machine {
     /// The monotonic clock, in nanoseconds.
     pub(crate) uptime: u64,
     /// A name for the input of this step. The packets that it causes are named after it.
-    pub(super) cause: u64,
+    pub(crate) cause: u64,
     /// The packets that the agent sends.
     pub(crate) outbox: Vec<Packet>,
     pub(crate) counters: Counters,
@@ -116,6 +119,15 @@ pub struct ClientSettings {
     pub size: u32,
     /// The mistake that the cluster makes on purpose.
     pub mutation: Option<Mutation>,
+}
+
+/// Commands for a store. The client answers with [`Event::Responded`].
+#[derive(Clone, Debug)]
+pub struct Errand {
+    pub(crate) server: u8,
+    /// The planned time of their batch. `None` if they are those of a dump.
+    pub(crate) batch: Option<Time>,
+    pub(crate) commands: Vec<String>,
 }
 
 /// The operations of a client from number `next` up to `until`.

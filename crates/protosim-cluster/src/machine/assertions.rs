@@ -1,10 +1,21 @@
-//! Reads the assertions of the Antithesis SDKs, which write JSON lines to the file that
-//! `ANTITHESIS_SDK_LOCAL_OUTPUT` names.
+//! Reads the verdicts of programs: those of clients, and the assertions of the Antithesis SDKs,
+//! which write JSON lines to the file that `ANTITHESIS_SDK_LOCAL_OUTPUT` names.
 
-use protosim_engine::run::FindingKind;
+use protosim_engine::run::{FindingKind, intern};
 use serde_json::Value;
 
 use super::event::Event;
+
+/// The violation that the client `name` reports with a line such as
+/// `{"violation": "balance", "message": "..."}`. The name of the property is its signature.
+pub(super) fn verdict(name: &str, line: &str) -> Option<Event> {
+    let line: Value =
+        serde_json::from_str(Some(line).filter(|it| it.contains("violation"))?).ok()?;
+    let property = intern(line.get("violation")?.as_str().filter(|it| !it.is_empty())?);
+    let message = line["message"].as_str().map(|text| format!(":\n\n    {text}"));
+    let message = format!("{name} reports a violation{}", message.as_deref().unwrap_or("."));
+    Some(Event::violated(FindingKind::Safety, property, String::new(), message))
+}
 
 /// The meaning of a line that the machine `name` has written. Other lines than assertions have
 /// none.

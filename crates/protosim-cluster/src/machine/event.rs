@@ -1,12 +1,18 @@
 //! What a machine reports about itself.
 
+use std::sync::Arc;
+
 use protosim_engine::engine::process::{self, identity_of_text};
 use protosim_engine::faults::plan::CRASH_POINT;
+use protosim_engine::format::counted;
 use protosim_engine::run::{ClientEvent, FindingKind, Relevance};
 
 use super::output;
-use crate::history::{Answer, JobId, Operation};
+use crate::history::{Answer, JobId, Operation, Response};
 use crate::oracle::Facts;
+
+/// The kind of [`Event::Unsynced`].
+pub(crate) const UNSYNCED: &str = "Unsynced";
 
 /// The names of the kinds of [`Event`], for the triggers of a scenario.
 pub(crate) const KINDS: &[&str] = &[
@@ -23,6 +29,7 @@ pub(crate) const KINDS: &[&str] = &[
     "Commanded",
     "Renamed",
     "Job",
+    UNSYNCED,
 ];
 
 /// What a machine reports about itself.
@@ -64,6 +71,10 @@ pub enum Event {
     Job(JobId),
     /// This probe is done, so its worker must leave the next one to the others.
     Served(JobId),
+    /// A client has the outcomes of all its commands.
+    Responded(Arc<[Response]>),
+    /// A reply has left the store before a new change of this path was durable.
+    Unsynced(String),
     /// The facts of the server have changed, as the words say. These are all of them.
     Shown(String, Facts),
     /// Any other change of the machine.
@@ -124,6 +135,8 @@ impl Event {
             Self::Renamed => "has renamed a file".to_owned(),
             Self::Job(job) => format!("hears of job {job}"),
             Self::Served(job) => format!("sees that job {job} is done"),
+            Self::Responded(all) => format!("has {}", counted(all.len() as u64, "outcome")),
+            Self::Unsynced(path) => format!("replies before {path} is synced"),
             Self::Shown(text, _) | Self::Noted(text) | Self::Aborted(text) => text.clone(),
             Self::Mark { name, is_reached: true } => format!("reaches {name}"),
             Self::Mark { name, is_reached: false } => format!("declares {name}"),
@@ -148,14 +161,17 @@ impl Event {
                 Relevance::Step { operation: 0 }
             }
             Self::Leads | Self::Started(_) | Self::Noted(_) | Self::Violated(_) => Relevance::Turn,
-            Self::Shown(..) => Relevance::Hint,
-            Self::Logged(line) if output::is_error(line) => Relevance::Hint,
+            Self::Shown(..) | Self::Unsynced(_) => Relevance::Hint,
+            Self::Logged(line) if output::is_error(line) && !output::is_indented(line) => {
+                Relevance::Hint
+            }
             Self::Logged(_)
             | Self::Syncing(_)
             | Self::CrashPoint(_)
             | Self::Renamed
             | Self::Job(_)
             | Self::Served(_)
+            | Self::Responded(_)
             | Self::Commanded
             | Self::Sent(_)
             | Self::Ready
@@ -178,6 +194,7 @@ impl process::Event for Event {
             Self::Syncing(_) => 7,
             Self::Sent(_)
             | Self::Served(_)
+            | Self::Responded(_)
             | Self::Shown(..)
             | Self::Noted(_)
             | Self::Mark { .. }
@@ -187,6 +204,7 @@ impl process::Event for Event {
             Self::Commanded => 10,
             Self::Renamed => 11,
             Self::Job(_) => 12,
+            Self::Unsynced(_) => 13,
         };
         (kind, identity_of_text(&self.text()))
     }

@@ -8,9 +8,9 @@ mod outage;
 pub(crate) mod output;
 mod supervisor;
 
-pub use self::agent::{Agent, ClientSettings, Counters, Machine, Work};
-pub(crate) use self::event::KINDS as EVENT_KINDS;
+pub use self::agent::{Agent, ClientSettings, Counters, Errand, Machine, Work};
 pub use self::event::{Event, Violation};
+pub(crate) use self::event::{KINDS as EVENT_KINDS, UNSYNCED};
 pub(crate) use self::node::Surroundings;
 pub use self::node::{Blueprint, Execution, Message, Node, Order};
 pub(crate) use self::supervisor::Purpose;

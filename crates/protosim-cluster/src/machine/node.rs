@@ -15,7 +15,7 @@ use protosim_engine::run::NOT_SIMULATED;
 use protosim_kernel::{self as kernel, Clocks, Exit, Packet, Stream};
 use protosim_linux::Host;
 
-use super::agent::{Agent, Counters, Machine, Work};
+use super::agent::{Agent, Counters, Errand, Machine, Work};
 use super::assertions;
 use super::event::{self, Event};
 use super::outage::Outages;
@@ -73,6 +73,8 @@ pub enum Order {
     EndHolds,
     /// See [`Agent::assign`].
     Work(Work),
+    /// See [`Agent::send`].
+    Send(Errand),
     /// See [`Agent::conclude`].
     Conclude(Vec<Entry>),
     /// The run ends: report unfinished lines, and start the command in the key `check`.
@@ -109,6 +111,8 @@ pub struct Node {
     /// How often it has got [`Order::Exec`], and the result of the last one.
     pub(crate) executions: u32,
     pub(crate) execution: Execution,
+    /// The number of the latest change of a file that [`Event::Unsynced`] has reported.
+    unsynced: u64,
     outages: Outages,
     /// The errors for packets to addresses without a running machine, and when they are due.
     errors: VecDeque<(u64, Packet)>,
@@ -169,7 +173,7 @@ impl Node {
     ) -> Result<Self, ConfigError> {
         let machine = Machine {
             kernel: surroundings.kernel(node, config, seed)?,
-            supervisor: Supervisor::new(Arc::clone(config), surroundings.config.timeout),
+            supervisor: Supervisor::new(Arc::clone(config), &surroundings.config),
             now: 0,
             uptime: 0,
             cause: 0,
@@ -185,6 +189,7 @@ impl Node {
             crash_point: None,
             executions: 0,
             execution: Execution::default(),
+            unsynced: 0,
             outages: Outages::default(),
             errors: VecDeque::new(),
             began: LocalTime::ZERO,
@@ -252,7 +257,8 @@ impl Node {
             (Order::EndHolds, _) => kernel.end_holds(),
             (Order::Work(work), Some(agent)) => agent.assign(*now, work),
             (Order::Conclude(entries), Some(agent)) => agent.conclude(*now, &entries),
-            (Order::Work(_) | Order::Conclude(_), None) => {}
+            (Order::Send(errand), Some(agent)) => agent.send(*now, errand),
+            (Order::Work(_) | Order::Conclude(_) | Order::Send(_), None) => {}
             (Order::Check, _) => supervisor.check(kernel),
             (Order::Install(path, text), _) => {
                 let error = kernel.install(path, Some(text.as_bytes()), 0o644).err();
@@ -291,7 +297,15 @@ impl Node {
                 if stream == Stream::Stdout { stdout } else { stderr }.push(text);
             }
             kernel::Event::Line { job, stream, text } => {
-                if !agent.as_mut().is_some_and(|agent| agent.on_line(machine, job, stream, &text)) {
+                let config = &machine.supervisor.config;
+                if config.is_client
+                    && let Some(event) = assertions::verdict(&config.name, &text)
+                {
+                    machine.emit(event);
+                } else if !agent
+                    .as_mut()
+                    .is_some_and(|agent| agent.on_line(machine, job, stream, &text))
+                {
                     machine.supervisor.on_line(machine.uptime, job, text);
                 }
             }
@@ -333,6 +347,18 @@ impl Node {
             }
         }
         None
+    }
+
+    /// The event for a reply of a store that a power loss at this moment may take back.
+    fn unsynced(&mut self, packet: &Packet) -> Option<Event> {
+        let config = &self.surroundings.config;
+        let is_reply = !packet.data().is_empty() && packet.to >= address(config.names.servers);
+        if config.store.is_none() || !is_reply {
+            return None;
+        }
+        let path;
+        (self.unsynced, path) = self.machine.kernel.unsynced_since(self.unsynced)?;
+        Some(Event::Unsynced(path))
     }
 
     /// Passes the events so far to the engine, and then these packets.
@@ -447,7 +473,10 @@ impl Process for Node {
             self.machine.supervisor.on_disk_errors(self.machine.kernel.disk_errors());
             for event in events {
                 let packet = self.on_event(event);
+                let unsynced = packet.as_ref().and_then(|packet| self.unsynced(packet));
                 self.flush(packet, context);
+                // A fault at this event must not keep the reply from leaving.
+                unsynced.into_iter().for_each(|event| context.event(event));
             }
             let has_work = self.feed();
             let packets = std::mem::take(&mut self.machine.outbox);

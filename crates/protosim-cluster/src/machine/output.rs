@@ -185,10 +185,18 @@ fn is_frame(line: &str) -> bool {
         || line.ends_with(')') && !line.split('(').next().is_some_and(|name| name.contains(' '))
 }
 
-/// A line without the words that contain digits, such as times, addresses and identifiers.
+/// Whether a line continues the one before it, as a frame of a stack does.
+pub(crate) fn is_indented(line: &str) -> bool {
+    line.starts_with("  ") || line.starts_with('\t')
+}
+
+const MONTHS: [&str; 12] =
+    ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
+
+/// A line without dates and the words that contain digits, such as addresses and identifiers.
 pub(crate) fn constant(line: &str) -> String {
     let words = line.split(|it: char| it.is_whitespace() || ",\"{}".contains(it));
-    let words = words.filter(|word| word.contains(char::is_alphabetic));
+    let words = words.filter(|word| word.contains(char::is_alphabetic) && !MONTHS.contains(word));
     let words: Vec<&str> =
         words.filter(|word| !word.contains(|it: char| it.is_ascii_digit())).collect();
     words.join(" ").chars().take(SIGNATURE).collect()
@@ -208,6 +216,7 @@ mod tests {
     fn signature_is_the_error_without_numbers() {
         let log = "2026-01-01 00:00:03.1 [17] FATAL:  no segment 0x1f\n00:00:04 LOG:  shut down";
         assert_eq!(tail(log).cause().unwrap(), "FATAL: no segment");
+        assert_eq!(constant("7:M 01 Jan 2026 00:00:01.4 # Fatal error"), "Fatal error");
         assert_eq!(tail("IOError: no log\nERROR Exiting JVM").cause().unwrap(), "IOError: no log");
         assert_eq!(
             tail("  2026-01-01 ERROR no id\n  2026-01-01 bye").cause().unwrap(),

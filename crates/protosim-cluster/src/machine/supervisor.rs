@@ -10,7 +10,7 @@ use protosim_kernel::{DiskFault, Exit, Hold, Job, Machine, Signal};
 
 use super::event::Event;
 use super::output::{self, Panic, Tail};
-use crate::config::{MachineConfig, Program};
+use crate::config::{Config, MachineConfig, Program};
 use crate::oracle::Facts;
 
 /// A program shows a fact with a line that has this prefix, and then `NAME=VALUE`.
@@ -24,6 +24,12 @@ const SIGTERM: Signal = Signal(15);
 
 /// The time between a kill and the next start, in which the kernel frees ports and locks.
 const AFTER_KILL: Span = Span::from_ms(1);
+
+/// A service of an application that exits within this time after its start is in a crash loop.
+/// After a few such exits, its pauses double up to a limit, as in Docker.
+const CRASH_LOOP: Span = Span::from_secs(10);
+const PROMPT_RESTARTS: u32 = 5;
+const PAUSE_MAX: Span = Span::from_secs(60);
 
 /// How far a machine gets by itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -101,6 +107,10 @@ enum Stage {
 pub(crate) struct Supervisor {
     pub(crate) config: Arc<MachineConfig>,
     timeout: Span,
+    /// The longest pause before a service that has exited starts again.
+    pause_max: Span,
+    /// When the services have last started, and how many times in a row they have soon exited.
+    started: (u64, u32),
     pub(crate) goal: Goal,
     /// Whether the machine has ever been ready.
     pub(crate) was_ready: bool,
@@ -127,10 +137,14 @@ pub(crate) struct Supervisor {
 }
 
 impl Supervisor {
-    pub(crate) fn new(config: Arc<MachineConfig>, timeout: Span) -> Self {
+    pub(crate) fn new(config: Arc<MachineConfig>, cluster: &Config) -> Self {
+        let longest = PAUSE_MAX.min(cluster.patience().percent(30));
         Self {
             config,
-            timeout,
+            timeout: cluster.timeout,
+            pause_max: if cluster.is_application { longest } else { Span::ZERO }
+                .max(cluster.timeout),
+            started: (0, 0),
             goal: Goal::Idle,
             was_ready: false,
             has_decayed: false,
@@ -214,7 +228,7 @@ impl Supervisor {
         }
         let may_start = self.config.overlaps || self.job(Purpose::Stopping).is_none();
         if self.stage == Stage::Stopped && self.wait_until.is_none() && may_start {
-            (self.stage, self.probes) = (Stage::Started, 0);
+            (self.stage, self.probes, self.started.0) = (Stage::Started, 0, now);
             let mut has_started = false;
             let services = if self.is_upgraded { &self.config.upgrade } else { &self.config.run };
             for (place, program) in services.clone().into_iter().enumerate() {
@@ -477,7 +491,8 @@ impl Supervisor {
                 self.last_exit = Some((task, exit));
             }
             Purpose::Service(_) if task.may_exit => {
-                (self.stage, self.wait_until) = (Stage::Stopped, Some(now + timeout.as_ns()));
+                (self.stage, self.wait_until) =
+                    (Stage::Stopped, Some(now + self.pause(now).as_ns()));
                 if !is_success {
                     let failure = Some((exit, death.cause));
                     self.equal_exits =
@@ -505,6 +520,13 @@ impl Supervisor {
                 self.fail(FindingKind::Panic, "no-crash", &death, hint);
             }
         }
+    }
+
+    /// The time until a service that has just exited starts again.
+    fn pause(&mut self, now: u64) -> Span {
+        let (started, exits) = &mut self.started;
+        *exits = if now.saturating_sub(*started) < CRASH_LOOP.as_ns() { *exits + 1 } else { 0 };
+        self.timeout.times(1 << exits.saturating_sub(PROMPT_RESTARTS).min(16)).min(self.pause_max)
     }
 
     /// Any process of a job has died of a fault, or has aborted.

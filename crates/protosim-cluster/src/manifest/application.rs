@@ -18,6 +18,9 @@ impl Manifest {
     /// Whether seeds draw the faults of operations. A store with a model has no use for them.
     pub(super) fn is_application(&self) -> bool {
         let mut kinds = self.machines.values();
+        if self.has_templates() {
+            return false;
+        }
         self.workload.as_ref().is_some_and(|table| table.get_ref().submit.is_some())
             || self.faults.as_ref().is_some_and(|faults| faults.contains(&FaultKind::Outage))
             || kinds.any(|kind| {

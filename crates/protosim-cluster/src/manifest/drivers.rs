@@ -35,18 +35,22 @@ pub(super) struct Driver {
     pub(super) has_setup: bool,
 }
 
+const PYTHON: (&str, &str) = ("json", "`apt-get install python3`");
+const PSYCOPG: (&str, &str) =
+    ("psycopg2", "`apt-get install python3-psycopg2` or `pip install psycopg2-binary`");
+
 const DRIVERS: [Driver; 4] = [
     Driver {
         name: "etcd",
         files: files!["etcd_client.py", "driver.py"],
-        module: ("json", "`apt-get install python3`"),
+        module: PYTHON,
         more_models: &["watch"],
         has_setup: false,
     },
     Driver {
         name: "postgres",
         files: files!["postgres_client.py", "driver.py", "sql.py"],
-        module: ("psycopg2", "`apt-get install python3-psycopg2` or `pip install psycopg2-binary`"),
+        module: PSYCOPG,
         more_models: &[],
         has_setup: true,
     },
@@ -66,12 +70,31 @@ const DRIVERS: [Driver; 4] = [
     },
 ];
 
+/// The drivers that pass on commands from templates.
+const RELAYS: [Driver; 5] = [
+    Driver::relay("etcd", files!["relays/etcd.py", "relays/rest.py", "relays/relay.py"]),
+    Driver::relay("http", files!["relays/rest.py", "relays/relay.py"]),
+    Driver::relay("lines", files!["relays/lines.py", "relays/relay.py"]),
+    Driver {
+        module: PSYCOPG,
+        ..Driver::relay("postgres", files!["relays/postgres.py", "relays/relay.py"])
+    },
+    Driver::relay("redis", files!["relays/resp.py", "relays/relay.py"]),
+];
+
 impl Driver {
+    const fn relay(name: &'static str, files: &'static [(&'static str, &'static str)]) -> Self {
+        Self { name, files, module: PYTHON, more_models: &[], has_setup: false }
+    }
+
     /// The driver that the first word of the key `driver` names.
-    pub(super) fn named(text: &str) -> Result<&'static Self, ConfigError> {
+    pub(super) fn named(text: &str, has_templates: bool) -> Result<&'static Self, ConfigError> {
         let name = text.split_whitespace().next().unwrap_or_default();
-        DRIVERS.iter().find(|driver| driver.name == name).ok_or_else(|| {
-            let hint = format!("use one of: {}", DRIVERS.map(|it| it.name).join(", "));
+        let (all, what): (&[Self], _) =
+            if has_templates { (&RELAYS, "`templates`") } else { (&DRIVERS, "a `model`") };
+        all.iter().find(|driver| driver.name == name).ok_or_else(|| {
+            let names: Vec<_> = all.iter().map(|driver| driver.name).collect();
+            let hint = format!("with {what}, use one of: {}", names.join(", "));
             ConfigError::new("unknown driver").hint(hint)
         })
     }

@@ -121,6 +121,10 @@ pub(super) struct Kind {
     /// Additional regular expressions that its programs must not log.
     #[serde(default)]
     pub(super) forbid: Vec<Text>,
+    /// With `templates`: a command that makes a durable backup while the programs run.
+    pub(super) backup: Option<Text>,
+    /// A command that replaces their data by that backup while they are stopped.
+    pub(super) restore: Option<Text>,
     /// A command that must succeed on each of these machines at the end of a run.
     pub(super) check: Option<Text>,
 }
@@ -181,7 +185,7 @@ pub(super) struct Ready {
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Workload {
-    /// A built-in client, such as `redis`, `postgres`, `etcd` or `sqlite`.
+    /// A built-in client, such as `redis`, `postgres`, `etcd`, `sqlite`, `http` or `lines`.
     pub(super) driver: Option<Text>,
     /// Your client: it reads operations as lines of JSON, and writes their outcomes.
     pub(super) client: Option<Text>,
@@ -201,6 +205,21 @@ pub(super) struct Workload {
     pub(super) within: Option<Spanned<Span>>,
     /// The kinds or machines that must each be able to do a job alone. Defaults to `worker`.
     pub(super) workers: Option<Spanned<Vec<Text>>>,
+    /// Groups of commands with choices such as `{a|b}`, one on each line. `{id}` names the objects
+    /// of a sequence. Without a `driver` or a `client`, they are commands for the shell.
+    #[serde(default)]
+    pub(super) templates: Table,
+    /// Choices that several templates share, such as `v = "1|2|x"` for `{v}`.
+    #[serde(default)]
+    pub(super) domains: Table,
+    /// Commands that read the state, by name. One with `{id}` runs for each sequence.
+    #[serde(default)]
+    pub(super) dump: Table,
+    /// Regular expressions for the paths in a dump that may differ.
+    #[serde(default)]
+    pub(super) mask: Vec<Text>,
+    /// The maximum number of sequences in a run. Defaults to 100, and to 5 for the shell.
+    pub(super) sequences: Option<Spanned<u16>>,
     /// The number of client machines.
     pub(super) clients: Option<Spanned<u8>>,
     /// The kinds or machines to which clients send requests.
@@ -222,7 +241,7 @@ pub(super) struct Workload {
     /// Administrative scripts, by name.
     #[serde(default)]
     pub(super) scripts: Table,
-    /// For `set`: an age, and the commands or scripts that make writes durable.
+    /// For `set` and `templates`: an age, and the commands or scripts that make writes durable.
     pub(super) durable_after: Several<String>,
     /// The maximum number of requests in a run.
     pub(super) requests: Option<Spanned<u32>>,

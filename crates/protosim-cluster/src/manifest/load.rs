@@ -13,7 +13,7 @@ use super::resolve;
 use crate::cluster::{Cluster, Parameters};
 use crate::config::{Config, ConfigError, Flags};
 use crate::scenario::Settings;
-use crate::workload::{Commands, Jobs};
+use crate::workload::{Commands, Jobs, Sequences};
 
 struct Source {
     manifest: Manifest,
@@ -37,6 +37,9 @@ impl Cluster {
         let config = config.finish(flags, &source.directory)?;
         let mut cluster = match operations {
             Some(operations) => operations.cluster(config),
+            None if let Some(store) = config.store.clone() => {
+                Self::new(Arc::clone(&config), Arc::new(Sequences { config, store }))
+            }
             None if config.load.has_jobs() => {
                 let table = source.manifest.workload.as_ref();
                 let delivery = table.and_then(|it| Some(*it.get_ref().expect.as_ref()?.get_ref()));
@@ -96,8 +99,9 @@ impl Source {
         for (name, values) in &self.manifest.parameters {
             for value in values.get_ref().0.iter().skip(1) {
                 let other = self.resolve(&[(name.clone(), value.0.clone())].into())?;
-                if other.1 != operations || other.0.host.root != first.host.root {
-                    let rule = "the model, its operations and `root` must be equal for all seeds";
+                let [own, usual] = [&other.0, &first].map(|it| format!("{:?}", it.store));
+                if other.1 != operations || own != usual || other.0.host.root != first.host.root {
+                    let rule = "the model, the operations, the templates and `root` must be equal for all seeds";
                     let hint = "give this parameter one value, and use `--set`";
                     return Err(self.locate(ConfigError::new(rule).hint(hint).at(values.span())));
                 }

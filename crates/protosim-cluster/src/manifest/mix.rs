@@ -7,9 +7,9 @@ use linearizability::transactions::Level;
 use super::file::{Text, Workload, within, without_effect};
 use super::placeholders::{Values, fill};
 use crate::cluster::Cluster;
-use crate::config::{Config, ConfigError};
+use crate::config::{Config, ConfigError, Durability};
 use crate::scenario::SIZE_MAX;
-use crate::workload::{Durability, Mix, Model, models};
+use crate::workload::{Mix, Model, models};
 
 /// The keys that choose what clients request. See [`Mix`].
 #[derive(Debug, PartialEq, Eq)]
@@ -51,6 +51,28 @@ fn functions(table: &Workload, model: &dyn Model) -> Result<Vec<&'static str>, C
     own.locate(found.ok_or_else(|| format!("this model has the operations {}", quoted(&known))))
 }
 
+impl Workload {
+    /// The promise in `durable_after`.
+    pub(super) fn durability(
+        &self,
+        values: &Values,
+        is_command: impl Fn(&str) -> bool,
+    ) -> Result<Option<Durability>, ConfigError> {
+        let Some(texts) = &self.durable_after else { return Ok(None) };
+        let mut durability = Durability::default();
+        for text in &texts.get_ref().0 {
+            let text = texts.locate(fill(text, values))?;
+            if is_command(&text) {
+                durability.commands.push(text);
+            } else {
+                let unknown = |_| format!("`{text}` is not a duration, command or script");
+                durability.age = Some(texts.locate(text.parse().map_err(unknown))?);
+            }
+        }
+        Ok(Some(durability))
+    }
+}
+
 impl Operations {
     /// A driver has registers, unless the file says otherwise.
     pub(super) fn resolve(table: &Workload, values: &Values) -> Result<Self, ConfigError> {
@@ -89,30 +111,13 @@ impl Operations {
             durability: None,
             model: name,
         };
-        operations.durability = operations.durability(table, values)?;
+        if let Some(texts) = table.durable_after.as_ref().filter(|_| operations.model != "set") {
+            return texts.refuse("`durable_after` requires `model = \"set\"`, or `templates`");
+        }
+        let admin = operations.commands.iter().chain(&operations.scripts);
+        operations.durability =
+            table.durability(values, |text| admin.clone().any(|it| it == text))?;
         Ok(operations)
-    }
-
-    fn durability(
-        &self,
-        table: &Workload,
-        values: &Values,
-    ) -> Result<Option<Durability>, ConfigError> {
-        let Some(texts) = &table.durable_after else { return Ok(None) };
-        if self.model != "set" {
-            return texts.refuse("`durable_after` requires `model = \"set\"`");
-        }
-        let mut durability = Durability::default();
-        for text in &texts.get_ref().0 {
-            let text = texts.locate(fill(text, values))?;
-            if self.commands.contains(&text) || self.scripts.contains(&text) {
-                durability.commands.push(text);
-            } else {
-                let unknown = |_| format!("`{text}` is not a duration, command or script");
-                durability.age = Some(texts.locate(text.parse().map_err(unknown))?);
-            }
-        }
-        Ok(Some(durability))
     }
 
     pub(super) const fn has_admin(&self) -> bool {

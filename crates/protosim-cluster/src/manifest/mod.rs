@@ -7,5 +7,6 @@ mod load;
 mod mix;
 mod placeholders;
 mod resolve;
+mod store;
 
 pub use self::file::schema;

@@ -17,7 +17,7 @@ use super::mix::{Operations, level_word, quoted};
 use super::placeholders::{Values, fill};
 use crate::config::{
     Config, ConfigError, Environment, Load, Lookup, MACHINES_MAX, MachineConfig, Origin, Program,
-    Readiness, address,
+    Readiness, SHELL, Store, Transport, address,
 };
 use crate::history::JobId;
 use crate::scenario::Settings;
@@ -51,13 +51,14 @@ struct Server<'a> {
 pub(super) struct Resolver<'a> {
     pub(super) manifest: &'a Manifest,
     servers: Vec<Server<'a>>,
-    lookup: Lookup,
+    pub(super) lookup: Lookup,
     /// The placeholders and the environment of the current machine.
     pub(super) values: Values,
     environment: Environment,
     pub(super) files: Vec<(String, String)>,
     /// The built-in client, and the start of its command.
     driver: Option<(&'static Driver, String)>,
+    store: Option<Arc<Store>>,
 }
 
 /// The cluster with these settings, and what its clients request.
@@ -84,8 +85,19 @@ pub(super) fn config(
         text.locate(lookup.search(&text.fill(&values)?))?;
     }
     let (environment, files) = (Environment::new(), Vec::new());
-    let mut resolver =
-        Resolver { manifest, servers, lookup, values, environment, files, driver: None };
+    let mut resolver = Resolver {
+        manifest,
+        servers,
+        lookup,
+        values,
+        environment,
+        files,
+        driver: None,
+        store: None,
+    };
+    if let Some(table) = &manifest.workload {
+        resolver.store = resolver.store(table.get_ref())?;
+    }
     resolver.find_driver(python)?;
     let timeout = within(manifest.timeout.as_ref(), SPANS, Span::from_secs(1))?;
     let positions = 0..small(resolver.servers.len());
@@ -99,6 +111,12 @@ pub(super) fn config(
     let mut config = Config::new(Origin::File, machines, timeout);
     if let Some(table) = &manifest.workload {
         config.load = resolver.load(table.get_ref(), operations.as_ref(), config.load)?;
+    }
+    config.store = resolver.store.clone();
+    let is_dumped = config.store.as_ref().is_some_and(|store| !store.dump.is_empty());
+    let dumped = is_dumped.then(|| resolver.servers[config.target().index()].kind);
+    for (kind, table) in &manifest.machines {
+        table.check_backup(dumped == Some(kind))?;
     }
     let grace = config.machines.iter().filter_map(|machine| machine.grace).max();
     let recovery = config.recovery.plus(grace.unwrap_or_default());
@@ -209,7 +227,7 @@ impl Resolver<'_> {
         &self.servers[usize::from(position)].name
     }
 
-    fn pattern(&self, text: &Text) -> Result<Regex> {
+    pub(super) fn pattern(&self, text: &Text) -> Result<Regex> {
         let invalid = |error: regex::Error| {
             let error = error.to_string();
             let reason = error.lines().last().unwrap_or_default().trim_start_matches("error: ");
@@ -276,7 +294,8 @@ impl Resolver<'_> {
         self.enter(position, &name, index, [&table.environment, &table.files])?;
         let after = table.after.iter().map(|word| self.select(word)).collect::<Result<Vec<_>>>()?;
         let stand_in = table.stand_in.as_ref().map(|it| it.get_ref());
-        let has_grace = self.manifest.is_application() && stand_in.is_none();
+        let has_grace =
+            self.manifest.is_application() && stand_in.is_none() || self.store.is_some();
         if !has_grace {
             without_effect("overlap", table.overlap.as_ref(), "there is no `grace`")?;
         }
@@ -309,6 +328,8 @@ impl Resolver<'_> {
                 handshake: None,
             },
             check: self.program(table.check.as_ref())?,
+            backup: self.program(table.backup.as_ref())?,
+            restore: self.program(table.restore.as_ref())?,
             restarts: table.restart,
             may_panic: table.restart,
             rolls_back: table.rollback.as_ref().is_some_and(|it| *it.get_ref()),
@@ -349,13 +370,17 @@ impl Resolver<'_> {
     fn operations(&self, spanned: &Spanned<Workload>) -> Result<Option<Operations>> {
         let table = spanned.get_ref();
         let choice = "set exactly one of `driver`, `client`, `command` and `submit`";
+        if self.store.is_some() {
+            return Ok(None);
+        }
         if table.submit.is_none() {
             table.refuse_keys_of_jobs()?;
         }
         match (&table.driver, &table.client, table.command.as_ref().or(table.submit.as_ref())) {
             (None, Some(_), None) if table.model.is_none() => {
                 let hint = format!("use one of: {}", quoted(models::NAMES));
-                spanned.refuse(ConfigError::new("a client needs a `model`").hint(hint))
+                spanned
+                    .refuse(ConfigError::new("a client needs a `model`, or `templates`").hint(hint))
             }
             (Some(_), None, None) | (None, Some(_), None) => {
                 Operations::resolve(table, &self.values).map(Some)
@@ -382,8 +407,13 @@ impl Resolver<'_> {
     /// The positions of the servers to which clients are sent.
     fn targets(&self, table: &Workload) -> Result<Vec<u8>> {
         let Some(words) = &table.servers else {
-            return Ok((0..small(self.servers.len())).collect());
+            // Only the user knows which servers follow a store.
+            let count = if self.store.is_some() { 1 } else { small(self.servers.len()) };
+            return Ok((0..count).collect());
         };
+        if words.get_ref().is_empty() && self.store.is_some() {
+            return words.refuse("expected the server that gets the commands, and its replicas");
+        }
         let lists: Result<Vec<_>> = words.get_ref().iter().map(|word| self.select(word)).collect();
         Ok(lists?.concat())
     }
@@ -425,7 +455,7 @@ impl Resolver<'_> {
         let mut clients = Vec::new();
         for index in 0..count {
             let mut client = self.client(table, index)?;
-            if let (Some(text), Some(operations)) = (&table.driver, operations) {
+            if let Some(text) = &table.driver {
                 let (command, has_setup) = self.driver_command(table, text, operations, timeout)?;
                 client.run.push(self.program_at(&command, text.span())?);
                 if has_setup && index == 0 {
@@ -443,6 +473,9 @@ impl Resolver<'_> {
         let client = MachineConfig::client(index, servers + index.min(1));
         self.enter(servers + index, &client.name, index, [&table.environment, &table.files])?;
         let mut scripts = self.job_commands(table)?;
+        if let Some(store) = self.store.clone().filter(|it| it.transport == Transport::Shell) {
+            scripts.insert(SHELL.to_owned(), self.shell(&store)?);
+        }
         for (name, text) in &table.scripts {
             scripts.insert(name.get_ref().clone(), self.program_at(text.get_ref(), text.span())?);
         }
@@ -465,7 +498,7 @@ impl Resolver<'_> {
             return Ok(());
         };
         let Some(text) = &table.driver else { return Ok(()) };
-        let driver = text.locate(Driver::named(text.get_ref()))?;
+        let driver = text.locate(Driver::named(text.get_ref(), self.store.is_some()))?;
         self.enter(small(self.servers.len()), "c0", 0, [&table.environment, &table.files])?;
         // The programs of an image cannot be asked.
         let python = match self.manifest.root {
@@ -488,10 +521,15 @@ impl Resolver<'_> {
         &self,
         table: &Workload,
         text: &Text,
-        Operations { model, isolation, .. }: &Operations,
+        operations: Option<&Operations>,
         timeout: Span,
     ) -> Result<(String, bool)> {
         let (driver, command) = self.driver.as_ref().expect("it was found first");
+        let options = &text.get_ref().trim_start()[driver.name.len()..];
+        let Some(Operations { model, isolation, .. }) = operations else {
+            let millis = timeout.times(3).as_ns() / 1_000_000;
+            return Ok((format!("{command} --timeout={millis}e-3{options}"), false));
+        };
         if !driver.has(model) {
             let error = ConfigError::new(format!("this driver does not support `{model}`"));
             return text.refuse(error.hint("write a `client` for this model"));
@@ -502,6 +540,6 @@ impl Resolver<'_> {
         let mut command =
             format!("{command} --model={model} --servers={servers} --timeout={millis}e-3");
         command.extend(isolation.map(|level| format!(" --isolation={}", level_word(level))));
-        Ok((command + &text.get_ref().trim_start()[driver.name.len()..], driver.has_setup))
+        Ok((command + options, driver.has_setup))
     }
 }

@@ -6,7 +6,9 @@ mod monitor;
 mod phases;
 mod roles;
 mod run;
+mod store;
 mod transcript;
+mod twins;
 
 pub(crate) use self::boot::{Booted, boot, learn_spin_loops};
 pub use self::monitor::Monitor;

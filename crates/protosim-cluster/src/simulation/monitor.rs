@@ -19,11 +19,12 @@ use protosim_engine::model::process_of;
 use protosim_engine::run::{self, Coverage, Finding, Totals, intern};
 use protosim_engine::sut::Seen;
 
+use super::store::Cause;
 use super::transcript::{Sort, Transcript};
 use crate::capture::Tap;
 use crate::cluster::Cluster;
 use crate::config::FaultKind;
-use crate::history::{Answer, History, JobId, Operation, Outages, Trail};
+use crate::history::{Answer, History, JobId, Operation, Outages, Response, Trail};
 use crate::machine::{Event, Message, Node, Order, Surroundings, Violation};
 use crate::oracle::{Facts, Memory, Servers};
 use crate::scenario::Programs;
@@ -61,6 +62,8 @@ pub(crate) struct ClientRecord {
     heard: Option<NodeIndex>,
     pub(crate) answered: u64,
     pub(crate) answer: Option<Answer>,
+    /// The outcomes of its last commands for a store, until they are taken.
+    pub(super) responses: Option<Arc<[Response]>>,
 }
 
 /// What has happened since the boot.
@@ -73,6 +76,9 @@ pub(crate) struct Record {
     /// Why the simulation could not go on.
     pub(super) aborted: Option<String>,
     outages: Outages,
+    /// The faults that have stopped the server of a store, and the commands with an outcome.
+    pub(super) stops: Vec<(Time, Cause)>,
+    pub(super) commands: u64,
     pub(super) trail: Trail,
     /// A probe that is done, and whose worker still runs.
     pub(super) served: Option<JobId>,
@@ -142,6 +148,10 @@ impl Monitor {
     pub(super) fn history(&self) -> History {
         let Record { seen, outages, .. } = &self.record;
         History::new(seen, Some(outages.clone()), self.cluster.config.names)
+    }
+
+    pub(super) fn mark(&mut self, name: &'static str) {
+        *self.notes.marks.entry(name).or_default() += 1;
     }
 
     fn show(&mut self, now: Time, node: NodeIndex, facts: &Facts) {
@@ -247,7 +257,10 @@ impl run::Monitor<Programs> for Monitor {
         use FaultKind::{Clock, Decay, Disk, Kill, Outage, Packets, Partition, Pause, PowerLoss};
         use FaultKind::{Stall, Terminate, Upgrade};
         self.record.trail.fault_begins(now, fault, nodes, id);
-        let outages = &mut self.record.outages;
+        let (config, outages) = (&self.cluster.config, &mut self.record.outages);
+        if config.store.is_some() && nodes.contains(config.target()) {
+            self.record.stops.extend(Cause::of(fault).map(|cause| (now, cause)));
+        }
         match FaultKind::of(fault) {
             Some(Kill | Terminate | PowerLoss | Upgrade) => outages.stops.push(now),
             Some(Pause | Stall | Clock | Disk) => outages.delayed = outages.delayed.or(Some(now)),
@@ -260,8 +273,13 @@ impl run::Monitor<Programs> for Monitor {
     }
 
     fn totals(&self) -> Totals {
+        let answered = self.record.clients.iter().map(|client| client.answered).sum();
         Totals {
-            requests: self.record.clients.iter().map(|client| client.answered).sum(),
+            requests: if self.cluster.config.store.is_some() {
+                self.record.commands
+            } else {
+                answered
+            },
             view_changes: self.notes.marks.get(LEADER_CHANGE).copied().unwrap_or(0),
             coverage: Coverage::new(self.notes.marks.clone()),
         }
@@ -315,7 +333,14 @@ impl Observer<Node> for Monitor {
                 }
             }
             // An idle server may sync for ever.
-            Event::Syncing(_) | Event::CrashPoint(_) | Event::Renamed | Event::Job(_) => return,
+            Event::Syncing(_)
+            | Event::CrashPoint(_)
+            | Event::Renamed
+            | Event::Job(_)
+            | Event::Unsynced(_) => return,
+            Event::Responded(all) => {
+                self.client(node).into_iter().for_each(|it| it.responses = Some(Arc::clone(all)));
+            }
             Event::Served(job) => self.record.served = Some(*job),
             Event::Invoked { .. } | Event::Returned(_) => self.on_client_event(now, node, event),
             Event::GaveUp(_) => {

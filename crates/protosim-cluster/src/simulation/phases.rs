@@ -15,6 +15,7 @@ use protosim_engine::model::HistoryVerdict;
 use protosim_engine::run::{Driver, Ended, Finding, FindingKind, Monitor as _, Notice};
 
 use super::boot;
+use super::store::{Loader, Twin};
 use crate::cluster::Cluster;
 use crate::config::Config;
 use crate::history::output;
@@ -37,6 +38,8 @@ enum Phase {
     Converging(usize),
     /// The requests of the workload must end.
     Draining,
+    /// The last commands of a store, and its dumps, must end.
+    Comparing,
     /// Replicas get time to catch up.
     Settling,
     /// The final requests must succeed.
@@ -49,7 +52,7 @@ enum Phase {
 }
 
 /// How far a run has come.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Phases {
     phase: Phase,
     /// The world runs until this time before the next step. `None` if that follows at once.
@@ -64,10 +67,14 @@ pub(super) struct Phases {
     /// Whether a worker is about to be stopped for the first time, or has been. The checks of the
     /// end must come before that.
     pub(super) is_retiring: bool,
+    /// What sends the commands of a store with templates.
+    pub(super) loader: Option<Loader>,
+    /// Whether this run only serves a comparison. It ends with its dump.
+    is_twin: bool,
 }
 
 impl Phases {
-    pub(super) fn begin(run: &mut Run<'_>, config: &Config) -> Self {
+    pub(super) fn begin(run: &mut Run<'_>, config: &Arc<Config>) -> Self {
         place_clients(run, config);
         Self {
             phase: Phase::Starting,
@@ -77,6 +84,21 @@ impl Phases {
             deadline: Time::ZERO,
             interval: Span::ZERO,
             is_retiring: false,
+            loader: Loader::new(config, &run.scenario.cluster),
+            is_twin: false,
+        }
+    }
+
+    pub(super) fn become_twin(&mut self, now: Time, twin: Twin) {
+        self.loader.iter_mut().for_each(|loader| loader.become_twin(now, twin));
+        (self.phase, self.due, self.is_twin) = (Phase::Comparing, Some(now), true);
+    }
+
+    /// Lets the loader work. Returns when it must go on, unless it is done.
+    fn load(&mut self, run: &mut Run<'_>) -> Result<Option<Time>, Ended> {
+        match self.loader.as_mut().map_or(Ok(None), |loader| loader.step(run)) {
+            Ok(due) => Ok(due),
+            Err(finding) => fail(run, *finding).map(|()| None),
         }
     }
 
@@ -109,6 +131,13 @@ impl Phases {
         let problem = match self.phase {
             Phase::Starting | Phase::Faults => return self.inject_faults(run, cluster),
             Phase::Converging(checked) => return self.converge(run, cluster, checked),
+            Phase::Comparing => {
+                self.due = self.load(run)?;
+                if self.due.is_some() {
+                    return Ok(());
+                }
+                None
+            }
             Phase::Recovering | Phase::Rejoining => {
                 let late = boot::start_machines(run.world, config, Goal::Running);
                 let when = format!("{} after the faults have stopped", config.patience());
@@ -144,7 +173,12 @@ impl Phases {
         match self.phase {
             Phase::Starting | Phase::Faults => self.wait(Phase::Recovering, now, config),
             Phase::Recovering => self.phase = Phase::Converging(0),
+            Phase::Converging(_) if self.loader.is_some() => {
+                self.loader.iter_mut().for_each(|loader| loader.conclude(now));
+                self.phase = Phase::Comparing;
+            }
             Phase::Converging(_) => self.wait(Phase::Draining, now, config),
+            Phase::Comparing if self.is_twin => self.phase = Phase::Done,
             Phase::Draining => {
                 self.phase = Phase::Settling;
                 self.due = Some(now.plus(config.load.settle)).filter(|due| *due > now);
@@ -166,7 +200,7 @@ impl Phases {
                 retired.iter().for_each(|node| _ = run.world.intervene(node, Intervention::Start));
                 self.wait(Phase::Rejoining, now, config);
             }
-            Phase::Settling | Phase::Concluding | Phase::Rejoining => {
+            Phase::Comparing | Phase::Settling | Phase::Concluding | Phase::Rejoining => {
                 if reads_back && has_silent_kind(run, config) {
                     run.waive(
                         "a kind of machine that has answered no request: is `servers` right?",
@@ -194,8 +228,10 @@ impl Phases {
             run.settle();
             self.judge_early(run, cluster)?;
         }
+        let loading = self.load(run)?;
         // Without clients, only time makes the programs work.
-        let has_work = run.clients().next().is_none()
+        let has_work = loading.is_some()
+            || run.clients().next().is_none()
             || is_recovering(run, config)
             || awaits_fault(run)
             || config.is_application && is_operating(run, config);
@@ -203,7 +239,7 @@ impl Phases {
             boot::start_machines(run.world, config, Goal::Running);
             run.assign();
             self.phase = Phase::Faults;
-            self.due = Some(run.next_check());
+            self.due = Some(run.next_check().min(loading.unwrap_or(Time::MAX)));
             return Ok(());
         }
         run.refuse_unfired()?;

@@ -43,11 +43,14 @@ const EXEC_INTERVAL: Span = Span::from_ms(1);
 #[derive(Debug)]
 pub struct Simulation {
     pub(super) cluster: Arc<Cluster>,
-    scenario: Rc<Scenario>,
+    pub(super) scenario: Rc<Scenario>,
     pub(super) world: Watched<Programs>,
     /// `None` only while a driver has it.
     progress: Option<Progress<Operation>>,
-    phases: Phases,
+    pub(super) phases: Phases,
+    /// Earlier copies of the run, from which twins start. Those have no checks.
+    pub(super) origins: Vec<Rc<RefCell<Self>>>,
+    pub(super) is_twin: bool,
     /// How the phases have ended, if they have.
     pub(super) ended: Option<Result<(), Ended>>,
     /// When the checks that hold always run next.
@@ -137,11 +140,14 @@ impl Simulation {
             progress: Some(driver.progress),
             world,
             phases,
+            origins: Vec::new(),
+            is_twin: false,
             ended: failure.as_ref().map(|_| Err(Ended::Violation)),
             check_due: None,
             failure,
         };
         run.check_due = run.next_check();
+        run.keep_origin();
         run
     }
 
@@ -161,14 +167,15 @@ impl Simulation {
     pub fn run_until(&mut self, time: Time) {
         self.world.observer_mut().0.restart_run_limit();
         while !self.has_ended() {
-            let (mut phases, due) = (self.phases, self.check_due.filter(|due| *due <= time));
+            let (mut phases, due) =
+                (self.phases.clone(), self.check_due.filter(|due| *due <= time));
             self.ended = match self.drive(|run| phases.run_until(run, due.unwrap_or(time))) {
                 Ok(is_done) => is_done.then_some(Ok(())),
                 Err(ended) => Some(Err(ended)),
             };
             let was_retiring = std::mem::replace(&mut self.phases, phases).is_retiring;
             match self.ended {
-                None if phases.is_retiring != was_retiring => {
+                None if self.phases.is_retiring != was_retiring => {
                     self.check_due = None;
                     self.check(true);
                 }
@@ -200,7 +207,9 @@ impl Simulation {
             scenario: Rc::clone(&self.scenario),
             world: self.world.fork(Blueprint(RefCell::new(waiting)), observers, fork),
             progress: self.progress.clone(),
-            phases: self.phases,
+            phases: self.phases.clone(),
+            origins: self.origins.clone(),
+            is_twin: self.is_twin,
             ended: self.ended.clone(),
             check_due: self.check_due,
             failure: self.failure.clone(),
@@ -230,9 +239,9 @@ impl Simulation {
         let mut fault = fault.clone();
         fault.rename(&|word| Some(names.canonical(word)));
         let context = TriggerContext::at(self.now());
-        self.drive(|run| run.inject(&fault, &context, None))
-            .map(drop)
-            .map_err(SimulationError::Skipped)
+        self.drive(|run| run.inject(&fault, &context, None)).map_err(SimulationError::Skipped)?;
+        self.keep_origin();
+        Ok(())
     }
 
     /// Runs a shell command on a machine, in the environment of its programs. This also works when
@@ -261,6 +270,7 @@ impl Simulation {
         self.world.observer_mut().0.is_executing = true;
         let result = self.execute(node, Arc::new(Program { name: "sh".to_owned(), command }));
         self.world.observer_mut().0.is_executing = false;
+        self.keep_origin();
         match result {
             Ok(Some(execution)) if execution.exit.is_some() => Ok(execution),
             Ok(Some(execution)) => Err(SimulationError::Unfinished(execution)),
@@ -302,13 +312,14 @@ impl Simulation {
 
     pub(crate) fn finish_with(mut self, controls: &mut Controls) -> (Outcome, Watch<Programs>) {
         self.run_until(Time::MAX);
+        let compared = self.compare_dumps();
         let Self { cluster, scenario, mut world, progress, ended, failure, .. } = self;
         let progress = progress.expect("no driver has it");
         let mut run = Driver::resume(&scenario, &cluster, &mut world, progress);
         let steps = controls.check_steps.map_or(CHECK_STEPS, |steps| steps.min(CHECK_STEPS));
         let (mut verdict, further) = match failure {
             Some(verdict) => (verdict, Vec::new()),
-            None => judge(&mut run, ended.and_then(Result::err), steps),
+            None => judge(&mut run, ended.and_then(Result::err), compared, steps),
         };
         if let Verdict::Fail(finding) = &mut verdict {
             let notes = &run.world.observer().0.notes;
@@ -367,6 +378,7 @@ fn prepare(node: &mut Node, position: u8, cluster: &Cluster, scenario: &Scenario
 fn judge(
     run: &mut Driver<'_, Programs>,
     ended: Option<Ended>,
+    compared: Result<Vec<Finding>, String>,
     steps: u64,
 ) -> (Verdict, Vec<Finding>) {
     // The programs are in other processes, so a panic is one of the simulator.
@@ -378,7 +390,8 @@ fn judge(
         return (Verdict::Unknown(reason.clone()), Vec::new());
     }
     // A wrong answer comes before whatever has ended the run.
-    let (mut findings, mut unknown) = (Vec::new(), None);
+    let (mut findings, mut unknown) =
+        compared.map_or_else(|reason| (Vec::new(), Some(reason)), |findings| (findings, None));
     let history = monitor.history();
     for verdict in monitor.cluster.judge(&history, true, steps) {
         match verdict {

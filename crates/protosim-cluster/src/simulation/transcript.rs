@@ -8,12 +8,14 @@ use protosim_engine::format;
 
 use crate::cluster::Cluster;
 use crate::config::Config;
+use crate::history::shortened;
 use crate::machine::output::{self, message};
 use crate::scenario::Section;
 
 /// The most lines that are kept of a run, and the most of each sort that a report shows.
 const KEPT: usize = 4096;
 const LOGS: usize = 12;
+const FIRST_ERRORS: usize = 3;
 const STARTUP: usize = 6;
 const COMMANDS: usize = 40;
 const REMARKS: usize = 8;
@@ -68,17 +70,25 @@ impl Transcript {
             !matches!(line.sort, Sort::Log | Sort::Startup)
                 || !self.routine.contains(&gist) && seen.insert((line.node, gist))
         };
-        let news: Vec<_> = past().filter(is_news).collect();
+        let mut news: Vec<_> = past().filter(is_news).collect();
+        // Frames of stacks would crowd out the errors. The first error is often the cause.
+        if news.iter().filter(|(_, line)| line.sort == Sort::Log).count() > LOGS {
+            news.retain(|(_, line)| line.sort != Sort::Log || !output::is_indented(&line.text));
+        }
+        let is_error =
+            |it: &&(usize, &Line)| it.1.sort == Sort::Log && output::is_error(&it.1.text);
+        let first = news.iter().filter(is_error).take(FIRST_ERRORS);
         let last = |(sort, most)| news.iter().rev().filter(move |it| it.1.sort == sort).take(most);
         let limits = [(Sort::Log, LOGS), (Sort::Startup, STARTUP), (Sort::Command, COMMANDS)];
-        let mut shown: Vec<_> = limits.into_iter().flat_map(last).copied().collect();
+        let mut shown: Vec<_> = limits.into_iter().flat_map(last).chain(first).copied().collect();
         shown.extend(last((Sort::Remark, if shown.is_empty() { 0 } else { REMARKS })));
         shown.sort_by_key(|(place, line)| (line.at, *place));
+        shown.dedup_by_key(|(place, _)| *place);
         let line = |(_, Line { at, node, text, sort }): &(usize, &Line)| {
             let name = config.name(node.number());
             let text = match sort {
-                Sort::Log | Sort::Startup => shortened(&message(text)),
-                Sort::Command => format!("> {}", shortened(text)),
+                Sort::Log | Sort::Startup => shortened(&message(text), LETTERS),
+                Sort::Command => format!("> {}", shortened(text, LETTERS)),
                 Sort::Remark => format!("({text})"),
             };
             format!("\n{:>12}  {name}  {text}", format::time(*at))
@@ -101,9 +111,4 @@ pub(super) fn settings(cluster: &Cluster, section: &Section) -> String {
 
 fn gist(line: &str) -> String {
     output::constant(&message(line))
-}
-
-fn shortened(text: &str) -> String {
-    let end = text.char_indices().nth(LETTERS);
-    end.map_or_else(|| text.to_owned(), |(end, _)| format!("{}…", &text[..end]))
 }

@@ -10,17 +10,9 @@ use protosim_engine::format;
 use protosim_engine::model::HistoryVerdict;
 
 use super::models::set;
+use crate::config::Durability;
 use crate::history::{Entry, History, Outages, output};
 use crate::oracle::Oracle;
-
-/// When an acknowledged change must survive.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Durability {
-    /// From this age on, unless a fault may have delayed the sync.
-    pub(crate) age: Option<Span>,
-    /// When one of these commands or scripts has succeeded after it.
-    pub(crate) commands: Vec<String>,
-}
 
 /// An acknowledged element.
 struct Added {

@@ -8,14 +8,15 @@ mod mix;
 mod model;
 pub(crate) mod models;
 mod reply;
+mod sequences;
 mod shape;
 mod source;
 
 pub use self::commands::Commands;
-pub(crate) use self::durability::Durability;
 pub use self::jobs::{Delivery, Jobs};
 pub use self::mix::Mix;
 pub use self::model::{Model, Turn};
 pub(crate) use self::models::register::check as check_registers;
+pub(crate) use self::sequences::Sequences;
 pub(crate) use self::shape::{Duty, burst};
 pub use self::source::Workload;

@@ -4,7 +4,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::model::Model;
-use crate::history::{Answer, Operation, Output};
+use crate::history::{self, Answer, Operation, Output};
 
 /// Names that clients give to a result by mistake.
 const WRONG_NAMES: [&str; 6] = ["val", "values", "result", "data", "output", "elements"];
@@ -67,6 +67,28 @@ impl Reply {
             (value, _) => Ok(value.as_ref().unwrap_or(&Value::Null)),
         }
     }
+}
+
+/// The outcome of a command from a template, unless the line is something else.
+pub(super) fn of_command(line: &str) -> Option<history::Reply> {
+    // A run has thousands of these lines, and a flattened field would copy each.
+    #[derive(Deserialize)]
+    struct Line {
+        #[serde(alias = "Outcome")]
+        outcome: String,
+        #[serde(default, alias = "Value")]
+        value: Value,
+        #[serde(default, alias = "Error")]
+        error: Value,
+    }
+    let Line { outcome, value, error } = serde_json::from_str(line).ok()?;
+    let error = text(&error).unwrap_or_default();
+    Some(match &*outcome {
+        "ok" => history::Reply::Ok(value),
+        "fail" => history::Reply::Error(error),
+        "unknown" => history::Reply::Unknown(error),
+        _ => history::Reply::Unknown("`outcome` must be `ok`, `fail` or `unknown`".to_owned()),
+    })
 }
 
 /// A string without its quotes, or the JSON of another value. `None` for null.

@@ -243,7 +243,8 @@ impl Summary {
     /// The marks that the fewest seeds have reached, and the number of these seeds.
     #[must_use]
     pub fn rarest(&self, count: usize) -> Vec<(&'static str, u64)> {
-        let mut marks: Vec<_> = self.seeds_by_mark.iter().filter(|(_, seeds)| *seeds > 0).collect();
+        let mut marks: Vec<_> = self.seeds_by_mark.iter().collect();
+        marks.retain(|(mark, seeds)| *seeds > 0 && !mark.starts_with(crate::run::ERROR));
         marks.sort_by_key(|(mark, seeds)| (*seeds, *mark));
         marks.truncate(count);
         marks

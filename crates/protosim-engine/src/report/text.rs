@@ -9,7 +9,7 @@ use crate::engine::{Seed, Time};
 use crate::explain::{Cause, Explanation};
 use crate::faults::Fault;
 use crate::format::{count, counted, seconds, signature, time, wall};
-use crate::run::{FaultCounts, Finding, FindingKind, NOT_SIMULATED, Outcome, Verdict};
+use crate::run::{ERROR, FaultCounts, Finding, FindingKind, NOT_SIMULATED, Outcome, Verdict};
 use crate::system::System;
 
 /// The exit code of an interrupted command.
@@ -20,6 +20,9 @@ const COLUMNS: usize = 96;
 
 /// How many next steps a terminal shows. Records and web pages have all of them.
 const NEXT_STEPS_SHOWN: usize = 3;
+
+/// How many of the commonest errors of requests a verbose summary shows.
+const ERRORS_SHOWN: usize = 10;
 
 /// A span of virtual time, however long.
 fn virtual_time(ns: u128) -> String {
@@ -324,9 +327,11 @@ pub fn sweep(summary: &Summary, context: &SweepContext) -> String {
     let SweepContext { wall_ns, jobs, is_interrupted, is_verbose, .. } = *context;
     let mut text = String::new();
     let mut line = |label: &str, value: String| text += &format!("  {label:<14} {value}\n");
+    let errors = Some(summary.coverage.errors()).filter(|errors| *errors > 0);
+    let errors = errors.map(|it| format!(" ({} % errors)", 100 * it / summary.requests.max(1)));
     let mut simulated = vec![
         format!("{} of virtual time", virtual_time(summary.virtual_ns)),
-        counted(summary.requests, "request"),
+        counted(summary.requests, "request") + &errors.unwrap_or_default(),
         counted(summary.messages, "message"),
     ];
     if summary.view_changes > 0 {
@@ -396,10 +401,21 @@ pub fn sweep(summary: &Summary, context: &SweepContext) -> String {
 /// What the runs have reached, as labels and values.
 fn reached(summary: &Summary, is_verbose: bool) -> Vec<(&'static str, String)> {
     let mut lines = Vec::new();
+    let marks = || summary.coverage.iter().filter(|(name, _)| !name.starts_with(ERROR));
     if is_verbose {
+        let errors =
+            summary.coverage.iter().filter_map(|it| Some((it.0.strip_prefix(ERROR)?, it.1)));
+        let mut errors: Vec<_> = errors.collect();
+        errors.sort_by_key(|(text, times)| (std::cmp::Reverse(*times), *text));
+        for (place, (text, times)) in errors.into_iter().take(ERRORS_SHOWN).enumerate() {
+            lines.push((
+                if place == 0 { "errors" } else { "" },
+                format!("{} × {text}", count(times)),
+            ));
+        }
         lines.push(("events", count(summary.events)));
         lines.push(("faults", fault_counts(&summary.faults)));
-        let reached = summary.coverage.iter().filter(|(_, times)| *times > 0);
+        let reached = marks().filter(|(_, times)| *times > 0);
         let reached: Vec<String> =
             reached.map(|(name, times)| format!("{name} {}", count(times))).collect();
         for (place, marks) in reached.chunks(4).enumerate() {
@@ -418,8 +434,8 @@ fn reached(summary: &Summary, is_verbose: bool) -> Vec<(&'static str, String)> {
         let text = format!("{} injected, of {kinds} (-v lists them)", count(faults));
         lines.push(("faults", if faults == 0 { "none".to_owned() } else { text }));
     }
-    let marks = summary.coverage.iter().count();
-    let unreached = summary.coverage.iter().filter(|(_, times)| *times == 0);
+    let unreached = marks().filter(|(_, times)| *times == 0);
+    let marks = marks().count();
     let unreached: Vec<&str> = unreached.map(|(name, _)| name).collect();
     if marks > 0 {
         let rest = match unreached.len() {

@@ -14,6 +14,9 @@ use crate::engine::{Observer, Process, World};
 /// a system call. Reports always show them.
 pub const NOT_SIMULATED: &str = "not simulated: ";
 
+/// The prefix of marks that count the requests which got one kind of error.
+pub const ERROR: &str = "error: ";
+
 /// A counter for each coverage mark of a system, in the system's order.
 #[derive(Clone, Default, PartialEq, Eq, Serialize)]
 pub struct Coverage(Vec<(&'static str, u64)>);
@@ -47,6 +50,12 @@ impl Coverage {
     #[must_use]
     pub fn of(&self, name: &str) -> u64 {
         self.0.iter().find(|(other, _)| *other == name).map_or(0, |(_, count)| *count)
+    }
+
+    /// How many requests got an [error](ERROR).
+    #[must_use]
+    pub fn errors(&self) -> u64 {
+        self.0.iter().filter(|(name, _)| name.starts_with(ERROR)).map(|(_, count)| count).sum()
     }
 
     /// Adds the counters of another run.

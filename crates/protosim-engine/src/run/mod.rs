@@ -17,7 +17,7 @@ mod watch;
 pub mod watchdog;
 
 pub use controls::Controls;
-pub use coverage::{Coverage, NOT_SIMULATED};
+pub use coverage::{Coverage, ERROR, NOT_SIMULATED};
 pub use driven::{Driven, Monitor, Totals, Watched, Work};
 pub use driver::{Driver, Ended, Progress, QUIET_TIMEOUTS};
 pub use event::{ClientEvent, Relevance};

@@ -59,6 +59,11 @@ pub trait Cluster: Section + Default {
         Vec::new()
     }
 
+    /// If the section lists commands: the section with fewer or simpler ones, the smallest first.
+    fn with_fewer_commands(&self) -> Box<dyn Iterator<Item = Self> + '_> {
+        Box::new(std::iter::empty())
+    }
+
     /// Clusters that differ in what a power loss leaves of their files. An exploration tries each
     /// of them at each [crash point](crate::faults::plan::CRASH_POINT).
     fn crash_states(&self) -> Vec<Self> {

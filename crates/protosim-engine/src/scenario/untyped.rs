@@ -162,6 +162,8 @@ pub trait AnyCluster: AnySection + HasNodes {
     fn plainer(&self) -> Vec<Opaque<dyn AnyCluster>>;
     /// See [`Cluster::smaller`].
     fn smaller(&self) -> Vec<Opaque<dyn AnyCluster>>;
+    /// See [`Cluster::with_fewer_commands`].
+    fn with_fewer_commands(&self) -> Box<dyn Iterator<Item = Opaque<dyn AnyCluster>> + '_>;
     /// See [`Cluster::crash_states`].
     fn crash_states(&self) -> Vec<Opaque<dyn AnyCluster>>;
 }
@@ -250,6 +252,10 @@ impl<C: Cluster> AnyCluster for C {
 
     fn smaller(&self) -> Vec<Opaque<dyn AnyCluster>> {
         Cluster::smaller(self).into_iter().map(any_cluster).collect()
+    }
+
+    fn with_fewer_commands(&self) -> Box<dyn Iterator<Item = Opaque<dyn AnyCluster>> + '_> {
+        Box::new(Cluster::with_fewer_commands(self).map(any_cluster))
     }
 
     fn crash_states(&self) -> Vec<Opaque<dyn AnyCluster>> {

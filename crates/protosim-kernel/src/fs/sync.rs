@@ -73,6 +73,17 @@ pub(super) fn dirtied(kernel: &mut Kernel, ino: Ino) {
     }
 }
 
+pub(crate) fn unsynced_since(kernel: &Kernel, seen: u64) -> Option<(u64, String)> {
+    let tree = Some(&kernel.fs.tree).filter(|tree| tree.sequence > seen)?;
+    let contents = kernel.fs.syncs.dirty.keys().filter_map(|ino| {
+        let inode = tree.get(*ino).filter(|inode| inode.links > 0)?;
+        Some((inode.file()?.changes.last()?.sequence, *ino))
+    });
+    let names = tree.journal.iter().rfind(|it| !it.is_implied && tree.get(it.subject).is_some());
+    let (sequence, ino) = contents.chain(names.map(|it| (it.sequence, it.subject))).max()?;
+    (sequence > seen).then(|| (sequence, tree.display(ino)))
+}
+
 impl Vfs<'_> {
     /// The dirty files that still exist, with what was written to their mappings.
     pub(super) fn dirty_files(&mut self, since: Nanos) -> Vec<Ino> {

@@ -28,6 +28,13 @@ impl Machine {
         std::mem::take(&mut self.kernel.fs.disk.errors).into_iter().collect()
     }
 
+    /// The number and the path of the latest change of a file or a name that a power loss may undo,
+    /// if that number is above `seen`. Writes to shared mappings do not count.
+    #[must_use]
+    pub fn unsynced_since(&self, seen: u64) -> Option<(u64, String)> {
+        fs::unsynced_since(&self.kernel, seen)
+    }
+
     /// Sets the time that later syncs take, in percent of the usual one. That is 0.1 to 1.1 ms, and
     /// up to 20 ms for one sync in 32.
     pub const fn set_disk_latency(&mut self, percent: u32) {

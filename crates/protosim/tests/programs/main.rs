@@ -12,6 +12,7 @@ mod settings;
 mod signatures;
 mod simulation;
 mod store;
+mod templates;
 
 use std::fs;
 use std::path::{Path, PathBuf};

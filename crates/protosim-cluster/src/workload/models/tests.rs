@@ -9,10 +9,11 @@ use protosim_engine::sut::{ClientEvent, Seen};
 
 use super::{NAMES, named};
 use crate::config::{Config, MachineConfig, Origin};
+use crate::config::Durability;
 use crate::history::{Answer, History, Operation, Outages, Output};
 use crate::oracle::Oracle;
 use crate::workload::shape::Shape;
-use crate::workload::{Durability, Mix, Workload as _};
+use crate::workload::{Mix, Workload as _};
 
 /// Steps such as `write k0 7 -> null` follow each other, and step `n` lasts from `10 * n` to
 /// `10 * n + 5`. An answer may be `fail` or `unknown`, and a step `kill` or `power loss`.

@@ -294,6 +294,15 @@ fn reduce_fragile(system: &System, search: &mut Search<'_, SameFailure>) {
         simplify(|scenario| recorded::fired(system, scenario)),
         simplify(simplify::calm),
     ]);
+    // Fewer commands end earlier, so they go while the faults still wait for events.
+    if search.best.cluster.with_fewer_commands().next().is_some() {
+        search.reduce(&[
+            simplify(shortcuts::plain_power_losses),
+            simplify(simplify::fewer_commands),
+            simplify(shortcuts::one_fault),
+            simplify(simplify::earlier),
+        ]);
+    }
     search.reduce_once(&chance_to_lists(system));
     // Most failures need one fault and the requests in their evidence. A few runs test that guess,
     // and make all later ones short.
@@ -319,6 +328,7 @@ fn reduce_fragile(system: &System, search: &mut Search<'_, SameFailure>) {
         simplify(simplify::plain_workload),
         simplify(simplify::named_sides),
         simplify(simplify::smaller_cluster),
+        simplify(simplify::fewer_commands),
     ];
     let run_cost = system.run_cost;
     let costly = [

@@ -85,6 +85,12 @@ pub(super) fn smaller_cluster(scenario: &Scenario) -> Candidates<'_, Scenario> {
     Box::new(clusters.map(|cluster| with(scenario, |scenario| scenario.cluster = cluster)))
 }
 
+/// Fewer or simpler commands in the section `cluster`.
+pub(super) fn fewer_commands(scenario: &Scenario) -> Candidates<'_, Scenario> {
+    let clusters = scenario.cluster.with_fewer_commands();
+    Box::new(clusters.map(|cluster| with(scenario, |scenario| scenario.cluster = cluster)))
+}
+
 /// Equal latencies for all packets and writes, and crashes that keep all writes or none.
 pub(super) fn even(scenario: &Scenario) -> Candidates<'_, Scenario> {
     let changes: &[fn(&mut Scenario)] = &[

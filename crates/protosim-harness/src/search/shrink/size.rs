@@ -60,9 +60,11 @@ impl Size {
         let by_chance = recorded::fails_by_chance(&scenario.disk);
         // Clients ask a cluster that is stuck again and again. That is the failure, not its cause.
         let is_stuck = outcome.finding().is_some_and(|it| it.kind.is_slowness());
+        let requests = meter.requests + if is_stuck { 0 } else { meter.retries };
         Self {
             faults: meter.faults + packet_faults.len() as u64 + u64::from(by_chance),
-            requests: meter.requests + if is_stuck { 0 } else { meter.retries },
+            // One operation may be a batch of many commands.
+            requests: if is_stuck { requests } else { requests.max(outcome.requests) },
             events: outcome.counters.events,
         }
     }

@@ -1,0 +1,41 @@
+"""Sends commands such as `PUT /kv/a {"value": 1}` over HTTP.
+
+A status from 400 on is an error. From 502 on, the command may still take effect. Many servers
+answer an invalid change with 500, so that is an error too, unless the request only reads.
+"""
+
+import contextlib
+import json
+from http.client import HTTPConnection, HTTPException
+
+import relay
+
+
+def connect(server, options):
+    return contextlib.closing(HTTPConnection(server, options.port, timeout=options.timeout))
+
+
+def request(connection, method, path, body="", headers=()):
+    kind = "application/json" if body.startswith(("{", "[")) else "text/plain"
+    connection.request(method, path, body.encode() or None, {"Content-Type": kind, **dict(headers)})
+    response = connection.getresponse()
+    value = relay.decoded(response.read())
+    if response.status < 400:
+        return value
+    error = f"{response.status} {value if type(value) is str else json.dumps(value)}"
+    if response.status >= (500 if method == "GET" else 502):
+        raise OSError(error)
+    return relay.Error(error.partition("\n")[0])
+
+
+def send(server, commands):
+    with connect(server, options) as connection:
+        for command in commands:
+            yield request(connection, *command.split(" ", 2), headers=options.header)
+
+
+if __name__ == "__main__":
+    parser = relay.parser(80)
+    parser.add_argument("--header", type=lambda it: it.split(": ", 1), action="append", default=[])
+    options = parser.parse_args()
+    relay.serve(send, [HTTPException])

@@ -1,0 +1,15 @@
+//! Tests a store against itself.
+//!
+//! What a store holds must be the same after a restart, on a replica, and in a backup. A run only
+//! records dumps. When it has ended, each one is compared with those of *twins*: forks that repeat
+//! the run up to some batch, have no further fault, and dump at the same simulated time. They have
+//! the same clock and the same random numbers, so even generated IDs and deadlines are equal.
+
+mod journal;
+mod loader;
+mod report;
+mod verdict;
+
+pub(super) use self::journal::{Cause, Twin};
+pub(super) use self::loader::Loader;
+pub(super) use self::verdict::judge;

@@ -1,0 +1,12 @@
+//! Commands for a store, drawn from the user's templates.
+//!
+//! A run has many short *sequences* of commands, each on objects of its own. They advance side by
+//! side, in *batches*. So hundreds of small tests share one restart of the store.
+
+mod batch;
+mod grammar;
+mod groups;
+
+pub(crate) use self::batch::{Batch, Owner, SequenceId, fewer, sequences};
+pub(crate) use self::grammar::Template;
+pub(crate) use self::groups::{Group, Templates};

@@ -1,0 +1,67 @@
+"""A store for the driver `lines`. Its arguments are its mistakes, and `follow` for a replica."""
+
+import glob
+import json
+import os
+import random
+import socket
+import sys
+import time
+
+options, values, files = sys.argv[1:], {}, {}
+
+
+def apply(verb, key, value, is_copy):
+    if verb == "add" and is_copy and value == "2" and "miscounts" in options:
+        value = 1
+    own = values.setdefault(key, {})
+    own[verb] = own.get(verb, 0) + int(value) if verb == "add" else value
+
+
+def log(key):
+    name = f"{key}.log" if "splits" in options else "all.log"
+    if name not in files:
+        files[name] = open(name, "a")
+        files[name].write("\n")
+        os.fsync(os.open(".", os.O_RDONLY))
+    return files[name]
+
+
+def replay(text):
+    values.clear()
+    for line in text.splitlines():
+        if line.startswith("+") and line.endswith(" ."):
+            apply(*line[1:].split()[:3], True)
+
+
+def read_logs():
+    return "\n".join(open(name).read() for name in sorted(glob.glob("*.log")))
+
+
+def run(verb, key=None, value=None):
+    if "follow" in options:
+        with socket.create_connection(("db", 7000)) as primary:
+            primary.sendall(b"log\n")
+            replay(json.loads(primary.makefile().readline()))
+    if verb == "log":
+        return read_logs()
+    if verb == "get":
+        return values.get(key)
+    if verb == "sync":
+        return os.sync()
+    if verb == "stamp":
+        value = f"{time.time_ns()}/{random.random()}"
+    apply(verb, key, value, False)
+    print(f"+{verb} {key} {value} .", file=log(key), flush=True)
+    if "lazy" not in options or "splits" in options and key == "seq001":
+        os.fsync(log(key).fileno())
+    return "ok"
+
+
+replay(read_logs())
+with socket.create_server(("", 7000)) as listener:
+    while True:
+        with listener.accept()[0] as connection, connection.makefile() as lines:
+            for line in lines:
+                reply = "error: no" if line.startswith("no ") else json.dumps(run(*line.split()))
+                connection.sendall(reply.encode() + b"\n")
