@@ -17,6 +17,7 @@ import lzma
 import math
 import os
 import re
+import shlex
 import shutil
 import signal
 import statistics
@@ -96,11 +97,23 @@ ROWS = {
             "bullmq=6.9.0", "^stuck"),
     19: Row("BullMQ 4585: a worker takes no more jobs", "queues/bullmq.toml", "bullmq=6.1.2",
             "bullmq=6.9.0", "^stuck"),
-    20: Row("RQ 1553: a job is lost", "queues/rq.toml", "rq=1.12.0", None, "^lost"),
+    20: Row("RQ 1553: a job is lost", "queues/rq.toml", "rq=1.12.0", None, "^lost",
+            says=r"Its state\s+(JobStatus.)?(queued|QUEUED)"),
     21: Row("RQ 2061: a healthy job is marked as failed", "queues/rq.toml", "rq=1.16.1",
             "rq=2.0.0", "^misreported", says="stuck in intermediate queue"),
     22: Row("Celery 8091: a worker takes no more jobs", "queues/celery.toml", "celery=5.3.6", None,
             "^stuck"),
+    23: Row("Redis: with I/O threads, `appendfsync always` replies before it syncs",
+            "stores/redis/protosim.toml", "redis-server=8.8.0",
+            "redis-server=8.8.0 --set io_threads=1", "^durable .after a power loss"),
+    24: Row("Redis: a hash differs after an orderly restart", "stores/redis/protosim.toml",
+            "redis-server=8.8.0", "valkey-server=9.1.0", "^same-after-restart .keys/hash"),
+    25: Row("Redis Cluster: an acknowledged change of the configuration is lost",
+            "stores/redis/cluster.toml", "redis-server=8.8.0",
+            "redis-server=8.8.0 --set 'then=CLUSTER SAVECONFIG'", "^durable .after a power loss"),
+    26: Row("SQLite: a finished backup is empty after a power loss", "stores/sqlite/protosim.toml",
+            "libsqlite=3.54.1", "libsqlite=3.54.1 --set backup_synchronous=extra",
+            "^durable .after the restore"),
 }
 
 # Each system has a package without a version, and tests with their flags. `unstable/` is Debian's.
@@ -149,7 +162,7 @@ def require_debian(name):
 
 def install(subject):
     """Installs the package of a subject, and returns the flags that select it."""
-    package, *flags = subject.split()
+    package, *flags = shlex.split(subject)
     name, version = package.split("=")
     directory = options.packages.resolve() / f"{name}-{version}"
     if name in DEBIAN:
@@ -245,17 +258,22 @@ def has_cause(number, flags, seed):
     return not row.says or re.search(row.says, protosim([*flags, "replay", path]))
 
 
-def shrink(number, flags, seed):
-    """Shrinks a failure and replays it. Returns its size."""
+def shrink(number, flags, seed, known):
+    """Shrinks a failure without the signatures in the file `known`, and replays it. Returns its
+    size."""
     drawn, shrunk = scenario(number, flags, seed), options.out / f"{number}-{seed}-shrunk.json"
-    limits = ["--jobs", 1, "--runs", options.shrink]
+    limits = ["--jobs", 1, "--runs", options.shrink, "--known", known]
     report = protosim([*flags, "shrink", drawn, "--to", shrunk, *limits])
     shrunk.with_suffix(".txt").write_text(report)
     verdict = re.search("^FAIL .*", report, re.M)[0]
     if verdict not in protosim([*flags, "replay", shrunk]):
         sys.exit(f"{shrunk} does not replay")
     size = re.search(r"Shrunk from .* to .* events, (\d+) faults? and (\d+) request", report)
-    return f"{size[1]} + {size[2]}"
+    result = json.loads(shrunk.read_text())
+    commands = sum(len(batch["commands"]) for batch in result["cluster"].get("batches", []))
+    # The listings of jobs are requests too, but no part of the cause.
+    jobs = sum("submit" in json.dumps(step) for step in result.get("steps", []))
+    return f"{size[1]} + {commands or jobs or size[2]}"
 
 
 Search = collections.namedtuple("Search", "seconds seed runs unknown others")
@@ -274,9 +292,12 @@ def search(number, subject, first, budget):
         summary = summary.replace(",", "")
         verdicts = re.search(r"(\d+) passed . (\d+) failed . (\d+) unknown", summary)
         seed, unknown = seed + sum(map(int, verdicts.groups())), unknown + int(verdicts[3])
-        for name, place in re.findall(r"^  failure +(.*) [0-9a-f]{16}(.*)", summary, re.M):
+        failures = re.findall(r"^  failure +(.*) ([0-9a-f]{16})(.*)", summary, re.M)
+        for name, signature, place in failures:
             log(f"{subject}: seed {seed - 1}, {name}{place}, after {seconds:.1f} s")
             if re.search(row.symptom, name + place) and has_cause(number, flags, seed - 1):
+                rest = [f"{it[1]} another failure\n" for it in failures if it[1] != signature]
+                (options.out / f"{number}-{seed - 1}.known").write_text("".join(rest))
                 return Search(seconds, seed - 1, seed - first, unknown, others)
             others.add(name)
     log(f"{subject}: {seed - first} runs in {seconds:.1f} s")
@@ -317,7 +338,8 @@ def measure(number):
         write(number, 3, f"{found} ({', '.join(times)}){remarks(searches)}")
         kept.write_text(next((str(it.seed) for it in searches if it.seed), ""))
     if options.shrink and kept.exists() and kept.read_text():
-        write(number, 4, shrink(number, flags_of(row, row.affected), kept.read_text()))
+        known = options.out / f"{number}-{kept.read_text()}.known"
+        write(number, 4, shrink(number, flags_of(row, row.affected), kept.read_text(), known))
     if not row.control:
         write(number, 5, "no fixed package")
     elif options.control:
