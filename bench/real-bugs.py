@@ -105,7 +105,7 @@ ROWS = {
             "^stuck"),
     23: Row("Redis: with I/O threads, `appendfsync always` replies before it syncs",
             "stores/redis/protosim.toml", "redis-server=8.8.0",
-            "redis-server=8.8.0 --set io_threads=1", "^durable .after a power loss"),
+            "redis-server=8.8.0 --set io_threads=1", r"^durable .after a power loss\)"),
     24: Row("Redis: a hash differs after an orderly restart", "stores/redis/protosim.toml",
             "redis-server=8.8.0", "valkey-server=9.1.0", "^same-after-restart .keys/hash"),
     25: Row("Redis Cluster: an acknowledged change of the configuration is lost",

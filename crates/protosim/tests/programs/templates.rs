@@ -71,6 +71,8 @@ fn power_loss_may_take_only_what_the_promise_allows() {
     run(&store("young", "lazy", "", "durable_after = '850ms'"), batches, &crash, None).has(0, &[]);
     run(&store("old", "lazy", "", "durable_after = '750ms'"), batches, &crash, None)
         .has(10, &[lost]);
+    let single = ["lost although later ones are not", "(a power loss)"];
+    run(&store("single", "lazy splits", "", ""), batches, &crash, None).has(10, &single);
     let hole = "a command of seq000 is lost, although a later one of seq001 is not";
     run(&store("hole", "lazy splits", "", "durable_after = 'sync'"), batches, &crash, None)
         .has(10, &[hole]);

@@ -35,7 +35,9 @@ fn change(transaction: &mut WriteTransaction, words: &[&str]) -> Result<()> {
             let (mut table, value) = (transaction.open_table(table(name))?, value(word)?);
             (0..count.parse()?).try_for_each(|key| table.insert(key, &*value).map(drop))?;
         }
-        ["remove", name, key] => drop(transaction.open_table(table(name))?.remove(key.parse::<u32>()?)?),
+        ["remove", name, key] => {
+            drop(transaction.open_table(table(name))?.remove(key.parse::<u32>()?)?)
+        }
         ["pop", name] => drop(transaction.open_table(table(name))?.pop_first()?),
         ["retain", name, step] => {
             let step: u32 = step.parse()?;
@@ -105,7 +107,8 @@ fn main() -> Result<()> {
         let mut connection = &connection?;
         for line in BufReader::new(connection).lines().map_while(std::result::Result::ok) {
             let reply = run(&mut database, &line);
-            let reply = reply.map_or_else(|error| format!("error: {error}\n"), |it| format!("{it}\n"));
+            let reply =
+                reply.map_or_else(|error| format!("error: {error}\n"), |it| format!("{it}\n"));
             connection.write_all(reply.as_bytes()).ok();
         }
     }

@@ -67,20 +67,35 @@ impl Report<'_> {
         patterns.into_iter().filter_map(finding).collect()
     }
 
-    /// `owner` is one of `count` that are as they were before a command that had to survive.
-    pub(super) fn lost(&self, owner: Owner, expected: &Dump, count: usize) -> Finding {
+    /// The pattern of the first path at which `owner` differs from `expected`.
+    pub(super) fn pattern(&self, owner: Owner, expected: &Dump) -> Option<String> {
+        self.compare(owner, expected).into_iter().next().map(|difference| difference.pattern)
+    }
+
+    /// `owner` is one of `count` that are as they were before a command that had to survive. There
+    /// is a `pattern` if later commands have survived.
+    pub(super) fn lost(
+        &self,
+        owner: Owner,
+        expected: &Dump,
+        pattern: Option<String>,
+        count: usize,
+    ) -> Finding {
         let message = format!(
-            "{}, an acknowledged command is lost{}.{}{}",
+            "{}, an acknowledged command is lost{}{}.{}{}",
             self.occasion(),
+            if pattern.is_some() { " although later ones are not" } else { "" },
             self.extent(count),
             self.commands(&[owner]),
             self.values(&self.compare(owner, expected)),
         );
-        self.finding("durable", self.stop().to_owned(), message)
+        let place = pattern.map(|pattern| format!(", only at {pattern}")).unwrap_or_default();
+        self.finding("durable", self.stop().to_owned() + &place, message)
     }
 
     pub(super) fn hole(&self, behind: Owner, ahead: Owner) -> Finding {
-        let name = |owner: Owner| owner.map_or_else(|| "the shared state".to_owned(), |id| id.to_string());
+        let name =
+            |owner: Owner| owner.map_or_else(|| "the shared state".to_owned(), |id| id.to_string());
         let message = format!(
             "{}, a command of {} is lost, although a later one of {} is not.{}",
             self.occasion(),

@@ -92,9 +92,19 @@ impl<'a> Judge<'a> {
             }
             let lost = self.explain(&mut open, false, |owner, point| point < floor.of(owner))?;
             differing.retain(|owner| !lost.contains_key(owner));
-            if let Some(owner) = self.report.shortest(lost.keys().copied()) {
+            // A lost end of the commands says nothing about them. A single lost one is named by
+            // its path, so that it hides no other cause.
+            let mut places = BTreeMap::<Option<String>, BTreeSet<Owner>>::new();
+            for (owner, point) in lost {
                 let expected = self.twin(floor.of(owner), false)?;
-                findings.push(self.report.lost(owner, &expected, lost.len()));
+                let is_single = self.keeps_later(owner, point, &allowed)?;
+                let path = self.report.pattern(owner, &expected).filter(|_| is_single);
+                places.entry(path).or_default().insert(owner);
+            }
+            for (path, owners) in places {
+                let Some(owner) = self.report.shortest(owners.iter().copied()) else { continue };
+                let expected = self.twin(floor.of(owner), false)?;
+                findings.push(self.report.lost(owner, &expected, path, owners.len()));
             }
         }
         let expected = self.twin(last, false)?;
@@ -119,6 +129,22 @@ impl<'a> Judge<'a> {
             }
         }
         Ok(explained)
+    }
+
+    /// Whether one of the `others` has kept a command that came after that of `owner` at `point`.
+    fn keeps_later(
+        &mut self,
+        owner: Owner,
+        point: usize,
+        others: &BTreeMap<Owner, usize>,
+    ) -> Result<bool, String> {
+        let (before, after) = (self.twin(point, false)?, self.twin(point + 1, false)?);
+        let is_ordered = self.report.section.clients == Some(1);
+        let batch = self.commands(point).map(|(other, ..)| other);
+        let later: BTreeSet<_> = batch.skip_while(|other| *other != owner || !is_ordered).collect();
+        Ok(others.keys().any(|other| {
+            !self.agrees(*other, &before) && (later.contains(other) || !self.agrees(*other, &after))
+        }))
     }
 
     fn agrees(&self, owner: Owner, twin: &Dump) -> bool {
