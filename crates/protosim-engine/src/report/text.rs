@@ -327,17 +327,7 @@ pub fn sweep(summary: &Summary, context: &SweepContext) -> String {
     let SweepContext { wall_ns, jobs, is_interrupted, is_verbose, .. } = *context;
     let mut text = String::new();
     let mut line = |label: &str, value: String| text += &format!("  {label:<14} {value}\n");
-    let errors = Some(summary.coverage.errors()).filter(|errors| *errors > 0);
-    let errors = errors.map(|it| format!(" ({} % errors)", 100 * it / summary.requests.max(1)));
-    let mut simulated = vec![
-        format!("{} of virtual time", virtual_time(summary.virtual_ns)),
-        counted(summary.requests, "request") + &errors.unwrap_or_default(),
-        counted(summary.messages, "message"),
-    ];
-    if summary.view_changes > 0 {
-        simulated.push(counted(summary.view_changes, "view change"));
-    }
-    line("simulated", simulated.join(" · "));
+    line("simulated", simulated(summary));
     let are_known = summary.failures.keys().all(|signature| context.known.contains_key(signature));
     let known = if summary.failed > 0 && are_known { ", all with known failures" } else { "" };
     let [passed, failed, unknown] = [summary.passed, summary.failed, summary.unknown].map(count);
@@ -396,6 +386,21 @@ pub fn sweep(summary: &Summary, context: &SweepContext) -> String {
         _ => "",
     };
     format!("{verdict}  {seeds} in {}{speed}{but}\n\n{text}", wall(wall_ns))
+}
+
+/// The time and the traffic of all runs.
+fn simulated(summary: &Summary) -> String {
+    let errors = Some(summary.coverage.errors()).filter(|errors| *errors > 0);
+    let errors = errors.map(|it| format!(" ({} % errors)", 100 * it / summary.requests.max(1)));
+    let mut simulated = vec![
+        format!("{} of virtual time", virtual_time(summary.virtual_ns)),
+        counted(summary.requests, "request") + &errors.unwrap_or_default(),
+        counted(summary.messages, "message"),
+    ];
+    if summary.view_changes > 0 {
+        simulated.push(counted(summary.view_changes, "view change"));
+    }
+    simulated.join(" · ")
 }
 
 /// What the runs have reached, as labels and values.

@@ -15,5 +15,5 @@ pub struct Controls {
     /// The mistake that the servers make on purpose.
     pub mutation: Option<Mutation>,
     /// While runs are recorded: the packets of the last one that had a fault by chance.
-    pub(crate) recorded: Option<Vec<(PacketName, PacketFault)>>,
+    pub recorded: Option<Vec<(PacketName, PacketFault)>>,
 }

@@ -4,9 +4,9 @@ use protosim_engine::engine::{NodeSet, Time};
 use protosim_engine::format;
 use protosim_engine::run::{Finding, FindingKind};
 
-use super::ledger::{Ledger, Problem, STATE, about};
+use super::ledger::{Ledger, Problem, STATE, SUBMIT, about};
 use super::promise::Jobs;
-use crate::history::{History, JobId, Trail, output};
+use crate::history::{Entry, History, JobId, Trail, output};
 use crate::oracle::Oracle;
 
 /// The most IDs that a message lists.
@@ -17,7 +17,8 @@ impl Oracle for Jobs {
         let ledger = Ledger::of(&history.entries);
         let last = history.entries.last().map_or(0, |entry| entry.call);
         let finding = |(problem, jobs): (Problem, Vec<JobId>)| {
-            let (kind, property, place, mut message) = self.describe(problem, jobs[0], trail);
+            let (kind, property, place, mut message) =
+                self.describe(problem, jobs[0], history, trail);
             if jobs.len() > 1 {
                 let others: Vec<_> = jobs[1..].iter().take(LISTED).map(JobId::to_string).collect();
                 let more = if jobs.len() > LISTED + 1 { " and more" } else { "" };
@@ -41,14 +42,19 @@ impl Jobs {
         &self,
         problem: Problem,
         job: JobId,
+        history: &History,
         trail: &Trail,
     ) -> (FindingKind, &'static str, String, String) {
         use FindingKind::{NoProgress, Safety};
         let (config, within) = (&*self.config, self.config.load.within);
         let is_done = matches!(problem, Problem::Duplicated | Problem::Misreported | Problem::Late);
         let fault = trail.fault_of_job(job, is_done, config);
+        let is_accepted = |it: &&Entry| it.input == about(SUBMIT, job) && output(it).is_some();
+        let accepted = history.entries.iter().find(is_accepted);
+        let when = accepted.map(|it| format::time(Time::from_ns(it.returned().unsigned_abs())));
+        let when = when.map(|time| format!(" at {time}")).unwrap_or_default();
         let undone =
-            format!("Job {job} was accepted, but is not done after {within} without faults");
+            format!("Job {job} was accepted{when}, but is not done after {within} without faults");
         match problem {
             Problem::Lost => (Safety, "lost", fault, format!("{undone}, although later jobs are.")),
             Problem::Duplicated => {

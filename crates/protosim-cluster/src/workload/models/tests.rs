@@ -8,8 +8,8 @@ use protosim_engine::names::NodeNames;
 use protosim_engine::sut::{ClientEvent, Seen};
 
 use super::{NAMES, named};
-use crate::config::{Config, MachineConfig, Origin};
 use crate::config::Durability;
+use crate::config::{Config, MachineConfig, Origin};
 use crate::history::{Answer, History, Operation, Outages, Output};
 use crate::oracle::Oracle;
 use crate::workload::shape::Shape;

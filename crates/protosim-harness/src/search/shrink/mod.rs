@@ -95,7 +95,11 @@ pub fn shrink(
     let quick = SameFailure { system, finding, check_steps: QUICK_CHECK };
     let is_quick = || quick.run(&mut quick.runner(), scenario, u64::MAX).0 == Trial::Same;
     match reduce(&quick, (scenario, before.clone()), jobs, budget) {
-        Ok(shrunk) if shrunk.size != shrunk.size_before || is_quick() => Ok(shrunk),
+        Ok(shrunk)
+            if shrunk.size != shrunk.size_before || shrunk.end == End::Stopped || is_quick() =>
+        {
+            Ok(shrunk)
+        }
         // No history shows the failure within a quick check.
         Ok(_) | Err(_) => {
             let thorough = SameFailure { check_steps: u64::MAX, ..quick };
@@ -133,7 +137,9 @@ fn reduce(
     }
     best.shrunk_from.get_or_insert(scenario.seed);
     system.record(&mut best);
-    let outcome = confirm(system, &best, finding)?;
+    // A user whose time is up waits for no more than the report needs.
+    let confirmations = if end == End::Stopped { 1 } else { CONFIRMATIONS };
+    let outcome = confirm(system, &best, finding, confirmations)?;
     let explanation = Explanation::of(system, &best, &outcome);
     best.description = explanation.sentences();
     best.title = explanation.title;
@@ -188,11 +194,16 @@ impl Reducible for SameFailure {
     }
 }
 
-/// Runs the scenario several times. Returns the outcome if all runs are equal and fail by
+/// Runs the scenario this many `times`. Returns the outcome if all runs are equal and fail by
 /// `finding`.
-fn confirm(system: &System, scenario: &Scenario, finding: &Finding) -> Result<Outcome, NotShrunk> {
+fn confirm(
+    system: &System,
+    scenario: &Scenario,
+    finding: &Finding,
+    times: usize,
+) -> Result<Outcome, NotShrunk> {
     let outcome = system.runner().run(scenario);
-    let is_stable = (1..CONFIRMATIONS).all(|_| system.runner().run(scenario).equals(&outcome));
+    let is_stable = (1..times).all(|_| system.runner().run(scenario).equals(&outcome));
     let same = outcome.led_by(|found| found.is_form_of(finding));
     same.filter(|_| is_stable).ok_or(NotShrunk::Differs)
 }

@@ -156,6 +156,13 @@ impl<'a, S: Reducible> Search<'a, S> {
     pub(super) fn reduce_once(&mut self, passes: &[Pass<'_, S::Case>]) -> bool {
         let mut taken = false;
         for pass in passes {
+            // Some passes run the case even to find their candidates.
+            if self.end == End::Shortest && (self.budget.is_over)() {
+                self.end = End::Stopped;
+            }
+            if self.has_ended() {
+                break;
+            }
             taken |= match pass {
                 Pass::Thin(length, without) => self.thin(*length, without),
                 Pass::Simplify(candidates) => self.simplify(candidates),

@@ -55,8 +55,9 @@ impl Size {
     #[must_use]
     pub fn of(system: &System, scenario: &Scenario) -> Self {
         let mut runner = system.runner();
-        let (_, packet_faults) = runner.run_recorded(scenario);
+        runner.controls().recorded = Some(Vec::new());
         let (outcome, meter) = runner.run_watched(scenario, Counting::default());
+        let packet_faults = runner.controls().recorded.take().unwrap_or_default();
         let by_chance = recorded::fails_by_chance(&scenario.disk);
         // Clients ask a cluster that is stuck again and again. That is the failure, not its cause.
         let is_stuck = outcome.finding().is_some_and(|it| it.kind.is_slowness());
