@@ -1,4 +1,5 @@
-//! Records a run for other tools: its logs, its system calls, its packets and its files.
+//! Records a run for other tools: its logs, its system calls, its packets and its files. The
+//! user may also run a command in it.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -34,6 +35,19 @@ pub struct Capture {
     /// chooses the moment.
     #[arg(long, value_name = "DIR")]
     files: Option<PathBuf>,
+    /// Run a command on a machine, in a fork of the run: at the moment of `replay --at`, or else at
+    /// the end. All further words belong to the command.
+    #[arg(long, value_names = ["MACHINE", "COMMAND"], num_args = 2.., allow_hyphen_values = true)]
+    exec: Vec<String>,
+}
+
+/// A shell command, and the machine on which it runs.
+#[derive(Debug)]
+pub(crate) struct Inspection {
+    pub(crate) machine: String,
+    pub(crate) command: String,
+    /// Whether it waits for a run that stops at a moment. Earlier ones only look for that moment.
+    pub(crate) has_moment: bool,
 }
 
 type Sink = Option<Box<dyn Write + Send>>;
@@ -45,6 +59,7 @@ pub struct Tap {
     syscalls: Sink,
     packets: Sink,
     files: Option<PathBuf>,
+    pub(crate) inspection: Option<Inspection>,
     /// The length of the boot, once it is over.
     pub(crate) age: Option<Span>,
 }
@@ -55,13 +70,13 @@ impl Capture {
         [&self.logs, &self.strace, &self.pcap, &self.files].into_iter().flatten()
     }
 
-    /// Creates the files, if it names any.
+    /// Creates the files, if it names any. `has_moment` tells whether the command line has `--at`.
     ///
     /// # Errors
     ///
     /// If one of them cannot be created.
-    pub fn create(self) -> Result<Option<Tap>, ConfigError> {
-        if self.paths().next().is_none() {
+    pub fn create(self, has_moment: bool) -> Result<Option<Tap>, ConfigError> {
+        if self.paths().next().is_none() && self.exec.is_empty() {
             return Ok(None);
         }
         let create = |path: Option<PathBuf>| -> Result<Sink, String> {
@@ -76,7 +91,13 @@ impl Capture {
         };
         let (logs, syscalls, packets) =
             (create(self.logs)?, create(self.strace)?, create(self.pcap)?);
-        let mut tap = Tap { logs, syscalls, packets, files: self.files, age: None };
+        let inspection = self.exec.split_first().map(|(machine, words)| {
+            // A single word is a line for the shell.
+            let quoted = shlex::try_join(words.iter().map(String::as_str)).ok();
+            let command = quoted.filter(|_| words.len() > 1).unwrap_or_else(|| words.join(" "));
+            Inspection { machine: machine.clone(), command, has_moment }
+        });
+        let mut tap = Tap { logs, syscalls, packets, files: self.files, inspection, age: None };
         write(&mut tap.packets, PCAP_HEADER.map(u32::to_le_bytes).as_flattened());
         Ok(Some(tap))
     }
@@ -98,6 +119,14 @@ impl Tap {
     /// Records only the system calls.
     pub(crate) fn of_syscalls(sink: impl Write + Send + 'static) -> Self {
         Self { syscalls: Some(Box::new(sink)), ..Self::default() }
+    }
+
+    /// Whether a snapshot of the boot would not do.
+    pub(crate) const fn records_boot(&self) -> bool {
+        self.logs.is_some()
+            || self.syscalls.is_some()
+            || self.packets.is_some()
+            || self.files.is_some()
     }
 
     pub(crate) const fn has_syscalls(&self) -> bool {

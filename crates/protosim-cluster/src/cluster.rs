@@ -91,8 +91,19 @@ impl Cluster {
     }
 
     /// Lets the next run of a sweep or a command fill `tap`. Later runs only explain that one.
-    pub fn record_next_run(&self, tap: Tap) {
+    ///
+    /// # Errors
+    ///
+    /// If it asks for a command on a machine that the cluster does not have.
+    pub fn record_next_run(&self, tap: Tap) -> Result<(), ConfigError> {
+        let names: Vec<&str> = self.config.machines.iter().map(|it| &*it.name).collect();
+        if let Some(wanted) = tap.inspection.as_ref().filter(|it| !names.contains(&&*it.machine)) {
+            let error =
+                ConfigError::new(format!("--exec: there is no machine `{}`", wanted.machine));
+            return Err(error.hint(format!("use one of: {}", names.join(", "))));
+        }
         lock(&self.learned).tap = Some(tap);
+        Ok(())
     }
 
     /// The verdicts of all oracles. Unless the history is `whole`, some of them must wait.

@@ -100,7 +100,7 @@ impl Worker {
         tap: &mut Option<Tap>,
     ) -> Booted {
         let section = &scenario.cluster;
-        if cluster.config.flags.is_cold || tap.is_some() {
+        if cluster.config.flags.is_cold || tap.as_ref().is_some_and(Tap::records_boot) {
             return simulation::boot(cluster, &self.host, section, tap);
         }
         let start = (section.boot, cluster.complete(&section.settings));
@@ -108,7 +108,8 @@ impl Worker {
             self.snapshots[position..].rotate_left(1);
         } else {
             self.snapshots.drain(..self.snapshots.len().saturating_sub(SNAPSHOTS - 1));
-            self.snapshots.push((start, simulation::boot(cluster, &self.host, section, tap)));
+            let booted = simulation::boot(cluster, &self.host, section, &mut None);
+            self.snapshots.push((start, booted));
         }
         let (_, snapshot) = self.snapshots.last_mut().expect("it was just put there");
         snapshot.fork(section.servers() + section.clients())
@@ -154,7 +155,9 @@ impl sut::Runner<Programs> for Runner {
         scenario: &Scenario,
         watch: Watch<Programs>,
     ) -> (Outcome, Watch<Programs>) {
-        let tap = lock(&self.cluster.learned).tap.take();
+        let waits = |tap: &Tap| tap.inspection.as_ref().is_some_and(|it| it.has_moment);
+        let is_due = |tap: &mut Tap| !waits(tap) || self.controls.until.is_some();
+        let tap = lock(&self.cluster.learned).tap.take_if(is_due);
         self.run_on_worker(scenario, (watch, tap))
     }
 

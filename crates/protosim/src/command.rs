@@ -233,7 +233,9 @@ fn simulate(
     if let "run" | "replay" = name {
         let capture = Capture::from_arg_matches(matches).map_err(CliError::usage)?;
         outputs.extend(capture.paths().cloned());
-        tap = capture.create().map_err(CliError::usage)?;
+        tap = capture
+            .create(matches.try_contains_id("at").unwrap_or(false))
+            .map_err(CliError::usage)?;
     }
     let jobs = matches.try_get_one::<u16>("jobs").ok().flatten();
     let flags = Flags {
@@ -246,7 +248,7 @@ fn simulate(
     };
     let cluster = load(&options, flags).map_err(CliError::usage)?;
     if let Some(tap) = tap {
-        cluster.record_next_run(tap);
+        cluster.record_next_run(tap).map_err(CliError::usage)?;
     }
     Ok(cli::run(all, &system(cluster, options.words())))
 }

@@ -2,6 +2,7 @@
 
 mod boot;
 mod checks;
+mod inspection;
 mod monitor;
 mod phases;
 mod roles;

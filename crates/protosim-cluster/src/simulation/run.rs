@@ -128,11 +128,14 @@ impl Simulation {
         }
         watch.run_begins(cluster);
         let mut monitor = Monitor::new(cluster, &surroundings, notes, Record::default());
+        // The fork of an inspection must be able to go on.
+        let until =
+            controls.until.filter(|_| tap.as_ref().is_none_or(|it| it.inspection.is_none()));
         monitor.tap = tap;
         let blueprint = Blueprint(RefCell::new(nodes.into_iter().map(Some).collect()));
         let mut world = World::new(blueprint, setup, scenario.seed, (monitor, watch));
         run::prepare(scenario, &mut world, controls);
-        let mut driver = Driver::new(scenario, cluster, &mut world, u32::MAX, controls.until);
+        let mut driver = Driver::new(scenario, cluster, &mut world, u32::MAX, until);
         let phases = Phases::begin(&mut driver, &cluster.config);
         let mut run = Self {
             cluster: Arc::clone(cluster),
@@ -311,6 +314,10 @@ impl Simulation {
     }
 
     pub(crate) fn finish_with(mut self, controls: &mut Controls) -> (Outcome, Watch<Programs>) {
+        let tap = self.world.observer_mut().0.tap.as_mut();
+        if let Some(inspection) = tap.and_then(|tap| tap.inspection.take()) {
+            self.inspect(&inspection, controls.until);
+        }
         self.run_until(Time::MAX);
         let compared = self.compare_dumps();
         let Self { cluster, scenario, mut world, progress, ended, failure, .. } = self;

@@ -6,7 +6,7 @@ use protosim_engine::engine::{Span, Time};
 use protosim_engine::format::time;
 use protosim_engine::report::json::FORMAT;
 use protosim_engine::report::moment::Moment;
-use protosim_engine::run::Verdict;
+use protosim_engine::run::{Listener, Notice, Verdict};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
 use schemars::JsonSchema;
@@ -20,15 +20,71 @@ use crate::search::shrink::without::{self, Part};
 #[derive(Debug, Args)]
 #[group(conflicts_with_all = ["trace", "until", "exact", "bisect", "report", "decision"])]
 pub(super) struct Questions {
-    /// Show the state and the pending work of each node at this virtual time, and the packets in
-    /// flight.
-    #[arg(long, value_name = "TIME", conflicts_with = "without")]
-    at: Option<Span>,
+    /// Show the state and the pending work of each node, and the packets in flight, at a moment:
+    /// a virtual time, `violation`, or `log:TEXT` for the first log line with that text.
+    #[arg(long, value_name = "MOMENT", conflicts_with = "without", value_parser = When::parse)]
+    at: Option<When>,
     /// Remove a part of the scenario, and report whether it still fails. PART is the number of a
     /// step, a client such as `c2`, a lost or late packet such as `p1`, or `each` to try all parts
     /// in turn.
     #[arg(long, value_name = "PART")]
     without: Option<String>,
+}
+
+/// A moment of a run.
+#[derive(Clone, Debug)]
+enum When {
+    Time(Span),
+    Violation,
+    Log(String),
+}
+
+impl When {
+    fn parse(text: &str) -> Result<Self, String> {
+        match (text, text.strip_prefix("log:")) {
+            ("violation", _) => Ok(Self::Violation),
+            (_, Some(part)) => Ok(Self::Log(part.to_owned())),
+            (_, None) => {
+                let hint =
+                    |error| format!("{error}. A moment may also be `violation` or `log:TEXT`");
+                text.parse().map(Self::Time).map_err(hint)
+            }
+        }
+    }
+
+    /// A first run looks for a moment that is no time.
+    fn find(&self, scenario: &Scenario, system: &System) -> Result<Time, CliError> {
+        match self {
+            Self::Time(span) => Ok(Time::ZERO.plus(*span)),
+            Self::Violation => {
+                let at = system.runner().run(scenario).finding().map(|finding| finding.at);
+                at.ok_or_else(|| CliError::usage("--at: this run has no violation"))
+            }
+            Self::Log(text) => {
+                let search = LogSearch { text: text.clone(), found: None };
+                system.runner().run_watched(scenario, search).1.found.ok_or_else(|| {
+                    CliError::usage(format!("--at: no line of this run has `{text}`"))
+                        .hint("the lines of the boot come before its first moment")
+                })
+            }
+        }
+    }
+}
+
+#[derive(Debug)]
+struct LogSearch {
+    text: String,
+    found: Option<Time>,
+}
+
+impl Listener for LogSearch {
+    fn notify(&mut self, now: Time, notice: Notice<'_>) {
+        if let Notice::Event(_, event) = notice
+            && event.log_line().is_some_and(|line| line.contains(&self.text))
+        {
+            self.found.get_or_insert(now);
+        }
+    }
 }
 
 /// The result of a run without one of its parts.
@@ -58,8 +114,8 @@ impl Questions {
         system: &System,
         output: Output,
     ) -> Result<bool, CliError> {
-        if let Some(at) = self.at {
-            let at = Time::ZERO.plus(at);
+        if let Some(at) = &self.at {
+            let at = at.find(scenario, system)?;
             let mut runner = system.runner();
             runner.controls().until = Some(at);
             let moment = Moment::new(scenario.names());

@@ -101,3 +101,25 @@ fn different_clusters_run_at_once() {
         together();
     });
 }
+
+#[test]
+fn command_runs_at_any_moment_and_leaves_the_run_as_it_was() {
+    let file =
+        "forbid = ['four']\nmachines.db.run = 'sh {dir}/count'\nworkload.command = 'sleep 9'";
+    let project = Project::new("", file);
+    project.write(
+        "count",
+        "for n in one two three four; do sleep 2; echo $n >n; echo $n; done; sleep 9",
+    );
+    let scenario = r#"{"format": 1, "duration": "9s"}"#;
+    project.write("run.json", scenario);
+    let at = |moment| project.run(&format!("replay run.json --at {moment} --exec db cat n"));
+    at("2s").has(0, &["2.000000s  db$ cat n\none\n"]);
+    at("log:three").has(0, &["cat n\nthree\n"]);
+    at("violation").has(0, &["cat n\nfour\n"]);
+    at("log:five").has(2, &["no line of this run has `five`"]);
+    at("soon").has(2, &["may also be `violation`"]);
+    let hash = |more| project.run(&format!("replay run.json --format json{more}")).record();
+    assert_eq!(hash(" --exec db rm n")["trace_hash"], hash("")["trace_hash"]);
+    project.run("replay run.json --exec web true").has(2, &["use one of: db, c0"]);
+}
