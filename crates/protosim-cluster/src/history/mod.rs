@@ -1,6 +1,7 @@
 //! What clients have seen, and the checks that all workloads share.
 
 mod anomaly;
+mod cause;
 mod dump;
 mod excerpt;
 mod guarantee;
@@ -10,6 +11,7 @@ mod record;
 mod trail;
 
 pub use self::anomaly::{Anomaly, Diagnosis};
+pub(crate) use self::cause::Cause;
 pub use self::dump::Response;
 pub(crate) use self::dump::{Differ, Difference, Dump, Reply, shortened};
 pub use self::guarantee::Breach;

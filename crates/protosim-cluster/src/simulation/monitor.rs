@@ -19,12 +19,11 @@ use protosim_engine::model::process_of;
 use protosim_engine::run::{self, Coverage, Finding, Totals, intern};
 use protosim_engine::sut::Seen;
 
-use super::store::Cause;
 use super::transcript::{Sort, Transcript};
 use crate::capture::Tap;
 use crate::cluster::Cluster;
 use crate::config::FaultKind;
-use crate::history::{Answer, History, JobId, Operation, Outages, Response, Trail};
+use crate::history::{Answer, Cause, History, JobId, Operation, Outages, Response, Trail};
 use crate::machine::{Event, Message, Node, Order, Surroundings, Violation};
 use crate::oracle::{Facts, Memory, Servers};
 use crate::scenario::Programs;

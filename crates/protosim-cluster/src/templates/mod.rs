@@ -6,7 +6,9 @@
 mod batch;
 mod grammar;
 mod groups;
+mod shrink;
 
-pub(crate) use self::batch::{Batch, Owner, SequenceId, fewer, sequences};
+pub(crate) use self::batch::{Batch, Owner, SequenceId, sequences};
 pub(crate) use self::grammar::Template;
 pub(crate) use self::groups::{Group, Templates};
+pub(crate) use self::shrink::fewer;

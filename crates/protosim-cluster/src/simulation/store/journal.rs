@@ -5,11 +5,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use protosim_engine::engine::Time;
-use protosim_engine::faults::Fault;
 use serde_json::Value;
 
-use crate::config::{FaultKind, Store};
-use crate::history::{Differ, Dump, Response};
+use crate::config::Store;
+use crate::history::{Cause, Differ, Dump, Response};
 use crate::templates::{Batch, Owner};
 
 #[derive(Clone, Debug, Default)]
@@ -29,32 +28,6 @@ pub(super) struct Point {
     pub(super) at: Time,
     /// The position of the batch that is sent between this point and the next one.
     pub(super) batch: Option<usize>,
-}
-
-/// What should not have changed the state. A later one of the first four allows more.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Cause {
-    Restart,
-    Upgrade,
-    Kill,
-    PowerLoss,
-    /// The restore of a backup that has begun at the point with this position.
-    Restore(usize),
-    /// The way to the server at this position.
-    Replica(u8),
-}
-
-impl Cause {
-    /// `None` unless the fault stops a server.
-    pub(crate) fn of(fault: &Fault) -> Option<Self> {
-        let causes = [
-            (FaultKind::Terminate, Self::Restart),
-            (FaultKind::Upgrade, Self::Upgrade),
-            (FaultKind::Kill, Self::Kill),
-            (FaultKind::PowerLoss, Self::PowerLoss),
-        ];
-        causes.into_iter().find(|(kind, _)| FaultKind::of(fault) == Some(*kind)).map(|it| it.1)
-    }
 }
 
 /// A dump that must equal the state at some point.

@@ -9,9 +9,9 @@ use protosim_engine::run::{Driver, ERROR, Finding, FindingKind, Notice, intern};
 use protosim_kernel::Exit;
 use serde_json::{Value, json};
 
-use super::journal::{self, Cause, Comparison, Journal, Point, Twin};
+use super::journal::{self, Comparison, Journal, Point, Twin};
 use crate::config::{Config, FaultKind, Program, Store};
-use crate::history::{Dump, Reply, Response};
+use crate::history::{Cause, Dump, Reply, Response};
 use crate::machine::{Errand, Execution, Order, output};
 use crate::scenario::{Programs, Section};
 use crate::simulation::boot;

@@ -10,6 +10,6 @@ mod loader;
 mod report;
 mod verdict;
 
-pub(super) use self::journal::{Cause, Twin};
+pub(super) use self::journal::Twin;
 pub(super) use self::loader::Loader;
 pub(super) use self::verdict::judge;

@@ -6,9 +6,9 @@ use protosim_engine::format::{self, counted};
 use protosim_engine::run::{Finding, FindingKind};
 use serde_json::Value;
 
-use super::journal::{self, Cause, Commands, Comparison, Journal};
+use super::journal::{self, Commands, Comparison, Journal};
 use crate::config::{Config, Store};
-use crate::history::{Difference, Dump, shortened};
+use crate::history::{Cause, Difference, Dump, shortened};
 use crate::scenario::Section;
 use crate::templates::Owner;
 

@@ -9,10 +9,10 @@ use std::rc::Rc;
 
 use protosim_engine::run::Finding;
 
-use super::journal::{self, Cause, Comparison, Journal, Twin};
+use super::journal::{self, Comparison, Journal, Twin};
 use super::report::Report;
 use crate::config::{Config, FaultKind};
-use crate::history::{Dump, Reply, Response};
+use crate::history::{Cause, Dump, Reply, Response};
 use crate::scenario::Section;
 use crate::templates::Owner;
 
