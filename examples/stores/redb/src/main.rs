@@ -5,8 +5,8 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
 
 use redb::{
-    Database, MultimapTableDefinition, ReadableDatabase as _, ReadableMultimapTable as _,
-    ReadableTable as _, TableDefinition, WriteTransaction,
+    CompactionMode, Database, MultimapTableDefinition, ReadableDatabase as _,
+    ReadableMultimapTable as _, ReadableTable as _, TableDefinition, WriteTransaction,
 };
 use serde_json::{Value, json};
 
@@ -72,7 +72,8 @@ fn change(transaction: &mut WriteTransaction, words: &[&str]) -> Result<()> {
 fn run(database: &mut Database, line: &str) -> Result<Value> {
     let mut rows = Vec::new();
     match line.split(' ').collect::<Vec<_>>()[..] {
-        ["compact"] => return Ok(database.compact()?.into()),
+        ["compact", "balanced"] => return Ok(database.compact(CompactionMode::Balanced)?.into()),
+        ["compact", "maximum"] => return Ok(database.compact(CompactionMode::Maximum)?.into()),
         ["check"] => assert!(database.check_integrity()?, "the database needed a repair"),
         ["read", name] => {
             for row in database.begin_read()?.open_table(table(name))?.iter()? {
