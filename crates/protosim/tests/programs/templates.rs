@@ -139,9 +139,7 @@ fn client_has_operations_and_verdicts_of_its_own() {
 
 #[test]
 fn run_in_which_all_commands_are_errors_has_a_caveat() {
-    let commands: Vec<_> = (0..20).map(|id| format!("no seq{id:03}")).collect();
-    let commands: Vec<_> = commands.iter().map(String::as_str).collect();
-    run(&store("", "", "", ""), &[&commands], &[], None).has(0, &["no command has succeeded"]);
+    run(&store("", "", "", ""), &[&["no seq000"]], &[], None).has(0, &["no command has succeeded"]);
 }
 
 #[test]
@@ -163,4 +161,18 @@ fn mistakes_in_the_keys_have_a_place_and_a_remedy() {
     }
     let twice = run(&store("", "", "", ""), &[&["set seq000 a", "set seq000 b"]], &[], None);
     twice.has(2, &["a batch has one command of a sequence"]);
+}
+
+#[test]
+fn pass_says_what_it_has_not_compared() {
+    let batches: &[&[&str]] = &[&["set seq000 a"]];
+    let edited = |name, old, new| {
+        let project = store(name, "", "", "");
+        project.write("protosim.toml", project.read("protosim.toml").replace(old, new));
+        run(&project, batches, &[], None)
+    };
+    edited("typo", "'get {id}'", "'no {id}'").has(0, &["no command of the dump has succeeded"]);
+    edited("no-stop", "[machines]", "faults = []\n[machines]").has(0, &["no dump was compared"]);
+    let slow = store("slow", "", "db.backup = 'sleep 2'\ndb.restore = 'true'", "");
+    run(&slow, batches, &[stop("kill", "1s")], Some("50ms")).has(0, &["has interrupted it"]);
 }

@@ -22,9 +22,6 @@ type Run<'a> = Driver<'a, Programs>;
 /// When to take the next step. `None` if there is nothing left to do.
 type Due = Result<Option<Time>, Box<Finding>>;
 
-/// With this many commands or parts of a dump, some must succeed.
-const MANY: usize = 20;
-
 /// The most words of an error in the name of its mark. Later ones often quote the command.
 const ERROR_WORDS: usize = 7;
 
@@ -209,6 +206,12 @@ impl Loader {
             }
             Task::Conclude => {
                 self.plan_comparisons(&machine.faults);
+                if self.tasks.is_empty() && self.journal.comparisons.is_empty() {
+                    run.waive("the state: no dump was compared, as `faults` has no `terminate`");
+                }
+                if run.scenario.cluster.backup.is_some() && self.backup.is_none() {
+                    run.waive("the backup: a fault has interrupted it");
+                }
                 return false;
             }
             Task::Restart => {
@@ -370,10 +373,8 @@ impl Loader {
     ) -> Result<(), Box<Finding>> {
         let now = run.world.now();
         let cause = if let Task::Compare(cause, last) = task { Some((cause, last)) } else { None };
-        if responses.len() >= MANY
-            && responses.iter().all(|it| matches!(it.outcome, Reply::Error(_)))
-        {
-            run.waive("the state: all commands of a dump were errors");
+        if cause.is_none() && responses.iter().all(|it| matches!(it.outcome, Reply::Error(_))) {
+            run.waive("the state: no command of the dump has succeeded");
         }
         let (section, patience) = (&run.scenario.cluster, self.config.patience());
         let mut dump = self.read_dump(section, responses);
@@ -432,7 +433,6 @@ impl Loader {
         (self.since, self.busy) = (run.world.now(), run.world.now());
         let mut all = self.journal.responses.iter().flat_map(|responses| responses.iter());
         if self.journal.responses.len() == run.scenario.cluster.batches.len()
-            && all.clone().count() >= MANY
             && !all.any(|it| matches!(it.outcome, Reply::Ok(_)))
         {
             run.waive("the store: no command has succeeded");

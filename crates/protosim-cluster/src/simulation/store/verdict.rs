@@ -37,7 +37,13 @@ pub(crate) fn judge(
         let report = Report { config, store, section, owned, journal, comparison };
         let mut judge = Judge { report, twins: &mut *twins, dumps: BTreeMap::new() };
         has_skipped |= !judge.uncertain().is_empty();
-        for finding in judge.findings()? {
+        let new = match judge.findings() {
+            Ok(new) => new,
+            // A later twin without a dump takes nothing from what is known to be wrong.
+            Err(_) if !findings.is_empty() => break,
+            Err(reason) => return Err(reason),
+        };
+        for finding in new {
             if findings.iter().all(|earlier| earlier.signature() != finding.signature()) {
                 findings.push(finding);
             }
