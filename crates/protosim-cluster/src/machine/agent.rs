@@ -31,7 +31,7 @@ pub trait Agent: Debug + DynClone {
     fn assign(&mut self, now: u64, work: Work) {}
 
     /// Takes commands that a client must send now.
-    fn send(&mut self, now: u64, errand: Errand) {}
+    fn send(&mut self, now: u64, list: CommandList) {}
 
     /// The faults have stopped: a client makes the requests that show a recovery after `entries`.
     fn conclude(&mut self, now: u64, entries: &[Entry]) {}
@@ -123,7 +123,7 @@ pub struct ClientSettings {
 
 /// Commands for a store. The client answers with [`Event::Responded`].
 #[derive(Clone, Debug)]
-pub struct Errand {
+pub struct CommandList {
     pub(crate) server: u8,
     /// The planned time of their batch. `None` if they are those of a dump.
     pub(crate) batch: Option<Time>,

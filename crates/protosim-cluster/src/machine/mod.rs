@@ -8,7 +8,7 @@ mod outage;
 pub(crate) mod output;
 mod supervisor;
 
-pub use self::agent::{Agent, ClientSettings, Counters, Errand, Machine, Work};
+pub use self::agent::{Agent, ClientSettings, CommandList, Counters, Machine, Work};
 pub use self::event::{Event, Violation};
 pub(crate) use self::event::{KINDS as EVENT_KINDS, UNSYNCED};
 pub(crate) use self::node::Surroundings;

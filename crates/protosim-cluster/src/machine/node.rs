@@ -15,7 +15,7 @@ use protosim_engine::run::NOT_SIMULATED;
 use protosim_kernel::{self as kernel, Clocks, Exit, Packet, Stream};
 use protosim_linux::Host;
 
-use super::agent::{Agent, Counters, Errand, Machine, Work};
+use super::agent::{Agent, CommandList, Counters, Machine, Work};
 use super::assertions;
 use super::event::{self, Event};
 use super::outage::Outages;
@@ -74,7 +74,7 @@ pub enum Order {
     /// See [`Agent::assign`].
     Work(Work),
     /// See [`Agent::send`].
-    Send(Errand),
+    Send(CommandList),
     /// See [`Agent::conclude`].
     Conclude(Vec<Entry>),
     /// The run ends: report unfinished lines, and start the command in the key `check`.
@@ -257,7 +257,7 @@ impl Node {
             (Order::EndHolds, _) => kernel.end_holds(),
             (Order::Work(work), Some(agent)) => agent.assign(*now, work),
             (Order::Conclude(entries), Some(agent)) => agent.conclude(*now, &entries),
-            (Order::Send(errand), Some(agent)) => agent.send(*now, errand),
+            (Order::Send(list), Some(agent)) => agent.send(*now, list),
             (Order::Work(_) | Order::Conclude(_) | Order::Send(_), None) => {}
             (Order::Check, _) => supervisor.check(kernel),
             (Order::Install(path, text), _) => {

@@ -37,7 +37,7 @@ impl Simulation {
     pub(super) fn check(&mut self, is_end: bool) {
         let at = self.now();
         for (node, check) in self.checks() {
-            if !self.is_twin && (is_end || check.holds == Holds::Always) {
+            if !self.phases.is_twin && (is_end || check.holds == Holds::Always) {
                 match self.fork().examine(node, &check) {
                     Ok(None) => {}
                     Ok(Some(finding)) => {

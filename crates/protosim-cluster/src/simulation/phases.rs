@@ -69,8 +69,8 @@ pub(super) struct Phases {
     pub(super) is_retiring: bool,
     /// What sends the commands of a store with templates.
     pub(super) loader: Option<Loader>,
-    /// Whether this run only serves a comparison. It ends with its dump.
-    is_twin: bool,
+    /// Whether this run only serves a comparison. It has no checks, and ends with its dump.
+    pub(super) is_twin: bool,
 }
 
 impl Phases {
@@ -91,7 +91,7 @@ impl Phases {
 
     pub(super) fn become_twin(&mut self, now: Time, twin: Twin) {
         self.loader.iter_mut().for_each(|loader| loader.become_twin(now, twin));
-        (self.phase, self.due, self.is_twin) = (Phase::Comparing, Some(now), true);
+        (self.phase, self.due) = (Phase::Comparing, Some(now));
     }
 
     /// Lets the loader work. Returns when it must go on, unless it is done.

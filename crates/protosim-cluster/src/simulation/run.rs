@@ -48,9 +48,8 @@ pub struct Simulation {
     /// `None` only while a driver has it.
     progress: Option<Progress<Operation>>,
     pub(super) phases: Phases,
-    /// Earlier copies of the run, from which twins start. Those have no checks.
+    /// Earlier copies of the run, from which twins start.
     pub(super) origins: Vec<Rc<RefCell<Self>>>,
-    pub(super) is_twin: bool,
     /// How the phases have ended, if they have.
     pub(super) ended: Option<Result<(), Ended>>,
     /// When the checks that hold always run next.
@@ -144,7 +143,6 @@ impl Simulation {
             world,
             phases,
             origins: Vec::new(),
-            is_twin: false,
             ended: failure.as_ref().map(|_| Err(Ended::Violation)),
             check_due: None,
             failure,
@@ -212,7 +210,6 @@ impl Simulation {
             progress: self.progress.clone(),
             phases: self.phases.clone(),
             origins: self.origins.clone(),
-            is_twin: self.is_twin,
             ended: self.ended.clone(),
             check_due: self.check_due,
             failure: self.failure.clone(),

@@ -17,7 +17,7 @@ impl Simulation {
         if self.phases.loader.is_some() && !self.has_ended() {
             let mut origin = self.fork();
             origin.origins.clear();
-            origin.is_twin = true;
+            origin.phases.is_twin = true;
             self.origins.push(Rc::new(RefCell::new(origin)));
         }
     }

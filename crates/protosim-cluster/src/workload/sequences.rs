@@ -12,7 +12,7 @@ use super::reply;
 use super::source::Workload;
 use crate::config::{Config, Program, SERVER, SHELL, Store, Transport};
 use crate::history::{Answer, Operation, Output, Reply, Response};
-use crate::machine::{Agent, ClientSettings, Errand, Event, Machine, Purpose};
+use crate::machine::{Agent, ClientSettings, CommandList, Event, Machine, Purpose};
 
 /// A report shows the commands of a batch up to this number, and otherwise only counts them.
 const SHOWN: usize = 2;
@@ -52,7 +52,7 @@ struct Client {
 
 #[derive(Clone, Debug)]
 struct Open {
-    errand: Errand,
+    list: CommandList,
     /// How many commands the program has got, and when it has got the last one.
     handed: (usize, Time),
     responses: Vec<Response>,
@@ -61,9 +61,9 @@ struct Open {
 }
 
 impl Agent for Client {
-    fn send(&mut self, now: u64, errand: Errand) {
+    fn send(&mut self, now: u64, list: CommandList) {
         let (responses, output) = Default::default();
-        self.open = Some(Open { errand, handed: (0, Time::ZERO), responses, output });
+        self.open = Some(Open { list, handed: (0, Time::ZERO), responses, output });
         self.deadline = Some(now);
     }
 
@@ -115,19 +115,19 @@ impl Client {
     /// Gives the program its next commands. Returns whether it has them.
     fn hand_over(&mut self, machine: &mut Machine) -> bool {
         let Sequences { config, store } = &*self.workload;
-        let Some(Open { errand, handed, .. }) = &mut self.open else { return false };
-        let server = config.name(errand.server);
-        if let (Some(at), 0) = (errand.batch, handed.0) {
-            let text = summary(errand.commands.iter().cloned(), "command");
-            let fields = [("f", "batch".into()), ("value", errand.commands.clone().into())];
+        let Some(Open { list, handed, .. }) = &mut self.open else { return false };
+        let server = config.name(list.server);
+        if let (Some(at), 0) = (list.batch, handed.0) {
+            let text = summary(list.commands.iter().cloned(), "command");
+            let fields = [("f", "batch".into()), ("value", list.commands.clone().into())];
             machine.invoke(None, Operation::new(text, fields), Some(server));
             // Its packets keep their delays while the shrinker changes the commands.
             machine.cause = at.as_ns();
         }
         let end =
-            if store.transport == Transport::Driver { errand.commands.len() } else { handed.0 + 1 };
+            if store.transport == Transport::Driver { list.commands.len() } else { handed.0 + 1 };
         let wall = machine.kernel.clocks().realtime;
-        let commands = errand.commands[handed.0..end].iter();
+        let commands = list.commands[handed.0..end].iter();
         let mut commands = commands.map(|it| filled(it, wall, server));
         *handed = (end, Time::from_ns(machine.now));
         self.deadline = Some(machine.now + config.load.give_up.as_ns());
@@ -152,17 +152,17 @@ impl Client {
 
     /// Takes the outcome of the oldest open command. After an unknown one, no further one is sent.
     fn take(&mut self, machine: &mut Machine, outcome: Reply) {
-        let Some(Open { errand, handed, responses, .. }) = &mut self.open else { return };
+        let Some(Open { list, handed, responses, .. }) = &mut self.open else { return };
         let is_unknown = matches!(outcome, Reply::Unknown(_));
-        let length = if is_unknown { errand.commands.len() } else { responses.len() + 1 };
+        let length = if is_unknown { list.commands.len() } else { responses.len() + 1 };
         responses
             .resize(length, Response { sent: handed.1, at: Time::from_ns(machine.now), outcome });
-        if length < errand.commands.len() {
+        if length < list.commands.len() {
             let limit = self.workload.config.load.give_up.as_ns();
             self.deadline = Some(machine.now + if length < handed.0 { limit } else { 0 });
             return;
         }
-        if errand.batch.is_some() {
+        if list.batch.is_some() {
             machine.emit(match &responses[length - 1].outcome {
                 Reply::Unknown(reason) => Event::GaveUp(reason.clone()),
                 Reply::Ok(_) | Reply::Error(_) => {

@@ -46,7 +46,7 @@ pub(crate) struct Comparison {
 pub(crate) struct Twin {
     /// Nothing that begins at this time or later happens in the twin.
     pub(crate) parts_at: Time,
-    /// Whether its store then restarts in order.
+    /// Whether its store then restarts gracefully.
     pub(crate) restarts: bool,
     pub(crate) dumps_at: Time,
 }

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::journal::{self, Comparison, Journal, Point, Twin};
 use crate::config::{Config, FaultKind, Program, Store};
 use crate::history::{Cause, Dump, Reply, Response};
-use crate::machine::{Errand, Execution, Order, output};
+use crate::machine::{CommandList, Execution, Order, output};
 use crate::scenario::{Programs, Section};
 use crate::simulation::boot;
 use crate::templates::{self, Owner, SequenceId};
@@ -215,7 +215,7 @@ impl Loader {
                 return false;
             }
             Task::Restart => {
-                announce(run, "restarts in order");
+                announce(run, "restarts gracefully");
                 run.world.intervene(node, Intervention::Terminate);
                 run.world.intervene(node, Intervention::Start);
             }
@@ -259,9 +259,8 @@ impl Loader {
             if self.command.take().is_some() {
                 self.backup = None;
             }
-            while self.tasks.pop_front_if(|it| matches!(it, Task::Recover | Task::Settle)).is_some()
-            {
-            }
+            self.tasks.pop_front_if(|task| *task == Task::Recover);
+            self.tasks.pop_front_if(|task| *task == Task::Settle);
             let mut last = self.journal.points.len();
             if let Some(&Task::Compare(earlier, point)) = self.tasks.front() {
                 (cause, last) = (cause.max(earlier), point);
@@ -343,7 +342,7 @@ impl Loader {
             let record = &mut run.world.observer_mut().0.record.clients[usize::from(client)];
             record.responses = commands.is_empty().then(Arc::default);
             if !commands.is_empty() {
-                run.world.command(node, Order::Send(Errand { server, batch, commands }));
+                run.world.command(node, Order::Send(CommandList { server, batch, commands }));
             }
         }
         self.open = Some((task, run.world.now()));
