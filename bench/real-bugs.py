@@ -273,7 +273,9 @@ def shrink(number, flags, seed, known):
     commands = sum(len(batch["commands"]) for batch in result["cluster"].get("batches", []))
     # The listings of jobs are requests too, but no part of the cause.
     jobs = sum("submit" in json.dumps(step) for step in result.get("steps", []))
-    return f"{size[1]} + {commands or jobs or size[2]}"
+    jobs += (result.get("workload") or {}).get("requests", 0)
+    counts = {"queues": jobs, "stores": commands}
+    return f"{size[1]} + {counts.get(ROWS[number].test.split('/')[0], size[2])}"
 
 
 Search = collections.namedtuple("Search", "seconds seed runs unknown others")
