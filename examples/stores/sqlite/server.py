@@ -20,6 +20,8 @@ def run(line):
         return json.dumps([[it if type(it) is not bytes else f"x'{it.hex()}'" for it in row]
                            for row in rows])
     except sqlite3.Error as error:
+        if str(error) == "no such table: sqlite_sequence":
+            return "[]"  # Any sequence may create this table, and the dumps of all read it.
         if "malformed" in str(error) or "not a database" in str(error):
             print(error, file=sys.stderr)
         return f"error: {error}"
