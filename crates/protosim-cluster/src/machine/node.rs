@@ -248,8 +248,8 @@ impl Node {
         let Machine { kernel, supervisor, now, uptime, .. } = &mut self.machine;
         if let Order::Intervene(Intervention::Outage { silent }) = order {
             self.outages.begin(silent);
-        } else if let Order::Intervene(Intervention::EndOutage) = order {
-            self.outages.end();
+        } else if let Order::Intervene(Intervention::EndOutage { silent }) = order {
+            self.outages.end(silent);
         }
         match (order, &mut self.agent) {
             (Order::Reach(goal), _) => supervisor.goal = supervisor.goal.max(goal),

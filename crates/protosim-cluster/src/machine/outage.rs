@@ -22,8 +22,11 @@ impl Outages {
         self.silent.push(is_silent);
     }
 
-    pub(super) fn end(&mut self) {
-        self.silent.pop();
+    pub(super) fn end(&mut self, is_silent: bool) {
+        // A power loss may have ended it already.
+        if let Some(index) = self.silent.iter().position(|other| *other == is_silent) {
+            self.silent.remove(index);
+        }
     }
 
     pub(super) const fn is_on(&self) -> bool {

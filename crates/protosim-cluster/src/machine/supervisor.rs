@@ -343,7 +343,7 @@ impl Supervisor {
             }
             // The node keeps the packets away.
             Intervention::Outage { .. } => kernel.reset_connections(),
-            Intervention::EndOutage => {}
+            Intervention::EndOutage { .. } => {}
             Intervention::Stall { span, places: Some(group), .. } => {
                 kernel.hold_at_call_sites(group, span.as_ns());
             }

@@ -93,7 +93,10 @@ pub enum Intervention {
         silent: bool,
     },
     /// Takes back one outage.
-    EndOutage,
+    EndOutage {
+        /// Whether that one was silent.
+        silent: bool,
+    },
 }
 
 impl Intervention {
@@ -102,13 +105,13 @@ impl Intervention {
     pub const fn end(self) -> Option<Self> {
         match self {
             Self::Kill | Self::Terminate | Self::Upgrade => Some(Self::Start),
-            Self::Outage { .. } => Some(Self::EndOutage),
+            Self::Outage { silent } => Some(Self::EndOutage { silent }),
             Self::Start
             | Self::Stall { .. }
             | Self::Disk { .. }
             | Self::FailFlush
             | Self::Decay { .. }
-            | Self::EndOutage => None,
+            | Self::EndOutage { .. } => None,
         }
     }
 }

@@ -146,6 +146,14 @@ fn outage_resets_connections_unless_it_is_silent_and_keeps_the_memory() {
     logs(false).has(0, &["ConnectionReset", "ConnectionRefused", "connection 2"]);
     let silent = logs(true);
     assert!(!silent.has(0, &["connection 1"]).1.contains("Connection"), "{}", silent.1);
+
+    // The first outage ends while the second one lasts, so nothing refuses the next attempt.
+    let steps = r#"{"at": "1s", "do": {"outage": {"node": "db"}}, "for": "200ms"},
+        {"at": "1100ms", "do": {"outage": {"node": "db", "silent": true}}, "for": "3s"},
+        {"at": "9s", "do": {"heal": {}}}"#;
+    let both = project.run_steps(steps, "--logs -");
+    let both = &both.has(0, &["ConnectionReset", "connection 2"]).1;
+    assert!(!both.contains("ConnectionRefused"), "{both}");
 }
 
 /// Tells each connection its number, and keeps it open.
