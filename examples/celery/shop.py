@@ -31,8 +31,9 @@ def charge(order):
     while True:
         try:
             urlopen(request, timeout=5).close()
-            return outbox.srem("unpaid", order)
-        except (OSError, HTTPException):
+            outbox.srem("unpaid", order)
+            return
+        except (OSError, HTTPException, RedisError):
             time.sleep(2)
 
 
