@@ -5,7 +5,7 @@ It needs Debian 12, micromamba, pip, npm, redis-server, and the Debian packages 
 they are missing. Each test is a file of examples/. This script chooses versions and recognizes
 symptoms, and tells the search nothing about the bugs. The defaults take about two hours on one
 core. With 0 for --ranges, --shrink or --control, that column of the table stays as it is. With
---newest, it sweeps the newest releases instead, which takes two and a half hours.
+--newest, it sweeps the newest releases instead, which takes six hours.
 """
 
 import argparse
@@ -117,7 +117,7 @@ ROWS = {
 }
 
 # Each system has a package without a version, and tests with their flags. `unstable/` is Debian's.
-# The flags turn off what is lost by design.
+# The flags turn off what is lost by design, and row 26.
 NEWEST = {
     "Redis": ("redis-server", ["systems/redis/protosim.toml", "systems/redis/snapshots.toml",
                                "sentinel/protosim.toml --set wait=2"]),
@@ -135,6 +135,12 @@ NEWEST = {
         "systems/zookeeper/single.toml --set rehearsal=yes", "systems/zookeeper/protosim.toml"]),
     **{name: (name.lower(), [f"queues/{name.lower()}.toml"])
        for name in ("APScheduler", "BullMQ", "Celery", "Dramatiq", "RQ", "SAQ")},
+    "stores/redis": ("redis-server", ["stores/redis/protosim.toml"]),
+    "stores/postgres": ("postgresql", ["stores/postgres/protosim.toml"]),
+    "stores/sqlite": ("libsqlite", ["stores/sqlite/protosim.toml --set backup_synchronous=extra"]),
+    "stores/etcd": ("unstable/etcd-server", ["stores/etcd/protosim.toml"]),
+    "stores/consul": ("consul", ["stores/consul/protosim.toml"]),
+    "stores/redb": ("redb", ["stores/redb/protosim.toml"]),
 }
 MIRROR = "http://deb.debian.org/debian"
 
@@ -192,6 +198,8 @@ def newest(package):
     """Installs the newest version of a package. Returns it, and the flags that select it."""
     if package.startswith("unstable/"):
         return unpack_from_unstable(package.removeprefix("unstable/"))
+    if package == "redb":
+        return build_redb_server()
     if package == "bullmq":
         version = subprocess.check_output(["npm", "view", package, "version"], text=True).strip()
     elif package == "pysyncobj" or package in PYTHON_QUEUES:
@@ -203,6 +211,15 @@ def newest(package):
         links = json.loads(plan)["actions"]["LINK"]
         version = next(it["version"] for it in links if it["name"] == package)
     return version, install(f"{package}={version}")
+
+
+def build_redb_server():
+    """Its version is that of examples/Cargo.lock."""
+    target, examples = options.packages.resolve() / "redb", ROOT / "examples"
+    build = ["cargo", "build", "-q", "--release", "-p", "redb-server", "--target-dir", target]
+    subprocess.run(build, cwd=examples, check=True)
+    version = re.search(r'"redb"\nversion = "(.*)"', (examples / "Cargo.lock").read_text())[1]
+    return version, ["--set", f"bin={target}/release"]
 
 
 def unpack_from_unstable(name):
