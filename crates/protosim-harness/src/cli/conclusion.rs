@@ -126,7 +126,8 @@ impl Conclusion<'_> {
                 |failure: &&Failure| failure.earlier.iter().all(|other| known.contains_key(other));
             if let Some(failure) = kept.iter().find(leads)
                 && record.known.is_none()
-                && reports < REPORTS_MAX
+                // A report takes several runs, and whoever interrupts does not want to wait.
+                && reports < if is_interrupted() { 1 } else { REPORTS_MAX }
             {
                 reports += 1;
                 let report = self.explain(failure);
