@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use protosim_engine::engine::{NodeIndex, NodeSet, Span, Time};
 use protosim_engine::faults::{Fault, FaultId, Selector};
 use protosim_engine::format;
+use protosim_kernel::Packet;
 
 use super::excerpt::excerpt;
 use super::job::JobId;
@@ -46,6 +47,8 @@ pub struct Trail {
     /// Each UUID so far, and its job if it has one.
     uuids: BTreeMap<Vec<u8>, Option<JobId>>,
     incidents: Vec<Incident>,
+    /// How many bytes were sent in each direction of each connection.
+    streams: BTreeMap<(NodeIndex, (u32, u32)), u64>,
     /// The workers that were stopped after the faults, since they had done a new job.
     pub(crate) retired: NodeSet,
 }
@@ -59,6 +62,17 @@ impl Sighting {
 impl Trail {
     pub(crate) fn submit(&mut self, job: JobId) {
         self.sightings.entry(job).or_default();
+    }
+
+    /// Whether a packet has data that its sender has not sent before.
+    pub(crate) fn is_new(&mut self, from: NodeIndex, packet: &Packet) -> bool {
+        if packet.data().is_empty() {
+            return false;
+        }
+        packet.stream_position().is_none_or(|(stream, end)| {
+            let sent = self.streams.entry((from, stream)).or_default();
+            end > std::mem::replace(sent, end.max(*sent))
+        })
     }
 
     /// Reads the data of a packet, or a log line if there is no receiver.

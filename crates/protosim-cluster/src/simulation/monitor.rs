@@ -217,7 +217,6 @@ impl Monitor {
         let config = &self.cluster.config;
         let is_worker = |node: NodeIndex| config.machines[node.index()].is_worker;
         if config.load.has_jobs()
-            && !data.is_empty()
             && (!self.record.is_listing || is_worker(from) || to.is_some_and(is_worker))
         {
             self.record.trail.read(now, from, to, data);
@@ -290,7 +289,10 @@ impl Observer<Node> for Monitor {
         if let Some(tap) = &mut self.tap {
             tap.packet(now, &packet.message.packet);
         }
-        self.follow(now, packet.name.from, Some(packet.name.to), packet.message.packet.data());
+        let (from, sent) = (packet.name.from, &packet.message.packet);
+        if self.cluster.config.load.has_jobs() && self.record.trail.is_new(from, sent) {
+            self.follow(now, from, Some(packet.name.to), sent.data());
+        }
     }
 
     fn packet_delivered(&mut self, _: Time, packet: &Packet<Message>) {

@@ -104,7 +104,7 @@ pub(super) fn settings(cluster: &Cluster, section: &Section) -> String {
     let mut words: Vec<_> =
         settings.iter().map(|(name, value)| format!("{name}={value}")).collect();
     words.extend((section.size > 0).then(|| format!("values of {} bytes", section.size)));
-    words.extend(section.fresh.then(|| "what the boot has written is not synced yet".to_owned()));
+    words.extend(section.fresh.then(|| "files from the boot are not on the disk yet".to_owned()));
     words.extend(section.split.then(|| "each segment of TCP arrives in two parts".to_owned()));
     if words.is_empty() { String::new() } else { format!("\n\nSettings: {}", words.join(", ")) }
 }

@@ -126,6 +126,14 @@ impl Packet {
         }
     }
 
+    /// For a segment of TCP: what identifies its direction of its connection, and how many bytes of
+    /// that end with its data. A retransmission does not end beyond an earlier segment.
+    #[must_use]
+    pub fn stream_position(&self) -> Option<((u32, u32), u64)> {
+        let Body::Segment(Segment { tags, offset, data, .. }) = &self.body else { return None };
+        Some((*tags, offset + data.len() as u64))
+    }
+
     /// A hash of the whole packet.
     #[must_use]
     pub fn digest(&self) -> u64 {

@@ -156,6 +156,23 @@ fn outage_resets_connections_unless_it_is_silent_and_keeps_the_memory() {
     assert!(!both.contains("ConnectionRefused"), "{both}");
 }
 
+#[test]
+fn way_of_a_job_has_no_retransmissions() {
+    let program = std::env::current_exe().unwrap();
+    let machines = format!(
+        "[machines.db]\nrun = '{} --ignored --exact jobs::counter'\nready.port = 7000\n\
+         environment.COUNTER = '1'\n[machines.app]\nrun = 'bash {{dir}}/tell'\nafter = ['db']",
+        program.display()
+    );
+    let project = queue("retransmitted", "[ $id = 7700001 ] || echo $id >>done", &machines);
+    project.write("tell", "exec 3<>/dev/tcp/db/7000; sleep 4; echo 7700001 >&3; sleep 100000");
+    let steps = r#"[{"at": "2s", "do": {"pause": {"node": "db"}}, "for": "8s"}]"#;
+    let scenario = format!(r#"{{"format": 1, "workload": {{"requests": 2}}, "steps": {steps}}}"#);
+    project.write("pause.json", scenario);
+    let report = project.run("run --scenario pause.json");
+    assert_eq!(report.has(10, &["lost"]).1.matches("app → db  7700001").count(), 1, "{}", report.1);
+}
+
 /// Tells each connection its number, and keeps it open.
 #[test]
 #[ignore = "a program for the simulated machines"]
