@@ -38,7 +38,7 @@ DEBIAN = {"etcd-server": "3.4.23", "nats-server": "2.9.10", "libzookeeper-java":
 
 # Job libraries from PyPI, and the further packages that their reports name.
 PYTHON_QUEUES = {"apscheduler": ["redis"], "saq": ["psycopg[binary,pool]"], "dramatiq": ["redis"],
-                 "rq": ["redis"], "celery": ["redis"]}
+                 "rq": ["redis"], "celery": ["redis", "packaging"]}
 
 # The dependencies at the time of the reports. The newest releases get the newest ones.
 PINNED = {"celery=5.3.6": ["kombu==5.3.7", "redis==5.0.8"], "bullmq=6.1.2": ["ioredis@5.11.1"],
