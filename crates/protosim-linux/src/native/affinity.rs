@@ -1,4 +1,4 @@
-//! Persistence a thread and its stubs on one CPU.
+//! Keeps a thread and its stubs on one CPU.
 //!
 //! They never run at the same time, and waking a process on an idle CPU costs several times
 //! as much as a switch on the same one.
