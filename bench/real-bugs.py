@@ -378,7 +378,7 @@ def explore(system):
         file, *settings = test.split()
         summary = protosim(["--config", ROOT / "examples" / file, *flags, *settings, *sweep],
                            options.minutes * 60 / len(tests))
-        (options.out / f"{system}-{number}.txt").write_text(summary)
+        (options.out / f"{system.replace('/', '-')}-{number}.txt").write_text(summary)
         summary = summary.replace(",", "")
         for count, verdict in re.findall(r"(\d+) (passed|failed|unknown)", summary)[-3:]:
             verdicts[verdict] += int(count)
