@@ -78,6 +78,8 @@ pub(crate) struct Record {
     /// The faults that have stopped the server of a store, and the commands with an outcome.
     pub(super) stops: Vec<(Time, Cause)>,
     pub(super) commands: u64,
+    /// When the server of a store has started a program.
+    pub(super) starts: Vec<Time>,
     pub(super) trail: Trail,
     /// A probe that is done, and whose worker still runs.
     pub(super) served: Option<JobId>,
@@ -366,6 +368,10 @@ impl Observer<Node> for Monitor {
             }
             Event::Started(_) if self.is_server(node) && !self.is_executing => {
                 self.record.outages.stops.push(now);
+                let config = &self.cluster.config;
+                if config.store.is_some() && node == config.target() {
+                    self.record.starts.push(now);
+                }
                 self.record.starting.insert(node);
                 self.notes.transcript.push(now, node, &event.text(), Sort::Remark);
             }

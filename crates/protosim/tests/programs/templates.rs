@@ -61,6 +61,14 @@ fn difference_that_each_restart_shows_is_not_blamed_on_a_power_loss() {
 }
 
 #[test]
+fn command_that_reaches_only_the_restarted_store_is_no_false_alarm() {
+    // The power fails while the client connects, and its second SYN is answered.
+    let (project, crash) = (store("reconnected", "", "", ""), [stop("crash", "100010us")]);
+    let done = run(&project, &[&["set seq000 a"], &["stamp seq000"]], &crash, None);
+    done.has(0, &["a command whose outcome is unknown"]);
+}
+
+#[test]
 fn power_loss_may_take_only_what_the_promise_allows() {
     let batches: &[&[&str]] = &[&["set seq000 a"], &["sync"], &["set seq000 b", "set seq001 b"]];
     let (crash, lost) =

@@ -36,6 +36,8 @@ pub(crate) struct Comparison {
     pub(super) cause: Cause,
     /// The position of the latest point that it may equal.
     pub(super) last: usize,
+    /// When the store has started again after that point, if it has.
+    pub(super) restarted: Option<Time>,
     /// When the dump has begun.
     pub(super) at: Time,
     pub(super) dump: Rc<Dump>,

@@ -410,9 +410,11 @@ impl Loader {
             return Ok(());
         };
         run.world.observer_mut().0.mark(Store::COMPARISON);
-        self.journal.comparisons.push(Comparison { cause, last, at: began, dump });
-        // In whole pauses, so that the faults of a seed still meet their batches.
         let (pause, stopped) = (self.config.pause(), self.journal.points[last].at);
+        let starts = &run.world.observer().0.record.starts;
+        let restarted = starts.iter().copied().find(|start| *start > stopped);
+        self.journal.comparisons.push(Comparison { cause, last, restarted, at: began, dump });
+        // In whole pauses, so that the faults of a seed still meet their batches.
         let pauses = now.since(stopped).as_ns().div_ceil(pause.as_ns());
         self.shift = self.shift.plus(pause.times(pauses));
         Ok(())

@@ -218,7 +218,8 @@ impl<'a> Judge<'a> {
 
     /// The owners with a command that may take effect at another time than in a twin.
     fn uncertain(&self) -> BTreeSet<Owner> {
-        let Report { journal, comparison: &Comparison { cause, last, .. }, .. } = self.report;
+        let Report { journal, comparison, .. } = self.report;
+        let Comparison { cause, last, restarted, .. } = *comparison;
         let is_settled = journal.settled.as_ref().is_some_and(|(point, _)| *point == last);
         let mut owners = BTreeSet::new();
         for point in (0..last).filter(|_| !is_settled || matches!(cause, Cause::Restore(_))) {
@@ -228,7 +229,10 @@ impl<'a> Judge<'a> {
                 let is_orderly = point + 1 == last && cause <= Cause::Upgrade;
                 if match outcome {
                     _ if is_interrupted && is_orderly => true,
-                    Reply::Ok(_) => point + 1 == last && *sent > next,
+                    // A client that was still connecting gets through to the restarted store.
+                    Reply::Ok(_) => {
+                        point + 1 == last && (*sent > next || restarted.is_some_and(|it| *at > it))
+                    }
                     Reply::Error(_) => false,
                     Reply::Unknown(_) => !is_interrupted,
                 } {
