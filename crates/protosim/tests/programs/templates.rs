@@ -61,6 +61,14 @@ fn difference_that_each_restart_shows_is_not_blamed_on_a_power_loss() {
 }
 
 #[test]
+fn difference_leaves_out_what_a_power_loss_may_take() {
+    let project = store("allowed", "miscounts lazy", "", "durable_after = 'sync'");
+    let batches: &[&[&str]] = &[&["add seq000 2"], &["sync"], &["stamp seq000"]];
+    let done = run(&project, batches, &[stop("crash", "1s")], None);
+    assert!(!done.has(10, &["same-after-restart"]).1.contains("value/stamp"), "{}", done.1);
+}
+
+#[test]
 fn command_that_reaches_only_the_restarted_store_is_no_false_alarm() {
     // The power fails while the client connects, and its second SYN is answered.
     let (project, crash) = (store("reconnected", "", "", ""), [stop("crash", "100010us")]);

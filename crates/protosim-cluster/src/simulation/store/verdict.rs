@@ -88,13 +88,15 @@ impl<'a> Judge<'a> {
             return self.hole(&judged, &floor, &allowed).map(Vec::from_iter);
         }
         let (mut findings, mut differing) = (Vec::new(), open.clone());
+        let mut at_restart = BTreeMap::new();
         if matches!(cause, Cause::Kill | Cause::PowerLoss | Cause::Restore(_)) {
             // What an orderly restart changes too is not a matter of durability.
             if self.report.config.machines[self.report.config.target().index()]
                 .faults
                 .contains(&FaultKind::Terminate)
             {
-                self.explain(&mut open, true, |owner, point| point >= floor.of(owner))?;
+                at_restart =
+                    self.explain(&mut open, true, |owner, point| point >= floor.of(owner))?;
             }
             let lost = self.explain(&mut open, false, |owner, point| point < floor.of(owner))?;
             differing.retain(|owner| !lost.contains_key(owner));
@@ -113,7 +115,11 @@ impl<'a> Judge<'a> {
                 findings.push(self.report.lost(owner, &expected, path, owners.len()));
             }
         }
-        let expected = self.twin(last, false)?;
+        // A command that the stop was allowed to take is no part of a difference.
+        let mut expected = Dump::clone(&*self.twin(last, false)?);
+        for (owner, point) in at_restart {
+            expected.insert(owner, self.twin(point, false)?[&owner].clone());
+        }
         findings.extend(self.report.differences(&differing, &expected));
         Ok(findings)
     }
