@@ -3,7 +3,7 @@
 
 use std::fmt;
 use std::fs::{self, File};
-use std::io::{self, BufWriter, Write};
+use std::io::{self, BufWriter, Seek as _, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -180,7 +180,12 @@ fn copy_files(node: &mut Node, directory: &Path) -> io::Result<()> {
     for (path, contents) in node.machine.kernel.files() {
         let path = directory.join(path.trim_start_matches('/'));
         fs::create_dir_all(path.parent().unwrap_or(&directory))?;
-        fs::write(path, contents)?;
+        let mut file = File::create(path)?;
+        file.set_len(contents.size())?;
+        for (offset, bytes) in contents.parts() {
+            file.seek(io::SeekFrom::Start(offset))?;
+            file.write_all(bytes)?;
+        }
     }
     Ok(())
 }

@@ -4,6 +4,7 @@
 //! that differ between CPUs.
 
 mod bytes;
+mod constants;
 mod layouts;
 mod vdso;
 
@@ -11,6 +12,7 @@ pub(crate) use linux_raw_sys::{auxvec::*, general::*, ioctl::*, net::*, prctl::*
 pub(crate) use syscalls::Errno;
 
 pub(crate) use self::bytes::*;
+pub(crate) use self::constants::*;
 pub(crate) use self::layouts::*;
 pub use self::vdso::vdso_image;
 pub(crate) use crate::arch::*;

@@ -5,8 +5,10 @@
 //! disk, and [`power`] decides about those that are left. `docs/linux.md` has the rules and their
 //! sources.
 
+pub(crate) mod aio;
 mod data;
 mod disk;
+mod extents;
 mod file;
 mod host;
 mod image;
@@ -28,6 +30,7 @@ use std::sync::Arc;
 
 use crate::abi::*;
 use crate::call::Call;
+use crate::clock::Nanos;
 use crate::config::Config;
 use crate::descriptors::{FileId, Object};
 use crate::kernel::Kernel;
@@ -39,6 +42,7 @@ pub(crate) use data::{
 };
 pub use disk::DiskFault;
 pub(crate) use disk::{decay, set_fault};
+pub use image::Image;
 pub(crate) use layout::{export, install};
 pub(crate) use locks::{descriptor_closed, flock, lock_range};
 pub(crate) use mapping::map;
@@ -51,8 +55,7 @@ pub(crate) use power::lose_power;
 pub use power::{Persistence, STRICT_ONLY};
 pub(crate) use status::{access, chmod, chown, stat, statfs, statx, umask, utimes, xattr};
 pub(crate) use sync::{
-    deadline, expire, fdatasync, fsync, sync, sync_all, sync_file_range, sync_mapping, syncfs,
-    unsynced_since,
+    fdatasync, fsync, sync, sync_all, sync_file_range, sync_mapping, syncfs, unsynced_since,
 };
 
 use tree::Ino;
@@ -63,6 +66,7 @@ pub(crate) struct FileSystem {
     tree: tree::Tree,
     pub(crate) disk: disk::Disk,
     syncs: sync::Syncs,
+    aio: aio::Aio,
     locks: locks::Locks,
     watchers: inotify::Watchers,
     /// The last of the nodes that every machine has from the start.
@@ -77,10 +81,22 @@ impl FileSystem {
             tree,
             disk: disk::Disk::default(),
             syncs: sync::Syncs::default(),
+            aio: aio::Aio::default(),
             locks: locks::Locks::default(),
             watchers: inotify::Watchers::default(),
         }
     }
+}
+
+/// When [`expire`] has work.
+pub(crate) fn deadline(kernel: &Kernel) -> Option<Nanos> {
+    [sync::deadline(kernel), aio::deadline(kernel)].into_iter().flatten().min()
+}
+
+/// Does the work that is due and needs no call.
+pub(crate) fn expire(kernel: &mut Kernel, platform: &mut dyn Platform) {
+    sync::expire(kernel, platform);
+    aio::expire(&mut Vfs::new(kernel, platform));
 }
 
 /// Anything that a path or a descriptor can lead to.

@@ -14,9 +14,7 @@ use crate::process::Tasks;
 use crate::process::holds::Holds;
 use crate::process::scheduler::Scheduler;
 use crate::random::Seed;
-
-/// The size of a region of shared memory, and so the largest offset in a mapped file.
-pub(crate) const REGION_SIZE: u64 = 1 << 36;
+use crate::regions::Regions;
 
 /// Everything that a machine knows, except the memory of its programs. A snapshot is a clone.
 #[derive(Clone, Debug)]
@@ -34,7 +32,7 @@ pub(crate) struct Kernel {
     pub(crate) events: Vec<Event>,
     /// Counts what may end the wait of a blocked call. See [`Stop::Blocked`](crate::call::Stop).
     pub(crate) changes: u64,
-    regions: u64,
+    pub(crate) regions: Regions,
     reported: BTreeSet<String>,
 }
 
@@ -53,7 +51,7 @@ impl Kernel {
             consoles: Consoles::default(),
             events: Vec::new(),
             changes: 0,
-            regions: 0,
+            regions: Regions::default(),
             reported: BTreeSet::new(),
         }
     }
@@ -66,19 +64,8 @@ impl Kernel {
         self.scheduler.holds = Holds::default();
     }
 
-    /// All shared memory that has ever been in use.
-    pub(crate) const fn used_regions(&self) -> std::ops::Range<u64> {
-        0..(self.regions + 1) * REGION_SIZE
-    }
-
     pub(crate) const fn now(&self) -> Nanos {
         self.clocks.monotonic
-    }
-
-    /// Reserves [`REGION_SIZE`] bytes of shared memory, which are zero, and returns their offset.
-    pub(crate) const fn new_region(&mut self) -> u64 {
-        self.regions += 1;
-        self.regions * REGION_SIZE
     }
 
     /// Tells the user, once, that a program has asked for something that is not simulated.

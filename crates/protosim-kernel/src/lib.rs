@@ -31,13 +31,14 @@ pub mod platform;
 mod poll;
 mod process;
 mod random;
+mod regions;
 mod syscalls;
 
 pub use clock::Clocks;
 pub use config::{Command, Config};
 pub use error::Error;
 pub use event::{CrashPoint, Event, Exit, Job, Phase, RunError, Stream};
-pub use fs::{DiskFault, Persistence, STRICT_ONLY};
+pub use fs::{DiskFault, Image, Persistence, STRICT_ONLY};
 pub use machine::{Hold, Machine};
 pub use net::Packet;
 pub use platform::Platform;

@@ -170,7 +170,7 @@ impl Machine {
         self.end_lines();
         self.kernel.tasks.spaces().for_each(|space| self.platform.destroy(space));
         let lost = fs::lose_power(&mut self.kernel, &mut *self.platform, Seed(seed));
-        self.platform.clear_shared(self.kernel.used_regions());
+        self.kernel.regions.free_all(&mut *self.platform);
         self.kernel.reset();
         // Processes get their old numbers again, but other random bytes.
         self.kernel.seed = Seed(self.kernel.seed.draw("boot", &[]));
@@ -193,7 +193,7 @@ impl Machine {
     }
 
     /// The paths and contents of the machine's own regular files.
-    pub fn files(&mut self) -> Vec<(String, Vec<u8>)> {
+    pub fn files(&mut self) -> Vec<(String, fs::Image)> {
         fs::export(&self.kernel, &mut *self.platform)
     }
 

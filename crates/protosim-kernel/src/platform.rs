@@ -19,6 +19,9 @@ pub const VDSO: u64 = ADDRESS_END;
 /// registers of threads that are not running.
 pub const VECTOR_AREAS: Range<u64> = ADDRESS_END + (1 << 32)..ADDRESS_END + (1 << 32) + (1 << 27);
 
+/// The size of a machine's shared memory, in bytes.
+pub const SHARED_SIZE: u64 = 1 << 62;
+
 /// Identifies an address space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Space(pub u32);
@@ -139,6 +142,11 @@ pub enum HostFile {
     Directory,
     /// A symbolic link, with its target.
     Link(String),
+    /// A file whose mode does not let programs read it.
+    Forbidden {
+        /// Whether it is a directory.
+        is_directory: bool,
+    },
 }
 
 /// Executes the programs of one machine.
@@ -186,7 +194,7 @@ pub trait Platform: Debug {
         files: &[(Range<u64>, String, u64)],
     ) -> Vec<String>;
 
-    /// Reads shared memory: a sparse array of 2<sup>56</sup> bytes, which are zero at first.
+    /// Reads shared memory: a sparse array of [`SHARED_SIZE`] bytes, which are zero at first.
     fn read_shared(&mut self, offset: u64, bytes: &mut [u8]);
 
     /// Writes shared memory.

@@ -70,9 +70,7 @@ pub(crate) fn read(call: &mut Call<'_>, id: FileId, size: usize) -> Outcome<Vec<
 }
 
 pub(crate) fn write(call: &mut Call<'_>, id: FileId, bytes: &[u8]) -> Outcome {
-    let Notifier::Counter(counter) = notifier(call.kernel, id)? else {
-        return Err(Errno::EINVAL.into());
-    };
+    let counter = eventfd::counter(call.kernel, id)?;
     if bytes.len() != 8 || bytes.u64_at(0) == u64::MAX {
         return Err(Errno::EINVAL.into());
     }
@@ -93,7 +91,7 @@ pub(crate) fn milliseconds(argument: u64) -> Option<Nanos> {
 }
 
 /// Blocks a call that has found nothing, until its timeout has passed.
-fn wait(call: &Call<'_>, timeout: Option<Nanos>) -> Outcome<()> {
+pub(crate) fn wait(call: &Call<'_>, timeout: Option<Nanos>) -> Outcome<()> {
     let until = timeout.map(|timeout| call.attempt.started + timeout);
     if until.is_some_and(|until| until <= call.kernel.now()) {
         return Ok(());

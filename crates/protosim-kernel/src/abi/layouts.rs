@@ -29,6 +29,11 @@ layout! {
         name: u64, name_size: u32, pad: u32, iov: u64, iov_count: u64, control: u64,
         control_size: u64, flags: u32, end: u32
     }
+    Iocb {
+        data: u64, key: u32, rw_flags: u32, command: u16, priority: u16, fd: u32, buffer: u64,
+        size: u64, offset: u64, reserved: u64, flags: u32, eventfd: u32
+    }
+    IoEvent { data: u64, iocb: u64, result: i64, unused: i64 }
     Cmsghdr { length: u64, level: u32, kind: u32 }
     Statx {
         mask: u32, block_size: u32, attributes: u64, links: u32, uid: u32, gid: u32, mode: u32,

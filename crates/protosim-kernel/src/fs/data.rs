@@ -1,10 +1,10 @@
 //! The calls that read and change the bytes of files.
 
 use super::file::{Change, Edit, SIZE_MAX};
-use super::image::SECTOR;
+use super::image::{SECTOR, pages};
 use super::path::{At, WRITE};
 use super::sync::{self, Scope};
-use super::tree::{Device, Ino, Kind, Volume};
+use super::tree::{Device, Ino, Kind};
 use super::{Node, Vfs};
 use super::{disk, handle, host, is_assertions, mapping, node_of, usable};
 use crate::abi::*;
@@ -19,7 +19,7 @@ pub(super) fn record(kernel: &mut Kernel, ino: Ino, call: Sysno, edit: Edit) {
     tree[ino].touch(kernel.clocks.realtime);
     tree[ino].is_written = true;
     tree.update(ino, |file| file.apply(&edit));
-    if tree[ino].volume == Volume::Disk {
+    if tree[ino].is_on_disk() {
         tree.sequence += 1;
         let sequence = tree.sequence;
         tree.update(ino, |file| file.log(Change { sequence, call, edit }));
@@ -31,8 +31,8 @@ fn change(call: &mut Call<'_>, ino: Ino, edit: Edit) {
     call.kernel.fs.notify(ino, IN_MODIFY);
     Vfs::of(call).mirror(ino, &edit);
     record(call.kernel, ino, call.number, edit);
-    if call.kernel.fs.tree[ino].volume == Volume::Disk {
-        disk::crash_point(call, crate::Phase::After, ino);
+    if call.kernel.fs.tree[ino].is_on_disk() {
+        disk::crash_point(call.kernel, call.number, crate::Phase::After, ino);
     }
 }
 
@@ -44,8 +44,8 @@ fn position(kernel: &mut Kernel, id: FileId) -> &mut u64 {
 fn check_direct(call: &Call<'_>, id: FileId, ino: Ino, at: u64, size: usize) -> Result<(), Errno> {
     let plain = [Sysno::read, Sysno::write, Sysno::pread64, Sysno::pwrite64];
     let address = if plain.contains(&call.number) { call.args[1] } else { 0 };
-    let is_direct = call.kernel.files[id].flags & O_DIRECT != 0
-        && call.kernel.fs.tree[ino].volume == Volume::Disk;
+    let is_direct =
+        call.kernel.files[id].flags & O_DIRECT != 0 && call.kernel.fs.tree[ino].is_on_disk();
     let is_aligned = (at | size as u64 | address).is_multiple_of(SECTOR);
     if is_direct && !is_aligned { Err(Errno::EINVAL) } else { Ok(()) }
 }
@@ -99,21 +99,29 @@ pub(crate) fn read(
     Ok(bytes)
 }
 
-/// The flags of an open file, with those that `pwritev2` adds for one call.
-fn write_flags(call: &Call<'_>, id: FileId) -> u32 {
-    let extra = if call.number == Sysno::pwritev2 { call.args[5] as u32 } else { 0 };
+/// The flags of an open file, with the `RWF_` flags of one write.
+pub(super) fn write_flags(kernel: &Kernel, id: FileId, extra: u32) -> u32 {
     let added = [(RWF_DSYNC, O_DSYNC), (RWF_SYNC, __O_SYNC | O_DSYNC), (RWF_APPEND, O_APPEND)];
     let added = added.into_iter().filter(|(bit, _)| extra & bit != 0);
-    added.fold(call.kernel.files[id].flags, |flags, (_, flag)| flags | flag)
+    added.fold(kernel.files[id].flags, |flags, (_, flag)| flags | flag)
 }
 
 pub(crate) fn write(call: &mut Call<'_>, id: FileId, bytes: &[u8], offset: Option<u64>) -> Outcome {
+    let extra = if call.number == Sysno::pwritev2 { call.args[5] as u32 } else { 0 };
+    let flags = write_flags(call.kernel, id, extra);
+    let count = sync::written(call).map_or_else(|| store(call, id, bytes, offset, flags), Ok)?;
+    Scope::of_write(id, flags, count).map_or(Ok(count), |scope| sync::wait(call, scope, count))
+}
+
+/// Writes to the cache. It never blocks.
+pub(super) fn store(
+    call: &mut Call<'_>,
+    id: FileId,
+    bytes: &[u8],
+    offset: Option<u64>,
+    flags: u32,
+) -> Outcome {
     let Node::Own(ino) = node_of(call.kernel, id) else { return Err(Errno::EBADF.into()) };
-    let flags = write_flags(call, id);
-    let scope = if flags & __O_SYNC == 0 { Scope::Data(id) } else { Scope::Node(id) };
-    if let Some(count) = sync::written(call) {
-        return sync::wait(call, scope, count);
-    }
     let current = *position(call.kernel, id);
     let inode = &call.kernel.fs.tree[ino];
     let Some(file) = inode.file().filter(|_| !bytes.is_empty()) else {
@@ -129,21 +137,26 @@ pub(crate) fn write(call: &mut Call<'_>, id: FileId, bytes: &[u8], offset: Optio
     let first_without_room = file.holes(&(start..end)).nth(call.kernel.fs.room(ino) as usize);
     let count = first_without_room.map_or(end, |page| page * PAGE).saturating_sub(start);
     if count == 0 {
-        return Err(disk::fail(call, ino, Errno::ENOSPC).into());
+        return Err(disk::fail(call.kernel, call.number, ino, Errno::ENOSPC).into());
     }
     if count < bytes.len() as u64 && end < SIZE_MAX {
-        disk::fail(call, ino, Errno::ENOSPC);
+        disk::fail(call.kernel, call.number, ino, Errno::ENOSPC);
     }
     change(call, ino, Edit::Write(start, bytes[..count as usize].into()));
     if offset.is_none() {
         *position(call.kernel, id) = start + count;
     }
-    if flags & O_DSYNC == 0 { Ok(count) } else { sync::wait(call, scope, count) }
+    Ok(count)
 }
 
 pub(crate) fn lseek(call: &mut Call<'_>, descriptor: u64, offset: i64, whence: u32) -> Outcome {
     let id = usable(call, descriptor)?;
-    let (node, tree) = (node_of(call.kernel, id), &call.kernel.fs.tree);
+    let node = node_of(call.kernel, id);
+    // Only the cache knows holes, and a writable mapping may have filled them.
+    if let (SEEK_DATA | SEEK_HOLE, Some(ino)) = (whence, call.kernel.fs.tree.regular(&node)) {
+        Vfs::of(call).absorb(ino, &(offset as u64..SIZE_MAX));
+    }
+    let tree = &call.kernel.fs.tree;
     let file = tree.regular(&node).map(|ino| tree.file(ino));
     let size = match &node {
         Node::Own(ino) if matches!(tree[*ino].kind, Kind::Device(_)) => return Ok(0),
@@ -152,8 +165,6 @@ pub(crate) fn lseek(call: &mut Call<'_>, descriptor: u64, offset: i64, whence: u
         Node::Unnamed(_) if is_assertions(call.kernel, id) => return Ok(0),
         Node::Unnamed(_) => return Err(Errno::ESPIPE.into()),
     };
-    // Only the cache knows holes, and a writable mapping may have filled them.
-    let file = file.filter(|file| file.mirror.is_none_or(|mirror| !mirror.is_writable));
     let (start, pages) = (offset as u64, file.map(|file| &file.cache.pages));
     let target = match whence {
         SEEK_SET => Some(start),
@@ -226,18 +237,19 @@ pub(crate) fn fallocate(call: &mut Call<'_>, fd: u64, mode: u32, start: u64, siz
         Some(ino) => Ok(ino),
     }?;
     let (end, fs) = (start + size, &mut call.kernel.fs);
-    let (file, pages) = (fs.tree.file(ino), end.div_ceil(PAGE));
+    let file = fs.tree.file(ino);
     let (old, zeroed) = (file.cache.size, file.cache.clip(start, size));
-    if action != FALLOC_FL_PUNCH_HOLE && pages > file.reserved {
-        let present = file.cache.pages.range(file.reserved..pages).count() as u64;
-        if pages - file.reserved - present > fs.room(ino) {
-            return Err(disk::fail(call, ino, Errno::ENOSPC).into());
-        }
-        fs.tree.update(ino, |file| {
-            file.reserved = pages;
-            file.count_blocks();
-        });
+    let mut reserved = file.reserved.clone();
+    if action == FALLOC_FL_PUNCH_HOLE {
+        reserved.remove(start.div_ceil(PAGE)..end / PAGE);
+    } else {
+        reserved.insert(pages(&(start..end)));
     }
+    let blocks = file.blocks_with(&reserved);
+    if blocks > file.blocks + fs.room(ino) {
+        return Err(disk::fail(call.kernel, call.number, ino, Errno::ENOSPC).into());
+    }
+    fs.tree.update(ino, |file| (file.reserved, file.blocks) = (reserved, blocks));
     if action != 0 && !zeroed.is_empty() {
         change(call, ino, Edit::Zero(zeroed));
     }

@@ -7,9 +7,9 @@ use super::FileSystem;
 use super::file::File;
 use super::image::{SECTOR, pieces};
 use super::power::Persistence;
-use super::tree::{Ino, Volume};
+use super::tree::Ino;
 use crate::abi::*;
-use crate::call::{Call, OnSignal, Stop};
+use crate::call::Call;
 use crate::clock::{MICROSECOND, MILLISECOND, Nanos};
 use crate::event::{CrashPoint, Event, Phase};
 use crate::kernel::Kernel;
@@ -17,9 +17,6 @@ use crate::random::Seed;
 
 /// The size of the disk, in pages.
 pub(super) const CAPACITY: u64 = (16 << 30) / PAGE;
-
-/// Waits for something that no time and no signal brings.
-pub(super) const HANGING: Stop = Stop::Blocked { until: None, on_signal: OnSignal::Wait };
 
 /// A condition of a machine's disk. It survives a power loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -85,7 +82,7 @@ impl Disk {
 impl FileSystem {
     /// The number of free pages in the volume of a node.
     pub(super) fn room(&self, ino: Ino) -> u64 {
-        let is_full = self.disk.has(DiskFault::Full) && self.tree[ino].volume == Volume::Disk;
+        let is_full = self.disk.has(DiskFault::Full) && self.tree[ino].is_on_disk();
         (if is_full { self.disk.limit } else { CAPACITY }).saturating_sub(self.tree.used)
     }
 }
@@ -101,19 +98,18 @@ pub(crate) fn set_fault(kernel: &mut Kernel, fault: DiskFault, is_on: bool) {
 }
 
 /// Notes that a call about a node fails because of the disk, and returns the error.
-pub(super) fn fail(call: &mut Call<'_>, ino: Ino, error: Errno) -> Errno {
-    let FileSystem { disk, tree, .. } = &mut call.kernel.fs;
-    let (name, path) = (call.number.name(), tree.display(ino));
+pub(super) fn fail(kernel: &mut Kernel, syscall: Sysno, ino: Ino, error: Errno) -> Errno {
+    let FileSystem { disk, tree, .. } = &mut kernel.fs;
+    let (name, path) = (syscall.name(), tree.display(ino));
     disk.errors.insert(format!("`{name}` of {path} fails with {}", error.name().unwrap_or("")));
     error
 }
 
 /// Marks a moment at which a power loss can leave other states than at the one before.
-pub(super) fn crash_point(call: &mut Call<'_>, phase: Phase, ino: Ino) {
-    let FileSystem { disk, tree, .. } = &mut call.kernel.fs;
-    disk.is_at_crash_point = true;
-    let point = CrashPoint { phase, syscall: call.number, path: tree.display(ino) };
-    call.kernel.events.push(Event::CrashPoint(point));
+pub(super) fn crash_point(kernel: &mut Kernel, syscall: Sysno, phase: Phase, ino: Ino) {
+    kernel.fs.disk.is_at_crash_point = true;
+    let point = CrashPoint { phase, syscall, path: kernel.fs.tree.display(ino) };
+    kernel.events.push(Event::CrashPoint(point));
 }
 
 /// The subject of the next draw about a node.
@@ -136,10 +132,10 @@ pub(super) fn check_read(call: &mut Call<'_>, ino: Ino, range: &Range<u64>) -> R
     let fs = &call.kernel.fs;
     let (inode, file) = (&fs.tree[ino], fs.tree.file(ino));
     let fails = fs.disk.has(DiskFault::ReadError)
-        && inode.volume == Volume::Disk
+        && inode.is_on_disk()
         && file.mirror.is_none()
         && !pieces(range.clone(), PAGE).all(|page| file.is_dirty(&page));
-    if fails { Err(fail(call, ino, Errno::EIO)) } else { Ok(()) }
+    if fails { Err(fail(call.kernel, call.number, ino, Errno::EIO)) } else { Ok(()) }
 }
 
 /// Writes the changes of a file up to a sequence number, or fails to.

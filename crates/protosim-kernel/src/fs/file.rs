@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
+use super::extents::Extents;
 use super::image::{Image, pages, pieces, within};
 use crate::abi::*;
-use crate::kernel::REGION_SIZE;
+use crate::regions::REGION_SIZE;
 
 /// The largest size of a file.
 pub(super) const SIZE_MAX: u64 = REGION_SIZE;
@@ -83,8 +84,8 @@ pub(super) struct File {
     /// Pages that the cache takes for clean, although the disk has other bytes.
     pub(super) stale: BTreeSet<u64>,
     pub(super) mirror: Option<Mirror>,
-    /// The number of pages at the start of the file that `fallocate` has reserved.
-    pub(super) reserved: u64,
+    /// The pages that `fallocate` has reserved.
+    pub(super) reserved: Extents,
     /// The number of pages that the file occupies.
     pub(super) blocks: u64,
     /// Counts failed write-backs, like Linux's `errseq_t`.
@@ -107,18 +108,25 @@ impl File {
 
     /// The pages of a range that occupy no space yet.
     pub(super) fn holes(&self, range: &Range<u64>) -> impl Iterator<Item = u64> {
-        pages(range).filter(|page| *page >= self.reserved && !self.cache.pages.contains_key(page))
+        pages(range)
+            .filter(|page| !self.reserved.contains(*page) && !self.cache.pages.contains_key(page))
     }
 
-    pub(super) fn count_blocks(&mut self) {
-        self.blocks = self.reserved + self.cache.pages.range(self.reserved..).count() as u64;
+    /// The number of pages that the file would occupy with these reservations.
+    pub(super) fn blocks_with(&self, reserved: &Extents) -> u64 {
+        let others = self.cache.pages.keys().filter(|page| !reserved.contains(**page));
+        reserved.count() + others.count() as u64
+    }
+
+    fn count_blocks(&mut self) {
+        self.blocks = self.blocks_with(&self.reserved);
     }
 
     /// Changes the cache.
     pub(super) fn apply(&mut self, edit: &Edit) {
         match edit {
             Edit::Write(..) => self.blocks += self.holes(&edit.range()).count() as u64,
-            Edit::Shrink(size) => self.reserved = self.reserved.min(size.div_ceil(PAGE)),
+            Edit::Shrink(size) => self.reserved.remove(size.div_ceil(PAGE)..u64::MAX),
             Edit::Zero(_) | Edit::Grow(_) => {}
         }
         edit.apply(&mut self.cache);

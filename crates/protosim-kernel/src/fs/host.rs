@@ -17,7 +17,7 @@ pub(super) fn size(platform: &mut dyn Platform, path: &str) -> u64 {
     match platform.host_file(path) {
         Some(HostFile::Regular { size, .. }) => size,
         Some(HostFile::Link(target)) => target.len() as u64,
-        Some(HostFile::Directory) | None => 4096,
+        Some(HostFile::Directory | HostFile::Forbidden { .. }) | None => 4096,
     }
 }
 

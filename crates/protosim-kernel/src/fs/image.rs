@@ -9,8 +9,9 @@ use std::sync::Arc;
 /// The unit that a disk writes atomically.
 pub(super) const SECTOR: u64 = 512;
 
+/// The contents of a regular file. Holes take no memory.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Image {
+pub struct Image {
     pub(super) size: u64,
     /// By their numbers. A missing page has zeros, and so has the rest of the last one.
     pub(super) pages: BTreeMap<u64, Arc<[u8; PAGE as usize]>>,
@@ -33,6 +34,20 @@ pub(super) const fn within(range: &Range<u64>, start: u64) -> Range<usize> {
 }
 
 impl Image {
+    /// The size in bytes, holes included.
+    #[must_use]
+    pub const fn size(&self) -> u64 {
+        self.size
+    }
+
+    /// The parts that are not holes, each with its offset.
+    pub fn parts(&self) -> impl Iterator<Item = (u64, &[u8])> {
+        self.pages.range(pages(&(0..self.size))).map(|(number, page)| {
+            let start = number * PAGE;
+            (start, &page[within(&self.clip(start, PAGE), start)])
+        })
+    }
+
     /// The part of `length` bytes from `offset` on that lies in the file.
     pub(super) fn clip(&self, offset: u64, length: u64) -> Range<u64> {
         offset.min(self.size)..offset.saturating_add(length).min(self.size)

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::tree::{Ino, Name, Tree, Volume};
+use super::tree::{Ino, Name, Tree};
 use crate::abi::*;
 use crate::clock::{Clocks, Nanos};
 
@@ -71,7 +71,7 @@ impl Tree {
             }
             self.collect(ino);
         }
-        if self[links[0].directory].volume != Volume::Disk {
+        if !self[links[0].directory].is_on_disk() {
             return links.into_iter().for_each(|link| self.store(link));
         }
         self.sequence += 1;

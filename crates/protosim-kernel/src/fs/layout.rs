@@ -7,7 +7,7 @@ use super::host::EPOCH;
 use super::journal::Link;
 use super::path::Last;
 use super::tree::{Device, Entries, Ino, Kind, ROOT, Tree, Volume};
-use super::{Node, Vfs};
+use super::{Image, Node, Vfs};
 use crate::abi::*;
 use crate::clock::Clocks;
 use crate::config::Config;
@@ -97,11 +97,11 @@ fn settings(config: &Config) -> [(&'static str, Vec<u8>); 10] {
 pub(super) fn tree(config: &Config) -> Tree {
     let mut tree = Tree::new(EPOCH);
     for (path, lower, mode, volume) in [
-        ("/data", None, 0o755, Volume::Disk),
-        ("/home/user", None, 0o755, Volume::Disk),
-        ("/run", None, 0o755, Volume::Disk),
-        ("/tmp", None, 0o1777, Volume::Disk),
-        ("/var/tmp", None, 0o1777, Volume::Disk),
+        ("/data", None, 0o755, Volume::Data),
+        ("/home/user", None, 0o755, Volume::Root),
+        ("/run", None, 0o755, Volume::Root),
+        ("/tmp", None, 0o1777, Volume::Root),
+        ("/var/tmp", None, 0o1777, Volume::Root),
         ("/etc", Some("/etc"), 0o755, Volume::ReadOnly),
         ("/dev", None, 0o755, Volume::ReadOnly),
         ("/dev/shm", None, 0o1777, Volume::Memory),
@@ -178,7 +178,7 @@ pub(crate) fn install(
         let inode = &mut vfs.tree()[ino];
         inode.permissions = mode & 0o7777;
         if inode.volume == Volume::ReadOnly {
-            inode.volume = Volume::Disk;
+            inode.volume = Volume::Root;
         }
         return Ok(());
     };
@@ -192,7 +192,7 @@ pub(crate) fn install(
 }
 
 /// The paths and the contents of all regular files that programs or `install` have made.
-pub(crate) fn export(kernel: &Kernel, platform: &mut dyn Platform) -> Vec<(String, Vec<u8>)> {
+pub(crate) fn export(kernel: &Kernel, platform: &mut dyn Platform) -> Vec<(String, Image)> {
     let (mut files, mut directories) = (Vec::new(), vec![(String::new(), ROOT)]);
     while let Some((above, ino)) = directories.pop() {
         let tree = &kernel.fs.tree;
@@ -200,12 +200,12 @@ pub(crate) fn export(kernel: &Kernel, platform: &mut dyn Platform) -> Vec<(Strin
             let path = format!("{above}/{}", String::from_utf8_lossy(name));
             match tree[*child].file() {
                 Some(file) if *child > kernel.fs.last_built_in => {
-                    files.push((path, super::mapping::read(platform, file, 0..file.cache.size)));
+                    files.push((path, super::mapping::snapshot(platform, file)));
                 }
                 Some(_) | None => directories.push((path, *child)),
             }
         }
     }
-    files.sort();
+    files.sort_by(|a, b| a.0.cmp(&b.0));
     files
 }

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use super::file::{Edit, File, Mirror, SIZE_MAX};
-use super::image::{pages, pieces};
-use super::tree::{Device, Ino, Kind, Volume};
+use super::image::{Image, pages, pieces};
+use super::tree::{Device, Ino, Kind};
 use super::{Node, Vfs, data, node_of, sync};
 use crate::abi::*;
 use crate::call::Call;
@@ -41,16 +41,18 @@ pub(crate) fn map(
     if offset >= SIZE_MAX {
         return Err(Errno::EOVERFLOW);
     }
-    let mut mirror = old.unwrap_or_else(|| {
-        let region = call.kernel.new_region();
+    let mut mirror = if let Some(mirror) = old {
+        mirror
+    } else {
+        let region = call.kernel.regions.allocate()?;
         for (number, page) in &call.kernel.fs.tree.file(ino).cache.pages {
             call.platform.write_shared(region + number * PAGE, &page[..]);
         }
         Mirror { region, is_writable: false }
-    });
+    };
     mirror.is_writable |= may_write;
     call.kernel.fs.tree.update(ino, |file| file.mirror = Some(mirror));
-    if may_write && call.kernel.fs.tree[ino].volume == Volume::Disk {
+    if may_write && call.kernel.fs.tree[ino].is_on_disk() {
         sync::dirtied(call.kernel, ino);
     }
     Ok(Backing::Shared(mirror.region + offset))
@@ -68,35 +70,40 @@ pub(super) fn read(platform: &mut dyn Platform, file: &File, range: Range<u64>) 
     }
 }
 
+/// What programs have written through mappings and the cache lacks, for the pages of a range.
+fn stores(platform: &mut dyn Platform, file: &File, range: &Range<u64>) -> Vec<Edit> {
+    let (size, wanted) = (file.cache.size, pages(&(range.start..range.end.min(file.cache.size))));
+    let mirror = file.mirror.filter(|mirror| mirror.is_writable && !wanted.is_empty());
+    let Some(Mirror { region, .. }) = mirror else { return Vec::new() };
+    let mut candidates: BTreeSet<_> =
+        file.cache.pages.range(wanted.clone()).map(|it| *it.0).collect();
+    for used in platform.used_shared(region + wanted.start * PAGE..region + wanted.end * PAGE) {
+        let used = pages(&(used.start.saturating_sub(region)..used.end - region));
+        candidates.extend(used.filter(|page| wanted.contains(page)));
+    }
+    let edits = candidates.into_iter().filter_map(|page| {
+        let range = page * PAGE..size.min((page + 1) * PAGE);
+        let old = file.cache.read(range.clone());
+        let new = Some(read(platform, file, range)).filter(|new| *new != old)?;
+        let differs = |index: &usize| old[*index] != new[*index];
+        let (first, last) = ((0..new.len()).find(differs)?, (0..new.len()).rfind(differs)?);
+        Some(Edit::Write(page * PAGE + first as u64, new[first..=last].into()))
+    });
+    edits.collect()
+}
+
+/// The newest bytes of a whole file.
+pub(super) fn snapshot(platform: &mut dyn Platform, file: &File) -> Image {
+    let mut image = file.cache.clone();
+    stores(platform, file, &(0..SIZE_MAX)).iter().for_each(|edit| edit.apply(&mut image));
+    image
+}
+
 impl Vfs<'_> {
     /// Takes what programs have written through mappings into the cache, for the pages of a range.
     pub(super) fn absorb(&mut self, ino: Ino, range: &Range<u64>) {
-        let file = self.kernel.fs.tree.file(ino);
-        let Some(Mirror { region, is_writable: true }) = file.mirror else { return };
-        let (size, wanted) =
-            (file.cache.size, pages(&(range.start..range.end.min(file.cache.size))));
-        if wanted.is_empty() {
-            return;
-        }
-        let mut candidates: BTreeSet<_> =
-            file.cache.pages.range(wanted.clone()).map(|it| *it.0).collect();
-        for used in
-            self.platform.used_shared(region + wanted.start * PAGE..region + wanted.end * PAGE)
-        {
-            let used = pages(&(used.start.saturating_sub(region)..used.end - region));
-            candidates.extend(used.filter(|page| wanted.contains(page)));
-        }
-        for page in candidates {
-            let (file, start) = (self.kernel.fs.tree.file(ino), page * PAGE);
-            let range = start..size.min(start + PAGE);
-            let (old, new) = (file.cache.read(range.clone()), read(self.platform, file, range));
-            if old != new {
-                let differs = |index: &usize| old[*index] != new[*index];
-                let first = (0..new.len()).find(differs).expect("the pages differ");
-                let last = (0..new.len()).rfind(differs).expect("the pages differ");
-                let edit = Edit::Write(start + first as u64, new[first..=last].into());
-                data::record(self.kernel, ino, Sysno::mmap, edit);
-            }
+        for edit in stores(self.platform, self.kernel.fs.tree.file(ino), range) {
+            data::record(self.kernel, ino, Sysno::mmap, edit);
         }
     }
 
@@ -133,7 +140,7 @@ impl Vfs<'_> {
         if self.tree()[ino].holds > 0 {
             self.absorb(ino, &(0..SIZE_MAX));
         }
-        self.platform.clear_shared(region..region + SIZE_MAX);
+        self.kernel.regions.free(self.platform, region);
         self.tree().update(ino, |file| file.mirror = None);
     }
 }

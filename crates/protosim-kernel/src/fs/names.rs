@@ -3,15 +3,15 @@
 use super::file::File;
 use super::journal::Link;
 use super::path::{self, At, Last, Place, Target, WRITE};
-use super::tree::{Entries, Ino, Kind, Volume};
+use super::tree::{Entries, Ino, Kind};
 use super::{Node, Vfs, disk, handle, proc, status, usable};
 use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::descriptors::Object;
 
 fn relink(call: &mut Call<'_>, subject: Ino, links: Vec<Link>) {
-    if call.kernel.fs.tree[links[0].directory].volume == Volume::Disk {
-        disk::crash_point(call, crate::Phase::After, subject);
+    if call.kernel.fs.tree[links[0].directory].is_on_disk() {
+        disk::crash_point(call.kernel, call.number, crate::Phase::After, subject);
     }
     call.kernel.fs.notify_links(subject, &links);
     call.kernel.fs.tree.relink(call.number, subject, links, call.kernel.clocks);
@@ -31,7 +31,7 @@ pub(super) fn create(call: &mut Call<'_>, at: &Place, kind: Kind, mode: u32) -> 
     let parent = vacancy(call, at, matches!(kind, Kind::Directory(_)))?;
     let ino = call.kernel.fs.tree.create(parent, &at.name, kind, mode, call.kernel.clocks.realtime);
     if call.kernel.fs.room(parent) == 0 {
-        let error = disk::fail(call, ino, Errno::ENOSPC);
+        let error = disk::fail(call.kernel, call.number, ino, Errno::ENOSPC);
         call.kernel.fs.tree.collect(ino);
         return Err(error);
     }

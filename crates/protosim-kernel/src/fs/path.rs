@@ -232,6 +232,8 @@ impl Vfs<'_> {
                 HostFile::Regular { is_executable: false, .. } => S_IFREG | 0o644,
                 HostFile::Directory => S_IFDIR | 0o755,
                 HostFile::Link(_) => S_IFLNK | 0o777,
+                HostFile::Forbidden { is_directory: true } => S_IFDIR,
+                HostFile::Forbidden { is_directory: false } => S_IFREG,
             },
             Node::Proc(path) => match self.proc_entry(path).ok_or(Errno::ENOENT)? {
                 Entry::File => S_IFREG | 0o444,

@@ -337,6 +337,6 @@ pub(crate) fn lose_power(
         phrases.push(format!("{more} more unsynced changes are lost"));
     }
     disk.boots += 1;
-    (kernel.fs.syncs, kernel.fs.locks, kernel.fs.watchers) = Default::default();
+    (kernel.fs.syncs, kernel.fs.aio, kernel.fs.locks, kernel.fs.watchers) = Default::default();
     phrases
 }

@@ -16,10 +16,12 @@ pub(super) enum Entry {
 }
 
 const MOUNTS: &str = "/dev/sda1 / ext4 rw,noatime 0 0\n/dev/sda2 /usr ext4 ro,noatime 0 0\n\
-    proc /proc proc ro 0 0\nsysfs /sys sysfs ro 0 0\ntmpfs /dev/shm tmpfs rw 0 0\n";
+    proc /proc proc ro 0 0\nsysfs /sys sysfs ro 0 0\ntmpfs /dev/shm tmpfs rw 0 0\n\
+    /dev/sdb1 /data ext4 rw,noatime 0 0\n";
 const MOUNTINFO: &str = "1 1 8:1 / / rw,noatime - ext4 /dev/sda1 rw\n\
     2 1 8:2 / /usr ro,noatime - ext4 /dev/sda2 ro\n3 1 0:21 / /proc ro - proc proc ro\n\
-    4 1 0:21 / /sys ro - sysfs sysfs ro\n5 1 0:23 / /dev/shm rw - tmpfs tmpfs rw\n";
+    4 1 0:21 / /sys ro - sysfs sysfs ro\n5 1 0:23 / /dev/shm rw - tmpfs tmpfs rw\n\
+    6 1 8:17 / /data rw,noatime - ext4 /dev/sdb1 rw\n";
 
 type Generator = fn(&Kernel) -> String;
 
@@ -31,6 +33,8 @@ const FILES: &[(&str, Generator)] = &[
     ("/proc/meminfo", meminfo),
     ("/proc/mounts", |_| MOUNTS.into()),
     ("/proc/stat", stat),
+    ("/proc/sys/fs/aio-max-nr", |_| format!("{}\n", crate::fs::aio::CAPACITY_MAX)),
+    ("/proc/sys/fs/aio-nr", |kernel| format!("{}\n", kernel.fs.aio.capacity())),
     ("/proc/sys/fs/file-max", |_| "1048576\n".into()),
     ("/proc/sys/fs/nr_open", |_| "1048576\n".into()),
     ("/proc/sys/kernel/hostname", |kernel| format!("{}\n", kernel.config.name)),

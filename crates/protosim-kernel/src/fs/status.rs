@@ -14,6 +14,7 @@ use crate::clock::{Nanos, SECOND};
 /// The numbers of devices, as major times 256 plus minor.
 const DISK: u32 = 0x801;
 const HOST: u32 = 0x802;
+const DATA: u32 = 0x811;
 const UNNAMED: u32 = 0x0e;
 const PROC: u32 = 0x15;
 const MEMORY: u32 = 0x17;
@@ -70,7 +71,8 @@ impl Vfs<'_> {
         let tree = &self.kernel.fs.tree;
         let inode = &tree[ino];
         let (device, owner) = match inode.volume {
-            Volume::Disk => (DISK, USER),
+            Volume::Root => (DISK, USER),
+            Volume::Data => (DATA, USER),
             Volume::Memory => (MEMORY, USER),
             Volume::ReadOnly => (HOST, if ino > self.kernel.fs.last_built_in { USER } else { 0 }),
         };
@@ -180,7 +182,7 @@ pub(crate) fn statfs(call: &mut Call<'_>, at: At, address: u64) -> Outcome {
     const VALID_AND_NOATIME: u64 = 0x420;
     let (device, fs) = (status(call, at)?.device, &call.kernel.fs);
     let (magic, blocks, free, is_read_only) = match device {
-        DISK => (EXT4_SUPER_MAGIC, CAPACITY, fs.room(ROOT), false),
+        DISK | DATA => (EXT4_SUPER_MAGIC, CAPACITY, fs.room(ROOT), false),
         HOST => (EXT4_SUPER_MAGIC, CAPACITY, 0, true),
         MEMORY => (TMPFS_MAGIC, CAPACITY, CAPACITY.saturating_sub(fs.tree.used), false),
         PROC => (PROC_SUPER_MAGIC, 0, 0, true),

@@ -1,11 +1,10 @@
 //! How changes reach the disk while the power is on: by a sync, or by their age.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 
 use super::disk::DiskFault;
 use super::file::{File, SIZE_MAX};
-use super::tree::{Ino, ROOT, Volume};
+use super::tree::{Ino, ROOT};
 use super::{Node, Vfs, disk, handle, is_assertions, node_of, usable};
 use crate::abi::*;
 use crate::call::{Call, OnSignal, Outcome, Stop};
@@ -26,7 +25,7 @@ const WEIGHT_MAX: u64 = 1 << 26;
 const JOURNAL_MAX: usize = 4096;
 
 /// What a sync makes durable.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Scope {
     Data(FileId),
     Node(FileId),
@@ -34,17 +33,90 @@ pub(super) enum Scope {
     Everything(Option<FileId>),
 }
 
+impl Scope {
+    /// The sync that follows a write of `count` bytes with these flags, if any.
+    pub(super) fn of_write(id: FileId, flags: u32, count: u64) -> Option<Self> {
+        let scope = if flags & __O_SYNC == 0 { Self::Data(id) } else { Self::Node(id) };
+        (flags & O_DSYNC != 0 && count > 0).then_some(scope)
+    }
+}
+
 /// A sync in progress.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Flush {
+    syscall: Sysno,
+    scope: Scope,
+    ino: Ino,
+    until: Nanos,
+    /// The last change that it covers. What others write in the meantime stays at risk.
+    sequence: u64,
+    /// Whether it has reached its last moment.
+    is_ending: bool,
+}
+
+impl Flush {
+    /// Starts a sync, unless its file is not on the disk.
+    pub(super) fn begin(call: &mut Call<'_>, scope: Scope) -> Option<Self> {
+        let (ino, path) = match scope {
+            Scope::Everything(_) => {
+                Vfs::of(call).dirty_files(Nanos::MAX);
+                (ROOT, "/".to_owned())
+            }
+            Scope::Data(id) | Scope::Node(id) => match node_of(call.kernel, id) {
+                Node::Own(ino) if call.kernel.fs.tree[ino].is_on_disk() => {
+                    (ino, super::path_of(call.kernel, id))
+                }
+                Node::Own(_) | Node::Host(_) | Node::Proc(_) | Node::Unnamed(_) => return None,
+            },
+        };
+        if call.kernel.fs.tree[ino].file().is_some() {
+            Vfs::of(call).absorb(ino, &(0..SIZE_MAX));
+        }
+        call.kernel.events.push(Event::Syncing(path));
+        let until = call.kernel.now() + disk::latency(call.kernel, ino);
+        let (syscall, sequence) = (call.number, call.kernel.fs.tree.sequence);
+        Some(Self { syscall, scope, ino, until, sequence, is_ending: false })
+    }
+
+    /// When [`Self::advance`] has work.
+    pub(super) fn deadline(&self, kernel: &Kernel) -> Option<Nanos> {
+        (!kernel.fs.disk.has(DiskFault::Hang)).then_some(self.until)
+    }
+
+    /// Returns the result once the disk has finished. A crash point comes just before that.
+    pub(super) fn advance(&mut self, vfs: &mut Vfs<'_>) -> Option<Result<(), Errno>> {
+        if vfs.kernel.now() < self.deadline(vfs.kernel)? {
+            return None;
+        } else if self.is_ending {
+            return Some(self.finish(vfs));
+        }
+        (self.is_ending, self.until) = (true, vfs.kernel.now() + 1);
+        disk::crash_point(vfs.kernel, self.syscall, crate::Phase::During, self.ino);
+        None
+    }
+
+    pub(super) fn finish(self, vfs: &mut Vfs<'_>) -> Result<(), Errno> {
+        let Self { syscall, scope, ino, sequence, .. } = self;
+        let is_file = vfs.kernel.fs.tree[ino].file().is_some();
+        let ignoring =
+            if is_file { DiskFault::IgnoresFiles } else { DiskFault::IgnoresDirectories };
+        let is_good = match scope {
+            _ if vfs.kernel.fs.disk.has(ignoring) => true,
+            Scope::Data(id) => vfs.flush_node(id, ino, sequence, false),
+            Scope::Node(id) => vfs.flush_node(id, ino, sequence, true),
+            Scope::Everything(id) => vfs.flush_all(sequence) || id.is_none(),
+        };
+        if is_good { Ok(()) } else { Err(disk::fail(vfs.kernel, syscall, ino, Errno::EIO)) }
+    }
+}
+
+/// A call that waits for a sync.
 #[derive(Clone, Copy, Debug)]
 struct Wait {
     /// When the call was made.
     started: Nanos,
-    until: Nanos,
-    /// The last change that it covers. What others write in the meantime stays at risk.
-    sequence: u64,
+    flush: Flush,
     result: u64,
-    /// Whether it has reached its last moment.
-    is_ending: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -154,56 +226,19 @@ pub(super) fn written(call: &Call<'_>) -> Option<u64> {
 
 /// Blocks for the latency of the disk, then makes `scope` durable and returns `result`.
 pub(super) fn wait(call: &mut Call<'_>, scope: Scope, result: u64) -> Outcome {
-    let ino = match scope {
-        Scope::Everything(_) => ROOT,
-        Scope::Data(id) | Scope::Node(id) => match node_of(call.kernel, id) {
-            Node::Own(ino) if call.kernel.fs.tree[ino].volume == Volume::Disk => ino,
-            Node::Own(_) | Node::Host(_) | Node::Proc(_) | Node::Unnamed(_) => return Ok(result),
-        },
-    };
-    if written(call).is_none() {
-        if let Scope::Everything(_) = scope {
-            Vfs::of(call).dirty_files(Nanos::MAX);
-        } else if call.kernel.fs.tree[ino].file().is_some() {
-            Vfs::of(call).absorb(ino, &(0..SIZE_MAX));
-        }
-        let (started, sequence) = (call.attempt.started, call.kernel.fs.tree.sequence);
-        let until = started + disk::latency(call.kernel, ino);
-        let wait = Wait { started, until, sequence, result, is_ending: false };
-        call.kernel.fs.syncs.waits.insert(call.tid, wait);
-        let path = match scope {
-            Scope::Data(id) | Scope::Node(id) => super::path_of(call.kernel, id),
-            Scope::Everything(_) => "/".to_owned(),
-        };
-        call.kernel.events.push(Event::Syncing(path));
+    let earlier = written(call).and_then(|_| call.kernel.fs.syncs.waits.remove(&call.tid));
+    // Another thread may have replaced the descriptor or the mapping since the last attempt.
+    let earlier = earlier.map(|wait| wait.flush).filter(|flush| flush.scope == scope);
+    let Some(mut flush) = earlier.or_else(|| Flush::begin(call, scope)) else { return Ok(result) };
+    if let Some(outcome) = flush.advance(&mut Vfs::of(call)) {
+        return Ok(outcome.map(|()| result)?);
     }
-    let wait @ Wait { until, sequence, .. } = call.kernel.fs.syncs.waits[&call.tid];
-    let waiting = Err(Stop::Blocked { until: Some(until), on_signal: OnSignal::Wait });
-    if call.kernel.fs.disk.has(DiskFault::Hang) {
-        return Err(disk::HANGING);
-    } else if call.kernel.now() < until {
-        return waiting;
-    } else if !wait.is_ending {
-        call.kernel.fs.syncs.waits.insert(call.tid, Wait { is_ending: true, ..wait });
-        disk::crash_point(call, crate::Phase::During, ino);
-        return waiting;
-    }
-    call.kernel.fs.syncs.waits.remove(&call.tid);
-    let is_file = call.kernel.fs.tree[ino].file().is_some();
-    let ignoring = if is_file { DiskFault::IgnoresFiles } else { DiskFault::IgnoresDirectories };
-    if call.kernel.fs.disk.has(ignoring) {
-        return Ok(result);
-    }
-    let mut vfs = Vfs::of(call);
-    let is_good = match scope {
-        Scope::Data(id) => vfs.flush_node(id, ino, sequence, false),
-        Scope::Node(id) => vfs.flush_node(id, ino, sequence, true),
-        Scope::Everything(id) => vfs.flush_all(sequence) || id.is_none(),
-    };
-    if is_good { Ok(result) } else { Err(disk::fail(call, ino, Errno::EIO).into()) }
+    let wait = Wait { started: call.attempt.started, flush, result };
+    call.kernel.fs.syncs.waits.insert(call.tid, wait);
+    Err(Stop::Blocked { until: flush.deadline(call.kernel), on_signal: OnSignal::Wait })
 }
 
-fn syncable(call: &mut Call<'_>, descriptor: u64) -> Result<FileId, Errno> {
+pub(super) fn syncable(call: &mut Call<'_>, descriptor: u64) -> Result<FileId, Errno> {
     let id = usable(call, descriptor)?;
     let node = node_of(call.kernel, id);
     let is_stored = matches!(Vfs::of(call).mode(&node)? & S_IFMT, S_IFREG | S_IFDIR);
@@ -245,7 +280,7 @@ pub(crate) fn sync_file_range(
 }
 
 /// `msync(MS_SYNC)` of a shared mapping. It syncs all data of the file, and not only the range.
-pub(crate) fn sync_mapping(call: &mut Call<'_>, id: FileId, _range: Range<u64>) -> Outcome {
+pub(crate) fn sync_mapping(call: &mut Call<'_>, id: FileId) -> Outcome {
     wait(call, Scope::Data(id), 0)
 }
 
@@ -257,13 +292,13 @@ pub(crate) fn sync_all(kernel: &mut Kernel, platform: &mut dyn Platform) {
 }
 
 /// When [`expire`] has work.
-pub(crate) fn deadline(kernel: &Kernel) -> Option<Nanos> {
+pub(super) fn deadline(kernel: &Kernel) -> Option<Nanos> {
     let disk = &kernel.fs.disk;
     kernel.fs.syncs.next_write_back.filter(|_| !disk.has(DiskFault::Hang))
 }
 
 /// Writes back what has been dirty for long. Pages that a failure has left behind leave the cache.
-pub(crate) fn expire(kernel: &mut Kernel, platform: &mut dyn Platform) {
+pub(super) fn expire(kernel: &mut Kernel, platform: &mut dyn Platform) {
     let now = kernel.now();
     if deadline(kernel).is_none_or(|deadline| now < deadline) {
         return;

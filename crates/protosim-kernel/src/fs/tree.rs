@@ -21,7 +21,9 @@ pub(super) const ROOT: Ino = 2;
 /// What Linux calls a mount. Links and renames stay within one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Volume {
-    Disk,
+    Root,
+    /// `/data`. It shares the space and the faults of the disk with the root.
+    Data,
     /// A `tmpfs`, which a power loss empties.
     Memory,
     /// Programs cannot change it.
@@ -84,6 +86,10 @@ pub(super) struct Inode {
 }
 
 impl Inode {
+    pub(super) const fn is_on_disk(&self) -> bool {
+        matches!(self.volume, Volume::Root | Volume::Data)
+    }
+
     pub(super) const fn mode(&self) -> u32 {
         self.permissions
             | match self.kind {
@@ -162,7 +168,7 @@ impl Tree {
         permissions: u32,
         now: Nanos,
     ) -> Ino {
-        let (volume, key) = self.get(parent).map_or((Volume::Disk, 0), |up| (up.volume, up.key));
+        let (volume, key) = self.get(parent).map_or((Volume::Root, 0), |up| (up.volume, up.key));
         let inode = Inode {
             kind,
             volume,

@@ -1,9 +1,10 @@
 //! eventfd.
 
-use super::{IN, Notifier, OUT, Readiness, when};
+use super::{ERR, IN, Notifier, OUT, Readiness, when};
 use crate::abi::*;
 use crate::call::{Call, Outcome};
-use crate::descriptors::Object;
+use crate::descriptors::{FileId, Object};
+use crate::kernel::Kernel;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Counter {
@@ -31,10 +32,25 @@ impl Counter {
         fits
     }
 
+    /// Adds one for the kernel, which cannot wait for room.
+    pub(crate) const fn signal(&mut self) {
+        self.value = self.value.saturating_add(1);
+        self.writes += 1;
+    }
+
     pub(super) const fn readiness(&self) -> Readiness {
-        let events = when(self.value > 0, IN) | when(self.value < u64::MAX - 1, OUT);
+        let events = when(self.value > 0, IN)
+            | when(self.value < u64::MAX - 1, OUT)
+            | when(self.value == u64::MAX, ERR);
         Readiness { events, read_edges: self.writes, write_edges: self.reads }
     }
+}
+
+pub(crate) fn counter(kernel: &mut Kernel, id: FileId) -> Result<&mut Counter, Errno> {
+    let Notifier::Counter(counter) = super::notifier(kernel, id)? else {
+        return Err(Errno::EINVAL);
+    };
+    Ok(counter)
 }
 
 pub(crate) fn create(call: &mut Call<'_>, value: u32, flags: u32) -> Outcome {

@@ -7,8 +7,9 @@ use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::descriptors::{Object, release};
 use crate::fs;
-use crate::kernel::{Kernel, REGION_SIZE};
+use crate::kernel::Kernel;
 use crate::platform::{ADDRESS_END, Backing, Change, Platform, Space};
+use crate::regions::REGION_SIZE;
 
 /// The pages that contain `length` bytes from the start of a page on.
 fn pages(address: u64, length: u64) -> Result<Range<u64>, Errno> {
@@ -46,10 +47,10 @@ pub(super) fn users_of_region(kernel: &Kernel, offset: u64) -> usize {
 }
 
 /// Frees the anonymous shared memory around an offset, unless it is still in use.
-pub(super) fn free_region(kernel: &Kernel, platform: &mut dyn Platform, offset: u64) {
+pub(super) fn free_region(kernel: &mut Kernel, platform: &mut dyn Platform, offset: u64) {
     let start = offset - offset % REGION_SIZE;
     if users_of_region(kernel, start) == 0 && !kernel.tasks.segments.has_region(start) {
-        platform.clear_shared(start..start + REGION_SIZE);
+        kernel.regions.free(platform, start);
     }
 }
 
@@ -58,6 +59,7 @@ pub(super) fn release_space(kernel: &mut Kernel, platform: &mut dyn Platform, sp
     if kernel.tasks.processes.values().all(|process| process.space != space) {
         let areas = kernel.tasks.spaces.remove(&space).expect("the address space exists");
         platform.destroy(space);
+        fs::aio::release_space(kernel, platform, space);
         discard(kernel, platform, areas.areas().cloned().collect());
     }
 }
@@ -131,14 +133,14 @@ pub(crate) fn mmap(
         area.backing = fs::map(call, id, offset, may_write)?;
         area.file = (area.backing != Backing::Anonymous).then_some((id, offset));
     }
-    if is_shared && area.backing == Backing::Anonymous {
-        area.backing = Backing::Shared(call.kernel.new_region());
-    }
     // A region ends where the next one begins.
-    if let Backing::Shared(start) = area.backing
-        && start % REGION_SIZE + length > REGION_SIZE
-    {
-        return Err(call.unsupported("of more than 64 GiB of shared memory", Errno::ENOMEM));
+    let needs_region = is_shared && area.backing == Backing::Anonymous;
+    let end = area.file.map_or(length, |_| offset.saturating_add(length));
+    if end > REGION_SIZE && (needs_region || matches!(area.backing, Backing::Shared(_))) {
+        return Err(call.unsupported("of more than 16 TiB of shared memory", Errno::ENOMEM));
+    }
+    if needs_region {
+        area.backing = Backing::Shared(call.kernel.regions.allocate()?);
     }
     let address = area.range.start;
     map(call, Area { is_shared, ..area });
@@ -252,14 +254,11 @@ pub(crate) fn msync(call: &mut Call<'_>, address: u64, length: u64, flags: u64) 
     if flags & !7 != 0 || flags & 5 == 5 {
         return Err(Errno::EINVAL.into());
     }
-    let (range, areas) = mapped(call, address, length)?;
-    // A repeated attempt syncs the earlier files again, which is harmless.
-    for area in areas.iter().filter(|area| area.is_shared && flags & MS_SYNC != 0) {
-        if let Some((file, offset)) = area.file {
-            let in_file =
-                |at: u64| offset + at.clamp(area.range.start, area.range.end) - area.range.start;
-            fs::sync_mapping(call, file, in_file(range.start)..in_file(range.end))?;
-        }
+    let (_, areas) = mapped(call, address, length)?;
+    let synced = areas.iter().filter(|area| area.is_shared && flags & MS_SYNC != 0);
+    for (file, _) in synced.filter_map(|area| area.file).skip(call.attempt.progress as usize) {
+        fs::sync_mapping(call, file)?;
+        call.attempt.progress += 1;
     }
     Ok(0)
 }
@@ -267,7 +266,9 @@ pub(crate) fn msync(call: &mut Call<'_>, address: u64, length: u64, flags: u64) 
 /// All pages count as resident, because the truth would depend on the host.
 pub(crate) fn mincore(call: &mut Call<'_>, address: u64, length: u64, result: u64) -> Outcome {
     let (range, _) = mapped(call, address, length)?;
-    call.write(result, &vec![1; ((range.end - range.start) / PAGE) as usize])?;
+    let count = (range.end - range.start) / PAGE;
+    call.kernel.tasks.memory(call.space).check(result, count, true)?;
+    call.write(result, &vec![1; count as usize])?;
     Ok(0)
 }
 

@@ -7,8 +7,8 @@ use super::address_space::Area;
 use super::memory;
 use crate::abi::*;
 use crate::call::{Call, Outcome};
-use crate::kernel::REGION_SIZE;
 use crate::platform::Backing;
+use crate::regions::REGION_SIZE;
 
 const IPC_PRIVATE: u32 = 0;
 const IPC_CREAT: u64 = 0o1000;
@@ -51,7 +51,7 @@ pub(crate) fn shmget(call: &mut Call<'_>, key: u32, size: u64, flags: u64) -> Ou
         None if size == 0 || size > REGION_SIZE => Errno::EINVAL,
         None if flags & SHM_HUGETLB != 0 => Errno::ENOMEM,
         None => {
-            let (mode, region) = (flags as u32 & 0o777, call.kernel.new_region());
+            let (mode, region) = (flags as u32 & 0o777, call.kernel.regions.allocate()?);
             let Segments { by_id, created } = &mut call.kernel.tasks.segments;
             *created += 1;
             by_id.insert(*created, Segment { key, size, mode, region, creator: call.pid });

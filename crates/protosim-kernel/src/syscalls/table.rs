@@ -5,7 +5,7 @@
 use super::{Argument, Declaration, Support, Trait};
 use crate::abi::*;
 use crate::call::{Buffers, Call, Outcome};
-use crate::fs::{self, At, inotify};
+use crate::fs::{self, At, aio, inotify};
 use crate::net::{calls as net, options, pipe, transfer};
 use crate::poll::{epoll, eventfd, milliseconds, select, timerfd};
 use crate::process::{exec, exit, fork, futex, identity, limits, memory, segments};
@@ -206,6 +206,16 @@ syscalls! { |call|
     Full syncfs(fd: Fd) => fs::syncfs(call, fd);
     Ignored sync_file_range(fd: Fd, offset: Long, length: Long, flags: Flags)
         => fs::sync_file_range(call, fd, offset, length, flags);
+    Partial io_setup(capacity: Uint, to: Ptr) => aio::setup(call, capacity, to);
+    Full io_destroy(context: Ptr) => aio::destroy(call, context);
+    Partial io_submit(context: Ptr, count: Long, list: Ptr)
+        => aio::submit(call, context, count as i64, list);
+    Full io_cancel(context: Ptr, iocb: Ptr) => aio::cancel(call, context, iocb);
+    Full io_getevents(context: Ptr, least: Long, most: Long, to: Ptr, timeout: Time) [Polls]
+        => aio::collect(call, context, [least, most], to, timeout, 0);
+    Full io_pgetevents(context: Ptr, least: Long, most: Long, to: Ptr, timeout: Time, mask: Ptr)
+        [Polls]
+        => aio::collect(call, context, [least, most], to, timeout, mask);
     // The names of files.
     Full mkdir(path: Path, mode: Flags) => fs::mkdir(call, At::path(path), mode);
     Full mkdirat(at: Fd, path: Path, mode: Flags) => fs::mkdir(call, At::new(at, path), mode);

@@ -6,7 +6,7 @@ use protosim_kernel::DiskFault;
 use syscalls::Errno;
 use syscalls::x86_64::Sysno;
 
-use crate::guest::{Guest, O_APPEND, O_SYNC, SECOND, describe};
+use crate::guest::{Guest, O_APPEND, O_SYNC, SECOND, describe, files};
 
 const DONTNEED: u64 = 4;
 
@@ -37,7 +37,7 @@ fn failed_fsync_is_reported_once_and_never_repeated_as_on_linux() {
             1 => assert_eq!(guest.wait(40 * SECOND), None),
             _ => assert!(guest.lose_power(seed)[0].contains("`fsync`")),
         }
-        states.insert((seed % 3, describe(&guest.machine.files())));
+        states.insert((seed % 3, describe(&files(&mut guest.machine))));
     }
     assert!((0..3).all(|way| states.contains(&(way, "a[8192o 4096z]".into()))), "{states:?}");
 }
@@ -104,7 +104,7 @@ fn decay_changes_one_sector_for_good_and_no_call_fails() {
         assert!(guest.machine.decay("/data", seed).unwrap().starts_with("/data/a has "));
         assert_ne!(guest.read(file).unwrap(), "[8192o]");
         guest.lose_power(seed);
-        let files = guest.machine.files();
+        let files = files(&mut guest.machine);
         let (_, bytes) = files.iter().find(|(path, _)| path == "/data/a").unwrap();
         assert_eq!(bytes.chunks(512).filter(|sector| *sector != [b'o'; 512]).count(), 1);
     }

@@ -109,7 +109,9 @@ impl Platform for Puppet {
     }
 
     fn used_shared(&mut self, range: Range<u64>) -> Vec<Range<u64>> {
-        vec![range]
+        let state = self.0.borrow();
+        let pages = state.shared.0.range(range.start / 4096..range.end / 4096);
+        pages.map(|(page, _)| page * 4096..(page + 1) * 4096).collect()
     }
 
     fn create(&mut self) -> Space {
@@ -252,6 +254,12 @@ impl Guest {
         address
     }
 
+    pub(crate) fn word_at(&self, address: u64) -> u64 {
+        let mut bytes = [0; 8];
+        self.state.borrow_mut().memory.read(address, &mut bytes);
+        u64::from_le_bytes(bytes)
+    }
+
     /// Makes a call whose first arguments are paths.
     pub(crate) fn name(&mut self, number: Sysno, paths: &[&str], rest: &[u64]) -> u64 {
         let paths = (0..).zip(paths).map(|(slot, path)| self.place(slot, path.as_bytes()));
@@ -288,6 +296,18 @@ impl Guest {
         self.state.borrow_mut().memory.read(BUFFER, &mut bytes);
         Ok(runs(&bytes))
     }
+}
+
+/// The paths and the bytes of all regular files.
+pub(crate) fn files(machine: &mut Machine) -> Vec<(String, Vec<u8>)> {
+    let dense = machine.files().into_iter().map(|(path, image)| {
+        let mut bytes = vec![0; image.size() as usize];
+        for (offset, part) in image.parts() {
+            bytes[offset as usize..][..part.len()].copy_from_slice(part);
+        }
+        (path, bytes)
+    });
+    dense.collect()
 }
 
 /// All regular files below `/data`, such as `a[100o] d/b[]`.

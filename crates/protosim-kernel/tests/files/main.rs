@@ -8,6 +8,8 @@
     reason = "all numbers are small"
 )]
 
+mod aio;
 mod faults;
 mod guest;
 mod power;
+mod sparse;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use protosim_kernel::{Persistence, STRICT_ONLY};
 use syscalls::x86_64::Sysno;
 
-use crate::guest::{Guest, O_DIRECT, O_SYNC, O_TRUNC, SECOND, describe};
+use crate::guest::{Guest, O_DIRECT, O_SYNC, O_TRUNC, SECOND, describe, files};
 
 /// Performs one step in the notation of `states.txt`.
 fn perform(guest: &mut Guest, step: &str) -> u64 {
@@ -77,10 +77,10 @@ fn prepare(old: &str, steps: &str) -> Guest {
 fn outcomes(old: &str, steps: &str, is_strict: bool) -> Vec<(String, Vec<String>)> {
     let mut machine = prepare(old, steps).machine;
     machine.set_strict(is_strict);
-    let (before, mut snapshot, mut texts) = (machine.files(), machine, BTreeMap::new());
+    let (before, mut snapshot, mut texts) = (files(&mut machine), machine, BTreeMap::new());
     let outcome = |seed| {
         let mut machine = snapshot.fork();
-        let (losses, after) = (machine.lose_power(seed), machine.files());
+        let (losses, after) = (machine.lose_power(seed), files(&mut machine));
         assert!(
             before == after || !losses.is_empty(),
             "{steps}: {} has no phrase",
@@ -171,7 +171,7 @@ fn a_sync_is_durable_only_at_its_end() {
         guest.begin(Sysno::fsync, &[3]);
         assert_eq!(guest.wait(50_000), None);
         guest.lose_power(seed);
-        describe(&guest.machine.files())
+        describe(&files(&mut guest.machine))
     };
     assert_eq!((0..20).map(state).collect::<BTreeSet<_>>().len(), 2);
 }
@@ -179,7 +179,8 @@ fn a_sync_is_durable_only_at_its_end() {
 #[test]
 fn memory_is_empty_after_a_power_loss() {
     let mut guest = prepare("", "write /dev/shm/a 0 9, fsync /dev/shm/a, fsync /dev/shm");
-    let has_file = |guest: &mut Guest| guest.machine.files().iter().any(|it| it.0 == "/dev/shm/a");
+    let has_file =
+        |guest: &mut Guest| files(&mut guest.machine).iter().any(|it| it.0 == "/dev/shm/a");
     assert!(has_file(&mut guest));
     guest.lose_power(0);
     assert!(!has_file(&mut guest));
@@ -203,7 +204,7 @@ fn replace(stops_at: usize, persistence: Persistence) -> (Vec<String>, Vec<(Stri
         guest.wait(60 * SECOND);
     }
     guest.machine.lose_power(0);
-    let files = guest.machine.files().into_iter().filter(|(path, _)| path.starts_with("/data"));
+    let files = files(&mut guest.machine).into_iter().filter(|(path, _)| path.starts_with("/data"));
     (guest.crash_points, files.collect())
 }
 

@@ -13,10 +13,9 @@ use std::rc::{Rc, Weak};
 
 use nix::fcntl::{FallocateFlags, fallocate};
 use nix::unistd::{Whence, lseek};
+use protosim_kernel::platform::SHARED_SIZE;
 
 use super::memory_file;
-
-const SIZE: u64 = 1 << 56;
 
 /// The used parts of the file with their offsets, in order.
 type Image = Rc<[(u64, Vec<u8>)]>;
@@ -34,7 +33,7 @@ pub(super) struct SharedMemory {
 impl SharedMemory {
     pub(super) fn new() -> io::Result<Self> {
         let (file, swap) = (memory_file("protosim-shared")?, Rc::default());
-        file.set_len(SIZE)?;
+        file.set_len(SHARED_SIZE)?;
         let resident = RefCell::new(Rc::downgrade(&swap));
         Ok(Self { file: Rc::new(SharedFile { file, resident }), swap })
     }
@@ -85,7 +84,7 @@ impl SharedFile {
 
     fn swap_out(&self) -> io::Result<()> {
         let Some(swap) = self.resident.borrow().upgrade() else { return Ok(()) };
-        let parts = self.used(0..SIZE).into_iter().map(|part| {
+        let parts = self.used(0..SHARED_SIZE).into_iter().map(|part| {
             let mut bytes = vec![0; (part.end - part.start) as usize];
             self.file.read_exact_at(&mut bytes, part.start).map(|()| (part.start, bytes))
         });
@@ -102,6 +101,6 @@ impl SharedFile {
             self.file.write_all_at(bytes, *offset)?;
             end = offset + bytes.len() as u64;
         }
-        self.clear(end..SIZE)
+        self.clear(end..SHARED_SIZE)
     }
 }

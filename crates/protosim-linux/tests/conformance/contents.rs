@@ -18,6 +18,7 @@ probes!(
     free_space_follows_writes,
     vectors_with_flags,
     copies,
+    huge_sparse_mappings,
     file_to_socket,
     what_can_be_synced,
     devices,
@@ -262,6 +263,26 @@ fn mapping_follows_the_size() -> Result {
     file.set_len(50)?;
     file.set_len(9002)?;
     note("shrunk and grown", runs(&view[..9002]));
+    Ok(())
+}
+
+/// LMDB gives its file the size of its mapping.
+fn huge_sparse_mappings() -> Result {
+    const SIZE: usize = 1 << 40;
+    let (file, mut byte) = (create(c"a", 0, 0)?, [0]);
+    file.set_len(SIZE as u64)?;
+    for flags in [0, MAP_ANONYMOUS | MAP_NORESERVE] {
+        let view = map(&file, SIZE, PROT_READ | PROT_WRITE, MAP_SHARED | flags)?;
+        in_child(|| {
+            view[SIZE - 1] = b'c';
+            Ok(())
+        })?;
+        note("shared", (view[SIZE - 1], sys!(SYS_msync, view.as_ptr() as usize, SIZE, MS_SYNC)));
+    }
+    file.read_exact_at(&mut byte, SIZE as u64 - 1)?;
+    note("file", (byte, sys!(SYS_lseek, &file, 0, SEEK_DATA)? > SIZE / 2));
+    note("reserve", sys!(SYS_fallocate, &file, 0, SIZE / 2, 4096));
+    note("is sparse", file.metadata()?.blocks() < 1 << 16);
     Ok(())
 }
 
