@@ -45,7 +45,7 @@ pub(crate) use disk::{decay, set_fault};
 pub use image::Image;
 pub(crate) use layout::{export, install};
 pub(crate) use locks::{descriptor_closed, flock, lock_range};
-pub(crate) use mapping::map;
+pub(crate) use mapping::{map, mirror_of};
 pub(crate) use names::{
     bind_socket, find_socket, getdents, link, mkdir, mknod, readlink, rename, symlink, unlink,
 };

@@ -7,6 +7,7 @@ use std::ops::Range;
 pub use crate::abi::vdso_image;
 pub use crate::arch::Registers;
 use crate::clock::Clocks;
+use crate::random::Seed;
 pub use crate::syscalls::{Argument, arguments};
 
 /// Programs get addresses below this one. The platform owns all others.
@@ -33,13 +34,22 @@ pub struct Turn {
     pub clocks: Clocks,
     /// The number of clock reads after which the thread returns with [`Trap::Preempted`].
     pub clock_reads: u32,
-    /// Whether the thread's last turn ended with [`Trap::Spinning`].
-    pub was_spinning: bool,
+    /// Whether the platform wants to look for a spin loop at once. The kernel keeps this from one
+    /// turn of a thread to the next.
+    pub may_spin: bool,
+    /// The state of [`Turn::draw`].
+    pub(crate) seed: Seed,
 }
 
 impl Turn {
     /// The nanoseconds that it takes to read a clock.
     pub const CLOCK_READ: u64 = 100;
+
+    /// The next number of the CPU's random generator.
+    pub fn draw(&mut self) -> u64 {
+        self.seed = Seed(self.seed.draw("rdrand", &[self.clocks.monotonic]));
+        self.seed.0
+    }
 }
 
 /// The reason why a thread has stopped.
@@ -116,6 +126,8 @@ pub enum Change {
         backing: Backing,
         /// Whether writes reach [`Backing::Shared`].
         is_shared: bool,
+        /// The whole file in the shared memory, if the bytes belong to one of the machine's own.
+        file: Option<Range<u64>>,
     },
     /// Removes the range.
     Unmap,

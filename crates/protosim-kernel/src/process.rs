@@ -104,7 +104,7 @@ pub(crate) struct Thread {
     is_asleep: bool,
     /// How often in a row it has polled without progress.
     polls: u32,
-    was_spinning: bool,
+    may_spin: bool,
     cpu_time: Nanos,
 }
 
@@ -148,7 +148,7 @@ impl Thread {
             waiter: None,
             is_asleep: false,
             polls: 0,
-            was_spinning: false,
+            may_spin: false,
             cpu_time: 0,
         }
     }

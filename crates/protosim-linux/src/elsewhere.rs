@@ -2,7 +2,7 @@
 
 use protosim_kernel::Platform;
 
-use crate::{Error, Options, SpinLoop};
+use crate::{Doubt, Error, Options, SpinLoop};
 
 #[derive(Debug)]
 pub(crate) enum Host {}
@@ -16,11 +16,19 @@ impl Host {
         match *self {}
     }
 
-    pub(crate) fn spin_loops(&self) -> &mut Vec<SpinLoop> {
+    pub(crate) fn spin_loops(&self) -> Vec<SpinLoop> {
         match *self {}
     }
 
-    pub(crate) fn processor(&self) -> Vec<String> {
+    pub(crate) fn add_spin_loop(&self, _: SpinLoop) {
+        match *self {}
+    }
+
+    pub(crate) fn doubts(&self) -> Vec<Doubt> {
+        match *self {}
+    }
+
+    pub(crate) fn processor(&self) -> Vec<&'static str> {
         match *self {}
     }
 

@@ -100,6 +100,26 @@ pub struct SpinLoop {
     pub offset: u64,
 }
 
+/// A reason why a run might not repeat.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Doubt {
+    /// The host lacks these features of the simulated CPU.
+    #[error(
+        "this CPU lacks {}, so runs repeat only on computers that lack the same features",
+        .0.join(", ")
+    )]
+    MissingFeatures(Vec<&'static str>),
+    /// This file would notice a patch.
+    #[error(
+        "{0} checks its own code for FIPS, so it is not patched. On a CPU that cannot trap \
+         `cpuid`, its runs may not repeat: use a build without FIPS"
+    )]
+    ChecksItself(String),
+    /// This CPU has trapped a `cpuid` without a patch, in this code.
+    #[error("a `cpuid` in {0} is not patched, so runs may differ on a CPU that cannot trap it")]
+    Unpatched(String),
+}
+
 /// The real computer. It and its machines belong to the thread that made it.
 ///
 /// While a machine exists, that thread stays on one CPU together with the machine's
@@ -133,19 +153,23 @@ impl Host {
     /// exact point.
     #[must_use]
     pub fn spin_loops(&self) -> Vec<SpinLoop> {
-        self.0.spin_loops().clone()
+        self.0.spin_loops()
     }
 
     /// Adds a loop that an earlier run has found in the same file, which saves finding it again.
     pub fn add_spin_loop(&self, known: SpinLoop) {
-        if !self.0.spin_loops().contains(&known) {
-            self.0.spin_loops().push(known);
-        }
+        self.0.add_spin_loop(known);
+    }
+
+    /// The reasons why the runs so far might not repeat.
+    #[must_use]
+    pub fn doubts(&self) -> Vec<Doubt> {
+        self.0.doubts()
     }
 
     /// The features of the CPU that programs see. A run repeats where they are equal.
     #[must_use]
-    pub fn processor(&self) -> Vec<String> {
+    pub fn processor(&self) -> Vec<&'static str> {
         self.0.processor()
     }
 

@@ -2,33 +2,38 @@
 
 mod affinity;
 mod arch;
-mod breakpoints;
+mod code;
+mod code_map;
+mod elf;
 mod execute;
 mod files;
 #[expect(dead_code, reason = "some items are for the stub alone")]
 #[path = "../stub/mailbox.rs"]
 mod mailbox;
+mod mapping;
 mod platform;
 mod pool;
 mod shared_memory;
 mod spin;
 mod stub;
 
-use std::cell::{RefCell, RefMut};
+use std::cell::RefCell;
 use std::fs::File;
 use std::io::{self, Write as _};
 use std::rc::{Rc, Weak};
 
 use nix::sys::memfd::{MFdFlags, memfd_create};
 use protosim_kernel::Platform;
+use xxhash_rust::xxh3::xxh3_64;
 
 use self::affinity::Affinity;
+use self::code::Code;
 use self::files::HostFiles;
 use self::platform::Processes;
 use self::pool::Pool;
 use self::shared_memory::SharedMemory;
 use self::stub::Stub;
-use crate::{Error, Options, SpinLoop};
+use crate::{Doubt, Error, Options, SpinLoop};
 
 const STUB: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/stub"));
 
@@ -36,10 +41,9 @@ const STUB: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/stub"));
 pub(crate) struct Host {
     options: Rc<Options>,
     files: Rc<RefCell<HostFiles>>,
-    loops: Rc<RefCell<Vec<SpinLoop>>>,
+    code: Rc<RefCell<Code>>,
     executable: File,
     affinity: RefCell<Weak<Affinity>>,
-    traps_cpuid: bool,
 }
 
 impl Host {
@@ -51,9 +55,9 @@ impl Host {
         executable.write_all(STUB)?;
         let files = Rc::new(RefCell::new(HostFiles::new(&options)?));
         let (options, affinity) = (Rc::new(options), RefCell::default());
-        let mut host =
-            Self { options, files, loops: Rc::default(), executable, affinity, traps_cpuid: false };
-        host.traps_cpuid = host.first_stub()?.0.mailbox().traps_cpuid.get() == 1;
+        let code = Rc::new(RefCell::new(Code::new()?));
+        let host = Self { options, files, code, executable, affinity };
+        host.first_stub()?;
         Ok(host)
     }
 
@@ -62,28 +66,42 @@ impl Host {
         self.affinity.replace(Rc::downgrade(&affinity));
         let pool = Pool::new(Rc::clone(&self.options), affinity)?;
         let shared = SharedMemory::new()?;
-        Ok((Stub::spawn(Rc::new(pool), &shared, &self.executable)?, shared))
+        let stub = Stub::spawn(Rc::new(pool), &shared, &self.code.borrow(), &self.executable)?;
+        Ok((stub, shared))
     }
 
     pub(crate) fn platform(&self) -> Result<Box<dyn Platform>, Error> {
         let (stub, shared) = self.first_stub()?;
-        Ok(Box::new(Processes::new(stub, shared, Rc::clone(&self.files), Rc::clone(&self.loops))))
+        Ok(Box::new(Processes::new(stub, shared, Rc::clone(&self.files), Rc::clone(&self.code))))
     }
 
-    pub(crate) fn spin_loops(&self) -> RefMut<'_, Vec<SpinLoop>> {
-        self.loops.borrow_mut()
+    pub(crate) fn spin_loops(&self) -> Vec<SpinLoop> {
+        self.code.borrow().spin_loops.clone()
     }
 
-    pub(crate) fn processor(&self) -> Vec<String> {
-        arch::cpuid::describe(self.traps_cpuid)
+    pub(crate) fn add_spin_loop(&self, known: SpinLoop) {
+        self.code.borrow_mut().add_spin_loop(known);
+    }
+
+    pub(crate) fn processor(&self) -> Vec<&'static str> {
+        arch::cpuid::features().0
+    }
+
+    pub(crate) fn doubts(&self) -> Vec<Doubt> {
+        let missing = Some(arch::cpuid::features().1).filter(|missing| !missing.is_empty());
+        let doubts = self.code.borrow().doubts.clone();
+        missing.map(Doubt::MissingFeatures).into_iter().chain(doubts).collect()
     }
 
     pub(crate) fn hash(&self, path: &str) -> u64 {
-        self.files.borrow().hash(path)
+        let known = self.code.borrow().hashes().find(|(name, _)| *name == path).map(|it| it.1);
+        known.unwrap_or_else(|| self.files.borrow().map(path).map_or(0, |bytes| xxh3_64(&bytes)))
     }
 
     pub(crate) fn programs(&self) -> Vec<(String, u64)> {
-        self.files.borrow_mut().programs()
+        let code = self.code.borrow();
+        let of_host = code.hashes().filter(|(name, _)| name.starts_with('/'));
+        of_host.map(|(path, hash)| (path.to_owned(), hash)).collect()
     }
 }
 

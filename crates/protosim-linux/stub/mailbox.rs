@@ -26,9 +26,10 @@ pub(crate) const PAGE: u64 = 4096;
 /// The distance between mailboxes in their file.
 pub(crate) const MAILBOX_SIZE: u64 = (size_of::<Mailbox>() as u64).next_multiple_of(PAGE);
 
-/// The stub's descriptors of the file with all mailboxes, and of the machine's shared memory.
+/// The stub's descriptors of all mailboxes, of the machine's shared memory, and of patched code.
 pub(crate) const MAILBOXES_FD: u64 = 0;
 pub(crate) const SHARED_FD: u64 = 1;
+pub(crate) const CODE_FD: u64 = 2;
 
 /// The number of the syscall with which the vDSO ends a turn.
 pub(crate) const PREEMPT: u64 = 0x7fff;
@@ -36,8 +37,8 @@ pub(crate) const PREEMPT: u64 = 0x7fff;
 /// The nanoseconds that a read of a clock takes.
 pub(crate) const CLOCK_READ: u64 = 100;
 
-/// The bytes at the instruction pointer that the stub prefetches for each signal but `SIGSYS`.
-pub(crate) const CODE_SIZE: usize = 4;
+/// The size of [`Mailbox::instruction`].
+pub(crate) const CODE_SIZE: usize = 8;
 
 /// The size of each half of [`Mailbox::data`].
 pub(crate) const DATA_HALF: usize = 1 << 17;
@@ -59,6 +60,8 @@ pub(crate) mod operation {
     pub(crate) const FORK: u64 = READ + 5;
     /// Lets the guest run. It is the last request.
     pub(crate) const RESUME: u64 = READ + 6;
+    /// `(address)`: fills in [`Mailbox::instruction`](super::Mailbox::instruction).
+    pub(crate) const FETCH: u64 = READ + 7;
 }
 
 /// The address of the [`PrefetchTable`], in the pages after the vDSO.
@@ -161,9 +164,10 @@ pub(crate) struct Mailbox {
     pub(crate) result: Word,
     pub(crate) request_count: Word,
     pub(crate) prefetch_count: Word,
-    /// Set by the first stub: the size of the vector registers, and 1 if `cpuid` raises a signal.
+    /// The size of the vector registers.
     pub(crate) vector_size: Word,
-    pub(crate) traps_cpuid: Word,
+    /// The bytes at the instruction pointer, after each signal but `SIGSYS`.
+    pub(crate) instruction: Word,
     /// The `(at, address, length)` of memory that the stub has copied without being asked.
     pub(crate) prefetched: [[Word; 3]; 12],
     pub(crate) requests: [[Word; 7]; 32],

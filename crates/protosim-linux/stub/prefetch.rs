@@ -42,11 +42,14 @@ fn add_buffers(address: u64, count: u64) -> Option<()> {
         .try_for_each(|[at, size]| add(at, size))
 }
 
+pub(crate) fn instruction(address: u64) {
+    mailbox().instruction.set(u64::from_ne_bytes(read_guest::<CODE_SIZE>(address)));
+}
+
 pub(crate) fn collect(signal: i32, registers: &[u64; 18]) {
     mailbox().prefetch_count.set(0);
     if signal != SIGSYS {
-        add(registers[arch::RIP], CODE_SIZE as u64);
-        return;
+        return instruction(registers[arch::RIP]);
     }
     // SAFETY: the simulator maps the table before a guest runs, and until then no number is in its
     // bounds. Any bits are valid in it, and the guest is stopped.

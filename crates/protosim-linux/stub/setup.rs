@@ -4,8 +4,8 @@ use core::sync::atomic::{AtomicU64, Ordering};
 
 use crate::arch::{self, sys, syscall};
 use crate::linux::*;
-use crate::mailbox::{MAILBOX, MAILBOX_SIZE, MAILBOXES_FD, SHARED_FD, STUB};
-use crate::{exit, mailbox, on_signal, reply};
+use crate::mailbox::{CODE_FD, MAILBOX, MAILBOX_SIZE, MAILBOXES_FD, STUB};
+use crate::{exit, mailbox, reply};
 
 /// Only its address is ever taken.
 #[repr(C, align(64))]
@@ -61,7 +61,7 @@ pub(crate) extern "C" fn start() -> ! {
     // stays mapped, like the mailbox.
     unsafe {
         syscall(sys::PRCTL, [PR_SET_NAME, c"protosim-guest".as_ptr() as u64]);
-        syscall(sys::CLOSE_RANGE, [SHARED_FD + 1, u32::MAX.into()]);
+        syscall(sys::CLOSE_RANGE, [CODE_FD + 1, u32::MAX.into()]);
         syscall(sys::SETRLIMIT, [RLIMIT_CORE, [0u64; 2].as_ptr() as u64]);
         // The first stack and the vDSO of Linux have random addresses, and the latter the real time.
         syscall(sys::MUNMAP, [0, STUB]);
@@ -77,7 +77,7 @@ pub(crate) extern "C" fn start() -> ! {
 fn catch_signals() {
     const SIGSET_SIZE: u64 = 8;
     let stack = [&raw const SIGNAL_STACK as u64, 0, SIGNAL_STACK_SIZE as u64];
-    let [handler, restorer] = [on_signal as *const () as u64, arch::sigreturn as *const () as u64];
+    let [handler, restorer] = [arch::handler, arch::sigreturn].map(|it| it as *const () as u64);
     let action = [handler, SA_SIGINFO_RESTORER_ONSTACK_NODEFER, restorer, 0];
     // SAFETY: the arrays have the layouts of `stack_t`, `sigaction` and `sigset_t`, and the handler
     // has the signature for `SA_SIGINFO`.

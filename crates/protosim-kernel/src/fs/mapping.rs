@@ -13,6 +13,7 @@ use super::{Node, Vfs, data, node_of, sync};
 use crate::abi::*;
 use crate::call::Call;
 use crate::descriptors::FileId;
+use crate::kernel::Kernel;
 use crate::platform::{Backing, Platform};
 
 /// The bytes of an open node from `offset` on, for `mmap`.
@@ -56,6 +57,13 @@ pub(crate) fn map(
         sync::dirtied(call.kernel, ino);
     }
     Ok(Backing::Shared(mirror.region + offset))
+}
+
+/// Where the shared memory has the bytes of a mapped file.
+pub(crate) fn mirror_of(kernel: &Kernel, id: FileId) -> Option<Range<u64>> {
+    let Node::Own(ino) = node_of(kernel, id) else { return None };
+    let file = kernel.fs.tree[ino].file()?;
+    file.mirror.map(|mirror| mirror.region..mirror.region + file.cache.size)
 }
 
 /// The newest bytes of a range within a file.

@@ -152,7 +152,7 @@ impl Call<'_> {
         let thread = self.thread();
         let own = if action.flags & SA_NODEFER == 0 { SignalSet::of(info.signal).0 } else { 0 };
         thread.mask = SignalSet::blocking(thread.mask.0 | action.mask.0 | own);
-        thread.was_spinning = false;
+        thread.may_spin = false;
         thread.registers.enter_handler(action.handler, info.signal.0, frame);
         if action.flags & SA_RESETHAND != 0 {
             self.process().actions.remove(&info.signal);

@@ -69,7 +69,8 @@ pub(super) fn map(call: &mut Call<'_>, area: Area) {
     area.file.inspect(|(file, _)| call.kernel.files.retain(*file));
     let replaced = take(call, &area.range);
     let Area { protection, is_shared, .. } = area;
-    let change = Change::Map { protection, backing: area.backing.clone(), is_shared };
+    let file = area.file.and_then(|(file, _)| fs::mirror_of(call.kernel, file));
+    let change = Change::Map { protection, backing: area.backing.clone(), is_shared, file };
     call.platform.change(call.space, area.range.clone(), change);
     call.kernel.tasks.memory(call.space).insert(area);
     discard(call.kernel, call.platform, replaced);

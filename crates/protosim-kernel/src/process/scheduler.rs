@@ -193,10 +193,14 @@ fn execute(call: &mut Call<'_>) {
     }
     call.activate_vectors();
     let (clocks, thread) = (call.kernel.clocks, call.kernel.tasks.thread(call.tid));
-    let mut turn =
-        Turn { clocks, clock_reads: CLOCK_READS_PER_TURN, was_spinning: thread.was_spinning };
+    let mut turn = Turn {
+        clocks,
+        clock_reads: CLOCK_READS_PER_TURN,
+        may_spin: thread.may_spin,
+        seed: call.kernel.seed,
+    };
     let trap = call.platform.run(call.space, &mut thread.registers, &mut turn);
-    thread.was_spinning = trap == Trap::Spinning;
+    thread.may_spin = turn.may_spin;
     let reads = CLOCK_READS_PER_TURN.saturating_sub(turn.clock_reads);
     charge(call, CALL_TIME + u64::from(reads) * Turn::CLOCK_READ);
     let now = call.kernel.now();
@@ -320,7 +324,9 @@ fn block(
 
 /// Adds a finished call to the hash and to the trace.
 fn record(call: &mut Call<'_>, result: Result<u64, Errno>, [rip, rsp]: [u64; 2]) {
-    let [a, b, c, ..] = call.args;
+    // The other registers hold leftovers, which may depend on the host.
+    let count = table::arguments(call.number as usize).len();
+    let [a, b, c] = [0, 1, 2].map(|index| if index < count { call.args[index] } else { 0 });
     let words =
         [call.tid.into(), call.kernel.now(), call.number as u64, a, b, c, encode(result), rip, rsp];
     let scheduler = &mut call.kernel.scheduler;

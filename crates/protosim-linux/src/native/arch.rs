@@ -1,13 +1,16 @@
 //! What depends on the CPU, which is x86-64: instructions, flags and stack frames.
 
 pub(super) mod cpuid;
+pub(super) mod sensitive;
 pub(super) mod unwind;
 
+use iced_x86::{Decoder, DecoderOptions};
 use nix::libc::{self, SI_KERNEL, SIGSEGV, SIGSYS};
-use protosim_kernel::platform::{Registers, Trap};
+use protosim_kernel::platform::{Failure, Registers, Trap};
 
 use super::execute::Stop;
-use super::mailbox::PREEMPT;
+use super::mailbox::{CODE_SIZE, PREEMPT};
+use super::stub::Stub;
 
 /// `int3`. The CPU stops after it.
 pub(super) const BREAKPOINT: u8 = 0xcc;
@@ -36,26 +39,56 @@ pub(super) const fn end_step(registers: &mut Registers) {
     registers.0[Registers::FLAGS] &= !(TRAP_FLAG | RESUME_FLAG);
 }
 
-/// `pushf` would show the trap flag to the guest, and `popf` would clear it. The JVM uses both.
-pub(super) const fn can_step(stop: &Stop) -> bool {
-    !matches!(stop.instruction, [0x9c | 0x9d, ..] | [0x66 | 0x48, 0x9c | 0x9d, ..])
+pub(super) const fn is_stepping(registers: &Registers) -> bool {
+    registers.0[Registers::FLAGS] & TRAP_FLAG != 0
 }
 
-/// The trap for a stop that the guest has caused, unless this can emulate its instruction.
-pub(super) fn trap(stop: &Stop, registers: &mut Registers) -> Option<Trap> {
+/// Whether a single step has no visible effect. `pushf` shows the trap flag to the guest.
+pub(super) const fn can_step(stop: &Stop) -> bool {
+    !matches!(stop.instruction, [0x9c, ..] | [0x66 | 0x48, 0x9c, ..])
+}
+
+/// Takes the trap flag out of what `pushf` has stored in a single step.
+pub(super) fn hide_step(stub: &mut Stub, registers: &Registers) -> Result<(), Failure> {
+    let (address, mut flags) = (registers.0[Registers::RSP], [0; 2]);
+    stub.read(address, &mut flags)?;
+    stub.write(address, &(u16::from_le_bytes(flags) & !TRAP_FLAG as u16).to_le_bytes())
+}
+
+/// Whether this jumps to a computed address, as an interpreter does for each of its instructions.
+pub(super) fn is_dispatch(code: &[u8; CODE_SIZE]) -> bool {
+    let instruction = Decoder::new(64, code, DecoderOptions::NONE).decode();
+    instruction.is_jmp_near_indirect() && !instruction.is_ip_rel_memory_operand()
+}
+
+/// Whether the guest has jumped to memory that is not executable.
+pub(super) const fn is_fetch_fault(stop: &Stop) -> bool {
+    const INSTRUCTION_FETCH: u64 = 0x10;
+    const PAGE_FAULT: u64 = 14;
+    let [error, exception] = stop.exception;
+    stop.signal == SIGSEGV && exception == PAGE_FAULT && error & INSTRUCTION_FETCH != 0
+}
+
+/// Whether the guest has met an instruction that it may not execute.
+pub(super) const fn is_protection_fault(stop: &Stop) -> bool {
+    stop.signal == SIGSEGV && stop.code == SI_KERNEL
+}
+
+pub(super) const fn is_unpatched_cpuid(stop: &Stop) -> bool {
+    matches!(stop.instruction, [0x0f, 0xa2, ..])
+}
+
+/// The trap for a stop that the guest has caused.
+pub(super) const fn trap(stop: &Stop, registers: &mut Registers) -> Trap {
     let Stop { signal, code, address, exception, .. } = *stop;
     match (signal, code, stop.instruction) {
         (SIGSYS, ..) => {
             // `syscall` copies the flags to this register.
             registers.0[Registers::R11] &= !TRAP_FLAG;
-            Some(if registers.0[Registers::RAX] == PREEMPT { Trap::Preempted } else { Trap::Call })
-        }
-        (SIGSEGV, SI_KERNEL, [0x0f, 0xa2, ..]) => {
-            cpuid::emulate(registers);
-            None
+            if registers.0[Registers::RAX] == PREEMPT { Trap::Preempted } else { Trap::Call }
         }
         // The stub passes `rdtsc` on only when the clock reads are used up.
-        (SIGSEGV, SI_KERNEL, [0x0f, 0x31, ..] | [0x0f, 0x01, 0xf9, _]) => Some(Trap::Preempted),
-        _ => Some(Trap::Fault { signal: signal as u8, code, address, exception }),
+        (SIGSEGV, SI_KERNEL, [0x0f, 0x31, ..] | [0x0f, 0x01, 0xf9, ..]) => Trap::Preempted,
+        _ => Trap::Fault { signal: signal as u8, code, address, exception },
     }
 }

@@ -5,12 +5,14 @@ use std::time::Duration;
 use nix::libc::{SIGALRM, SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP, TRAP_TRACE};
 use protosim_kernel::platform::{Failure, Registers, Trap, Turn};
 
-use super::arch::{self, can_step};
-use super::breakpoints;
+use super::arch::{self, can_step, sensitive};
+use super::code::Code;
+use super::code_map::CodeMap;
 use super::mailbox::{self, CLOCK_READ, CODE_SIZE, operation};
+use super::mapping::mprotect;
 use super::spin::{CycleFinder, Passes, Verdict};
-use super::stub::Stub;
-use crate::SpinLoop;
+use super::stub::{Stub, refused};
+use crate::{Doubt, SpinLoop};
 
 const _: () = assert!(CLOCK_READ == Turn::CLOCK_READ);
 
@@ -25,6 +27,12 @@ pub(super) struct Stop {
     pub(super) exception: [u64; 2],
     /// The start of the next instruction, unless the signal is `SIGSYS`.
     pub(super) instruction: [u8; CODE_SIZE],
+}
+
+impl Stop {
+    const fn is_step(&self) -> bool {
+        self.signal == SIGTRAP && self.code == TRAP_TRACE
+    }
 }
 
 /// Reading the size of a process costs as much as a call, so it happens only now and then.
@@ -69,107 +77,197 @@ enum Stepping {
     Stopping(u64),
 }
 
-/// Adds the spin loops that it finds to `loops`.
+/// Adds the spin loops that it finds to `code`.
 pub(super) fn run(
     stub: &mut Stub,
     registers: &mut Registers,
     turn: &mut Turn,
-    loops: &mut Vec<SpinLoop>,
+    code: &mut Code,
 ) -> Result<Trap, Failure> {
     stub.turns += 1;
     if stub.turns.is_multiple_of(TURNS_PER_MEMORY_CHECK) {
         stub.check_memory()?;
     }
-    breakpoints::arm(stub, loops)?;
-    let (mut watchdog, mut passes) = (Watchdog::default(), Passes::default());
-    // Generated code gets no breakpoints.
-    let must_search =
-        turn.was_spinning && stub.breakpoints.locate(registers.0[Registers::RIP]).is_none();
-    let mut stepping =
-        if must_search { Stepping::Searching(CycleFinder::again()) } else { Stepping::No };
-    let mut lifted = None;
-    loop {
-        if lifted.is_some() || !matches!(stepping, Stepping::No) {
-            arch::start_step(registers);
+    code.arm().map_err(refused("set a breakpoint"))?;
+    Thread { stub, registers, turn, code, watchdog: Watchdog::default() }.run()
+}
+
+/// A thread during its turn.
+struct Thread<'a> {
+    stub: &'a mut Stub,
+    registers: &'a mut Registers,
+    turn: &'a mut Turn,
+    code: &'a mut Code,
+    watchdog: Watchdog,
+}
+
+impl Thread<'_> {
+    fn run(&mut self) -> Result<Trap, Failure> {
+        let (mut passes, mut stepping, mut breakpoint) = (Passes::default(), Stepping::No, None);
+        if std::mem::take(&mut self.turn.may_spin) {
+            stepping = Stepping::Searching(CycleFinder::again());
         }
-        let stop = resume(stub, registers, turn, &mut watchdog)?;
-        let is_step = stop.signal == SIGTRAP && stop.code == TRAP_TRACE;
-        let state = stub.mailbox().state_hash.get();
-        let breakpoint = registers.0[Registers::RIP].wrapping_sub(1);
-        if let Some(address) = lifted.take_if(|_| stop.signal != SIGALRM) {
-            breakpoints::set(stub, address, true)?;
-        }
-        match (stop.signal, &mut stepping) {
-            (SIGALRM, Stepping::No) if can_step(&stop) => {
-                stepping = Stepping::Searching(CycleFinder::new(watchdog.steps()));
-            }
-            (SIGALRM, _) => {}
-            (_, Stepping::No) if is_step => {}
-            (_, Stepping::Stopping(steps)) if is_step => match steps.checked_sub(1) {
-                Some(fewer) if can_step(&stop) => *steps = fewer,
-                _ => return Ok(Trap::Spinning),
-            },
-            (_, Stepping::Searching(finder)) if is_step => {
-                match finder.step(registers, state, turn.clocks) {
-                    Verdict::Continue if can_step(&stop) => {}
-                    Verdict::Stop { head } if can_step(&stop) => {
-                        loops.extend(
-                            stub.breakpoints.locate(head).filter(|new| !loops.contains(new)),
-                        );
-                        return Ok(Trap::Spinning);
+        loop {
+            let stop = match (breakpoint.take(), &stepping) {
+                (Some(position), _) => self.step_over(position)?,
+                (None, Stepping::No) => self.advance()?,
+                (None, _) => self.step()?,
+            };
+            let (state, clocks) = (self.stub.mailbox().state_hash.get(), self.turn.clocks);
+            match (stop.signal, &mut stepping) {
+                (SIGALRM, _) if can_step(&stop) => {
+                    stepping = Stepping::Searching(CycleFinder::new(self.watchdog.steps()));
+                }
+                (SIGALRM, _) => {}
+                (_, Stepping::No) if stop.is_step() => {}
+                (_, Stepping::Stopping(steps)) if stop.is_step() => match steps.checked_sub(1) {
+                    Some(fewer) if can_step(&stop) => *steps = fewer,
+                    _ => return Ok(Trap::Spinning),
+                },
+                (_, Stepping::Searching(finder)) if stop.is_step() => {
+                    if arch::is_dispatch(&stop.instruction) {
+                        finder.note_dispatch();
                     }
-                    _ => stepping = Stepping::No,
+                    match finder.step(self.registers, state, clocks) {
+                        Verdict::Continue if can_step(&stop) => {}
+                        Verdict::Stop { head } if can_step(&stop) => return Ok(self.spins(head)),
+                        _ => stepping = Stepping::No,
+                    }
                 }
-            }
-            (SIGTRAP, _) if stub.breakpoints.is_at(breakpoint) => {
-                registers.0[Registers::RIP] = breakpoint;
-                lifted = Some(breakpoint);
-                breakpoints::set(stub, breakpoint, false)?;
-                if !matches!(stepping, Stepping::Stopping(_)) {
-                    let steps = passes.add(registers, state, turn.clocks);
-                    stepping = steps.map_or(Stepping::No, Stepping::Stopping);
+                (SIGTRAP, _) if let Some(position) = self.last_breakpoint() => {
+                    self.registers.0[Registers::RIP] -= 1;
+                    breakpoint = Some(position);
+                    if !matches!(stepping, Stepping::Stopping(_)) {
+                        let steps = passes.add(self.registers, state, clocks);
+                        stepping = steps.map_or(Stepping::No, Stepping::Stopping);
+                    }
                 }
-            }
-            _ => {
-                if let Some(trap) = arch::trap(&stop, registers) {
-                    return Ok(trap);
+                _ if arch::is_protection_fault(&stop) && self.emulate(&stop) => {
+                    self.doubt_if_unpatched(&stop);
                 }
+                _ => return Ok(arch::trap(&stop, self.registers)),
             }
         }
     }
-}
 
-/// Lets the guest run until its next stop. It can write to the mailbox meanwhile, so this checks
-/// all that it takes from there, except for the guest's own registers.
-fn resume(
-    stub: &mut Stub,
-    registers: &mut Registers,
-    turn: &mut Turn,
-    watchdog: &mut Watchdog,
-) -> Result<Stop, Failure> {
-    stub.push(operation::RESUME, [])?;
-    let mut last = turn.clocks;
-    last.advance(u64::from(turn.clock_reads) * CLOCK_READ);
-    let mailbox = stub.mailbox();
-    mailbox::store(&mailbox.registers, &registers.0);
-    mailbox.clock.last_monotonic.set(last.monotonic);
-    mailbox.clock.last_realtime.set(last.realtime);
-    mailbox.clock.reads_left.set(turn.clock_reads.into());
-    stub.exchange(&mut |stub| watchdog.tick(stub))?;
+    /// The file and the offset of an address, unless its code was generated.
+    fn locate(&self, address: u64) -> Option<(String, u64)> {
+        self.stub.code_map.position(address).map(|position| self.code.locate(position))
+    }
 
-    let mailbox = stub.mailbox();
-    let [signal, code, address, exception @ ..] = mailbox::load(&mailbox.stop);
-    let signal = signal as i32;
-    let is_intact = mailbox.clock.last_monotonic.get() == last.monotonic
-        && mailbox.clock.last_realtime.get() == last.realtime
-        && matches!(signal, SIGSYS | SIGALRM | SIGTRAP | SIGSEGV | SIGBUS | SIGILL | SIGFPE);
-    let reads = u64::from(turn.clock_reads).checked_sub(mailbox.clock.reads_left.get());
-    let reads = reads.filter(|_| is_intact).ok_or_else(|| stub.corrupted())?;
-    turn.clock_reads -= reads as u32;
-    turn.clocks.advance(reads * CLOCK_READ);
-    registers.0 = mailbox::load(&mailbox.registers);
-    arch::end_step(registers);
-    let mut instruction = [0; CODE_SIZE];
-    stub.read_prefetched(registers.0[Registers::RIP], &mut instruction);
-    Ok(Stop { signal, code: code as i32, address, exception, instruction })
+    /// Ends the turn in a spin loop. Without a breakpoint, the next turn must search for it again.
+    fn spins(&mut self, head: Option<u64>) -> Trap {
+        match head.and_then(|head| self.locate(head)) {
+            Some((path, offset)) => self.code.add_spin_loop(SpinLoop { path, offset }),
+            None => self.turn.may_spin = true,
+        }
+        Trap::Spinning
+    }
+
+    /// The position of the breakpoint that the thread has just executed.
+    fn last_breakpoint(&self) -> Option<u64> {
+        let address = self.registers.0[Registers::RIP].wrapping_sub(1);
+        self.stub.code_map.position(address).filter(|position| self.code.has_breakpoint(*position))
+    }
+
+    fn emulate(&mut self, stop: &Stop) -> bool {
+        sensitive::emulate(stop.instruction, self.registers, self.turn)
+    }
+
+    fn doubt_if_unpatched(&mut self, stop: &Stop) {
+        if arch::is_unpatched_cpuid(stop) {
+            let file = self.locate(self.registers.0[Registers::RIP]).map(|(path, _)| path);
+            self.code.doubt(Doubt::Unpatched(file.unwrap_or_else(|| "generated code".to_owned())));
+        }
+    }
+
+    /// Executes the instruction under a breakpoint.
+    fn step_over(&mut self, position: u64) -> Result<Stop, Failure> {
+        self.code.lift_breakpoint(position).map_err(refused("set a breakpoint"))?;
+        let stop = self.step();
+        self.code.restore_breakpoint(position).map_err(refused("set a breakpoint"))?;
+        stop
+    }
+
+    /// Executes one instruction.
+    fn step(&mut self) -> Result<Stop, Failure> {
+        loop {
+            arch::start_step(self.registers);
+            let stop = self.advance()?;
+            if stop.signal != SIGALRM {
+                return Ok(stop);
+            }
+        }
+    }
+
+    /// Runs until the next stop, and inspects [generated code](super::code_map) on the way.
+    fn advance(&mut self) -> Result<Stop, Failure> {
+        let is_step = arch::is_stepping(self.registers);
+        loop {
+            let mut stop = self.resume()?;
+            let guard = arch::is_fetch_fault(&stop).then(|| self.stub.code_map.guard(stop.address));
+            let Some((range, protection)) = guard.flatten() else { return Ok(stop) };
+            self.stub.code_map.remove(&range);
+            mprotect(self.stub, &range, protection)?;
+            let has_stopped = loop {
+                stop = self.inspect(stop)?;
+                let has_stopped = is_step || !stop.is_step();
+                let has_left = !range.contains(&self.registers.0[Registers::RIP]);
+                if has_stopped || has_left || self.stub.code_map.is_trusted() {
+                    break has_stopped;
+                }
+            };
+            for part in self.stub.code_map.protect(&range, protection) {
+                mprotect(self.stub, &part, CodeMap::guarded(protection))?;
+            }
+            if has_stopped {
+                return Ok(stop);
+            }
+        }
+    }
+
+    /// Emulates the sensitive instructions at a stop, and executes the one that follows.
+    fn inspect(&mut self, mut stop: Stop) -> Result<Stop, Failure> {
+        while self.emulate(&stop) {
+            self.stub.push(operation::FETCH, [self.registers.0[Registers::RIP]])?;
+            self.stub.flush()?;
+            stop.instruction = self.stub.mailbox().instruction.get().to_ne_bytes();
+        }
+        self.stub.code_map.count_inspection();
+        let next = self.step()?;
+        if next.is_step() && !can_step(&stop) {
+            arch::hide_step(self.stub, self.registers)?;
+        }
+        Ok(next)
+    }
+
+    /// Lets the guest run until its next stop. It can write to the mailbox meanwhile, so this
+    /// checks all that it takes from there, except for the guest's own registers.
+    fn resume(&mut self) -> Result<Stop, Failure> {
+        let Self { stub, registers, turn, watchdog, .. } = self;
+        stub.push(operation::RESUME, [])?;
+        let mut last = turn.clocks;
+        last.advance(u64::from(turn.clock_reads) * CLOCK_READ);
+        let mailbox = stub.mailbox();
+        mailbox::store(&mailbox.registers, &registers.0);
+        mailbox.clock.last_monotonic.set(last.monotonic);
+        mailbox.clock.last_realtime.set(last.realtime);
+        mailbox.clock.reads_left.set(turn.clock_reads.into());
+        stub.exchange(&mut |stub| watchdog.tick(stub))?;
+
+        let mailbox = stub.mailbox();
+        let [signal, code, address, exception @ ..] = mailbox::load(&mailbox.stop);
+        let signal = signal as i32;
+        let is_intact = mailbox.clock.last_monotonic.get() == last.monotonic
+            && mailbox.clock.last_realtime.get() == last.realtime
+            && matches!(signal, SIGSYS | SIGALRM | SIGTRAP | SIGSEGV | SIGBUS | SIGILL | SIGFPE);
+        let reads = u64::from(turn.clock_reads).checked_sub(mailbox.clock.reads_left.get());
+        let reads = reads.filter(|_| is_intact).ok_or_else(|| stub.corrupted())?;
+        turn.clock_reads -= reads as u32;
+        turn.clocks.advance(reads * CLOCK_READ);
+        registers.0 = mailbox::load(&mailbox.registers);
+        arch::end_step(registers);
+        let instruction = mailbox.instruction.get().to_ne_bytes();
+        Ok(Stop { signal, code: code as i32, address, exception, instruction })
+    }
 }

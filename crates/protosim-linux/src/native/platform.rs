@@ -4,35 +4,31 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
-use std::os::unix::ffi::OsStringExt as _;
 use std::os::unix::fs::FileExt as _;
 use std::rc::Rc;
 
-use nix::libc;
 use protosim_kernel::Platform;
 use protosim_kernel::platform::{
-    self, Argument, Backing, Change, Failure, HostFile, Registers, Space, Trap, Turn, VDSO,
-    VECTOR_AREAS,
+    self, Argument, Change, Failure, HostFile, Registers, Space, Trap, Turn, VDSO, VECTOR_AREAS,
 };
 
+use super::code::Code;
 use super::files::HostFiles;
 use super::mailbox::{
-    CLOCK_GETTIME, GETTIMEOFDAY, PREFETCH_TABLE, PrefetchTable, SHARED_FD, TIME, operation,
+    CLOCK_GETTIME, GETTIMEOFDAY, PREFETCH_TABLE, PrefetchTable, TIME, operation,
     prefetch_rule as rule,
 };
+use super::mapping::{self, Sources};
 use super::pool::Pool;
 use super::shared_memory::{SharedFile, SharedMemory};
-use super::stub::Stub;
+use super::stub::{Stub, refused};
 use super::{arch, execute};
-use crate::SpinLoop;
-
-const READ_WRITE: u32 = (libc::PROT_READ | libc::PROT_WRITE) as u32;
 
 #[derive(Debug)]
 pub(super) struct Processes {
     pool: Rc<Pool>,
     files: Rc<RefCell<HostFiles>>,
-    loops: Rc<RefCell<Vec<SpinLoop>>>,
+    code: Rc<RefCell<Code>>,
     /// A process without a program.
     empty: Rc<RefCell<Stub>>,
     /// Equal address spaces share one process. It forks when one of them is used, so a run pays
@@ -54,19 +50,12 @@ impl Processes {
         mut empty: Stub,
         shared: SharedMemory,
         files: Rc<RefCell<HostFiles>>,
-        loops: Rc<RefCell<Vec<SpinLoop>>>,
+        code: Rc<RefCell<Code>>,
     ) -> Self {
         let vector_size = empty.mailbox().vector_size.get().max(arch::VECTOR_SIZE);
-        let prepared = map(&mut empty, VECTOR_AREAS, READ_WRITE, None, false)
-            .and_then(|()| {
-                map(
-                    &mut empty,
-                    VDSO..PREFETCH_TABLE + size_of::<PrefetchTable>() as u64,
-                    READ_WRITE,
-                    None,
-                    false,
-                )
-            })
+        let table_end = PREFETCH_TABLE + size_of::<PrefetchTable>() as u64;
+        let prepared = mapping::map_zeros(&mut empty, VECTOR_AREAS)
+            .and_then(|()| mapping::map_zeros(&mut empty, VDSO..table_end))
             .and_then(|()| {
                 empty.write(VDSO, &platform::vdso_image([CLOCK_GETTIME, GETTIMEOFDAY, TIME]))
             })
@@ -74,7 +63,7 @@ impl Processes {
         Self {
             pool: Rc::clone(&empty.pool),
             files,
-            loops,
+            code,
             empty: Rc::new(RefCell::new(empty)),
             spaces: BTreeMap::new(),
             last_space: 0,
@@ -139,8 +128,7 @@ impl Processes {
 
     fn note<T: Default>(&mut self, result: io::Result<T>) -> T {
         result.unwrap_or_else(|error| {
-            let errno = error.raw_os_error().unwrap_or(libc::EIO);
-            self.failure.get_or_insert(Failure::Refused { action: "use shared memory", errno });
+            self.failure.get_or_insert(refused("use shared memory")(error));
             T::default()
         })
     }
@@ -164,24 +152,6 @@ fn prefetch_table() -> Vec<u8> {
     table.as_flattened().as_flattened().iter().flat_map(|half| half.to_ne_bytes()).collect()
 }
 
-/// Maps zeros, or the shared memory from `offset` on.
-fn map(
-    stub: &mut Stub,
-    range: Range<u64>,
-    protection: u32,
-    offset: Option<u64>,
-    is_shared: bool,
-) -> Result<(), Failure> {
-    let sharing = if is_shared { libc::MAP_SHARED } else { libc::MAP_PRIVATE };
-    let origin = if offset.is_some() { 0 } else { libc::MAP_ANONYMOUS };
-    let flags = (libc::MAP_FIXED | libc::MAP_NORESERVE | sharing | origin) as u64;
-    let (length, offset) = (range.end - range.start, offset.unwrap_or(0));
-    stub.push(
-        libc::SYS_mmap as u64,
-        [range.start, length, protection.into(), flags, SHARED_FD, offset],
-    )
-}
-
 impl Platform for Processes {
     fn create(&mut self) -> Space {
         self.add(Rc::clone(&self.empty))
@@ -198,51 +168,11 @@ impl Platform for Processes {
     }
 
     fn change(&mut self, space: Space, range: Range<u64>, change: Change) {
-        let (address, length) = (range.start, range.end - range.start);
-        if !matches!(change, Change::Protect(_) | Change::Discard) {
-            let code = match &change {
-                Change::Map { protection, backing: Backing::Host(path, offset), .. }
-                    if protection & libc::PROT_EXEC as u32 != 0 =>
-                {
-                    Some((path.as_str(), *offset))
-                }
-                _ => None,
-            };
-            code.inspect(|(path, _)| self.files.borrow_mut().note_program(path));
-            self.modify(space, |stub| {
-                stub.breakpoints.replace(&range, code);
-                Ok(())
-            });
-        }
-        let files = Rc::clone(&self.files);
-        self.modify(space, |stub| match change {
-            Change::Map { protection, backing: Backing::Host(path, offset), .. } => {
-                let mut location = files.borrow().locate(&path).into_os_string().into_vec();
-                location.push(0);
-                let flags = (libc::MAP_FIXED | libc::MAP_NORESERVE | libc::MAP_PRIVATE) as u64;
-                let args = |at| [address, length, protection.into(), flags, at, offset];
-                stub.push_with(operation::MAP_FILE, &location, args)
-            }
-            Change::Map { protection, backing: Backing::Shared(offset), is_shared } => {
-                map(stub, range, protection, Some(offset), is_shared)
-            }
-            Change::Map { protection, backing: Backing::Anonymous, .. } => {
-                map(stub, range, protection, None, false)
-            }
-            Change::Unmap => stub.push(libc::SYS_munmap as u64, [address, length]),
-            Change::Protect(bits) => {
-                stub.push(libc::SYS_mprotect as u64, [address, length, bits.into()])
-            }
-            Change::Discard => {
-                stub.push(libc::SYS_madvise as u64, [address, length, libc::MADV_DONTNEED as u64])
-            }
-            Change::Resize(new) => {
-                let moves = libc::MREMAP_MAYMOVE | libc::MREMAP_FIXED;
-                let flags = if new.start == address { 0 } else { moves as u64 };
-                let args = [address, length, new.end - new.start, flags, new.start];
-                stub.push(libc::SYS_mremap as u64, args)
-            }
-        });
+        let (files, code) = (Rc::clone(&self.files), Rc::clone(&self.code));
+        let shared = self.shared.file();
+        let sources =
+            Sources { files: &files.borrow(), code: &mut code.borrow_mut(), shared: &shared };
+        self.modify(space, |stub| mapping::apply(stub, sources, &range, change));
     }
 
     fn read(&mut self, space: Space, address: u64, bytes: &mut [u8]) {
@@ -270,9 +200,9 @@ impl Platform for Processes {
     }
 
     fn run(&mut self, space: Space, registers: &mut Registers, turn: &mut Turn) -> Trap {
-        let loops = Rc::clone(&self.loops);
+        let code = Rc::clone(&self.code);
         let trap =
-            self.with(space, |stub| execute::run(stub, registers, turn, &mut loops.borrow_mut()));
+            self.with(space, |stub| execute::run(stub, registers, turn, &mut code.borrow_mut()));
         self.is_prefetch_valid = true;
         trap.unwrap_or_else(|| Trap::Failed(self.failure.clone().expect("it has failed")))
     }
@@ -284,7 +214,7 @@ impl Platform for Processes {
         files: &[(Range<u64>, String, u64)],
     ) -> Vec<String> {
         let host = Rc::clone(&self.files);
-        let load = |path: &str| std::fs::read(host.borrow().locate(path)).ok();
+        let load = |path: &str| host.borrow().map(path).ok();
         let walk = |stub: &mut Stub| {
             stub.flush()?;
             let read = |address| {
@@ -333,7 +263,7 @@ impl Platform for Processes {
         Box::new(Self {
             pool: Rc::clone(&self.pool),
             files: Rc::clone(&self.files),
-            loops: Rc::clone(&self.loops),
+            code: Rc::clone(&self.code),
             empty: Rc::clone(&self.empty),
             spaces: self.spaces.clone(),
             shared,

@@ -48,6 +48,11 @@ impl SharedMemory {
         Ok(&self.file)
     }
 
+    /// The file. It holds this machine's memory only after [`Self::swap_in`].
+    pub(super) fn file(&self) -> Rc<SharedFile> {
+        Rc::clone(&self.file)
+    }
+
     /// An independent copy. It is free of cost if this memory is swapped out.
     pub(super) fn fork(&self) -> (Self, io::Result<()>) {
         let result = if self.swap.borrow().is_none() { self.file.swap_out() } else { Ok(()) };

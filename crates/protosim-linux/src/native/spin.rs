@@ -4,7 +4,7 @@
 //! differs from run to run. So the thread goes on in single steps until its state repeats, and then
 //! stops at a place of that cycle that depends on the cycle and the simulated time alone. If the
 //! loop changes no memory, the number of its rounds leaves no trace. Some loops count, though. So a
-//! loop in a file gets a [breakpoint](super::breakpoints), with which all later runs are exact.
+//! loop in a file gets a breakpoint, with which all later runs are exact.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -21,8 +21,9 @@ pub(super) enum Verdict {
     /// Execute one more instruction.
     Continue,
     /// The thread spins, and this is the place to stop it. `head` is the first instruction of the
-    /// loop in its outermost function.
-    Stop { head: u64 },
+    /// loop in its outermost function. An interpreted loop has none: a breakpoint in the
+    /// interpreter would stop all other code too.
+    Stop { head: Option<u64> },
     /// No cycle has shown. The steps have changed nothing.
     GiveUp,
 }
@@ -37,7 +38,9 @@ pub(super) struct CycleFinder {
     /// The depth of the stack and the instruction, for each step.
     frames: Vec<(Reverse<u64>, u64)>,
     /// The steps until the stop and the head of the loop, once the cycle is known.
-    remaining: Option<(usize, u64)>,
+    remaining: Option<(usize, Option<u64>)>,
+    /// The last step at which an interpreter may have chosen its next instruction.
+    dispatch: Option<usize>,
 }
 
 impl CycleFinder {
@@ -48,11 +51,16 @@ impl CycleFinder {
             seen: BTreeMap::new(),
             frames: Vec::new(),
             remaining: None,
+            dispatch: None,
         }
     }
 
     pub(super) const fn again() -> Self {
         Self::new(STEPS_AGAIN)
+    }
+
+    pub(super) const fn note_dispatch(&mut self) {
+        self.dispatch = Some(self.places.len());
     }
 
     /// Takes the state after an instruction. `rest` is a hash of what is not in `registers`.
@@ -62,7 +70,8 @@ impl CycleFinder {
             if let Some(start) = self.seen.insert(state, self.places.len()) {
                 let cycle = &self.places[start..];
                 let least = (0..cycle.len()).min_by_key(|step| cycle[*step]).unwrap_or(0);
-                let head = self.frames[start..].iter().min().map_or(0, |(_, rip)| *rip);
+                let head = self.frames[start..].iter().min().map(|(_, rip)| *rip);
+                let head = head.filter(|_| self.dispatch < Some(start));
                 self.remaining = Some(((least + shift(clocks) as usize) % cycle.len(), head));
             }
             self.frames.push((Reverse(registers.0[Registers::RSP]), registers.0[Registers::RIP]));

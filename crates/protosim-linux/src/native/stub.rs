@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io;
 use std::os::fd::AsRawFd as _;
 use std::os::unix::process::CommandExt as _;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -15,7 +15,8 @@ use nix::time::ClockId;
 use nix::unistd::Pid;
 use protosim_kernel::platform::Failure;
 
-use super::breakpoints::Breakpoints;
+use super::code::Code;
+use super::code_map::CodeMap;
 use super::mailbox::{self, DATA_HALF, Mailbox, PAGE, Semaphore, operation};
 use super::pool::{Pool, Slot};
 use super::shared_memory::SharedMemory;
@@ -42,7 +43,7 @@ pub(super) struct Stub {
     ticket: u32,
     /// Counts the times that the guest has run.
     pub(super) turns: u64,
-    pub(super) breakpoints: Breakpoints,
+    pub(super) code_map: CodeMap,
 }
 
 impl Stub {
@@ -50,6 +51,7 @@ impl Stub {
     pub(super) fn spawn(
         pool: Rc<Pool>,
         shared: &SharedMemory,
+        code: &Code,
         executable: &File,
     ) -> Result<Self, Error> {
         let slot = pool.slot().map_err(io::Error::from)?;
@@ -61,12 +63,12 @@ impl Stub {
             .env_clear()
             .stdin(pool.mailboxes.try_clone()?)
             .stdout(shared.swap_in()?.file.try_clone()?)
-            .stderr(Stdio::null())
+            .stderr(code.file.try_clone()?)
             .process_group(0)
             .spawn()
             .map_err(Error::Spawn)?;
         let pid = *pool.leader.get_or_init(|| Pid::from_raw(child.id() as i32));
-        let stub = Self::new(pool, pid, slot, Breakpoints::default());
+        let stub = Self::new(pool, pid, slot, CodeMap::default());
         stub.wait(&mut |_| Ok(()))?;
         match stub.errno() {
             Some(errno) => Err(Error::NoSeccomp(io::Error::from_raw_os_error(errno))),
@@ -74,18 +76,17 @@ impl Stub {
         }
     }
 
-    fn new(pool: Rc<Pool>, pid: Pid, slot: Rc<Slot>, breakpoints: Breakpoints) -> Self {
+    fn new(pool: Rc<Pool>, pid: Pid, slot: Rc<Slot>, code_map: CodeMap) -> Self {
         let (requests, ticket) = (Vec::new(), FIRST_TICKET);
-        Self { pool, pid, slot, requests, data_end: DATA_HALF, ticket, turns: 0, breakpoints }
+        Self { pool, pid, slot, requests, data_end: DATA_HALF, ticket, turns: 0, code_map }
     }
 
     pub(super) fn fork(&mut self) -> Result<Self, Failure> {
-        let refused = |errno| Failure::Refused { action: "map memory", errno: errno as i32 };
-        let slot = self.pool.slot().map_err(refused)?;
+        let slot = self.pool.slot().map_err(io::Error::from).map_err(refused("map memory"))?;
         self.push(operation::FORK, [slot.offset])?;
         self.flush()?;
         let pid = self.pool.adopt(self.mailbox().result.get()).ok_or_else(|| self.corrupted())?;
-        Ok(Self::new(Rc::clone(&self.pool), pid, slot, self.breakpoints.clone()))
+        Ok(Self::new(Rc::clone(&self.pool), pid, slot, self.code_map.clone()))
     }
 
     pub(super) fn mailbox(&self) -> &Mailbox {
@@ -260,6 +261,11 @@ impl Drop for Stub {
     fn drop(&mut self) {
         self.pool.kill(self.pid, Rc::clone(&self.slot));
     }
+}
+
+/// Turns an error of the host into a failure.
+pub(super) fn refused(action: &'static str) -> impl Fn(io::Error) -> Failure {
+    move |error| Failure::Refused { action, errno: error.raw_os_error().unwrap_or(libc::EIO) }
 }
 
 /// Returns false if a wait has timed out.

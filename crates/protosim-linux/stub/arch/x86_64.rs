@@ -5,7 +5,7 @@ use core::mem::offset_of;
 
 use crate::linux::{SI_KERNEL, SIGSEGV, SIGSYS, SigInfo};
 use crate::mailbox::{CLOCK_READ, Clock, MAILBOX, Mailbox, PREEMPT};
-use crate::{mailbox, read_guest, setup};
+use crate::{mailbox, on_signal, read_guest, setup};
 
 pub(crate) mod sys {
     pub(crate) const OPEN: u64 = 2;
@@ -46,7 +46,7 @@ pub(crate) const ARGUMENTS: [usize; 6] = [8, 9, RDX, 2, 0, 1];
 
 global_asm!(
     ".globl _start, host_syscall, after_gate, sigreturn, restore, copy, copying, after_copying",
-    ".globl memcpy, memset",
+    ".globl handler, memcpy, memset",
     "_start: lea rsp, [rip + {stack} + {stack_size}]; call {start}",
     // The filter lets only the instruction at `gate` reach Linux.
     "host_syscall: mov rax, rdi; mov r11, rsi",
@@ -54,6 +54,8 @@ global_asm!(
     "  mov r10, [r11 + 24]; mov r8, [r11 + 32]; mov r9, [r11 + 40]",
     "gate: syscall",
     "after_gate: ret",
+    // Linux leaves the guest's check of alignments on, which the JVM uses to recognize a 386.
+    "handler: pushfq; btr qword ptr [rsp], {alignment_check}; popfq; jmp {on_signal}",
     "sigreturn: mov eax, {sigreturn}; jmp gate",
     // Does what `rt_sigreturn` does for the stub, without the cost of a syscall.
     "restore: mov eax, [rsi + {features}]; mov edx, [rsi + {features} + 4]; xrstor64 [rsi]",
@@ -71,6 +73,8 @@ global_asm!(
     stack = sym setup::FIRST_STACK,
     stack_size = const setup::FIRST_STACK_SIZE,
     start = sym setup::start,
+    on_signal = sym on_signal,
+    alignment_check = const 18,
     sigreturn = const sys::SIGRETURN,
     features = const offset_of!(XsaveArea, features),
     rsp = const 8 * RSP,
@@ -134,6 +138,7 @@ const SECOND: u128 = 1_000_000_000;
 unsafe extern "C" {
     fn host_syscall(number: u64, args: &[u64; 6]) -> i64;
     pub(crate) fn after_gate();
+    pub(crate) fn handler();
     pub(crate) fn sigreturn();
     fn restore(registers: &[u64; 18], vectors: *const XsaveArea) -> !;
     /// Returns false after a fault. Any memory at `to` must be free to change.
@@ -152,14 +157,15 @@ pub(crate) unsafe fn syscall<const N: usize>(number: u64, args: [u64; N]) -> i64
     unsafe { host_syscall(number, &core::array::from_fn(|index| *args.get(index).unwrap_or(&0))) }
 }
 
-/// Makes `rdtsc` raise a signal, and `cpuid` if the CPU can. Returns the first result.
+/// Makes `rdtsc` raise a signal, and returns the result. Some CPUs can do the same for a `cpuid`
+/// that the patches have missed.
 pub(crate) fn trap_instructions() -> i64 {
     const ARCH_SET_CPUID: u64 = 0x1012;
     const PR_SET_TSC: u64 = 26;
     const PR_TSC_SIGSEGV: u64 = 2;
     // SAFETY: these have no pointers, and the stub uses neither instruction.
     unsafe {
-        mailbox().traps_cpuid.set((syscall(sys::ARCH_PRCTL, [ARCH_SET_CPUID, 0]) == 0).into());
+        syscall(sys::ARCH_PRCTL, [ARCH_SET_CPUID, 0]);
         syscall(sys::PRCTL, [PR_SET_TSC, PR_TSC_SIGSEGV])
     }
 }

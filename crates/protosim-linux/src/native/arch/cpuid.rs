@@ -1,15 +1,16 @@
 //! The CPU that programs see: a Haswell with one core, the same on all hosts.
 //!
 //! Programs choose their code by `cpuid`, so a run repeats elsewhere only if the answers are equal.
-//! The model has no `rdrand`, which cannot be intercepted, and no features that the host lacks.
+//! The model does not offer `rdrand`, or features that the host lacks.
 
 use std::arch::x86_64::{__cpuid_count, CpuidResult};
 use std::sync::LazyLock;
 
-use protosim_kernel::platform::Registers;
+/// Names and bits.
+type Features = &'static [(&'static str, u32)];
 
-/// Names and bits of features: those of x86-64-v3, and AES.
-const LEAF_1_ECX: &[(&str, u32)] = &[
+/// Those of x86-64-v3, and AES.
+const LEAF_1_ECX: Features = &[
     ("sse3", 0),
     ("pclmulqdq", 1),
     ("ssse3", 9),
@@ -25,27 +26,29 @@ const LEAF_1_ECX: &[(&str, u32)] = &[
     ("avx", 28),
     ("f16c", 29),
 ];
-const LEAF_7_EBX: &[(&str, u32)] = &[("bmi1", 3), ("avx2", 5), ("bmi2", 8)];
-const EXTENDED_ECX: &[(&str, u32)] = &[("lahf", 0), ("lzcnt", 5)];
+const LEAF_7_EBX: Features = &[("bmi1", 3), ("avx2", 5), ("bmi2", 8)];
+const EXTENDED_ECX: Features = &[("lahf", 0), ("lzcnt", 5)];
+/// With `xsavec`, the dynamic linker does not store the registers of newer CPUs, which are unused.
+const XSAVE_EAX: Features = &[("xsaveopt", 0), ("xsavec", 1)];
+
+/// The registers that are enabled: those of x87, SSE and AVX.
+pub(super) const XCR0: u32 = 0b111;
+
+/// The real `xsave` also touches the places of AVX-512 if the host has that, so they count.
+const XSAVE_SIZE: u32 = 2688;
 
 /// `rep movsb` is fast. This is only a hint, which no host needs to have.
 const ERMS: u32 = 1 << 9;
 
 /// The real answers that the model needs. In a virtual machine, each `cpuid` takes many
 /// microseconds.
-struct Real {
-    features: [(&'static [(&'static str, u32)], u32); 3],
-    /// The layout of `xsave`, which must be the real one.
-    xsave: [[u32; 4]; 32],
-}
-
-static REAL: LazyLock<Real> = LazyLock::new(|| Real {
-    features: [
+static REAL: LazyLock<[(Features, u32); 4]> = LazyLock::new(|| {
+    [
         (LEAF_1_ECX, real(1, 0)[2]),
         (LEAF_7_EBX, real(7, 0)[1]),
         (EXTENDED_ECX, real(0x8000_0001, 0)[2]),
-    ],
-    xsave: std::array::from_fn(|subleaf| real(0xd, subleaf as u32)),
+        (XSAVE_EAX, real(0xd, 1)[0]),
+    ]
 });
 
 fn real(leaf: u32, subleaf: u32) -> [u32; 4] {
@@ -60,9 +63,9 @@ fn text(text: &[u8], start: usize) -> [u32; 4] {
 }
 
 /// `eax`, `ebx`, `ecx` and `edx`, as volume 2A of Intel's manual describes them.
-fn answer(leaf: u32, subleaf: u32) -> [u32; 4] {
-    let [leaf_1, leaf_7, extended] =
-        REAL.features.map(|(known, bits)| known.iter().map(|(_, bit)| bits & 1 << bit).sum());
+pub(super) fn answer(leaf: u32, subleaf: u32) -> [u32; 4] {
+    let [leaf_1, leaf_7, extended, xsave] =
+        REAL.map(|(known, bits)| known.iter().map(|(_, bit)| bits & 1 << bit).sum());
     let cache =
         |kind_and_level, ways: u32, sets: u32| [kind_and_level, (ways - 1) << 22 | 63, sets - 1, 0];
     match (leaf, subleaf) {
@@ -80,7 +83,14 @@ fn answer(leaf: u32, subleaf: u32) -> [u32; 4] {
         (7, 0) => [0, leaf_7 | ERMS, 0, 0],
         (0xb, 0 | 1) => [0, 1, (subleaf + 1) << 8 | subleaf, 0],
         (0xb, _) => [0, 0, subleaf & 0xff, 0],
-        (0xd, ..32) => REAL.xsave[subleaf as usize],
+        (0xd, 0) => [XCR0, XSAVE_SIZE, XSAVE_SIZE, 0],
+        (0xd, 1) => [xsave, XSAVE_SIZE, 0, 0],
+        // The sizes and offsets of the parts.
+        (0xd, 2) => [256, 576, 0, 0],
+        (0xd, 3) => [64, 960, 0, 0],
+        (0xd, 5) => [64, 1088, 0, 0],
+        (0xd, 6) => [512, 1152, 0, 0],
+        (0xd, 7) => [1024, 1664, 0, 0],
         (0x8000_0000, _) => [0x8000_0008, 0, 0, 0],
         (0x8000_0001, _) => [0, 0, extended, 0x2810_0800],
         (0x8000_0002..=0x8000_0004, _) => {
@@ -94,28 +104,13 @@ fn answer(leaf: u32, subleaf: u32) -> [u32; 4] {
     }
 }
 
-/// Executes the instruction `cpuid`.
-pub(crate) fn emulate(Registers(registers): &mut Registers) {
-    let values = answer(registers[Registers::RAX] as u32, registers[Registers::RCX] as u32);
-    let targets = [Registers::RAX, Registers::RBX, Registers::RCX, Registers::RDX];
-    for (target, value) in targets.into_iter().zip(values) {
-        registers[target] = value.into();
+/// The features of the model that the host has, and those that it lacks.
+pub(crate) fn features() -> (Vec<&'static str>, Vec<&'static str>) {
+    let (mut present, mut missing) = (Vec::new(), Vec::new());
+    for (features, bits) in *REAL {
+        for (name, bit) in features {
+            if bits & 1 << bit == 0 { &mut missing } else { &mut present }.push(*name);
+        }
     }
-    registers[Registers::RIP] += 2;
-}
-
-/// The features of the model. If the host cannot trap `cpuid`, programs see its own CPU.
-pub(crate) fn describe(traps_cpuid: bool) -> Vec<String> {
-    let features = REAL.features.iter().flat_map(|(known, bits)| {
-        known
-            .iter()
-            .filter(move |(_, bit)| bits & 1 << bit != 0)
-            .map(|(name, _)| (*name).to_owned())
-    });
-    let unsimulated = (!traps_cpuid).then(|| {
-        let name = [2, 3, 4].map(|leaf| real(0x8000_0000 + leaf, 0).map(u32::to_le_bytes));
-        let name = String::from_utf8_lossy(name.as_flattened().as_flattened()).into_owned();
-        format!("cpuid and rdrand of the host: {}", name.trim_matches(['\0', ' ']))
-    });
-    features.chain(unsimulated).collect()
+    (present, missing)
 }

@@ -6,13 +6,13 @@ use std::ops::Range;
 use gimli::{
     BaseAddresses, CfaRule, EhFrame, LittleEndian, RegisterRule, UnwindSection as _, X86_64,
 };
-use object::read::elf::ElfFile64;
-use object::{Object as _, ObjectSection as _, ObjectSegment as _, ObjectSymbol as _};
+use memmap2::Mmap;
+use object::{Object as _, ObjectSection as _, ObjectSymbol as _};
 use protosim_kernel::platform::Registers;
 
-const FRAMES_MAX: usize = 32;
+use crate::native::elf::Elf;
 
-type Elf<'a> = ElfFile64<'a, object::LittleEndian>;
+const FRAMES_MAX: usize = 32;
 
 #[derive(Clone, Copy)]
 struct Frame {
@@ -25,7 +25,7 @@ struct Frame {
 pub(crate) fn walk(
     Registers(registers): &Registers,
     files: &[(Range<u64>, String, u64)],
-    load: impl Fn(&str) -> Option<Vec<u8>>,
+    load: impl Fn(&str) -> Option<Mmap>,
     mut read: impl FnMut(u64) -> Option<u64>,
 ) -> Vec<String> {
     let [rip, rsp, rbp] = [Registers::RIP, Registers::RSP, Registers::RBP].map(|r| registers[r]);
@@ -41,9 +41,9 @@ pub(crate) fn walk(
             continue;
         };
         let offset = place - range.start + start;
-        let bytes = contents.entry(path).or_insert_with(|| load(path).unwrap_or_default());
-        let elf = Elf::parse(&**bytes).ok();
-        let located = elf.as_ref().and_then(|elf| Some((elf, address_of(elf, offset)?)));
+        let bytes = contents.entry(path).or_insert_with(|| load(path));
+        let elf = bytes.as_deref().and_then(Elf::parse);
+        let located = elf.as_ref().and_then(|elf| Some((elf, elf.address_of(offset)?)));
         let name = located.and_then(|(elf, address)| symbol(elf, address));
         let address = located.map_or(offset, |(_, address)| address);
         lines.push(format!("{} ({path}+{address:#x})", name.as_deref().unwrap_or("??")));
@@ -55,15 +55,7 @@ pub(crate) fn walk(
     lines
 }
 
-/// The address that the linker has given to an offset of the file.
-fn address_of(elf: &Elf<'_>, offset: u64) -> Option<u64> {
-    elf.segments().find_map(|segment| {
-        let (start, size) = segment.file_range();
-        (start..start + size).contains(&offset).then(|| segment.address() + offset - start)
-    })
-}
-
-fn symbol(elf: &Elf<'_>, address: u64) -> Option<String> {
+fn symbol(Elf(elf): &Elf<'_>, address: u64) -> Option<String> {
     let mut symbols = elf.symbols().chain(elf.dynamic_symbols());
     let symbol = symbols.find(|symbol| address.wrapping_sub(symbol.address()) < symbol.size())?;
     Some(format!("{:#}", rustc_demangle::demangle(symbol.name().ok()?)))
@@ -71,7 +63,7 @@ fn symbol(elf: &Elf<'_>, address: u64) -> Option<String> {
 
 /// The caller by `.eh_frame`. The outermost frame has a caller with the address 0.
 fn unwind(
-    elf: &Elf<'_>,
+    Elf(elf): &Elf<'_>,
     address: u64,
     frame: Frame,
     read: &mut impl FnMut(u64) -> Option<u64>,

@@ -1,0 +1,201 @@
+//! Sensitive instructions: those that reveal the host without a system call.
+//!
+//! No host can trap all of them, and many cannot trap any. Each begins with the byte `0f`, which a
+//! patch replaces by `hlt`. That raises a fault, and leaves the rest of the instruction to be
+//! emulated, even if the program has moved its code.
+
+use iced_x86::{Decoder, DecoderOptions, Instruction, Mnemonic, OpKind, Register};
+use memchr::memmem;
+use protosim_kernel::platform::{Registers, Turn};
+
+use super::cpuid;
+use crate::native::elf::Elf;
+use crate::native::mailbox::CODE_SIZE;
+
+const ESCAPE: u8 = 0x0f;
+pub(crate) const PATCH: u8 = 0xf4;
+
+/// Linux keeps the number of the core in the limit of this segment.
+const CORE_SELECTOR: u16 = 0x7b;
+
+const CARRY_FLAG: u64 = 0x1;
+const ZERO_FLAG: u64 = 0x40;
+const STATUS_FLAGS: u64 = 0x8d5;
+
+/// Without the start of a function, decoding begins this many bytes before a match. It finds the
+/// boundaries of the real instructions within the first half.
+const LEAD_IN: usize = 128;
+
+/// Whether the bytes, from the escape on, are those of a sensitive instruction.
+const fn is_match(bytes: &[u8]) -> bool {
+    matches!(
+        bytes,
+        [ESCAPE, 0xa2, ..]               // cpuid
+            | [ESCAPE, 0x01, 0xd0, ..]   // xgetbv
+            | [ESCAPE, 0xc7, 0xf0..=0xff, ..] // rdrand, rdseed and rdpid
+            | [ESCAPE, 0x03, 0xc0..=0xff, ..] // lsl
+    )
+}
+
+fn is_sensitive(instruction: &Instruction) -> bool {
+    use Mnemonic::{Cpuid, Lsl, Rdpid, Rdrand, Rdseed, Xgetbv};
+    matches!(instruction.mnemonic(), Cpuid | Xgetbv | Rdrand | Rdseed | Rdpid | Lsl)
+        && instruction.op_kinds().all(|kind| kind == OpKind::Register)
+}
+
+/// The instructions from `start` on, up to the one that contains `last`.
+fn decode(bytes: &[u8], start: usize, last: usize) -> impl Iterator<Item = Instruction> {
+    let decoder = Decoder::with_ip(64, &bytes[start..], start as u64, DecoderOptions::NONE);
+    decoder.into_iter().take_while(move |instruction| instruction.ip() <= last as u64)
+}
+
+/// The offsets of the bytes to patch. Most matches are parts of other instructions or of tables.
+pub(crate) fn find(elf: &Elf<'_>) -> Vec<u64> {
+    let bytes = elf.0.data();
+    let mut found = Vec::new();
+    for code in elf.code().into_iter().map(|code| code.start as usize..code.end as usize) {
+        let is_real = |at: &usize| match elf.function_start(*at as u64) {
+            Some(start) => ends_in_sensitive(decode(bytes, start as usize, *at)),
+            None => is_query(bytes, at.saturating_sub(LEAD_IN).max(code.start), *at),
+        };
+        for opcode in [0xa2, 0x01, 0xc7, 0x03].map(|second| [ESCAPE, second]) {
+            let starts = memmem::find_iter(&bytes[code.clone()], &opcode).map(|at| code.start + at);
+            let matches = starts.filter(|at| is_match(&bytes[*at..]));
+            found.extend(matches.filter(is_real).map(|at| at as u64));
+        }
+    }
+    found
+}
+
+fn ends_in_sensitive(instructions: impl Iterator<Item = Instruction>) -> bool {
+    instructions.take_while(|it| !it.is_invalid()).last().is_some_and(|last| is_sensitive(&last))
+}
+
+/// Judges a match outside all known functions, as in Go and in assembly.
+///
+/// Cryptographic libraries keep tables there, which a patch would damage. So this accepts only the
+/// queries by which programs learn of the other instructions, and only after plausible code that
+/// loads their argument.
+fn is_query(bytes: &[u8], start: usize, at: usize) -> bool {
+    let is_near = |it: &Instruction| it.ip() as usize + LEAD_IN / 2 >= at;
+    let code: Vec<_> = decode(bytes, start, at).filter(is_near).collect();
+    let argument = match code.last().map(Instruction::mnemonic) {
+        Some(Mnemonic::Cpuid) => Register::RAX,
+        Some(Mnemonic::Xgetbv) => Register::RCX,
+        _ => return false,
+    };
+    let loads_argument = |it: &Instruction| {
+        let is_load = matches!(it.mnemonic(), Mnemonic::Mov | Mnemonic::Lea)
+            || it.mnemonic() == Mnemonic::Xor && it.op0_register() == it.op1_register();
+        is_load && it.op0_register().size() >= 4 && it.op0_register().full_register() == argument
+    };
+    code.iter().rev().take(8).any(loads_argument) && code.iter().all(is_plausible)
+}
+
+/// Whether a program could contain this instruction. Half of those in random bytes fail this test.
+fn is_plausible(instruction: &Instruction) -> bool {
+    use Mnemonic::*;
+    let is_obsolete = matches!(
+        instruction.mnemonic(),
+        Cmc | Clc
+            | Stc
+            | Std
+            | Enter
+            | Int
+            | Int1
+            | Iretd
+            | Retf
+            | Xlatb
+            | Lahf
+            | Sahf
+            | Wait
+            | Loop
+            | Loope
+            | Loopne
+            | Jrcxz
+            | Jo
+            | Jno
+            | Jp
+            | Jnp
+            | Rcl
+            | Rcr
+    );
+    let has_wild_address = instruction.op_kinds().any(|kind| kind == OpKind::Memory)
+        && !instruction.is_ip_rel_memory_operand()
+        && (instruction.memory_displacement64() as i64).unsigned_abs() >= 1 << 26;
+    let is_privileged = instruction.is_privileged() && instruction.mnemonic() != Hlt;
+    let is_bare_string = instruction.is_string_instruction() && !instruction.has_rep_prefix();
+    !(instruction.is_invalid()
+        || is_privileged
+        || is_obsolete
+        || has_wild_address
+        || is_bare_string)
+}
+
+/// The index of a general register in [`Registers`].
+fn index(register: Register) -> usize {
+    use Registers as R;
+    let first = [R::RAX, R::RCX, R::RDX, R::RBX, R::RSP, R::RBP, R::RSI, R::RDI];
+    let number = register.number();
+    first.get(number).copied().unwrap_or_else(|| R::R8 + number - first.len())
+}
+
+/// Executes the next instruction if it is sensitive, with or without a patch.
+pub(crate) fn emulate(
+    mut code: [u8; CODE_SIZE],
+    registers: &mut Registers,
+    turn: &mut Turn,
+) -> bool {
+    if let Some(first) = code.iter_mut().find(|byte| matches!(**byte, PATCH | ESCAPE)) {
+        *first = ESCAPE;
+    }
+    let Some(instruction) = decode(&code, 0, 0).find(is_sensitive) else { return false };
+    let (old, target) = (registers.0, instruction.op0_register());
+    let mut set = |register: Register, value: u64| {
+        let kept = if register.size() == 2 { old[index(register)] & !0xffff } else { 0 };
+        registers.0[index(register)] = kept | value & u64::MAX >> (64 - 8 * register.size());
+    };
+    let mut flags = old[Registers::FLAGS];
+    match instruction.mnemonic() {
+        Mnemonic::Cpuid => {
+            let values = cpuid::answer(old[Registers::RAX] as u32, old[Registers::RCX] as u32);
+            let targets = [Register::EAX, Register::EBX, Register::ECX, Register::EDX];
+            targets.into_iter().zip(values).for_each(|(target, value)| set(target, value.into()));
+        }
+        Mnemonic::Xgetbv => {
+            set(Register::EAX, cpuid::XCR0.into());
+            set(Register::EDX, 0);
+        }
+        Mnemonic::Rdpid => set(target, 0),
+        Mnemonic::Lsl if old[index(instruction.op1_register())] as u16 == CORE_SELECTOR => {
+            set(target, 0);
+            flags |= ZERO_FLAG;
+        }
+        Mnemonic::Lsl => flags &= !ZERO_FLAG,
+        _ => {
+            set(target, turn.draw());
+            flags = flags & !STATUS_FLAGS | CARRY_FLAG;
+        }
+    }
+    registers.0[Registers::FLAGS] = flags;
+    registers.0[Registers::RIP] += instruction.len() as u64;
+    true
+}
+
+#[cfg(test)]
+mod tests {
+    use xxhash_rust::xxh3::xxh3_64;
+
+    use super::*;
+
+    /// A random table has one match in 64 KiB, so these stand for 1 GiB of tables.
+    #[test]
+    fn matches_in_random_tables_are_not_taken_for_code() {
+        for table in 0..16_384u64 {
+            let words = (0..20).map(|word| xxh3_64(&(table << 8 | word).to_le_bytes()));
+            let mut bytes: Vec<u8> = words.flat_map(u64::to_le_bytes).collect();
+            bytes[LEAD_IN..][..2].copy_from_slice(&[ESCAPE, 0xa2]);
+            assert!(!is_query(&bytes, 0, LEAD_IN), "table {table}");
+        }
+    }
+}

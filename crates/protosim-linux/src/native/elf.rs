@@ -1,0 +1,69 @@
+//! Where an ELF file has its code, and where its functions begin.
+
+use std::ops::Range;
+
+use gimli::{BaseAddresses, EhFrame, EhFrameHdr, LittleEndian, UnwindSection as _};
+use object::elf::{PF_X, PT_GNU_EH_FRAME, PT_LOAD};
+use object::read::elf::{ElfFile64, ProgramHeader as _};
+use object::{LittleEndian as LE, Object as _, ObjectSection as _, SectionKind};
+
+/// An executable or a library. Offsets count from the start of the file, and addresses are the
+/// linker's.
+#[derive(Debug)]
+pub(super) struct Elf<'a>(pub(super) ElfFile64<'a, LE>);
+
+impl<'a> Elf<'a> {
+    pub(super) fn parse(bytes: &'a [u8]) -> Option<Self> {
+        ElfFile64::parse(bytes).ok().map(Self)
+    }
+
+    /// The offsets, the address and the flags of each segment of one kind.
+    fn segments(&self, kind: u32) -> impl Iterator<Item = (Range<u64>, u64, u32)> {
+        let headers = self.0.elf_program_headers().iter().filter(move |it| it.p_type(LE) == kind);
+        headers.map(|it| (self.within(it.file_range(LE)), it.p_vaddr(LE), it.p_flags(LE)))
+    }
+
+    fn within(&self, (start, size): (u64, u64)) -> Range<u64> {
+        let end = start.saturating_add(size).min(self.0.data().len() as u64);
+        start.min(end)..end
+    }
+
+    pub(super) fn address_of(&self, offset: u64) -> Option<u64> {
+        let (range, address, _) = self.segments(PT_LOAD).find(|it| it.0.contains(&offset))?;
+        address.checked_add(offset - range.start)
+    }
+
+    pub(super) fn offset_of(&self, wanted: u64) -> Option<u64> {
+        self.segments(PT_LOAD).find_map(|(range, address, _)| {
+            wanted.checked_sub(address)?.checked_add(range.start).filter(|it| *it < range.end)
+        })
+    }
+
+    /// The offsets of the code. Sections are more exact than segments, but a file needs none.
+    pub(super) fn code(&self) -> Vec<Range<u64>> {
+        if self.0.sections().next().is_none() {
+            return self.segments(PT_LOAD).filter(|it| it.2 & PF_X != 0).map(|it| it.0).collect();
+        }
+        let sections = self.0.sections().filter(|section| section.kind() == SectionKind::Text);
+        sections.filter_map(|section| section.file_range()).map(|it| self.within(it)).collect()
+    }
+
+    /// The offset at which the function around `offset` begins, by the call frame information.
+    pub(super) fn function_start(&self, offset: u64) -> Option<u64> {
+        let address = self.address_of(offset)?;
+        let from = |address| self.0.data().get(self.offset_of(address)? as usize..);
+        let cie = EhFrame::cie_from_offset;
+        let entry = if let Some((_, start, _)) = self.segments(PT_GNU_EH_FRAME).next() {
+            let bases = BaseAddresses::default().set_eh_frame_hdr(start);
+            let index = EhFrameHdr::new(from(start)?, LittleEndian).parse(&bases, 8).ok()?;
+            let start = index.eh_frame_ptr().direct().ok()?;
+            let frames = EhFrame::new(from(start)?, LittleEndian);
+            index.table()?.fde_for_address(&frames, &bases.set_eh_frame(start), address, cie)
+        } else {
+            let section = self.0.section_by_name(".eh_frame")?;
+            let bases = BaseAddresses::default().set_eh_frame(section.address());
+            EhFrame::new(section.data().ok()?, LittleEndian).fde_for_address(&bases, address, cie)
+        };
+        self.offset_of(entry.ok()?.initial_address())
+    }
+}

@@ -1,0 +1,138 @@
+//! Changes the mappings of a real process.
+
+use std::io;
+use std::ops::Range;
+use std::os::unix::ffi::OsStringExt as _;
+use std::os::unix::fs::FileExt as _;
+
+use nix::libc;
+use protosim_kernel::platform::{Backing, Change, Failure};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::code::Code;
+use super::code_map::CodeMap;
+use super::files::HostFiles;
+use super::mailbox::{CODE_FD, SHARED_FD, operation};
+use super::shared_memory::SharedFile;
+use super::stub::{Stub, refused};
+
+const PRIVATE: u64 = (libc::MAP_FIXED | libc::MAP_NORESERVE | libc::MAP_PRIVATE) as u64;
+const SHARED: u64 = (libc::MAP_FIXED | libc::MAP_NORESERVE | libc::MAP_SHARED) as u64;
+const ZEROS: u64 = PRIVATE | libc::MAP_ANONYMOUS as u64;
+
+/// What mappings come from.
+pub(super) struct Sources<'a> {
+    pub(super) files: &'a HostFiles,
+    pub(super) code: &'a mut Code,
+    pub(super) shared: &'a SharedFile,
+}
+
+impl Sources<'_> {
+    /// The position of the patched copy of a mapping, if it belongs to an executable. `file` is the
+    /// whole file in the shared memory.
+    fn copy(
+        &mut self,
+        backing: &Backing,
+        length: u64,
+        file: Option<Range<u64>>,
+    ) -> io::Result<Option<u64>> {
+        match (backing, file) {
+            (Backing::Host(path, offset), _) => {
+                let part = *offset..offset.saturating_add(length);
+                self.code.copy(path, part, || self.files.map(path)).map(Some)
+            }
+            (Backing::Shared(start), Some(file)) => {
+                let mut bytes = vec![0; object::elf::ELFMAG.len()];
+                self.shared.file.read_exact_at(&mut bytes, file.start)?;
+                if bytes != object::elf::ELFMAG {
+                    return Ok(None);
+                }
+                bytes.resize((file.end - file.start) as usize, 0);
+                self.shared.file.read_exact_at(&mut bytes, file.start)?;
+                let name = format!("file {:016x} of a simulated disk", xxh3_64(&bytes));
+                let offset = start - file.start;
+                self.code.copy(&name, offset..offset + length, || Ok(bytes)).map(Some)
+            }
+            (Backing::Shared(_) | Backing::Anonymous, _) => Ok(None),
+        }
+    }
+}
+
+pub(super) fn map_zeros(stub: &mut Stub, range: Range<u64>) -> Result<(), Failure> {
+    let protection = (libc::PROT_READ | libc::PROT_WRITE) as u64;
+    stub.push(libc::SYS_mmap as u64, [range.start, range.end - range.start, protection, ZEROS])
+}
+
+pub(super) fn mprotect(stub: &mut Stub, range: &Range<u64>, bits: u32) -> Result<(), Failure> {
+    stub.push(libc::SYS_mprotect as u64, [range.start, range.end - range.start, bits.into()])
+}
+
+pub(super) fn apply(
+    stub: &mut Stub,
+    mut sources: Sources<'_>,
+    range: &Range<u64>,
+    change: Change,
+) -> Result<(), Failure> {
+    let (address, length) = (range.start, range.end - range.start);
+    match change {
+        Change::Map { protection, backing, is_shared, file } => {
+            let args = |flags, fd, offset| [address, length, protection.into(), flags, fd, offset];
+            let is_code = protection & libc::PROT_EXEC as u32 != 0 && !is_shared;
+            let copy = if is_code { sources.copy(&backing, length, file) } else { Ok(None) };
+            stub.code_map.remove(range);
+            match (copy.map_err(refused("copy the code of a program"))?, backing) {
+                (Some(position), _) => {
+                    stub.code_map.add_copy(range, position);
+                    stub.push(libc::SYS_mmap as u64, args(PRIVATE, CODE_FD, position))
+                }
+                (None, Backing::Host(path, offset)) => {
+                    let mut location = sources.files.locate(&path).into_os_string().into_vec();
+                    location.push(0);
+                    stub.push_with(operation::MAP_FILE, &location, |at| args(PRIVATE, at, offset))
+                }
+                (None, Backing::Shared(offset)) => {
+                    let flags = if is_shared { SHARED } else { PRIVATE };
+                    stub.push(libc::SYS_mmap as u64, args(flags, SHARED_FD, offset))
+                }
+                (None, Backing::Anonymous) => stub.push(libc::SYS_mmap as u64, args(ZEROS, 0, 0)),
+            }?;
+            note_protection(stub, sources.code, range, protection)
+        }
+        Change::Unmap => {
+            stub.code_map.remove(range);
+            stub.push(libc::SYS_munmap as u64, [address, length])
+        }
+        Change::Protect(protection) => {
+            mprotect(stub, range, protection)?;
+            note_protection(stub, sources.code, range, protection)
+        }
+        Change::Discard => {
+            stub.push(libc::SYS_madvise as u64, [address, length, libc::MADV_DONTNEED as u64])
+        }
+        Change::Resize(new) => {
+            stub.code_map.resize(range, &new);
+            let moves = libc::MREMAP_MAYMOVE | libc::MREMAP_FIXED;
+            let flags = if new.start == address { 0 } else { moves as u64 };
+            let args = [address, length, new.end - new.start, flags, new.start];
+            stub.push(libc::SYS_mremap as u64, args)
+        }
+    }
+}
+
+/// Guards generated code. A copy counts as such once the program may write to it: a page that it
+/// has changed would keep its breakpoints for ever.
+fn note_protection(
+    stub: &mut Stub,
+    code: &Code,
+    range: &Range<u64>,
+    protection: u32,
+) -> Result<(), Failure> {
+    if protection & libc::PROT_WRITE as u32 != 0 {
+        for (address, positions) in stub.code_map.copies(range) {
+            stub.write(address, &code.read(positions).map_err(refused("read code"))?)?;
+        }
+        stub.code_map.remove(range);
+    }
+    let generated = stub.code_map.protect(range, protection);
+    generated.iter().try_for_each(|part| mprotect(stub, part, CodeMap::guarded(protection)))
+}
