@@ -60,6 +60,8 @@ pub enum Event {
         program: String,
         /// The signal that ended it.
         signal: Signal,
+        /// Whether it has a parent in the job, which can handle the crash.
+        has_parent: bool,
         /// One line for each frame, innermost first.
         backtrace: Vec<String>,
     },

@@ -64,6 +64,8 @@ pub struct MachineConfig {
     pub restarts: bool,
     /// Whether a panic of Rust is no failure by itself.
     pub may_panic: bool,
+    /// Whether the crash of a process is left to its parent, if it has one.
+    pub children_may_crash: bool,
     /// What it logs when it becomes the leader.
     pub leader: Option<Regex>,
     /// What it must not log.

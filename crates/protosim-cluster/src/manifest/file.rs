@@ -114,6 +114,9 @@ pub(super) struct Kind {
     /// Whether a program may exit, abort or panic. It starts again after `timeout`.
     #[serde(default)]
     pub(super) restart: bool,
+    /// Whether the crash of a child process is left to its parent, instead of failing the run.
+    #[serde(default)]
+    pub(super) children_may_crash: bool,
     /// A regular expression that a machine logs when it becomes the leader.
     pub(super) leader: Option<Text>,
     /// The kinds of faults of these machines, except `partition` and `packets`.
@@ -253,6 +256,9 @@ pub(super) struct Workload {
     pub(super) settle: Option<Spanned<Span>>,
     /// How long a client may take to answer before it is restarted.
     pub(super) give_up: Option<Spanned<Span>>,
+    /// Whether the crash of a child process is left to its parent, instead of failing the run.
+    /// Defaults to true, except with `templates`.
+    pub(super) children_may_crash: Option<bool>,
     /// Additional environment variables of the clients.
     #[serde(default)]
     pub(super) environment: Table,

@@ -332,6 +332,7 @@ impl Resolver<'_> {
             restore: self.program(table.restore.as_ref())?,
             restarts: table.restart,
             may_panic: table.restart,
+            children_may_crash: table.children_may_crash,
             rolls_back: table.rollback.as_ref().is_some_and(|it| *it.get_ref()),
             leader: table.leader.as_ref().map(|text| self.pattern(text)).transpose()?,
             faults: table.faults(self.manifest)?,
@@ -484,6 +485,8 @@ impl Resolver<'_> {
             run: self.program(table.client.as_ref())?.into_iter().collect(),
             check: self.program(table.check.as_ref().filter(|_| index == 0))?,
             workload: self.program(table.command.as_ref())?,
+            // A template may fail, so a shell that runs the store's own tool would hide its crash.
+            children_may_crash: table.children_may_crash.unwrap_or(self.store.is_none()),
             scripts,
             checks: self.checks(&client.name)?,
             forbidden: self.forbidden(&[])?,

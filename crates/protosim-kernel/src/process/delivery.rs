@@ -1,7 +1,7 @@
 //! What a signal does to the thread that takes it: frames for handlers, and default actions.
 
 use super::signal::{self, Action, Effect, Info};
-use super::{Signal, SignalSet, exit};
+use super::{INIT, Signal, SignalSet, exit};
 use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::event::{Event, Exit};
@@ -104,7 +104,8 @@ impl Call<'_> {
             let (files, registers) = (files.collect::<Vec<_>>(), self.thread().registers);
             let backtrace = self.platform.backtrace(self.space, &registers, &files);
             let (job, program) = (self.process().job, self.process().program.clone());
-            self.kernel.events.push(Event::Crashed { job, program, signal, backtrace });
+            let has_parent = self.process().parent != INIT;
+            self.kernel.events.push(Event::Crashed { job, program, signal, has_parent, backtrace });
         }
         exit::end_process(self.kernel, self.platform, self.pid, Exit::Signal(signal));
     }

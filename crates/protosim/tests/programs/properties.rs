@@ -203,3 +203,20 @@ fn seeds_stop_a_server_at_its_rare_rename() {
     let sweep = project.run("sweep --seeds 0..60 --max-failures 1 --shrink 0s");
     sweep.has(13, &["kill {db}: after `rename"]);
 }
+
+#[test]
+fn crash_of_a_child_fails_servers_but_not_workloads_by_default() {
+    let child = "sh -c 'kill -SEGV $$'; true";
+    let workload = |command: &str| format!("[workload]\ncommand = \"{command}\"\n");
+    for (script, keys, code) in [
+        (child, workload("sleep 1"), 13),
+        (child, format!("children_may_crash = true\n{}", workload("sleep 1")), 0),
+        ("true", workload(child), 0),
+        ("true", workload(child) + "children_may_crash = false", 13),
+        ("true", workload("kill -SEGV $$"), 13),
+        ("true", workload("(sh -c 'sleep 1; kill -SEGV $$' &); sleep 2"), 13),
+    ] {
+        let expected = if code == 0 { "PASS" } else { "dies of SIGSEGV" };
+        server("child", script, &keys).run("run --seed 0 --profile calm").has(code, &[expected]);
+    }
+}
