@@ -6,6 +6,7 @@
 mod bytes;
 mod constants;
 mod layouts;
+mod process;
 mod vdso;
 
 pub(crate) use linux_raw_sys::{auxvec::*, general::*, ioctl::*, net::*, prctl::*};
@@ -14,6 +15,7 @@ pub(crate) use syscalls::Errno;
 pub(crate) use self::bytes::*;
 pub(crate) use self::constants::*;
 pub(crate) use self::layouts::*;
+pub(crate) use self::process::*;
 pub use self::vdso::vdso_image;
 pub(crate) use crate::arch::*;
 pub(crate) use crate::arch::{
@@ -31,6 +33,7 @@ macro_rules! retype {
 }
 
 retype! {
+    general as u64: CLONE_PARENT CLONE_PIDFD CSIGNAL __WALL __WCLONE __WNOTHREAD;
     general as usize: NAME_MAX PATH_MAX;
     general as u64: AT_EMPTY_PATH AT_SYMLINK_FOLLOW AT_SYMLINK_NOFOLLOW CLONE_CHILD_CLEARTID
         CLONE_CHILD_SETTID CLONE_DETACHED CLONE_FILES CLONE_FS CLONE_PARENT_SETTID CLONE_SETTLS

@@ -9,7 +9,7 @@ use crate::console::{self, Console};
 use crate::kernel::Kernel;
 use crate::platform::Platform;
 use crate::process::{Pid, SignalSet};
-use crate::{fs, net, poll};
+use crate::{fs, net, poll, terminal};
 
 /// Identifies an open file. The numbers of closed files are not used again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,11 +22,12 @@ pub(crate) enum Object {
     Node(fs::Handle),
     Socket(net::SocketId),
     Pipe(net::PipeEnd),
-    /// An instance of epoll, an eventfd or a timerfd.
+    /// An instance of epoll, an eventfd, a timerfd or a pidfd.
     Notifier(poll::Notifier),
     Signals(SignalSet),
     Inotify,
     Console(Console),
+    Terminal(terminal::End),
 }
 
 /// An open file description, which `dup` and `fork` share.
@@ -73,6 +74,10 @@ impl OpenFiles {
         self.files.get(&id)
     }
 
+    pub(crate) fn find(&self, is_meant: impl Fn(&Object) -> bool) -> Option<FileId> {
+        self.files.iter().find(|(_, file)| is_meant(&file.object)).map(|(id, _)| *id)
+    }
+
     /// Adds a reference, which [`release`] must remove.
     pub(crate) fn retain(&mut self, id: FileId) {
         self[id].references += 1;
@@ -104,6 +109,7 @@ pub(crate) fn release(kernel: &mut Kernel, platform: &mut dyn Platform, id: File
         Object::Node(handle) => fs::close(kernel, platform, id, &handle),
         Object::Socket(socket) => net::close(kernel, platform, socket),
         Object::Inotify => fs::inotify::close(kernel, id),
+        Object::Terminal(end) => terminal::close(kernel, end),
         Object::Pipe(end) => net::close_pipe(kernel, end),
         Object::Notifier(_) | Object::Signals(_) | Object::Console(_) => {}
     }
@@ -253,6 +259,7 @@ pub(crate) fn ioctl(call: &mut Call<'_>, number: u64, request: u32, argument: u6
         FIOCLEX => set_closes_on_exec(call, number, true),
         _ => match call.kernel.files[id].object {
             Object::Node(_) => fs::ioctl(call, id, request, argument),
+            Object::Terminal(end) => terminal::ioctl(call, end, request, argument),
             Object::Inotify => fs::inotify::ioctl(call, id, request, argument),
             Object::Socket(_) | Object::Pipe(_) => net::ioctl(call, id, request, argument),
             Object::Console(console) if request == FIONREAD => {

@@ -6,7 +6,7 @@ use crate::descriptors::{FileId, Object};
 use crate::kernel::Kernel;
 use crate::poll::Readiness;
 use crate::process::{self, Pid};
-use crate::{console, fs, net, poll};
+use crate::{console, fs, net, poll, terminal};
 
 /// Takes at most `size` bytes from a file: at `offset`, or at its position.
 pub(crate) fn take(
@@ -24,6 +24,7 @@ pub(crate) fn take(
         Object::Notifier(_) => poll::read(call, id, size),
         Object::Inotify => fs::inotify::read(call, id, size),
         Object::Signals(set) => process::read_signals(call, id, set, size),
+        Object::Terminal(end) => terminal::read(call, id, end, size),
         Object::Console(console) => console::read(call, id, console, size),
     }
 }
@@ -38,6 +39,7 @@ pub(crate) fn give(call: &mut Call<'_>, id: FileId, bytes: &[u8], offset: Option
         Object::Socket(_) | Object::Pipe(_) => net::write(call, id, bytes),
         Object::Notifier(_) => poll::write(call, id, bytes),
         Object::Inotify | Object::Signals(_) => Err(Errno::EINVAL.into()),
+        Object::Terminal(end) => terminal::write(call, id, end, bytes),
         Object::Console(console) => Ok(console::write(call.kernel, console, bytes)),
     }
 }
@@ -86,6 +88,7 @@ pub(crate) fn readiness(kernel: &Kernel, tid: Pid, id: FileId) -> Readiness {
         Object::Notifier(notifier) => poll::readiness(kernel, tid, notifier),
         Object::Inotify => fs::inotify::readiness(kernel, id),
         Object::Signals(set) => process::signal_readiness(kernel, tid, *set),
+        Object::Terminal(end) => terminal::readiness(kernel, *end),
         Object::Console(console) => console::readiness(kernel, *console),
     }
 }

@@ -15,6 +15,7 @@ use crate::process::holds::Holds;
 use crate::process::scheduler::Scheduler;
 use crate::random::Seed;
 use crate::regions::Regions;
+use crate::terminal::Terminals;
 
 /// Everything that a machine knows, except the memory of its programs. A snapshot is a clone.
 #[derive(Clone, Debug)]
@@ -29,6 +30,7 @@ pub(crate) struct Kernel {
     pub(crate) net: Network,
     pub(crate) alarms: crate::poll::timerfd::Alarms,
     pub(crate) consoles: Consoles,
+    pub(crate) terminals: Terminals,
     pub(crate) events: Vec<Event>,
     /// Counts what may end the wait of a blocked call. See [`Stop::Blocked`](crate::call::Stop).
     pub(crate) changes: u64,
@@ -49,6 +51,7 @@ impl Kernel {
             files: OpenFiles::default(),
             alarms: BTreeSet::new(),
             consoles: Consoles::default(),
+            terminals: Terminals::default(),
             events: Vec::new(),
             changes: 0,
             regions: Regions::default(),
@@ -59,6 +62,7 @@ impl Kernel {
     /// Forgets all that a power loss takes, except for the file system, which does so itself.
     pub(crate) fn reset(&mut self) {
         self.net = Network::default();
+        self.terminals = Terminals::default();
         self.clocks.monotonic = 0;
         (self.tasks, self.files, self.consoles, self.alarms) = Default::default();
         self.scheduler.holds = Holds::default();

@@ -33,6 +33,7 @@ mod process;
 mod random;
 mod regions;
 mod syscalls;
+mod terminal;
 
 pub use clock::Clocks;
 pub use config::{Command, Config};

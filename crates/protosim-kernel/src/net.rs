@@ -13,6 +13,7 @@ pub(crate) mod options;
 mod packet;
 mod payload;
 pub(crate) mod pipe;
+pub(crate) mod procfs;
 mod socket;
 mod table;
 mod tcp;
@@ -50,7 +51,7 @@ pub(crate) struct Network {
     pipes: Table<pipe::Pipe>,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SocketId {
     Tcp(Key),
     Udp(Key),

@@ -10,7 +10,7 @@ use crate::call::{BLOCKED, Call, OnSignal, Outcome, Stop};
 use crate::clock::{MILLISECOND, Nanos};
 use crate::descriptors::{FileId, Object};
 use crate::kernel::Kernel;
-use crate::process::Pid;
+use crate::process::{Pid, pidfd};
 
 pub(crate) use timerfd::{deadline, expire};
 
@@ -44,6 +44,8 @@ pub(crate) enum Notifier {
     Epoll(epoll::Epoll),
     Counter(eventfd::Counter),
     Timer(timerfd::Timer),
+    /// A pidfd.
+    Process(Pid),
 }
 
 fn notifier(kernel: &mut Kernel, id: FileId) -> Result<&mut Notifier, Errno> {
@@ -62,7 +64,7 @@ pub(crate) fn read(call: &mut Call<'_>, id: FileId, size: usize) -> Outcome<Vec<
     let value = match notifier(call.kernel, id)? {
         Notifier::Counter(counter) if size >= 8 => counter.take(),
         Notifier::Timer(_) if size >= 8 => timerfd::take(call.kernel, id)?,
-        Notifier::Epoll(_) | Notifier::Counter(_) | Notifier::Timer(_) => {
+        Notifier::Epoll(_) | Notifier::Counter(_) | Notifier::Timer(_) | Notifier::Process(_) => {
             return Err(Errno::EINVAL.into());
         }
     };
@@ -81,6 +83,7 @@ pub(crate) fn readiness(kernel: &Kernel, tid: Pid, notifier: &Notifier) -> Readi
     match notifier {
         Notifier::Epoll(epoll) => epoll.readiness(kernel, tid),
         Notifier::Counter(counter) => counter.readiness(),
+        Notifier::Process(pid) => pidfd::readiness(kernel, *pid),
         Notifier::Timer(timer) => timer.readiness(kernel.now()),
     }
 }

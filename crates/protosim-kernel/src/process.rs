@@ -7,11 +7,15 @@ pub(crate) mod exec;
 pub(crate) mod exit;
 pub(crate) mod fork;
 pub(crate) mod futex;
+pub(crate) mod groups;
 pub(crate) mod holds;
 pub(crate) mod identity;
 pub(crate) mod limits;
 pub(crate) mod memory;
-mod procfs;
+pub(crate) mod pidfd;
+pub(crate) mod prctl;
+pub(crate) mod priority;
+pub(crate) mod procfs;
 pub(crate) mod scheduler;
 pub(crate) mod segments;
 mod signal;
@@ -20,12 +24,14 @@ pub(crate) mod system;
 pub(crate) mod time;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 pub(crate) use self::address_space::AddressSpace;
 use self::delivery::AlternateStack;
 use self::futex::Waiter;
 use self::limits::Limits;
-pub(crate) use self::procfs::{PROC_FILES, proc_file};
+use self::prctl::Settings;
+use self::priority::Priority;
 use self::segments::Segments;
 pub use self::signal::Signal;
 use self::signal::{Action, Info};
@@ -43,8 +49,8 @@ use crate::platform::{Registers, Space};
 /// The number of a process or a thread. The first thread has the number of its process.
 pub(crate) type Pid = u32;
 
-/// The parent of the first process of a job, and of orphans. It does not exist.
-const INIT: Pid = 1;
+/// The parent of the first process of a job, and of orphans. It belongs to root, and never runs.
+pub(crate) const INIT: Pid = 1;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Process {
@@ -55,19 +61,24 @@ pub(crate) struct Process {
     pub(crate) limits: Limits,
     /// The absolute path of the executable.
     pub(crate) program: String,
-    /// The arguments and the environment, each string with its terminator.
-    command_line: Vec<u8>,
-    environment: Vec<u8>,
+    /// The addresses of the strings of its arguments and of its environment.
+    arguments: Range<u64>,
+    environment: Range<u64>,
+    /// The auxiliary vector that its program has started with.
+    auxiliary: Vec<u8>,
+    /// Whether it has called `execve` since it was forked.
+    has_executed: bool,
     space: Space,
     parent: Pid,
-    group: Pid,
-    session: Pid,
+    pub(crate) group: Pid,
+    pub(crate) session: Pid,
     /// Whether its end is the end of its job.
     leads_job: bool,
     /// The thread that waits in `vfork` until this process calls `execve` or ends.
     vfork_parent: Option<Pid>,
-    /// The signal that it gets when its parent ends.
-    death_signal: Option<Signal>,
+    /// The signal that its parent gets when it ends.
+    exit_signal: Option<Signal>,
+    settings: Settings,
     actions: BTreeMap<Signal, Action>,
     pending: Vec<Info>,
     /// Counts the signals that have become pending.
@@ -78,6 +89,8 @@ pub(crate) struct Process {
     timers: BTreeMap<i32, Timer>,
     started: Nanos,
     cpu_time: Nanos,
+    /// The CPU time of the descendants that have been waited for.
+    children_time: Nanos,
     /// Counts requests for random bytes.
     draws: u64,
 }
@@ -86,6 +99,7 @@ pub(crate) struct Process {
 pub(crate) struct Thread {
     pid: Pid,
     name: Vec<u8>,
+    priority: Priority,
     registers: Registers,
     /// Its place in [`VECTOR_AREAS`](crate::platform::VECTOR_AREAS).
     vector_area: u64,
@@ -136,6 +150,7 @@ impl Thread {
         Self {
             pid,
             name,
+            priority: Priority::default(),
             registers: Registers::default(),
             vector_area,
             state: State::Running { from: 0 },
@@ -155,10 +170,11 @@ impl Thread {
 }
 
 /// A process that has ended, and whose parent has not asked for its status yet.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 struct Zombie {
-    parent: Pid,
-    group: Pid,
+    /// It has no descriptors, and its address space is gone.
+    process: Process,
+    name: Vec<u8>,
     exit: Exit,
 }
 
@@ -186,6 +202,32 @@ impl Tasks {
 
     pub(crate) fn memory(&mut self, space: Space) -> &mut AddressSpace {
         self.spaces.get_mut(&space).expect("the address space exists")
+    }
+
+    /// All processes that have not been waited for: first those that run, and then the zombies.
+    fn unreaped(&self) -> impl Iterator<Item = (Pid, &Process)> {
+        let zombies = self.zombies.iter().map(|(pid, zombie)| (pid, &zombie.process));
+        self.processes.iter().chain(zombies).map(|(pid, process)| (*pid, process))
+    }
+
+    /// The process or the zombie to which the number of a process or a thread belongs.
+    fn find(&self, id: Pid) -> Option<&Process> {
+        let zombie = || self.zombies.get(&id).map(|zombie| &zombie.process);
+        self.processes.get(&self.owner(id)).or_else(zombie)
+    }
+
+    /// The number of a thread's process. Any other number stays as it is.
+    pub(crate) fn owner(&self, id: Pid) -> Pid {
+        self.threads.get(&id).map_or(id, |thread| thread.pid)
+    }
+
+    /// Whether a process, a thread or a zombie has this number.
+    pub(crate) fn exists(&self, id: Pid) -> bool {
+        id == INIT || self.find(id).is_some()
+    }
+
+    pub(crate) fn is_alive(&self, pid: Pid) -> bool {
+        self.processes.contains_key(&pid)
     }
 
     /// The processes that run, in order.

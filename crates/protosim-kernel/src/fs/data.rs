@@ -76,7 +76,7 @@ pub(crate) fn read(
             }
             Kind::Device(Device::Zero | Device::Full) => return Ok(vec![0; size]),
             Kind::Device(Device::Random | Device::Urandom) => return Ok(call.entropy(size)),
-            Kind::Device(Device::Null | Device::Assertions) => Vec::new(),
+            Kind::Device(Device::Null | Device::Assertions | Device::Tty) => Vec::new(),
             Kind::Directory(_) | Kind::Link(_) | Kind::Fifo | Kind::Socket | Kind::Mount(_) => {
                 return Err(Errno::EBADF.into());
             }
@@ -121,6 +121,9 @@ pub(super) fn store(
     offset: Option<u64>,
     flags: u32,
 ) -> Outcome {
+    if let Node::Proc(path) = node_of(call.kernel, id) {
+        return Ok(Vfs::of(call).proc_write(&path, bytes)?);
+    }
     let Node::Own(ino) = node_of(call.kernel, id) else { return Err(Errno::EBADF.into()) };
     let current = *position(call.kernel, id);
     let inode = &call.kernel.fs.tree[ino];

@@ -17,7 +17,8 @@ use crate::platform::Platform;
 /// The directories of the host that every machine sees, besides `/etc`.
 const SYSTEM: [&str; 6] = ["/bin", "/lib", "/lib64", "/opt", "/sbin", "/usr"];
 
-const DEVICES: [(&str, Device); 6] = [
+const DEVICES: [(&str, Device); 7] = [
+    ("tty", Device::Tty),
     ("null", Device::Null),
     ("zero", Device::Zero),
     ("full", Device::Full),
@@ -26,7 +27,8 @@ const DEVICES: [(&str, Device); 6] = [
     ("assertions", Device::Assertions),
 ];
 
-const LINKS: [(&str, &str); 5] = [
+const LINKS: [(&str, &str); 6] = [
+    ("/dev/ptmx", "pts/ptmx"),
     ("/dev/fd", "/proc/self/fd"),
     ("/dev/stdin", "/proc/self/fd/0"),
     ("/dev/stdout", "/proc/self/fd/1"),
@@ -118,7 +120,7 @@ pub(super) fn tree(config: &Config) -> Tree {
     for (path, target) in LINKS {
         tree.provide(path, &Kind::Link(target.as_bytes().into()), 0o777);
     }
-    for path in ["/proc", "/sys"] {
+    for path in ["/dev/pts", "/proc", "/sys"] {
         tree.provide(path, &Kind::Mount(Node::Proc(path.into())), 0o555);
     }
     let visible = config.visible.iter().map(|path| path.trim_end_matches('/'));

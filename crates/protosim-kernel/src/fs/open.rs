@@ -13,8 +13,8 @@ use crate::console::Console;
 use crate::descriptors::{FileId, Object};
 use crate::event::Stream;
 use crate::kernel::Kernel;
-use crate::net;
 use crate::platform::Platform;
+use crate::{net, terminal};
 
 /// Makes the state of an open file, which [`close`] must get back.
 fn attach(kernel: &mut Kernel, node: Node, flags: u32) -> Object {
@@ -117,12 +117,17 @@ fn prepare(call: &mut Call<'_>, node: &Node, flags: u32) -> Outcome<Option<u64>>
         S_IFDIR if wanted & WRITE != 0 || flags & O_CREAT != 0 => return Err(Errno::EISDIR.into()),
         _ => Vfs::of(call).check_access(node, wanted)?,
     }
+    if let Some(device) = Vfs::of(call).terminal(node) {
+        return terminal::open(call, device, flags).map(Some);
+    }
     let Node::Own(ino) = *node else { return Ok(None) };
     let kept = flags & !(O_CREAT | O_EXCL | O_NOCTTY | O_TRUNC);
     match format {
         S_IFSOCK => Err(Errno::ENXIO.into()),
         S_IFIFO => net::open_fifo(call, ino, kept).map(Some),
-
+        _ if matches!(call.kernel.fs.tree[ino].kind, Kind::Device(Device::Tty)) => {
+            terminal::open_controlling(call, flags).map(Some)
+        }
         _ if matches!(call.kernel.fs.tree[ino].kind, Kind::Device(Device::Assertions)) => {
             let console = Console::Output(call.process().job, Stream::Assertions);
             call.open(Object::Console(console), kept).map(Some)
@@ -135,6 +140,7 @@ fn prepare(call: &mut Call<'_>, node: &Node, flags: u32) -> Outcome<Option<u64>>
 fn reopen(call: &mut Call<'_>, id: FileId, flags: u32) -> Outcome {
     match call.kernel.files[id].object {
         Object::Console(console) => call.open(Object::Console(console), flags),
+        Object::Terminal(end) => terminal::open(call, end.device(), flags),
         Object::Pipe(_) => {
             call.kernel.files.retain(id);
             call.adopt(id, 0, flags & O_CLOEXEC != 0)

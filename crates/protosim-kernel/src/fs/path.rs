@@ -1,6 +1,6 @@
 //! The resolution of paths, as `path_resolution(7)` describes it, and working directories.
 
-use super::proc::Entry;
+use super::proc::{Entry, missing};
 use super::tree::{Ino, Kind, ROOT, Volume};
 use super::{Node, Vfs, host, node_of};
 use crate::abi::*;
@@ -8,6 +8,7 @@ use crate::call::{Call, Outcome};
 use crate::descriptors::{FileId, Object};
 use crate::kernel::Kernel;
 use crate::platform::{HostFile, Platform};
+use crate::poll::Notifier;
 
 const LINKS_MAX: u32 = 40;
 
@@ -92,6 +93,11 @@ impl At {
         self.resolve(call, &path, last)
     }
 
+    pub(crate) fn is_link(self, call: &mut Call<'_>) -> Result<bool, Errno> {
+        let node = self.node(call)?;
+        Ok(Vfs::of(call).target(&node).is_some())
+    }
+
     /// The node, which must exist.
     pub(super) fn node(self, call: &mut Call<'_>) -> Result<Node, Errno> {
         let Some(path) = self.read(call)? else { return self.start(call) };
@@ -159,6 +165,9 @@ impl Vfs<'_> {
                 return Err(Errno::ENAMETOOLONG);
             }
             let node = self.child(&directory, name);
+            if let (None, Node::Proc(directory)) = (&node, &directory) {
+                missing::report(self.kernel, directory, name, names.clone());
+            }
             let follows = follows_last || names.peek().is_some();
             let target = node.as_ref().filter(|_| follows).and_then(|node| self.target(node));
             place = Place { directory, name: name.to_vec(), node, has_slash: false };
@@ -237,10 +246,13 @@ impl Vfs<'_> {
             },
             Node::Proc(path) => match self.proc_entry(path).ok_or(Errno::ENOENT)? {
                 Entry::File => S_IFREG | 0o444,
+                Entry::Setting => S_IFREG | 0o644,
+                Entry::Terminal(device) => device.mode(),
                 Entry::Directory(_) => S_IFDIR | 0o555,
                 Entry::Link(_) => S_IFLNK | 0o777,
             },
             Node::Unnamed(id) => match self.kernel.files[*id].object {
+                Object::Terminal(end) => end.device().mode(),
                 Object::Socket(_) => S_IFSOCK | 0o777,
                 Object::Pipe(_) | Object::Console(_) => S_IFIFO | 0o600,
                 Object::Node(_) | Object::Notifier(_) | Object::Signals(_) | Object::Inotify => {
@@ -273,7 +285,9 @@ impl Vfs<'_> {
     /// Checks a sum of [`READ`], [`WRITE`] and [`EXECUTE`]. The user owns all that can change.
     pub(super) fn check_access(&mut self, node: &Node, wanted: u32) -> Result<(), Errno> {
         let mode = self.mode(node)?;
-        if wanted & WRITE != 0 && matches!(mode & S_IFMT, S_IFREG | S_IFDIR | S_IFLNK) {
+        let is_stored = !matches!(node, Node::Proc(_));
+        if wanted & WRITE != 0 && is_stored && matches!(mode & S_IFMT, S_IFREG | S_IFDIR | S_IFLNK)
+        {
             self.changeable(node)?;
         }
         if mode >> 6 & wanted == wanted { Ok(()) } else { Err(Errno::EACCES) }
@@ -298,9 +312,14 @@ pub(super) fn path(kernel: &Kernel, node: &Node) -> Vec<u8> {
         Node::Unnamed(id) => match kernel.files[*id].object {
             Object::Socket(_) => format!("socket:[{}]", id.0).into(),
             Object::Pipe(_) | Object::Console(_) => format!("pipe:[{}]", id.0).into(),
-            Object::Node(_) | Object::Notifier(_) | Object::Signals(_) | Object::Inotify => {
-                format!("anon_inode:[{}]", id.0).into()
-            }
+            Object::Terminal(end) => end.device().path().into(),
+            Object::Notifier(Notifier::Epoll(_)) => "anon_inode:[eventpoll]".into(),
+            Object::Notifier(Notifier::Counter(_)) => "anon_inode:[eventfd]".into(),
+            Object::Notifier(Notifier::Timer(_)) => "anon_inode:[timerfd]".into(),
+            Object::Notifier(Notifier::Process(_)) => "anon_inode:[pidfd]".into(),
+            Object::Signals(_) => "anon_inode:[signalfd]".into(),
+            Object::Inotify => "anon_inode:inotify".into(),
+            Object::Node(ref handle) => path(kernel, &handle.node),
         },
     }
 }

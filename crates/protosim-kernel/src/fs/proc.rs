@@ -1,16 +1,26 @@
-//! `/proc` and `/sys`, as far as common runtimes and servers read them.
+//! Generated files: `/dev/pts`, and `/proc` and `/sys` as far as common programs read them.
+
+pub(super) mod missing;
+mod task;
 
 use std::fmt::Write as _;
 
-use super::Vfs;
 use super::path::Target;
+use super::{Node, Vfs};
 use crate::clock::{MILLISECOND, SECOND};
+use crate::descriptors::Object;
 use crate::kernel::Kernel;
-use crate::process::{self, PROC_FILES, Pid};
+use crate::net::procfs as net;
+use crate::process::procfs;
+use crate::process::system::{RELEASE, VERSION};
+use crate::terminal;
 
 #[derive(Debug)]
 pub(super) enum Entry {
     File,
+    /// A file that programs can write.
+    Setting,
+    Terminal(terminal::Device),
     Directory(Vec<String>),
     Link(Target),
 }
@@ -29,26 +39,51 @@ type Generator = fn(&Kernel) -> String;
 const FILES: &[(&str, Generator)] = &[
     ("/proc/cpuinfo", cpuinfo),
     ("/proc/filesystems", |_| "nodev\tsysfs\nnodev\ttmpfs\nnodev\tproc\n\text4\n".into()),
-    ("/proc/loadavg", |_| "0.00 0.00 0.00 1/1 1\n".into()),
+    ("/proc/cmdline", |_| "root=/dev/sda1\n".into()),
+    ("/proc/loadavg", |kernel| {
+        let ([running, total, _], pids) = (procfs::census(kernel), procfs::pids(kernel));
+        format!("0.00 0.00 0.00 {running}/{total} {}\n", pids[pids.len() - 1])
+    }),
     ("/proc/meminfo", meminfo),
     ("/proc/mounts", |_| MOUNTS.into()),
+    ("/proc/net/if_inet6", |_| format!("{:032x} 01 80 10 80       lo\n", 1)),
+    ("/proc/net/route", net::routes),
+    ("/proc/net/tcp", |kernel| net::tcp(kernel, false)),
+    ("/proc/net/tcp6", |kernel| net::tcp(kernel, true)),
+    ("/proc/net/udp", |kernel| net::udp(kernel, false)),
+    ("/proc/net/udp6", |kernel| net::udp(kernel, true)),
     ("/proc/stat", stat),
     ("/proc/sys/fs/aio-max-nr", |_| format!("{}\n", crate::fs::aio::CAPACITY_MAX)),
     ("/proc/sys/fs/aio-nr", |kernel| format!("{}\n", kernel.fs.aio.capacity())),
+    ("/proc/swaps", |_| "Filename\t\t\t\tType\t\tSize\t\tUsed\t\tPriority\n".into()),
     ("/proc/sys/fs/file-max", |_| "1048576\n".into()),
     ("/proc/sys/fs/nr_open", |_| "1048576\n".into()),
     ("/proc/sys/kernel/hostname", |kernel| format!("{}\n", kernel.config.name)),
+    ("/proc/sys/kernel/cap_last_cap", |_| format!("{}\n", crate::abi::CAP_LAST_CAP)),
+    ("/proc/sys/kernel/core_pattern", |_| "core\n".into()),
+    ("/proc/sys/kernel/domainname", |_| "(none)\n".into()),
+    ("/proc/sys/kernel/ngroups_max", |_| format!("{}\n", crate::abi::NGROUPS_MAX)),
+    ("/proc/sys/kernel/osrelease", |_| format!("{RELEASE}\n")),
     ("/proc/sys/kernel/ostype", |_| "Linux\n".into()),
     ("/proc/sys/kernel/pid_max", |_| "4194304\n".into()),
     ("/proc/sys/kernel/random/boot_id", |kernel| {
         uuid(kernel.config.address.to_bits().into(), kernel.fs.disk.boots)
     }),
     ("/proc/sys/kernel/random/uuid", |kernel| uuid(kernel.seed.0, kernel.clocks.realtime)),
+    ("/proc/sys/kernel/randomize_va_space", |_| "0\n".into()),
+    ("/proc/sys/kernel/tainted", |_| "0\n".into()),
+    ("/proc/sys/kernel/threads-max", |_| format!("{}\n", crate::process::fork::THREADS_MAX)),
+    ("/proc/sys/kernel/version", |_| format!("{VERSION}\n")),
     ("/proc/sys/net/core/somaxconn", |_| "4096\n".into()),
     ("/proc/sys/net/ipv4/ip_local_port_range", |_| "32768\t60999\n".into()),
     ("/proc/sys/vm/max_map_count", |_| "1048576\n".into()),
     ("/proc/sys/vm/overcommit_memory", |_| "1\n".into()),
+    ("/proc/sys/vm/swappiness", |_| "60\n".into()),
+    ("/proc/tty/drivers", |_| "pty_slave /dev/pts 136 0-1048575 pty:slave\n".into()),
     ("/proc/uptime", uptime),
+    ("/proc/version", |_| format!("Linux version {RELEASE} {VERSION}\n")),
+    ("/sys/devices/system/clocksource/clocksource0/available_clocksource", |_| "tsc \n".into()),
+    ("/sys/devices/system/clocksource/clocksource0/current_clocksource", |_| "tsc\n".into()),
     ("/sys/devices/system/cpu/online", processors),
     ("/sys/devices/system/cpu/possible", processors),
     ("/sys/devices/system/cpu/present", processors),
@@ -83,7 +118,11 @@ fn stat(kernel: &Kernel) -> String {
         _ = writeln!(text, "cpu{index} 0 0 0 {idle} 0 0 0 0 0 0");
     }
     let boot = kernel.clocks.realtime.saturating_sub(kernel.now()) / SECOND;
-    text + &format!("intr 0\nctxt 0\nbtime {boot}\nprocesses 1\nprocs_running 1\nprocs_blocked 0\n")
+    let [running, _, created] = procfs::census(kernel);
+    text + &format!(
+        "intr 0\nctxt 0\nbtime {boot}\nprocesses {created}\nprocs_running {running}\n\
+         procs_blocked 0\nsoftirq 0 0 0 0 0 0 0 0 0 0 0\n"
+    )
 }
 
 fn uptime(kernel: &Kernel) -> String {
@@ -115,44 +154,18 @@ fn link(path: impl Into<Vec<u8>>) -> Entry {
 }
 
 impl Vfs<'_> {
-    /// Splits a path below `/proc/PID` or `/proc/PID/task/TID` into process, thread and the rest.
-    fn task<'p>(&self, path: &'p str) -> Option<(Pid, Pid, Vec<&'p str>)> {
-        let names: Vec<_> = path.strip_prefix("/proc/")?.split('/').collect();
-        let pid = names[0].parse().ok()?;
-        let tids = self.kernel.tasks.tids(pid);
-        match names[1..] {
-            ["task", tid, ..] => {
-                let tid = tid.parse().ok().filter(|tid| tids.contains(tid))?;
-                Some((pid, tid, names[3..].to_vec()))
-            }
-            _ => (!tids.is_empty()).then(|| (pid, pid, names[1..].to_vec())),
-        }
-    }
-
-    fn task_entry(&mut self, pid: Pid, names: &[&str]) -> Option<Entry> {
-        const OTHERS: [&str; 7] = ["cwd", "exe", "fd", "mountinfo", "mounts", "root", "task"];
-        let process = self.kernel.tasks.process(pid);
-        Some(match names {
-            [] => Entry::Directory(PROC_FILES.iter().chain(&OTHERS).map(|&it| it.into()).collect()),
-            ["cwd"] => link(process.directory.clone().path(self.kernel)),
-            ["exe"] => link(process.program.as_bytes()),
-            ["root"] => link("/"),
-            ["fd"] => Entry::Directory(numbers(process.descriptors.0.keys().copied())),
-            ["fd", number] => {
-                Entry::Link(Target::Open(process.descriptors.0.get(&number.parse().ok()?)?.file))
-            }
-            ["task"] => Entry::Directory(numbers(self.kernel.tasks.tids(pid))),
-            ["mounts" | "mountinfo"] => Entry::File,
-            [name] if PROC_FILES.contains(name) => Entry::File,
-            _ => return None,
-        })
-    }
-
     pub(super) fn proc_entry(&mut self, path: &str) -> Option<Entry> {
-        if let Some((pid, _, names)) = self.task(path) {
-            return self.task_entry(pid, &names);
+        if let Some(path) = self.task_path(path) {
+            return self.task_entry(&path);
+        }
+        let mut terminals = self.kernel.terminals.devices();
+        if let Some(name) = path.strip_prefix("/dev/pts/") {
+            return terminals.find(|device| device.name() == name).map(Entry::Terminal);
         }
         match (path, self.caller) {
+            ("/dev/pts", _) => {
+                return Some(Entry::Directory(terminals.map(terminal::Device::name).collect()));
+            }
             ("/proc/self", Some((pid, _))) => return Some(link(pid.to_string())),
             ("/proc/thread-self", Some((pid, tid))) => {
                 return Some(link(format!("{pid}/task/{tid}")));
@@ -163,10 +176,11 @@ impl Vfs<'_> {
         let below = FILES.iter().filter_map(|(file, _)| file.strip_prefix(path)?.strip_prefix('/'));
         let mut names: Vec<_> =
             below.filter_map(|it| it.split('/').next()).map(String::from).collect();
+        names.sort();
         names.dedup();
         if path == "/proc" {
             names.extend(["self".into(), "thread-self".into()]);
-            names.extend(numbers(self.kernel.tasks.pids()));
+            names.extend(numbers(procfs::pids(self.kernel)));
         } else if path == "/sys/devices/system/cpu" {
             names.extend((0..self.kernel.config.processors).map(|index| format!("cpu{index}")));
         }
@@ -176,14 +190,21 @@ impl Vfs<'_> {
         (is_processor || !names.is_empty()).then_some(Entry::Directory(names))
     }
 
-    pub(super) fn proc_text(&self, path: &str) -> Option<Vec<u8>> {
-        let Some((_, tid, names)) = self.task(path) else {
-            return FILES.iter().find(|file| file.0 == path).map(|file| file.1(self.kernel).into());
-        };
-        match *names.first()? {
-            "mounts" => Some(MOUNTS.into()),
-            "mountinfo" => Some(MOUNTINFO.into()),
-            name => process::proc_file(self.kernel, tid, name),
+    /// The device of a node in `/dev/pts`, or of an open terminal.
+    pub(super) fn terminal(&mut self, node: &Node) -> Option<terminal::Device> {
+        if let Node::Unnamed(id) = node
+            && let Object::Terminal(end) = self.kernel.files[*id].object
+        {
+            return Some(end.device());
+        }
+        let Node::Proc(path) = node else { return None };
+        if let Entry::Terminal(device) = self.proc_entry(path)? { Some(device) } else { None }
+    }
+
+    pub(super) fn proc_text(&mut self, path: &str) -> Option<Vec<u8>> {
+        match self.task_path(path) {
+            Some(path) => self.task_text(&path),
+            None => FILES.iter().find(|file| file.0 == path).map(|file| file.1(self.kernel).into()),
         }
     }
 }

@@ -55,6 +55,10 @@ impl Vfs<'_> {
             let times = Status { accessed, modified, changed, born, ..Status::default() };
             Status { device, number, mode, links: 1, owner, ..times }
         };
+        if let Some(device) = self.terminal(node) {
+            let (special, number) = (device.number(), device.number().into());
+            return Ok(Status { special, number, ..at(EPOCH, PROC, USER) });
+        }
         Ok(match node {
             Node::Own(ino) => self.own_status(*ino),
             Node::Host(path) => {
@@ -62,7 +66,7 @@ impl Vfs<'_> {
                 let blocks = size.div_ceil(PAGE) * 8;
                 Status { size, blocks, ..at(host::modified(self.platform, path), HOST, 0) }
             }
-            Node::Proc(_) => at(EPOCH, PROC, USER),
+            Node::Proc(path) => at(EPOCH, PROC, self.proc_owner(path)),
             Node::Unnamed(_) => at(EPOCH, UNNAMED, USER),
         })
     }
@@ -104,6 +108,7 @@ impl Vfs<'_> {
                     Device::Full => 0x107,
                     Device::Random => 0x108,
                     Device::Urandom => 0x109,
+                    Device::Tty => TTY_DEVICE,
                     Device::Assertions => 0xaf0,
                 };
                 Status { special, ..status }

@@ -38,6 +38,8 @@ pub(super) enum Device {
     Random,
     Urandom,
     Assertions,
+    /// The controlling terminal of the process that opens it.
+    Tty,
 }
 
 #[derive(Clone, Debug, Default)]

@@ -41,13 +41,17 @@ impl Call<'_> {
     /// Takes deliverable signals up to the first one that has a handler.
     pub(super) fn apply_default_actions(&mut self) -> SignalOutcome {
         loop {
+            let Some(info) = self.deliverable() else { return SignalOutcome::NoSignal };
             let tasks = &self.kernel.tasks;
-            let (thread, process) = (&tasks.threads[&self.tid], &tasks.processes[&self.pid]);
-            let Some(info) = signal::first_pending(thread, process, thread.mask.complement())
-            else {
-                return SignalOutcome::NoSignal;
-            };
-            let effect = process.effect(info.signal);
+            let process = &tasks.processes[&self.pid];
+            let mut effect = process.effect(info.signal);
+            // No shell would continue an orphaned group.
+            if effect == Effect::Stop
+                && info.signal != Signal::STOP
+                && tasks.is_orphaned(process.group)
+            {
+                effect = Effect::Ignore;
+            }
             if effect == Effect::Handle {
                 return SignalOutcome::Interrupted(process.action(info.signal));
             }
@@ -74,8 +78,8 @@ impl Call<'_> {
                     None => return true,
                 },
                 SignalOutcome::Interrupted(_) => {
-                    let deliverable = self.thread().mask.complement();
-                    let info = self.take_signal(deliverable).expect("a signal is pending");
+                    let info = self.deliverable().expect("a signal is pending");
+                    self.take_signal(SignalSet::of(info.signal));
                     if !self.enter_handler(info, [0; 2]) {
                         return false;
                     }
@@ -156,7 +160,9 @@ impl Call<'_> {
         thread.may_spin = false;
         thread.registers.enter_handler(action.handler, info.signal.0, frame);
         if action.flags & SA_RESETHAND != 0 {
-            self.process().actions.remove(&info.signal);
+            self.process()
+                .actions
+                .insert(info.signal, Action { handler: signal::SIG_DFL, ..action });
         }
         true
     }

@@ -6,7 +6,7 @@ use super::address_space::{Area, STACK_TOP};
 use super::elf::Elf;
 use super::limits::Limits;
 use super::signal::SIG_IGN;
-use super::{AddressSpace, INIT, Process, Thread, exit, memory, time};
+use super::{AddressSpace, INIT, Process, Settings, Signal, Thread, exit, memory, time};
 use crate::abi::*;
 use crate::call::{Attempt, Call, Outcome, Stop};
 use crate::config::Command;
@@ -55,10 +55,17 @@ pub(crate) fn execveat(
     path: u64,
     arguments: u64,
     environment: u64,
+    flags: u64,
 ) -> Outcome {
+    let at = fs::At::new(directory, path).with(flags);
     let mut path = call.read_path(path)?;
+    if flags & !(AT_EMPTY_PATH | AT_SYMLINK_NOFOLLOW) != 0 {
+        return Err(Errno::EINVAL.into());
+    }
+    if at.is_link(call)? {
+        return Err(Errno::ELOOP.into());
+    }
     if directory as i32 != AT_FDCWD && !path.starts_with(b"/") {
-        call.file_id(directory)?;
         let separator = if path.is_empty() { "" } else { "/" };
         path.splice(..0, format!("/dev/fd/{}{separator}", directory as i32).into_bytes());
     }
@@ -71,8 +78,11 @@ fn execute_with_lists(
     arguments: u64,
     environment: u64,
 ) -> Outcome {
-    let (arguments, environment) =
+    let (mut arguments, environment) =
         (read_strings(call, arguments)?, read_strings(call, environment)?);
+    if arguments.is_empty() {
+        arguments.push(Vec::new());
+    }
     execute(call, path, arguments, &environment)
 }
 
@@ -123,7 +133,9 @@ fn resolve(
 /// Gives the caller an empty address space, and drops all else that `execve` does not keep.
 fn reset_process(call: &mut Call<'_>, path: &[u8]) {
     let name = path.rsplit(|byte| *byte == b'/').next().unwrap_or_default();
-    let mut thread = Thread::new(call.pid, name[..name.len().min(15)].to_vec(), 0);
+    let mut thread = Thread::new(call.pid, Vec::new(), 0);
+    thread.rename(name);
+    thread.priority = call.thread().priority;
     (thread.mask, thread.pending) =
         (call.thread().mask, std::mem::take(&mut call.thread().pending));
     exit::forget_threads(call.kernel, call.platform, call.pid);
@@ -140,6 +152,8 @@ fn reset_process(call: &mut Call<'_>, path: &[u8]) {
     let process = call.process();
     let old = std::mem::replace(&mut process.space, space);
     process.vfork_parent = None;
+    (process.has_executed, process.exit_signal) = (true, Some(Signal::CHLD));
+    process.settings = process.settings.after_exec();
     process.actions.retain(|_, action| action.handler == SIG_IGN);
     process.timers.retain(|id, _| *id == time::ALARM);
     for (number, descriptor) in process.descriptors.0.clone() {
@@ -220,7 +234,10 @@ fn load(
 
     let Registers(registers) = &mut call.thread().registers;
     (registers[Registers::RIP], registers[Registers::RSP]) = (entry, pointer);
-    (call.process().command_line, call.process().environment) = (command_line, variables);
+    let boundary = next - variables.len() as u64;
+    call.process().arguments = boundary - command_line.len() as u64..boundary;
+    call.process().environment = boundary..next;
+    call.process().auxiliary = auxiliary.to_bytes();
 }
 
 /// Starts the first process of a job.
@@ -241,15 +258,19 @@ pub(crate) fn start(
         umask: 0o022,
         limits: Limits::default(),
         program: String::new(),
-        command_line: Vec::new(),
-        environment: Vec::new(),
+        arguments: 0..0,
+        environment: 0..0,
+        auxiliary: Vec::new(),
+        has_executed: false,
         space,
         parent: INIT,
         group: pid,
         session: pid,
         leads_job: false,
         vfork_parent: None,
-        death_signal: None,
+        exit_signal: Some(Signal::CHLD),
+        settings: Settings::default(),
+        children_time: 0,
         actions: BTreeMap::new(),
         pending: Vec::new(),
         signals: 0,

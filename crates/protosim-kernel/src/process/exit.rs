@@ -1,19 +1,20 @@
 //! The end of threads and processes, and waiting for it.
 
 use super::signal::{self, Info, SIG_IGN};
-use super::{INIT, Pid, Signal, Zombie, futex, memory};
+use super::{INIT, Pid, Process, Signal, Zombie, futex, groups, memory, pidfd};
 use crate::abi::*;
 use crate::call::{BLOCKED, Call, Outcome};
+use crate::clock::Nanos;
 use crate::event::{Event, Exit};
 use crate::kernel::Kernel;
 use crate::platform::Platform;
-use crate::{console, descriptors};
+use crate::{console, descriptors, terminal};
 
 /// The status of `wait` for a process that has continued.
 pub(super) const CONTINUED: u32 = 0xffff;
 
 impl Exit {
-    const fn status(self) -> u32 {
+    pub(super) const fn status(self) -> u32 {
         match self {
             Self::Code(code) => (code as u32) << 8,
             Self::Signal(signal) => signal.0 as u32,
@@ -65,6 +66,9 @@ pub(crate) fn end_process(kernel: &mut Kernel, platform: &mut dyn Platform, pid:
             futex::exit_robust_list(&mut Call::idle(kernel, platform, tid));
         }
     }
+    let name = kernel.tasks.threads[&kernel.tasks.tids(pid)[0]].name.clone();
+    let stopped_groups = kernel.tasks.stopped_groups();
+    terminal::end_session(kernel, pid);
     forget_threads(kernel, platform, pid);
     for number in kernel.tasks.process(pid).descriptors.0.clone().into_keys() {
         descriptors::close(kernel, platform, pid, number).ok();
@@ -76,23 +80,75 @@ pub(crate) fn end_process(kernel: &mut Kernel, platform: &mut dyn Platform, pid:
         console::flush(kernel, process.job);
         kernel.events.push(Event::Exited { job: process.job, exit });
     }
-    if let Some(parent) = kernel.tasks.processes.get(&process.parent) {
-        let action = parent.action(Signal::CHLD);
-        if action.handler != SIG_IGN && action.flags & SA_NOCLDWAIT == 0 {
-            let zombie = Zombie { parent: process.parent, group: process.group, exit };
-            kernel.tasks.zombies.insert(pid, zombie);
+    reparent_children(kernel, pid, process.parent);
+    report_end(kernel, pid, Zombie { process, name, exit });
+    for group in stopped_groups {
+        if kernel.tasks.is_orphaned(group) {
+            groups::signal_group(kernel, group, Signal::HUP);
+            groups::signal_group(kernel, group, Signal::CONT);
         }
-        signal::send(kernel, process.parent, None, Info::child(pid, exit.status()));
     }
-    kernel.tasks.zombies.retain(|_, zombie| zombie.parent != pid);
+}
+
+/// Signals the parent, and keeps the zombie if the parent may wait for it.
+fn report_end(kernel: &mut Kernel, pid: Pid, zombie: Zombie) {
+    let Process { parent, exit_signal, .. } = zombie.process;
+    let Some(action) = kernel.tasks.processes.get(&parent).map(|it| it.action(Signal::CHLD)) else {
+        return;
+    };
+    if let Some(signal) = exit_signal {
+        signal::send(
+            kernel,
+            parent,
+            None,
+            Info { signal, ..Info::child(pid, zombie.exit.status()) },
+        );
+    }
+    let is_ignored = action.handler == SIG_IGN || action.flags & SA_NOCLDWAIT != 0;
+    if !is_ignored || exit_signal != Some(Signal::CHLD) {
+        kernel.tasks.zombies.insert(pid, zombie);
+    }
+}
+
+/// Gives the children of a process to the nearest subreaper from `heir` upwards, or to process 1.
+fn reparent_children(kernel: &mut Kernel, pid: Pid, mut heir: Pid) {
+    while heir != INIT && !kernel.tasks.process(heir).settings.is_subreaper {
+        heir = kernel.tasks.process(heir).parent;
+    }
+    let zombies = kernel.tasks.zombies.extract_if(.., |_, zombie| zombie.process.parent == pid);
+    for (child, mut zombie) in Vec::from_iter(zombies) {
+        (zombie.process.parent, zombie.process.exit_signal) = (heir, Some(Signal::CHLD));
+        report_end(kernel, child, zombie);
+    }
     for child in kernel.tasks.pids() {
         let orphan = kernel.tasks.process(child);
         if orphan.parent == pid {
-            orphan.parent = INIT;
-            if let Some(signal) = orphan.death_signal {
+            (orphan.parent, orphan.exit_signal) = (heir, Some(Signal::CHLD));
+            if let Some(signal) = orphan.settings.death_signal {
                 signal::send(kernel, child, None, Info::user(signal, pid));
             }
         }
+    }
+}
+
+/// The flags that both `wait4` and `waitid` take.
+const WAIT_FLAGS: u64 = WNOHANG | WSTOPPED | WCONTINUED | __WALL | __WCLONE | __WNOTHREAD;
+
+/// A child that has changed its state.
+#[derive(Clone, Copy, Debug)]
+struct Change {
+    pid: Pid,
+    status: u32,
+    cpu_time: Nanos,
+}
+
+impl Change {
+    const fn of(pid: Pid, child: &Process, status: u32) -> Self {
+        Self { pid, status, cpu_time: child.cpu_time + child.children_time }
+    }
+
+    fn usage(self) -> Vec<u8> {
+        Rusage { user_time: Timeval::new(self.cpu_time), ..Rusage::ZERO }.to_bytes()
     }
 }
 
@@ -104,33 +160,36 @@ enum Children {
     Group(Pid),
 }
 
-/// The number and the status of a child that has changed its state. `None` if there is none and `WNOHANG` is set.
-fn wait(call: &mut Call<'_>, children: Children, flags: u64) -> Outcome<Option<(Pid, u32)>> {
-    let is_meant = |pid: Pid, parent: Pid, group: Pid| {
-        parent == call.pid
+/// Returns `None` if no child has changed its state, and `WNOHANG` is set.
+fn wait(call: &mut Call<'_>, children: Children, flags: u64) -> Outcome<Option<Change>> {
+    let is_meant = |pid: Pid, child: &Process| {
+        let is_clone = child.exit_signal != Some(Signal::CHLD);
+        child.parent == call.pid
+            && (flags & __WALL != 0 || is_clone == (flags & __WCLONE != 0))
             && match children {
                 Children::All => true,
                 Children::Process(wanted) => pid == wanted,
-                Children::Group(wanted) => group == wanted,
+                Children::Group(wanted) => child.group == wanted,
             }
     };
     let tasks = &mut call.kernel.tasks;
-    let mut zombies = tasks.zombies.iter().filter(|(pid, z)| is_meant(**pid, z.parent, z.group));
-    let zombie = zombies.next().map(|(pid, zombie)| (*pid, zombie.exit.status()));
-    if let Some((pid, _)) = zombie.filter(|_| flags & WEXITED != 0) {
-        tasks.zombies.retain(|other, _| *other != pid || flags & WNOWAIT != 0);
-        return Ok(zombie);
+    let zombie = tasks.zombies.iter().find(|(pid, zombie)| is_meant(**pid, &zombie.process));
+    if let Some((pid, zombie)) = zombie.filter(|_| flags & WEXITED != 0) {
+        let change = Change::of(*pid, &zombie.process, zombie.exit.status());
+        if flags & WNOWAIT == 0 {
+            tasks.zombies.remove(&change.pid);
+            tasks.process(call.pid).children_time += change.cpu_time;
+        }
+        return Ok(Some(change));
     }
     let mut has_children = false;
-    for (pid, child) in
-        tasks.processes.iter_mut().filter(|(pid, p)| is_meant(**pid, p.parent, p.group))
-    {
+    for (pid, child) in tasks.processes.iter_mut().filter(|(pid, child)| is_meant(**pid, child)) {
         has_children = true;
         let is_wanted =
             |status: &u32| flags & if *status == CONTINUED { WCONTINUED } else { WSTOPPED } != 0;
         if let Some(status) = child.unreported_status.filter(is_wanted) {
             child.unreported_status.take_if(|_| flags & WNOWAIT == 0);
-            return Ok(Some((*pid, status)));
+            return Ok(Some(Change::of(*pid, child, status)));
         }
     }
     match (has_children, flags & WNOHANG) {
@@ -142,38 +201,46 @@ fn wait(call: &mut Call<'_>, children: Children, flags: u64) -> Outcome<Option<(
 
 pub(crate) fn wait4(call: &mut Call<'_>, pid: i32, status: u64, flags: u64, usage: u64) -> Outcome {
     let children = match pid {
+        _ if flags & !WAIT_FLAGS != 0 => return Err(Errno::EINVAL.into()),
+        i32::MIN => return Err(Errno::ESRCH.into()),
         -1 => Children::All,
         0 => Children::Group(call.process().group),
         ..-1 => Children::Group(pid.unsigned_abs()),
         1.. => Children::Process(pid as Pid),
     };
-    let Some((pid, found)) =
-        wait(call, children, flags & (WNOHANG | WSTOPPED | WCONTINUED) | WEXITED)?
-    else {
-        return Ok(0);
-    };
-    call.write_optional(status, &found.to_le_bytes())?;
-    call.write_optional(usage, &[0; Rusage::SIZE])?;
-    Ok(pid.into())
+    let Some(change) = wait(call, children, flags | WEXITED)? else { return Ok(0) };
+    call.write_optional(status, &change.status.to_bytes())?;
+    call.write_optional(usage, &change.usage())?;
+    Ok(change.pid.into())
 }
 
 pub(crate) fn waitid(
     call: &mut Call<'_>,
-    which: (u32, Pid),
+    which: (u32, i32),
     info: u64,
     flags: u64,
     usage: u64,
 ) -> Outcome {
     let children = match which {
         _ if flags & (WEXITED | WSTOPPED | WCONTINUED) == 0 => return Err(Errno::EINVAL.into()),
+        _ if flags & !(WAIT_FLAGS | WEXITED | WNOWAIT) != 0 => return Err(Errno::EINVAL.into()),
         (P_ALL, _) => Children::All,
-        (P_PID, pid) => Children::Process(pid),
+        (P_PID, pid @ 1..) => Children::Process(pid as Pid),
         (P_PGID, 0) => Children::Group(call.process().group),
-        (P_PGID, group) => Children::Group(group),
+        (P_PGID, group @ 1..) => Children::Group(group as Pid),
+        (P_PIDFD, fd @ 0..) => Children::Process(pidfd::target(call, fd as u64)?),
         _ => return Err(Errno::EINVAL.into()),
     };
-    let found = wait(call, children, flags)?.map(|(pid, status)| Info::child(pid, status).encode());
-    call.write_optional(info, &found.unwrap_or_else(|| vec![0; SigInfo::SIZE]))?;
-    call.write_optional(usage, &[0; Rusage::SIZE])?;
+    match wait(call, children, flags) {
+        Err(BLOCKED) if which.0 == P_PIDFD && call.file(which.1 as u64)?.is_nonblocking() => {
+            return Err(Errno::EAGAIN.into());
+        }
+        Err(stop) => return Err(stop),
+        Ok(None) => call.write_optional(info, &[0; SigInfo::SIZE])?,
+        Ok(Some(change)) => {
+            call.write_optional(info, &Info::child(change.pid, change.status).encode())?;
+            call.write_optional(usage, &change.usage())?;
+        }
+    }
     Ok(0)
 }

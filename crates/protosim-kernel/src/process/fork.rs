@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Pid, Process, Thread};
+use super::{Pid, Process, Signal, Thread, pidfd};
 use crate::abi::*;
 use crate::call::{Call, OnSignal, Outcome, Stop};
 use crate::platform::{Registers, VECTOR_AREAS};
@@ -14,13 +14,14 @@ const FOR_ALL: u64 = CLONE_SYSVSEM
     | CLONE_CHILD_CLEARTID
     | CLONE_DETACHED
     | CLONE_CHILD_SETTID;
-const FOR_PROCESSES: u64 = CLONE_VM | CLONE_VFORK | CLONE_CLEAR_SIGHAND;
+const FOR_PROCESSES: u64 =
+    CLONE_VM | CLONE_VFORK | CLONE_CLEAR_SIGHAND | CLONE_PIDFD | CLONE_PARENT;
 
 /// The most threads and processes of a machine. They bound what a run can take from the host.
-const THREADS_MAX: usize = 4096;
+pub(crate) const THREADS_MAX: usize = 4096;
 const PROCESSES_MAX: usize = 512;
 
-/// The arguments of `clone`. The signal for the parent is always `SIGCHLD`.
+/// The arguments of `clone`. The lowest byte of the flags is the signal for the parent.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Request {
     pub(crate) flags: u64,
@@ -28,30 +29,42 @@ pub(crate) struct Request {
     pub(crate) parent_tid: u64,
     pub(crate) child_tid: u64,
     pub(crate) tls: u64,
+    pub(crate) pidfd: u64,
 }
 
 pub(crate) fn fork(call: &mut Call<'_>) -> Outcome {
-    create(call, Request::default())
+    create(call, Request { flags: SIGCHLD.into(), ..Request::default() })
 }
 
 pub(crate) fn vfork(call: &mut Call<'_>) -> Outcome {
-    create(call, Request { flags: CLONE_VM | CLONE_VFORK, ..Request::default() })
+    create(
+        call,
+        Request { flags: CLONE_VM | CLONE_VFORK | u64::from(SIGCHLD), ..Request::default() },
+    )
 }
 
 pub(crate) fn clone(call: &mut Call<'_>, request: Request) -> Outcome {
-    create(call, Request { flags: request.flags & 0xffff_ff00, ..request })
+    create(call, Request { flags: (request.flags as u32).into(), ..request })
 }
 
 pub(crate) fn clone3(call: &mut Call<'_>, address: u64, size: u64) -> Outcome {
     if size < CloneArgs::SIZE as u64 {
         return Err(Errno::EINVAL.into());
     }
-    let CloneArgs { flags, child_tid, parent_tid, stack, stack_size, tls, .. } =
-        call.read_struct(address)?;
-    create(
-        call,
-        Request { flags, stack: stack.wrapping_add(stack_size), parent_tid, child_tid, tls },
-    )
+    if size > PAGE {
+        return Err(Errno::E2BIG.into());
+    }
+    let bytes = call.read(address, size as usize)?;
+    let CloneArgs { flags, pidfd, child_tid, parent_tid, exit_signal, stack, stack_size, tls } =
+        CloneArgs::from_bytes(&bytes);
+    if bytes.iter().skip(CLONE_ARGS_SIZE_VER2 as usize).any(|byte| *byte != 0) {
+        return Err(Errno::E2BIG.into());
+    }
+    if flags & CSIGNAL != 0 || exit_signal > _NSIG.into() || (stack == 0) != (stack_size == 0) {
+        return Err(Errno::EINVAL.into());
+    }
+    let (flags, stack) = (flags | exit_signal, stack.wrapping_add(stack_size));
+    create(call, Request { flags, stack, parent_tid, child_tid, tls, pidfd })
 }
 
 fn create(call: &mut Call<'_>, request: Request) -> Outcome {
@@ -66,10 +79,14 @@ fn create(call: &mut Call<'_>, request: Request) -> Outcome {
 }
 
 fn create_once(call: &mut Call<'_>, request: Request) -> Outcome<Pid> {
-    let flags = request.flags;
+    let flags = request.flags & !CSIGNAL;
     let is_thread = flags & !FOR_ALL == THREAD;
     if !is_thread && flags & !FOR_ALL & !FOR_PROCESSES != 0 {
         return Err(call.unsupported(format_args!("with the flags {flags:#x}"), Errno::EINVAL));
+    }
+    if flags & CLONE_PIDFD != 0 {
+        let descriptor = call.free_descriptor(0)?;
+        call.write(request.pidfd, &descriptor.to_bytes())?;
     }
     let tasks = &mut call.kernel.tasks;
     if tasks.threads.len() >= THREADS_MAX || !is_thread && tasks.processes.len() >= PROCESSES_MAX {
@@ -82,6 +99,7 @@ fn create_once(call: &mut Call<'_>, request: Request) -> Outcome<Pid> {
     call.activate_vectors();
     call.platform.save_vectors(call.space, call.vector_address(child.vector_area));
     (child.registers, child.mask) = (call.thread().registers, call.thread().mask);
+    child.priority = call.thread().priority;
     child.registers.0[Registers::RAX] = 0;
     if request.stack != 0 {
         child.registers.0[Registers::RSP] = request.stack;
@@ -94,9 +112,12 @@ fn create_once(call: &mut Call<'_>, request: Request) -> Outcome<Pid> {
     }
     if !is_thread {
         child.alternate_stack = call.thread().alternate_stack;
-        copy_process(call, pid, flags);
+        copy_process(call, pid, request.flags);
     }
     call.kernel.tasks.threads.insert(tid, child);
+    if flags & CLONE_PIDFD != 0 {
+        pidfd::open(call, pid, 0)?;
+    }
     if flags & CLONE_PARENT_SETTID != 0 {
         call.write(request.parent_tid, &tid.to_le_bytes()).ok();
     }
@@ -110,10 +131,13 @@ fn create_once(call: &mut Call<'_>, request: Request) -> Outcome<Pid> {
 
 fn copy_process(call: &mut Call<'_>, pid: Pid, flags: u64) {
     let mut child = Process {
-        parent: call.pid,
+        parent: if flags & CLONE_PARENT == 0 { call.pid } else { call.process().parent },
         leads_job: false,
         vfork_parent: (flags & CLONE_VFORK != 0).then_some(call.tid),
-        death_signal: None,
+        has_executed: false,
+        exit_signal: Signal::new(flags & CSIGNAL),
+        settings: call.process().settings.for_child(),
+        children_time: 0,
         pending: Vec::new(),
         unreported_status: None,
         timers: BTreeMap::new(),

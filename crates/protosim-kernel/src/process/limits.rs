@@ -8,7 +8,7 @@ pub(super) const UNLIMITED: u64 = u64::MAX;
 
 const STACK: usize = 3;
 const CORE: usize = 4;
-pub(super) const NOFILE: usize = 7;
+const NOFILE: usize = 7;
 
 /// The soft and the hard limit of each resource.
 #[derive(Clone, Debug)]
@@ -21,6 +21,9 @@ impl Default for Limits {
         let mut limits = [[UNLIMITED; 2]; 16];
         limits[STACK][0] = 8 << 20;
         limits[CORE][0] = 0;
+        limits[RLIMIT_SIGPENDING as usize] = [4096; 2];
+        limits[RLIMIT_NICE as usize] = [0; 2];
+        limits[RLIMIT_RTPRIO as usize] = [0; 2];
         limits[NOFILE] = [1024, 65_536];
         Self(limits)
     }
@@ -34,6 +37,10 @@ impl Limits {
     /// The size of the first thread's stack. It has room for the largest arguments.
     pub(super) fn stack(&self) -> u64 {
         self.0[STACK][0].clamp(8 << 20, 1 << 30).next_multiple_of(PAGE)
+    }
+
+    pub(super) const fn pending_signals(&self) -> usize {
+        self.0[RLIMIT_SIGPENDING as usize][0] as usize
     }
 }
 

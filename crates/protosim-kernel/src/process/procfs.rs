@@ -1,86 +1,196 @@
-//! The files in `/proc` that describe a process.
+//! The files in `/proc` that describe processes.
 
-use std::fmt::Write as _;
+mod memory;
+mod status;
 
-use super::address_space::STACK_TOP;
-use super::limits::{NOFILE, UNLIMITED};
-use super::time::CLOCK_TICK;
-use super::{AddressSpace, Pid};
+use std::ops::{Range, RangeInclusive};
+
+use super::limits::{Limits, UNLIMITED};
+use super::{AddressSpace, INIT, Pid, Process, State, Thread};
 use crate::abi::*;
-use crate::fs;
+use crate::call::OnSignal;
 use crate::kernel::Kernel;
+use crate::platform::Platform;
 
-/// The names of the regular files in `/proc/PID` and `/proc/PID/task/TID`.
-pub(crate) const PROC_FILES: &[&str] =
-    &["cmdline", "comm", "environ", "limits", "maps", "stat", "statm", "status"];
+type Generator = fn(&Task<'_>, &mut dyn Platform) -> Vec<u8>;
 
-/// The resident memory of every process, in bytes. The real one would depend on the host.
-const RESIDENT: u64 = 16 << 20;
+/// The regular files in `/proc/PID` and `/proc/PID/task/TID`.
+const FILES: &[(&str, Generator)] = &[
+    ("auxv", |task, _| task.field(|process| process.auxiliary.clone())),
+    ("children", |task, _| task.children().into()),
+    ("cmdline", |task, platform| task.command_line(platform)),
+    ("comm", |task, _| [task.name(), b"\n"].concat()),
+    ("environ", |task, platform| task.read(platform, task.field(|it| it.environment.clone()))),
+    ("limits", |task, _| limits(&task.field(|process| process.limits.clone())).into()),
+    ("maps", |task, _| memory::maps(task).into()),
+    ("oom_score", |_, _| "0\n".into()),
+    ("oom_score_adj", |task, _| format!("{}\n", task.field(|it| it.settings).oom_score_adj).into()),
+    ("smaps", |task, _| memory::smaps(task).into()),
+    ("smaps_rollup", |task, _| memory::rollup(task).into()),
+    ("stat", |task, _| status::stat(task).into()),
+    ("statm", |task, _| memory::statm(task).into()),
+    ("status", |task, _| status::status(task).into()),
+    ("wchan", |_, _| "0".into()),
+];
 
-/// The contents of one of [`PROC_FILES`] for a thread.
-pub(crate) fn proc_file(kernel: &Kernel, tid: Pid, name: &str) -> Option<Vec<u8>> {
-    let thread = kernel.tasks.threads.get(&tid)?;
-    let process = &kernel.tasks.processes[&thread.pid];
-    let space = &kernel.tasks.spaces[&process.space];
-    let size: u64 = space.areas().map(|area| area.range.end - area.range.start).sum();
-    let (comm, threads) =
-        (String::from_utf8_lossy(&thread.name), kernel.tasks.tids(thread.pid).len());
-    let (pid, parent, group, session) =
-        (thread.pid, process.parent, process.group, process.session);
-    let text = match name {
-        "cmdline" => return Some(process.command_line.clone()),
-        "environ" => return Some(process.environment.clone()),
-        "comm" => format!("{comm}\n"),
-        "maps" => maps(kernel, space),
-        "limits" => {
-            let show = |limit| {
-                if limit == UNLIMITED { "unlimited".to_owned() } else { format!("{limit}") }
-            };
-            let [soft, hard] = process.limits.0[NOFILE].map(show);
-            let row = |[name, soft, hard, unit]: [&str; 4]| {
-                format!("{name:26}{soft:21}{hard:21}{unit:10}\n")
-            };
-            row(["Limit", "Soft Limit", "Hard Limit", "Units"])
-                + &row(["Max open files", &soft, &hard, "files"])
-        }
-        "stat" => format!(
-            "{tid} ({comm}) R {parent} {group} {session} 0 -1 0 0 0 0 0 {} 0 0 0 20 0 \
-             {threads} 0 {} {size} {} {UNLIMITED} 0 0 {}{}\n",
-            process.cpu_time / CLOCK_TICK,
-            process.started / CLOCK_TICK,
-            RESIDENT / PAGE,
-            STACK_TOP - PAGE,
-            " 0".repeat(24),
-        ),
-        "statm" => format!("{} {} 0 0 0 0 0\n", size / PAGE, RESIDENT / PAGE),
-        "status" => format!(
-            "Name:\t{comm}\nState:\tR (running)\nTgid:\t{pid}\nPid:\t{tid}\nPPid:\t{parent}\n\
-             TracerPid:\t0\nUid:{ids}\nGid:{ids}\nVmSize:\t{} kB\nVmHWM:\t{resident} kB\n\
-             VmRSS:\t{resident} kB\nThreads:\t{threads}\n",
-            size >> 10,
-            ids = format!("\t{USER}").repeat(4),
-            resident = RESIDENT >> 10,
-        ),
-        _ => return None,
-    };
-    Some(text.into_bytes())
+/// The files that [`write()`] accepts.
+pub(crate) const WRITABLE: [&str; 2] = ["comm", "oom_score_adj"];
+
+/// Only root can make a process less likely to be killed for its memory.
+const OOM_SCORE_ADJ: RangeInclusive<i16> = 0..=1000;
+
+/// The names and the units of the resource limits, in their order.
+const LIMITS: [(&str, &str); RLIM_NLIMITS as usize] = [
+    ("cpu time", "seconds"),
+    ("file size", "bytes"),
+    ("data size", "bytes"),
+    ("stack size", "bytes"),
+    ("core file size", "bytes"),
+    ("resident set", "bytes"),
+    ("processes", "processes"),
+    ("open files", "files"),
+    ("locked memory", "bytes"),
+    ("address space", "bytes"),
+    ("file locks", "locks"),
+    ("pending signals", "signals"),
+    ("msgqueue size", "bytes"),
+    ("nice priority", ""),
+    ("realtime priority", ""),
+    ("realtime timeout", "us"),
+];
+
+/// A process, a thread, a zombie, or process 1.
+#[derive(Debug)]
+struct Task<'a> {
+    kernel: &'a Kernel,
+    id: Pid,
+    pid: Pid,
+    /// Whether times are those of one thread, as they are below `/proc/PID/task`.
+    is_thread: bool,
+    /// Process 1 has none.
+    process: Option<&'a Process>,
+    /// A zombie has none either.
+    thread: Option<&'a Thread>,
 }
 
-fn maps(kernel: &Kernel, space: &AddressSpace) -> String {
-    let mut text = String::new();
-    for area in space.areas() {
-        let allowed = |(letter, bit)| if area.protection & bit == 0 { '-' } else { letter };
-        let rights: String = [('r', 1), ('w', 2), ('x', 4)].map(allowed).iter().collect();
-        let sharing = if area.is_shared { 's' } else { 'p' };
-        let (path, offset) = match area.file {
-            Some((file, offset)) => (fs::path_of(kernel, file), offset),
-            None if area.range.end == STACK_TOP => ("[stack]".to_owned(), 0),
-            None if area.range.contains(&space.heap.start) => ("[heap]".to_owned(), 0),
-            None => (String::new(), 0),
-        };
-        let (start, end, inode) = (area.range.start, area.range.end, u8::from(area.file.is_some()));
-        writeln!(text, "{start:08x}-{end:08x} {rights}{sharing} {offset:08x} 00:00 {inode} {path}")
-            .ok();
+impl Task<'_> {
+    fn field<T: Default>(&self, get: impl FnOnce(&Process) -> T) -> T {
+        self.process.map(get).unwrap_or_default()
     }
-    text
+
+    fn space(&self) -> Option<&AddressSpace> {
+        self.thread.and(self.process).map(|process| &self.kernel.tasks.spaces[&process.space])
+    }
+
+    fn name(&self) -> &[u8] {
+        let tasks = &self.kernel.tasks;
+        let thread = self.thread.or_else(|| tasks.threads.values().find(|it| it.pid == self.pid));
+        let zombie = tasks.zombies.get(&self.id).map(|zombie| &zombie.name);
+        thread.map(|thread| &thread.name).or(zombie).map_or(b"init", |name| name)
+    }
+
+    /// The letter and the word for its state.
+    fn state(&self) -> (char, &'static str) {
+        match self.thread.map(|thread| &thread.state) {
+            None if self.id != INIT => ('Z', "zombie"),
+            _ if self.field(|process| process.is_stopped) => ('T', "stopped"),
+            Some(State::Running { .. } | State::Entering { .. }) => ('R', "running"),
+            Some(State::Blocked(call)) if call.on_signal == OnSignal::Wait => ('D', "disk sleep"),
+            Some(State::Blocked(_)) | None => ('S', "sleeping"),
+        }
+    }
+
+    fn children(&self) -> String {
+        let children = self.kernel.tasks.unreaped().filter(|(_, child)| child.parent == self.id);
+        children.map(|(pid, _)| format!("{pid} ")).collect()
+    }
+
+    /// Its memory at these addresses, or nothing if it is not readable.
+    fn read(&self, platform: &mut dyn Platform, range: Range<u64>) -> Vec<u8> {
+        let size = range.end - range.start;
+        let is_readable = self.space().is_some_and(|it| it.check(range.start, size, false).is_ok());
+        let Some(process) = self.process.filter(|_| is_readable && size > 0) else {
+            return Vec::new();
+        };
+        let mut bytes = vec![0; size as usize];
+        platform.read(process.space, range.start, &mut bytes);
+        bytes
+    }
+
+    /// A program may overwrite its arguments with a title, which can reach into its environment.
+    fn command_line(&self, platform: &mut dyn Platform) -> Vec<u8> {
+        let Some(process) = self.process else { return b"init\0".to_vec() };
+        let arguments = self.read(platform, process.arguments.clone());
+        if arguments.ends_with(&[0]) {
+            return arguments;
+        }
+        let all = self.read(platform, process.arguments.start..process.environment.end);
+        all.split_inclusive(|byte| *byte == 0).next().unwrap_or_default().to_vec()
+    }
+}
+
+fn limits(limits: &Limits) -> String {
+    let row =
+        |[name, soft, hard, unit]: [&str; 4]| format!("{name:26}{soft:21}{hard:21}{unit:10}\n");
+    let show = |limit| if limit == UNLIMITED { "unlimited".to_owned() } else { format!("{limit}") };
+    let rows = LIMITS.iter().zip(limits.0).map(|((name, unit), [soft, hard])| {
+        row([&format!("Max {name}"), &show(soft), &show(hard), unit])
+    });
+    row(["Limit", "Soft Limit", "Hard Limit", "Units"]) + &rows.collect::<String>()
+}
+
+pub(crate) fn names() -> impl Iterator<Item = &'static str> {
+    FILES.iter().map(|(name, _)| *name)
+}
+
+/// The numbers that `/proc` lists.
+pub(crate) fn pids(kernel: &Kernel) -> Vec<Pid> {
+    let mut pids: Vec<_> = kernel.tasks.unreaped().map(|(pid, _)| pid).chain([INIT]).collect();
+    pids.sort_unstable();
+    pids
+}
+
+/// The numbers that `/proc/PID/task` lists. The first thread stays until its process is reaped.
+pub(crate) fn tids(kernel: &Kernel, pid: Pid) -> Vec<Pid> {
+    let others = kernel.tasks.tids(pid).into_iter().filter(|tid| *tid != pid);
+    std::iter::once(pid).chain(others).collect()
+}
+
+/// The numbers of threads that can run, that exist, and that have ever been created.
+pub(crate) fn census(kernel: &Kernel) -> [usize; 3] {
+    let tasks = &kernel.tasks;
+    let running = tasks.threads.values().filter(|it| !matches!(it.state, State::Blocked(_)));
+    [running.count(), tasks.threads.len() + tasks.zombies.len() + 1, tasks.created as usize + 1]
+}
+
+/// The contents of one of the [`names`], for a process or a thread that exists.
+pub(crate) fn read(
+    kernel: &Kernel,
+    platform: &mut dyn Platform,
+    (id, is_thread): (Pid, bool),
+    name: &str,
+) -> Option<Vec<u8>> {
+    let tasks = &kernel.tasks;
+    let (pid, process, thread) = (tasks.owner(id), tasks.find(id), tasks.threads.get(&id));
+    let (_, generate) = FILES.iter().find(|file| file.0 == name)?;
+    Some(generate(&Task { kernel, id, pid, is_thread, process, thread }, platform))
+}
+
+/// Writes to one of [`WRITABLE`].
+pub(crate) fn write(kernel: &mut Kernel, id: Pid, name: &str, bytes: &[u8]) -> Result<(), Errno> {
+    let thread = kernel.tasks.threads.get_mut(&id).ok_or(Errno::ESRCH)?;
+    if name == "comm" {
+        thread.rename(bytes);
+        return Ok(());
+    }
+    let pid = thread.pid;
+    kernel.tasks.process(pid).settings.oom_score_adj = match String::from_utf8_lossy(bytes)
+        .trim()
+        .parse::<i16>()
+    {
+        Ok(value) if OOM_SCORE_ADJ.contains(&value) => value,
+        Ok(value) if OOM_SCORE_ADJ.contains(&value.wrapping_neg()) => return Err(Errno::EACCES),
+        Ok(_) | Err(_) => return Err(Errno::EINVAL),
+    };
+    Ok(())
 }

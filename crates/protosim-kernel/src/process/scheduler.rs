@@ -7,7 +7,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::delivery::SignalOutcome;
 use super::holds::{self, Holds};
-use super::signal::{self, Info};
+use super::signal::Info;
 use super::{Blocked, Pid, Signal, State, Thread, time};
 use crate::abi::*;
 use crate::call::{Attempt, Call, OnSignal, Stop};
@@ -80,7 +80,7 @@ impl<'a> Call<'a> {
 /// From when on a thread may be able to take a step.
 fn ready_at(kernel: &Kernel, thread: &Thread) -> Option<Nanos> {
     let process = &kernel.tasks.processes[&thread.pid];
-    let has_signal = || signal::first_pending(thread, process, thread.mask.complement()).is_some();
+    let has_signal = || kernel.tasks.deliverable(thread).is_some();
     match &thread.state {
         _ if process.is_stopped => None,
         _ if process.pending.iter().any(|info| info.signal == Signal::KILL) => Some(0),

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::exit::CONTINUED;
-use super::{INIT, Pid, Process, Thread};
+use super::{INIT, Pid, Process, State, Tasks, Thread};
 use crate::abi::*;
 use crate::call::Call;
 use crate::kernel::Kernel;
@@ -23,11 +23,28 @@ impl Signal {
     pub const STOP: Self = Self(SIGSTOP as u8);
     pub(crate) const SEGV: Self = Self(SIGSEGV as u8);
     pub(crate) const PIPE: Self = Self(SIGPIPE as u8);
+    pub(crate) const HUP: Self = Self(SIGHUP as u8);
+    pub(crate) const INT: Self = Self(SIGINT as u8);
+    pub(crate) const QUIT: Self = Self(SIGQUIT as u8);
+    pub(crate) const TSTP: Self = Self(SIGTSTP as u8);
+    pub(crate) const TTIN: Self = Self(SIGTTIN as u8);
+    pub(crate) const TTOU: Self = Self(SIGTTOU as u8);
+    pub(crate) const WINCH: Self = Self(SIGWINCH as u8);
     pub(super) const ALRM: Self = Self(SIGALRM as u8);
     pub(super) const CHLD: Self = Self(SIGCHLD as u8);
 
     pub(super) fn new(number: u64) -> Option<Self> {
         (1..=64).contains(&(number as u32)).then_some(Self(number as u8))
+    }
+
+    /// Zero stands for no signal.
+    pub(super) fn optional(number: u64) -> Result<Option<Self>, Errno> {
+        if number as u32 == 0 { Ok(None) } else { Self::new(number).map(Some).ok_or(Errno::EINVAL) }
+    }
+
+    /// Only real-time signals are queued. Any other one is pending at most once.
+    pub(super) const fn is_real_time(self) -> bool {
+        self.0 as u32 >= SIGRTMIN
     }
 
     pub(super) const fn default_effect(self) -> Effect {
@@ -81,9 +98,11 @@ impl SignalSet {
     pub(super) const fn contains(self, signal: Signal) -> bool {
         self.0 & Self::of(signal).0 != 0
     }
+}
 
-    pub(super) const fn complement(self) -> Self {
-        Self(!self.0)
+impl FromIterator<Signal> for SignalSet {
+    fn from_iter<I: IntoIterator<Item = Signal>>(signals: I) -> Self {
+        Self(signals.into_iter().fold(0, |set, signal| set | Self::of(signal).0))
     }
 }
 
@@ -100,7 +119,7 @@ pub(super) struct Action {
 }
 
 /// A signal with its `siginfo_t`.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Info {
     pub(super) signal: Signal,
     pub(super) code: i32,
@@ -109,8 +128,9 @@ pub(super) struct Info {
 }
 
 impl Info {
-    pub(super) const SI_TKILL: i32 = -6;
-    pub(super) const SI_KERNEL: i32 = 0x80;
+    pub(super) const fn kernel(signal: Signal) -> Self {
+        Self { signal, code: SI_KERNEL as i32, fields: [0; 2] }
+    }
 
     pub(super) const fn user(signal: Signal, sender: Pid) -> Self {
         Self { signal, code: 0, fields: [sender as u64 | (USER as u64) << 32, 0] }
@@ -148,28 +168,61 @@ impl Process {
     }
 }
 
+fn lowest(pending: &[Info], is_wanted: impl Fn(Signal) -> bool) -> Option<Info> {
+    pending.iter().filter(|info| is_wanted(info.signal)).min_by_key(|info| info.signal).copied()
+}
+
 /// The first pending signal of a thread within `set`: its own come first, and then lower numbers.
 pub(super) fn first_pending(thread: &Thread, process: &Process, set: SignalSet) -> Option<Info> {
-    let first = |pending: &[Info]| {
-        pending
-            .iter()
-            .filter(|info| set.contains(info.signal))
-            .min_by_key(|info| info.signal)
-            .copied()
-    };
+    let first = |pending| lowest(pending, |signal| set.contains(signal));
     first(&thread.pending).or_else(|| first(&process.pending))
 }
 
+impl Thread {
+    /// Whether it waits for a signal in `sigtimedwait`, which notes its set as its progress.
+    fn awaits(&self, signal: Signal) -> bool {
+        matches!(&self.state, State::Blocked(call) if call.number == Sysno::rt_sigtimedwait
+            && SignalSet(call.attempt.progress).contains(signal))
+    }
+}
+
+impl Tasks {
+    /// The next signal that interrupts a thread. As on Linux, the main thread handles a signal for
+    /// the whole process, unless it blocks that signal.
+    pub(super) fn deliverable(&self, thread: &Thread) -> Option<Info> {
+        let process = &self.processes[&thread.pid];
+        let is_for_main = |signal| {
+            let main = self.threads.get(&thread.pid).filter(|main| !std::ptr::eq(*main, thread));
+            let is_handled = process.effect(signal) == Effect::Handle;
+            main.is_some_and(|main| {
+                is_handled && !main.mask.contains(signal) || main.awaits(signal)
+            })
+        };
+        let is_open = |signal| !thread.mask.contains(signal);
+        lowest(&thread.pending, is_open)
+            .or_else(|| lowest(&process.pending, |signal| is_open(signal) && !is_for_main(signal)))
+    }
+
+    /// Drops pending signals of a process and of all its threads.
+    pub(super) fn discard_signals(&mut self, pid: Pid, is_meant: impl Fn(Signal) -> bool) {
+        self.process(pid).pending.retain(|info| !is_meant(info.signal));
+        for tid in self.tids(pid) {
+            self.thread(tid).pending.retain(|info| !is_meant(info.signal));
+        }
+    }
+}
+
 /// Makes a signal pending for a process, or for one of its threads. It takes effect when the
-/// scheduler next looks at a thread that does not block it.
+/// scheduler next looks at a thread to which it is deliverable.
 pub(super) fn send(kernel: &mut Kernel, pid: Pid, tid: Option<Pid>, info: Info) {
-    const QUEUE_MAX: usize = 4096;
     let signal = info.signal;
+    let tid = tid.filter(|_| signal != Signal::KILL);
     kernel.changes += 1;
-    if signal == Signal::CONT {
-        let process = kernel.tasks.process(pid);
-        process.pending.retain(|info| info.signal.default_effect() != Effect::Stop);
-        if std::mem::take(&mut process.is_stopped) {
+    if signal.default_effect() == Effect::Stop {
+        kernel.tasks.discard_signals(pid, |other| other == Signal::CONT);
+    } else if signal == Signal::CONT {
+        kernel.tasks.discard_signals(pid, |other| other.default_effect() == Effect::Stop);
+        if std::mem::take(&mut kernel.tasks.process(pid).is_stopped) {
             notify_parent(kernel, pid, CONTINUED);
         }
     }
@@ -186,9 +239,8 @@ pub(super) fn send(kernel: &mut Kernel, pid: Pid, tid: Option<Pid>, info: Info) 
         Some(thread) => &mut thread.pending,
         None => &mut process.pending,
     };
-    // Only real-time signals are queued.
-    let is_new = signal.0 >= 32 || pending.iter().all(|other| other.signal != signal);
-    if is_new && pending.len() < QUEUE_MAX {
+    let may_queue = signal.is_real_time() && pending.len() < process.limits.pending_signals();
+    if may_queue || pending.iter().all(|other| other.signal != signal) {
         pending.push(info);
     }
 }
@@ -212,6 +264,14 @@ impl Call<'_> {
     /// Sends a signal to the calling thread, such as `SIGPIPE`.
     pub(crate) fn raise(&mut self, signal: Signal) {
         send(self.kernel, self.pid, Some(self.tid), Info::user(signal, self.pid));
+    }
+
+    pub(crate) fn blocks_or_ignores(&mut self, signal: Signal) -> bool {
+        self.thread().mask.contains(signal) || self.process().action(signal).handler == SIG_IGN
+    }
+
+    pub(super) fn deliverable(&self) -> Option<Info> {
+        self.kernel.tasks.deliverable(&self.kernel.tasks.threads[&self.tid])
     }
 
     /// Removes the first pending signal of the caller within `set`.

@@ -2,7 +2,7 @@
 
 use super::delivery::{self, AlternateStack};
 use super::signal::{self, Action, Effect, Info};
-use super::{INIT, Pid, Signal, SignalSet};
+use super::{INIT, Pid, Signal, SignalSet, Thread};
 use crate::abi::*;
 use crate::call::{BLOCKED, Call, OnSignal, Outcome, Stop};
 use crate::descriptors::{FileId, Object};
@@ -23,6 +23,11 @@ impl Call<'_> {
     }
 }
 
+/// Checks the argument with the size of a set of signals.
+pub(crate) const fn check_size(size: u64) -> Result<(), Errno> {
+    if size == u64::SIZE as u64 { Ok(()) } else { Err(Errno::EINVAL) }
+}
+
 pub(crate) fn sigreturn(call: &mut Call<'_>) -> Outcome {
     delivery::sigreturn(call)
 }
@@ -40,10 +45,7 @@ pub(crate) fn sigaction(call: &mut Call<'_>, number: u64, new: u64, old: u64) ->
             .actions
             .insert(signal, Action { handler, flags, restorer, mask: SignalSet::blocking(mask) });
         if process.effect(signal) == Effect::Ignore {
-            process.pending.retain(|info| info.signal != signal);
-            for tid in call.kernel.tasks.tids(call.pid) {
-                call.kernel.tasks.thread(tid).pending.retain(|info| info.signal != signal);
-            }
+            call.kernel.tasks.discard_signals(call.pid, |other| other == signal);
         }
     }
     let Action { handler, flags, restorer, mask } = before;
@@ -84,8 +86,7 @@ pub(crate) fn sigpending(call: &mut Call<'_>, result: u64) -> Outcome {
     let tasks = &call.kernel.tasks;
     let pending =
         tasks.threads[&call.tid].pending.iter().chain(&tasks.processes[&call.pid].pending);
-    let set =
-        pending.fold(0, |set, info| set | SignalSet::of(info.signal).0) & call.thread().mask.0;
+    let set = SignalSet::from_iter(pending.map(|info| info.signal)).0 & call.thread().mask.0;
     call.write(result, &set.to_le_bytes())?;
     Ok(0)
 }
@@ -106,19 +107,16 @@ pub(crate) fn sigtimedwait(call: &mut Call<'_>, set: u64, info: u64, timeout: u6
     if until.is_some_and(|until| until <= call.kernel.now()) {
         return Err(Errno::EAGAIN.into());
     }
+    call.attempt.progress = set.0;
     Err(Stop::Blocked { until, on_signal: OnSignal::Fail })
 }
 
 /// The signal 0 only tests whether its target exists.
-fn optional_signal(number: u64) -> Result<Option<Signal>, Errno> {
-    if number as u32 == 0 { Ok(None) } else { Signal::new(number).map(Some).ok_or(Errno::EINVAL) }
-}
-
 pub(crate) fn kill(call: &mut Call<'_>, target: i32, number: u64) -> Outcome {
-    let signal = optional_signal(number)?;
+    let signal = Signal::optional(number)?;
     let own_group = call.process().group;
     let tasks = &call.kernel.tasks;
-    let process = tasks.threads.get(&(target as Pid)).map_or(target as Pid, |thread| thread.pid);
+    let process = tasks.owner(target as Pid);
     let is_meant = |pid: Pid, group: Pid| match target {
         -1 => pid != call.pid,
         0 => group == own_group,
@@ -127,7 +125,7 @@ pub(crate) fn kill(call: &mut Call<'_>, target: i32, number: u64) -> Outcome {
     };
     let meant = tasks.processes.iter().filter(|(pid, process)| is_meant(**pid, process.group));
     let pids: Vec<Pid> = meant.map(|(pid, _)| *pid).collect();
-    if pids.is_empty() && !tasks.zombies.iter().any(|(pid, zombie)| is_meant(*pid, zombie.group)) {
+    if !tasks.unreaped().any(|(pid, process)| is_meant(pid, process.group)) {
         return Err(if target == INIT as i32 { Errno::EPERM } else { Errno::ESRCH }.into());
     }
     for (pid, signal) in pids.into_iter().filter_map(|pid| Some((pid, signal?))) {
@@ -136,16 +134,36 @@ pub(crate) fn kill(call: &mut Call<'_>, target: i32, number: u64) -> Outcome {
     Ok(0)
 }
 
+/// Sends a signal to one process, or to one of its threads.
+fn send_to(call: &mut Call<'_>, pid: Pid, tid: Option<Pid>, info: Option<Info>) -> Outcome {
+    let tasks = &call.kernel.tasks;
+    match tid {
+        Some(tid) if tid as i32 <= 0 || pid as i32 <= 0 => return Err(Errno::EINVAL.into()),
+        Some(tid) if tasks.owner(tid) != pid => return Err(Errno::ESRCH.into()),
+        _ if !tasks.exists(pid) => return Err(Errno::ESRCH.into()),
+        _ if pid == INIT => return Err(Errno::EPERM.into()),
+        _ => {}
+    }
+    // The number of a thread stands for its process, and that thread is the first choice.
+    let is_open =
+        |it: &Thread| it.pid != pid && info.is_some_and(|info| !it.mask.contains(info.signal));
+    let tid = tid.or_else(|| tasks.threads.get(&pid).is_some_and(is_open).then_some(pid));
+    let pid = tasks.owner(pid);
+    let (Some(info), Some(process)) = (info, tasks.processes.get(&pid)) else { return Ok(0) };
+    let thread = tid.and_then(|tid| tasks.threads.get(&tid));
+    let pending = thread.map_or(&process.pending, |thread| &thread.pending);
+    if info.signal.is_real_time() && pending.len() >= process.limits.pending_signals() {
+        return Err(Errno::EAGAIN.into());
+    }
+    signal::send(call.kernel, pid, tid, info);
+    Ok(0)
+}
+
 /// `tgkill`, and `tkill` without a process.
 pub(crate) fn kill_thread(call: &mut Call<'_>, pid: Option<Pid>, tid: Pid, number: u64) -> Outcome {
-    let signal = optional_signal(number)?;
-    let owner = call.kernel.tasks.threads.get(&tid).map(|thread| thread.pid);
-    let pid = owner.filter(|owner| pid.is_none_or(|pid| pid == *owner)).ok_or(Errno::ESRCH)?;
-    if let Some(signal) = signal {
-        let info = Info { code: Info::SI_TKILL, ..Info::user(signal, call.pid) };
-        signal::send(call.kernel, pid, Some(tid), info);
-    }
-    Ok(0)
+    let info =
+        Signal::optional(number)?.map(|it| Info { code: SI_TKILL, ..Info::user(it, call.pid) });
+    send_to(call, pid.unwrap_or_else(|| call.kernel.tasks.owner(tid)), Some(tid), info)
 }
 
 /// `rt_sigqueueinfo`, and `rt_tgsigqueueinfo` with a thread.
@@ -156,16 +174,12 @@ pub(crate) fn queue(
     number: u64,
     info: u64,
 ) -> Outcome {
-    let (signal, SigInfo { code, fields, .. }) =
-        (optional_signal(number)?, call.read_struct(info)?);
-    let threads = call.kernel.tasks.tids(pid);
-    if threads.is_empty() || tid.is_some_and(|tid| !threads.contains(&tid)) {
-        return Err(Errno::ESRCH.into());
+    let SigInfo { code, fields, .. } = call.read_struct(info)?;
+    // A program cannot pose as the kernel or as `kill`, except to itself.
+    if (code >= 0 || code == SI_TKILL) && tid.unwrap_or(pid) != call.tid {
+        return Err(Errno::EPERM.into());
     }
-    if let Some(signal) = signal {
-        signal::send(call.kernel, pid, tid, Info { signal, code, fields });
-    }
-    Ok(0)
+    send_to(call, pid, tid, Signal::optional(number)?.map(|signal| Info { signal, code, fields }))
 }
 
 pub(crate) fn signalfd(call: &mut Call<'_>, descriptor: u64, set: u64, flags: u32) -> Outcome {

@@ -9,7 +9,7 @@ use crate::kernel::Kernel;
 
 /// Linux wakes a sleeping thread up to this much later, so that it can serve several timers at
 /// once.
-const TIMER_SLACK: Nanos = 50 * MICROSECOND;
+pub(super) const TIMER_SLACK: Nanos = 50 * MICROSECOND;
 
 /// The key of the timer of `alarm` and `setitimer`. POSIX timers count from zero.
 pub(super) const ALARM: i32 = -1;
@@ -21,6 +21,8 @@ pub(super) struct Timer {
     interval: Nanos,
     info: Option<Info>,
     thread: Option<Pid>,
+    /// The expirations that the latest signal stands for, apart from the first one.
+    overruns: u64,
 }
 
 impl Timer {
@@ -46,9 +48,16 @@ pub(super) fn expire(kernel: &mut Kernel) {
     for (pid, process) in &mut kernel.tasks.processes {
         for timer in process.timers.values_mut() {
             if let Some(due) = timer.due.filter(|due| *due <= now) {
+                let thread = timer.thread.and_then(|tid| kernel.tasks.threads.get(&tid));
+                let pending = thread.map_or(&process.pending, |thread| &thread.pending);
+                let is_pending = timer.info.is_some_and(|info| pending.contains(&info));
+                timer.overruns = (now - due).checked_div(timer.interval).unwrap_or(0)
+                    + if is_pending { timer.overruns + 1 } else { 0 };
                 timer.due =
                     (now - due).checked_rem(timer.interval).map(|late| now - late + timer.interval);
-                fired.extend(timer.info.map(|info| (*pid, timer.thread, info)));
+                fired.extend(
+                    timer.info.filter(|_| !is_pending).map(|info| (*pid, timer.thread, info)),
+                );
             }
         }
     }
@@ -63,20 +72,33 @@ impl Call<'_> {
     }
 }
 
+/// Reads a clock of CPU time. Its number may contain that of a process or a thread.
+fn cpu_time(call: &Call<'_>, clock: u32) -> Option<Nanos> {
+    const PER_THREAD: u32 = 4;
+    const OWNER_SHIFT: u32 = 3;
+    let (owner, is_thread) = match clock {
+        CLOCK_PROCESS_CPUTIME_ID => (0, false),
+        CLOCK_THREAD_CPUTIME_ID => (0, true),
+        _ => (!clock >> OWNER_SHIFT, clock & PER_THREAD != 0),
+    };
+    let (tasks, owner) = (&call.kernel.tasks, if owner == 0 { call.tid } else { owner });
+    Some(if is_thread { tasks.threads.get(&owner)?.cpu_time } else { tasks.find(owner)?.cpu_time })
+}
+
 pub(crate) fn clock_gettime(call: &mut Call<'_>, clock: u64, result: u64) -> Outcome {
-    let is_thread = clock as i32 == 3 || (clock as i32) < 0 && clock & 4 != 0;
     let reading = match ClockId::new(clock)? {
         ClockId::Realtime => call.kernel.clocks.realtime,
         ClockId::Monotonic => call.kernel.now(),
-        ClockId::CpuTime if is_thread => call.thread().cpu_time,
-        ClockId::CpuTime => call.process().cpu_time,
+        ClockId::CpuTime => cpu_time(call, clock as u32).ok_or(Errno::EINVAL)?,
     };
     call.write(result, &Timespec::new(reading).to_bytes())?;
     Ok(0)
 }
 
 pub(crate) fn clock_getres(call: &mut Call<'_>, clock: u64, result: u64) -> Outcome {
-    ClockId::new(clock)?;
+    if ClockId::new(clock)? == ClockId::CpuTime {
+        cpu_time(call, clock as u32).ok_or(Errno::EINVAL)?;
+    }
     call.write_optional(result, &Timespec::new(1).to_bytes())?;
     Ok(0)
 }
@@ -97,14 +119,14 @@ pub(crate) fn time(call: &mut Call<'_>, result: u64) -> Outcome {
 pub(super) const CLOCK_TICK: Nanos = 10 * MILLISECOND;
 
 pub(crate) fn times(call: &mut Call<'_>, result: u64) -> Outcome {
-    let used = call.process().cpu_time / CLOCK_TICK;
-    call.write_optional(result, &[used, 0, 0, 0].to_bytes())?;
+    let used = [call.process().cpu_time, 0, call.process().children_time, 0];
+    call.write_optional(result, &used.map(|time| time / CLOCK_TICK).to_bytes())?;
     Ok(call.kernel.now() / CLOCK_TICK)
 }
 
 pub(crate) fn getrusage(call: &mut Call<'_>, who: i32, result: u64) -> Outcome {
     let used = match who {
-        -1 /* children */ => 0,
+        RUSAGE_CHILDREN => call.process().children_time,
         0 => call.process().cpu_time,
         1 => call.thread().cpu_time,
         _ => return Err(Errno::EINVAL.into()),
@@ -121,6 +143,9 @@ pub(crate) fn nanosleep(
     left: u64,
 ) -> Outcome {
     let (clock, time) = (ClockId::new(clock)?, call.read_timespec(time)?.ok_or(Errno::EFAULT)?);
+    if clock == ClockId::CpuTime {
+        return Err(call.unsupported("on CPU time", Errno::EOPNOTSUPP));
+    }
     let is_absolute = flags & TIMER_ABSTIME != 0;
     let until = if is_absolute {
         call.kernel.clocks.deadline(clock, time)
@@ -131,9 +156,7 @@ pub(crate) fn nanosleep(
     else {
         return Ok(0);
     };
-    let tasks = &call.kernel.tasks;
-    let (thread, process) = (&tasks.threads[&call.tid], &tasks.processes[&call.pid]);
-    if !is_absolute && signal::first_pending(thread, process, thread.mask.complement()).is_some() {
+    if !is_absolute && call.deliverable().is_some() {
         call.write_optional(left, &Timespec::new(remaining).to_bytes())?;
     }
     Err(call.sleep(Some(until), OnSignal::Fail))
@@ -145,10 +168,12 @@ fn swap_alarm(call: &mut Call<'_>, setting: Option<[Nanos; 2]>) -> [Nanos; 2] {
     let timers = &mut call.process().timers;
     let before = timers.get(&ALARM).map_or([0; 2], |timer| timer.setting(now));
     if let Some([interval, span]) = setting {
-        let info = Some(Info { signal: Signal::ALRM, code: Info::SI_KERNEL, fields: [0; 2] });
+        let info = Some(Info::kernel(Signal::ALRM));
         let due = (span > 0).then_some(now + span);
-        timers
-            .insert(ALARM, Timer { clock: ClockId::Monotonic, due, interval, info, thread: None });
+        timers.insert(
+            ALARM,
+            Timer { clock: ClockId::Monotonic, due, interval, info, thread: None, overruns: 0 },
+        );
     }
     before
 }
@@ -163,9 +188,12 @@ pub(crate) fn setitimer(call: &mut Call<'_>, which: u32, new: u64, old: u64) -> 
     let new: Option<Itimerval> = call.read_optional(new)?;
     let setting = new.map(|new| Ok::<_, Errno>([new.interval.get()?, new.value.get()?]));
     let [interval, left] = match (which, setting.transpose()?) {
-        (0, setting) => swap_alarm(call, setting),
-        (1 | 2, None | Some([_, 0])) => [0; 2],
-        _ => return Err(call.unsupported("on CPU time", Errno::EINVAL)),
+        (ITIMER_REAL, setting) => swap_alarm(call, setting),
+        (ITIMER_VIRTUAL | ITIMER_PROF, None | Some([_, 0])) => [0; 2],
+        (ITIMER_VIRTUAL | ITIMER_PROF, _) => {
+            return Err(call.unsupported("on CPU time", Errno::EINVAL));
+        }
+        _ => return Err(Errno::EINVAL.into()),
     };
     call.write_optional(old, &[interval, left].map(Timeval::new).to_bytes())?;
     Ok(0)
@@ -181,14 +209,20 @@ pub(crate) fn timer_create(call: &mut Call<'_>, clock: u64, event: u64, result: 
     let event = call.read_optional(event)?.unwrap_or(default);
     let (signal, thread) = match (event.notify, Signal::new(event.signal.into())) {
         (SIGEV_NONE, _) => (None, None),
-        (SIGEV_SIGNAL, signal @ Some(_)) => (signal, None),
-        (SIGEV_THREAD_ID, signal @ Some(_)) => (signal, Some(event.thread)),
+        (SIGEV_SIGNAL | SIGEV_THREAD, signal @ Some(_)) => (signal, None),
+        (SIGEV_THREAD_ID, signal @ Some(_))
+            if call.kernel.tasks.owner(event.thread) == call.pid =>
+        {
+            (signal, Some(event.thread))
+        }
         _ => return Err(Errno::EINVAL.into()),
     };
     let info =
         signal.map(|signal| Info { signal, code: SI_TIMER, fields: [id as u64, event.value] });
     call.write(result, &id.to_le_bytes())?;
-    call.process().timers.insert(id, Timer { clock, due: None, interval: 0, info, thread });
+    call.process()
+        .timers
+        .insert(id, Timer { clock, due: None, interval: 0, info, thread, overruns: 0 });
     Ok(0)
 }
 
@@ -214,6 +248,11 @@ pub(crate) fn timer_settime(
     }
     call.write_optional(old, &[interval, left].map(Timespec::new).to_bytes())?;
     Ok(0)
+}
+
+pub(crate) fn timer_getoverrun(call: &mut Call<'_>, id: i32) -> Outcome {
+    let timer = call.process().timers.get(&id).filter(|_| id != ALARM).ok_or(Errno::EINVAL)?;
+    Ok(timer.overruns.min(i32::MAX as u64))
 }
 
 pub(crate) fn timer_delete(call: &mut Call<'_>, id: i32) -> Outcome {

@@ -9,7 +9,7 @@ use crate::fs::{self, At, aio, inotify};
 use crate::net::{calls as net, options, pipe, transfer};
 use crate::poll::{epoll, eventfd, milliseconds, select, timerfd};
 use crate::process::{exec, exit, fork, futex, identity, limits, memory, segments};
-use crate::process::{signal_calls as signals, system, time};
+use crate::process::{groups, pidfd, prctl, priority, signal_calls as signals, system, time};
 use crate::{abi, descriptors, io};
 
 /// The type of an argument: what it is, and the integer that a handler gets.
@@ -87,6 +87,10 @@ macro_rules! syscalls {
             }
         }
     };
+}
+
+const fn non_null(address: u64, error: Errno) -> Result<u64, Errno> {
+    if address == 0 { Err(error) } else { Ok(address) }
 }
 
 syscalls! { |call|
@@ -298,54 +302,60 @@ syscalls! { |call|
     Full fork() => fork::fork(call);
     Full vfork() => fork::vfork(call);
     Partial clone(flags: Bits, stack: Ptr, parent_tid: Ptr, child_tid: Ptr, tls: Ptr)
-        => fork::clone(call, fork::Request { flags, stack, parent_tid, child_tid, tls });
+        => fork::clone(call, fork::Request { flags, stack, parent_tid, child_tid, tls,
+                                             pidfd: parent_tid });
     Partial clone3(args: Bytes, size: Long) => fork::clone3(call, args, size);
     Full execve(path: Path, argv: Ptr, envp: Ptr) => exec::execve(call, path, argv, envp);
-    Partial execveat(at: Fd, path: Path, argv: Ptr, envp: Ptr)
-        => exec::execveat(call, at, path, argv, envp);
+    Full execveat(at: Fd, path: Path, argv: Ptr, envp: Ptr, flags: Flags)
+        => exec::execveat(call, at, path, argv, envp, flags.into());
     Full exit(code: Int) => exit::exit_thread(call, code as u8);
     Full exit_group(code: Int) => exit::exit_process(call, code as u8);
-    Full wait4(pid: Int, status: Ptr, flags: Bits, usage: Ptr) [Polls]
-        => exit::wait4(call, pid, status, flags, usage);
-    Full waitid(kind: Uint, id: Uint, info: Ptr, flags: Bits, usage: Ptr)
-        => exit::waitid(call, (kind, id), info, flags, usage);
+    Full wait4(pid: Int, status: Ptr, flags: Flags, usage: Ptr) [Polls]
+        => exit::wait4(call, pid, status, flags.into(), usage);
+    Full waitid(kind: Uint, id: Int, info: Ptr, flags: Flags, usage: Ptr)
+        => exit::waitid(call, (kind, id), info, flags.into(), usage);
+    Full pidfd_open(pid: Uint, flags: Flags) => pidfd::open(call, pid, flags);
+    Full pidfd_getfd(fd: Fd, wanted: Fd, flags: Flags) => pidfd::getfd(call, fd, wanted, flags);
+    Full pidfd_send_signal(fd: Fd, signal: Long, info: Ptr, flags: Flags)
+        => pidfd::send_signal(call, fd, signal, info, flags);
     Full getpid() [Local] => Ok(call.pid.into());
     Full gettid() [Local] => Ok(call.tid.into());
     Full getppid() => identity::getppid(call);
-    Full getpgrp() => identity::getpgid(call, 0);
-    Full getpgid(pid: Uint) => identity::getpgid(call, pid);
-    Full setpgid(pid: Uint, group: Uint) => identity::setpgid(call, pid, group);
-    Full getsid(pid: Uint) => identity::getsid(call, pid);
-    Full setsid() => identity::setsid(call);
-    Full getuid | geteuid | getgid | getegid() => Ok(USER.into());
+    Full getpgrp() => groups::getpgid(call, 0);
+    Full getpgid(pid: Uint) => groups::getpgid(call, pid);
+    Full setpgid(pid: Uint, group: Uint) => groups::setpgid(call, pid, group);
+    Full getsid(pid: Uint) => groups::getsid(call, pid);
+    Full setsid() => groups::setsid(call);
+    Full getuid | geteuid | getgid | getegid | setfsuid | setfsgid() => Ok(USER.into());
     Full getresuid | getresgid(real: Ptr, effective: Ptr, saved: Ptr)
         => identity::get_ids(call, [real, effective, saved]);
     Full setuid | setgid(id: Long) => identity::set_ids(&[id]);
     Full setreuid | setregid(real: Long, effective: Long) => identity::set_ids(&[real, effective]);
     Full setresuid | setresgid(real: Long, effective: Long, saved: Long)
         => identity::set_ids(&[real, effective, saved]);
-    Full getgroups() => Ok(0);
+    Full getgroups(size: Int) => if size < 0 { Err(Errno::EINVAL.into()) } else { Ok(0) };
     Full capget(header: IntPtr, to: Ptr) => identity::capget(call, header, to);
-    Full capset(_header: Ptr, sets: Ptr) => identity::capset(call, sets);
+    Full capset(header: Ptr, sets: Ptr) => identity::capset(call, header, sets);
     Full set_tid_address(address: Ptr) => identity::set_tid_address(call, address);
     Partial arch_prctl(command: Flags, address: Ptr)
         => identity::arch_prctl(call, command, address);
-    Partial prctl(option: Uint, value: Bits) => identity::prctl(call, option, value);
+    Partial prctl(option: Uint, value: Bits) => prctl::prctl(call, option, value);
     Full getrlimit(resource: Uint, old: Ptr) => limits::prlimit(call, 0, resource, 0, old);
     Partial setrlimit(resource: Uint, new: Ptr) => limits::prlimit(call, 0, resource, new, 0);
     Partial prlimit64(pid: Uint, resource: Uint, new: Ptr, old: Ptr)
         => limits::prlimit(call, pid, resource, new, old);
     // Signals.
-    Full rt_sigaction(signal: Long, new: SigAction, old: Ptr) [Local]
-        => signals::sigaction(call, signal, new, old);
-    Full rt_sigprocmask(how: Uint, new: SigSet, old: Ptr) [Local]
-        => signals::sigprocmask(call, how, new, old);
+    Full rt_sigaction(signal: Long, new: SigAction, old: Ptr, size: Long) [Local]
+        => { signals::check_size(size)?; signals::sigaction(call, signal, new, old) };
+    Full rt_sigprocmask(how: Uint, new: SigSet, old: Ptr, size: Long) [Local]
+        => { signals::check_size(size)?; signals::sigprocmask(call, how, new, old) };
     Full rt_sigreturn(_frame: SigFrame) [Local] => signals::sigreturn(call);
     Full rt_sigpending(to: Ptr) => signals::sigpending(call, to);
-    Full rt_sigsuspend(mask: SigSet) => signals::suspend(call, mask);
+    Full rt_sigsuspend(mask: SigSet, size: Long)
+        => { signals::check_size(size)?; signals::suspend(call, mask) };
     Full pause() => signals::suspend(call, 0);
-    Full rt_sigtimedwait(set: SigSet, info: Ptr, timeout: Time)
-        => signals::sigtimedwait(call, set, info, timeout);
+    Full rt_sigtimedwait(set: SigSet, info: Ptr, timeout: Time, size: Long)
+        => { signals::check_size(size)?; signals::sigtimedwait(call, set, info, timeout) };
     Partial sigaltstack(new: SigStack, old: Ptr) [Local] => signals::sigaltstack(call, new, old);
     Full kill(pid: Int, signal: Long) => signals::kill(call, pid, signal);
     Full tkill(tid: Uint, signal: Long) => signals::kill_thread(call, None, tid, signal);
@@ -370,13 +380,16 @@ syscalls! { |call|
     Full clock_nanosleep(clock: Long, flags: Bits, span: Time, left: Ptr) [Local, Polls]
         => time::nanosleep(call, clock, flags, span, left);
     Full alarm(seconds: Uint) => time::alarm(call, seconds);
-    Full getitimer(which: Uint, old: Ptr) => time::setitimer(call, which, 0, old);
+    Full getitimer(which: Uint, old: Ptr)
+        => time::setitimer(call, which, 0, non_null(old, Errno::EFAULT)?);
     Partial setitimer(which: Uint, new: Timer, old: Ptr) => time::setitimer(call, which, new, old);
     Partial timer_create(clock: Long, event: Ptr, to: Ptr)
         => time::timer_create(call, clock, event, to);
-    Full timer_gettime(id: Int, old: Ptr) => time::timer_settime(call, id, 0, 0, old);
+    Full timer_gettime(id: Int, old: Ptr)
+        => time::timer_settime(call, id, 0, 0, non_null(old, Errno::EFAULT)?);
     Full timer_settime(id: Int, flags: Bits, new: Timer, old: Ptr)
-        => time::timer_settime(call, id, flags, new, old);
+        => time::timer_settime(call, id, flags, non_null(new, Errno::EINVAL)?, old);
+    Full timer_getoverrun(id: Int) => time::timer_getoverrun(call, id);
     Full timer_delete(id: Int) => time::timer_delete(call, id);
     // Memory.
     Partial mmap(hint: Ptr, size: Long, protection: Flags, flags: Bits, fd: Fd, offset: Bits)
@@ -397,23 +410,34 @@ syscalls! { |call|
     Full shmdt(address: Ptr) => segments::shmdt(call, address);
     Partial shmctl(id: Long, command: Uint, to: Ptr) => segments::shmctl(call, id, command, to);
     // The machine.
-    Full getrandom(to: Ptr, size: Long) [Local] => system::getrandom(call, to, size);
+    Full getrandom(to: Ptr, size: Long, flags: Flags) [Local]
+        => system::getrandom(call, to, size, flags);
     Full uname(to: Ptr) => system::uname(call, to);
     Partial sysinfo(to: Ptr) => system::sysinfo(call, to);
     Full sched_getaffinity(tid: Uint, size: Uint, to: Ptr)
-        => system::sched_getaffinity(call, tid, size, to);
-    Full getcpu(cpu: Ptr, node: Ptr) => system::write_zeros(call, &[cpu, node]);
-    Full sched_getparam(_tid: Uint, to: Ptr) => system::write_zeros(call, &[to]);
-    Ignored sched_setscheduler(_tid: Uint, policy: Uint) => system::sched_setscheduler(policy);
-    Full sched_get_priority_min(policy: Uint) => system::priority_bound(policy, 1);
-    Full sched_get_priority_max(policy: Uint) => system::priority_bound(policy, 99);
-    Ignored getpriority() => Ok(20);
+        => priority::getaffinity(call, tid, size, to);
+    Partial sched_setaffinity(tid: Uint, size: Uint, mask: Ptr)
+        => priority::setaffinity(call, tid, size, mask);
+    Full getcpu(cpu: Ptr, node: Ptr) => priority::getcpu(call, cpu, node);
+    Full sched_getparam(tid: Int, to: Ptr) => priority::getparam(call, tid, to);
+    Full sched_setparam(tid: Int, from: IntPtr) => priority::setscheduler(call, tid, None, from);
+    Full sched_getscheduler(tid: Int) => priority::getscheduler(call, tid);
+    Partial sched_setscheduler(tid: Int, policy: Uint, from: IntPtr)
+        => priority::setscheduler(call, tid, Some(policy), from);
+    Full sched_get_priority_min(policy: Uint) => Ok((*priority::range(policy)?.start()).into());
+    Full sched_get_priority_max(policy: Uint) => Ok((*priority::range(policy)?.end()).into());
+    Full sched_rr_get_interval(tid: Int, to: Ptr) => priority::get_interval(call, tid, to);
+    Full getpriority(which: Uint, who: Uint) => priority::getpriority(call, which, who);
+    Partial setpriority(which: Uint, who: Uint, nice: Int)
+        => priority::setpriority(call, which, who, nice);
+    Full ioprio_get(which: Uint, who: Uint) => priority::ioprio_get(call, which, who);
+    Partial ioprio_set(which: Uint, who: Uint, value: Flags)
+        => priority::ioprio_set(call, which, who, value);
     Full sched_yield() [Idle] => Ok(0);
     // These only influence speed. The seed decides about that.
-    Ignored sched_setaffinity | sched_getscheduler | sched_setparam | setpriority() => Ok(0);
-    Ignored ioprio_get | ioprio_set | mlock | mlock2 | mlockall | munlock | munlockall() => Ok(0);
+    Ignored mlock | mlock2 | mlockall | munlock | munlockall() => Ok(0);
     Denied setgroups | chroot | mount | sethostname | clock_settime | settimeofday()
         => Err(Errno::EPERM.into());
-    Absent rseq | membarrier | pkey_alloc | pidfd_open | get_mempolicy | set_mempolicy | mbind()
+    Absent rseq | membarrier | pkey_alloc | get_mempolicy | set_mempolicy | mbind()
         => Err(Errno::ENOSYS.into());
 }

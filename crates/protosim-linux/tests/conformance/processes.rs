@@ -6,6 +6,8 @@ use std::process::Command;
 
 use libc::*;
 
+use crate::files::{Result, note, sys};
+
 probes!(
     shell_runs_a_pipeline,
     wait_reports_codes_and_signals,
@@ -24,6 +26,12 @@ probes!(
     orphan_gets_its_death_signal,
     limits_can_only_shrink,
     proc_describes_the_process,
+    pidfd_signals_polls_and_waits,
+    clone_gives_a_pidfd_and_may_have_no_exit_signal,
+    subreaper_adopts_orphans,
+    orphaned_group_does_not_stay_stopped,
+    priorities_are_kept_and_inherited,
+    invalid_arguments,
 );
 
 /// The result of a call, or the name of its error.
@@ -51,7 +59,7 @@ pub(crate) fn status(pid: pid_t, flags: c_int) -> String {
     if result > 0 { format!("{:#x}", status & !0x80) } else { outcome(result) }
 }
 
-fn sleeper() -> pid_t {
+pub(crate) fn sleeper() -> pid_t {
     child(|| {
         loop {
             unsafe { pause() };
@@ -230,4 +238,78 @@ fn proc_describes_the_process() {
     let fields: Vec<_> = stat.rsplit_once(") ").unwrap().1.split(' ').collect();
     println!("{} {} {}", fields.len(), fields[1] == unsafe { getppid() }.to_string(), fields[17]);
     println!("{}", read("maps").lines().filter(|line| line.ends_with("[stack]")).count());
+}
+
+fn pidfd_signals_polls_and_waits() -> Result {
+    let (pid, mut info) = (sleeper(), [0u32; 32]);
+    note("invalid", [sys!(SYS_pidfd_open, -1, 0), sys!(SYS_pidfd_open, pid, 1)]);
+    let fd = sys!(SYS_pidfd_open, pid, O_NONBLOCK)?;
+    let poll = |timeout| sys!(SYS_poll, &mut [fd as i32, POLLIN.into()], 1, timeout);
+    note(
+        "alive",
+        [poll(0), sys!(SYS_waitid, P_PIDFD, fd, &mut info, WEXITED), sys!(SYS_fcntl, fd, F_GETFD)],
+    );
+    note("signal", [1, fd].map(|fd| sys!(SYS_pidfd_send_signal, fd, SIGTERM)));
+    note("ended", [poll(-1), sys!(SYS_waitid, P_PIDFD, fd, &mut info, WEXITED)]);
+    note("reaped", (&info[..3], sys!(SYS_pidfd_send_signal, fd, 0), sys!(SYS_pidfd_open, pid)));
+    Ok(())
+}
+
+fn clone_gives_a_pidfd_and_may_have_no_exit_signal() -> Result {
+    let mut fd = -1;
+    let pid = sys!(SYS_clone, CLONE_PIDFD, 0, &mut fd)? as pid_t;
+    if pid == 0 {
+        sys!(SYS_exit, 3)?;
+    }
+    let info = std::fs::read_to_string(format!("/proc/self/fdinfo/{fd}"))?;
+    note(
+        "child",
+        (info.contains(&format!("Pid:\t{pid}\n")), status(pid, 0), status(pid, __WCLONE)),
+    );
+    Ok(())
+}
+
+fn subreaper_adopts_orphans() {
+    for is_on in [0, 1] {
+        note("set", sys!(SYS_prctl, PR_SET_CHILD_SUBREAPER, is_on));
+        let parent = child(|| _ = child(|| unsafe { _exit(5) }));
+        note("waits", [status(parent, 0), status(-1, 0)]);
+    }
+}
+
+fn orphaned_group_does_not_stay_stopped() {
+    note("subreaper", sys!(SYS_prctl, PR_SET_CHILD_SUBREAPER, 1));
+    let leader = child(|| unsafe {
+        setsid();
+        signal(SIGHUP, SIG_DFL);
+        signal(SIGTSTP, SIG_DFL);
+        raise(SIGTSTP);
+        let job = sleeper();
+        note("job", (setpgid(job, job), kill(job, SIGTSTP), status(job, WUNTRACED)));
+    });
+    note("waits", [status(leader, WUNTRACED), status(-1, 0)]);
+}
+
+fn priorities_are_kept_and_inherited() {
+    note("nice", sys!(SYS_setpriority, PRIO_PROCESS, 0, 100));
+    note("policy", [1, 0].map(|mut level| sys!(SYS_sched_setscheduler, 0, SCHED_IDLE, &mut level)));
+    let pid = child(|| {
+        note("child", [sys!(SYS_getpriority, PRIO_PROCESS), sys!(SYS_sched_getscheduler)])
+    });
+    status(pid, 0);
+    note("gone", sys!(SYS_getpriority, PRIO_PROCESS, pid));
+    note("no CPU", sys!(SYS_sched_setaffinity, 0, 8, &mut 0u64));
+}
+
+fn invalid_arguments() {
+    note("wait4", [sys!(SYS_wait4, -1, 0, WEXITED), sys!(SYS_wait4, i32::MIN)]);
+    note("waitid", sys!(SYS_waitid, P_PID, 0, 0, WEXITED));
+    note("setpgid", [sys!(SYS_setpgid, 0, -1), sys!(SYS_setpgid, 1, 0)]);
+    note("getpriority", sys!(SYS_getpriority, 7));
+    note("getparam", [sys!(SYS_sched_getparam, -1, &mut 0), sys!(SYS_sched_getparam)]);
+    note("prctl", [PR_SET_PDEATHSIG, PR_SET_DUMPABLE].map(|option| sys!(SYS_prctl, option, 99)));
+    note("capget", sys!(SYS_capget, &mut [0; 2], &mut [0; 6]));
+    note("getrandom", sys!(SYS_getrandom, &mut 0, 4, -1));
+    note("getitimer", [sys!(SYS_getitimer, 9, &mut [0; 8]), sys!(SYS_getitimer)]);
+    note("execveat", sys!(SYS_execveat, AT_FDCWD, c"/proc/self/exe", 0, 0, AT_SYMLINK_NOFOLLOW));
 }

@@ -24,6 +24,8 @@ probes!(
     alarm_returns_the_time_left,
     posix_timer_repeats,
     clocks_agree,
+    main_thread_handles_a_signal_unless_it_blocks_it,
+    invalid_targets_and_full_queues,
 );
 
 static CALLS: AtomicI32 = AtomicI32::new(0);
@@ -280,4 +282,37 @@ fn clocks_agree() {
     std::thread::sleep(Duration::from_millis(5));
     println!("{}", start.elapsed() >= Duration::from_millis(10));
     println!("{}", unsafe { std::arch::x86_64::_rdtsc() } > cycles + 1_000_000);
+}
+
+fn main_thread_handles_a_signal_unless_it_blocks_it() {
+    extern "C" fn note_thread(_: c_int, _: *mut siginfo_t, _: *mut c_void) {
+        CALLS.store(unsafe { gettid() }, SeqCst);
+    }
+    handle(SIGUSR1, 0, note_thread);
+    for how in [SIG_UNBLOCK, SIG_BLOCK].repeat(4) {
+        mask(how, &[SIGUSR1]);
+        let sender = std::thread::spawn(|| {
+            mask(SIG_UNBLOCK, &[SIGUSR1]);
+            crate::procfs::wait_for_state(unsafe { getpid() }, "S");
+            unsafe { kill(getpid(), SIGUSR1) };
+            while CALLS.load(SeqCst) == 0 {
+                std::thread::sleep(Duration::from_millis(1));
+            }
+        });
+        sender.join().unwrap();
+        println!("{}", CALLS.swap(0, SeqCst) == unsafe { getpid() });
+    }
+}
+
+fn invalid_targets_and_full_queues() {
+    use crate::files::{note, sys};
+    let own = unsafe { getpid() };
+    for (pid, tid) in [(-1, own), (own, -1), (own, 1), (own, own)] {
+        note("tgkill", sys!(SYS_tgkill, pid, tid, 0));
+    }
+    note("size", sys!(SYS_rt_sigprocmask, SIG_BLOCK, 0, 0, 4));
+    note("forged", sys!(SYS_rt_sigqueueinfo, child(|| {}), SIGURG, &mut [0u64; 16]));
+    note("limit", sys!(SYS_setrlimit, RLIMIT_SIGPENDING, &mut [0u64; 2]));
+    mask(SIG_BLOCK, &[SIGRTMIN()]);
+    note("full", sys!(SYS_tgkill, own, own, SIGRTMIN()));
 }

@@ -1,0 +1,24 @@
+//! The constants and structures of processes and terminals that `linux-raw-sys` lacks.
+
+use super::layout;
+
+pub(crate) const IOPRIO_WHO_PROCESS: u32 = 1;
+pub(crate) const IOPRIO_CLASS_SHIFT: u32 = 13;
+pub(crate) const IOPRIO_CLASS_NONE: u32 = 0;
+pub(crate) const IOPRIO_CLASS_RT: u32 = 1;
+pub(crate) const IOPRIO_CLASS_BE: u32 = 2;
+pub(crate) const IOPRIO_CLASS_IDLE: u32 = 3;
+pub(crate) const IOPRIO_NR_LEVELS: u32 = 8;
+
+/// The device numbers of `/dev/tty`, `/dev/ptmx` and `/dev/pts/0`.
+pub(crate) const TTY_DEVICE: u32 = 0x500;
+pub(crate) const PTMX_DEVICE: u32 = 0x502;
+pub(crate) const PTS_DEVICE: u32 = 0x8800;
+
+layout! {
+    CapHeader { version: u32, pid: i32 }
+    CapData { effective: u32, permitted: u32, inheritable: u32 }
+    Termios { input: u32, output: u32, control: u32, local: u32, line: u8, keys: [u8; 19] }
+    Termios2 { termios: Termios, speeds: [u32; 2] }
+    Winsize { cells: [u16; 2], pixels: [u16; 2] }
+}

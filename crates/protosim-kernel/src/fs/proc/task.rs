@@ -1,0 +1,97 @@
+//! The directories `/proc/PID` and `/proc/PID/task/TID`.
+
+use super::{Entry, MOUNTINFO, MOUNTS, link, numbers};
+use crate::abi::*;
+use crate::descriptors::Object;
+use crate::fs::path::Target;
+use crate::fs::{Vfs, handle, node_of, status};
+use crate::poll::Notifier;
+use crate::process::{INIT, Pid, procfs};
+
+const ENTRIES: [&str; 9] =
+    ["cwd", "exe", "fd", "fdinfo", "mountinfo", "mounts", "net", "root", "task"];
+
+/// A path in the directory of a process or a thread that exists.
+#[derive(Debug)]
+pub(super) struct TaskPath<'a> {
+    pid: Pid,
+    /// The number of the innermost directory, and whether that is below `task`.
+    id: Pid,
+    is_thread: bool,
+    names: Vec<&'a str>,
+}
+
+impl Vfs<'_> {
+    pub(super) fn task_path<'a>(&self, path: &'a str) -> Option<TaskPath<'a>> {
+        let (tasks, mut names) = (&self.kernel.tasks, path.strip_prefix("/proc/")?.split('/'));
+        let id = names.next()?.parse().ok().filter(|id| tasks.exists(*id))?;
+        let (pid, names) = (tasks.owner(id), Vec::from_iter(names));
+        let ["task", tid, ref names @ ..] = names[..] else {
+            return Some(TaskPath { pid, id, is_thread: false, names });
+        };
+        let id = tid.parse().ok().filter(|tid| tasks.owner(*tid) == pid)?;
+        Some(TaskPath { pid, id, is_thread: true, names: names.to_vec() })
+    }
+
+    pub(super) fn task_entry(&mut self, path: &TaskPath<'_>) -> Option<Entry> {
+        let tasks = &mut self.kernel.tasks;
+        let process = tasks.is_alive(path.pid).then(|| &*tasks.process(path.pid));
+        let file = |number: &str| process?.descriptors.0.get(&number.parse().ok()?);
+        Some(match path.names[..] {
+            [] => Entry::Directory(procfs::names().chain(ENTRIES).map(Into::into).collect()),
+            ["cwd"] => link(process?.directory.clone().path(self.kernel)),
+            ["exe"] => link(process?.program.as_bytes()),
+            ["root"] => link("/"),
+            ["net"] => link("/proc/net"),
+            ["fd" | "fdinfo"] => Entry::Directory(numbers(
+                process.iter().flat_map(|it| it.descriptors.0.keys().copied()),
+            )),
+            ["fd", number] => Entry::Link(Target::Open(file(number)?.file)),
+            ["fdinfo", number] => file(number).map(|_| Entry::File)?,
+            ["task"] if !path.is_thread => {
+                Entry::Directory(numbers(procfs::tids(self.kernel, path.pid)))
+            }
+            ["mounts" | "mountinfo"] => Entry::File,
+            [name] if procfs::WRITABLE.contains(&name) && path.pid != INIT => Entry::Setting,
+            [name] if procfs::names().any(|known| known == name) => Entry::File,
+            _ => return None,
+        })
+    }
+
+    pub(super) fn task_text(&mut self, path: &TaskPath<'_>) -> Option<Vec<u8>> {
+        match path.names[..] {
+            ["mounts"] => Some(MOUNTS.into()),
+            ["mountinfo"] => Some(MOUNTINFO.into()),
+            ["fdinfo", number] if self.kernel.tasks.is_alive(path.pid) => {
+                self.descriptor_text(path.pid, number.parse().ok()?).map(Into::into)
+            }
+            [name] => procfs::read(self.kernel, self.platform, (path.id, path.is_thread), name),
+            _ => None,
+        }
+    }
+
+    fn descriptor_text(&mut self, pid: Pid, number: u32) -> Option<String> {
+        let descriptor = *self.kernel.tasks.process(pid).descriptors.0.get(&number)?;
+        let position = handle(self.kernel, descriptor.file).map_or(0, |handle| handle.position);
+        let file = &self.kernel.files[descriptor.file];
+        let flags = file.flags | if descriptor.closes_on_exec { O_CLOEXEC } else { 0 };
+        let inode = status::number(&node_of(self.kernel, descriptor.file));
+        let mut text = format!("pos:\t{position}\nflags:\t0{flags:o}\nmnt_id:\t1\nino:\t{inode}\n");
+        if let Object::Notifier(Notifier::Process(pid)) = file.object {
+            text +=
+                &format!("Pid:\t{}\n", if self.kernel.tasks.exists(pid) { pid as i32 } else { -1 });
+        }
+        Some(text)
+    }
+
+    /// Writes to an [`Entry::Setting`].
+    pub(in crate::fs) fn proc_write(&mut self, path: &str, bytes: &[u8]) -> Result<u64, Errno> {
+        let TaskPath { id, names, .. } = self.task_path(path).ok_or(Errno::ESRCH)?;
+        procfs::write(self.kernel, id, names[0], bytes).map(|()| bytes.len() as u64)
+    }
+
+    /// The user owns the directories of all processes but the first, and root owns the rest.
+    pub(in crate::fs) fn proc_owner(&self, path: &str) -> u32 {
+        if self.task_path(path).is_some_and(|path| path.pid != INIT) { USER } else { 0 }
+    }
+}

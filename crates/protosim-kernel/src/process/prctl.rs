@@ -1,0 +1,85 @@
+//! `prctl`, and the settings of a process.
+
+use super::time::TIMER_SLACK;
+use super::{Signal, Thread};
+use crate::abi::*;
+use crate::call::{Call, Outcome};
+use crate::clock::Nanos;
+
+/// The size of a thread's name, with its terminator.
+const TASK_COMM_LEN: usize = 16;
+
+/// Only the first two settings have an effect. Programs can read the others back.
+#[derive(Clone, Copy, Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent options")]
+pub(super) struct Settings {
+    /// The signal that the process gets when its parent ends.
+    pub(super) death_signal: Option<Signal>,
+    /// Whether it adopts the orphans among its descendants.
+    pub(super) is_subreaper: bool,
+    pub(super) no_new_privileges: bool,
+    pub(super) oom_score_adj: i16,
+    no_dumps: bool,
+    no_huge_pages: bool,
+    keeps_capabilities: bool,
+    timer_slack: Option<Nanos>,
+    inherited_slack: Option<Nanos>,
+}
+
+impl Settings {
+    pub(super) const fn for_child(self) -> Self {
+        Self { death_signal: None, is_subreaper: false, inherited_slack: self.timer_slack, ..self }
+    }
+
+    pub(super) const fn after_exec(self) -> Self {
+        Self { no_dumps: false, keeps_capabilities: false, ..self }
+    }
+}
+
+impl Thread {
+    pub(super) fn rename(&mut self, name: &[u8]) {
+        self.name =
+            name.iter().copied().take_while(|it| *it != 0).take(TASK_COMM_LEN - 1).collect();
+    }
+}
+
+pub(crate) fn prctl(call: &mut Call<'_>, option: u32, value: u64) -> Outcome {
+    let (old, has_more) = (call.process().settings, call.args[2..5] != [0; 3]);
+    let flag = if value > 1 { Err(Errno::EINVAL) } else { Ok(value == 1) };
+    let new = &mut call.process().settings;
+    match option {
+        PR_SET_PDEATHSIG => new.death_signal = Signal::optional(value)?,
+        PR_GET_PDEATHSIG => {
+            call.write(value, &old.death_signal.map_or(0, |it| u32::from(it.0)).to_bytes())?;
+        }
+        PR_SET_CHILD_SUBREAPER => new.is_subreaper = value != 0,
+        PR_GET_CHILD_SUBREAPER => call.write(value, &u32::from(old.is_subreaper).to_bytes())?,
+        PR_SET_DUMPABLE => new.no_dumps = !flag?,
+        PR_GET_DUMPABLE => return Ok((!old.no_dumps).into()),
+        PR_SET_KEEPCAPS => new.keeps_capabilities = flag?,
+        PR_GET_KEEPCAPS => return Ok(old.keeps_capabilities.into()),
+        PR_SET_NO_NEW_PRIVS if value == 1 && !has_more => new.no_new_privileges = true,
+        PR_GET_NO_NEW_PRIVS if value == 0 && !has_more => return Ok(old.no_new_privileges.into()),
+        PR_SET_THP_DISABLE if !has_more => new.no_huge_pages = value != 0,
+        PR_GET_THP_DISABLE if value == 0 && !has_more => return Ok(old.no_huge_pages.into()),
+        PR_SET_TIMERSLACK => new.timer_slack = (value > 0).then_some(value).or(old.inherited_slack),
+        PR_GET_TIMERSLACK => return Ok(old.timer_slack.unwrap_or(TIMER_SLACK)),
+        PR_SET_NAME => {
+            let name = call.read_string(value, TASK_COMM_LEN);
+            let name = name.or_else(|_| call.read(value, TASK_COMM_LEN - 1))?;
+            call.thread().rename(&name);
+        }
+        PR_GET_NAME => {
+            let name = Record::default().bytes(&call.thread().name).padded(TASK_COMM_LEN);
+            call.write(value, &name.0)?;
+        }
+        PR_CAPBSET_READ if value <= CAP_LAST_CAP.into() => {}
+        PR_GET_SECUREBITS | PR_CAP_AMBIENT | PR_SET_PTRACER => {}
+        PR_CAPBSET_DROP | PR_SET_SECUREBITS => return Err(Errno::EPERM.into()),
+        // Linux can be built without `PR_SET_VMA`. The others have invalid arguments.
+        PR_SET_VMA | PR_SET_NO_NEW_PRIVS | PR_GET_NO_NEW_PRIVS | PR_SET_THP_DISABLE
+        | PR_GET_THP_DISABLE | PR_CAPBSET_READ => return Err(Errno::EINVAL.into()),
+        _ => return Err(call.unsupported(option, Errno::EINVAL)),
+    }
+    Ok(0)
+}

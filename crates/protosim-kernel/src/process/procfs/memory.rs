@@ -1,0 +1,99 @@
+//! The files that describe the memory of a process.
+
+use super::Task;
+use crate::abi::*;
+use crate::fs;
+use crate::process::AddressSpace;
+use crate::process::address_space::{ADDRESS_START, Area, STACK_TOP};
+
+/// The resident memory of every process, in bytes. The real one would depend on the host.
+const RESIDENT: u64 = 16 << 20;
+
+const fn size(area: &Area) -> u64 {
+    area.range.end - area.range.start
+}
+
+fn areas<'a>(task: &'a Task<'_>) -> impl Iterator<Item = &'a Area> {
+    task.space().into_iter().flat_map(AddressSpace::areas)
+}
+
+/// Amounts of memory, in bytes.
+#[derive(Debug)]
+pub(super) struct Usage {
+    pub(super) total: u64,
+    pub(super) resident: u64,
+    pub(super) code: u64,
+    pub(super) data: u64,
+    pub(super) stack: u64,
+}
+
+impl Usage {
+    pub(super) fn of(task: &Task<'_>) -> Self {
+        let sum = |is_meant: fn(&&Area) -> bool| areas(task).filter(is_meant).map(size).sum();
+        let total = sum(|_| true);
+        Self {
+            total,
+            resident: RESIDENT.min(total),
+            code: sum(|it| it.protection & PROT_EXEC != 0),
+            data: sum(|it| {
+                it.protection & PROT_WRITE != 0 && !it.is_shared && it.range.end != STACK_TOP
+            }),
+            stack: sum(|it| it.range.end == STACK_TOP),
+        }
+    }
+}
+
+pub(super) fn statm(task: &Task<'_>) -> String {
+    let Usage { total, resident, code, data, stack } = Usage::of(task);
+    let [total, resident, code, data] = [total, resident, code, data + stack].map(|it| it / PAGE);
+    format!("{total} {resident} 0 {code} 0 {data} 0\n")
+}
+
+fn heading(task: &Task<'_>, area: &Area) -> String {
+    let allowed = |(letter, bit)| if area.protection & bit == 0 { '-' } else { letter };
+    let rights = [('r', PROT_READ), ('w', PROT_WRITE), ('x', PROT_EXEC)].map(allowed);
+    let (rights, sharing) = (String::from_iter(rights), if area.is_shared { 's' } else { 'p' });
+    let is_heap = task.space().is_some_and(|space| area.range.contains(&space.heap.start));
+    let (path, offset) = match area.file {
+        Some((file, offset)) => (fs::path_of(task.kernel, file), offset),
+        None if area.range.end == STACK_TOP => ("[stack]".to_owned(), 0),
+        None if is_heap => ("[heap]".to_owned(), 0),
+        None => (String::new(), 0),
+    };
+    let (start, end, inode) = (area.range.start, area.range.end, u8::from(area.file.is_some()));
+    format!("{start:08x}-{end:08x} {rights}{sharing} {offset:08x} 00:00 {inode} {path}\n")
+}
+
+pub(super) fn maps(task: &Task<'_>) -> String {
+    areas(task).map(|area| heading(task, area)).collect()
+}
+
+fn lines(names: &[&str], bytes: u64) -> String {
+    names.iter().map(|name| format!("{name:<16}{:>8} kB\n", bytes >> 10)).collect()
+}
+
+fn residence(bytes: u64) -> String {
+    lines(&["Rss:", "Pss:"], bytes)
+        + &lines(&["Shared_Clean:", "Shared_Dirty:", "Private_Clean:"], 0)
+        + &lines(&["Private_Dirty:", "Referenced:", "Anonymous:"], bytes)
+        + &lines(&["AnonHugePages:", "Swap:", "SwapPss:", "Locked:"], 0)
+}
+
+/// The resident memory is attributed to the first areas.
+pub(super) fn smaps(task: &Task<'_>) -> String {
+    let mut left = RESIDENT;
+    let describe = |area| {
+        let resident = left.min(size(area));
+        left -= resident;
+        heading(task, area)
+            + &lines(&["Size:"], size(area))
+            + &lines(&["KernelPageSize:", "MMUPageSize:"], PAGE)
+            + &residence(resident)
+    };
+    areas(task).map(describe).collect()
+}
+
+pub(super) fn rollup(task: &Task<'_>) -> String {
+    let resident = residence(Usage::of(task).resident);
+    format!("{ADDRESS_START:08x}-{STACK_TOP:08x} ---p 00000000 00:00 0 [rollup]\n{resident}")
+}

@@ -1,0 +1,124 @@
+//! `/proc/PID/stat` and `/proc/PID/status`. Counters that the kernel does not keep are zero.
+
+use super::memory::Usage;
+use super::{Task, tids};
+use crate::abi::*;
+use crate::process::address_space::STACK_TOP;
+use crate::process::limits::UNLIMITED;
+use crate::process::priority::{NICE_BASE, Priority};
+use crate::process::signal::{Info, SIG_IGN};
+use crate::process::time::CLOCK_TICK;
+use crate::process::{INIT, Pid, SignalSet};
+
+impl Task<'_> {
+    /// Its parent, its group and its session.
+    fn relatives(&self) -> [Pid; 3] {
+        self.process.map_or([0, INIT, INIT], |it| [it.parent, it.group, it.session])
+    }
+
+    fn priority(&self) -> Priority {
+        self.thread.map(|thread| thread.priority).unwrap_or_default()
+    }
+
+    /// The signals that are pending for the thread and for the process, blocked, ignored and caught.
+    fn signals(&self) -> [u64; 5] {
+        let set = |pending: &[Info]| SignalSet::from_iter(pending.iter().map(|it| it.signal)).0;
+        let with_handler = |is_meant: fn(u64) -> bool| {
+            let actions = self.process.iter().flat_map(|process| &process.actions);
+            SignalSet::from_iter(actions.filter(|it| is_meant(it.1.handler)).map(|it| *it.0)).0
+        };
+        [
+            self.thread.map_or(0, |thread| set(&thread.pending)),
+            self.field(|process| set(&process.pending)),
+            self.thread.map_or(0, |thread| thread.mask.0),
+            with_handler(|handler| handler == SIG_IGN),
+            with_handler(|handler| handler > SIG_IGN),
+        ]
+    }
+}
+
+pub(super) fn stat(task: &Task<'_>) -> String {
+    let (id, name, (state, _)) = (task.id, String::from_utf8_lossy(task.name()), task.state());
+    let [parent, group, session] = task.relatives();
+    let (terminal, foreground) = task.kernel.terminals.describe(session).unwrap_or((0, -1));
+    let [time, children_time, started] =
+        task.field(|it| [it.cpu_time, it.children_time, it.started]).map(|it| it / CLOCK_TICK);
+    let time = task.thread.filter(|_| task.is_thread).map_or(time, |it| it.cpu_time / CLOCK_TICK);
+    let (Priority { nice, policy, .. }, Usage { total, resident, .. }) =
+        (task.priority(), Usage::of(task));
+    let [pending, _, blocked, ignored, caught] = task.signals().map(|set| set as i32 & i32::MAX);
+    let [arguments, environment, end] =
+        task.field(|it| [it.arguments.start, it.environment.start, it.environment.end]);
+    format!(
+        "{id} ({name}) {state} {parent} {group} {session} {terminal} {foreground} 0 0 0 0 0 \
+         {time} 0 {children_time} 0 {priority} {nice} {threads} 0 {started} {total} {pages} \
+         {UNLIMITED} 0 0 {stack} 0 0 {pending} {blocked} {ignored} {caught} 0 0 0 {exit_signal} \
+         {cpu} 0 {policy} 0 0 0 0 0 {heap} {arguments} {environment} {environment} {end} {exit}\n",
+        priority = NICE_BASE + nice,
+        threads = tids(task.kernel, task.pid).len(),
+        pages = resident / PAGE,
+        stack = STACK_TOP - PAGE,
+        exit_signal = task.field(|it| it.exit_signal).map_or(0, |signal| signal.0),
+        cpu = task.priority().affinity(&task.kernel.config).trailing_zeros(),
+        heap = task.space().map_or(0, |space| space.heap.start),
+        exit = task.kernel.tasks.zombies.get(&id).map_or(0, |zombie| zombie.exit.status()),
+    )
+}
+
+fn memory(task: &Task<'_>) -> String {
+    let Usage { total, resident, code, data, stack } = Usage::of(task);
+    let sizes = [
+        ("VmPeak", total),
+        ("VmSize", total),
+        ("VmLck", 0),
+        ("VmHWM", resident),
+        ("VmRSS", resident),
+        ("RssAnon", resident),
+        ("RssFile", 0),
+        ("RssShmem", 0),
+        ("VmData", data),
+        ("VmStk", stack),
+        ("VmExe", code),
+        ("VmSwap", 0),
+    ];
+    let sizes = sizes.iter().filter(|_| total > 0);
+    sizes.map(|(name, bytes)| format!("{name}:\t{:>8} kB\n", bytes >> 10)).collect()
+}
+
+/// A set of CPUs in the form `0-2,5`.
+fn cpu_list(mask: u64) -> String {
+    let cpus: Vec<_> = (0..u64::BITS).filter(|cpu| mask >> cpu & 1 != 0).collect();
+    let runs = cpus.chunk_by(|cpu, next| cpu + 1 == *next).map(|run| match run {
+        [first, .., last] => format!("{first}-{last}"),
+        _ => run[0].to_string(),
+    });
+    runs.collect::<Vec<_>>().join(",")
+}
+
+pub(super) fn status(task: &Task<'_>) -> String {
+    let (&Task { id, pid, .. }, (letter, state)) = (task, task.state());
+    let [parent, group, session] = task.relatives();
+    let [pending, shared, blocked, ignored, caught] = task.signals();
+    let affinity = task.priority().affinity(&task.kernel.config);
+    let last = task.field(|it| it.descriptors.0.keys().next_back().copied()).unwrap_or(0);
+    let capabilities =
+        ["Inh", "Prm", "Eff", "Bnd", "Amb"].map(|it| format!("Cap{it}:\t{:016x}\n", 0));
+    format!(
+        "Name:\t{name}\nUmask:\t{umask:04o}\nState:\t{letter} ({state})\nTgid:\t{pid}\nNgid:\t0\n\
+         Pid:\t{id}\nPPid:\t{parent}\nTracerPid:\t0\nUid:{user}\nGid:{user}\nFDSize:\t{slots}\n\
+         Groups:\t \nNStgid:\t{pid}\nNSpid:\t{id}\nNSpgid:\t{group}\nNSsid:\t{session}\n{memory}\
+         Threads:\t{threads}\nSigPnd:\t{pending:016x}\nShdPnd:\t{shared:016x}\n\
+         SigBlk:\t{blocked:016x}\nSigIgn:\t{ignored:016x}\nSigCgt:\t{caught:016x}\n{capabilities}\
+         NoNewPrivs:\t{no_new_privileges}\nCpus_allowed:\t{affinity:x}\n\
+         Cpus_allowed_list:\t{cpus}\nvoluntary_ctxt_switches:\t0\nnonvoluntary_ctxt_switches:\t0\n",
+        name = String::from_utf8_lossy(task.name()),
+        umask = task.field(|process| process.umask),
+        user = format!("\t{}", task.field(|_| USER)).repeat(4),
+        slots = (last + 1).next_power_of_two().max(u64::BITS),
+        memory = memory(task),
+        threads = tids(task.kernel, pid).len(),
+        capabilities = capabilities.concat(),
+        no_new_privileges = u8::from(task.field(|process| process.settings.no_new_privileges)),
+        cpus = cpu_list(affinity),
+    )
+}

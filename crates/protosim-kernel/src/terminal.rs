@@ -1,0 +1,228 @@
+//! Pseudoterminals. The master plays the keyboard and the screen, and programs use the slave.
+
+mod control;
+mod discipline;
+mod requests;
+
+use std::collections::BTreeMap;
+
+pub(crate) use self::control::{end_session, open_controlling};
+use self::discipline::Discipline;
+pub(crate) use self::requests::ioctl;
+use crate::abi::*;
+use crate::call::{Call, OnSignal, Outcome, Stop};
+use crate::clock::{MILLISECOND, Nanos};
+use crate::descriptors::{FileId, Object};
+use crate::kernel::Kernel;
+use crate::poll::{ERR, HUP, IN, OUT, Readiness, when, would_block};
+use crate::process::{Pid, Signal};
+
+/// The unit of `VTIME`.
+const DECISECOND: Nanos = 100 * MILLISECOND;
+
+/// A node of `/dev/pts`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Device {
+    /// Opening it creates a terminal, and gives its master.
+    Multiplexer,
+    Slave(u8),
+}
+
+impl Device {
+    pub(crate) fn name(self) -> String {
+        if let Self::Slave(index) = self { index.to_string() } else { "ptmx".to_owned() }
+    }
+
+    pub(crate) fn path(self) -> String {
+        format!("/dev/pts/{}", self.name())
+    }
+
+    pub(crate) const fn number(self) -> u32 {
+        if let Self::Slave(index) = self { PTS_DEVICE + index as u32 } else { PTMX_DEVICE }
+    }
+
+    pub(crate) const fn mode(self) -> u32 {
+        S_IFCHR | if let Self::Slave(_) = self { 0o620 } else { 0o666 }
+    }
+}
+
+/// An open side of a terminal.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct End {
+    index: u8,
+    is_master: bool,
+}
+
+impl End {
+    pub(crate) const fn device(self) -> Device {
+        if self.is_master { Device::Multiplexer } else { Device::Slave(self.index) }
+    }
+
+    fn terminal(self, kernel: &mut Kernel) -> &mut Terminal {
+        kernel.terminals.0.get_mut(&self.index).expect("an open file keeps its terminal")
+    }
+}
+
+#[derive(Clone, Debug)]
+struct Terminal {
+    discipline: Discipline,
+    size: Winsize,
+    /// Whether the slave waits for `unlockpt`.
+    is_locked: bool,
+    /// Whether the master has been closed.
+    is_hung_up: bool,
+    /// The number of open slaves, once there has been one.
+    slaves: Option<u32>,
+    /// The session that it controls, and the foreground group of that session.
+    session: Option<Pid>,
+    foreground: Option<Pid>,
+    /// When the master has last written.
+    last_input: Nanos,
+    /// Counts the changes that may wake a reader or a writer.
+    edges: u64,
+}
+
+/// The terminals of a machine, by their numbers in `/dev/pts`.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Terminals(BTreeMap<u8, Terminal>);
+
+impl Terminals {
+    pub(crate) fn devices(&self) -> impl Iterator<Item = Device> {
+        let open = self.0.iter().filter(|(_, terminal)| !terminal.is_hung_up);
+        open.map(|(index, _)| Device::Slave(*index)).chain([Device::Multiplexer])
+    }
+
+    fn create(&mut self) -> Option<u8> {
+        let index = (0..=u8::MAX).find(|index| !self.0.contains_key(index))?;
+        let terminal = Terminal {
+            discipline: Discipline::new(),
+            size: Winsize::ZERO,
+            is_locked: true,
+            is_hung_up: false,
+            slaves: None,
+            session: None,
+            foreground: None,
+            last_input: 0,
+            edges: 0,
+        };
+        self.0.insert(index, terminal);
+        Some(index)
+    }
+}
+
+pub(crate) fn open(call: &mut Call<'_>, device: Device, flags: u32) -> Outcome {
+    let kept = flags & !(O_CREAT | O_EXCL | O_NOCTTY | O_TRUNC);
+    let Device::Slave(index) = device else {
+        let index = call.kernel.terminals.create();
+        let index = index.ok_or_else(|| call.unsupported("beyond 256 terminals", Errno::ENOSPC))?;
+        return call.open(Object::Terminal(End { index, is_master: true }), kept);
+    };
+    let end = End { index, is_master: false };
+    let terminal = end.terminal(call.kernel);
+    if terminal.is_locked || terminal.is_hung_up {
+        return Err(Errno::EIO.into());
+    }
+    *terminal.slaves.get_or_insert(0) += 1;
+    if flags & O_NOCTTY == 0 && flags & O_ACCMODE != O_WRONLY {
+        control::acquire(call, end).ok();
+    }
+    call.open(Object::Terminal(end), kept)
+}
+
+pub(crate) fn close(kernel: &mut Kernel, end: End) {
+    if end.is_master {
+        control::hang_up(kernel, end);
+    }
+    let terminal = end.terminal(kernel);
+    terminal.edges += 1;
+    terminal.slaves = terminal.slaves.map(|count| count - u32::from(!end.is_master));
+    if terminal.is_hung_up && terminal.slaves.unwrap_or(0) == 0 {
+        kernel.terminals.0.remove(&end.index);
+    }
+}
+
+pub(crate) fn read(call: &mut Call<'_>, id: FileId, end: End, size: usize) -> Outcome<Vec<u8>> {
+    if size == 0 || end.terminal(call.kernel).is_hung_up {
+        return Ok(Vec::new());
+    }
+    if !end.is_master {
+        control::require_foreground(call, end, Signal::TTIN)?;
+        wait_for_input(call, id, end, size)?;
+    }
+    let terminal = end.terminal(call.kernel);
+    let output = &mut terminal.discipline.output;
+    let bytes = match output.len() {
+        _ if !end.is_master => terminal.discipline.read(size),
+        0 if terminal.slaves == Some(0) => return Err(Errno::EIO.into()),
+        0 => return Err(would_block(call.kernel, id)),
+        length => output.drain(..size.min(length)).collect(),
+    };
+    terminal.edges += 1;
+    Ok(bytes)
+}
+
+/// Blocks until there is a line, or for as long as `VMIN` and `VTIME` say.
+fn wait_for_input(call: &Call<'_>, id: FileId, end: End, size: usize) -> Outcome<()> {
+    let Terminal { discipline, last_input, .. } = &call.kernel.terminals.0[&end.index];
+    if discipline.has(ICANON) {
+        return if discipline.is_readable() { Ok(()) } else { Err(would_block(call.kernel, id)) };
+    }
+    let (least, unread) = (usize::from(discipline.key(VMIN)), discipline.unread());
+    let timeout = u64::from(discipline.key(VTIME)) * DECISECOND;
+    let until = match least {
+        0 => Some(call.attempt.started + timeout),
+        _ => (unread > 0 && timeout > 0).then(|| call.attempt.started.max(*last_input) + timeout),
+    };
+    if unread >= least.clamp(1, size) || until.is_some_and(|until| until <= call.kernel.now()) {
+        return Ok(());
+    }
+    match call.kernel.files[id].is_nonblocking() {
+        true if unread > 0 => Ok(()),
+        true => Err(Errno::EAGAIN.into()),
+        false => Err(Stop::Blocked { until, on_signal: OnSignal::Restart }),
+    }
+}
+
+/// While it blocks, `attempt.progress` counts the accepted bytes.
+pub(crate) fn write(call: &mut Call<'_>, id: FileId, end: End, bytes: &[u8]) -> Outcome {
+    let terminal = end.terminal(call.kernel);
+    if terminal.is_hung_up {
+        return Err(Errno::EIO.into());
+    }
+    if terminal.discipline.has(TOSTOP) && !end.is_master {
+        control::require_foreground(call, end, Signal::TTOU)?;
+    }
+    let now = call.kernel.now();
+    for byte in bytes.iter().skip(call.attempt.progress as usize) {
+        let terminal = end.terminal(call.kernel);
+        if !terminal.discipline.has_room(end.is_master) {
+            return match call.attempt.progress {
+                0 => Err(would_block(call.kernel, id)),
+                count if call.kernel.files[id].is_nonblocking() => Ok(count),
+                count => Err(Stop::Blocked { until: None, on_signal: OnSignal::Return(count) }),
+            };
+        }
+        terminal.edges += 1;
+        call.attempt.progress += 1;
+        if end.is_master {
+            terminal.last_input = now;
+            if let Some(signal) = terminal.discipline.receive(*byte) {
+                control::signal_foreground(call.kernel, end, signal);
+            }
+        } else {
+            terminal.discipline.print(*byte);
+        }
+    }
+    Ok(bytes.len() as u64)
+}
+
+pub(crate) fn readiness(kernel: &Kernel, end: End) -> Readiness {
+    let Terminal { discipline, is_hung_up, slaves, edges, .. } = &kernel.terminals.0[&end.index];
+    let events = if end.is_master {
+        when(!discipline.output.is_empty(), IN) | when(*slaves == Some(0), HUP)
+    } else {
+        when(discipline.is_readable(), IN) | when(*is_hung_up, IN | OUT | ERR | HUP)
+    };
+    let events = events | when(discipline.has_room(end.is_master), OUT);
+    Readiness { events, read_edges: *edges, write_edges: *edges }
+}

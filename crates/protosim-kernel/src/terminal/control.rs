@@ -1,0 +1,98 @@
+//! Controlling terminals and job control.
+
+use super::{End, Terminals};
+use crate::abi::*;
+use crate::call::{Call, OnSignal, Outcome, Stop};
+use crate::kernel::Kernel;
+use crate::process::groups::signal_group;
+use crate::process::{self, Pid, Signal};
+
+impl Terminals {
+    fn controlling(&self, session: Pid) -> Option<End> {
+        let (&index, _) = self.0.iter().find(|(_, terminal)| terminal.session == Some(session))?;
+        Some(End { index, is_master: false })
+    }
+
+    /// The device number and the foreground group of a session's terminal.
+    pub(crate) fn describe(&self, session: Pid) -> Option<(u32, i32)> {
+        let end = self.controlling(session)?;
+        Some((end.device().number(), self.0[&end.index].foreground? as i32))
+    }
+}
+
+/// Whether this is the controlling terminal of the caller.
+pub(super) fn is_own(call: &mut Call<'_>, end: End) -> bool {
+    Some(call.process().session) == end.terminal(call.kernel).session
+}
+
+/// Opens `/dev/tty`.
+pub(crate) fn open_controlling(call: &mut Call<'_>, flags: u32) -> Outcome {
+    let session = call.process().session;
+    let end = call.kernel.terminals.controlling(session).ok_or(Errno::ENXIO)?;
+    super::open(call, end.device(), flags)
+}
+
+/// Makes a free terminal the controlling one of the session that the caller leads.
+pub(super) fn acquire(call: &mut Call<'_>, end: End) -> Result<(), Errno> {
+    let is_leader = call.process().session == call.pid;
+    let is_first = call.kernel.terminals.controlling(call.pid).is_none();
+    let terminal = end.terminal(call.kernel);
+    if is_leader && is_first && terminal.session.is_none() {
+        (terminal.session, terminal.foreground) = (Some(call.pid), Some(call.pid));
+    }
+    if terminal.session == Some(call.pid) { Ok(()) } else { Err(Errno::EPERM) }
+}
+
+/// Frees the terminal of the session that this process leads, if there is one.
+pub(crate) fn end_session(kernel: &mut Kernel, leader: Pid) {
+    let Some(end) = kernel.terminals.controlling(leader) else { return };
+    signal_foreground(kernel, end, Signal::HUP);
+    let terminal = end.terminal(kernel);
+    (terminal.session, terminal.foreground) = (None, None);
+}
+
+/// The master is closed. The foreground group hears of that when the leader of the session ends.
+pub(super) fn hang_up(kernel: &mut Kernel, end: End) {
+    let terminal = end.terminal(kernel);
+    terminal.is_hung_up = true;
+    if let Some(leader) = terminal.session {
+        process::send_from_outside(kernel, leader, Signal::HUP);
+        process::send_from_outside(kernel, leader, Signal::CONT);
+    }
+}
+
+pub(super) fn signal_foreground(kernel: &mut Kernel, end: End, signal: Signal) {
+    if let Some(group) = end.terminal(kernel).foreground {
+        signal_group(kernel, group, signal);
+    }
+}
+
+/// Stops a background group that uses its terminal. The call is repeated when the group continues.
+pub(super) fn require_foreground(call: &mut Call<'_>, end: End, signal: Signal) -> Outcome<()> {
+    let (group, is_deaf) = (call.process().group, call.blocks_or_ignores(signal));
+    let is_background = is_own(call, end) && end.terminal(call.kernel).foreground != Some(group);
+    if !is_background || is_deaf && signal == Signal::TTOU {
+        return Ok(());
+    }
+    if is_deaf || call.kernel.tasks.is_orphaned(group) {
+        return Err(Errno::EIO.into());
+    }
+    signal_group(call.kernel, group, signal);
+    Err(Stop::Blocked { until: Some(call.kernel.now()), on_signal: OnSignal::Restart })
+}
+
+pub(super) fn set_foreground(call: &mut Call<'_>, end: End, group: i32) -> Result<(), Errno> {
+    let group = group.try_into().or(Err(Errno::EINVAL))?;
+    if !is_own(call, end) {
+        return Err(Errno::ENOTTY);
+    }
+    // A shell may name a child that has not made its group yet.
+    let tasks = &mut call.kernel.tasks;
+    let session = tasks.session_of(group);
+    let session = session.or_else(|| tasks.is_alive(group).then(|| tasks.process(group).session));
+    if session.ok_or(Errno::ESRCH)? != call.process().session {
+        return Err(Errno::EPERM);
+    }
+    end.terminal(call.kernel).foreground = Some(group);
+    Ok(())
+}
