@@ -227,16 +227,9 @@ pub(crate) struct Buffers(Vec<(u64, u64)>);
 
 impl Buffers {
     pub(crate) fn new(parts: impl IntoIterator<Item = (u64, u64)>) -> Result<Self, Errno> {
-        let mut room = TRANSFER_MAX;
-        let limited = parts.into_iter().map(|(address, length)| {
-            if (length as i64) < 0 {
-                return Err(Errno::EINVAL);
-            }
-            let length = length.min(room);
-            room -= length;
-            Ok((address, length))
-        });
-        limited.collect::<Result<_, _>>().map(Self)
+        let all = Self(parts.into_iter().collect());
+        let is_valid = all.0.iter().all(|(_, length)| *length as i64 >= 0);
+        if is_valid { Ok(all.first(TRANSFER_MAX)) } else { Err(Errno::EINVAL) }
     }
 
     /// What is left after the first `count` bytes.
@@ -247,6 +240,16 @@ impl Buffers {
             (address.wrapping_add(skipped), length - skipped)
         });
         Self(rest.collect())
+    }
+
+    /// The first `count` bytes.
+    pub(crate) fn first(&self, mut count: u64) -> Self {
+        let parts = self.0.iter().map(|(address, length)| {
+            let kept = count.min(*length);
+            count -= kept;
+            (*address, kept)
+        });
+        Self(parts.collect())
     }
 
     pub(crate) fn size(&self) -> usize {

@@ -241,6 +241,8 @@ pub(crate) fn fcntl(call: &mut Call<'_>, number: u64, command: u32, argument: u6
         }
         // It only matters for `SIGIO`.
         F_SETOWN => Ok(0),
+        F_GET_SEALS => fs::seals::get(call.kernel, id),
+        F_ADD_SEALS => fs::seals::add(call.kernel, id, argument as u32),
         F_SETPIPE_SZ | F_GETPIPE_SZ => net::pipe_size(call, id, command, argument),
         _ => Err(call.unsupported(command, Errno::EINVAL)),
     }

@@ -22,9 +22,11 @@ mod open;
 mod path;
 mod power;
 mod proc;
+pub(crate) mod seals;
 mod status;
 mod sync;
 mod tree;
+pub(crate) mod xattr;
 
 use std::sync::Arc;
 
@@ -38,7 +40,8 @@ use crate::platform::Platform;
 use crate::process::Pid;
 
 pub(crate) use data::{
-    advise, copy_file_range, fallocate, ftruncate, ioctl, lseek, read, sendfile, truncate, write,
+    advise, copy_file_range, fallocate, ftruncate, ioctl, is_spliceable, lseek, read, sendfile,
+    truncate, write,
 };
 pub use disk::DiskFault;
 pub(crate) use disk::{decay, set_fault};
@@ -53,7 +56,7 @@ pub(crate) use open::{close, creat, memfd_create, open, open_executable};
 pub(crate) use path::{At, Directory, chdir, directory, getcwd, path_of};
 pub(crate) use power::lose_power;
 pub use power::{Persistence, STRICT_ONLY};
-pub(crate) use status::{access, chmod, chown, stat, statfs, statx, umask, utimes, xattr};
+pub(crate) use status::{access, chmod, chown, stat, statfs, statx, umask, utimes};
 pub(crate) use sync::{
     fdatasync, fsync, sync, sync_all, sync_file_range, sync_mapping, syncfs, unsynced_since,
 };
@@ -162,7 +165,7 @@ fn node_of(kernel: &Kernel, id: FileId) -> Node {
 }
 
 /// The open file behind a descriptor, unless it has `O_PATH`.
-fn usable(call: &mut Call<'_>, descriptor: u64) -> Result<FileId, Errno> {
+pub(crate) fn usable(call: &mut Call<'_>, descriptor: u64) -> Result<FileId, Errno> {
     let id = call.file_id(descriptor)?;
     if call.kernel.files[id].flags & O_PATH == 0 { Ok(id) } else { Err(Errno::EBADF) }
 }

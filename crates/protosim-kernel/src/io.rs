@@ -1,7 +1,7 @@
 //! Reading from, writing to and polling any kind of open file.
 
 use crate::abi::*;
-use crate::call::{Buffers, Call, Outcome};
+use crate::call::{Buffers, Call, OnSignal, Outcome, Stop};
 use crate::descriptors::{FileId, Object};
 use crate::kernel::Kernel;
 use crate::poll::Readiness;
@@ -42,6 +42,25 @@ pub(crate) fn give(call: &mut Call<'_>, id: FileId, bytes: &[u8], offset: Option
         Object::Terminal(end) => terminal::write(call, id, end, bytes),
         Object::Console(console) => Ok(console::write(call.kernel, console, bytes)),
     }
+}
+
+/// As [`give`], but it waits only until the file has accepted some of the bytes.
+pub(crate) fn give_some(
+    call: &mut Call<'_>,
+    id: FileId,
+    bytes: &[u8],
+    offset: Option<u64>,
+) -> Outcome {
+    match give(call, id, bytes, offset) {
+        Err(Stop::Blocked { on_signal: OnSignal::Return(count @ 1..), .. }) => Ok(count),
+        outcome => outcome,
+    }
+}
+
+/// Reads an offset in a file, unless the address is null.
+pub(crate) fn read_offset(call: &mut Call<'_>, address: u64) -> Result<Option<u64>, Errno> {
+    let offset = call.read_optional(address)?;
+    check_offset(offset).map(|()| offset)
 }
 
 fn check_offset(offset: Option<u64>) -> Result<(), Errno> {

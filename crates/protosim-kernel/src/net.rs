@@ -4,6 +4,7 @@
 //! module whose functions return `EAGAIN` where a call would wait.
 
 mod address;
+mod ancillary;
 pub(crate) mod calls;
 mod connection;
 mod interfaces;
@@ -15,6 +16,7 @@ mod payload;
 pub(crate) mod pipe;
 pub(crate) mod procfs;
 mod socket;
+pub(crate) mod splice;
 mod table;
 mod tcp;
 #[cfg(test)]

@@ -8,3 +8,9 @@ pub(crate) const IOCB_CMD_POLL: u16 = 5;
 pub(crate) const IOCB_CMD_PREADV: u16 = 7;
 pub(crate) const IOCB_CMD_PWRITEV: u16 = 8;
 pub(crate) const IOCB_FLAG_RESFD: u32 = 1;
+
+pub(crate) const SPLICE_F_ALL: u32 = 0xf;
+pub(crate) const F_SEAL_ALL: u32 = 0x3f;
+pub(crate) const MFD_NAME_MAX: usize = 249;
+/// The permission of anyone to execute.
+pub(crate) const S_IXUGO: u32 = 0o111;

@@ -8,7 +8,7 @@ use super::tree::{Device, Ino, Kind};
 use super::{Node, Vfs};
 use super::{disk, handle, host, is_assertions, mapping, node_of, usable};
 use crate::abi::*;
-use crate::call::{Call, OnSignal, Outcome, Stop};
+use crate::call::{Call, Outcome};
 use crate::descriptors::FileId;
 use crate::io;
 use crate::kernel::Kernel;
@@ -27,13 +27,15 @@ pub(super) fn record(kernel: &mut Kernel, ino: Ino, call: Sysno, edit: Edit) {
     }
 }
 
-fn change(call: &mut Call<'_>, ino: Ino, edit: Edit) {
+fn change(call: &mut Call<'_>, ino: Ino, edit: Edit) -> Result<(), Errno> {
+    call.kernel.fs.tree.file(ino).check_edit(&edit)?;
     call.kernel.fs.notify(ino, IN_MODIFY);
     Vfs::of(call).mirror(ino, &edit);
     record(call.kernel, ino, call.number, edit);
     if call.kernel.fs.tree[ino].is_on_disk() {
         disk::crash_point(call.kernel, call.number, crate::Phase::After, ino);
     }
+    Ok(())
 }
 
 fn position(kernel: &mut Kernel, id: FileId) -> &mut u64 {
@@ -145,7 +147,7 @@ pub(super) fn store(
     if count < bytes.len() as u64 && end < SIZE_MAX {
         disk::fail(call.kernel, call.number, ino, Errno::ENOSPC);
     }
-    change(call, ino, Edit::Write(start, bytes[..count as usize].into()));
+    change(call, ino, Edit::Write(start, bytes[..count as usize].into()))?;
     if offset.is_none() {
         *position(call.kernel, id) = start + count;
     }
@@ -193,12 +195,12 @@ pub(super) fn resize(call: &mut Call<'_>, ino: Ino, size: u64) -> Outcome {
     match size.cmp(&call.kernel.fs.tree.file(ino).cache.size) {
         _ if (size as i64) < 0 => return Err(Errno::EINVAL.into()),
         _ if size > SIZE_MAX => return Err(Errno::EFBIG.into()),
-        std::cmp::Ordering::Less => change(call, ino, Edit::Shrink(size)),
+        std::cmp::Ordering::Less => change(call, ino, Edit::Shrink(size))?,
         std::cmp::Ordering::Equal => {
             call.kernel.fs.tree[ino].touch(call.kernel.clocks.realtime);
             call.kernel.fs.notify(ino, IN_MODIFY);
         }
-        std::cmp::Ordering::Greater => change(call, ino, Edit::Grow(size)),
+        std::cmp::Ordering::Greater => change(call, ino, Edit::Grow(size))?,
     }
     Ok(0)
 }
@@ -254,10 +256,10 @@ pub(crate) fn fallocate(call: &mut Call<'_>, fd: u64, mode: u32, start: u64, siz
     }
     fs.tree.update(ino, |file| (file.reserved, file.blocks) = (reserved, blocks));
     if action != 0 && !zeroed.is_empty() {
-        change(call, ino, Edit::Zero(zeroed));
+        change(call, ino, Edit::Zero(zeroed))?;
     }
     if mode & FALLOC_FL_KEEP_SIZE == 0 && end > old {
-        change(call, ino, Edit::Grow(end));
+        change(call, ino, Edit::Grow(end))?;
     }
     Ok(0)
 }
@@ -290,21 +292,22 @@ pub(crate) fn ioctl(call: &mut Call<'_>, id: FileId, request: u32, argument: u64
     Ok(0)
 }
 
+/// Whether `splice` can move bytes between a file and a pipe.
+pub(crate) fn is_spliceable(call: &mut Call<'_>, id: FileId) -> bool {
+    let node = node_of(call.kernel, id);
+    Vfs::of(call)
+        .mode(&node)
+        .is_ok_and(|it| matches!(it & S_IFMT, S_IFREG | S_IFCHR | S_IFIFO | S_IFSOCK))
+}
+
 /// One end of a copy: an open file, and the address of an offset or null for its position.
 type End = (FileId, u64);
 
 fn copy(call: &mut Call<'_>, from: End, to: End, size: u64) -> Outcome {
-    let mut offset = |address| (address != 0).then(|| call.read_struct::<u64>(address)).transpose();
-    let (source, target) = (offset(from.1)?, offset(to.1)?);
-    if [source, target].into_iter().flatten().any(|offset| (offset as i64) < 0) {
-        return Err(Errno::EINVAL.into());
-    }
+    let (source, target) = (io::read_offset(call, from.1)?, io::read_offset(call, to.1)?);
     let start = source.unwrap_or_else(|| *position(call.kernel, from.0));
     let bytes = io::take(call, from.0, size as usize, Some(start))?;
-    let count = match io::give(call, to.0, &bytes, target) {
-        Err(Stop::Blocked { on_signal: OnSignal::Return(count @ 1..), .. }) => count,
-        outcome => outcome?,
-    };
+    let count = io::give_some(call, to.0, &bytes, target)?;
     call.write_optional(to.1, &(target.unwrap_or(0) + count).to_le_bytes())?;
     call.write_optional(from.1, &(start + count).to_le_bytes())?;
     if source.is_none() {

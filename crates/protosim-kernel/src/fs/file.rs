@@ -84,6 +84,8 @@ pub(super) struct File {
     /// Pages that the cache takes for clean, although the disk has other bytes.
     pub(super) stale: BTreeSet<u64>,
     pub(super) mirror: Option<Mirror>,
+    /// The `F_SEAL_` bits, if the file was made to be sealed.
+    pub(super) seals: Option<u32>,
     /// The pages that `fallocate` has reserved.
     pub(super) reserved: Extents,
     /// The number of pages that the file occupies.

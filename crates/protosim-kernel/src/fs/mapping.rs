@@ -9,7 +9,7 @@ use std::ops::Range;
 use super::file::{Edit, File, Mirror, SIZE_MAX};
 use super::image::{Image, pages, pieces};
 use super::tree::{Device, Ino, Kind};
-use super::{Node, Vfs, data, node_of, sync};
+use super::{Node, Vfs, data, node_of, seals, sync};
 use crate::abi::*;
 use crate::call::Call;
 use crate::descriptors::FileId;
@@ -38,11 +38,14 @@ pub(crate) fn map(
     if let Kind::Device(Device::Zero) = call.kernel.fs.tree[ino].kind {
         return Ok(Backing::Anonymous);
     }
-    let old = call.kernel.fs.tree[ino].file().ok_or(Errno::ENODEV)?.mirror;
+    let file = call.kernel.fs.tree[ino].file().ok_or(Errno::ENODEV)?;
+    if may_write {
+        file.check_seals(seals::WRITES)?;
+    }
     if offset >= SIZE_MAX {
         return Err(Errno::EOVERFLOW);
     }
-    let mut mirror = if let Some(mirror) = old {
+    let mut mirror = if let Some(mirror) = file.mirror {
         mirror
     } else {
         let region = call.kernel.regions.allocate()?;

@@ -95,9 +95,14 @@ pub(crate) fn open(call: &mut Call<'_>, at: At, mut flags: u32, mode: u32) -> Ou
     };
     let truncated =
         call.kernel.fs.tree.regular(&node).filter(|_| has(O_TRUNC) && place.node.is_some());
+    if let Some(file) = truncated.map(|ino| call.kernel.fs.tree.file(ino))
+        && file.cache.size > 0
+    {
+        file.check_seals(F_SEAL_SHRINK)?;
+    }
     let object = attach(call.kernel, node, flags);
     if let Some(ino) = truncated {
-        data::resize(call, ino, 0).expect("every file can be empty");
+        data::resize(call, ino, 0).expect("no seal forbids it");
     }
     call.open(object, flags & !(O_CREAT | O_EXCL | O_NOCTTY | O_TRUNC))
 }
@@ -166,12 +171,23 @@ pub(crate) fn open_executable(call: &mut Call<'_>, path: &[u8]) -> Result<FileId
 }
 
 pub(crate) fn memfd_create(call: &mut Call<'_>, name: u64, flags: u32) -> Outcome {
-    if flags & MFD_HUGETLB != 0 || flags >= 0x20 {
+    const EITHER: u32 = MFD_NOEXEC_SEAL | MFD_EXEC;
+    if flags & MFD_HUGETLB != 0 {
+        return Err(call.unsupported("with huge pages", Errno::EINVAL));
+    } else if flags & !(MFD_CLOEXEC | MFD_ALLOW_SEALING | EITHER) != 0 || flags & EITHER == EITHER {
         return Err(Errno::EINVAL.into());
     }
-    let name = [b"memfd:", &call.read_string(name, 250)?[..]].concat();
+    let name = match call.read_string(name, MFD_NAME_MAX + 1) {
+        Err(Errno::ENAMETOOLONG) => return Err(Errno::EINVAL.into()),
+        name => [b"memfd:", &name?[..]].concat(),
+    };
+    let (seals, mode) = if flags & MFD_NOEXEC_SEAL == 0 {
+        ((flags & MFD_ALLOW_SEALING != 0).then_some(0), 0o777)
+    } else {
+        (Some(F_SEAL_EXEC), 0o666)
+    };
     let (tree, now) = (&mut call.kernel.fs.tree, call.kernel.clocks.realtime);
-    let ino = tree.create(ROOT, &name, Kind::File(File::default()), 0o777, now);
+    let ino = tree.create(ROOT, &name, Kind::File(File { seals, ..File::default() }), mode, now);
     tree[ino].volume = Volume::Memory;
     let object = attach(call.kernel, Node::Own(ino), O_RDWR);
     call.open(object, O_RDWR | O_LARGEFILE | if flags & MFD_CLOEXEC == 0 { 0 } else { O_CLOEXEC })

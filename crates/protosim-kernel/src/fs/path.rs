@@ -2,7 +2,7 @@
 
 use super::proc::{Entry, missing};
 use super::tree::{Ino, Kind, ROOT, Volume};
-use super::{Node, Vfs, host, node_of};
+use super::{Node, Vfs, host, node_of, usable};
 use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::descriptors::{FileId, Object};
@@ -27,11 +27,13 @@ pub(crate) struct At {
     /// The address of the path. Without one, the descriptor itself is meant.
     path: Option<u64>,
     flags: u64,
+    /// Whether a descriptor with `O_PATH` is refused.
+    needs_access: bool,
 }
 
 impl At {
     pub(crate) const fn new(descriptor: u64, path: u64) -> Self {
-        Self { descriptor, path: Some(path), flags: 0 }
+        Self { descriptor, path: Some(path), flags: 0, needs_access: false }
     }
 
     pub(crate) const fn path(path: u64) -> Self {
@@ -39,7 +41,12 @@ impl At {
     }
 
     pub(crate) const fn descriptor(descriptor: u64) -> Self {
-        Self { descriptor, path: None, flags: 0 }
+        Self { descriptor, path: None, flags: 0, needs_access: false }
+    }
+
+    /// A descriptor that must not have `O_PATH`.
+    pub(crate) const fn file(descriptor: u64) -> Self {
+        Self { needs_access: true, ..Self::descriptor(descriptor) }
     }
 
     /// A path whose last symbolic link is not followed.
@@ -49,7 +56,7 @@ impl At {
 
     /// A null path means the descriptor.
     pub(crate) const fn optional(descriptor: u64, path: u64) -> Self {
-        if path == 0 { Self::descriptor(descriptor) } else { Self::new(descriptor, path) }
+        if path == 0 { Self::file(descriptor) } else { Self::new(descriptor, path) }
     }
 
     /// Adds `AT_` flags.
@@ -71,7 +78,11 @@ impl At {
         if self.descriptor as i32 == AT_FDCWD && self.path.is_some() {
             return Ok(call.process().directory.0.clone());
         }
-        let id = call.file_id(self.descriptor)?;
+        let id = if self.needs_access {
+            usable(call, self.descriptor)
+        } else {
+            call.file_id(self.descriptor)
+        }?;
         Ok(node_of(call.kernel, id))
     }
 

@@ -48,6 +48,11 @@ pub(super) fn number(node: &Node) -> u64 {
 }
 
 impl Vfs<'_> {
+    pub(super) fn attributes_changed(&mut self, ino: Ino) {
+        self.kernel.fs.tree[ino].changed = self.kernel.clocks.realtime;
+        self.kernel.fs.notify(ino, IN_ATTRIB);
+    }
+
     fn status(&mut self, node: &Node) -> Result<Status, Errno> {
         let (mode, number) = (self.mode(node)?, number(node));
         let at = |time, device, owner| {
@@ -231,8 +236,7 @@ fn change(call: &mut Call<'_>, at: At) -> Result<Option<Ino>, Errno> {
         return Ok(None);
     }
     let ino = Vfs::of(call).changeable(&node)?;
-    call.kernel.fs.tree[ino].changed = call.kernel.clocks.realtime;
-    call.kernel.fs.notify(ino, IN_ATTRIB);
+    Vfs::of(call).attributes_changed(ino);
     Ok(Some(ino))
 }
 
@@ -241,6 +245,9 @@ pub(crate) fn chmod(call: &mut Call<'_>, at: At, mode: u32) -> Outcome {
         let inode = &mut call.kernel.fs.tree[ino];
         if inode.mode() & S_IFMT == S_IFLNK {
             return Err(Errno::EOPNOTSUPP.into());
+        }
+        if (inode.permissions ^ mode) & S_IXUGO != 0 {
+            inode.file().map_or(Ok(()), |file| file.check_seals(F_SEAL_EXEC))?;
         }
         inode.permissions = mode & 0o7777;
     }
@@ -279,10 +286,4 @@ pub(crate) fn utimes(call: &mut Call<'_>, at: At, address: u64) -> Outcome {
         inode.modified = modified.unwrap_or(inode.modified);
     }
     Ok(0)
-}
-
-/// No file has extended attributes, or can get any. So a call has this result if its file exists.
-pub(crate) fn xattr(call: &mut Call<'_>, at: At, result: Result<u64, Errno>) -> Outcome {
-    at.node(call)?;
-    Ok(result?)
 }

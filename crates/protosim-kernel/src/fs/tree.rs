@@ -67,6 +67,8 @@ pub(super) struct Inode {
     pub(super) kind: Kind,
     pub(super) volume: Volume,
     pub(super) permissions: u32,
+    /// The extended attributes, by their names.
+    pub(super) attributes: BTreeMap<Vec<u8>, Vec<u8>>,
     pub(super) accessed: Nanos,
     pub(super) modified: Nanos,
     pub(super) changed: Nanos,
@@ -175,6 +177,7 @@ impl Tree {
             kind,
             volume,
             permissions: permissions & 0o7777,
+            attributes: BTreeMap::new(),
             accessed: now,
             modified: now,
             changed: now,

@@ -165,7 +165,7 @@ pub(crate) fn receive(kernel: &mut Kernel, packet: Packet) {
 fn deliver(kernel: &mut Kernel, from: SocketAddr, to: SocketAddr, body: Body) {
     match body {
         Body::Segment(segment) => tcp::arrive(kernel, from, to, segment),
-        Body::Datagram(bytes) => udp::arrive(kernel, from, to, &bytes),
+        Body::Datagram(bytes, marks) => udp::arrive(kernel, from, to, &bytes, marks),
         Body::PortUnreachable => udp::refuse(kernel, from, to),
         Body::HostUnreachable { tag } => tcp::report_unreachable(kernel, from, to, tag),
     }

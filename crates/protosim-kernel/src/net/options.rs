@@ -6,7 +6,7 @@ use super::calls::socket_of;
 use super::connection::State;
 use super::socket::Family;
 use super::{Network, SocketId, tcp, udp, unix};
-use crate::abi::*;
+use crate::abi::{self, *};
 use crate::call::{Call, Outcome};
 use crate::clock::{MICROSECOND, Nanos, SECOND};
 
@@ -66,6 +66,15 @@ pub(super) const IP_MULTICAST_LOOP: Setting = flag(SOL_IP, 34, 1);
 pub(super) const IP_MULTICAST_ALL: Setting = flag(SOL_IP, 49, 1);
 pub(super) const IPV6_V6ONLY: Setting = flag(SOL_IPV6, 26, 0);
 pub(super) const IPV6_RECVPKTINFO: Setting = flag(SOL_IPV6, 49, 0);
+pub(super) const IP_TOS: Setting = number(SOL_IP, abi::IP_TOS, 0, i32::MIN, i32::MAX);
+pub(super) const IP_TTL: Setting = number(SOL_IP, abi::IP_TTL, 64, -1, 255);
+pub(super) const IP_MULTICAST_TTL: Setting = number(SOL_IP, abi::IP_MULTICAST_TTL, 1, -1, 255);
+pub(super) const IP_RECVTOS: Setting = flag(SOL_IP, abi::IP_RECVTOS, 0);
+pub(super) const IP_RECVTTL: Setting = flag(SOL_IP, abi::IP_RECVTTL, 0);
+pub(super) const IPV6_UNICAST_HOPS: Setting = number(SOL_IPV6, abi::IPV6_UNICAST_HOPS, 64, -1, 255);
+pub(super) const IPV6_TCLASS: Setting = number(SOL_IPV6, abi::IPV6_TCLASS, 0, -1, 255);
+pub(super) const IPV6_RECVTCLASS: Setting = flag(SOL_IPV6, abi::IPV6_RECVTCLASS, 0);
+pub(super) const IPV6_RECVHOPLIMIT: Setting = flag(SOL_IPV6, abi::IPV6_RECVHOPLIMIT, 0);
 
 const SETTINGS: &[Setting] = &[
     SO_REUSEADDR,
@@ -90,6 +99,15 @@ const SETTINGS: &[Setting] = &[
     IP_MULTICAST_ALL,
     IPV6_V6ONLY,
     IPV6_RECVPKTINFO,
+    IP_TOS,
+    IP_TTL,
+    IP_MULTICAST_TTL,
+    IP_RECVTOS,
+    IP_RECVTTL,
+    IPV6_UNICAST_HOPS,
+    IPV6_TCLASS,
+    IPV6_RECVTCLASS,
+    IPV6_RECVHOPLIMIT,
     // The others are kept and have no effect. They are hints, or concern routers.
     flag(SOL_SOCKET, SO_DONTROUTE, 0),
     flag(SOL_SOCKET, SO_OOBINLINE, 0),
@@ -100,14 +118,9 @@ const SETTINGS: &[Setting] = &[
     number(SOL_TCP, TCP_FASTOPEN, 0, 0, i32::MAX),
     number(SOL_TCP, TCP_NOTSENT_LOWAT, 0, i32::MIN, i32::MAX),
     flag(SOL_TCP, TCP_FASTOPEN_CONNECT, 0),
-    number(SOL_IP, IP_TOS, 0, i32::MIN, i32::MAX),
-    number(SOL_IP, IP_TTL, 64, -1, 255),
     number(SOL_IP, IP_MTU_DISCOVER, 1, 0, 5),
-    flag(SOL_IP, IP_RECVTOS, 0),
     flag(SOL_IP, IP_BIND_ADDRESS_NO_PORT, 0),
     number(SOL_IP, IP_MULTICAST_IF, 0, i32::MIN, i32::MAX),
-    number(SOL_IP, IP_MULTICAST_TTL, 1, -1, 255),
-    number(SOL_IPV6, IPV6_UNICAST_HOPS, 64, -1, 255),
     number(SOL_IPV6, IPV6_MULTICAST_IF, 0, 0, 2),
     number(SOL_IPV6, IPV6_MULTICAST_HOPS, 1, -1, 255),
     flag(SOL_IPV6, IPV6_MULTICAST_LOOP, 1),
@@ -115,8 +128,6 @@ const SETTINGS: &[Setting] = &[
     flag(SOL_IPV6, IPV6_RECVERR, 0),
     flag(SOL_IPV6, IPV6_MULTICAST_ALL, 1),
     flag(SOL_IPV6, IPV6_DONTFRAG, 0),
-    flag(SOL_IPV6, IPV6_RECVTCLASS, 0),
-    number(SOL_IPV6, IPV6_TCLASS, 0, -1, 255),
     flag(SOL_NETLINK, 11, 0), // NETLINK_EXT_ACK
     flag(SOL_NETLINK, 12, 0), // NETLINK_GET_STRICT_CHK
 ];
@@ -151,6 +162,7 @@ impl Options {
         };
         let value = match setting.values {
             Values::Flag => (value != 0).into(),
+            Values::Between(-1, _) if value as i32 == -1 => setting.default,
             Values::Between(least, most) if (least..=most).contains(&(value as i32)) => value,
             Values::Between(..) => return Err(Errno::EINVAL),
             Values::AtLeast(least) => value.max(least),
@@ -261,12 +273,12 @@ fn value(net: &mut Network, socket: SocketId, level: u32, name: u32) -> Option<R
         (SOL_SOCKET, SO_ERROR, _) => {
             record.u32(net.common_mut(socket).error.take().map_or(0, Errno::into_raw) as u32)
         }
-        (SOL_SOCKET, crate::abi::SO_SNDBUF, SocketId::Tcp(key)) => {
+        (SOL_SOCKET, abi::SO_SNDBUF, SocketId::Tcp(key)) => {
             let connection = net.tcp.sockets[key].connection.as_ref();
             let tuned = connection.map_or(16_384, |connection| connection.send_buffer(options));
             record.u32(options.chosen(SO_SNDBUF).unwrap_or(tuned as u32))
         }
-        (SOL_SOCKET, crate::abi::SO_RCVBUF, SocketId::Tcp(_)) => {
+        (SOL_SOCKET, abi::SO_RCVBUF, SocketId::Tcp(_)) => {
             record.u32(options.chosen(SO_RCVBUF).unwrap_or(131_072))
         }
         (SOL_SOCKET, SO_LINGER, _) => {

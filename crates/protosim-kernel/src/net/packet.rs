@@ -21,13 +21,24 @@ pub struct Packet {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Body {
     Segment(Segment),
-    Datagram(Vec<u8>),
+    Datagram(Vec<u8>, Marks),
     /// The answer to a datagram that no socket has taken.
     PortUnreachable,
     /// The error that a machine gives itself if no host has the address of its SYN with this tag.
     HostUnreachable {
         tag: u32,
     },
+}
+
+/// The fields of an IP header that a sender chooses and a receiver can ask for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Marks {
+    pub(super) hop_limit: u8,
+    pub(super) class: u8,
+}
+
+impl Marks {
+    pub(super) const DEFAULT: Self = Self { hop_limit: 64, class: 0 };
 }
 
 /// A segment of TCP. Offsets count the bytes of one direction from zero, and its end as one more.
@@ -91,7 +102,7 @@ impl Packet {
     /// simulator itself passes on.
     #[must_use]
     pub const fn datagram(from: Ipv4Addr, to: Ipv4Addr, data: Vec<u8>) -> Self {
-        Self { from, to, ports: (0, 0), body: Body::Datagram(data) }
+        Self { from, to, ports: (0, 0), body: Body::Datagram(data, Marks::DEFAULT) }
     }
 
     /// An index into [`Self::KINDS`].
@@ -106,7 +117,7 @@ impl Packet {
                 Control::Fin => 4,
                 Control::Reset => 5,
             },
-            Body::Datagram(_) => 6,
+            Body::Datagram(..) => 6,
             Body::PortUnreachable | Body::HostUnreachable { .. } => 7,
         }
     }
@@ -121,7 +132,7 @@ impl Packet {
     #[must_use]
     pub fn data(&self) -> &[u8] {
         match &self.body {
-            Body::Segment(Segment { data, .. }) | Body::Datagram(data) => data,
+            Body::Segment(Segment { data, .. }) | Body::Datagram(data, _) => data,
             Body::PortUnreachable | Body::HostUnreachable { .. } => &[],
         }
     }
@@ -208,7 +219,7 @@ impl Display for Packet {
             }
             Body::Segment(Segment { control: Control::Probe, .. }) => f.write_str(", a probe"),
             Body::HostUnreachable { .. } => f.write_str(", no such host"),
-            Body::Segment(_) | Body::Datagram(_) | Body::PortUnreachable => Ok(()),
+            Body::Segment(_) | Body::Datagram(..) | Body::PortUnreachable => Ok(()),
         }
     }
 }

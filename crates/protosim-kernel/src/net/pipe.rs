@@ -70,6 +70,10 @@ impl Pipe {
         bytes
     }
 
+    fn peek(&self, size: usize) -> Vec<u8> {
+        self.pages.iter().flatten().skip(self.read).take(size).copied().collect()
+    }
+
     /// How many bytes of a write join the last page: all beyond whole pages, or none. So a write
     /// of up to `PIPE_BUF` bytes is never split.
     fn joining(&self, size: usize) -> usize {
@@ -116,7 +120,7 @@ fn open_end(call: &mut Call<'_>, key: Key, flags: u32) -> Outcome {
     call.open(Object::Pipe(end), flags)
 }
 
-fn end_of(kernel: &Kernel, file: FileId) -> Result<PipeEnd, Errno> {
+pub(super) fn end_of(kernel: &Kernel, file: FileId) -> Result<PipeEnd, Errno> {
     if let Object::Pipe(end) = kernel.files[file].object { Ok(end) } else { Err(Errno::EBADF) }
 }
 
@@ -193,6 +197,32 @@ pub(super) fn write(call: &mut Call<'_>, file: FileId, end: PipeEnd, bytes: &[u8
         0 => Err(would_block(call.kernel, file)),
         done if call.kernel.files[file].is_nonblocking() => Ok(done),
         done => Err(Stop::Blocked { until: None, on_signal: OnSignal::Return(done) }),
+    }
+}
+
+impl PipeEnd {
+    pub(super) const fn shares_pipe(self, other: Self) -> bool {
+        self.pipe == other.pipe
+    }
+
+    /// Copies bytes and leaves them in the pipe. There is no result if a reader must wait.
+    pub(super) fn peek(self, net: &Network, size: usize) -> Option<Vec<u8>> {
+        let pipe = &net.pipes[self.pipe];
+        (!pipe.pages.is_empty() || pipe.writers.open == 0).then(|| pipe.peek(size))
+    }
+
+    pub(super) fn skip(self, net: &mut Network, count: u64) {
+        net.pipes[self.pipe].take(count as usize);
+    }
+
+    /// How many bytes fit into the free pages. There is no result if a writer must wait.
+    pub(super) fn room(self, call: &mut Call<'_>) -> Result<Option<usize>, Errno> {
+        let pipe = &call.kernel.net.pipes[self.pipe];
+        if pipe.readers.open == 0 {
+            call.raise(Signal::PIPE);
+            return Err(Errno::EPIPE);
+        }
+        Ok((!pipe.is_full()).then(|| (pipe.capacity - pipe.pages.len()) * PAGE_SIZE))
     }
 }
 

@@ -85,6 +85,9 @@ impl Common {
     }
 }
 
+/// Ancillary data: level, type and contents.
+pub(super) type ControlMessage = (u32, u32, Vec<u8>);
+
 /// What a program sends.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Outgoing<'a> {
@@ -93,6 +96,7 @@ pub(super) struct Outgoing<'a> {
     pub(super) to: &'a [u8],
     /// The files of `SCM_RIGHTS`.
     pub(super) files: &'a [FileId],
+    pub(super) control: &'a [ControlMessage],
 }
 
 /// What a program receives.
@@ -104,8 +108,8 @@ pub(super) struct Incoming {
     pub(super) from: Vec<u8>,
     /// The files of `SCM_RIGHTS`, each with a reference.
     pub(super) files: Vec<FileId>,
-    /// Other control messages: level, type and contents.
-    pub(super) control: Vec<(u32, u32, Vec<u8>)>,
+    /// The other control messages.
+    pub(super) control: Vec<ControlMessage>,
 }
 
 /// The memory that Linux charges to a socket's buffer for a message of this length.

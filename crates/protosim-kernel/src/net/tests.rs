@@ -237,7 +237,12 @@ fn a_new_connection_replaces_one_with_the_same_ports_that_its_client_has_forgott
 
 fn datagram(bytes: &[u8]) -> Packet {
     let [from, to] = ADDRESSES;
-    Packet { from, to, ports: (40_000, 53), body: Body::Datagram(bytes.to_vec()) }
+    Packet {
+        from,
+        to,
+        ports: (40_000, 53),
+        body: Body::Datagram(bytes.to_vec(), super::packet::Marks::DEFAULT),
+    }
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! The calls that send and receive.
 
 use super::calls::{read_name, socket_in, wait, write_name};
-use super::socket::{Incoming, Outgoing, Type};
+use super::socket::{ControlMessage, Incoming, Outgoing, Type};
 use super::{SocketId, netlink, tcp, udp, unix};
 use crate::abi::*;
 use crate::call::{Buffers, Call, OnSignal, Outcome, Stop};
@@ -86,7 +86,7 @@ pub(crate) fn sendto(
     let file = call.file_id(descriptor)?;
     let to = if name == 0 { Vec::new() } else { read_name(call, name, name_size)? };
     let bytes = call.gather(&Buffers::new([(address, size)])?)?;
-    send(call, file, Outgoing { bytes: &bytes, to: &to, files: &[] }, flags)
+    send(call, file, Outgoing { bytes: &bytes, to: &to, ..Outgoing::default() }, flags)
 }
 
 pub(crate) fn sendmsg(call: &mut Call<'_>, descriptor: u64, address: u64, flags: u32) -> Outcome {
@@ -97,28 +97,35 @@ pub(crate) fn sendmsg(call: &mut Call<'_>, descriptor: u64, address: u64, flags:
     };
     let buffers = call.read_buffers(header.iov, header.iov_count)?;
     let bytes = call.gather(&buffers)?;
-    let files = read_files(call, header.control, header.control_size)?;
-    send(call, file, Outgoing { bytes: &bytes, to: &to, files: &files }, flags)
+    let control = read_control(call, header.control, header.control_size)?;
+    let files = passed_files(call, &control)?;
+    send(call, file, Outgoing { bytes: &bytes, to: &to, files: &files, control: &control }, flags)
 }
 
-/// The files in control messages. The other messages choose what a machine has only one of.
-fn read_files(call: &mut Call<'_>, address: u64, size: u64) -> Result<Vec<FileId>, Errno> {
+fn read_control(
+    call: &mut Call<'_>,
+    address: u64,
+    size: u64,
+) -> Result<Vec<ControlMessage>, Errno> {
     if size > 1 << 17 {
         return Err(Errno::ENOBUFS);
     }
-    let (control, mut files) = (call.read(address, size as usize)?, Vec::new());
+    let (control, mut messages) = (call.read(address, size as usize)?, Vec::new());
     let mut rest = &control[..];
     while rest.len() >= Cmsghdr::SIZE {
         let header = Cmsghdr::from_bytes(rest);
         let length = header.length as usize;
         let contents = rest.get(Cmsghdr::SIZE..length).ok_or(Errno::EINVAL)?;
-        if (header.level, header.kind) == (SOL_SOCKET, SCM_RIGHTS) {
-            for number in contents.chunks_exact(4) {
-                files.push(call.file_id(number.u32_at(0).into())?);
-            }
-        }
+        messages.push((header.level, header.kind, contents.to_vec()));
         rest = rest.get(length.next_multiple_of(8)..).unwrap_or_default();
     }
+    Ok(messages)
+}
+
+fn passed_files(call: &mut Call<'_>, control: &[ControlMessage]) -> Result<Vec<FileId>, Errno> {
+    let rights = control.iter().filter(|it| (it.0, it.1) == (SOL_SOCKET, SCM_RIGHTS));
+    let numbers = rights.flat_map(|it| it.2.chunks_exact(u32::SIZE)).map(u32::from_bytes);
+    let files = numbers.map(|it| call.file_id(it.into())).collect::<Result<Vec<_>, _>>()?;
     if files.len() > FILES_MAX { Err(Errno::EINVAL) } else { Ok(files) }
 }
 
@@ -274,17 +281,16 @@ fn control_messages(
     closes_on_exec: bool,
 ) -> (Vec<u8>, bool) {
     let append = |control: Record, level: u32, kind: u32, contents: &[u8]| {
-        let length = Cmsghdr::SIZE + contents.len();
+        let length = (Cmsghdr::SIZE + contents.len()).min(room - control.0.len());
         let end = control.0.len() + length.next_multiple_of(8);
         control.u64(length as u64).u32(level).u32(kind).bytes(contents).padded(end.min(room))
     };
     let fits = |control: &Record, size| control.0.len() + Cmsghdr::SIZE + size <= room;
     let (mut control, mut numbers, mut is_cut) = (Record::default(), Record::default(), false);
     for (level, kind, contents) in &incoming.control {
-        if fits(&control, contents.len()) {
+        is_cut |= !fits(&control, contents.len());
+        if fits(&control, 0) {
             control = append(control, *level, *kind, contents);
-        } else {
-            is_cut = true;
         }
     }
     for file in &incoming.files {

@@ -5,13 +5,13 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use super::address::{self, Scope};
 use super::options::{
-    IP_MULTICAST_ALL, IP_MULTICAST_LOOP, IP_PKTINFO, IP_RECVERR, IPV6_RECVPKTINFO, SO_BROADCAST,
-    SO_RCVBUF, SO_REUSEADDR, SO_REUSEPORT,
+    IP_MULTICAST_ALL, IP_MULTICAST_LOOP, IP_RECVERR, SO_BROADCAST, SO_RCVBUF, SO_REUSEADDR,
+    SO_REUSEPORT,
 };
-use super::packet::Body;
+use super::packet::{Body, Marks};
 use super::socket::{Common, Family, Incoming, Outgoing, true_size};
 use super::table::Key;
-use super::{interfaces, ip};
+use super::{ancillary, ip};
 use crate::abi::*;
 use crate::kernel::Kernel;
 use crate::poll::{IN, OUT, Readiness, when};
@@ -26,6 +26,7 @@ struct Datagram {
     from: SocketAddr,
     to: IpAddr,
     bytes: Vec<u8>,
+    marks: Marks,
 }
 
 #[derive(Clone, Debug)]
@@ -148,7 +149,8 @@ pub(super) fn send(kernel: &mut Kernel, key: Key, message: Outgoing<'_>) -> Resu
     if common.shutdown.write {
         return Err(Errno::EPIPE);
     }
-    let (from, body) = ((source, port).into(), Body::Datagram(message.bytes.to_vec()));
+    let marks = ancillary::marks(&common.options, to.ip(), message.control)?;
+    let (from, body) = ((source, port).into(), Body::Datagram(message.bytes.to_vec(), marks));
     let loops = to.ip().is_multicast() && common.options.is_on(IP_MULTICAST_LOOP);
     if loops || ip::is_broadcast(&kernel.config, to.ip()) {
         ip::loop_back(kernel, from, to, body.clone());
@@ -166,23 +168,20 @@ pub(super) fn receive(kernel: &mut Kernel, key: Key, peeks: bool) -> Result<Inco
     let socket = &mut kernel.net.udp[key];
     socket.common.take_error()?;
     let next = if peeks { socket.queue.front().cloned() } else { socket.queue.pop_front() };
-    let Datagram { from, to, bytes } = next.ok_or(Errno::EAGAIN)?;
+    let Datagram { from, to, bytes, marks } = next.ok_or(Errno::EAGAIN)?;
     socket.charged -= if peeks { 0 } else { true_size(bytes.len()) };
-    let (mut control, index) = (Vec::new(), interfaces::index_of(to));
-    if socket.common.options.is_on(IPV6_RECVPKTINFO) {
-        let information = Record::default().bytes(&address::to_ipv6(to).octets()).u32(index);
-        control.push((SOL_IPV6, IPV6_PKTINFO, information.0));
-    }
-    if let (IpAddr::V4(to), true) = (to, socket.common.options.is_on(IP_PKTINFO)) {
-        let own = if to.is_loopback() { to } else { kernel.config.address };
-        let information = Record::default().u32(index).bytes(&own.octets()).bytes(&to.octets());
-        control.push((SOL_IP, IP_PKTINFO.name, information.0));
-    }
+    let control = ancillary::describe(&socket.common.options, kernel.config.address, to, marks);
     let from = address::encode(socket.common.family, from);
     Ok(Incoming { bytes, from, files: Vec::new(), control })
 }
 
-pub(super) fn arrive(kernel: &mut Kernel, from: SocketAddr, to: SocketAddr, bytes: &[u8]) {
+pub(super) fn arrive(
+    kernel: &mut Kernel,
+    from: SocketAddr,
+    to: SocketAddr,
+    bytes: &[u8],
+    marks: Marks,
+) {
     let sockets = &kernel.net.udp;
     let receivers = if ip::is_group(&kernel.config, to.ip()) {
         let is_for_all = !to.ip().is_multicast() || to.ip() == ALL_HOSTS;
@@ -208,7 +207,7 @@ pub(super) fn arrive(kernel: &mut Kernel, from: SocketAddr, to: SocketAddr, byte
         let socket = &mut kernel.net.udp[key];
         let charged = socket.charged + true_size(bytes.len());
         if socket.queue.is_empty() || charged <= socket.common.options.get(SO_RCVBUF) as usize {
-            socket.queue.push_back(Datagram { from, to: to.ip(), bytes: bytes.to_vec() });
+            socket.queue.push_back(Datagram { from, to: to.ip(), bytes: bytes.to_vec(), marks });
             socket.charged = charged;
             socket.common.read_edges += 1;
         }

@@ -19,7 +19,7 @@ impl Packet {
         let back = (ports.1, ports.0);
         match &self.body {
             Body::Segment(segment) => ipv4(from, to, TCP, tcp(ports, segment)),
-            Body::Datagram(data) => ipv4(from, to, UDP, udp(ports, data)),
+            Body::Datagram(data, _) => ipv4(from, to, UDP, udp(ports, data)),
             Body::PortUnreachable => {
                 ipv4(from, to, ICMP, unreachable(3, &ipv4(to, from, UDP, udp(back, &[]))))
             }

@@ -5,7 +5,7 @@ use std::ops::Range;
 use super::address_space::{ADDRESS_START, Area};
 use crate::abi::*;
 use crate::call::{Call, Outcome};
-use crate::descriptors::{Object, release};
+use crate::descriptors::{FileId, Object, release};
 use crate::fs;
 use crate::kernel::Kernel;
 use crate::platform::{ADDRESS_END, Backing, Change, Platform, Space};
@@ -44,6 +44,12 @@ pub(super) fn users_of_region(kernel: &Kernel, offset: u64) -> usize {
             .is_some_and(|at| at / REGION_SIZE == offset / REGION_SIZE)
     };
     kernel.tasks.spaces.values().filter(|space| space.areas().any(is_inside)).count()
+}
+
+/// The open files behind all shared mappings.
+pub(crate) fn shared_files(kernel: &Kernel) -> impl Iterator<Item = FileId> {
+    let areas = kernel.tasks.spaces.values().flat_map(super::AddressSpace::areas);
+    areas.filter(|area| area.is_shared).filter_map(|area| Some(area.file?.0))
 }
 
 /// Frees the anonymous shared memory around an offset, unless it is still in use.
@@ -174,7 +180,7 @@ pub(crate) fn mprotect(call: &mut Call<'_>, address: u64, length: u64, bits: u32
         if !call.kernel.files[file].is_writable() {
             return Err(Errno::EACCES.into());
         }
-        fs::map(call, file, offset, true)?;
+        fs::map(call, file, offset, true).map_err(|_| Errno::EACCES)?;
     }
     if !range.is_empty() {
         for area in take(call, &range) {

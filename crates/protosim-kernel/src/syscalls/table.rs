@@ -5,8 +5,8 @@
 use super::{Argument, Declaration, Support, Trait};
 use crate::abi::*;
 use crate::call::{Buffers, Call, Outcome};
-use crate::fs::{self, At, aio, inotify};
-use crate::net::{calls as net, options, pipe, transfer};
+use crate::fs::{self, At, aio, inotify, xattr};
+use crate::net::{calls as net, options, pipe, splice, transfer};
 use crate::poll::{epoll, eventfd, milliseconds, select, timerfd};
 use crate::process::{exec, exit, fork, futex, identity, limits, memory, segments};
 use crate::process::{groups, pidfd, prctl, priority, signal_calls as signals, system, time};
@@ -155,8 +155,12 @@ syscalls! { |call|
     // Pipes and sockets.
     Full pipe(fds: Ptr) => pipe::create(call, fds, 0);
     Partial pipe2(fds: Ptr, flags: Flags) => pipe::create(call, fds, flags);
-    // Programs copy by themselves after `EINVAL`, but Go gives up after `ENOSYS`.
-    Partial splice() => Err(call.unsupported("of any file", Errno::EINVAL));
+    Partial splice(from: Fd, source: Ptr, to: Fd, target: Ptr, size: Long, flags: Flags)
+        => splice::splice(call, [from, source, to, target], size, flags);
+    Partial tee(from: Fd, to: Fd, size: Long, flags: Flags)
+        => splice::tee(call, from, to, size, flags);
+    Partial vmsplice(fd: Fd, iov: Scatter, count: Long, flags: Flags)
+        => splice::vmsplice(call, fd, [iov, count], flags);
     Partial socket(family: Uint, kind: Flags, protocol: Uint)
         => net::socket(call, [family, kind, protocol]);
     Full socketpair(family: Uint, kind: Flags, protocol: Uint, fds: Ptr)
@@ -268,13 +272,13 @@ syscalls! { |call|
         => fs::access(call, At::new(at, path).with(flags), mode);
     Full umask(mask: Flags) => Ok(fs::umask(call, mask));
     Full chmod(path: Path, mode: Flags) => fs::chmod(call, At::path(path), mode);
-    Full fchmod(fd: Fd, mode: Flags) => fs::chmod(call, At::descriptor(fd), mode);
+    Full fchmod(fd: Fd, mode: Flags) => fs::chmod(call, At::file(fd), mode);
     Full fchmodat(at: Fd, path: Path, mode: Flags) => fs::chmod(call, At::new(at, path), mode);
     Full fchmodat2(at: Fd, path: Path, mode: Flags, flags: Bits)
         => fs::chmod(call, At::new(at, path).with(flags), mode);
     Full chown(path: Path, uid: Uint, gid: Uint) => fs::chown(call, At::path(path), uid, gid);
     Full lchown(path: Path, uid: Uint, gid: Uint) => fs::chown(call, At::link(path), uid, gid);
-    Full fchown(fd: Fd, uid: Uint, gid: Uint) => fs::chown(call, At::descriptor(fd), uid, gid);
+    Full fchown(fd: Fd, uid: Uint, gid: Uint) => fs::chown(call, At::file(fd), uid, gid);
     Full fchownat(at: Fd, path: Path, uid: Uint, gid: Uint, flags: Bits)
         => fs::chown(call, At::new(at, path).with(flags), uid, gid);
     Full utime | utimes(path: Path, times: Ptr) => fs::utimes(call, At::path(path), times);
@@ -282,18 +286,26 @@ syscalls! { |call|
         => fs::utimes(call, At::optional(at, path), times);
     Full utimensat(at: Fd, path: Path, times: Ptr, flags: Bits)
         => fs::utimes(call, At::optional(at, path).with(flags), times);
-    Partial getxattr | removexattr(path: Path)
-        => fs::xattr(call, At::path(path), Err(Errno::ENODATA));
-    Partial lgetxattr | lremovexattr(path: Path)
-        => fs::xattr(call, At::link(path), Err(Errno::ENODATA));
-    Partial fgetxattr | fremovexattr(fd: Fd)
-        => fs::xattr(call, At::descriptor(fd), Err(Errno::ENODATA));
-    Partial setxattr(path: Path) => fs::xattr(call, At::path(path), Err(Errno::EOPNOTSUPP));
-    Partial lsetxattr(path: Path) => fs::xattr(call, At::link(path), Err(Errno::EOPNOTSUPP));
-    Partial fsetxattr(fd: Fd) => fs::xattr(call, At::descriptor(fd), Err(Errno::EOPNOTSUPP));
-    Partial listxattr(path: Path) => fs::xattr(call, At::path(path), Ok(0));
-    Partial llistxattr(path: Path) => fs::xattr(call, At::link(path), Ok(0));
-    Partial flistxattr(fd: Fd) => fs::xattr(call, At::descriptor(fd), Ok(0));
+    Partial setxattr(path: Path, name: Path, value: Input, size: Long, flags: Flags)
+        => xattr::set(call, At::path(path), name, (value, size), flags);
+    Partial lsetxattr(path: Path, name: Path, value: Input, size: Long, flags: Flags)
+        => xattr::set(call, At::link(path), name, (value, size), flags);
+    Partial fsetxattr(fd: Fd, name: Path, value: Input, size: Long, flags: Flags)
+        => xattr::set(call, At::file(fd), name, (value, size), flags);
+    Full getxattr(path: Path, name: Path, to: Ptr, size: Long)
+        => xattr::get(call, At::path(path), name, (to, size));
+    Full lgetxattr(path: Path, name: Path, to: Ptr, size: Long)
+        => xattr::get(call, At::link(path), name, (to, size));
+    Full fgetxattr(fd: Fd, name: Path, to: Ptr, size: Long)
+        => xattr::get(call, At::file(fd), name, (to, size));
+    Full listxattr(path: Path, to: Ptr, size: Long)
+        => xattr::list(call, At::path(path), (to, size));
+    Full llistxattr(path: Path, to: Ptr, size: Long)
+        => xattr::list(call, At::link(path), (to, size));
+    Full flistxattr(fd: Fd, to: Ptr, size: Long) => xattr::list(call, At::file(fd), (to, size));
+    Full removexattr(path: Path, name: Path) => xattr::remove(call, At::path(path), name);
+    Full lremovexattr(path: Path, name: Path) => xattr::remove(call, At::link(path), name);
+    Full fremovexattr(fd: Fd, name: Path) => xattr::remove(call, At::file(fd), name);
     // Processes and threads.
     Partial futex(word: IntPtr, operation: Uint, value: Uint, timeout: Time, other: Ptr, third: Flags)
         [Local]

@@ -296,7 +296,17 @@ impl Fd {
 
     /// Sends bytes with descriptors.
     pub(crate) fn send_files(&self, size: usize, files: &[i32]) -> Result<usize> {
-        let control = [&[16 + 4 * files.len() as i32, 0, SOL_SOCKET, SCM_RIGHTS], files].concat();
+        self.send_control(size, [SOL_SOCKET, SCM_RIGHTS], files)
+    }
+
+    /// Sends bytes with one control message.
+    pub(crate) fn send_control(
+        &self,
+        size: usize,
+        [level, kind]: [i32; 2],
+        words: &[i32],
+    ) -> Result<usize> {
+        let control = [&[16 + 4 * words.len() as i32, 0, level, kind], words].concat();
         let bytes = vec![b'x'; size];
         let buffer = [bytes.as_ptr() as usize, size];
         let (control, length) = (control.as_ptr() as usize, 4 * control.len());

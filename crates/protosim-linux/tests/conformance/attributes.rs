@@ -4,7 +4,14 @@ use std::time::{Duration, SystemTime};
 
 use crate::files::*;
 
-probes!(modes, permissions_bind_the_owner, times_follow_changes, times_can_be_set, identities);
+probes!(
+    extended_attributes,
+    modes,
+    permissions_bind_the_owner,
+    times_follow_changes,
+    times_can_be_set,
+    identities
+);
 
 fn modes() -> Result {
     sys!(SYS_umask, 0o027)?;
@@ -117,5 +124,19 @@ fn identities() -> Result {
         kind(std::io::pipe()?.0.into())?,
         kind(std::os::unix::net::UnixDatagram::unbound()?.into())?
     );
+    Ok(())
+}
+
+fn extended_attributes() -> Result {
+    let (file, mut bytes) = (create(c"a", 0, 0)?, [0u8; 9]);
+    symlink("a", "link")?;
+    let set = |name, flags: i32| sys!(SYS_setxattr, c"link", name, c"nnn", 3, flags);
+    note("flags", [XATTR_REPLACE, XATTR_CREATE, XATTR_CREATE, 0, 4].map(|it| set(c"user.a", it)));
+    note("names", [c"", c"user.", c"other.a"].map(|name| set(name, 0)));
+    note("on a link", sys!(SYS_lsetxattr, c"link", c"user.a", c"n", 1, 0));
+    note("get", [0, 2, 9].map(|size| sys!(SYS_fgetxattr, &file, c"user.a", &mut bytes, size)));
+    let before = sys!(SYS_flistxattr, &file)?;
+    note("remove", [0, 1].map(|_| sys!(SYS_removexattr, c"a", c"user.a")));
+    note("value, size in the list", (runs(&bytes), before - sys!(SYS_flistxattr, &file)?));
     Ok(())
 }

@@ -18,6 +18,7 @@ probes!(
     free_space_follows_writes,
     vectors_with_flags,
     copies,
+    seals,
     huge_sparse_mappings,
     file_to_socket,
     what_can_be_synced,
@@ -234,6 +235,20 @@ fn memory_file() -> Result {
 fn map(file: &File, size: usize, protection: i32, flags: i32) -> nix::Result<&'static mut [u8]> {
     let address = sys!(SYS_mmap, 0, size, protection, flags, file, 0)?;
     Ok(unsafe { std::slice::from_raw_parts_mut(address as *mut u8, size) })
+}
+
+fn seals() -> Result {
+    for seal in [F_SEAL_SEAL, F_SEAL_SHRINK, F_SEAL_GROW, F_SEAL_WRITE, F_SEAL_FUTURE_WRITE] {
+        let file = adopt(sys!(SYS_memfd_create, c"name", MFD_ALLOW_SEALING)?);
+        file.set_len(10)?;
+        sys!(SYS_fcntl, &file, F_ADD_SEALS, seal)?;
+        note("writes", [0, 10].map(|offset| status(file.write_at(b"n", offset))));
+        note("sizes", [20, 5].map(|size| status(file.set_len(size))));
+        note("mappings", [MAP_SHARED, MAP_PRIVATE].map(|it| status(map(&file, 1, PROT_WRITE, it))));
+        note("more", [F_ADD_SEALS, F_GET_SEALS].map(|it| sys!(SYS_fcntl, &file, it, F_SEAL_WRITE)));
+    }
+    note("not allowed", sys!(SYS_fcntl, sys!(SYS_memfd_create, c"name", 0)?, F_GET_SEALS));
+    Ok(())
 }
 
 fn mapping_and_file_agree() -> Result {

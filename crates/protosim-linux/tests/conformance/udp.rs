@@ -13,6 +13,7 @@ probes!(
     shutdown_wakes_reader,
     bind_twice,
     packet_information,
+    hop_limit_and_traffic_class,
     batches
 );
 
@@ -114,6 +115,24 @@ fn packet_information() -> Result {
     receiver.set(SOL_IP, IP_PKTINFO, 1)?;
     sender.put()?;
     note("message", receiver.receive_message(9, 64, 0));
+    Ok(())
+}
+
+fn hop_limit_and_traffic_class() -> Result {
+    for (ip, level, wanted, hops, class) in [
+        ("127.0.0.1", SOL_IP, [IP_RECVTTL, IP_RECVTOS], IP_TTL, IP_TOS),
+        ("::1", SOL_IPV6, [IPV6_RECVHOPLIMIT, IPV6_RECVTCLASS], IPV6_HOPLIMIT, IPV6_TCLASS),
+    ] {
+        let receiver = bound(SOCK_DGRAM, &address(ip, 0), &[])?;
+        let sender = connected(SOCK_DGRAM, &receiver.name()?)?;
+        wanted.into_iter().try_for_each(|option| receiver.set(level, option, 1))?;
+        sender.set(level, class, 32)?;
+        note("invalid", [&[256][..], &[1, 1]].map(|it| sender.send_control(1, [level, hops], it)));
+        for room in [64, 40, 24, 16, 8] {
+            sender.send_control(1, [level, hops], &[7])?;
+            note("message", receiver.receive_message(9, room, 0));
+        }
+    }
     Ok(())
 }
 

@@ -1,0 +1,58 @@
+//! Seals, which forbid kinds of changes to a file in memory for good.
+
+use super::file::{Edit, File};
+use super::tree::{Ino, Volume};
+use super::{Node, node_of};
+use crate::abi::*;
+use crate::call::Outcome;
+use crate::descriptors::FileId;
+use crate::kernel::Kernel;
+use crate::process::memory;
+
+/// The seals that forbid a write, and a new writable mapping.
+pub(super) const WRITES: u32 = F_SEAL_WRITE | F_SEAL_FUTURE_WRITE;
+
+impl File {
+    fn seals(&self) -> u32 {
+        self.seals.unwrap_or(F_SEAL_SEAL)
+    }
+
+    pub(super) fn check_seals(&self, forbidding: u32) -> Result<(), Errno> {
+        if self.seals() & forbidding == 0 { Ok(()) } else { Err(Errno::EPERM) }
+    }
+
+    pub(super) fn check_edit(&self, edit: &Edit) -> Result<(), Errno> {
+        self.check_seals(match edit {
+            Edit::Write(..) if edit.range().end > self.cache.size => WRITES | F_SEAL_GROW,
+            Edit::Write(..) | Edit::Zero(_) => WRITES,
+            Edit::Shrink(_) => F_SEAL_SHRINK,
+            Edit::Grow(_) => F_SEAL_GROW,
+        })
+    }
+}
+
+fn in_memory(kernel: &Kernel, id: FileId) -> Result<Ino, Errno> {
+    let ino = kernel.fs.tree.regular(&node_of(kernel, id));
+    ino.filter(|ino| kernel.fs.tree[*ino].volume == Volume::Memory).ok_or(Errno::EINVAL)
+}
+
+pub(crate) fn get(kernel: &Kernel, id: FileId) -> Outcome {
+    Ok(kernel.fs.tree.file(in_memory(kernel, id)?).seals().into())
+}
+
+pub(crate) fn add(kernel: &mut Kernel, id: FileId, seals: u32) -> Outcome {
+    if !kernel.files[id].is_writable() {
+        return Err(Errno::EPERM.into());
+    } else if seals & !F_SEAL_ALL != 0 {
+        return Err(Errno::EINVAL.into());
+    }
+    let ino = in_memory(kernel, id)?;
+    let file = kernel.fs.tree.file(ino);
+    file.check_seals(F_SEAL_SEAL)?;
+    let may_write = |id| kernel.files[id].is_writable() && node_of(kernel, id) == Node::Own(ino);
+    if seals & !file.seals() & F_SEAL_WRITE != 0 && memory::shared_files(kernel).any(may_write) {
+        return Err(Errno::EBUSY.into());
+    }
+    kernel.fs.tree.update(ino, |file| file.seals = Some(file.seals() | seals));
+    Ok(0)
+}

@@ -1,0 +1,74 @@
+//! The control messages of UDP (RFC 3542, and `ip(7)`).
+
+use std::net::{IpAddr, Ipv4Addr};
+
+use super::options::{self, Options};
+use super::packet::Marks;
+use super::socket::ControlMessage;
+use super::{address, interfaces};
+use crate::abi::*;
+
+/// The marks of a datagram: those of its socket, unless a control message replaces them. Other
+/// messages choose what a machine has only one of.
+pub(super) fn marks(
+    socket: &Options,
+    to: IpAddr,
+    control: &[ControlMessage],
+) -> Result<Marks, Errno> {
+    let (own_level, settings) = match to {
+        IpAddr::V4(_) if to.is_multicast() => {
+            (SOL_IP, [options::IP_MULTICAST_TTL, options::IP_TOS])
+        }
+        IpAddr::V4(_) => (SOL_IP, [options::IP_TTL, options::IP_TOS]),
+        IpAddr::V6(_) => (SOL_IPV6, [options::IPV6_UNICAST_HOPS, options::IPV6_TCLASS]),
+    };
+    let [mut hop_limit, mut class] = settings.map(|setting| socket.get(setting) as u8);
+    for (level, kind, contents) in control.iter().filter(|it| it.0 == own_level) {
+        let field = match (*level, *kind) {
+            (SOL_IP, IP_TTL) | (SOL_IPV6, IPV6_HOPLIMIT) => &mut hop_limit,
+            (SOL_IP, IP_TOS) | (SOL_IPV6, IPV6_TCLASS) => &mut class,
+            _ => continue,
+        };
+        *field = match contents.len() {
+            u8::SIZE if *kind == IP_TOS => contents[0],
+            i32::SIZE if to.is_ipv6() && i32::from_bytes(contents) == -1 => continue,
+            i32::SIZE => i32::from_bytes(contents).try_into().map_err(|_| Errno::EINVAL)?,
+            _ => return Err(Errno::EINVAL),
+        };
+    }
+    Ok(Marks { hop_limit, class })
+}
+
+/// What a socket has asked to learn about a datagram, on a machine with the address `own`.
+pub(super) fn describe(
+    socket: &Options,
+    own: Ipv4Addr,
+    to: IpAddr,
+    marks: Marks,
+) -> Vec<ControlMessage> {
+    let mut control = Vec::new();
+    let mut offer = |setting, level, kind, contents: &[&[u8]]| {
+        if socket.is_on(setting) {
+            control.push((level, kind, contents.concat()));
+        }
+    };
+    let [index, hop_limit, class] =
+        [interfaces::index_of(to), marks.hop_limit.into(), marks.class.into()]
+            .map(u32::to_le_bytes);
+    offer(
+        options::IPV6_RECVPKTINFO,
+        SOL_IPV6,
+        IPV6_PKTINFO,
+        &[&address::to_ipv6(to).octets(), &index],
+    );
+    if let IpAddr::V4(to) = to {
+        let own = if to.is_loopback() { to } else { own };
+        offer(options::IP_PKTINFO, SOL_IP, IP_PKTINFO, &[&index, &own.octets(), &to.octets()]);
+        offer(options::IP_RECVTTL, SOL_IP, IP_TTL, &[&hop_limit]);
+        offer(options::IP_RECVTOS, SOL_IP, IP_TOS, &[&[marks.class]]);
+    } else {
+        offer(options::IPV6_RECVHOPLIMIT, SOL_IPV6, IPV6_HOPLIMIT, &[&hop_limit]);
+        offer(options::IPV6_RECVTCLASS, SOL_IPV6, IPV6_TCLASS, &[&class]);
+    }
+    control
+}
