@@ -118,6 +118,12 @@ pub enum Doubt {
     /// This CPU has trapped a `cpuid` without a patch, in this code.
     #[error("a `cpuid` in {0} is not patched, so runs may differ on a CPU that cannot trap it")]
     Unpatched(String),
+    /// A timer has stopped a loop that changes memory and cannot have a breakpoint.
+    #[error(
+        "a loop in generated code has run for seconds without a system call. A real timer has \
+         stopped it, so this run may not repeat: if it waits for another thread, let it sleep"
+    )]
+    GeneratedLoop,
 }
 
 /// The real computer. It and its machines belong to the thread that made it.

@@ -9,7 +9,7 @@ use nix::libc::{self, SI_KERNEL, SIGSEGV, SIGSYS};
 use protosim_kernel::platform::{Failure, Registers, Trap};
 
 use super::execute::Stop;
-use super::mailbox::{CODE_SIZE, PREEMPT};
+use super::mailbox::PREEMPT;
 use super::stub::Stub;
 
 /// `int3`. The CPU stops after it.
@@ -56,7 +56,7 @@ pub(super) fn hide_step(stub: &mut Stub, registers: &Registers) -> Result<(), Fa
 }
 
 /// Whether this jumps to a computed address, as an interpreter does for each of its instructions.
-pub(super) fn is_dispatch(code: &[u8; CODE_SIZE]) -> bool {
+pub(super) fn is_dispatch(code: &[u8]) -> bool {
     let instruction = Decoder::new(64, code, DecoderOptions::NONE).decode();
     instruction.is_jmp_near_indirect() && !instruction.is_ip_rel_memory_operand()
 }

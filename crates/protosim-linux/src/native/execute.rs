@@ -10,7 +10,7 @@ use super::code::Code;
 use super::code_map::CodeMap;
 use super::mailbox::{self, CLOCK_READ, CODE_SIZE, operation};
 use super::mapping::mprotect;
-use super::spin::{CycleFinder, Passes, Verdict};
+use super::spin::{Cycle, CycleFinder, Passes, Repetition, Verdict};
 use super::stub::{Stub, refused};
 use crate::{Doubt, SpinLoop};
 
@@ -38,6 +38,9 @@ impl Stop {
 /// Reading the size of a process costs as much as a call, so it happens only now and then.
 const TURNS_PER_MEMORY_CHECK: u64 = 256;
 
+/// The most steps to spend on a thread that was spinning in its last turn.
+const STEPS_AGAIN: usize = 4096;
+
 /// Watches the real CPU time of a turn. It never influences what the program sees.
 #[derive(Debug, Default)]
 struct Watchdog {
@@ -62,9 +65,15 @@ impl Watchdog {
         stub.check_memory()
     }
 
+    /// Whether the turn has lasted longer than computations usually do.
+    fn is_long(&self, stub: &Stub) -> bool {
+        self.interrupted > stub.pool.options.compute_limit / 10
+    }
+
     /// A single step costs about 15 µs, so all searches take about a seventh of the time so far.
-    fn steps(&self) -> usize {
-        (self.interrupted.as_micros() / 200) as usize
+    fn search(&self, stub: &Stub) -> CycleFinder {
+        let repetition = if self.is_long(stub) { Repetition::Any } else { Repetition::All };
+        CycleFinder::new((self.interrupted.as_micros() / 200) as usize, repetition)
     }
 }
 
@@ -105,7 +114,11 @@ impl Thread<'_> {
     fn run(&mut self) -> Result<Trap, Failure> {
         let (mut passes, mut stepping, mut breakpoint) = (Passes::default(), Stepping::No, None);
         if std::mem::take(&mut self.turn.may_spin) {
-            stepping = Stepping::Searching(CycleFinder::again());
+            // This search begins at the same instruction in each run, so a hint is enough for it,
+            // unless that would set a breakpoint.
+            let is_generated = self.locate(self.registers.0[Registers::RIP]).is_none();
+            let repetition = if is_generated { Repetition::Any } else { Repetition::All };
+            stepping = Stepping::Searching(CycleFinder::new(STEPS_AGAIN, repetition));
         }
         loop {
             let stop = match (breakpoint.take(), &stepping) {
@@ -116,7 +129,7 @@ impl Thread<'_> {
             let (state, clocks) = (self.stub.mailbox().state_hash.get(), self.turn.clocks);
             match (stop.signal, &mut stepping) {
                 (SIGALRM, _) if can_step(&stop) => {
-                    stepping = Stepping::Searching(CycleFinder::new(self.watchdog.steps()));
+                    stepping = Stepping::Searching(self.watchdog.search(self.stub));
                 }
                 (SIGALRM, _) => {}
                 (_, Stepping::No) if stop.is_step() => {}
@@ -125,12 +138,9 @@ impl Thread<'_> {
                     _ => return Ok(Trap::Spinning),
                 },
                 (_, Stepping::Searching(finder)) if stop.is_step() => {
-                    if arch::is_dispatch(&stop.instruction) {
-                        finder.note_dispatch();
-                    }
-                    match finder.step(self.registers, state, clocks) {
+                    match finder.step(self.registers, state, &stop.instruction, clocks) {
                         Verdict::Continue if can_step(&stop) => {}
-                        Verdict::Stop { head } if can_step(&stop) => return Ok(self.spins(head)),
+                        Verdict::Stop(cycle) if can_step(&stop) => return Ok(self.spins(cycle)),
                         _ => stepping = Stepping::No,
                     }
                 }
@@ -156,11 +166,18 @@ impl Thread<'_> {
     }
 
     /// Ends the turn in a spin loop. Without a breakpoint, the next turn must search for it again.
-    fn spins(&mut self, head: Option<u64>) -> Trap {
-        match head.and_then(|head| self.locate(head)) {
-            Some((path, offset)) => self.code.add_spin_loop(SpinLoop { path, offset }),
-            None => self.turn.may_spin = true,
+    fn spins(&mut self, cycle: Cycle) -> Trap {
+        let may_count = cycle.repetition == Repetition::Any;
+        if let Some((path, offset)) =
+            self.locate(cycle.head).filter(|_| may_count || !cycle.is_interpreted)
+        {
+            self.code.add_spin_loop(SpinLoop { path, offset });
+            return Trap::Spinning;
         }
+        if may_count && self.watchdog.is_long(self.stub) {
+            self.code.doubt(Doubt::GeneratedLoop);
+        }
+        self.turn.may_spin = true;
         Trap::Spinning
     }
 

@@ -5,6 +5,9 @@
 //! stops at a place of that cycle that depends on the cycle and the simulated time alone. If the
 //! loop changes no memory, the number of its rounds leaves no trace. Some loops count, though. So a
 //! loop in a file gets a breakpoint, with which all later runs are exact.
+//!
+//! A loop in which only some states repeat may wait and count, or it may compute. It is taken for a
+//! spin loop only after a long time.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -13,79 +16,108 @@ use protosim_kernel::Clocks;
 use protosim_kernel::platform::Registers;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-/// The most steps to spend on a thread that was spinning in its last turn.
-const STEPS_AGAIN: usize = 4096;
+use super::arch;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     /// Execute one more instruction.
     Continue,
-    /// The thread spins, and this is the place to stop it. `head` is the first instruction of the
-    /// loop in its outermost function. An interpreted loop has none: a breakpoint in the
-    /// interpreter would stop all other code too.
-    Stop { head: Option<u64> },
+    /// The thread spins, and this is the place to stop it.
+    Stop(Cycle),
     /// No cycle has shown. The steps have changed nothing.
     GiveUp,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Cycle {
+    /// The first instruction of the loop in its outermost function.
+    pub(super) head: u64,
+    /// Whether that function looks like an interpreter, in which all other code would meet a
+    /// breakpoint too.
+    pub(super) is_interpreted: bool,
+    pub(super) repetition: Repetition,
+}
+
+/// Which states of a loop come again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Repetition {
+    All,
+    Any,
+}
+
+/// A thread between two instructions.
+#[derive(Clone, Copy, Debug)]
+struct Step {
+    /// A hash of the general registers, which is equal in all runs, and one of the whole state.
+    place: u64,
+    state: u64,
+    /// The depth of the stack, and the instruction.
+    frame: (Reverse<u64>, u64),
+    is_dispatch: bool,
 }
 
 #[derive(Debug)]
 pub(super) struct CycleFinder {
     steps_max: usize,
-    /// Hashes of the general registers, which are equal in all runs, for each step.
-    places: Vec<u64>,
-    /// The step at which each whole state was seen.
+    repetition: Repetition,
+    steps: Vec<Step>,
+    /// The last step at which each state was seen.
     seen: BTreeMap<u64, usize>,
-    /// The depth of the stack and the instruction, for each step.
-    frames: Vec<(Reverse<u64>, u64)>,
-    /// The steps until the stop and the head of the loop, once the cycle is known.
-    remaining: Option<(usize, Option<u64>)>,
-    /// The last step at which an interpreter may have chosen its next instruction.
-    dispatch: Option<usize>,
+    /// The likely length of the cycle, and the number of steps that have confirmed it.
+    period: Option<(usize, usize)>,
+    /// The steps until the stop, once the cycle is known.
+    remaining: Option<(usize, Cycle)>,
 }
 
 impl CycleFinder {
-    pub(super) const fn new(steps_max: usize) -> Self {
-        Self {
-            steps_max,
-            places: Vec::new(),
-            seen: BTreeMap::new(),
-            frames: Vec::new(),
-            remaining: None,
-            dispatch: None,
-        }
+    pub(super) fn new(steps_max: usize, repetition: Repetition) -> Self {
+        let (steps, seen, period, remaining) = Default::default();
+        Self { steps_max, repetition, steps, seen, period, remaining }
     }
 
-    pub(super) const fn again() -> Self {
-        Self::new(STEPS_AGAIN)
-    }
-
-    pub(super) const fn note_dispatch(&mut self) {
-        self.dispatch = Some(self.places.len());
-    }
-
-    /// Takes the state after an instruction. `rest` is a hash of what is not in `registers`.
-    pub(super) fn step(&mut self, registers: &Registers, rest: u64, clocks: Clocks) -> Verdict {
+    /// Takes the state after an instruction. `rest` is a hash of what is not in `registers`, and
+    /// `code` is the next instruction.
+    pub(super) fn step(
+        &mut self,
+        registers: &Registers,
+        rest: u64,
+        code: &[u8],
+        clocks: Clocks,
+    ) -> Verdict {
         if self.remaining.is_none() {
             let (place, state) = hashes(registers, rest, clocks);
-            if let Some(start) = self.seen.insert(state, self.places.len()) {
-                let cycle = &self.places[start..];
-                let least = (0..cycle.len()).min_by_key(|step| cycle[*step]).unwrap_or(0);
-                let head = self.frames[start..].iter().min().map(|(_, rip)| *rip);
-                let head = head.filter(|_| self.dispatch < Some(start));
-                self.remaining = Some(((least + shift(clocks) as usize) % cycle.len(), head));
-            }
-            self.frames.push((Reverse(registers.0[Registers::RSP]), registers.0[Registers::RIP]));
-            self.places.push(place);
+            let frame = (Reverse(registers.0[Registers::RSP]), registers.0[Registers::RIP]);
+            self.remaining = self.period(state).and_then(|period| self.plan_stop(period, clocks));
+            self.steps.push(Step { place, state, frame, is_dispatch: arch::is_dispatch(code) });
         }
         match &mut self.remaining {
-            Some((0, head)) => Verdict::Stop { head: *head },
+            Some((0, cycle)) => Verdict::Stop(*cycle),
             Some((remaining, _)) => {
                 *remaining -= 1;
                 Verdict::Continue
             }
-            None if self.places.len() < self.steps_max => Verdict::Continue,
+            None if self.steps.len() < self.steps_max => Verdict::Continue,
             None => Verdict::GiveUp,
         }
+    }
+
+    /// The length of the cycle, if this state is enough evidence for it.
+    fn period(&mut self, state: u64) -> Option<usize> {
+        let now = self.steps.len();
+        let guess = self.seen.insert(state, now).map(|earlier| (now - earlier, 0));
+        let kept = self.period.filter(|(period, _)| self.steps[now - period].state == state);
+        self.period = kept.or(guess).map(|(period, confirmed)| (period, confirmed + 1));
+        let (period, confirmed) = self.period?;
+        (self.repetition == Repetition::Any || confirmed >= period).then_some(period)
+    }
+
+    fn plan_stop(&self, period: usize, clocks: Clocks) -> Option<(usize, Cycle)> {
+        let steps = &self.steps[self.steps.len() - period..];
+        let least = (0..period).min_by_key(|step| steps[*step].place)?;
+        let (depth, head) = steps.iter().map(|step| step.frame).min()?;
+        let is_interpreted = steps.iter().any(|step| step.is_dispatch && step.frame.0 == depth);
+        let cycle = Cycle { head, is_interpreted, repetition: self.repetition };
+        Some(((least + shift(clocks) as usize) % period, cycle))
     }
 }
 
@@ -105,6 +137,9 @@ impl Passes {
 
 /// Hashes of the general registers, and of the whole state.
 fn hashes(registers: &Registers, rest: u64, clocks: Clocks) -> (u64, u64) {
+    // Many instructions leave flags undefined, and CPUs differ in them.
+    let mut registers = *registers;
+    let rest = rest ^ std::mem::take(&mut registers.0[Registers::FLAGS]);
     let place = xxh3_64(registers.0.map(u64::to_le_bytes).as_flattened());
     (place, xxh3_64_with_seed(&(place ^ rest).to_le_bytes(), clocks.monotonic))
 }
@@ -121,15 +156,15 @@ mod tests {
 
     /// Steps through `places` until the finder decides.
     fn decide(places: impl Iterator<Item = u64>) -> Option<(Verdict, u64)> {
-        let mut finder = CycleFinder::new(100);
-        let step = |rip| (finder.step(&Registers([rip; _]), 0, Clocks::default()), rip);
+        let mut finder = CycleFinder::new(100, Repetition::All);
+        let step = |rip| (finder.step(&Registers([rip; _]), 0, &[], Clocks::default()), rip);
         places.map(step).find(|(verdict, _)| *verdict != Verdict::Continue)
     }
 
     #[test]
     fn stop_does_not_depend_on_where_the_timer_strikes() {
         let first = decide((0..7).cycle());
-        assert!(matches!(first, Some((Verdict::Stop { .. }, _))));
+        assert!(matches!(first, Some((Verdict::Stop(_), _))));
         for start in 1..7 {
             assert_eq!(decide((50..50 + start).chain((0..7).cycle().skip(start as usize))), first);
         }
@@ -138,5 +173,7 @@ mod tests {
     #[test]
     fn loop_that_makes_progress_is_left_alone() {
         assert_eq!(decide(0..), Some((Verdict::GiveUp, 99)));
+        let in_memory = (10..).flat_map(|counter| [1, 2, counter, 3]);
+        assert_eq!(decide(in_memory), Some((Verdict::GiveUp, 3)));
     }
 }
