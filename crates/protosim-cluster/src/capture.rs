@@ -10,6 +10,7 @@ use clap::Args;
 use protosim_engine::engine::clock::EPOCH;
 use protosim_engine::engine::{Span, Time};
 use protosim_engine::format;
+use protosim_engine::report::event_at::SharedText;
 use protosim_kernel::Packet;
 
 use crate::config::ConfigError;
@@ -42,7 +43,7 @@ pub struct Capture {
 }
 
 /// A shell command, and the machine on which it runs.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Inspection {
     pub(crate) machine: String,
     pub(crate) command: String,
@@ -50,7 +51,26 @@ pub(crate) struct Inspection {
     pub(crate) has_moment: bool,
 }
 
-type Sink = Option<Box<dyn Write + Send>>;
+type Sink = Option<Box<dyn Destination>>;
+
+trait Destination: Write + Send {
+    /// Takes back all that was written, if that is possible.
+    fn clear(&mut self) {}
+}
+
+impl Destination for io::Stderr {}
+
+impl Destination for BufWriter<File> {
+    fn clear(&mut self) {
+        self.rewind().and_then(|()| self.get_ref().set_len(0)).ok();
+    }
+}
+
+impl Destination for SharedText {
+    fn clear(&mut self) {
+        self.bytes().clear();
+    }
+}
 
 /// The destinations of one run's records.
 #[derive(Default)]
@@ -98,7 +118,7 @@ impl Capture {
             Inspection { machine: machine.clone(), command, has_moment }
         });
         let mut tap = Tap { logs, syscalls, packets, files: self.files, inspection, age: None };
-        write(&mut tap.packets, PCAP_HEADER.map(u32::to_le_bytes).as_flattened());
+        tap.begin();
         Ok(Some(tap))
     }
 }
@@ -117,8 +137,16 @@ fn warn(error: &io::Error) {
 
 impl Tap {
     /// Records only the system calls.
-    pub(crate) fn of_syscalls(sink: impl Write + Send + 'static) -> Self {
+    pub(crate) fn of_syscalls(sink: SharedText) -> Self {
         Self { syscalls: Some(Box::new(sink)), ..Self::default() }
+    }
+
+    /// Empties the records for a new boot.
+    pub(crate) fn begin(&mut self) {
+        let sinks = [&mut self.logs, &mut self.syscalls, &mut self.packets];
+        sinks.into_iter().flatten().for_each(|sink| sink.clear());
+        write(&mut self.packets, PCAP_HEADER.map(u32::to_le_bytes).as_flattened());
+        self.age = None;
     }
 
     /// Whether a snapshot of the boot would not do.
@@ -141,6 +169,8 @@ impl Tap {
     pub(crate) fn line(&mut self, now: Time, name: &str, line: &str) {
         let stamp = self.stamp(now, name);
         write(&mut self.logs, format!("{stamp} {line}\n").as_bytes());
+        // The user may follow the file. The last flush reports an error.
+        self.logs.iter_mut().for_each(|logs| drop(logs.flush()));
     }
 
     pub(crate) fn syscalls(&mut self, now: Time, name: &str, syscalls: Vec<String>) {

@@ -2,14 +2,14 @@
 
 #![expect(clippy::disallowed_types, reason = "the workers of a cluster share what they learn")]
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex};
 
 use protosim_engine::engine::Seed;
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::scenario::{Overrides, Profile};
-use protosim_linux::SpinLoop;
+use protosim_linux::{Doubt, SpinLoop};
 
 use crate::capture::Tap;
 use crate::config::{Config, ConfigError};
@@ -57,8 +57,8 @@ pub(crate) struct Learned {
     pub(crate) environment: BTreeMap<String, String>,
     /// The loops that spin without a system call. A run that finds a new one may not repeat.
     pub(crate) spin_loops: Vec<SpinLoop>,
-    /// Hashes of the scenarios that have run to their end without a new loop.
-    pub(crate) warmed_up: BTreeSet<u64>,
+    /// The reasons why runs might not repeat. The user has been warned of each.
+    pub(crate) doubts: Vec<Doubt>,
     pub(crate) tap: Option<Tap>,
     configs: BTreeMap<Settings, Arc<Config>>,
 }

@@ -1,9 +1,9 @@
 //! Runs scenarios on the workers of a cluster, each from a snapshot of its boot.
 
+use std::io::{self, Write as _};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use protosim_engine::engine::process::identity_of_text;
 use protosim_engine::report::event_at::SharedText;
 use protosim_engine::run::{Controls, Outcome, Watch};
 use protosim_engine::sut::{self, Cluster as _};
@@ -13,12 +13,10 @@ use crate::capture::Tap;
 use crate::cluster::Cluster;
 use crate::pool::lock;
 use crate::scenario::{Programs, Scenario, Settings};
-use crate::simulation::{self, Booted, Simulation};
+use crate::simulation::{self, Booted, Observers, Simulation};
 
 /// The most snapshots of a worker. The shrinker needs those of its best and its next scenario.
 const SNAPSHOTS: usize = 3;
-
-type Observers = (Watch<Programs>, Option<Tap>);
 
 /// All that a boot depends on: whether it ends before the programs start, and the settings.
 type Start = (bool, Settings);
@@ -40,8 +38,7 @@ impl Worker {
         Self { snapshots: Vec::new(), host: Rc::new(host), spin_loops: 0 }
     }
 
-    /// Repeats the run until it finds no new spin loop. Most observers can watch only once, so a
-    /// run without them comes first.
+    /// Repeats the run until it finds no new spin loop.
     fn run(
         &mut self,
         cluster: &Arc<Cluster>,
@@ -55,33 +52,66 @@ impl Worker {
                 all.push(known);
             }
         }
-        let key = identity_of_text(&format!("{scenario:?} {:?}", controls.mutation));
-        let is_observed = tap.is_some() || !watch.is_repeatable();
-        if is_observed && !lock(&cluster.learned).warmed_up.contains(&key) {
-            self.run(cluster, scenario, controls, (Watch::default(), None));
-        }
         loop {
             self.share_spin_loops(cluster);
-            let mut tap = tap.take();
             let booted = self.boot(cluster, scenario, &mut tap);
+            if self.must_start_again(cluster, tap.is_some(), &mut tap) {
+                continue;
+            }
             let run =
                 Simulation::start(cluster, &self.host, booted, scenario, controls, (watch, tap));
             let outcome;
-            (outcome, watch) = run.finish_with(controls);
-            let programs = self.host.programs().into_iter();
-            let hashes = programs.map(|(path, hash)| (path, format!("{hash:016x}")));
-            lock(&cluster.learned).environment.extend(hashes);
-            if !self.share_spin_loops(cluster) || is_observed {
-                lock(&cluster.learned).warmed_up.insert(key);
+            (outcome, (watch, tap)) = run.finish_with(controls);
+            self.share_environment(cluster);
+            if !self.must_start_again(cluster, tap.is_some() || !watch.is_repeatable(), &mut tap) {
+                return (outcome, watch);
+            }
+            if !watch.is_repeatable() {
+                controls.needs_new_listener = true;
+                tap.into_iter().for_each(|tap| lock(&cluster.learned).tap = Some(tap));
                 return (outcome, watch);
             }
         }
     }
 
-    /// Returns whether the last run has found a loop. Snapshots from before a new one are dropped.
-    fn share_spin_loops(&mut self, cluster: &Cluster) -> bool {
+    /// Whether this worker has found a spin loop. If so, it prepares the next attempt.
+    fn must_start_again(
+        &mut self,
+        cluster: &Cluster,
+        is_observed: bool,
+        tap: &mut Option<Tap>,
+    ) -> bool {
+        let Some(new) = self.host.spin_loops().into_iter().nth(self.spin_loops) else {
+            return false;
+        };
+        if is_observed {
+            let note = "waits in a loop without system calls, so the run starts again";
+            writeln!(io::stderr(), "note: {} {note}", new.path).ok();
+        }
+        tap.iter_mut().for_each(Tap::begin);
+        self.share_spin_loops(cluster);
+        true
+    }
+
+    /// Notes the programs that have run, and warns of new reasons why runs might not repeat.
+    fn share_environment(&self, cluster: &Cluster) {
+        let learned = &mut *lock(&cluster.learned);
+        let programs = self.host.programs().into_iter();
+        learned.environment.extend(programs.map(|(path, hash)| (path, format!("{hash:016x}"))));
+        for doubt in self.host.doubts() {
+            if !learned.doubts.contains(&doubt) {
+                writeln!(io::stderr(), "warning: {doubt}").ok();
+                learned
+                    .environment
+                    .insert(format!("doubt {}", learned.doubts.len() + 1), doubt.to_string());
+                learned.doubts.push(doubt);
+            }
+        }
+    }
+
+    /// Exchanges loops with the other workers. Snapshots from before a new one are dropped.
+    fn share_spin_loops(&mut self, cluster: &Cluster) {
         let (all, mut own) = (&mut lock(&cluster.learned).spin_loops, self.host.spin_loops());
-        let has_found = own.len() > self.spin_loops;
         own.retain(|known| !all.contains(known));
         all.extend(own);
         if all.len() > self.spin_loops {
@@ -89,7 +119,6 @@ impl Worker {
             all.iter().for_each(|known| self.host.add_spin_loop(known.clone()));
             self.spin_loops = all.len();
         }
-        has_found
     }
 
     /// The cluster at the start of `scenario`: a fork of a snapshot, unless its boot is recorded.

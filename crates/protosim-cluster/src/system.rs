@@ -41,6 +41,7 @@ impl SystemUnderTest for Programs {
     ];
     const CAPABILITIES: Capabilities = Capabilities {
         has_fragile_timing: true,
+        has_real_time_limit: true,
         defers_work: true,
         has_engine_mutations: false,
         certain_mutations: &[Mutation::EarlierAnswer],

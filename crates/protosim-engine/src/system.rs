@@ -217,13 +217,22 @@ pub trait Interface: Debug + Send + Sync {
 pub type Runner = Box<dyn AnyRunner>;
 
 impl dyn AnyRunner {
-    /// Runs `scenario` and lets `listener` watch it.
-    pub fn run_watched<L: Listener>(&mut self, scenario: &Scenario, listener: L) -> (Outcome, L) {
-        let (outcome, listener, _) = self.run_boxed(scenario, Box::new(listener), false);
-        (outcome, downcast(listener))
+    /// Runs `scenario` and lets a listener watch it. If the run must start again, as after a new
+    /// spin loop of a program, it gets a new listener.
+    pub fn run_watched<L: Listener>(
+        &mut self,
+        scenario: &Scenario,
+        listener: impl Fn() -> L,
+    ) -> (Outcome, L) {
+        loop {
+            let (outcome, listener, _) = self.run_boxed(scenario, Box::new(listener()), false);
+            if !std::mem::take(&mut self.controls().needs_new_listener) {
+                return (outcome, downcast(listener));
+            }
+        }
     }
 
-    /// Runs a scenario with a listener, and returns the history of the clients.
+    /// Repeats a run with a listener, and returns the history of the clients.
     pub fn run_with_history<L: Listener>(
         &mut self,
         scenario: &Scenario,

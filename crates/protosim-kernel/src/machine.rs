@@ -210,6 +210,12 @@ impl Machine {
         self.is_listening(port) && addresses.all(|it| it.ip().to_canonical().is_loopback())
     }
 
+    /// Describes the thread that has run last, and what it was doing, unless it has ended.
+    #[must_use]
+    pub fn last_activity(&self) -> Option<(String, String)> {
+        scheduler::last_activity(&self.kernel)
+    }
+
     /// Switches [`Event::Call`] on or off. It does not change the run.
     pub const fn trace(&mut self, is_on: bool) {
         self.kernel.scheduler.is_tracing = is_on;

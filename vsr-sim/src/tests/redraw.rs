@@ -11,7 +11,7 @@ use crate::cluster::service::AnyService;
 fn a_run_is_the_same_up_to_the_moment_and_differs_after_it() {
     let system = crate::system(AnyService::default());
     let record = |scenario: &Scenario| {
-        let (outcome, recorder) = system.runner().run_watched(scenario, Recorder::default());
+        let (outcome, recorder) = system.runner().run_watched(scenario, Recorder::default);
         assert_eq!(outcome.verdict, Verdict::Pass, "a correct cluster survives any course");
         recorder.finish(outcome.trace_hash).events
     };

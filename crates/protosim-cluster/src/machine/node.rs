@@ -48,6 +48,8 @@ pub(crate) struct Surroundings {
     pub(crate) mutation: Option<Mutation>,
     /// The machines without power. The monitor keeps it up to date.
     pub(crate) off: Cell<NodeSet>,
+    /// The number of spin loops that were known at the start.
+    pub(crate) spin_loops: usize,
 }
 
 /// The nodes that have not booted yet. Each is taken out when the engine boots it.
@@ -135,7 +137,13 @@ impl Surroundings {
             draw: 0,
             mutation: None,
             off: Cell::default(),
+            spin_loops: host.spin_loops().len(),
         }
+    }
+
+    /// Whether this world would repeat. It would not after a new spin loop, which a timer finds.
+    pub(crate) fn is_exact(&self) -> bool {
+        self.host.spin_loops().len() == self.spin_loops
     }
 
     /// A kernel with the first files of the machine at `node`.

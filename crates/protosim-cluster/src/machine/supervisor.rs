@@ -604,7 +604,7 @@ impl Supervisor {
         let ready = &self.config.ready;
         let port = ready.ports.iter().find(|port| !kernel.is_listening(**port));
         match (self.stage, port, &ready.log) {
-            _ if !self.is_installed() => "its setup does not end".to_owned(),
+            _ if !self.is_installed() => "its setup has not ended".to_owned(),
             (Stage::Stopped, ..) => "its programs do not keep running".to_owned(),
             (_, Some(port), _) => format!("nothing listens on port {port}"),
             (Stage::Started, _, Some(pattern)) => format!("no line matches `{pattern}`"),

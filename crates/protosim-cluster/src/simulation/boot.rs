@@ -1,10 +1,13 @@
 //! Boots the cluster without faults. Runs start from the result, or from its forks.
 
 use std::cell::RefCell;
+use std::io::{self, Write as _};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use protosim_engine::engine::{NodeIndex, Seed, Setup, Span, Stop, Time, World};
+use protosim_engine::format;
 use protosim_engine::run::{Finding, FindingKind, Verdict, Watch, Watched};
 use protosim_linux::{Host, SpinLoop};
 
@@ -12,7 +15,7 @@ use super::monitor::{Monitor, Notes, Record};
 use crate::capture::Tap;
 use crate::cluster::Cluster;
 use crate::config::{Config, ConfigError, Origin};
-use crate::machine::{Blueprint, Goal, Node, Order, Surroundings};
+use crate::machine::{Blueprint, Goal, Machine, Node, Order, Surroundings};
 use crate::scenario::{Programs, Section};
 
 /// All boots are equal, so a scenario needs no part of them.
@@ -20,6 +23,9 @@ const SEED: Seed = Seed::new(0);
 
 /// How often the boot looks for machines that may start.
 const LOOK: Span = Span::from_ms(10);
+
+/// How often a boot reports its progress, in real time.
+const PROGRESS: Duration = Duration::from_secs(10);
 
 /// A program that starts again and again has no hope after this many equal exits.
 const EXITS_MAX: u32 = 5;
@@ -73,10 +79,11 @@ pub(crate) fn boot(
     let mut notes = std::mem::take(&mut monitor.notes);
     notes.end_boot();
     *tap = monitor.tap.take();
+    let is_exact = monitor.surroundings.is_exact();
     let mut nodes: Vec<_> = world.into_processes().collect();
     if let Err(verdict) = result {
-        tap.take().into_iter().for_each(|tap| tap.finish(&mut nodes));
-        return failed(verdict);
+        tap.take_if(|_| is_exact).into_iter().for_each(|tap| tap.finish(&mut nodes));
+        return Booted { notes: notes.only_marks(), ..failed(verdict) };
     }
     for packet in in_flight {
         nodes[packet.name.from.index()].in_flight.push((packet.name.to, packet.message));
@@ -168,7 +175,15 @@ fn refuse_restarts(
 }
 
 fn advance(world: &mut Watched<Programs>, config: &Config, span: Span) -> Result<(), Verdict> {
-    let stop = world.run_until(world.now().plus(span));
+    let end = world.now().plus(span);
+    let stop = loop {
+        let next = end.min(world.now().plus(LOOK));
+        let stop = world.run_until(next);
+        report_progress(world);
+        if next == end || !matches!(stop, Stop::Reached | Stop::Idle) {
+            break stop;
+        }
+    };
     let record = &world.observer().0.record;
     match (stop, &record.aborted, record.findings.first()) {
         (Stop::Reached | Stop::Idle, ..) => Ok(()),
@@ -176,6 +191,24 @@ fn advance(world: &mut Watched<Programs>, config: &Config, span: Span) -> Result
         (_, _, Some(finding)) => Err(failed(config, finding.clone())),
         (stop, ..) => Err(Verdict::Unknown(format!("the simulator failed in the boot: {stop:?}"))),
     }
+}
+
+fn report_progress(world: &mut Watched<Programs>) {
+    let profile = &world.observer().0.profile;
+    let Some(busiest) = (profile.covered() >= PROGRESS).then(|| profile.busiest()).flatten() else {
+        return;
+    };
+    let (real, now) = (profile.elapsed().as_secs(), format::seconds(world.now().since(Time::ZERO)));
+    let mut text = format!("booting for {real} s, at {now} of virtual time\n");
+    for node in world.nodes() {
+        let Machine { supervisor, kernel, .. } = &world.view().latest(node).machine;
+        if supervisor.goal > Goal::Idle && !supervisor.has_reached(supervisor.goal) {
+            let (name, missing) = (&supervisor.config.name, supervisor.missing(kernel));
+            text += &format!("  waiting for {name}: {missing}\n");
+        }
+    }
+    writeln!(io::stderr(), "{text}  {busiest}").ok();
+    world.observer_mut().0.profile.clear();
 }
 
 fn failed(config: &Config, finding: Finding) -> Verdict {

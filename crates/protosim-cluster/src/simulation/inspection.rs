@@ -31,7 +31,9 @@ impl Simulation {
         };
         let mut lines = [vec![heading], execution.stdout, execution.stderr].concat();
         lines.extend(end.map(|end| format!("({end})")));
-        writeln!(io::stdout(), "{}\n", lines.join("\n")).ok();
+        if self.world.observer().0.surroundings.is_exact() {
+            writeln!(io::stdout(), "{}\n", lines.join("\n")).ok();
+        }
         if let Some(until) = until {
             self.ended.get_or_insert_with(|| Err(Ended::Budget(format!("stopped at {until}"))));
         }

@@ -1,15 +1,8 @@
 //! Watches a run: records its history, its violations and its coverage marks.
 
-#![expect(
-    clippy::disallowed_types,
-    clippy::disallowed_methods,
-    reason = "real time only ends a run without a verdict"
-)]
-
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Instant;
 
 use protosim_engine::engine::{
     Incarnation, Input, Intervention, NodeIndex, NodeSet, Nodes, Observer, Packet, Time,
@@ -19,6 +12,7 @@ use protosim_engine::model::process_of;
 use protosim_engine::run::{self, Coverage, Finding, Totals, intern};
 use protosim_engine::sut::Seen;
 
+use super::profile::Profile;
 use super::transcript::{Sort, Transcript};
 use crate::capture::Tap;
 use crate::cluster::Cluster;
@@ -44,6 +38,11 @@ pub(crate) struct Notes {
 }
 
 impl Notes {
+    /// What a failed boot leaves: its marks, which say what was not simulated.
+    pub(super) fn only_marks(self) -> Self {
+        Self { marks: self.marks, ..Self::default() }
+    }
+
     /// The time of a run starts at zero, and the first election belongs to the boot.
     pub(super) fn end_boot(&mut self) {
         self.transcript.end_boot();
@@ -101,8 +100,8 @@ pub struct Monitor {
     pub(super) tap: Option<Tap>,
     /// Whether a command of the user runs. No violation stops the world meanwhile.
     pub(super) is_executing: bool,
-    /// The start of the real time that `--run-limit` limits.
-    began: Instant,
+    /// The real time that `--run-limit` limits.
+    pub(super) profile: Profile,
     /// One for each oracle.
     memories: Vec<Memory>,
 }
@@ -129,7 +128,7 @@ impl Monitor {
             surroundings: Rc::clone(surroundings),
             tap: None,
             is_executing: false,
-            began: Instant::now(),
+            profile: Profile::start(),
             memories,
         };
         if monitor.notes.facts.is_empty() {
@@ -139,7 +138,7 @@ impl Monitor {
     }
 
     pub(super) fn restart_run_limit(&mut self) {
-        self.began = Instant::now();
+        self.profile = Profile::start();
     }
 
     pub(super) fn servers(&self, now: Time) -> Servers<'_> {
@@ -394,11 +393,12 @@ impl Observer<Node> for Monitor {
 
     fn after_step(&mut self, now: Time, node: NodeIndex, nodes: Nodes<'_, Node>) {
         self.tap_syscalls(now, nodes.latest(node));
-        let config = &self.cluster.config;
-        if self.began.elapsed().as_nanos() > config.flags.run_limit.as_ns().into() {
-            let (limit, name) = (config.flags.run_limit, config.name(node.number()));
+        let limit = self.cluster.config.flags.run_limit;
+        if self.profile.sample(nodes.latest(node)).as_nanos() > limit.as_ns().into() {
             self.record.aborted.get_or_insert_with(|| {
-                format!("{limit} of real time have passed, and {name} is busy: see --run-limit")
+                let busiest = self.profile.busiest().map(|it| format!(", and {it}"));
+                let busiest = busiest.unwrap_or_default();
+                format!("{limit} of real time have passed{busiest}: see --run-limit")
             });
         }
     }

@@ -36,6 +36,9 @@ const CHECK_STEPS: u64 = 5_000_000;
 /// How often [`Simulation::exec`] checks whether its command has ended.
 const EXEC_INTERVAL: Span = Span::from_ms(1);
 
+/// All that watches a run for the user.
+pub(crate) type Observers = (Watch<Programs>, Option<Tap>);
+
 /// One run of a scenario on a cluster.
 ///
 /// A simulation owns real processes, so it and its forks stay on the thread that has booted it.
@@ -108,7 +111,7 @@ impl Simulation {
         Booted { mut nodes, age, notes, failure }: Booted,
         scenario: &Scenario,
         controls: &Controls,
-        (mut watch, tap): (Watch<Programs>, Option<Tap>),
+        (mut watch, tap): Observers,
     ) -> Self {
         let mut setup = run::setup(scenario, controls, controls.events_max.unwrap_or(EVENTS_MAX));
         setup.mutation.take_if(|(mutation, _)| *mutation != Mutation::NoRecovery);
@@ -310,9 +313,10 @@ impl Simulation {
         self.finish_with(&mut Controls::default()).0
     }
 
-    pub(crate) fn finish_with(mut self, controls: &mut Controls) -> (Outcome, Watch<Programs>) {
+    /// Returns the tap only if the run must start again.
+    pub(crate) fn finish_with(mut self, controls: &mut Controls) -> (Outcome, Observers) {
         let tap = self.world.observer_mut().0.tap.as_mut();
-        if let Some(inspection) = tap.and_then(|tap| tap.inspection.take()) {
+        if let Some(inspection) = tap.and_then(|tap| tap.inspection.clone()) {
             self.inspect(&inspection, controls.until);
         }
         self.run_until(Time::MAX);
@@ -343,10 +347,12 @@ impl Simulation {
             }
             cluster.workload.record(&outcome, &monitor.history(), &counters);
         }
-        if let Some(tap) = world.observer_mut().0.tap.take() {
+        let is_exact = monitor.surroundings.is_exact();
+        let mut tap = world.observer_mut().0.tap.take();
+        if let Some(tap) = tap.take_if(|_| is_exact) {
             tap.finish(&mut world.into_processes().collect::<Vec<_>>());
         }
-        (outcome, watch)
+        (outcome, (watch, tap))
     }
 
     pub(super) fn drive<T>(&mut self, action: impl FnOnce(&mut Driver<'_, Programs>) -> T) -> T {

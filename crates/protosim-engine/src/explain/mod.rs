@@ -50,7 +50,7 @@ impl Explanation {
         }
         let events = outcome.counters.events;
         // The history of a run is judged at its end, long after the contradiction.
-        let trace = CausalTrace::new(system, scenario, events, finding.at);
+        let trace = || CausalTrace::new(system, scenario, events, finding.at);
         let trace = system.runner().run_watched(scenario, trace).1;
         let nearest = Nearest::find(system, scenario, &trace, events);
         let subject = Subject::of(system, finding, &message, trace.names.servers);

@@ -53,7 +53,7 @@ impl Nearest {
             .take(TRIES);
         let (fault, (part, rest)) =
             variants.find(|(_, (_, rest))| runner.run(rest).verdict == Verdict::Pass)?;
-        let trace = runner.run_watched(&rest, CausalTrace::new(system, &rest, 0, Time::MAX)).1;
+        let trace = runner.run_watched(&rest, || CausalTrace::new(system, &rest, 0, Time::MAX)).1;
         let since = failing.entries[fault].at;
         let mut by_input = BTreeMap::<String, Vec<usize>>::new();
         for (place, entry) in trace.entries.iter().enumerate().filter(|(_, it)| it.at >= since) {

@@ -21,10 +21,10 @@ struct EventAt {
 #[must_use]
 pub fn event_at(system: &System, scenario: &Scenario, event: u64) -> String {
     let text = SharedText::default();
-    let grid = Grid::new(Box::new(text.clone()), Detail::Full, scenario.names());
-    let event_at = EventAt { event, text: text.clone(), found: None };
+    let grid = || Grid::new(Box::new(text.clone()), Detail::Full, scenario.names());
+    let event_at = || EventAt { event, text: text.clone(), found: None };
     let mut runner = system.runner();
-    let (_, (mut grid, event_at)) = runner.run_watched(scenario, (grid, event_at));
+    let (_, (mut grid, event_at)) = runner.run_watched(scenario, || (grid(), event_at()));
     grid.finish();
     let found = event_at.found.unwrap_or_else(|| text.take());
     match String::from_utf8_lossy(&found).trim_end() {

@@ -16,4 +16,6 @@ pub struct Controls {
     pub mutation: Option<Mutation>,
     /// While runs are recorded: the packets of the last one that had a fault by chance.
     pub recorded: Option<Vec<(PacketName, PacketFault)>>,
+    /// A runner sets this if its last run must start again, which its listener cannot watch.
+    pub needs_new_listener: bool,
 }

@@ -12,10 +12,11 @@ use protosim_engine::format::signature;
 use protosim_engine::run::{FindingKind, Outcome};
 use protosim_engine::system::System;
 
+use super::interrupt::is_interrupted;
 use super::seeds::{Seeds, parse_seeds};
-use super::{CliError, OverrideArgs, ProfileName, print};
+use super::{CliError, OverrideArgs, ProfileName, print, say};
 use crate::search::settings::Settings;
-use crate::search::sweep::nondeterministic;
+use crate::search::sweep::{is_cut_short, nondeterministic};
 
 /// How many seeds of a sweep also run in another process, if runs are cheap.
 const COMPARED: u64 = 8;
@@ -67,14 +68,13 @@ pub(super) struct OtherProcess<'a> {
 }
 
 impl<'a> OtherProcess<'a> {
-    /// The more a run costs, the longer a sweep of `all` must be to pay for the process.
+    /// It runs the first seeds of `all`: the more a run costs, the fewer.
     pub(super) fn new(system: &'a System, settings: Settings, all: &Range<u64>) -> Self {
-        let start = all.start.saturating_add(system.run_cost - 1);
-        let end = all.end.min(start.saturating_add(COMPARED.div_ceil(system.run_cost)));
-        Self { system, settings, seeds: start..end, lines: OnceLock::new() }
+        let end = all.end.min(all.start.saturating_add(COMPARED.div_ceil(system.run_cost)));
+        Self { system, settings, seeds: all.start..end, lines: OnceLock::new() }
     }
 
-    /// `None` if the process fails. The sweep then compares less.
+    /// `None` if the process fails.
     fn run(&self) -> Option<BTreeMap<u64, String>> {
         let output = Command::new(std::env::current_exe().ok()?)
             .args(&self.system.options)
@@ -95,17 +95,30 @@ impl<'a> OtherProcess<'a> {
     pub(super) fn compare(&self, outcome: Outcome) -> Outcome {
         // A run that differs within this process has a better report already.
         let is_reported = outcome.findings().any(|found| found.kind == FindingKind::Nondeterminism);
-        if is_reported || !self.seeds.contains(&outcome.seed.number()) {
+        let seed = outcome.seed.number();
+        if is_reported || !self.seeds.contains(&seed) || is_cut_short(self.system, &outcome) {
             return outcome;
         }
         let lines = self.lines.get_or_init(|| self.run().unwrap_or_default());
-        if lines.get(&outcome.seed.number()).is_none_or(|other| *other == text_of(&outcome)) {
+        let has_limit = self.system.capabilities.has_real_time_limit;
+        let other = lines.get(&seed).filter(|line| !(has_limit && line.ends_with(" unknown")));
+        if other.is_none() && seed == self.seeds.start && !is_interrupted() {
+            say("warning: another process could not check that the runs of this sweep repeat");
+        }
+        if other.is_none_or(|other| *other == text_of(&outcome)) {
             return outcome;
         }
         let message = "Another process ran the same scenario differently.\n\n\
             A process must not depend on its environment: on addresses, on hash keys that are \
             drawn once, on variables, on the time or on files.\n\n\
             To see the first event that differs, reproduce the failure with `--exact`.";
-        nondeterministic(outcome, "in another process", message.to_owned())
+        let scenario = self.system.draw(outcome.seed, &self.settings.of(outcome.seed));
+        let call = self.system.runner().explain_difference(&scenario);
+        let call = call.map(|call| format!("\n\nThe first call that differs: {call}."));
+        nondeterministic(
+            outcome,
+            "in another process",
+            message.to_owned() + &call.unwrap_or_default(),
+        )
     }
 }

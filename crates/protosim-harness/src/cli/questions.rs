@@ -61,7 +61,7 @@ impl When {
                 at.ok_or_else(|| CliError::usage("--at: this run has no violation"))
             }
             Self::Log(text) => {
-                let search = LogSearch { text: text.clone(), found: None };
+                let search = || LogSearch { text: text.clone(), found: None };
                 system.runner().run_watched(scenario, search).1.found.ok_or_else(|| {
                     CliError::usage(format!("--at: no line of this run has `{text}`"))
                         .hint("the lines of the boot come before its first moment")
@@ -118,7 +118,7 @@ impl Questions {
             let at = at.find(scenario, system)?;
             let mut runner = system.runner();
             runner.controls().until = Some(at);
-            let moment = Moment::new(scenario.names());
+            let moment = || Moment::new(scenario.names());
             let record = runner.run_watched(scenario, moment).1.record(at);
             output.print(&record, &record.to_string())?;
         }

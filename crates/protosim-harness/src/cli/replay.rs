@@ -94,8 +94,8 @@ fn replay(args: &ReplayArgs, system: &System) -> Result<u8, CliError> {
     runner.controls().until = args.until.map(|until| Time::ZERO.plus(until));
     let (outcome, recorder) =
         match args.views.trace.or_else(|| args.until.map(|_| TraceDetail::Grid)) {
-            None => runner.run_watched(&scenario, Recorder::default()),
-            Some(detail) => detail.run(&mut runner, &scenario, Recorder::default()),
+            None => runner.run_watched(&scenario, Recorder::default),
+            Some(detail) => detail.run(&mut runner, &scenario, Recorder::default),
         };
     let wall_ns = stopwatch.ns();
     let mine = recorder.finish(outcome.trace_hash);

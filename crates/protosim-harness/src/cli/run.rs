@@ -106,7 +106,7 @@ pub(super) fn run(args: &RunArgs, system: &System) -> Result<u8, CliError> {
     runner.controls().events_max = args.events_max;
     let outcome = match args.views.trace {
         None => runner.run(&scenario),
-        Some(detail) => detail.run(&mut runner, &scenario, ()).0,
+        Some(detail) => detail.run(&mut runner, &scenario, || ()).0,
     };
     let wall_ns = stopwatch.ns();
     if let Some((path, steps)) = args.scenario.as_ref().zip(skipped_steps(&scenario, &outcome)) {
@@ -159,22 +159,22 @@ impl TraceDetail {
         self,
         runner: &mut Runner,
         scenario: &Scenario,
-        listener: L,
+        listener: fn() -> L,
     ) -> (Outcome, L) {
         let detail = match self {
             Self::Grid => Detail::Grid,
             Self::Full => Detail::Full,
             Self::Steps => {
-                let listeners = (listener, Transcript::of(scenario));
+                let listeners = || (listener(), Transcript::of(scenario));
                 let (outcome, (listener, transcript)) = runner.run_watched(scenario, listeners);
                 // The reader may have closed the other end.
                 writeln!(Painted::default(), "{}", transcript.lines().join("\n")).ok();
                 return (outcome, listener);
             }
         };
-        let out = Box::new(io::BufWriter::new(Painted::default()));
-        let grid = Grid::new(out, detail, scenario.names());
-        let (outcome, (listener, mut grid)) = runner.run_watched(scenario, (listener, grid));
+        let out = || Box::new(io::BufWriter::new(Painted::default()));
+        let grid = || Grid::new(out(), detail, scenario.names());
+        let (outcome, (listener, mut grid)) = runner.run_watched(scenario, || (listener(), grid()));
         grid.finish();
         (outcome, listener)
     }

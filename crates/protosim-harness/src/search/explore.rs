@@ -173,7 +173,7 @@ pub fn base(system: &System, scenario: &Scenario) -> Result<Scenario, Box<Outcom
     base.decide(system.names().kinds, Vec::new());
     base.expect = Expect::default();
     base.disk = base.disk.without_faults();
-    let (outcome, times) = system.runner().run_watched(&base, StepTimes::default());
+    let (outcome, times) = system.runner().run_watched(&base, StepTimes::default);
     if !matches!(outcome.verdict, Verdict::Pass) {
         return Err(Box::new(outcome));
     }
@@ -259,7 +259,7 @@ impl<'a> Schedules<'a> {
     /// Runs `prefix`, and lists the faults that may follow it.
     fn successors(self, prefix: &[Deviation]) -> Vec<Deviation> {
         let scenario = with_faults(self.system, self.base, prefix);
-        let moments = Moments::new(&scenario, self.places);
+        let moments = || Moments::new(&scenario, self.places);
         let (outcome, moments) = self.system.runner().run_watched(&scenario, moments);
         if outcome.finding().is_some() {
             return Vec::new();

@@ -50,7 +50,8 @@ pub fn sweep(system: &System, plan: &SweepPlan<'_>, done: &mut dyn FnMut(Outcome
     let run = |runner: &mut Runner, seed: Seed| {
         let stopwatch = Stopwatch::start();
         let scenario = system.draw(seed, &plan.settings.of(seed));
-        let outcome = if seed.number().is_multiple_of(CHECK_EVERY) {
+        let is_first = seed.number() == plan.seeds.start;
+        let outcome = if is_first || seed.number().is_multiple_of(CHECK_EVERY) {
             run_twice(system, runner, &scenario)
         } else {
             runner.run(&scenario)
@@ -73,7 +74,7 @@ pub fn sweep(system: &System, plan: &SweepPlan<'_>, done: &mut dyn FnMut(Outcome
     let _flow = in_order(seeds.map(Seed::new), plan.jobs, || system.runner(), run, consume);
 }
 
-/// Every seed that is a multiple of this runs twice, to find nondeterminism in the code under test.
+/// The first seed and every multiple of this run twice, to find nondeterminism in the code under test.
 const CHECK_EVERY: u64 = 64;
 
 /// How many blocks of memory are allocated before a second run. Two of three become gaps.
@@ -85,7 +86,13 @@ const HEAP_BLOCKS: usize = 1_024;
 /// code under test depends on any of these.
 pub fn run_twice(system: &System, runner: &mut Runner, scenario: &Scenario) -> Outcome {
     let outcome = runner.run(scenario);
+    if is_cut_short(system, &outcome) {
+        return outcome;
+    }
     let again = run_elsewhere(system, scenario);
+    if is_cut_short(system, &again) {
+        return if outcome.verdict == Verdict::Pass { again } else { outcome };
+    }
     if outcome.equals(&again) {
         return outcome;
     }
@@ -107,6 +114,12 @@ pub fn run_twice(system: &System, runner: &mut Runner, scenario: &Scenario) -> O
         )
     };
     nondeterministic(outcome, "", message)
+}
+
+/// Whether real time may have ended the run, so that it cannot be compared with another one.
+#[must_use]
+pub const fn is_cut_short(system: &System, outcome: &Outcome) -> bool {
+    system.capabilities.has_real_time_limit && matches!(outcome.verdict, Verdict::Unknown(_))
 }
 
 /// The failure of a run that differs from another one. Its own findings are unreliable.
@@ -154,7 +167,7 @@ fn summary(outcome: &Outcome) -> String {
 fn first_difference(system: &System, scenario: &Scenario) -> Option<String> {
     let record = || {
         let mut runner = system.runner();
-        let (outcome, recorder) = runner.run_watched(scenario, Recorder::default());
+        let (outcome, recorder) = runner.run_watched(scenario, Recorder::default);
         recorder.finish(outcome.trace_hash)
     };
     let Divergence::Event(event) = record().divergence_from(&record())? else { return None };

@@ -133,7 +133,7 @@ impl Reporter<'_> {
             return String::new();
         }
         let text = SharedText::default();
-        let grid = Grid::new(Box::new(text.clone()), Detail::Grid, scenario.names());
+        let grid = || Grid::new(Box::new(text.clone()), Detail::Grid, scenario.names());
         self.sweep.system.runner().run_watched(scenario, grid).1.finish();
         format!("{}\n", String::from_utf8_lossy(&text.take()))
     }

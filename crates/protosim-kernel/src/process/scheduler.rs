@@ -35,12 +35,33 @@ pub(crate) struct Scheduler {
     /// The thread whose slice has begun, with the steps that are left. A call is two steps, so a
     /// slice can end before it or after it.
     current: Option<(Pid, u64)>,
+    /// The thread that has executed instructions last, and what has stopped it.
+    last: Option<(Pid, Activity)>,
     period: u64,
     choices: u64,
     pub(crate) holds: Holds,
     pub(crate) is_tracing: bool,
     pub(crate) hash: u64,
     has_failed: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Activity {
+    Call(Sysno),
+    Other(&'static str),
+}
+
+/// See [`Machine::last_activity`](crate::Machine::last_activity).
+pub(crate) fn last_activity(kernel: &Kernel) -> Option<(String, String)> {
+    let (tid, activity) = kernel.scheduler.last?;
+    let thread = kernel.tasks.threads.get(&tid)?;
+    let (name, program) =
+        (thread.name.escape_ascii(), &kernel.tasks.processes[&thread.pid].program);
+    let activity = match activity {
+        Activity::Call(number) => format!("calling `{number}`"),
+        Activity::Other(words) => words.to_owned(),
+    };
+    Some((format!("thread {tid} (`{name}`) of {program}"), activity))
 }
 
 impl Thread {
@@ -201,6 +222,14 @@ fn execute(call: &mut Call<'_>) {
     };
     let trap = call.platform.run(call.space, &mut thread.registers, &mut turn);
     thread.may_spin = turn.may_spin;
+    let activity = match trap {
+        Trap::Call => number(thread).map(Activity::Call),
+        Trap::Fault { .. } => Some(Activity::Other("handling faults")),
+        Trap::Preempted => Some(Activity::Other("reading clocks")),
+        Trap::Spinning => Some(Activity::Other("spinning")),
+        Trap::Failed(_) => None,
+    };
+    call.kernel.scheduler.last = activity.map(|activity| (call.tid, activity));
     let reads = CLOCK_READS_PER_TURN.saturating_sub(turn.clock_reads);
     charge(call, CALL_TIME + u64::from(reads) * Turn::CLOCK_READ);
     let now = call.kernel.now();

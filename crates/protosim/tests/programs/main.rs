@@ -13,6 +13,7 @@ mod signatures;
 mod simulation;
 mod store;
 mod templates;
+mod watching;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -113,7 +113,9 @@ fn program_that_never_waits_ends_the_run_without_a_verdict() {
     let project = Project::new("busy", "machines.db.run = 'dd if=/dev/zero of=/dev/null bs=1'");
     let steps = r#"[{"at": "100s", "do": {"heal": {}}}]"#;
     project.write("long.json", format!(r#"{{"format": 1, "duration": "200s", "steps": {steps}}}"#));
-    project.run("run --scenario long.json --run-limit 200ms").has(20, &["db is busy"]);
+    project
+        .run("run --scenario long.json --run-limit 200ms")
+        .has(20, &["200ms of real time have passed"]);
 }
 
 #[test]

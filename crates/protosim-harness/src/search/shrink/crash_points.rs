@@ -23,7 +23,7 @@ const STOPS_MAX: usize = 3;
 pub(super) fn anchor(system: &System, scenario: &mut Scenario, fails: impl Fn(&Scenario) -> bool) {
     let timed = scenario.clone();
     let moments = LazyCell::new(|| {
-        system.runner().run_watched(&timed, Moments::new(&timed, Places::default())).1
+        system.runner().run_watched(&timed, || Moments::new(&timed, Places::default())).1
     });
     let stops = timed.steps.iter().enumerate().rev().filter_map(|(place, step)| {
         let (Gate::At(at), None, Some(Fault::Crash { node } | Fault::Kill { node })) =

@@ -58,7 +58,7 @@ pub(super) fn times<'a>(system: &System, scenario: &'a Scenario) -> Candidates<'
 
 impl StepTimes {
     fn of(system: &System, scenario: &Scenario) -> Self {
-        system.runner().run_watched(scenario, Self::default()).1
+        system.runner().run_watched(scenario, Self::default).1
     }
 
     /// The scenario with all steps at their times, without those that never happened.
@@ -182,7 +182,7 @@ pub(super) fn requests<'a>(system: &System, scenario: &'a Scenario) -> Candidate
     else {
         return Box::new(std::iter::empty());
     };
-    let requests = system.runner().run_watched(scenario, Requests::default()).1;
+    let requests = system.runner().run_watched(scenario, Requests::default).1;
     if requests.is_lossy {
         return Box::new(std::iter::empty());
     }

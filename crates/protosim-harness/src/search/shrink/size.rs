@@ -56,7 +56,7 @@ impl Size {
     pub fn of(system: &System, scenario: &Scenario) -> Self {
         let mut runner = system.runner();
         runner.controls().recorded = Some(Vec::new());
-        let (outcome, meter) = runner.run_watched(scenario, Counting::default());
+        let (outcome, meter) = runner.run_watched(scenario, Counting::default);
         let packet_faults = runner.controls().recorded.take().unwrap_or_default();
         let by_chance = recorded::fails_by_chance(&scenario.disk);
         // Clients ask a cluster that is stuck again and again. That is the failure, not its cause.

@@ -1,0 +1,102 @@
+//! A slow or failed boot explains itself, and every sweep checks that its runs repeat.
+
+use std::io::{BufRead as _, BufReader};
+use std::process::{Command, Stdio};
+
+use crate::Project;
+
+const ENDLESS_BOOT: &str = r#"
+    recovery = "1h"
+    [machines.db]
+    run = "echo loading; while true; do cd .; done"
+    ready.port = 1
+"#;
+
+#[test]
+fn boot_shows_its_logs_and_its_progress_while_it_runs() {
+    let project = Project::new("endless", ENDLESS_BOOT);
+    let mut child = Command::new(env!("CARGO_BIN_EXE_protosim"))
+        .args("run --seed 0 --profile calm --logs - --run-limit 60s".split(' '))
+        .current_dir(&project.0)
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let lines = BufReader::new(child.stderr.take().unwrap()).lines();
+    let lines: Vec<_> = lines.take(4).map(Result::unwrap).collect();
+    let is_running = child.try_wait().unwrap().is_none();
+    child.kill().unwrap();
+    child.wait().unwrap();
+    let expected = ["db loading", "booting for 1", "db: nothing listens on port 1", "on db takes"];
+    assert!(is_running && lines.len() == expected.len(), "{lines:#?}");
+    assert!(lines.iter().zip(expected).all(|(line, part)| line.contains(part)), "{lines:#?}");
+}
+
+#[test]
+fn run_limit_names_the_busiest_thread() {
+    let done = Project::new("endless", ENDLESS_BOOT).run("run --seed 0 --run-limit 2s");
+    assert!(done.1.contains("UNKNOWN") && done.1.contains("(`sh`) of /"), "{}", done.1);
+}
+
+/// Runs one of the programs below, which are ignored tests of this executable.
+fn project_with(program: &str) -> Project {
+    let executable = std::env::current_exe().unwrap();
+    let (directory, executable) = (executable.parent().unwrap().display(), executable.display());
+    let run = format!("{executable} --ignored --exact watching::guest --nocapture");
+    let file = format!(
+        "path = [\"{directory}\"]\n[machines.db]\nrun = \"{run}\"\nready.log = \"ready\"\n\
+         environment.GUEST = \"{program}\"\n"
+    );
+    Project::new(program, &file)
+}
+
+#[test]
+#[ignore = "a program that other tests simulate"]
+#[expect(clippy::disallowed_methods, clippy::print_stdout, reason = "an ordinary program")]
+fn guest() {
+    use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+    use std::thread::{park, sleep, spawn};
+    use std::time::Duration;
+    static IS_DONE: AtomicBool = AtomicBool::new(false);
+    let Ok(program) = std::env::var("GUEST") else { return };
+    if program == "spins-in-the-run" {
+        println!("ready");
+        sleep(Duration::from_secs(3));
+    }
+    println!("waits");
+    spawn(|| {
+        sleep(Duration::from_millis(5));
+        IS_DONE.store(true, SeqCst);
+    });
+    while !IS_DONE.load(SeqCst) {
+        std::hint::spin_loop();
+    }
+    println!("ready");
+    park();
+}
+
+#[test]
+fn observed_run_starts_again_if_it_finds_a_spin_loop() {
+    for program in ["spins-in-the-boot", "spins-in-the-run"] {
+        let project = project_with(program);
+        let run = |more| project.run(&format!("run --seed 0 --profile calm --format json{more}"));
+        let (plain, observed) = (run(""), run(" --logs target.log --trace steps"));
+        observed.has(0, &["starts again"]);
+        assert_eq!(plain.record()["trace_hash"].as_str().unwrap(), observed.record()["trace_hash"]);
+        assert_eq!(project.read("target.log").matches("waits").count(), 1);
+    }
+}
+
+#[test]
+fn failed_boot_says_what_was_not_simulated() {
+    let file = "[machines.db]\nrun = \"pivot_root . .\"\nready.port = 1\n";
+    let done = Project::new("root", file).run("run --seed 0 --profile calm");
+    assert!(done.1.contains("in the boot") && done.1.contains("not simulated: "), "{}", done.1);
+}
+
+#[test]
+fn sweep_of_one_seed_compares_it_with_another_process() {
+    // Only the first process has made the directory of its sweep after its boot.
+    let file = "[machines.db]\nrun = \"ls {dir}/target/protosim; exec sleep 1000\"\n";
+    let done = Project::new("differs", file).run("sweep --seeds 5..6 --profile calm --shrink 0s");
+    assert!(done.0 != 0 && done.1.contains("(in another process): seed 5"), "{}", done.1);
+}
