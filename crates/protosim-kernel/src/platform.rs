@@ -43,7 +43,10 @@ pub struct Turn {
 
 impl Turn {
     /// The nanoseconds that it takes to read a clock.
-    pub const CLOCK_READ: u64 = 100;
+    ///
+    /// Computing takes no time, so a loop that calibrates itself multiplies its work at each read
+    /// until its period is over. With shorter reads, .NET takes many real seconds for that.
+    pub const CLOCK_READ: u64 = 1000;
 
     /// The next number of the CPU's random generator.
     pub fn draw(&mut self) -> u64 {

@@ -176,7 +176,7 @@ syscalls! { |call|
     Full getpeername(fd: Fd, name: Ptr, size: IntPtr) => net::getpeername(call, fd, name, size);
     Partial setsockopt(fd: Fd, level: Uint, name: Uint, value: Bytes, size: Int)
         => options::set(call, fd, level, name, value, size);
-    Partial getsockopt(fd: Fd, level: Uint, name: Uint, value: Ptr, size: IntPtr)
+    Partial getsockopt(fd: Fd, level: Uint, name: Uint, value: Ptr, size: IntPtr) [Idle]
         => options::get(call, fd, level, name, value, size);
     Partial sendto(fd: Fd, from: Input, size: Long, flags: Flags, name: Bytes, name_size: Long)
         => transfer::sendto(call, fd, (from, size), flags, (name, name_size));
@@ -385,7 +385,7 @@ syscalls! { |call|
     Full clock_getres(clock: Long, to: Ptr) => time::clock_getres(call, clock, to);
     Full gettimeofday(to: Ptr, zone: Ptr) [Idle] => time::gettimeofday(call, to, zone);
     Full time(to: Ptr) [Idle] => time::time(call, to);
-    Partial times(to: Ptr) => time::times(call, to);
+    Partial times(to: Ptr) [Idle] => time::times(call, to);
     Partial getrusage(who: Int, to: Ptr) => time::getrusage(call, who, to);
     Full nanosleep(span: Time, left: Ptr) [Local, Polls]
         => time::nanosleep(call, CLOCK_MONOTONIC.into(), 0, span, left);

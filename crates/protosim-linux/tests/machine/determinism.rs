@@ -14,6 +14,7 @@ use crate::{Guest, Test, named, run, start};
 
 pub(crate) const TESTS: &[Test] = named![
     event_loop_that_spins_backs_off,
+    calibration_against_the_clock_takes_little_work,
     equal_seeds_give_equal_runs,
     trace_does_not_change_the_run,
     run_from_a_snapshot_equals_a_cold_one,
@@ -23,7 +24,7 @@ pub(crate) const TESTS: &[Test] = named![
     crash_has_a_backtrace,
 ];
 pub(crate) const GUESTS: &[Guest] =
-    named![ignores_an_event, observe, serve, share, count_while_waiting, race, crash];
+    named![ignores_an_event, calibrate, observe, serve, share, count_while_waiting, race, crash];
 
 /// Prints everything that differs between two real runs.
 fn observe(_: &[String]) {
@@ -252,9 +253,13 @@ fn crash_has_a_backtrace() {
 
 fn ignores_an_event(_: &[String]) {
     let mut output = libc::pollfd { fd: 1, events: libc::POLLOUT, revents: 0 };
+    let socket = std::os::unix::net::UnixDatagram::unbound().unwrap();
     let (began, mut rounds) = (std::time::Instant::now(), 0);
     while began.elapsed() < Duration::from_millis(100) {
         rounds += unsafe { libc::poll(&raw mut output, 1, -1) };
+        // These calls only ask, so they are no progress either.
+        socket.take_error().unwrap();
+        unsafe { libc::times(std::ptr::null_mut()) };
     }
     println!("{rounds}");
 }
@@ -264,5 +269,19 @@ fn event_loop_that_spins_backs_off() {
         .trim()
         .parse()
         .unwrap();
-    assert!((16..200).contains(&rounds), "{rounds}");
+    assert!((5..200).contains(&rounds), "{rounds}");
+}
+
+/// Extrapolates the rounds of a loop that fill a period, as runtimes do for their spin locks.
+fn calibrate(_: &[String]) {
+    let (began, period, mut rounds) = (std::time::Instant::now(), Duration::from_micros(4), 1.0);
+    while let Some(elapsed) = Some(began.elapsed()).filter(|it| *it < period) {
+        rounds *= period.div_duration_f64(elapsed);
+    }
+    println!("{rounds}");
+}
+
+fn calibration_against_the_clock_takes_little_work() {
+    let rounds = run(&mut machine_with(Options::default(), 1), &["calibrate"]);
+    assert!(rounds.trim().parse::<f64>().unwrap() < 100.0, "{rounds}");
 }
