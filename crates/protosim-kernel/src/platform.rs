@@ -44,9 +44,9 @@ pub struct Turn {
 impl Turn {
     /// The nanoseconds that it takes to read a clock.
     ///
-    /// Computing takes no time, so a loop that calibrates itself multiplies its work at each read
-    /// until its period is over. With shorter reads, .NET takes many real seconds for that.
-    pub const CLOCK_READ: u64 = 1000;
+    /// Computing takes no time, so a loop that calibrates itself multiplies its work until the
+    /// reads alone fill its period. Runtimes such as .NET measure periods of 1 to 10 µs.
+    pub const CLOCK_READ: u64 = 2000;
 
     /// The next number of the CPU's random generator.
     pub fn draw(&mut self) -> u64 {

@@ -35,7 +35,7 @@ pub(crate) const CODE_FD: u64 = 2;
 pub(crate) const PREEMPT: u64 = 0x7fff;
 
 /// The nanoseconds that a read of a clock takes.
-pub(crate) const CLOCK_READ: u64 = 1000;
+pub(crate) const CLOCK_READ: u64 = 2000;
 
 /// The size of [`Mailbox::instruction`].
 pub(crate) const CODE_SIZE: usize = 8;

@@ -278,6 +278,10 @@ fn calibrate(_: &[String]) {
     while let Some(elapsed) = Some(began.elapsed()).filter(|it| *it < period) {
         rounds *= period.div_duration_f64(elapsed);
     }
+    // Others double their work until one measurement is long enough.
+    while std::time::Instant::now().elapsed() <= Duration::from_micros(1) {
+        rounds *= 2.0;
+    }
     println!("{rounds}");
 }
 
