@@ -46,6 +46,7 @@
 pub mod capture;
 mod cluster;
 pub mod config;
+mod dns;
 mod draw;
 pub mod history;
 #[cfg(test)]

@@ -145,6 +145,9 @@ impl SystemUnderTest for Programs {
         // The shrinker would otherwise move the fault of another machine there.
         for (position, step) in scenario.steps.iter().enumerate() {
             let Some(fault) = step.action.fault() else { continue };
+            if let Some(message) = crate::dns::mistake(config, fault) {
+                validation.refuse(&whole.field("steps").item(position), message);
+            }
             let nodes =
                 fault.selectors().into_iter().filter_map(|word| config.names.possible(word));
             let is_spared = |it: &MachineConfig| {

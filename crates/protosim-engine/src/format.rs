@@ -57,6 +57,7 @@ pub(crate) fn resolution(how: Resolution, zone: &str) -> String {
 
 /// A fault and the nodes that it affects.
 #[must_use]
+#[expect(clippy::too_many_lines, reason = "one arm for each fault")]
 pub fn fault(fault: &Fault, struck: NodeSet, names: NodeNames) -> String {
     let struck = nodes(struck, names);
     let word = |selector: &Selector| names.spell(selector).to_string();
@@ -77,6 +78,21 @@ pub fn fault(fault: &Fault, struck: NodeSet, names: NodeNames) -> String {
         Fault::Isolate { .. } => format!("isolate {struck}"),
         Fault::Outage { silent: false, .. } => format!("outage of {struck}, with resets"),
         Fault::Outage { silent: true, .. } => format!("silent outage of {struck}"),
+        Fault::SlowDns { name, by, .. } => {
+            format!(
+                "slow-dns {struck}: {} for {}",
+                seconds(*by),
+                name.as_deref().unwrap_or("all names")
+            )
+        }
+        Fault::FailDns { name, how, .. } => {
+            format!(
+                "fail-dns {struck}: {} for {}",
+                how.text(),
+                name.as_deref().unwrap_or("all names")
+            )
+        }
+        Fault::MoveName { name, .. } => format!("move-name {name} to {struck}"),
         Fault::Sleep { .. } => format!("sleep {struck}, whose monotonic clock stands still"),
         Fault::Stall { span, places: Some(group), .. } => {
             format!(

@@ -9,8 +9,10 @@ pub struct Config {
     pub name: String,
     /// The address of the one network interface, in a network with a prefix of 24 bits.
     pub address: Ipv4Addr,
-    /// The names of all machines, for `/etc/hosts`.
+    /// The names in `/etc/hosts`.
     pub hosts: Vec<(String, Ipv4Addr)>,
+    /// The server in `/etc/resolv.conf`, which resolvers ask for all other names.
+    pub name_server: Ipv4Addr,
     /// Absolute paths of directories of the host that programs can read, in addition to `/usr`,
     /// `/etc` and the other directories of the system.
     pub visible: Vec<String>,
@@ -26,7 +28,15 @@ impl Config {
     pub fn new(name: &str, address: Ipv4Addr) -> Self {
         let hosts = vec![(name.to_owned(), address)];
         let name = name.to_owned();
-        Self { name, address, hosts, visible: Vec::new(), processors: 2, memory: 4 << 30 }
+        Self {
+            name,
+            address,
+            hosts,
+            name_server: Ipv4Addr::LOCALHOST,
+            visible: Vec::new(),
+            processors: 2,
+            memory: 4 << 30,
+        }
     }
 }
 

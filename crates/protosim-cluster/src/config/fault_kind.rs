@@ -33,6 +33,8 @@ pub enum FaultKind {
     Packets,
     /// A machine loses its connections and takes no new ones, but keeps its data.
     Outage,
+    /// Lookups are slow or fail, and names move. Only a cluster with `[dns]` has it.
+    Dns,
 }
 
 impl FaultKind {
@@ -40,7 +42,7 @@ impl FaultKind {
     pub(crate) const STOPS: [Self; 3] = [Self::Kill, Self::Terminate, Self::PowerLoss];
 
     /// All kinds.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::Kill,
         Self::Terminate,
         Self::PowerLoss,
@@ -53,6 +55,7 @@ impl FaultKind {
         Self::Partition,
         Self::Packets,
         Self::Outage,
+        Self::Dns,
     ];
 
     /// The group of a fault in the key `faults`. `None` if programs cannot have it.
@@ -80,6 +83,7 @@ impl FaultKind {
             | Fault::FullDisk { .. } => Self::Disk,
             Fault::Decay { .. } => Self::Decay,
             Fault::Outage { .. } => Self::Outage,
+            Fault::SlowDns { .. } | Fault::FailDns { .. } | Fault::MoveName { .. } => Self::Dns,
             Fault::Restart { .. }
             | Fault::Heal {}
             | Fault::Drain { .. }

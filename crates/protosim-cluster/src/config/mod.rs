@@ -1,11 +1,13 @@
 //! The machines of a cluster and the timeouts of its test, checked and complete.
 
+mod dns;
 mod error;
 mod fault_kind;
 mod lookup;
 mod machine;
 mod store;
 
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -15,6 +17,7 @@ use protosim_engine::run::intern;
 use protosim_engine::scenario::Profile;
 use protosim_linux::{Host, Options};
 
+pub use self::dns::Dns;
 pub use self::error::ConfigError;
 pub use self::fault_kind::FaultKind;
 pub(crate) use self::lookup::interpreter;
@@ -46,6 +49,8 @@ pub struct Config {
     pub load: Load,
     /// The commands and the dump of a store that is its own model.
     pub store: Option<Arc<Store>>,
+    /// Without it, `/etc/hosts` has all machines, and the name server has no faults.
+    pub dns: Option<Dns>,
     /// How long the system takes to suspect a machine. Faults and runs scale with it.
     pub timeout: Span,
     /// How long the system may take to become ready, or to answer, when there are no faults.
@@ -167,6 +172,7 @@ impl Config {
             names,
             load,
             store: None,
+            dns: None,
             timeout,
             recovery: timeout.times(30).max(Span::from_secs(30)),
             faults: FaultKind::ALL.into(),
@@ -230,6 +236,14 @@ impl Config {
     /// The host name of the machine at this position.
     pub(crate) fn name(&self, position: u8) -> &str {
         &self.machines[usize::from(position)].name
+    }
+
+    /// The host names of all machines, each followed by its aliases.
+    pub(crate) fn hosts(&self) -> impl Iterator<Item = (&str, Ipv4Addr)> {
+        (0..).zip(&self.machines).flat_map(|(position, machine)| {
+            let names = std::iter::once(&machine.name).chain(&machine.aliases);
+            names.map(move |name| (&**name, address(position)))
+        })
     }
 
     /// Whether the programs of `node` must run so that all setup steps can.

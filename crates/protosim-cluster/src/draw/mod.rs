@@ -3,6 +3,7 @@
 //! Real programs are slow to simulate, so runs are short, with few requests and few faults. The
 //! faults are patterns that meet work, and those of the engine's swarm, as far as the file allows.
 
+mod dns;
 mod operations;
 mod patterns;
 mod store;
@@ -91,6 +92,7 @@ fn with_requests(config: &Config, seed: Seed, overrides: &Overrides) -> Scenario
         plan.interrupted_compactions();
     }
     let duration = if operates { plan.operations() } else { duration };
+    let duration = if is_calm { duration } else { duration.max(plan.dns()) };
     if is_calm || !config.faults.contains(&FaultKind::Packets) || !is_lossy || operates {
         network = network.without_faults();
     }

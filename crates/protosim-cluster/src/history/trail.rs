@@ -173,6 +173,8 @@ impl Trail {
             "after a fault of the network".to_owned()
         } else if let Fault::Outage { silent: true, .. } = incident.fault {
             format!("after a silent outage of {kinds}")
+        } else if let Fault::SlowDns { .. } | Fault::FailDns { .. } = incident.fault {
+            "after a fault of DNS".to_owned()
         } else if let Fault::Crash { .. } = incident.fault {
             format!("after `power-loss` of {kinds}")
         } else {

@@ -2,6 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
+use std::net::Ipv4Addr;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -21,6 +22,7 @@ use super::event::{self, Event};
 use super::outage::Outages;
 use super::supervisor::{Goal, Purpose, Supervisor};
 use crate::config::{Config, ConfigError, MachineConfig, Program, address};
+use crate::dns::{NAME_SERVER, Queries, Zone};
 use crate::history::Entry;
 
 /// The monotonic clock of a machine when its first program starts. Zero often means "never".
@@ -50,6 +52,7 @@ pub(crate) struct Surroundings {
     pub(crate) off: Cell<NodeSet>,
     /// The number of spin loops that were known at the start.
     pub(crate) spin_loops: usize,
+    pub(crate) zone: RefCell<Zone>,
 }
 
 /// The nodes that have not booted yet. Each is taken out when the engine boots it.
@@ -116,6 +119,7 @@ pub struct Node {
     /// The number of the latest change of a file that [`Event::Unsynced`] has reported.
     unsynced: u64,
     outages: Outages,
+    queries: Queries,
     /// The errors for packets to addresses without a running machine, and when they are due.
     errors: VecDeque<(u64, Packet)>,
     /// The node's clock at the start of the run.
@@ -138,6 +142,7 @@ impl Surroundings {
             mutation: None,
             off: Cell::default(),
             spin_loops: host.spin_loops().len(),
+            zone: RefCell::new(Zone::new(config)),
         }
     }
 
@@ -153,13 +158,11 @@ impl Surroundings {
         own: &MachineConfig,
         seed: Seed,
     ) -> Result<kernel::Machine, ConfigError> {
-        let machines = (0..).zip(&self.config.machines);
-        let hosts = machines.flat_map(|(position, machine)| {
-            let names = std::iter::once(&machine.name).chain(&machine.aliases);
-            names.map(move |name| (name.clone(), address(position)))
-        });
+        let is_listed = |it: &(_, _)| self.config.dns.is_none() || it.1 == address(node.number());
+        let hosts = self.config.hosts().filter(is_listed);
         let config = kernel::Config {
-            hosts: hosts.collect(),
+            hosts: hosts.map(|(name, address)| (name.to_owned(), address)).collect(),
+            name_server: NAME_SERVER,
             visible: self.config.host.shared.clone(),
             ..kernel::Config::new(&own.name, address(node.number()))
         };
@@ -199,6 +202,7 @@ impl Node {
             execution: Execution::default(),
             unsynced: 0,
             outages: Outages::default(),
+            queries: Queries::default(),
             errors: VecDeque::new(),
             began: LocalTime::ZERO,
             booted: (LocalTime::ZERO, 0),
@@ -224,6 +228,7 @@ impl Node {
             crash_point: self.crash_point.clone(),
             execution: self.execution.clone(),
             outages: self.outages.clone(),
+            queries: self.queries.clone(),
             errors: self.errors.clone(),
             ..*self
         }
@@ -366,7 +371,8 @@ impl Node {
     /// The event for a reply of a store that a power loss at this moment may take back.
     fn unsynced(&mut self, packet: &Packet) -> Option<Event> {
         let config = &self.surroundings.config;
-        let is_reply = !packet.data().is_empty() && packet.to >= address(config.names.servers);
+        let clients = address(config.names.servers)..address(self.surroundings.nodes);
+        let is_reply = !packet.data().is_empty() && clients.contains(&packet.to);
         if config.store.is_none() || !is_reply {
             return None;
         }
@@ -385,16 +391,45 @@ impl Node {
         packets.into_iter().for_each(|packet| self.send(&packet, context));
     }
 
+    fn ask_name_server(&mut self, packet: &Packet, context: &mut Context<'_, Self>) {
+        let (zone, now) = (self.surroundings.zone.borrow(), self.machine.uptime);
+        if let Some(error) = packet.unanswered() {
+            let name = format!("{NOT_SIMULATED}DNS over TCP");
+            context.event(Event::Mark { name, is_reached: true });
+            self.errors.push_back((now + Packet::UNANSWERED_AFTER, error));
+        } else if let Some(text) = self.queries.ask(&zone, context.node(), packet, now) {
+            context.event(Event::Noted(text));
+        }
+    }
+
+    /// The main address of the machine that gets a packet.
+    fn route(&self, packet: &Packet, context: &mut Context<'_, Self>) -> Ipv4Addr {
+        let zone = self.surroundings.zone.borrow();
+        let Some(lease) = zone.lease(packet.to) else { return packet.to };
+        if !zone.has_expired(lease) || packet.continues_connection() {
+            return address(lease.machine.number());
+        }
+        context.event(Event::Noted(format!(
+            "uses {}, an expired address of {}",
+            packet.to, lease.name
+        )));
+        packet.to
+    }
+
     fn send(&mut self, packet: &Packet, context: &mut Context<'_, Self>) {
+        if packet.to == NAME_SERVER {
+            return self.ask_name_server(packet, context);
+        }
         if self.outages.swallow(packet) {
             return;
         }
+        let to = self.route(packet, context);
         let (me, Surroundings { nodes, splits, off, .. }) = (context.node(), &*self.surroundings);
         let identity = self.names.name(me.number().into(), self.machine.cause);
         let is_for_all = packet.to.is_multicast() || packet.to.octets()[3] == 255;
         let mut is_heard = is_for_all;
         for node in NodeIndex::first(*nodes) {
-            if is_for_all && node != me || address(node.number()) == packet.to {
+            if is_for_all && node != me || address(node.number()) == to {
                 let parts = splits.then(|| packet.split(identity)).flatten();
                 for packet in parts.map_or_else(|| vec![packet.clone()], Vec::from) {
                     context.send(node, Message { packet, identity });
@@ -455,7 +490,7 @@ impl Process for Node {
         }
         kernel.reseed(boot.seed.number());
         self.errors.clear();
-        self.outages = Outages::default();
+        (self.outages, self.queries) = Default::default();
         self.agent.iter_mut().for_each(|agent| agent.lose_power());
         self.booted = (boot.now, UPTIME.as_ns());
     }
@@ -475,6 +510,9 @@ impl Process for Node {
         self.crash_point = None;
         while let Some((_, error)) = self.errors.pop_front_if(|(due, _)| *due <= monotonic) {
             self.machine.kernel.receive(error);
+        }
+        for answer in self.queries.answers(&self.surroundings.zone.borrow(), monotonic) {
+            self.machine.kernel.receive(answer);
         }
         if let Input::Message { message, .. } = input {
             self.receive(message);
@@ -507,7 +545,8 @@ impl Process for Node {
         let Machine { kernel, supervisor, .. } = &self.machine;
         let (booted, uptime) = self.booted;
         let own = kernel.deadline().into_iter().chain(supervisor.deadline());
-        let own = own.chain(self.errors.front().map(|(due, _)| *due));
+        let own =
+            own.chain(self.errors.front().map(|(due, _)| *due)).chain(self.queries.deadline());
         let own = own.map(|time| booted.plus(Span::from_ns(time.saturating_sub(uptime))));
         let agent = self.agent.as_ref().filter(|_| supervisor.is_ready());
         let agent = agent.and_then(|agent| agent.deadline());

@@ -53,9 +53,9 @@ impl Kind {
 
     /// The faults that seeds may draw for these machines.
     pub(super) fn faults(&self, manifest: &Manifest) -> Result<Vec<FaultKind>> {
-        use FaultKind::{Outage, Packets, Partition, Pause, Terminate};
+        use FaultKind::{Dns, Outage, Packets, Partition, Pause, Terminate};
         if let Some(own) = &self.faults {
-            if own.get_ref().iter().any(|kind| [Partition, Packets].contains(kind)) {
+            if own.get_ref().iter().any(|kind| [Partition, Packets, Dns].contains(kind)) {
                 return own.refuse("network faults belong in the top-level key `faults`");
             }
             return Ok(own.get_ref().clone());

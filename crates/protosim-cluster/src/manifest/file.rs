@@ -66,11 +66,23 @@ pub(super) struct Manifest {
     pub(super) environment: Table,
     /// The kinds of machines, by their names.
     pub(super) machines: BTreeMap<Text, Kind>,
+    /// With this table, machines find each other by DNS, and seeds draw its faults.
+    pub(super) dns: Option<Dns>,
     /// What clients do, and how their results are judged.
     pub(super) workload: Option<Spanned<Workload>>,
     /// Commands that print what is wrong, by their names.
     #[serde(default)]
     pub(super) checks: BTreeMap<String, Check>,
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Dns {
+    /// The time to live of all answers, in whole seconds. Defaults to 1s.
+    pub(super) ttl: Option<Spanned<Span>>,
+    /// Names that can move, each with the kinds or machines that can serve it.
+    #[serde(default)]
+    pub(super) names: BTreeMap<Text, Vec<Text>>,
 }
 
 /// A kind of machine.
@@ -119,7 +131,7 @@ pub(super) struct Kind {
     pub(super) children_may_crash: bool,
     /// A regular expression that a machine logs when it becomes the leader.
     pub(super) leader: Option<Text>,
-    /// The kinds of faults of these machines, except `partition` and `packets`.
+    /// The kinds of faults of these machines, except `partition`, `packets` and `dns`.
     pub(super) faults: Option<Spanned<Vec<FaultKind>>>,
     /// Additional regular expressions that its programs must not log.
     #[serde(default)]

@@ -1,6 +1,7 @@
 //! Reads a cluster from `protosim.toml`.
 
 mod application;
+mod dns;
 mod drivers;
 mod file;
 mod load;

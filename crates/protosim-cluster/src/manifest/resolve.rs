@@ -112,6 +112,7 @@ pub(super) fn config(
     if let Some(table) = &manifest.workload {
         config.load = resolver.load(table.get_ref(), operations.as_ref(), config.load)?;
     }
+    config.dns = resolver.dns(&config)?;
     config.store = resolver.store.clone();
     let is_dumped = config.store.as_ref().is_some_and(|store| !store.dump.is_empty());
     let dumped = is_dumped.then(|| resolver.servers[config.target().index()].kind);
@@ -140,7 +141,7 @@ fn small(count: usize) -> u8 {
     u8::try_from(count).expect("a cluster has few machines")
 }
 
-fn check_host_name(word: &str) -> Result<()> {
+pub(super) fn check_host_name(word: &str) -> Result<()> {
     let is_plain = |it: char| it.is_ascii_lowercase() || it.is_ascii_digit() || "-_.".contains(it);
     if word.starts_with(|it: char| it.is_ascii_lowercase()) && word.chars().all(is_plain) {
         return Ok(());

@@ -150,6 +150,12 @@ impl Monitor {
         History::new(seen, Some(outages.clone()), self.cluster.config.names)
     }
 
+    /// Ends the fault with this `id`, or else all.
+    pub(super) fn faults_end(&mut self, now: Time, id: Option<FaultId>) {
+        self.record.trail.faults_end(now, id);
+        self.surroundings.zone.borrow_mut().faults_end(id);
+    }
+
     pub(super) fn mark(&mut self, name: &'static str) {
         *self.notes.marks.entry(name).or_default() += 1;
     }
@@ -254,8 +260,9 @@ impl run::Monitor<Programs> for Monitor {
 
     fn fault_begins(&mut self, now: Time, fault: &Fault, nodes: NodeSet, id: Option<FaultId>) {
         use FaultKind::{Clock, Decay, Disk, Kill, Outage, Packets, Partition, Pause, PowerLoss};
-        use FaultKind::{Stall, Terminate, Upgrade};
+        use FaultKind::{Dns, Stall, Terminate, Upgrade};
         self.record.trail.fault_begins(now, fault, nodes, id);
+        self.surroundings.zone.borrow_mut().fault_begins(now, fault, nodes, id);
         let (config, outages) = (&self.cluster.config, &mut self.record.outages);
         if config.store.is_some() && nodes.contains(config.target()) {
             self.record.stops.extend(Cause::of(fault).map(|cause| (now, cause)));
@@ -263,12 +270,12 @@ impl run::Monitor<Programs> for Monitor {
         match FaultKind::of(fault) {
             Some(Kill | Terminate | PowerLoss | Upgrade) => outages.stops.push(now),
             Some(Pause | Stall | Clock | Disk) => outages.delayed = outages.delayed.or(Some(now)),
-            Some(Partition | Packets | Decay | Outage) | None => {}
+            Some(Partition | Packets | Decay | Outage | Dns) | None => {}
         }
     }
 
     fn fault_ends(&mut self, now: Time, id: FaultId) {
-        self.record.trail.faults_end(now, Some(id));
+        self.faults_end(now, Some(id));
     }
 
     fn totals(&self) -> Totals {
@@ -381,6 +388,7 @@ impl Observer<Node> for Monitor {
     }
 
     fn before_step(&mut self, now: Time, node: NodeIndex, _: &Node, input: &Input<'_, Node>) {
+        self.surroundings.zone.borrow_mut().now = now;
         let Input::Command(Order::Intervene(what)) = input else { return };
         if matches!(what, Intervention::Kill) && self.record.trail.retired.contains(node) {
             self.notes.transcript.push(now, node, "is stopped to test the others", Sort::Remark);

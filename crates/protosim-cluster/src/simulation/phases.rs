@@ -244,7 +244,7 @@ impl Phases {
         }
         run.refuse_unfired()?;
         run.stop_faults(NodeSet::first(run.world.setup().nodes));
-        run.world.observer_mut().0.record.trail.faults_end(now, None);
+        run.world.observer_mut().0.faults_end(now, None);
         place_clients(run, config);
         let mut faults = run.scenario.steps.iter().filter_map(|step| step.action.fault());
         if faults.any(|fault| matches!(fault, Fault::Stall { .. }))

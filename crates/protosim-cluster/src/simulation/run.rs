@@ -70,6 +70,8 @@ pub enum SimulationError {
     Off(String),
     /// Machines cannot have the fault with this name.
     NotSimulated(&'static str),
+    /// The fault does not fit the cluster, for this reason.
+    Invalid(String),
     /// The faults of the run have stopped, so nothing would end another one.
     FaultsStopped,
     /// The fault would have no effect.
@@ -241,6 +243,9 @@ impl Simulation {
         }
         let mut fault = fault.clone();
         fault.rename(&|word| Some(names.canonical(word)));
+        if let Some(reason) = crate::dns::mistake(&self.cluster.config, &fault) {
+            return Err(SimulationError::Invalid(reason));
+        }
         let context = TriggerContext::at(self.now());
         self.drive(|run| run.inject(&fault, &context, None)).map_err(SimulationError::Skipped)?;
         self.keep_origin();
@@ -433,6 +438,7 @@ impl fmt::Display for SimulationError {
             Self::NoSuchMachine(name) => write!(formatter, "the cluster has no machine `{name}`"),
             Self::Off(name) => write!(formatter, "{name} is not running"),
             Self::NotSimulated(fault) => write!(formatter, "`{fault}` does not apply to machines"),
+            Self::Invalid(reason) => formatter.write_str(reason),
             Self::FaultsStopped => formatter.write_str("the faults of this run have stopped"),
             Self::Skipped(why) => write!(formatter, "the fault has no effect: {}", why.text()),
             Self::Unfinished(_) => formatter.write_str("the command does not end"),

@@ -281,6 +281,60 @@ pub enum Fault {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         silent: bool,
     },
+    /// The name server answers late.
+    SlowDns {
+        /// The machines that ask.
+        node: Selector,
+        /// The only slow name. All names, if it is missing.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        name: Option<String>,
+        /// The delay of each answer.
+        by: Span,
+    },
+    /// The name server answers with an error, or not at all.
+    FailDns {
+        /// The machines that ask.
+        node: Selector,
+        /// The only name that fails. All names, if it is missing.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        name: Option<String>,
+        /// The kind of failure.
+        #[serde(default)]
+        how: DnsFailure,
+    },
+    /// A name gets a new address. After twice its time to live, the old address takes no new
+    /// connections. Instant.
+    MoveName {
+        /// One of `dns.names` in `protosim.toml`.
+        name: String,
+        /// The machine that has the new address.
+        to: Selector,
+    },
+}
+
+/// The ways in which a lookup fails.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum DnsFailure {
+    /// The server reports a temporary failure.
+    #[default]
+    Servfail,
+    /// The server says that the name does not exist.
+    Nxdomain,
+    /// The server does not answer.
+    Timeout,
+}
+
+impl DnsFailure {
+    /// What a resolver gets, in words for a report.
+    #[must_use]
+    pub const fn text(self) -> &'static str {
+        match self {
+            Self::Servfail => "SERVFAIL",
+            Self::Nxdomain => "NXDOMAIN",
+            Self::Timeout => "no answer",
+        }
+    }
 }
 
 /// The selectors of a fault, shared or mutable, as the fault is borrowed.
@@ -318,6 +372,9 @@ macro_rules! selectors {
             | Fault::Stall { node, .. }
             | Fault::Decay { node, .. }
             | Fault::Outage { node, .. }
+            | Fault::SlowDns { node, .. }
+            | Fault::FailDns { node, .. }
+            | Fault::MoveName { to: node, .. }
             | Fault::RestoreDisk { node } => vec![node],
             Fault::Partition { sides } => sides.$iter().flatten().collect(),
             Fault::Cut { from, to }
@@ -331,7 +388,7 @@ macro_rules! selectors {
 
 impl Fault {
     /// The names of all faults, in the order of [`Self::index`].
-    pub const NAMES: [&'static str; 39] = [
+    pub const NAMES: [&'static str; 42] = [
         "crash",
         "restart",
         "power-loss",
@@ -371,6 +428,9 @@ impl Fault {
         "stall",
         "decay",
         "outage",
+        "slow-dns",
+        "fail-dns",
+        "move-name",
     ];
 
     /// The index of the kind of fault in [`Self::NAMES`].
@@ -416,6 +476,9 @@ impl Fault {
             Self::Stall { .. } => 36,
             Self::Decay { .. } => 37,
             Self::Outage { .. } => 38,
+            Self::SlowDns { .. } => 39,
+            Self::FailDns { .. } => 40,
+            Self::MoveName { .. } => 41,
         }
     }
 
@@ -467,6 +530,9 @@ impl Fault {
             | Self::Stall { .. }
             | Self::Decay { .. }
             | Self::Outage { .. }
+            | Self::SlowDns { .. }
+            | Self::FailDns { .. }
+            | Self::MoveName { .. }
             | Self::Rot { .. }
             | Self::LoseWrite { .. }
             | Self::MisdirectWrite { .. }
@@ -482,7 +548,7 @@ impl Fault {
         }
     }
 
-    /// Whether the engine cannot inject it, and leaves it to the node.
+    /// Whether the engine cannot inject it, and leaves it to the system under test.
     #[must_use]
     pub const fn is_delegated(&self) -> bool {
         matches!(
@@ -493,6 +559,9 @@ impl Fault {
                 | Self::Stall { .. }
                 | Self::Decay { .. }
                 | Self::Outage { .. }
+                | Self::SlowDns { .. }
+                | Self::FailDns { .. }
+                | Self::MoveName { .. }
         )
     }
 
@@ -535,6 +604,9 @@ impl Fault {
             | Self::Stall { .. }
             | Self::Decay { .. }
             | Self::Outage { .. }
+            | Self::SlowDns { .. }
+            | Self::FailDns { .. }
+            | Self::MoveName { .. }
             | Self::FailFlush { .. }
             | Self::WriteError { .. }
             | Self::ReadError { .. }

@@ -61,6 +61,8 @@ enum Undo {
     /// The machines wait for this intervention, which takes back an earlier one.
     Intervened(NodeSet, Intervention),
     Network(NetworkFaultId),
+    /// The fault is outside of the world. The monitor of the run begins and ends it.
+    External,
     SlowDisk(NodeSet, Option<Zone>, u64),
     SlowProcess(NodeSet, Span),
     Skew(NodeSet, i32),
@@ -82,6 +84,7 @@ impl Undo {
             | Self::Drained(..)
             | Self::Intervened(..)
             | Self::Network(_)
+            | Self::External
             | Self::Paused(_) => false,
         }
     }
@@ -294,6 +297,9 @@ impl<P: Process, O: Observer<P>, R: Resolver<P, O>> Injection<'_, P, O, R> {
             | Fault::Stall { .. }
             | Fault::Decay { .. }
             | Fault::Outage { .. }
+            | Fault::SlowDns { .. }
+            | Fault::FailDns { .. }
+            | Fault::MoveName { .. }
             | Fault::Sleep { .. } => unreachable!("faults of disks alone come here"),
         }
     }
@@ -360,6 +366,7 @@ impl Injector {
     ///
     /// # Panics
     /// If the fault names an unknown kind of message: see [`Fault::check`].
+    #[expect(clippy::too_many_lines, reason = "one arm for each fault")]
     pub fn inject<P: Process, O: Observer<P>, R: Resolver<P, O>>(
         &mut self,
         world: &mut World<P, O>,
@@ -423,6 +430,10 @@ impl Injector {
                 injection.intervene(node, Intervention::Decay { seed: *seed })?
             }
             &Fault::Outage { ref node, silent } => injection.outage(node, silent)?,
+            Fault::SlowDns { node, .. } | Fault::FailDns { node, .. } => {
+                (Some(Undo::External), injection.select(node)?)
+            }
+            Fault::MoveName { to, .. } => (None, injection.select(to)?),
             Fault::Rot { .. }
             | Fault::LoseWrite { .. }
             | Fault::MisdirectWrite { .. }
@@ -499,6 +510,7 @@ impl Injector {
                 }
             }
             Undo::Intervened(nodes, end) => intervene(nodes, end, world),
+            Undo::External => {}
             Undo::Network(id) => {
                 world.lift(id);
             }
@@ -567,6 +579,7 @@ impl Injector {
                     | Undo::Drained(..)
                     | Undo::Intervened(..)
                     | Undo::Network(_)
+                    | Undo::External
                     | Undo::Paused(_) => {}
                 }
             }
@@ -588,7 +601,7 @@ impl Injector {
         world.heal_network();
         self.on.retain_mut(|(_, undo)| {
             let left = match undo {
-                Undo::Network(_) => return false,
+                Undo::Network(_) | Undo::External => return false,
                 Undo::Paused(nodes) | Undo::Asleep(nodes) => {
                     for node in nodes.intersection(healed).iter() {
                         world.resume(node);

@@ -16,7 +16,7 @@ pub mod swarm;
 mod tests;
 
 pub use disk_swarm::{DiskSwarmConfig, draw_disk_plan, draw_failing_reads, draw_rates};
-pub use fault::Fault;
+pub use fault::{DnsFailure, Fault};
 pub use injector::{FaultId, Injector, Limits, Skipped};
 pub use plan::{Gate, Plan, PlanError, Settled, Step, StepDuration, Trigger, WorldEventName};
 pub use scheduler::{Scheduler, SchedulerEvent, SettleWait};

@@ -451,7 +451,17 @@ fn swarms_draw_all_faults_and_crashes_meet_work() {
     let extremes = Fault::NAMES.iter().position(|name| *name == "delay").unwrap();
     for name in Fault::NAMES[..disk].iter().chain(&Fault::NAMES[extremes..]) {
         let others = ["restart", "heal", "lose", "replace-disk", "copy-disk", "restore-disk"];
-        let of_programs = ["kill", "terminate", "upgrade", "stall", "decay", "outage"];
+        let of_programs = [
+            "kill",
+            "terminate",
+            "upgrade",
+            "stall",
+            "decay",
+            "outage",
+            "slow-dns",
+            "fail-dns",
+            "move-name",
+        ];
         let is_drawn = !others.contains(name) && !of_programs.contains(name);
         assert_eq!(done.contains_key(name), is_drawn, "{name} {done:?}");
     }

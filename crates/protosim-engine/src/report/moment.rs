@@ -41,6 +41,8 @@ impl Effect {
             | Fault::Isolate { .. }
             | Fault::Rates { .. }
             | Fault::Hold { .. }
+            | Fault::SlowDns { .. }
+            | Fault::FailDns { .. }
             | Fault::Delay {} => Some(Self::Network),
             Fault::Crash { .. } | Fault::PowerLoss { .. } => Some(Self::Down),
             Fault::Drain { .. }
@@ -67,6 +69,7 @@ impl Effect {
             | Fault::WallBack { .. }
             | Fault::WallSet { .. }
             | Fault::Decay { .. }
+            | Fault::MoveName { .. }
             | Fault::Rot { .. }
             | Fault::LoseWrite { .. }
             | Fault::MisdirectWrite { .. }

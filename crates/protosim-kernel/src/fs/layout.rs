@@ -89,9 +89,12 @@ fn settings(config: &Config) -> [(&'static str, Vec<u8>); 10] {
         ("hosts", hosts.into()),
         ("localtime", [&zone[..], &zone, b"\nUTC0\n"].concat()),
         ("machine-id", format!("{:032x}\n", config.address.to_bits()).into()),
-        ("nsswitch.conf", "passwd: files\ngroup: files\nhosts: files\nservices: files\n".into()),
+        (
+            "nsswitch.conf",
+            "passwd: files\ngroup: files\nhosts: files dns\nservices: files\n".into(),
+        ),
         ("passwd", passwd.into()),
-        ("resolv.conf", "nameserver 127.0.0.1\n".into()),
+        ("resolv.conf", format!("nameserver {}\n", config.name_server).into()),
         ("timezone", "Etc/UTC\n".into()),
     ]
 }

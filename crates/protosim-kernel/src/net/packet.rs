@@ -105,6 +105,19 @@ impl Packet {
         Self { from, to, ports: (0, 0), body: Body::Datagram(data, Marks::DEFAULT) }
     }
 
+    /// A datagram that answers this one.
+    #[must_use]
+    pub const fn reply(&self, data: Vec<u8>) -> Self {
+        let (from, to, ports) = (self.to, self.from, (self.ports.1, self.ports.0));
+        Self { from, to, ports, body: Body::Datagram(data, Marks::DEFAULT) }
+    }
+
+    /// Whether it is a segment of TCP other than the first one of its connection.
+    #[must_use]
+    pub fn continues_connection(&self) -> bool {
+        matches!(&self.body, Body::Segment(segment) if segment.control != Control::Syn)
+    }
+
     /// An index into [`Self::KINDS`].
     #[must_use]
     pub fn kind(&self) -> u8 {

@@ -222,3 +222,19 @@ fn crash_of_a_child_fails_servers_but_not_workloads_by_default() {
         server("child", script, &keys).run("run --seed 0 --profile calm").has(code, &[expected]);
     }
 }
+
+#[test]
+fn step_can_name_a_machine_called_peer() {
+    for (keys, name) in [("", "peer"), ("count = 1", "peer-0")] {
+        let project = Project::new("peer", &format!("[machines.peer]\nrun = 'sleep 1000'\n{keys}"));
+        let steps = fault("kill").replace("db", "peer");
+        project.run_steps(&steps, "--trace full").has(0, &[&format!("kill {{{name}}}")]);
+    }
+}
+
+#[test]
+fn result_names_the_files_of_proc_that_only_linux_has() {
+    let script = "cat /proc/self/pagemap /proc/99999/stat /proc/self/fd/99 /proc/self/cgroup";
+    let done = server("proc", script, "").run("run --seed 0 --profile calm");
+    done.has(0, &["not simulated: /proc/N/pagemap\n"]);
+}

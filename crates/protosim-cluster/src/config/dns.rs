@@ -1,0 +1,25 @@
+//! The names that machines get from the name server.
+
+use std::collections::BTreeMap;
+
+use protosim_engine::engine::{NodeIndex, Span};
+
+/// The settings of a cluster whose machines find each other by DNS.
+#[derive(Clone, Debug)]
+pub struct Dns {
+    /// How long resolvers may keep an answer, in whole seconds.
+    pub ttl: Span,
+    /// The names that can move, each with the machines that can serve it. It begins at the first.
+    pub names: BTreeMap<String, Vec<NodeIndex>>,
+}
+
+impl Dns {
+    /// The default time to live.
+    pub(crate) const TTL: Span = Span::from_secs(1);
+
+    /// How long the old address of a name takes connections. A cache that respects the time to live
+    /// has dropped it by then, even if its clock is slow.
+    pub(crate) const fn grace(&self) -> Span {
+        self.ttl.times(2)
+    }
+}

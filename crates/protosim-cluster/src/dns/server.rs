@@ -1,0 +1,95 @@
+//! Answers queries for addresses and for the names of addresses.
+
+use std::net::Ipv4Addr;
+use std::time::Duration;
+
+use protosim_engine::engine::{NodeIndex, Span};
+use protosim_engine::faults::DnsFailure;
+use protosim_engine::format;
+use protosim_kernel::Packet;
+use simple_dns::rdata::{PTR, RData};
+use simple_dns::{CLASS, Name, Packet as Message, PacketFlag, RCODE, ResourceRecord};
+
+use super::Zone;
+
+pub(crate) const NAME_SERVER: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 253);
+const PORT: u16 = 53;
+const ROUND_TRIP: Span = Span::from_us(200);
+
+#[derive(Clone, Debug)]
+struct Query {
+    /// When the answer arrives, on the monotonic clock of the machine.
+    due: u64,
+    packet: Packet,
+    name: String,
+    failure: Option<DnsFailure>,
+}
+
+/// The queries of one machine that wait for their answers.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Queries(Vec<Query>);
+
+impl Queries {
+    /// Takes a datagram for the name server. Returns words for a report if it meets a fault.
+    pub(crate) fn ask(
+        &mut self,
+        zone: &Zone,
+        asker: NodeIndex,
+        packet: &Packet,
+        now: u64,
+    ) -> Option<String> {
+        let message = Message::parse(packet.data()).ok().filter(|_| packet.ports().1 == PORT)?;
+        let name = message.questions.first()?.qname.to_string().to_ascii_lowercase();
+        let (delay, failure) = zone.trouble(asker, &name);
+        let text = match failure {
+            Some(failure) => Some(format!("looks up {name}, and gets {}", failure.text())),
+            None if delay.is_zero() => None,
+            None => Some(format!("looks up {name}, which takes {}", format::seconds(delay))),
+        };
+        let due = now + ROUND_TRIP.plus(delay).as_ns();
+        self.0.push(Query { due, packet: packet.clone(), name, failure });
+        text
+    }
+
+    pub(crate) fn deadline(&self) -> Option<u64> {
+        self.0.iter().map(|query| query.due).min()
+    }
+
+    /// The answers that are due. A late one has the current address, so its time to live is true.
+    pub(crate) fn answers(&mut self, zone: &Zone, now: u64) -> Vec<Packet> {
+        self.0.extract_if(.., |query| query.due <= now).filter_map(|it| it.answer(zone)).collect()
+    }
+}
+
+impl Query {
+    fn answer(&self, zone: &Zone) -> Option<Packet> {
+        let query = Message::parse(self.packet.data()).ok()?;
+        let (question, mut reply) = (query.questions.first()?, Message::new_reply(query.id()));
+        reply.questions.push(question.clone());
+        reply.set_flags(PacketFlag::AUTHORITATIVE_ANSWER | PacketFlag::RECURSION_AVAILABLE);
+        if query.has_flags(PacketFlag::RECURSION_DESIRED) {
+            reply.set_flags(PacketFlag::RECURSION_DESIRED);
+        }
+        match (self.failure, find(zone, &self.name)) {
+            (Some(DnsFailure::Timeout), _) => return None,
+            (Some(DnsFailure::Servfail), _) => *reply.rcode_mut() = RCODE::ServerFailure,
+            (Some(DnsFailure::Nxdomain), _) | (None, None) => *reply.rcode_mut() = RCODE::NameError,
+            (None, Some(data)) => {
+                let ttl = Duration::from_nanos(zone.ttl().as_ns()).as_secs().try_into().ok()?;
+                let record = ResourceRecord::new(question.qname.clone(), CLASS::IN, ttl, data);
+                reply.answers.extend(record.match_qtype(question.qtype).then_some(record));
+            }
+        }
+        Some(self.packet.reply(reply.build_bytes_vec_compressed().ok()?))
+    }
+}
+
+/// The one record of a name.
+fn find<'a>(zone: &'a Zone, name: &str) -> Option<RData<'a>> {
+    let Some(reversed) = name.strip_suffix(".in-addr.arpa") else {
+        return zone.records().find(|it| it.0 == name).map(|(_, address)| RData::A(address.into()));
+    };
+    let address = Ipv4Addr::from_bits(reversed.parse::<Ipv4Addr>().ok()?.to_bits().swap_bytes());
+    let (name, _) = zone.records().find(|record| record.1 == address)?;
+    Some(RData::PTR(PTR(Name::new_unchecked(name))))
+}

@@ -1,0 +1,152 @@
+//! The names of a cluster, and the faults that they have.
+
+use std::net::Ipv4Addr;
+use std::ops::Range;
+use std::sync::Arc;
+
+use protosim_engine::engine::{NodeIndex, NodeSet, Span, Time};
+use protosim_engine::faults::{DnsFailure, Fault, FaultId};
+
+use crate::config::{Config, Dns, address};
+
+/// The positions in the network that no machine has. Names that move get these addresses.
+const POSITIONS: Range<u8> = 99..250;
+
+const DELAY_MAX: Span = Span::from_secs(3600);
+
+/// A further address of a machine, which it has got for a name.
+#[derive(Clone, Debug)]
+pub(crate) struct Lease {
+    pub(crate) name: String,
+    pub(crate) machine: NodeIndex,
+    address: Ipv4Addr,
+    /// When the name has left it.
+    left: Option<Time>,
+}
+
+/// The state of the name server. The monitor keeps it up to date.
+#[derive(Clone, Debug)]
+pub(crate) struct Zone {
+    config: Arc<Config>,
+    /// Oldest first.
+    leases: Vec<Lease>,
+    /// The active faults, each with the machines whose lookups it affects.
+    faults: Vec<(FaultId, Fault, NodeSet)>,
+    pub(crate) now: Time,
+}
+
+impl Zone {
+    pub(crate) fn new(config: &Arc<Config>) -> Self {
+        let (leases, faults) = Default::default();
+        let mut zone = Self { config: Arc::clone(config), leases, faults, now: Time::ZERO };
+        for (name, machines) in config.dns.iter().flat_map(|dns| &dns.names) {
+            zone.assign(name, machines[0]);
+        }
+        zone
+    }
+
+    /// Gives a name a new address. If all have been used, it is the oldest one without a name.
+    fn assign(&mut self, name: &str, machine: NodeIndex) {
+        for lease in self.leases.iter_mut().filter(|lease| lease.name == name) {
+            lease.left.get_or_insert(self.now);
+        }
+        let address = POSITIONS.map(address).nth(self.leases.len()).unwrap_or_else(|| {
+            let oldest = self.leases.iter().position(|lease| lease.left.is_some());
+            self.leases.remove(oldest.expect("there are more addresses than names")).address
+        });
+        self.leases.push(Lease { name: name.to_owned(), machine, address, left: None });
+    }
+
+    pub(crate) fn fault_begins(
+        &mut self,
+        now: Time,
+        fault: &Fault,
+        nodes: NodeSet,
+        id: Option<FaultId>,
+    ) {
+        self.now = now;
+        match (fault, id) {
+            (Fault::SlowDns { .. } | Fault::FailDns { .. }, Some(id)) => {
+                self.faults.push((id, fault.clone(), nodes));
+            }
+            (Fault::MoveName { name, .. }, _) => {
+                nodes.iter().take(1).for_each(|machine| self.assign(name, machine));
+            }
+            (Fault::Heal {}, _) => self.faults_end(None),
+            _ => {}
+        }
+    }
+
+    /// Ends the fault with this `id`, or else all.
+    pub(crate) fn faults_end(&mut self, id: Option<FaultId>) {
+        self.faults.retain(|(other, ..)| id.is_some_and(|id| id != *other));
+    }
+
+    /// How late a machine gets the answer for a name, and how its lookup fails.
+    pub(super) fn trouble(&self, asker: NodeIndex, wanted: &str) -> (Span, Option<DnsFailure>) {
+        let (mut delay, mut failure) = (Span::ZERO, None);
+        let is_meant = |name: Option<&str>| name.is_none_or(|name| name == wanted);
+        for (_, fault, _) in self.faults.iter().filter(|(.., nodes)| nodes.contains(asker)) {
+            if let Fault::SlowDns { name, by, .. } = fault
+                && is_meant(name.as_deref())
+            {
+                delay = delay.max(*by);
+            } else if let Fault::FailDns { name, how, .. } = fault
+                && is_meant(name.as_deref())
+            {
+                failure = Some(*how);
+            }
+        }
+        (delay, failure)
+    }
+
+    pub(super) fn ttl(&self) -> Span {
+        self.config.dns.as_ref().map_or(Dns::TTL, |dns| dns.ttl)
+    }
+
+    pub(super) fn records(&self) -> impl Iterator<Item = (&str, Ipv4Addr)> {
+        let current = self.leases.iter().filter(|lease| lease.left.is_none());
+        let all = self.config.hosts().chain(current.map(|lease| (&*lease.name, lease.address)));
+        all.chain([("localhost", Ipv4Addr::LOCALHOST)])
+    }
+
+    pub(crate) fn lease(&self, address: Ipv4Addr) -> Option<&Lease> {
+        self.leases.iter().find(|lease| lease.address == address)
+    }
+
+    /// Whether an address has stopped taking new connections.
+    pub(crate) fn has_expired(&self, lease: &Lease) -> bool {
+        let grace = self.config.dns.as_ref().map(Dns::grace);
+        lease.left.is_some_and(|left| Some(self.now.since(left)) >= grace)
+    }
+}
+
+/// Why a cluster cannot have this fault of DNS. Any other fault has no mistake.
+pub(crate) fn mistake(config: &Config, fault: &Fault) -> Option<String> {
+    let name = if let Fault::SlowDns { name, .. } | Fault::FailDns { name, .. } = fault {
+        name.as_deref()
+    } else if let Fault::MoveName { name, .. } = fault {
+        Some(&**name)
+    } else {
+        return None;
+    };
+    let Some(dns) = &config.dns else {
+        return Some(format!("`{}` has no effect: add `[dns]` to protosim.toml", fault.name()));
+    };
+    if matches!(fault, Fault::SlowDns { by, .. } if *by > DELAY_MAX) {
+        return Some(format!("`by` exceeds the maximum of {DELAY_MAX}"));
+    }
+    let name = name?;
+    let Fault::MoveName { to, .. } = fault else {
+        let known = config.hosts().map(|(host, _)| host).chain(dns.names.keys().map(|it| &**it));
+        let known = Vec::from_iter(known);
+        return (!known.contains(&name))
+            .then(|| format!("unknown name `{name}`. The cluster has: {}", known.join(", ")));
+    };
+    let Some(machines) = dns.names.get(name) else {
+        return Some(format!("`{name}` cannot move: add it to `dns.names` in protosim.toml"));
+    };
+    let labels = Vec::from_iter(machines.iter().map(|machine| config.name(machine.number())));
+    let is_allowed = config.names.node(to).is_some_and(|to| machines.contains(&to));
+    (!is_allowed).then(|| format!("`{name}` can only move to one of: {}", labels.join(", ")))
+}
