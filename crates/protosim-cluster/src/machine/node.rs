@@ -332,14 +332,9 @@ impl Node {
                     agent.on_script(machine, exit == Exit::Code(0));
                 }
             }
-            kernel::Event::Crashed { program, signal, has_parent: true, .. }
-                if machine.supervisor.config.children_may_crash =>
-            {
-                machine
-                    .emit(Event::Noted(format!("sees that the child {program} dies of {signal}")));
-            }
-            kernel::Event::Crashed { job, program, signal, backtrace, .. } => {
-                machine.supervisor.on_crash(machine.uptime, job, &program, signal, &backtrace);
+            kernel::Event::Crashed { job, program, signal, has_parent, backtrace } => {
+                let Machine { supervisor, uptime, .. } = machine;
+                supervisor.on_crash(*uptime, job, &program, signal, has_parent, &backtrace);
             }
             kernel::Event::Unsupported(what) => {
                 let name = format!("{NOT_SIMULATED}{what}");

@@ -536,8 +536,13 @@ impl Supervisor {
         job: Job,
         program: &str,
         signal: Signal,
+        has_parent: bool,
         frames: &[String],
     ) {
+        if has_parent && self.config.children_may_crash {
+            let text = format!("sees that the child {program} dies of {signal}");
+            return self.events.push(Event::Noted(text));
+        }
         self.report_panics();
         let Some(mut task) = self.tasks.get(&job).cloned() else { return };
         // Servers that rely on a restart often abort on purpose.

@@ -487,7 +487,7 @@ impl Resolver<'_> {
             check: self.program(table.check.as_ref().filter(|_| index == 0))?,
             workload: self.program(table.command.as_ref())?,
             // A template may fail, so a shell that runs the store's own tool would hide its crash.
-            children_may_crash: table.children_may_crash.unwrap_or(self.store.is_none()),
+            children_may_crash: table.children_may_crash.unwrap_or_else(|| self.store.is_none()),
             scripts,
             checks: self.checks(&client.name)?,
             forbidden: self.forbidden(&[])?,

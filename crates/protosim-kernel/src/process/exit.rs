@@ -202,7 +202,7 @@ fn wait(call: &mut Call<'_>, children: Children, flags: u64) -> Outcome<Option<C
 pub(crate) fn wait4(call: &mut Call<'_>, pid: i32, status: u64, flags: u64, usage: u64) -> Outcome {
     let children = match pid {
         _ if flags & !WAIT_FLAGS != 0 => return Err(Errno::EINVAL.into()),
-        i32::MIN => return Err(Errno::ESRCH.into()),
+        _ if pid == i32::MIN => return Err(Errno::ESRCH.into()),
         -1 => Children::All,
         0 => Children::Group(call.process().group),
         ..-1 => Children::Group(pid.unsigned_abs()),

@@ -58,7 +58,7 @@ fn change(call: &mut Call<'_>, end: End, request: u32, argument: u64) -> Outcome
             }
         }
         (TIOCSPTLCK, _) => {
-            end.terminal(call.kernel).is_locked = call.read_struct::<u32>(argument)? != 0
+            end.terminal(call.kernel).is_locked = call.read_struct::<u32>(argument)? != 0;
         }
         (TIOCSCTTY, _) => control::acquire(call, end)?,
         (TIOCNOTTY, _) if !is_own => return Err(Errno::ENOTTY.into()),
