@@ -2,7 +2,10 @@
 
 use std::ops::Range;
 
-use gimli::{BaseAddresses, EhFrame, EhFrameHdr, LittleEndian, UnwindSection as _};
+use gimli::{
+    BaseAddresses, EhFrame, EhFrameHdr, EndianSlice, FrameDescriptionEntry, LittleEndian,
+    UnwindSection as _,
+};
 use object::elf::{PF_X, PT_GNU_EH_FRAME, PT_LOAD};
 use object::read::elf::{ElfFile64, ProgramHeader as _};
 use object::{LittleEndian as LE, Object as _, ObjectSection as _, SectionKind};
@@ -11,6 +14,14 @@ use object::{LittleEndian as LE, Object as _, ObjectSection as _, SectionKind};
 /// linker's.
 #[derive(Debug)]
 pub(super) struct Elf<'a>(pub(super) ElfFile64<'a, LE>);
+
+/// The entry of one function in `.eh_frame`.
+#[derive(Debug)]
+pub(super) struct FrameInfo<'a> {
+    pub(super) entry: FrameDescriptionEntry<EndianSlice<'a, LittleEndian>>,
+    pub(super) section: EhFrame<EndianSlice<'a, LittleEndian>>,
+    pub(super) bases: BaseAddresses,
+}
 
 impl<'a> Elf<'a> {
     pub(super) fn parse(bytes: &'a [u8]) -> Option<Self> {
@@ -48,22 +59,28 @@ impl<'a> Elf<'a> {
         sections.filter_map(|section| section.file_range()).map(|it| self.within(it)).collect()
     }
 
-    /// The offset at which the function around `offset` begins, by the call frame information.
-    pub(super) fn function_start(&self, offset: u64) -> Option<u64> {
-        let address = self.address_of(offset)?;
+    /// The call frame information of the function around an address.
+    pub(super) fn frame_info(&self, address: u64) -> Option<FrameInfo<'a>> {
         let from = |address| self.0.data().get(self.offset_of(address)? as usize..);
         let cie = EhFrame::cie_from_offset;
+        let (section, bases);
         let entry = if let Some((_, start, _)) = self.segments(PT_GNU_EH_FRAME).next() {
-            let bases = BaseAddresses::default().set_eh_frame_hdr(start);
-            let index = EhFrameHdr::new(from(start)?, LittleEndian).parse(&bases, 8).ok()?;
+            let base = BaseAddresses::default().set_eh_frame_hdr(start);
+            let index = EhFrameHdr::new(from(start)?, LittleEndian).parse(&base, 8).ok()?;
             let start = index.eh_frame_ptr().direct().ok()?;
-            let frames = EhFrame::new(from(start)?, LittleEndian);
-            index.table()?.fde_for_address(&frames, &bases.set_eh_frame(start), address, cie)
+            (section, bases) = (EhFrame::new(from(start)?, LittleEndian), base.set_eh_frame(start));
+            index.table()?.fde_for_address(&section, &bases, address, cie)
         } else {
-            let section = self.0.section_by_name(".eh_frame")?;
-            let bases = BaseAddresses::default().set_eh_frame(section.address());
-            EhFrame::new(section.data().ok()?, LittleEndian).fde_for_address(&bases, address, cie)
+            let header = self.0.section_by_name(".eh_frame")?;
+            section = EhFrame::new(header.data().ok()?, LittleEndian);
+            bases = BaseAddresses::default().set_eh_frame(header.address());
+            section.fde_for_address(&bases, address, cie)
         };
-        self.offset_of(entry.ok()?.initial_address())
+        Some(FrameInfo { entry: entry.ok()?, section, bases })
+    }
+
+    /// The offset at which the function around `offset` begins.
+    pub(super) fn function_start(&self, offset: u64) -> Option<u64> {
+        self.offset_of(self.frame_info(self.address_of(offset)?)?.entry.initial_address())
     }
 }

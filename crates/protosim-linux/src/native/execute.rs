@@ -41,6 +41,12 @@ const TURNS_PER_MEMORY_CHECK: u64 = 256;
 /// The most steps to spend on a thread that was spinning in its last turn.
 const STEPS_AGAIN: usize = 4096;
 
+/// A loop that changes memory counts as a computation until it has used this share of the limit.
+const COUNTING_PERCENT: u32 = 10;
+
+/// The same if stopping it would slow down an interpreter, or make the run inexact.
+const LAST_RESORT_PERCENT: u32 = 40;
+
 /// Watches the real CPU time of a turn. It never influences what the program sees.
 #[derive(Debug, Default)]
 struct Watchdog {
@@ -65,15 +71,19 @@ impl Watchdog {
         stub.check_memory()
     }
 
-    /// Whether the turn has lasted longer than computations usually do.
-    fn is_long(&self, stub: &Stub) -> bool {
-        self.interrupted > stub.pool.options.compute_limit / 10
+    /// Whether the turn has used more than this share of its limit.
+    fn has_used(&self, percent: u32, stub: &Stub) -> bool {
+        self.interrupted > stub.pool.options.compute_limit * percent / 100
     }
 
-    /// A single step costs about 15 µs, so all searches take about a seventh of the time so far.
+    /// A single step costs about 15 µs, so all searches take at most a seventh of the time so far.
     fn search(&self, stub: &Stub) -> CycleFinder {
-        let repetition = if self.is_long(stub) { Repetition::Any } else { Repetition::All };
-        CycleFinder::new((self.interrupted.as_micros() / 200) as usize, repetition)
+        let steps = (self.interrupted.as_micros() / 200) as usize;
+        if self.has_used(COUNTING_PERCENT, stub) {
+            CycleFinder::new(steps, Repetition::Any)
+        } else {
+            CycleFinder::new(steps.min(STEPS_AGAIN), Repetition::All)
+        }
     }
 }
 
@@ -140,7 +150,9 @@ impl Thread<'_> {
                 (_, Stepping::Searching(finder)) if stop.is_step() => {
                     match finder.step(self.registers, state, &stop.instruction, clocks) {
                         Verdict::Continue if can_step(&stop) => {}
-                        Verdict::Stop(cycle) if can_step(&stop) => return Ok(self.spins(cycle)),
+                        Verdict::Stop(cycle) if can_step(&stop) && self.accept(cycle) => {
+                            return Ok(Trap::Spinning);
+                        }
                         _ => stepping = Stepping::No,
                     }
                 }
@@ -165,20 +177,24 @@ impl Thread<'_> {
         self.stub.code_map.position(address).map(|position| self.code.locate(position))
     }
 
-    /// Ends the turn in a spin loop. Without a breakpoint, the next turn must search for it again.
-    fn spins(&mut self, cycle: Cycle) -> Trap {
-        let may_count = cycle.repetition == Repetition::Any;
-        if let Some((path, offset)) =
-            self.locate(cycle.head).filter(|_| may_count || !cycle.is_interpreted)
-        {
-            self.code.add_spin_loop(SpinLoop { path, offset });
-            return Trap::Spinning;
+    /// Decides whether a cycle is a spin loop. One without a breakpoint must be found again in the
+    /// next turn.
+    fn accept(&mut self, cycle: Cycle) -> bool {
+        let has_used = |percent| self.watchdog.has_used(percent, self.stub);
+        let (may_count, is_last_resort) =
+            (has_used(COUNTING_PERCENT), has_used(LAST_RESORT_PERCENT));
+        match self.locate(cycle.head) {
+            Some((path, offset)) if !cycle.is_interpreted || is_last_resort => {
+                self.code.add_spin_loop(SpinLoop { path, offset });
+            }
+            None if is_last_resort => {
+                self.code.doubt(Doubt::GeneratedLoop);
+                self.turn.may_spin = true;
+            }
+            _ if may_count => return false,
+            _ => self.turn.may_spin = true,
         }
-        if may_count && self.watchdog.is_long(self.stub) {
-            self.code.doubt(Doubt::GeneratedLoop);
-        }
-        self.turn.may_spin = true;
-        Trap::Spinning
+        true
     }
 
     /// The position of the breakpoint that the thread has just executed.

@@ -35,7 +35,6 @@ pub(super) struct Cycle {
     /// Whether that function looks like an interpreter, in which all other code would meet a
     /// breakpoint too.
     pub(super) is_interpreted: bool,
-    pub(super) repetition: Repetition,
 }
 
 /// Which states of a loop come again.
@@ -116,7 +115,7 @@ impl CycleFinder {
         let least = (0..period).min_by_key(|step| steps[*step].place)?;
         let (depth, head) = steps.iter().map(|step| step.frame).min()?;
         let is_interpreted = steps.iter().any(|step| step.is_dispatch && step.frame.0 == depth);
-        let cycle = Cycle { head, is_interpreted, repetition: self.repetition };
+        let cycle = Cycle { head, is_interpreted };
         Some(((least + shift(clocks) as usize) % period, cycle))
     }
 }

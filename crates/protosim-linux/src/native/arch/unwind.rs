@@ -3,14 +3,12 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use gimli::{
-    BaseAddresses, CfaRule, EhFrame, LittleEndian, RegisterRule, UnwindSection as _, X86_64,
-};
+use gimli::{CfaRule, RegisterRule, X86_64};
 use memmap2::Mmap;
-use object::{Object as _, ObjectSection as _, ObjectSymbol as _};
+use object::{Object as _, ObjectSymbol as _};
 use protosim_kernel::platform::Registers;
 
-use crate::native::elf::Elf;
+use crate::native::elf::{Elf, FrameInfo};
 
 const FRAMES_MAX: usize = 32;
 
@@ -63,18 +61,14 @@ fn symbol(Elf(elf): &Elf<'_>, address: u64) -> Option<String> {
 
 /// The caller by `.eh_frame`. The outermost frame has a caller with the address 0.
 fn unwind(
-    Elf(elf): &Elf<'_>,
+    elf: &Elf<'_>,
     address: u64,
     frame: Frame,
     read: &mut impl FnMut(u64) -> Option<u64>,
 ) -> Option<Frame> {
-    let section = elf.section_by_name(".eh_frame")?;
-    let bases = BaseAddresses::default().set_eh_frame(section.address());
+    let FrameInfo { entry, section, bases } = elf.frame_info(address)?;
     let mut context = gimli::UnwindContext::new();
-    let table = EhFrame::new(section.data().ok()?, LittleEndian);
-    let row = table
-        .unwind_info_for_address(&bases, &mut context, address, EhFrame::cie_from_offset)
-        .ok()?;
+    let row = entry.unwind_info_for_address(&section, &bases, &mut context, address).ok()?;
     let rsp = match *row.cfa() {
         CfaRule::RegisterAndOffset { register: X86_64::RSP, offset } => {
             frame.rsp.wrapping_add_signed(offset)
