@@ -118,6 +118,8 @@ pub(crate) struct Thread {
     is_asleep: bool,
     /// How often in a row it has polled without progress.
     polls: u32,
+    /// Its last call, and how often in a row it has made that one without blocking.
+    repeats: (Sysno, u32),
     may_spin: bool,
     cpu_time: Nanos,
 }
@@ -163,6 +165,7 @@ impl Thread {
             waiter: None,
             is_asleep: false,
             polls: 0,
+            repeats: (Sysno::execve, 0),
             may_spin: false,
             cpu_time: 0,
         }

@@ -30,6 +30,11 @@ const PERIOD: Nanos = 10 * MILLISECOND;
 const POLLS_WITHOUT_BACKOFF: u32 = 16;
 const BACKOFF_MAX: Nanos = 4 * MILLISECOND;
 
+/// A thread that repeats one local call more often than this is computing, perhaps until some time
+/// has passed. Each further round takes about as long as it really does.
+const REPEATS_WITHOUT_DELAY: u32 = 256;
+const REPEAT_TIME: Nanos = 50 * MICROSECOND;
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Scheduler {
     /// The thread whose slice has begun, with the steps that are left. A call is two steps, so a
@@ -305,6 +310,12 @@ fn serve(call: &mut Call<'_>) {
         thread.state = State::Running { from: now + thread.back_off() };
     } else {
         thread.polls = 0;
+        let is_repeat = thread.repeats.0 == call.number && !call.attempt.is_retry;
+        let repeats = if is_repeat { thread.repeats.1.saturating_add(1) } else { 0 };
+        thread.repeats = (call.number, repeats);
+        if repeats > REPEATS_WITHOUT_DELAY && table::is_local(call.number) {
+            thread.state = State::Running { from: now + REPEAT_TIME };
+        }
     }
     if call.number == Sysno::sched_yield {
         call.kernel.scheduler.current = None;

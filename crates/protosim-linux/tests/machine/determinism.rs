@@ -15,6 +15,7 @@ use crate::{Guest, Test, named, run, start};
 pub(crate) const TESTS: &[Test] = named![
     event_loop_that_spins_backs_off,
     calibration_against_the_clock_takes_little_work,
+    busy_loop_with_trivial_calls_takes_time,
     equal_seeds_give_equal_runs,
     trace_does_not_change_the_run,
     run_from_a_snapshot_equals_a_cold_one,
@@ -23,8 +24,17 @@ pub(crate) const TESTS: &[Test] = named![
     held_thread_is_overtaken,
     crash_has_a_backtrace,
 ];
-pub(crate) const GUESTS: &[Guest] =
-    named![ignores_an_event, calibrate, observe, serve, share, count_while_waiting, race, crash];
+pub(crate) const GUESTS: &[Guest] = named![
+    ignores_an_event,
+    works_until_told,
+    calibrate,
+    observe,
+    serve,
+    share,
+    count_while_waiting,
+    race,
+    crash
+];
 
 /// Prints everything that differs between two real runs.
 fn observe(_: &[String]) {
@@ -262,6 +272,17 @@ fn ignores_an_event(_: &[String]) {
         unsafe { libc::times(std::ptr::null_mut()) };
     }
     println!("{rounds}");
+}
+
+fn works_until_told(_: &[String]) {
+    let timer = std::thread::spawn(|| std::thread::sleep(Duration::from_millis(100)));
+    let rounds = std::iter::repeat_with(std::process::id).take_while(|_| !timer.is_finished());
+    println!("{}", rounds.count());
+}
+
+fn busy_loop_with_trivial_calls_takes_time() {
+    let rounds = run(&mut machine_with(Options::default(), 1), &["works_until_told"]);
+    assert!((1_000..5_000).contains(&rounds.trim().parse::<u32>().unwrap()), "{rounds}");
 }
 
 fn event_loop_that_spins_backs_off() {
