@@ -39,7 +39,7 @@ impl ClockId {
             | CLOCK_BOOTTIME
             | CLOCK_BOOTTIME_ALARM => Ok(Self::Monotonic),
             CLOCK_PROCESS_CPUTIME_ID | CLOCK_THREAD_CPUTIME_ID => Ok(Self::CpuTime),
-            _ if (number as i32) < 0 => Ok(Self::CpuTime),
+            _ if (number as i32) < 0 && number as u32 & CLOCKFD != CLOCKFD => Ok(Self::CpuTime),
             _ => Err(Errno::EINVAL),
         }
     }

@@ -45,11 +45,11 @@ impl OpenFile {
     }
 
     pub(crate) const fn is_readable(&self) -> bool {
-        self.flags & O_ACCMODE != O_WRONLY
+        matches!(self.flags & O_ACCMODE, O_RDONLY | O_RDWR)
     }
 
     pub(crate) const fn is_writable(&self) -> bool {
-        self.flags & O_ACCMODE != O_RDONLY
+        matches!(self.flags & O_ACCMODE, O_WRONLY | O_RDWR)
     }
 }
 
@@ -76,6 +76,10 @@ impl OpenFiles {
 
     pub(crate) fn find(&self, is_meant: impl Fn(&Object) -> bool) -> Option<FileId> {
         self.files.iter().find(|(_, file)| is_meant(&file.object)).map(|(id, _)| *id)
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &OpenFile> {
+        self.files.values()
     }
 
     /// Adds a reference, which [`release`] must remove.
@@ -173,9 +177,8 @@ impl Call<'_> {
     }
 }
 
-pub(crate) fn close_range(call: &mut Call<'_>, first: u32, last: u32, flags: u64) -> Outcome {
-    const CLOSE_RANGE_CLOEXEC: u64 = 4;
-    if first > last {
+pub(crate) fn close_range(call: &mut Call<'_>, first: u32, last: u32, flags: u32) -> Outcome {
+    if first > last || flags & !(CLOSE_RANGE_UNSHARE | CLOSE_RANGE_CLOEXEC) != 0 {
         return Err(Errno::EINVAL.into());
     }
     let descriptors = call.process().descriptors.0.range_mut(first..=last);
@@ -223,7 +226,7 @@ fn set_closes_on_exec(call: &mut Call<'_>, number: u64, value: bool) -> Outcome 
 }
 
 pub(crate) fn fcntl(call: &mut Call<'_>, number: u64, command: u32, argument: u64) -> Outcome {
-    const SETTABLE: u32 = O_APPEND | O_NONBLOCK | O_DIRECT;
+    const SETTABLE: u32 = O_APPEND | O_NONBLOCK | O_DIRECT | O_NOATIME;
     let id = call.file_id(number)?;
     match command {
         F_DUPFD => dup(call, number, argument as u32, false),
@@ -231,7 +234,11 @@ pub(crate) fn fcntl(call: &mut Call<'_>, number: u64, command: u32, argument: u6
         F_GETFD => Ok(call.process().descriptors.0[&(number as u32)].closes_on_exec.into()),
         F_SETFD => set_closes_on_exec(call, number, argument & 1 != 0),
         F_GETFL => Ok(call.kernel.files[id].flags.into()),
+        _ if call.kernel.files[id].flags & O_PATH != 0 => Err(Errno::EBADF.into()),
         F_SETFL => {
+            if argument as u32 & FASYNC != 0 {
+                call.kernel.unsupported("SIGIO".to_owned());
+            }
             let flags = &mut call.kernel.files[id].flags;
             *flags = *flags & !SETTABLE | argument as u32 & SETTABLE;
             Ok(0)
@@ -249,7 +256,23 @@ pub(crate) fn fcntl(call: &mut Call<'_>, number: u64, command: u32, argument: u6
 }
 
 pub(crate) fn ioctl(call: &mut Call<'_>, number: u64, request: u32, argument: u64) -> Outcome {
-    let id = call.file_id(number)?;
+    let id = fs::usable(call, number)?;
+    let outcome = serve_ioctl(call, number, id, request, argument);
+    // Programs find out whether a file is a terminal by trying.
+    let is_probe = request.to_le_bytes()[1] == TERMINAL_IOCTL_TYPE;
+    if outcome == Err(Errno::ENOTTY.into()) && !is_probe {
+        return Err(call.unsupported(format_args!("{request:#x}"), Errno::ENOTTY));
+    }
+    outcome
+}
+
+fn serve_ioctl(
+    call: &mut Call<'_>,
+    number: u64,
+    id: FileId,
+    request: u32,
+    argument: u64,
+) -> Outcome {
     match request {
         FIONBIO => {
             let flag = if call.read_struct::<u32>(argument)? == 0 { 0 } else { O_NONBLOCK };

@@ -40,8 +40,8 @@ use crate::platform::Platform;
 use crate::process::Pid;
 
 pub(crate) use data::{
-    advise, copy_file_range, fallocate, ftruncate, ioctl, is_spliceable, lseek, read, sendfile,
-    truncate, write,
+    advise, copy_file_range, fallocate, ftruncate, ioctl, is_spliceable, lseek, read, readahead,
+    sendfile, truncate, write,
 };
 pub use disk::DiskFault;
 pub(crate) use disk::{decay, set_fault};
@@ -52,11 +52,11 @@ pub(crate) use mapping::{map, mirror_of};
 pub(crate) use names::{
     bind_socket, find_socket, getdents, link, mkdir, mknod, readlink, rename, symlink, unlink,
 };
-pub(crate) use open::{close, creat, memfd_create, open, open_executable};
-pub(crate) use path::{At, Directory, chdir, directory, getcwd, path_of};
+pub(crate) use open::{close, creat, memfd_create, open, open_executable, openat2};
+pub(crate) use path::{At, Directory, chdir, chroot, directory, getcwd, path_of};
 pub(crate) use power::lose_power;
 pub use power::{Persistence, STRICT_ONLY};
-pub(crate) use status::{access, chmod, chown, stat, statfs, statx, umask, utimes};
+pub(crate) use status::{STAT_FLAGS, access, chmod, chown, stat, statfs, statx, umask, utimes};
 pub(crate) use sync::{
     fdatasync, fsync, sync, sync_all, sync_file_range, sync_mapping, syncfs, unsynced_since,
 };
@@ -128,6 +128,8 @@ pub(crate) struct Handle {
     seen_errors: u64,
     /// Whether `linkat` may give the file its first name.
     is_linkable: bool,
+    /// Whether a process runs the file, which forbids writing to it.
+    is_executed: bool,
     /// The event of inotify that closing it causes, or zero.
     close_event: u32,
 }

@@ -17,9 +17,11 @@ pub(crate) fn take(
 ) -> Outcome<Vec<u8>> {
     let file = &call.kernel.files[id];
     match file.object {
+        _ if offset.is_some() && !matches!(file.object, Object::Node(_)) => {
+            Err(Errno::ESPIPE.into())
+        }
         _ if !file.is_readable() => Err(Errno::EBADF.into()),
         Object::Node(_) => fs::read(call, id, size, offset),
-        _ if offset.is_some() => Err(Errno::ESPIPE.into()),
         Object::Socket(_) | Object::Pipe(_) => net::read(call, id, size),
         Object::Notifier(_) => poll::read(call, id, size),
         Object::Inotify => fs::inotify::read(call, id, size),
@@ -33,9 +35,11 @@ pub(crate) fn take(
 pub(crate) fn give(call: &mut Call<'_>, id: FileId, bytes: &[u8], offset: Option<u64>) -> Outcome {
     let file = &call.kernel.files[id];
     match file.object {
+        _ if offset.is_some() && !matches!(file.object, Object::Node(_)) => {
+            Err(Errno::ESPIPE.into())
+        }
         _ if !file.is_writable() => Err(Errno::EBADF.into()),
         Object::Node(_) => fs::write(call, id, bytes, offset),
-        _ if offset.is_some() => Err(Errno::ESPIPE.into()),
         Object::Socket(_) | Object::Pipe(_) => net::write(call, id, bytes),
         Object::Notifier(_) => poll::write(call, id, bytes),
         Object::Inotify | Object::Signals(_) => Err(Errno::EINVAL.into()),

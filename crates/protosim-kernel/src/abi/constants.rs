@@ -14,3 +14,12 @@ pub(crate) const F_SEAL_ALL: u32 = 0x3f;
 pub(crate) const MFD_NAME_MAX: usize = 249;
 /// The permission of anyone to execute.
 pub(crate) const S_IXUGO: u32 = 0o111;
+
+pub(crate) const CLOSE_RANGE_UNSHARE: u32 = 2;
+pub(crate) const CLOSE_RANGE_CLOEXEC: u32 = 4;
+
+/// The lowest bits of a negative clock ID have this value if it names a device, and not a task.
+pub(crate) const CLOCKFD: u32 = 3;
+
+/// The second byte of a request of `ioctl` names its driver. This one stands for terminals.
+pub(crate) const TERMINAL_IOCTL_TYPE: u8 = b'T';

@@ -34,6 +34,7 @@ layout! {
         size: u64, offset: u64, reserved: u64, flags: u32, eventfd: u32
     }
     IoEvent { data: u64, iocb: u64, result: i64, unused: i64 }
+    OpenHow { flags: u64, mode: u64, resolve: u64 }
     Cmsghdr { length: u64, level: u32, kind: u32 }
     Statx {
         mask: u32, block_size: u32, attributes: u64, links: u32, uid: u32, gid: u32, mode: u32,
@@ -89,12 +90,18 @@ impl Timespec {
     }
 }
 
+impl From<Timeval> for Timespec {
+    fn from(time: Timeval) -> Self {
+        Self { seconds: time.seconds, nanos: time.micros.saturating_mul(MICROSECOND) }
+    }
+}
+
 impl Timeval {
     pub(crate) const fn new(time: Nanos) -> Self {
         Self { seconds: time / SECOND, micros: time % SECOND / MICROSECOND }
     }
 
     pub(crate) fn get(self) -> Result<Nanos, Errno> {
-        Timespec { seconds: self.seconds, nanos: self.micros.saturating_mul(MICROSECOND) }.get()
+        Timespec::from(self).get()
     }
 }

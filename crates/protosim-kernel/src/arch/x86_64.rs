@@ -21,6 +21,8 @@ pub(crate) const O_NOFOLLOW: u32 = 0x20000;
 pub(crate) const ARCH_SET_GS: u32 = 0x1001;
 pub(crate) const ARCH_GET_FS: u32 = 0x1003;
 pub(crate) const ARCH_GET_GS: u32 = 0x1004;
+pub(crate) const ARCH_GET_CPUID: u32 = 0x1011;
+pub(crate) const ARCH_SET_CPUID: u32 = 0x1012;
 
 layout! {
     EpollEvent { events: u32, data: u64 }

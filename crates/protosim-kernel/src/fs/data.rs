@@ -12,6 +12,10 @@ use crate::call::{Call, Outcome};
 use crate::descriptors::FileId;
 use crate::io;
 use crate::kernel::Kernel;
+use crate::process::Signal;
+
+/// The entropy of the kernel, which is constant since Linux 5.18.
+pub(super) const ENTROPY_BITS: u32 = 256;
 
 /// Changes the cache of a file, and notes that the disk lacks the change.
 pub(super) fn record(kernel: &mut Kernel, ino: Ino, call: Sysno, edit: Edit) {
@@ -36,6 +40,15 @@ fn change(call: &mut Call<'_>, ino: Ino, edit: Edit) -> Result<(), Errno> {
         disk::crash_point(call.kernel, call.number, crate::Phase::After, ino);
     }
     Ok(())
+}
+
+/// Checks that the caller may give a file this size, and returns the largest size that it may.
+fn check_size(call: &mut Call<'_>, size: u64) -> Result<u64, Errno> {
+    let limit = call.process().limits.file_size();
+    if size > limit {
+        call.raise(Signal::XFSZ);
+    }
+    Some(limit.min(SIZE_MAX)).filter(|limit| size <= *limit).ok_or(Errno::EFBIG)
 }
 
 fn position(kernel: &mut Kernel, id: FileId) -> &mut u64 {
@@ -135,16 +148,14 @@ pub(super) fn store(
     };
     let start = if flags & O_APPEND == 0 { offset.unwrap_or(current) } else { file.cache.size };
     check_direct(call, id, ino, start, bytes.len())?;
-    if start >= SIZE_MAX {
-        return Err(Errno::EFBIG.into());
-    }
-    let end = SIZE_MAX.min(start + bytes.len() as u64);
+    let end = check_size(call, start + 1)?.min(start + bytes.len() as u64);
+    let file = call.kernel.fs.tree.file(ino);
     let first_without_room = file.holes(&(start..end)).nth(call.kernel.fs.room(ino) as usize);
     let count = first_without_room.map_or(end, |page| page * PAGE).saturating_sub(start);
     if count == 0 {
         return Err(disk::fail(call.kernel, call.number, ino, Errno::ENOSPC).into());
     }
-    if count < bytes.len() as u64 && end < SIZE_MAX {
+    if start + count < end {
         disk::fail(call.kernel, call.number, ino, Errno::ENOSPC);
     }
     change(call, ino, Edit::Write(start, bytes[..count as usize].into()))?;
@@ -194,13 +205,16 @@ pub(crate) fn lseek(call: &mut Call<'_>, descriptor: u64, offset: i64, whence: u
 pub(super) fn resize(call: &mut Call<'_>, ino: Ino, size: u64) -> Outcome {
     match size.cmp(&call.kernel.fs.tree.file(ino).cache.size) {
         _ if (size as i64) < 0 => return Err(Errno::EINVAL.into()),
-        _ if size > SIZE_MAX => return Err(Errno::EFBIG.into()),
+
         std::cmp::Ordering::Less => change(call, ino, Edit::Shrink(size))?,
         std::cmp::Ordering::Equal => {
             call.kernel.fs.tree[ino].touch(call.kernel.clocks.realtime);
             call.kernel.fs.notify(ino, IN_MODIFY);
         }
-        std::cmp::Ordering::Greater => change(call, ino, Edit::Grow(size))?,
+        std::cmp::Ordering::Greater => {
+            check_size(call, size)?;
+            change(call, ino, Edit::Grow(size))?;
+        }
     }
     Ok(0)
 }
@@ -214,6 +228,7 @@ pub(crate) fn truncate(call: &mut Call<'_>, at: At, size: u64) -> Outcome {
         _ => return Err(Errno::EINVAL.into()),
     }
     let ino = vfs.changeable(&node)?;
+    super::open::check_not_executed(call.kernel, &node)?;
     resize(call, ino, size)
 }
 
@@ -241,6 +256,9 @@ pub(crate) fn fallocate(call: &mut Call<'_>, fd: u64, mode: u32, start: u64, siz
         Some(_) if start + size > SIZE_MAX => Err(Errno::EFBIG),
         Some(ino) => Ok(ino),
     }?;
+    if mode & FALLOC_FL_KEEP_SIZE == 0 && start + size > call.kernel.fs.tree.file(ino).cache.size {
+        check_size(call, start + size)?;
+    }
     let (end, fs) = (start + size, &mut call.kernel.fs);
     let file = fs.tree.file(ino);
     let (old, zeroed) = (file.cache.size, file.cache.clip(start, size));
@@ -265,12 +283,12 @@ pub(crate) fn fallocate(call: &mut Call<'_>, fd: u64, mode: u32, start: u64, siz
 }
 
 /// Of all advice, only that to drop the cache has an effect that a program can see.
-pub(crate) fn advise(call: &mut Call<'_>, descriptor: u64, advice: u32) -> Outcome {
+pub(crate) fn advise(call: &mut Call<'_>, descriptor: u64, size: u64, advice: u32) -> Outcome {
     let id = usable(call, descriptor)?;
     let node = node_of(call.kernel, id);
     match call.kernel.fs.tree.regular(&node) {
         None if matches!(node, Node::Unnamed(_)) => return Err(Errno::ESPIPE.into()),
-        _ if advice > 5 => return Err(Errno::EINVAL.into()),
+        _ if advice > POSIX_FADV_NOREUSE || (size as i64) < 0 => return Err(Errno::EINVAL.into()),
         Some(ino) if advice == POSIX_FADV_DONTNEED => {
             call.kernel.fs.tree.update(ino, super::file::File::evict);
         }
@@ -279,11 +297,28 @@ pub(crate) fn advise(call: &mut Call<'_>, descriptor: u64, advice: u32) -> Outco
     Ok(0)
 }
 
+pub(crate) fn readahead(call: &mut Call<'_>, descriptor: u64) -> Outcome {
+    let id = usable(call, descriptor)?;
+    if !call.kernel.files[id].is_readable() {
+        return Err(Errno::EBADF.into());
+    }
+    if is_regular(call, id) { Ok(0) } else { Err(Errno::EINVAL.into()) }
+}
+
 pub(crate) fn ioctl(call: &mut Call<'_>, id: FileId, request: u32, argument: u64) -> Outcome {
     let node = node_of(call.kernel, id);
     let size = match (request, &node, call.kernel.fs.tree.regular(&node)) {
         (FIONREAD, _, Some(ino)) => call.kernel.fs.tree.file(ino).cache.size,
         (FIONREAD, Node::Host(path), _) => host::size(call.platform, path),
+        (RNDGETENTCNT, Node::Own(ino), _)
+            if matches!(
+                call.kernel.fs.tree[*ino].kind,
+                Kind::Device(Device::Random | Device::Urandom)
+            ) =>
+        {
+            call.write(argument, &ENTROPY_BITS.to_bytes())?;
+            return Ok(0);
+        }
         (FICLONE, ..) => return Err(Errno::EOPNOTSUPP.into()),
         _ => return Err(Errno::ENOTTY.into()),
     };
@@ -337,10 +372,27 @@ pub(crate) fn copy_file_range(
     flags: u32,
 ) -> Outcome {
     let (from, to) = (usable(call, from)?, usable(call, to)?);
-    if flags != 0 || !is_regular(call, from) || !is_regular(call, to) {
+    let nodes = [from, to].map(|id| node_of(call.kernel, id));
+    if nodes.iter().any(|node| Vfs::of(call).is_directory(node)) {
+        return Err(Errno::EISDIR.into());
+    } else if flags != 0 || !is_regular(call, from) || !is_regular(call, to) {
         return Err(Errno::EINVAL.into());
     } else if call.kernel.files[to].flags & O_APPEND != 0 {
         return Err(Errno::EBADF.into());
+    }
+    if let Some(ino) = call
+        .kernel
+        .fs
+        .tree
+        .regular(&nodes[0])
+        .filter(|_| nodes[0] == nodes[1] && !call.attempt.is_retry)
+    {
+        let source = io::read_offset(call, source)?.unwrap_or(*position(call.kernel, from));
+        let target = io::read_offset(call, target)?.unwrap_or(*position(call.kernel, to));
+        let copied = call.kernel.fs.tree.file(ino).cache.clip(source, size);
+        if source.abs_diff(target) < copied.end - copied.start {
+            return Err(Errno::EINVAL.into());
+        }
     }
     copy(call, (from, source), (to, target), size.min(1 << 26))
 }

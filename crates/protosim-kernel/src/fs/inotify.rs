@@ -13,7 +13,7 @@ use crate::kernel::Kernel;
 use crate::poll::{self, Readiness};
 
 /// The default of `fs.inotify.max_queued_events`.
-const QUEUE_MAX: usize = 16_384;
+pub(super) const QUEUE_MAX: usize = 16_384;
 
 #[derive(Clone, Debug, Default)]
 struct Instance {
@@ -61,9 +61,14 @@ pub(super) struct Watchers {
 impl Watchers {
     /// Queues an event for all that watch one node.
     fn send(&mut self, ino: Ino, event: u32, cookie: u32, name: &[u8]) {
+        self.send_unless(0, ino, event, cookie, name);
+    }
+
+    /// The same, except for the watches that have the flag `excluding`.
+    fn send_unless(&mut self, excluding: u32, ino: Ino, event: u32, cookie: u32, name: &[u8]) {
         for instance in self.instances.values_mut() {
             let Some((watch, mask)) = instance.find(&Node::Own(ino)) else { continue };
-            let is_wanted = mask & event & IN_ALL_EVENTS != 0;
+            let is_wanted = mask & event & IN_ALL_EVENTS != 0 && mask & excluding == 0;
             if is_wanted {
                 instance.push(watch, event, cookie, name);
             }
@@ -83,10 +88,12 @@ impl FileSystem {
     pub(super) fn notify(&mut self, ino: Ino, event: u32) {
         if !self.watchers.instances.is_empty() {
             let (inode, event) = (&self.tree[ino], event | self.kind_flag(ino));
+            let excluding =
+                if inode.links == 0 && event & IN_ATTRIB == 0 { IN_EXCL_UNLINK } else { 0 };
             if inode.parent != ino {
-                self.watchers.send(inode.parent, event, 0, &inode.name);
+                self.watchers.send_unless(excluding, inode.parent, event, 0, &inode.name);
             }
-            self.watchers.send(ino, event, 0, b"");
+            self.watchers.send_unless(excluding, ino, event, 0, b"");
         }
     }
 

@@ -13,6 +13,7 @@ use crate::clock::Clocks;
 use crate::config::Config;
 use crate::kernel::Kernel;
 use crate::platform::Platform;
+use crate::process::system::RELEASE;
 
 /// The directories of the host that every machine sees, besides `/etc`.
 const SYSTEM: [&str; 6] = ["/bin", "/lib", "/lib64", "/opt", "/sbin", "/usr"];
@@ -35,6 +36,11 @@ const LINKS: [(&str, &str); 6] = [
     ("/dev/stderr", "/proc/self/fd/2"),
     ("/var/run", "/run"),
 ];
+
+/// The options of a build of Linux whose features are simulated. Preflight checks look them up.
+const KERNEL_OPTIONS: &str = "64BIT ADVISE_SYSCALLS AIO BINFMT_ELF BINFMT_SCRIPT EPOLL EVENTFD \
+    EXT4_FS FILE_LOCKING FUTEX HIGH_RES_TIMERS INET INOTIFY_USER IPV6 IP_MULTICAST MEMFD_CREATE \
+    MMU NET POSIX_TIMERS PROC_FS SHMEM SIGNALFD SMP SYSFS TIMERFD TMPFS TTY UNIX UNIX98_PTYS";
 
 fn directory(lower: Option<&str>) -> Kind {
     Kind::Directory(Entries { lower: lower.map(Into::into), ..Entries::default() })
@@ -108,6 +114,7 @@ pub(super) fn tree(config: &Config) -> Tree {
         ("/tmp", None, 0o1777, Volume::Root),
         ("/var/tmp", None, 0o1777, Volume::Root),
         ("/etc", Some("/etc"), 0o755, Volume::ReadOnly),
+        ("/boot", None, 0o755, Volume::ReadOnly),
         ("/dev", None, 0o755, Volume::ReadOnly),
         ("/dev/shm", None, 0o1777, Volume::Memory),
     ] {
@@ -117,6 +124,12 @@ pub(super) fn tree(config: &Config) -> Tree {
     for (name, contents) in settings(config) {
         tree.provide(&format!("/etc/{name}"), &Kind::File(File::with(&contents)), 0o644);
     }
+    let options: String = KERNEL_OPTIONS.split(' ').map(|it| format!("CONFIG_{it}=y\n")).collect();
+    tree.provide(
+        &format!("/boot/config-{RELEASE}"),
+        &Kind::File(File::with(options.as_bytes())),
+        0o644,
+    );
     for (name, device) in DEVICES {
         tree.provide(&format!("/dev/{name}"), &Kind::Device(device), 0o666);
     }

@@ -179,7 +179,6 @@ pub(crate) fn lock_range(call: &mut Call<'_>, id: FileId, command: u32, address:
     let is_allowed =
         (kind != F_RDLCK || file.is_readable()) && (kind != F_WRLCK || file.is_writable());
     match locks.obstacle(&lock) {
-        _ if file.flags & O_PATH != 0 => return Err(Errno::EBADF.into()),
         None if is_test => call.write(address, &F_UNLCK.to_le_bytes())?,
         Some(Lock { owner, range, is_exclusive, .. }) if is_test => {
             let pid = if let Owner::Process(pid) = owner { *pid } else { u32::MAX };

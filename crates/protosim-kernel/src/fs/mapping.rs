@@ -29,7 +29,6 @@ pub(crate) fn map(
 ) -> Result<Backing, Errno> {
     let node = node_of(call.kernel, id);
     let ino = match &node {
-        _ if call.kernel.files[id].flags & O_PATH != 0 => return Err(Errno::EBADF),
         _ if Vfs::of(call).is_directory(&node) => return Err(Errno::ENODEV),
         Node::Own(ino) => *ino,
         Node::Host(path) => return Ok(Backing::Host(path.to_string(), offset)),

@@ -55,7 +55,8 @@ pub(crate) fn mknod(call: &mut Call<'_>, at: At, mode: u32) -> Outcome {
         0 | S_IFREG => Kind::File(File::default()),
         S_IFIFO => Kind::Fifo,
         S_IFSOCK => Kind::Socket,
-        _ => return Err(Errno::EPERM.into()),
+        S_IFCHR | S_IFBLK | S_IFDIR => return Err(Errno::EPERM.into()),
+        _ => return Err(Errno::EINVAL.into()),
     };
     let mode = mode & !call.process().umask;
     make(call, at, kind, mode)

@@ -10,11 +10,15 @@ use super::{Vfs, data, names};
 use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::console::Console;
-use crate::descriptors::{FileId, Object};
+use crate::descriptors::{FileId, Object, OpenFile};
 use crate::event::Stream;
 use crate::kernel::Kernel;
 use crate::platform::Platform;
 use crate::{net, terminal};
+
+/// The flags that have a meaning with `O_PATH`, and without it.
+const PATH_FLAGS: u32 = O_PATH | O_CLOEXEC | O_DIRECTORY | O_NOFOLLOW;
+const OPEN_FLAGS: u32 = O_ACCMODE | (2 * __O_TMPFILE - O_CREAT);
 
 /// Makes the state of an open file, which [`close`] must get back.
 fn attach(kernel: &mut Kernel, node: Node, flags: u32) -> Object {
@@ -34,7 +38,16 @@ fn attach(kernel: &mut Kernel, node: Node, flags: u32) -> Object {
         }
     }
     let (text, listing) = (Arc::default(), Arc::default());
-    Object::Node(Handle { node, position: 0, text, listing, seen_errors, is_linkable, close_event })
+    Object::Node(Handle {
+        node,
+        position: 0,
+        text,
+        listing,
+        seen_errors,
+        is_linkable,
+        is_executed: false,
+        close_event,
+    })
 }
 
 /// The last reference is gone. Each mapping holds a reference too.
@@ -50,15 +63,51 @@ pub(crate) fn close(kernel: &mut Kernel, platform: &mut dyn Platform, id: FileId
     kernel.fs.tree.collect(ino);
 }
 
+/// Fails if one of the open files of a node conflicts with a new one.
+fn check_busy(
+    kernel: &Kernel,
+    node: &Node,
+    conflicts: fn(&OpenFile, &Handle) -> bool,
+) -> Result<(), Errno> {
+    let inode = kernel.fs.tree.regular(node).map(|ino| &kernel.fs.tree[ino]);
+    // The descriptor of `memfd_create` does not count as a writer.
+    let is_open = inode.is_some_and(|it| it.opens > 0 && (it.links > 0 || it.is_on_disk()));
+    let is_obstacle = |file: &OpenFile| matches!(&file.object, Object::Node(it) if it.node == *node && conflicts(file, it));
+    if is_open && kernel.files.iter().any(is_obstacle) { Err(Errno::ETXTBSY) } else { Ok(()) }
+}
+
+pub(super) fn check_not_executed(kernel: &Kernel, node: &Node) -> Result<(), Errno> {
+    check_busy(kernel, node, |_, handle| handle.is_executed)
+}
+
+/// Unlike `openat`, this refuses flags and modes that have no meaning.
+pub(crate) fn openat2(call: &mut Call<'_>, at: At, address: u64, size: u64) -> Outcome {
+    if size < OpenHow::SIZE as u64 {
+        return Err(Errno::EINVAL.into());
+    } else if size > PAGE
+        || call.read(address, size as usize)?[OpenHow::SIZE..].iter().any(|byte| *byte != 0)
+    {
+        return Err(Errno::E2BIG.into());
+    }
+    let OpenHow { flags, mode, resolve } = call.read_struct(address)?;
+    let known = if flags as u32 & O_PATH == 0 { OPEN_FLAGS } else { PATH_FLAGS };
+    let mode_max = if flags as u32 & (O_CREAT | __O_TMPFILE) == 0 { 0 } else { 0o7777 };
+    if flags & !u64::from(known) != 0 || mode > mode_max {
+        return Err(Errno::EINVAL.into());
+    }
+    open(call, at.restricted(resolve)?, flags as u32, mode as u32)
+}
+
 pub(crate) fn creat(call: &mut Call<'_>, at: At, mode: u32) -> Outcome {
     open(call, at, O_CREAT | O_WRONLY | O_TRUNC, mode)
 }
 
 pub(crate) fn open(call: &mut Call<'_>, at: At, mut flags: u32, mode: u32) -> Outcome {
     if flags & O_PATH == 0 {
+        flags &= OPEN_FLAGS;
         flags |= O_LARGEFILE | if flags & __O_SYNC == 0 { 0 } else { O_DSYNC };
     } else {
-        flags &= O_PATH | O_CLOEXEC | O_DIRECTORY | O_NOFOLLOW;
+        flags &= PATH_FLAGS;
     }
     let has = |wanted: u32| flags & wanted == wanted;
     if has(O_CREAT | O_DIRECTORY) || (has(__O_TMPFILE) && flags & O_ACCMODE == O_RDONLY) {
@@ -122,6 +171,9 @@ fn prepare(call: &mut Call<'_>, node: &Node, flags: u32) -> Outcome<Option<u64>>
         S_IFDIR if wanted & WRITE != 0 || flags & O_CREAT != 0 => return Err(Errno::EISDIR.into()),
         _ => Vfs::of(call).check_access(node, wanted)?,
     }
+    if wanted & WRITE != 0 {
+        check_not_executed(call.kernel, node)?;
+    }
     if let Some(device) = Vfs::of(call).terminal(node) {
         return terminal::open(call, device, flags).map(Some);
     }
@@ -166,8 +218,11 @@ pub(crate) fn open_executable(call: &mut Call<'_>, path: &[u8]) -> Result<FileId
         return Err(Errno::EACCES);
     }
     Vfs::of(call).check_access(&node, EXECUTE)?;
+    check_busy(call.kernel, &node, |file, _| file.is_writable())?;
     let object = attach(call.kernel, node, O_RDONLY);
-    Ok(call.kernel.files.insert(object, O_RDONLY))
+    let id = call.kernel.files.insert(object, O_RDONLY);
+    super::handle(call.kernel, id).expect("the file is a node").is_executed = true;
+    Ok(id)
 }
 
 pub(crate) fn memfd_create(call: &mut Call<'_>, name: u64, flags: u32) -> Outcome {

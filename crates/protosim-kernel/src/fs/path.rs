@@ -12,6 +12,9 @@ use crate::poll::Notifier;
 
 const LINKS_MAX: u32 = 40;
 
+/// The restrictions that keep a path below its start.
+const SCOPED: u32 = RESOLVE_BENEATH | RESOLVE_IN_ROOT;
+
 pub(super) const READ: u32 = 4;
 pub(super) const WRITE: u32 = 2;
 pub(super) const EXECUTE: u32 = 1;
@@ -29,11 +32,13 @@ pub(crate) struct At {
     flags: u64,
     /// Whether a descriptor with `O_PATH` is refused.
     needs_access: bool,
+    /// The `RESOLVE_` flags.
+    restrictions: u32,
 }
 
 impl At {
     pub(crate) const fn new(descriptor: u64, path: u64) -> Self {
-        Self { descriptor, path: Some(path), flags: 0, needs_access: false }
+        Self { descriptor, path: Some(path), flags: 0, restrictions: 0, needs_access: false }
     }
 
     pub(crate) const fn path(path: u64) -> Self {
@@ -41,7 +46,7 @@ impl At {
     }
 
     pub(crate) const fn descriptor(descriptor: u64) -> Self {
-        Self { descriptor, path: None, flags: 0, needs_access: false }
+        Self { descriptor, path: None, flags: 0, restrictions: 0, needs_access: false }
     }
 
     /// A descriptor that must not have `O_PATH`.
@@ -62,6 +67,18 @@ impl At {
     /// Adds `AT_` flags.
     pub(crate) const fn with(self, flags: u64) -> Self {
         Self { flags: self.flags | flags, ..self }
+    }
+
+    /// Adds the `AT_` flags of a call, which may have the two common ones and `others`.
+    pub(crate) const fn checked(self, flags: u64, others: u32) -> Result<Self, Errno> {
+        let unknown = (flags & !(AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH)) as u32 & !others;
+        if unknown == 0 { Ok(self.with(flags)) } else { Err(Errno::EINVAL) }
+    }
+
+    /// Sets the `RESOLVE_` flags of `openat2`.
+    pub(super) fn restricted(self, flags: u64) -> Result<Self, Errno> {
+        let is_valid = flags < (2 * RESOLVE_CACHED).into() && flags as u32 & SCOPED != SCOPED;
+        if is_valid { Ok(Self { restrictions: flags as u32, ..self }) } else { Err(Errno::EINVAL) }
     }
 
     /// Means a symbolic link itself.
@@ -95,8 +112,15 @@ impl At {
 
     fn resolve(self, call: &mut Call<'_>, path: &[u8], last: Last) -> Result<Place, Errno> {
         let is_relative = path.first().is_some_and(|first| *first != b'/');
-        let start = if is_relative { self.start(call)? } else { Node::Own(ROOT) };
-        Vfs::of(call).resolve(start, path, last)
+        let root =
+            if self.restrictions & SCOPED == 0 { Node::Own(ROOT) } else { self.start(call)? };
+        let start = if is_relative { self.start(call)? } else { root.clone() };
+        Vfs::of(call).walk(
+            start,
+            path,
+            last,
+            &mut Walk { root, restrictions: self.restrictions, links: 0 },
+        )
     }
 
     pub(super) fn place(self, call: &mut Call<'_>, last: Last) -> Result<Place, Errno> {
@@ -150,9 +174,47 @@ pub(super) enum Target {
     Open(FileId),
 }
 
+/// The state of one resolution, across its symbolic links.
+#[derive(Debug)]
+struct Walk {
+    root: Node,
+    restrictions: u32,
+    links: u32,
+}
+
+impl Walk {
+    /// Fails if any of these restrictions applies.
+    const fn forbid(&self, restrictions: u32, error: Errno) -> Result<(), Errno> {
+        if self.restrictions & restrictions == 0 { Ok(()) } else { Err(error) }
+    }
+
+    /// The directory that a leading slash leads to, and `..` never leaves.
+    fn top(&self) -> Result<Node, Errno> {
+        self.forbid(RESOLVE_BENEATH, Errno::EXDEV).map(|()| self.root.clone())
+    }
+
+    /// Accounts for a symbolic link in a directory. Those of a process in `/proc` are *magic*.
+    fn follow(&mut self, directory: &Node) -> Result<(), Errno> {
+        self.forbid(RESOLVE_NO_SYMLINKS, Errno::ELOOP)?;
+        if matches!(directory, Node::Proc(path) if path.starts_with("/proc/")) {
+            self.forbid(RESOLVE_NO_MAGICLINKS, Errno::ELOOP)?;
+            self.forbid(SCOPED | RESOLVE_NO_XDEV, Errno::EXDEV)?;
+        }
+        self.links += 1;
+        if self.links > LINKS_MAX { Err(Errno::ELOOP) } else { Ok(()) }
+    }
+}
+
 impl Vfs<'_> {
+    /// Checks that a walk may go from one node to another.
+    fn check_step(&mut self, walk: &Walk, from: &Node, to: &Node) -> Result<(), Errno> {
+        let is_allowed =
+            walk.restrictions & RESOLVE_NO_XDEV == 0 || self.device(from)? == self.device(to)?;
+        if is_allowed { Ok(()) } else { Err(Errno::EXDEV) }
+    }
+
     pub(super) fn resolve(&mut self, start: Node, path: &[u8], last: Last) -> Result<Place, Errno> {
-        self.walk(start, path, last, &mut 0)
+        self.walk(start, path, last, &mut Walk { root: Node::Own(ROOT), restrictions: 0, links: 0 })
     }
 
     fn walk(
@@ -160,10 +222,14 @@ impl Vfs<'_> {
         start: Node,
         path: &[u8],
         last: Last,
-        links: &mut u32,
+        walk: &mut Walk,
     ) -> Result<Place, Errno> {
-        let start =
-            if *path.first().ok_or(Errno::ENOENT)? == b'/' { Node::Own(ROOT) } else { start };
+        let start = if *path.first().ok_or(Errno::ENOENT)? == b'/' {
+            self.check_step(walk, &start, &walk.root)?;
+            walk.top()?
+        } else {
+            start
+        };
         let has_slash = path.ends_with(b"/");
         let follows_last = last == Last::Follow || (last == Last::Keep && has_slash);
         let mut place =
@@ -175,18 +241,21 @@ impl Vfs<'_> {
             if name.len() > NAME_MAX {
                 return Err(Errno::ENAMETOOLONG);
             }
-            let node = self.child(&directory, name);
+            let is_at_top = name == b".." && directory == walk.root;
+            let node = if is_at_top { Some(walk.top()?) } else { self.child(&directory, name) };
+            node.iter().try_for_each(|node| self.check_step(walk, &directory, node))?;
             if let (None, Node::Proc(directory)) = (&node, &directory) {
                 missing::report(self.kernel, directory, name, names.clone());
             }
             let follows = follows_last || names.peek().is_some();
             let target = node.as_ref().filter(|_| follows).and_then(|node| self.target(node));
             place = Place { directory, name: name.to_vec(), node, has_slash: false };
-            *links += u32::from(target.is_some());
+            if target.is_some() {
+                walk.follow(&place.directory)?;
+            }
             match target {
-                _ if *links > LINKS_MAX => return Err(Errno::ELOOP),
                 Some(Target::Path(path)) => {
-                    place = self.walk(place.directory, &path, Last::Follow, links)?;
+                    place = self.walk(place.directory, &path, Last::Follow, walk)?;
                 }
                 Some(Target::Open(id)) => place.node = Some(node_of(self.kernel, id)),
                 None => {}
@@ -363,6 +432,12 @@ pub(crate) fn chdir(call: &mut Call<'_>, at: At) -> Outcome {
     Vfs::of(call).check_directory(&node)?;
     call.process().directory = Directory(node);
     Ok(0)
+}
+
+pub(crate) fn chroot(call: &mut Call<'_>, at: At) -> Outcome {
+    let node = at.node(call)?;
+    Vfs::of(call).check_directory(&node)?;
+    Err(Errno::EPERM.into())
 }
 
 pub(crate) fn getcwd(call: &mut Call<'_>, address: u64, size: u64) -> Outcome {

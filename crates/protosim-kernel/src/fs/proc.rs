@@ -57,7 +57,9 @@ const FILES: &[(&str, Generator)] = &[
     ("/proc/sys/fs/aio-nr", |kernel| format!("{}\n", kernel.fs.aio.capacity())),
     ("/proc/swaps", |_| "Filename\t\t\t\tType\t\tSize\t\tUsed\t\tPriority\n".into()),
     ("/proc/sys/fs/file-max", |_| "1048576\n".into()),
+    ("/proc/sys/fs/inotify/max_queued_events", |_| format!("{}\n", super::inotify::QUEUE_MAX)),
     ("/proc/sys/fs/nr_open", |_| "1048576\n".into()),
+    ("/proc/sys/fs/pipe-max-size", |_| format!("{}\n", crate::net::pipe::CAPACITY_MAX)),
     ("/proc/sys/kernel/hostname", |kernel| format!("{}\n", kernel.config.name)),
     ("/proc/sys/kernel/cap_last_cap", |_| format!("{}\n", crate::abi::CAP_LAST_CAP)),
     ("/proc/sys/kernel/core_pattern", |_| "core\n".into()),
@@ -69,6 +71,7 @@ const FILES: &[(&str, Generator)] = &[
     ("/proc/sys/kernel/random/boot_id", |kernel| {
         uuid(kernel.config.address.to_bits().into(), kernel.fs.disk.boots)
     }),
+    ("/proc/sys/kernel/random/entropy_avail", |_| format!("{}\n", super::data::ENTROPY_BITS)),
     ("/proc/sys/kernel/random/uuid", |kernel| uuid(kernel.seed.0, kernel.clocks.realtime)),
     ("/proc/sys/kernel/randomize_va_space", |_| "0\n".into()),
     ("/proc/sys/kernel/tainted", |_| "0\n".into()),

@@ -9,7 +9,7 @@ use super::tree::{Device, Ino, Kind, ROOT, Volume};
 use super::{Node, Vfs};
 use crate::abi::*;
 use crate::call::{Call, Outcome};
-use crate::clock::{Nanos, SECOND};
+use crate::clock::SECOND;
 
 /// The numbers of devices, as major times 256 plus minor.
 const DISK: u32 = 0x801;
@@ -19,7 +19,10 @@ const UNNAMED: u32 = 0x0e;
 const PROC: u32 = 0x15;
 const MEMORY: u32 = 0x17;
 
-#[derive(Debug, Default)]
+/// The `AT_` flags that only the calls for a status have.
+pub(crate) const STAT_FLAGS: u32 = AT_NO_AUTOMOUNT | AT_STATX_SYNC_TYPE;
+
+#[derive(Debug)]
 struct Status {
     device: u32,
     number: u64,
@@ -31,10 +34,10 @@ struct Status {
     size: u64,
     /// In units of 512 bytes.
     blocks: u64,
-    accessed: Nanos,
-    modified: Nanos,
-    changed: Nanos,
-    born: Nanos,
+    accessed: Timespec,
+    modified: Timespec,
+    changed: Timespec,
+    born: Timespec,
 }
 
 /// The inode number.
@@ -56,9 +59,21 @@ impl Vfs<'_> {
     fn status(&mut self, node: &Node) -> Result<Status, Errno> {
         let (mode, number) = (self.mode(node)?, number(node));
         let at = |time, device, owner| {
-            let (accessed, modified, changed, born) = (time, time, time, time);
-            let times = Status { accessed, modified, changed, born, ..Status::default() };
-            Status { device, number, mode, links: 1, owner, ..times }
+            let [accessed, modified, changed, born] = [Timespec::new(time); _];
+            Status {
+                device,
+                number,
+                mode,
+                links: 1,
+                owner,
+                special: 0,
+                size: 0,
+                blocks: 0,
+                accessed,
+                modified,
+                changed,
+                born,
+            }
         };
         if let Some(device) = self.terminal(node) {
             let (special, number) = (device.number(), device.number().into());
@@ -74,6 +89,10 @@ impl Vfs<'_> {
             Node::Proc(path) => at(EPOCH, PROC, self.proc_owner(path)),
             Node::Unnamed(_) => at(EPOCH, UNNAMED, USER),
         })
+    }
+
+    pub(super) fn device(&mut self, node: &Node) -> Result<u32, Errno> {
+        Ok(self.status(node)?.device)
     }
 
     fn own_status(&self, ino: Ino) -> Status {
@@ -93,9 +112,11 @@ impl Vfs<'_> {
             owner,
             accessed: inode.accessed,
             modified: inode.modified,
-            changed: inode.changed,
-            born: inode.born,
-            ..Status::default()
+            changed: Timespec::new(inode.changed),
+            born: Timespec::new(inode.born),
+            special: 0,
+            size: 0,
+            blocks: 0,
         };
         match &inode.kind {
             Kind::File(file) => Status { size: file.cache.size, blocks: file.blocks * 8, ..status },
@@ -140,14 +161,18 @@ pub(crate) fn stat(call: &mut Call<'_>, at: At, address: u64) -> Outcome {
         size: it.size,
         block_size: PAGE,
         blocks: it.blocks,
-        times: [it.accessed, it.modified, it.changed].map(Timespec::new),
+        times: [it.accessed, it.modified, it.changed],
         ..Stat::ZERO
     };
     call.write(address, &stat.to_bytes())?;
     Ok(0)
 }
 
-pub(crate) fn statx(call: &mut Call<'_>, at: At, address: u64) -> Outcome {
+pub(crate) fn statx(call: &mut Call<'_>, at: At, flags: u64, mask: u32, address: u64) -> Outcome {
+    if mask & STATX__RESERVED != 0 || flags as u32 & AT_STATX_SYNC_TYPE == AT_STATX_SYNC_TYPE {
+        return Err(Errno::EINVAL.into());
+    }
+    let at = at.checked(flags, STAT_FLAGS)?;
     let Status {
         device,
         number: inode,
@@ -162,8 +187,6 @@ pub(crate) fn statx(call: &mut Call<'_>, at: At, address: u64) -> Outcome {
         changed,
         born,
     } = status(call, at)?;
-    let [accessed, modified, changed, born] =
-        [accessed, modified, changed, born].map(Timespec::new);
     let [device, special] = [device, special].map(|number| [number >> 8, number & 0xff]);
     let statx = Statx {
         mask: STATX_BASIC_STATS | STATX_BTIME,
@@ -263,23 +286,25 @@ pub(crate) fn chown(call: &mut Call<'_>, at: At, user: u32, group: u32) -> Outco
 /// Serves `utime`, `utimes`, `futimesat` and `utimensat`, which differ in the format of their
 /// times.
 pub(crate) fn utimes(call: &mut Call<'_>, at: At, address: u64) -> Outcome {
-    let now = call.kernel.clocks.realtime;
-    let mut read = |index: u64| -> Result<Option<Nanos>, Errno> {
-        if address == 0 {
-            return Ok(Some(now));
-        } else if call.number == Sysno::utime {
-            let seconds = (call.read_struct::<u64>(address + 8 * index)? as i64).max(0);
-            return Ok(Some(seconds.saturating_mul(SECOND as i64) as u64));
+    let now = Timespec::new(call.kernel.clocks.realtime);
+    let times = match call.number {
+        _ if address == 0 => [now; 2],
+        Sysno::utime => {
+            call.read_struct::<[u64; 2]>(address)?.map(|seconds| Timespec { seconds, nanos: 0 })
         }
-        let time = call.read(address + 16 * index, 16)?;
-        match Timespec::from_bytes(&time).nanos {
-            _ if call.number != Sysno::utimensat => Timeval::from_bytes(&time).get().map(Some),
-            UTIME_NOW => Ok(Some(now)),
-            UTIME_OMIT => Ok(None),
-            _ => Timespec::from_bytes(&time).get().map(Some),
-        }
+        Sysno::utimensat => call.read_struct(address)?,
+        _ => call.read_struct::<[Timeval; 2]>(address)?.map(Timespec::from),
     };
-    let (accessed, modified) = (read(0)?, read(1)?);
+    let [accessed, modified] = times.map(|time| match time.nanos {
+        UTIME_NOW => Ok(Some(now)),
+        UTIME_OMIT => Ok(None),
+        ..SECOND => Ok(Some(time)),
+        _ => Err(Errno::EINVAL),
+    });
+    let (accessed, modified) = (accessed?, modified?);
+    if accessed.or(modified).is_none() {
+        return Ok(0);
+    }
     if let Some(ino) = change(call, at)? {
         let inode = &mut call.kernel.fs.tree[ino];
         inode.accessed = accessed.unwrap_or(inode.accessed);

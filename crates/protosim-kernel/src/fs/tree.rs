@@ -69,8 +69,9 @@ pub(super) struct Inode {
     pub(super) permissions: u32,
     /// The extended attributes, by their names.
     pub(super) attributes: BTreeMap<Vec<u8>, Vec<u8>>,
-    pub(super) accessed: Nanos,
-    pub(super) modified: Nanos,
+    /// Programs can set these two times, also to one before 1970.
+    pub(super) accessed: Timespec,
+    pub(super) modified: Timespec,
     pub(super) changed: Nanos,
     pub(super) born: Nanos,
     /// The directory of the latest name.
@@ -115,7 +116,7 @@ impl Inode {
     }
 
     pub(super) const fn touch(&mut self, now: Nanos) {
-        (self.modified, self.changed) = (now, now);
+        (self.modified, self.changed) = (Timespec::new(now), now);
     }
 }
 
@@ -178,8 +179,8 @@ impl Tree {
             volume,
             permissions: permissions & 0o7777,
             attributes: BTreeMap::new(),
-            accessed: now,
-            modified: now,
+            accessed: Timespec::new(now),
+            modified: Timespec::new(now),
             changed: now,
             born: now,
             parent,

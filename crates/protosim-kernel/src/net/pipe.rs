@@ -13,7 +13,7 @@ use crate::process::Signal;
 
 const PAGE_SIZE: usize = PAGE as usize;
 /// `pipe-max-size`.
-const CAPACITY_MAX: u64 = 1 << 20;
+pub(crate) const CAPACITY_MAX: u64 = 1 << 20;
 
 /// The readers or the writers of a pipe.
 #[derive(Clone, Copy, Debug, Default)]
@@ -237,6 +237,7 @@ pub(crate) fn size(call: &mut Call<'_>, file: FileId, command: u32, argument: u6
     let pipe = &mut call.kernel.net.pipes[end.pipe];
     if command == F_SETPIPE_SZ {
         pipe.capacity = match u64::from(argument as u32).max(PAGE).next_power_of_two() {
+            size if size > u32::MAX.into() => return Err(Errno::EINVAL.into()),
             size if size > CAPACITY_MAX => return Err(Errno::EPERM.into()),
             size if size < pipe.pages.len() as u64 * PAGE => return Err(Errno::EBUSY.into()),
             size => (size / PAGE) as usize,

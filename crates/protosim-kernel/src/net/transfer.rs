@@ -32,6 +32,9 @@ fn send(call: &mut Call<'_>, file: FileId, message: Outgoing<'_>, flags: u32) ->
     if flags & (MSG_OOB | MSG_FASTOPEN) != 0 {
         return Err(call.unsupported(format_args!("with flags {flags:#x}"), Errno::EOPNOTSUPP));
     }
+    if flags & MSG_MORE != 0 && matches!(socket, SocketId::Udp(_)) {
+        call.kernel.unsupported("joining datagrams with MSG_MORE".to_owned());
+    }
     let error = loop {
         let done = call.attempt.progress as usize;
         let files = if done == 0 { message.files } else { &[] };
@@ -95,11 +98,18 @@ pub(crate) fn sendmsg(call: &mut Call<'_>, descriptor: u64, address: u64, flags:
         0 => Vec::new(),
         name => read_name(call, name, header.name_size.min(128).into())?,
     };
-    let buffers = call.read_buffers(header.iov, header.iov_count)?;
+    let buffers = read_buffers(call, &header)?;
     let bytes = call.gather(&buffers)?;
     let control = read_control(call, header.control, header.control_size)?;
     let files = passed_files(call, &control)?;
     send(call, file, Outgoing { bytes: &bytes, to: &to, files: &files, control: &control }, flags)
+}
+
+fn read_buffers(call: &mut Call<'_>, header: &Msghdr) -> Result<Buffers, Errno> {
+    if header.iov_count > UIO_MAXIOV.into() {
+        return Err(Errno::EMSGSIZE);
+    }
+    call.read_buffers(header.iov, header.iov_count)
 }
 
 fn read_control(
@@ -148,7 +158,7 @@ pub(crate) fn sendmmsg(
         call.write(entry + Msghdr::SIZE as u64, &(sent as u32).to_le_bytes())?;
         call.attempt.progress = 0;
         let header = call.read_struct::<Msghdr>(entry)?;
-        if sent < call.read_buffers(header.iov, header.iov_count)?.size() as u64 {
+        if sent < read_buffers(call, &header)?.size() as u64 {
             return Ok(index + 1);
         }
     }
@@ -257,7 +267,7 @@ pub(crate) fn recvfrom(
 
 pub(crate) fn recvmsg(call: &mut Call<'_>, descriptor: u64, address: u64, flags: u32) -> Outcome {
     let (file, header) = (call.file_id(descriptor)?, call.read_struct::<Msghdr>(address)?);
-    let buffers = call.read_buffers(header.iov, header.iov_count)?;
+    let buffers = read_buffers(call, &header)?;
     let (count, incoming) = receive_into(call, file, &buffers, flags)?;
     let room = if header.control == 0 { 0 } else { header.control_size as usize };
     let (control, is_cut) = control_messages(call, &incoming, room, flags & MSG_CMSG_CLOEXEC != 0);

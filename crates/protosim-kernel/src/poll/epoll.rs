@@ -14,6 +14,10 @@ use crate::process::Pid;
 /// The longest chain of instances that watch each other.
 const NESTING_MAX: u32 = 4;
 
+/// All that an exclusive interest may ask for.
+const EXCLUSIVE_EVENTS: u32 =
+    EPOLLEXCLUSIVE | EPOLLIN | EPOLLOUT | ERR | HUP | EPOLLET | EPOLLWAKEUP;
+
 #[derive(Clone, Copy, Debug)]
 struct Interest {
     /// Zero after a one-shot event.
@@ -120,7 +124,10 @@ pub(crate) fn control(
         return Err(Errno::EPERM.into());
     }
     let is_network = matches!(object, Object::Socket(_) | Object::Pipe(_));
-    if id == file || operation == EPOLL_CTL_MOD && event.events & EPOLLEXCLUSIVE != 0 {
+    let may_be_exclusive = operation == EPOLL_CTL_ADD
+        && event.events & !EXCLUSIVE_EVENTS == 0
+        && instance(call.kernel, file).is_none();
+    if id == file || event.events & EPOLLEXCLUSIVE != 0 && !may_be_exclusive {
         return Err(Errno::EINVAL.into());
     }
     if operation == EPOLL_CTL_ADD && nests_badly(call.kernel, id, file, 0) {

@@ -83,8 +83,12 @@ pub(crate) fn expire(kernel: &mut Kernel) {
 }
 
 pub(crate) fn create(call: &mut Call<'_>, clock: u64, flags: u32) -> Outcome {
-    let clock = ClockId::new(clock)?;
-    if clock == ClockId::CpuTime || flags & !(O_CLOEXEC | O_NONBLOCK) != 0 {
+    let clock = match clock as u32 {
+        CLOCK_REALTIME | CLOCK_MONOTONIC | CLOCK_BOOTTIME => ClockId::new(clock),
+        CLOCK_REALTIME_ALARM | CLOCK_BOOTTIME_ALARM => Err(Errno::EPERM),
+        _ => Err(Errno::EINVAL),
+    }?;
+    if flags & !(O_CLOEXEC | O_NONBLOCK) != 0 {
         return Err(Errno::EINVAL.into());
     }
     let timer = Timer { clock, next: None, interval: 0, rounds: 0 };

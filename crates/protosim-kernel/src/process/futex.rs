@@ -77,6 +77,9 @@ pub(crate) fn futex(
         }
         FUTEX_WAKE => Ok(wake(call, first, FUTEX_BITSET_MATCH_ANY, most, None)),
         FUTEX_WAKE_BITSET => Ok(wake(call, first, third, most, None)),
+        FUTEX_REQUEUE | FUTEX_CMP_REQUEUE if (value as i32) < 0 || (timeout as i32) < 0 => {
+            Err(Errno::EINVAL.into())
+        }
         FUTEX_CMP_REQUEUE if call.read_struct::<u32>(address)? != third => {
             Err(Errno::EAGAIN.into())
         }

@@ -63,6 +63,8 @@ pub(crate) fn arch_prctl(call: &mut Call<'_>, command: u32, address: u64) -> Out
         ARCH_SET_FS => registers[Registers::FS_BASE] = segment_base(address)?,
         ARCH_GET_FS => call.write(address, &fs.to_le_bytes())?,
         ARCH_GET_GS => call.write(address, &gs.to_le_bytes())?,
+        ARCH_GET_CPUID => return Ok(1),
+        ARCH_SET_CPUID => return Err(Errno::ENODEV.into()),
         // The others concern features that the simulated CPU lacks.
         _ => return Err(Errno::EINVAL.into()),
     }

@@ -1,4 +1,4 @@
-//! Resource limits. Those of open files and of the stack have an effect.
+//! Resource limits. Those of open files, file sizes, pending signals and the stack have an effect.
 
 use super::Pid;
 use crate::abi::*;
@@ -32,6 +32,10 @@ impl Default for Limits {
 impl Limits {
     pub(crate) const fn open_files(&self) -> u64 {
         self.0[NOFILE][0]
+    }
+
+    pub(crate) const fn file_size(&self) -> u64 {
+        self.0[RLIMIT_FSIZE as usize][0]
     }
 
     /// The size of the first thread's stack. It has room for the largest arguments.

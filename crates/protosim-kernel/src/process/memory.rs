@@ -109,6 +109,27 @@ fn place(call: &mut Call<'_>, hint: u64, length: u64, flags: u64) -> Result<Rang
     is_free(hint - hint % PAGE).map_or_else(|| memory.find_free(length), Ok)
 }
 
+fn check_flags(call: &mut Call<'_>, flags: u64) -> Result<(), Errno> {
+    const HINTS: u32 = MAP_DENYWRITE
+        | MAP_EXECUTABLE
+        | MAP_LOCKED
+        | MAP_NONBLOCK
+        | MAP_NORESERVE
+        | MAP_POPULATE
+        | MAP_STACK;
+    const VALIDATED: u64 = (MAP_TYPE | HINTS) as u64 | MAP_FIXED | MAP_32BIT;
+    if flags as u32 & MAP_GROWSDOWN != 0 {
+        call.kernel.unsupported("growth of a mapping with MAP_GROWSDOWN".to_owned());
+    }
+    match flags as u32 & MAP_TYPE {
+        _ if flags & MAP_HUGETLB != 0 => Err(Errno::ENOMEM),
+        MAP_SHARED_VALIDATE if flags & MAP_ANONYMOUS != 0 => Err(Errno::EINVAL),
+        MAP_SHARED_VALIDATE if flags & !VALIDATED != 0 => Err(Errno::EOPNOTSUPP),
+        1..=MAP_SHARED_VALIDATE => Ok(()),
+        _ => Err(Errno::EINVAL),
+    }
+}
+
 pub(crate) fn mmap(
     call: &mut Call<'_>,
     (hint, length): (u64, u64),
@@ -117,18 +138,13 @@ pub(crate) fn mmap(
     (descriptor, offset): (u64, u64),
 ) -> Outcome {
     let (protection, is_shared) = (protection & 7, flags & MAP_SHARED != 0);
-    if length == 0 || flags & 3 == 0 || !offset.is_multiple_of(PAGE) {
+    let file = (flags & MAP_ANONYMOUS == 0).then(|| fs::usable(call, descriptor)).transpose()?;
+    if length == 0 || !offset.is_multiple_of(PAGE) {
         return Err(Errno::EINVAL.into());
     }
-    if flags & MAP_HUGETLB != 0 {
-        return Err(Errno::ENOMEM.into());
-    }
-    if flags & MAP_SYNC != 0 && flags & 3 == 3 {
-        return Err(Errno::EOPNOTSUPP.into());
-    }
+    check_flags(call, flags)?;
     let mut area = Area::anonymous(place(call, hint, length, flags)?, protection);
-    if flags & MAP_ANONYMOUS == 0 {
-        let id = call.file_id(descriptor)?;
+    if let Some(id) = file {
         let file = &call.kernel.files[id];
         let may_write = is_shared && protection & PROT_WRITE != 0;
         if !file.is_readable() || may_write && !file.is_writable() {
@@ -173,6 +189,9 @@ fn mapped(
 }
 
 pub(crate) fn mprotect(call: &mut Call<'_>, address: u64, length: u64, bits: u32) -> Outcome {
+    if bits & !(PROT_READ | PROT_WRITE | PROT_EXEC | PROT_SEM | PROT_GROWSDOWN) != 0 {
+        return Err(Errno::EINVAL.into());
+    }
     let (range, areas) = mapped(call, address, length)?;
     let protection = bits & 7;
     let writes = |area: &&Area| area.is_shared && protection & PROT_WRITE != 0;
@@ -194,6 +213,9 @@ pub(crate) fn mprotect(call: &mut Call<'_>, address: u64, length: u64, bits: u32
 pub(crate) fn madvise(call: &mut Call<'_>, address: u64, length: u64, advice: u32) -> Outcome {
     let (range, areas) = mapped(call, address, length)?;
     match advice {
+        MADV_FREE if areas.iter().any(|area| area.backing != Backing::Anonymous) => {
+            Err(Errno::EINVAL.into())
+        }
         MADV_REMOVE if areas.iter().any(|area| !area.is_shared) => Err(Errno::EINVAL.into()),
         MADV_REMOVE if areas.iter().all(|area| area.file.is_none()) => {
             for area in areas {
@@ -229,7 +251,9 @@ pub(crate) fn mremap(
     flags: u64,
     target: u64,
 ) -> Outcome {
-    if !matches!(flags, 0 | MREMAP_MAYMOVE | 3) || length == 0 || old_length == 0 {
+    if flags as u32 & MREMAP_DONTUNMAP != 0 || old_length == 0 {
+        return Err(call.unsupported("that keeps the old mapping", Errno::EINVAL));
+    } else if !matches!(flags, 0 | MREMAP_MAYMOVE | 3) || length == 0 {
         return Err(Errno::EINVAL.into());
     }
     let (old, length) = (pages(address, old_length)?, pages(0, length)?.end);
@@ -277,6 +301,20 @@ pub(crate) fn mincore(call: &mut Call<'_>, address: u64, length: u64, result: u6
     call.kernel.tasks.memory(call.space).check(result, count, true)?;
     call.write(result, &vec![1; count as usize])?;
     Ok(0)
+}
+
+/// Nothing is ever swapped out, so a lock only checks its arguments.
+pub(crate) fn mlock(call: &mut Call<'_>, address: u64, length: u64, flags: u32) -> Outcome {
+    if flags & !MLOCK_ONFAULT != 0 {
+        return Err(Errno::EINVAL.into());
+    }
+    mapped(call, address - address % PAGE, length.saturating_add(address % PAGE))?;
+    Ok(0)
+}
+
+pub(crate) fn mlockall(flags: u32) -> Outcome {
+    let is_valid = (1..=MCL_CURRENT | MCL_FUTURE).contains(&(flags & !MCL_ONFAULT));
+    if is_valid { Ok(0) } else { Err(Errno::EINVAL.into()) }
 }
 
 pub(crate) fn brk(call: &mut Call<'_>, end: u64) -> Outcome {

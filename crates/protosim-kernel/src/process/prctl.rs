@@ -74,7 +74,13 @@ pub(crate) fn prctl(call: &mut Call<'_>, option: u32, value: u64) -> Outcome {
             call.write(value, &name.0)?;
         }
         PR_CAPBSET_READ if value <= CAP_LAST_CAP.into() => {}
-        PR_GET_SECUREBITS | PR_CAP_AMBIENT | PR_SET_PTRACER => {}
+        PR_GET_SECUREBITS | PR_SET_PTRACER => {}
+        PR_CAP_AMBIENT => match (value as u32, call.args[2] <= CAP_LAST_CAP.into()) {
+            (PR_CAP_AMBIENT_CLEAR_ALL, _) if !has_more => {}
+            (PR_CAP_AMBIENT_IS_SET | PR_CAP_AMBIENT_LOWER, true) => {}
+            (PR_CAP_AMBIENT_RAISE, true) => return Err(Errno::EPERM.into()),
+            _ => return Err(Errno::EINVAL.into()),
+        },
         PR_CAPBSET_DROP | PR_SET_SECUREBITS => return Err(Errno::EPERM.into()),
         // Linux can be built without `PR_SET_VMA`. The others have invalid arguments.
         PR_SET_VMA | PR_SET_NO_NEW_PRIVS | PR_GET_NO_NEW_PRIVS | PR_SET_THP_DISABLE

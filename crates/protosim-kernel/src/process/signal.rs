@@ -22,6 +22,7 @@ impl Signal {
     /// `SIGSTOP`.
     pub const STOP: Self = Self(SIGSTOP as u8);
     pub(crate) const SEGV: Self = Self(SIGSEGV as u8);
+    pub(crate) const XFSZ: Self = Self(SIGXFSZ as u8);
     pub(crate) const PIPE: Self = Self(SIGPIPE as u8);
     pub(crate) const HUP: Self = Self(SIGHUP as u8);
     pub(crate) const INT: Self = Self(SIGINT as u8);

@@ -259,3 +259,16 @@ pub(crate) fn timer_delete(call: &mut Call<'_>, id: i32) -> Outcome {
     let timer = (id != ALARM).then(|| call.process().timers.remove(&id));
     timer.flatten().map(|_| 0).ok_or_else(|| Errno::EINVAL.into())
 }
+
+pub(crate) fn clock_settime(call: &mut Call<'_>, clock: u32, time: u64) -> Outcome {
+    if clock != CLOCK_REALTIME {
+        return Err(Errno::EINVAL.into());
+    }
+    call.read_struct::<Timespec>(time)?.get()?;
+    Err(Errno::EPERM.into())
+}
+
+pub(crate) fn settimeofday(call: &mut Call<'_>, time: u64) -> Outcome {
+    call.read_optional(time)?.map(Timeval::get).transpose()?;
+    Err(Errno::EPERM.into())
+}

@@ -116,7 +116,7 @@ syscalls! { |call|
     Partial pwritev2(fd: Fd, iov: Gather, count: Long, offset: Long, _high: Long, flags: Flags)
         => io::vectored(call, io::write, fd, [iov, count], io::offset_with(offset, flags)?);
     Full close(fd: Fd) => net::close(call, fd);
-    Full close_range(first: Uint, last: Uint, flags: Bits)
+    Full close_range(first: Uint, last: Uint, flags: Flags)
         => descriptors::close_range(call, first, last, flags);
     Full dup(fd: Fd) => descriptors::dup(call, fd, 0, false);
     Full dup2(old: Fd, new: Uint) => descriptors::dup2(call, old, new);
@@ -194,6 +194,8 @@ syscalls! { |call|
     Full open(path: Path, flags: Flags, mode: Flags) => fs::open(call, At::path(path), flags, mode);
     Full openat(at: Fd, path: Path, flags: Flags, mode: Flags)
         => fs::open(call, At::new(at, path), flags, mode);
+    Full openat2(at: Fd, path: Path, how: Bytes, size: Long)
+        => fs::openat2(call, At::new(at, path), how, size);
     Full creat(path: Path, mode: Flags) => fs::creat(call, At::path(path), mode);
     Partial memfd_create(name: Path, flags: Flags) => fs::memfd_create(call, name, flags);
     Full lseek(fd: Fd, offset: Long, whence: Uint) => fs::lseek(call, fd, offset as i64, whence);
@@ -201,11 +203,12 @@ syscalls! { |call|
     Full ftruncate(fd: Fd, size: Long) => fs::ftruncate(call, fd, size);
     Partial fallocate(fd: Fd, mode: Flags, start: Long, size: Long)
         => fs::fallocate(call, fd, mode, start, size);
-    Full fadvise64(fd: Fd, _start: Long, _size: Long, advice: Uint) => fs::advise(call, fd, advice);
-    Ignored readahead(fd: Fd) => fs::advise(call, fd, POSIX_FADV_WILLNEED);
-    Full sendfile(to: Fd, from: Fd, offset: Ptr, size: Long)
+    Full fadvise64(fd: Fd, _start: Long, size: Long, advice: Uint)
+        => fs::advise(call, fd, size, advice);
+    Ignored readahead(fd: Fd) => fs::readahead(call, fd);
+    Partial sendfile(to: Fd, from: Fd, offset: Ptr, size: Long)
         => fs::sendfile(call, to, from, offset, size);
-    Full copy_file_range(from: Fd, source: Ptr, to: Fd, target: Ptr, size: Long, flags: Flags)
+    Partial copy_file_range(from: Fd, source: Ptr, to: Fd, target: Ptr, size: Long, flags: Flags)
         => fs::copy_file_range(call, [from, source, to, target], size, flags);
     Full flock(fd: Fd, operation: Uint) => fs::flock(call, fd, operation);
     Full fsync(fd: Fd) => fs::fsync(call, fd);
@@ -261,31 +264,31 @@ syscalls! { |call|
     Full lstat(path: Path, to: Ptr) => fs::stat(call, At::link(path), to);
     Full fstat(fd: Fd, to: Ptr) => fs::stat(call, At::descriptor(fd), to);
     Full newfstatat(at: Fd, path: Path, to: Ptr, flags: Bits)
-        => fs::stat(call, At::new(at, path).with(flags), to);
-    Full statx(at: Fd, path: Path, flags: Bits, _mask: Flags, to: Ptr)
-        => fs::statx(call, At::new(at, path).with(flags), to);
+        => fs::stat(call, At::new(at, path).checked(flags, fs::STAT_FLAGS)?, to);
+    Full statx(at: Fd, path: Path, flags: Bits, mask: Flags, to: Ptr)
+        => fs::statx(call, At::new(at, path), flags, mask, to);
     Full statfs(path: Path, to: Ptr) => fs::statfs(call, At::path(path), to);
     Full fstatfs(fd: Fd, to: Ptr) => fs::statfs(call, At::descriptor(fd), to);
     Full access(path: Path, mode: Flags) => fs::access(call, At::path(path), mode);
     Full faccessat(at: Fd, path: Path, mode: Flags) => fs::access(call, At::new(at, path), mode);
     Full faccessat2(at: Fd, path: Path, mode: Flags, flags: Bits)
-        => fs::access(call, At::new(at, path).with(flags), mode);
+        => fs::access(call, At::new(at, path).checked(flags, AT_EACCESS)?, mode);
     Full umask(mask: Flags) => Ok(fs::umask(call, mask));
     Full chmod(path: Path, mode: Flags) => fs::chmod(call, At::path(path), mode);
     Full fchmod(fd: Fd, mode: Flags) => fs::chmod(call, At::file(fd), mode);
     Full fchmodat(at: Fd, path: Path, mode: Flags) => fs::chmod(call, At::new(at, path), mode);
     Full fchmodat2(at: Fd, path: Path, mode: Flags, flags: Bits)
-        => fs::chmod(call, At::new(at, path).with(flags), mode);
+        => fs::chmod(call, At::new(at, path).checked(flags, 0)?, mode);
     Full chown(path: Path, uid: Uint, gid: Uint) => fs::chown(call, At::path(path), uid, gid);
     Full lchown(path: Path, uid: Uint, gid: Uint) => fs::chown(call, At::link(path), uid, gid);
     Full fchown(fd: Fd, uid: Uint, gid: Uint) => fs::chown(call, At::file(fd), uid, gid);
     Full fchownat(at: Fd, path: Path, uid: Uint, gid: Uint, flags: Bits)
-        => fs::chown(call, At::new(at, path).with(flags), uid, gid);
+        => fs::chown(call, At::new(at, path).checked(flags, 0)?, uid, gid);
     Full utime | utimes(path: Path, times: Ptr) => fs::utimes(call, At::path(path), times);
     Full futimesat(at: Fd, path: Path, times: Ptr)
         => fs::utimes(call, At::optional(at, path), times);
     Full utimensat(at: Fd, path: Path, times: Ptr, flags: Bits)
-        => fs::utimes(call, At::optional(at, path).with(flags), times);
+        => fs::utimes(call, At::optional(at, path).checked(flags, 0)?, times);
     Partial setxattr(path: Path, name: Path, value: Input, size: Long, flags: Flags)
         => xattr::set(call, At::path(path), name, (value, size), flags);
     Partial lsetxattr(path: Path, name: Path, value: Input, size: Long, flags: Flags)
@@ -447,9 +450,14 @@ syscalls! { |call|
         => priority::ioprio_set(call, which, who, value);
     Full sched_yield() [Idle] => Ok(0);
     // These only influence speed. The seed decides about that.
-    Ignored mlock | mlock2 | mlockall | munlock | munlockall() => Ok(0);
-    Denied setgroups | chroot | mount | sethostname | clock_settime | settimeofday()
-        => Err(Errno::EPERM.into());
+    Ignored mlock | munlock(start: Ptr, size: Long) => memory::mlock(call, start, size, 0);
+    Ignored mlock2(start: Ptr, size: Long, flags: Flags) => memory::mlock(call, start, size, flags);
+    Ignored mlockall(flags: Flags) => memory::mlockall(flags);
+    Ignored munlockall() => Ok(0);
+    Denied chroot(path: Path) => fs::chroot(call, At::path(path));
+    Denied clock_settime(clock: Uint, time: Time) => time::clock_settime(call, clock, time);
+    Denied settimeofday(time: Time) => time::settimeofday(call, time);
+    Denied setgroups | mount | sethostname | setdomainname() => Err(Errno::EPERM.into());
     Absent rseq | membarrier | pkey_alloc | get_mempolicy | set_mempolicy | mbind()
         => Err(Errno::ENOSYS.into());
 }

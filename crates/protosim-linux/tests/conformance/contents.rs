@@ -315,6 +315,11 @@ fn mapping_outlives_descriptor_and_name() -> Result {
 fn program_runs_from_the_disk() -> Result {
     fs::copy("/bin/sh", "sh")?;
     note("copy", std::process::Command::new("./sh").args(["-c", "exit 7"]).status()?.code());
+    let overwrite = std::process::Command::new("./sh").args(["-c", "true >>sh"]).output()?;
+    note("writing while it runs", overwrite.status.success());
+    let writer = open(c"sh", O_WRONLY)?;
+    note("running while it is written", status(std::process::Command::new("./sh").status()));
+    drop(writer);
     sys!(SYS_chmod, c"sh", 0o644)?;
     note("without permission", status(std::process::Command::new("./sh").status()));
     Ok(())

@@ -4,7 +4,7 @@ use std::ffi::CStr;
 
 use crate::files::*;
 
-probes!(life_of_a_file, moves, directories, flags_of_watches, reader_waits);
+probes!(life_of_a_file, moves, directories, flags_of_watches, reader_waits, unlinked_files);
 
 fn watching(paths: &[&CStr], mask: u32) -> Result<File> {
     let instance = adopt(sys!(SYS_inotify_init1, IN_NONBLOCK)?);
@@ -44,6 +44,17 @@ fn life_of_a_file() -> Result {
     show("removed", &instance);
     drop(file);
     show("closed", &instance);
+    Ok(())
+}
+
+fn unlinked_files() -> Result {
+    let mut file = create(c"a", 0, 0)?;
+    let instances = [watching(&[c"."], IN_MODIFY)?, watching(&[c"."], IN_MODIFY | IN_EXCL_UNLINK)?];
+    fs::remove_file("a")?;
+    file.write_all(b"n")?;
+    for instance in &instances {
+        show("written", instance);
+    }
     Ok(())
 }
 

@@ -119,20 +119,23 @@ fn packet_information() -> Result {
 }
 
 fn hop_limit_and_traffic_class() -> Result {
-    for (ip, level, wanted, hops, class) in [
-        ("127.0.0.1", SOL_IP, [IP_RECVTTL, IP_RECVTOS], IP_TTL, IP_TOS),
-        ("::1", SOL_IPV6, [IPV6_RECVHOPLIMIT, IPV6_RECVTCLASS], IPV6_HOPLIMIT, IPV6_TCLASS),
-    ] {
-        let receiver = bound(SOCK_DGRAM, &address(ip, 0), &[])?;
-        let sender = connected(SOCK_DGRAM, &receiver.name()?)?;
-        wanted.into_iter().try_for_each(|option| receiver.set(level, option, 1))?;
-        sender.set(level, class, 32)?;
-        note("invalid", [&[256][..], &[1, 1]].map(|it| sender.send_control(1, [level, hops], it)));
-        for room in [64, 40, 24, 16, 8] {
-            sender.send_control(1, [level, hops], &[7])?;
-            note("message", receiver.receive_message(9, room, 0));
-        }
+    let (sender, receiver) = pair()?;
+    [IP_RECVTTL, IP_RECVTOS].into_iter().try_for_each(|option| receiver.set(SOL_IP, option, 1))?;
+    note("invalid", [&[256][..], &[1, 1]].map(|it| sender.send_control(1, [SOL_IP, IP_TTL], it)));
+    for room in [64, 40, 24, 16, 8] {
+        sender.send_control(1, [SOL_IP, IP_TTL], &[7])?;
+        note("message", receiver.receive_message(9, room, 0));
     }
+    // A container may have no IPv6.
+    let Ok(receiver) = bound(SOCK_DGRAM, &address("::1", 0), &[]) else { return Ok(()) };
+    let sender = connected(SOCK_DGRAM, &receiver.name()?)?;
+    [IPV6_RECVHOPLIMIT, IPV6_RECVTCLASS]
+        .into_iter()
+        .try_for_each(|it| receiver.set(SOL_IPV6, it, 1))?;
+    sender.set(SOL_IPV6, IPV6_TCLASS, 32)?;
+    sender.send_control(1, [SOL_IPV6, IPV6_HOPLIMIT], &[7])?;
+    let expected = [(SOL_IPV6, IPV6_HOPLIMIT, vec![7]), (SOL_IPV6, IPV6_TCLASS, vec![32])];
+    assert_eq!(receiver.receive_message(9, 64, 0)?.control, expected);
     Ok(())
 }
 

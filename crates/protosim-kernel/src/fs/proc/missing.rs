@@ -24,6 +24,7 @@ const ABSENT: &[&str] = &[
     "/proc/N/coredump_filter",
     // Files of other systems and distributions.
     "/proc/N/ctty",
+    "/proc/config.gz",
     "/proc/version_signature",
 ];
 
