@@ -258,9 +258,10 @@ pub(crate) fn fcntl(call: &mut Call<'_>, number: u64, command: u32, argument: u6
 pub(crate) fn ioctl(call: &mut Call<'_>, number: u64, request: u32, argument: u64) -> Outcome {
     let id = fs::usable(call, number)?;
     let outcome = serve_ioctl(call, number, id, request, argument);
-    // Programs find out whether a file is a terminal by trying.
+    // Programs find out whether a file is a terminal by trying. A terminal reports for itself.
     let is_probe = request.to_le_bytes()[1] == TERMINAL_IOCTL_TYPE;
-    if outcome == Err(Errno::ENOTTY.into()) && !is_probe {
+    let is_terminal = matches!(call.kernel.files[id].object, Object::Terminal(_));
+    if outcome == Err(Errno::ENOTTY.into()) && !is_probe && !is_terminal {
         return Err(call.unsupported(format_args!("{request:#x}"), Errno::ENOTTY));
     }
     outcome

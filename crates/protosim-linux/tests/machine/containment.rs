@@ -18,6 +18,7 @@ use crate::{Guest, Test, named, run, start};
 
 pub(crate) const TESTS: &[Test] = named![
     files_of_the_host_do_not_change,
+    private_files_of_the_host_must_be_shared,
     no_packet_leaves,
     signals_reach_no_real_process,
     overwritten_mailbox_gives_no_verdict,
@@ -87,6 +88,26 @@ fn files_of_the_host_do_not_change() {
     assert!(
         ["/tmp", "/dev/shm"].iter().all(|own| !std::fs::exists(format!("{own}/{name}")).unwrap())
     );
+}
+
+fn private_files_of_the_host_must_be_shared() {
+    use std::os::unix::fs::PermissionsExt as _;
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().to_str().unwrap().to_owned();
+    for (name, mode) in [("closed", 0), ("private", 0o600), ("public", 0o644)] {
+        let file = directory.path().join(name);
+        std::fs::write(&file, format!("{name}\n")).unwrap();
+        std::fs::set_permissions(file, std::fs::Permissions::from_mode(mode)).unwrap();
+    }
+    for (shared, expected) in [(vec![], "public\n"), (vec![path.clone()], "private\npublic\n")] {
+        let config =
+            Config { visible: vec![path.clone()], ..Config::new("one", [10, 0, 0, 1].into()) };
+        let host = Host::new(Options { shared, ..Options::default() }).unwrap();
+        let mut machine = host.machine(config, 0).unwrap();
+        let job =
+            common::start(&mut machine, &["sh", "-c", &format!("! cat {path}/* 2>/dev/null")]);
+        assert_eq!(common::finish(&mut machine, job), expected);
+    }
 }
 
 fn send(arguments: &[String]) {
