@@ -387,8 +387,8 @@ pub(crate) fn copy_file_range(
         .regular(&nodes[0])
         .filter(|_| nodes[0] == nodes[1] && !call.attempt.is_retry)
     {
-        let source = io::read_offset(call, source)?.unwrap_or(*position(call.kernel, from));
-        let target = io::read_offset(call, target)?.unwrap_or(*position(call.kernel, to));
+        let source = io::read_offset(call, source)?.unwrap_or_else(|| *position(call.kernel, from));
+        let target = io::read_offset(call, target)?.unwrap_or_else(|| *position(call.kernel, to));
         let copied = call.kernel.fs.tree.file(ino).cache.clip(source, size);
         if source.abs_diff(target) < copied.end - copied.start {
             return Err(Errno::EINVAL.into());

@@ -287,13 +287,14 @@ pub(crate) fn chown(call: &mut Call<'_>, at: At, user: u32, group: u32) -> Outco
 /// times.
 pub(crate) fn utimes(call: &mut Call<'_>, at: At, address: u64) -> Outcome {
     let now = Timespec::new(call.kernel.clocks.realtime);
-    let times = match call.number {
-        _ if address == 0 => [now; 2],
-        Sysno::utime => {
-            call.read_struct::<[u64; 2]>(address)?.map(|seconds| Timespec { seconds, nanos: 0 })
-        }
-        Sysno::utimensat => call.read_struct(address)?,
-        _ => call.read_struct::<[Timeval; 2]>(address)?.map(Timespec::from),
+    let times = if address == 0 {
+        [now; 2]
+    } else if call.number == Sysno::utime {
+        call.read_struct::<[u64; 2]>(address)?.map(|seconds| Timespec { seconds, nanos: 0 })
+    } else if call.number == Sysno::utimensat {
+        call.read_struct(address)?
+    } else {
+        call.read_struct::<[Timeval; 2]>(address)?.map(Timespec::from)
     };
     let [accessed, modified] = times.map(|time| match time.nanos {
         UTIME_NOW => Ok(Some(now)),
