@@ -52,6 +52,7 @@ const FILES: &[(&str, Generator)] = &[
     ("/proc/net/tcp6", |kernel| net::tcp(kernel, true)),
     ("/proc/net/udp", |kernel| net::udp(kernel, false)),
     ("/proc/net/udp6", |kernel| net::udp(kernel, true)),
+    ("/proc/net/unix", net::unix),
     ("/proc/stat", stat),
     ("/proc/sys/fs/aio-max-nr", |_| format!("{}\n", crate::fs::aio::CAPACITY_MAX)),
     ("/proc/sys/fs/aio-nr", |kernel| format!("{}\n", kernel.fs.aio.capacity())),

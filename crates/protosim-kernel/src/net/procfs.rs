@@ -1,5 +1,6 @@
 //! The tables of sockets and routes in `/proc/net`.
 
+use std::fmt::Write as _;
 use std::net::{IpAddr, SocketAddr};
 
 use super::connection::State;
@@ -49,11 +50,9 @@ fn table<'a>(kernel: &Kernel, is_ipv6: bool, rows: impl Iterator<Item = Row<'a>>
         }
     };
     let lines = rows.filter(|row| row.common.family == family).enumerate().map(|(slot, row)| {
-        let file = kernel.files.find(|it| matches!(it, Object::Socket(id) if *id == row.id));
         let [local, peer] =
             [row.local, row.peer.unwrap_or_else(|| address::unbound(family))].map(show);
-        let (state, (unread, unsent), inode) =
-            (row.state as u8, row.queued, file.map_or(0, |it| it.0));
+        let (state, (unread, unsent), inode) = (row.state as u8, row.queued, inode(kernel, row.id));
         format!(
             "{slot:4}: {local} {peer} {state:02X} {unsent:08X}:{unread:08X} 00:00000000 00000000 \
              {USER:5}        0 {inode} 1 0000000000000000 0\n"
@@ -75,7 +74,8 @@ pub(crate) fn tcp(kernel: &Kernel, is_ipv6: bool) -> String {
             Some(State::Established) => Shown::Established,
             Some(State::TimeWait) => Shown::TimeWait,
         };
-        let (peer, queued) = (connection.map(|it| it.peer), socket.queued().unwrap_or_default());
+        let (peer, queued) =
+            (connection.map(|it| it.peer), socket.queued().unwrap_or((socket.unaccepted(), 0)));
         Some(Row { id: SocketId::Tcp(key), common, local: socket.local, peer, state, queued })
     });
     table(kernel, is_ipv6, rows)
@@ -92,6 +92,34 @@ pub(crate) fn udp(kernel: &Kernel, is_ipv6: bool) -> String {
         queued: (socket.next_size(), 0),
     });
     table(kernel, is_ipv6, rows)
+}
+
+pub(crate) fn unix(kernel: &Kernel) -> String {
+    const ACCEPTS_CONNECTIONS: u32 = 1 << 16;
+    const UNCONNECTED: u8 = 1;
+    const CONNECTED: u8 = 3;
+    let mut text = "Num       RefCount Protocol Flags    Type St Inode Path\n".to_owned();
+    for (key, socket) in kernel.net.unix.sockets.iter() {
+        let flags = if socket.is_listening() { ACCEPTS_CONNECTIONS } else { 0 };
+        let state = if socket.peer.is_some() { CONNECTED } else { UNCONNECTED };
+        let (kind, inode) = (socket.common.kind as u8, inode(kernel, SocketId::Unix(key)));
+        let name = match &*String::from_utf8_lossy(&socket.name) {
+            "" => String::new(),
+            name if name.starts_with('\0') => format!(" {}", name.replace('\0', "@")),
+            path => format!(" {}", path.trim_end_matches('\0')),
+        };
+        _ = writeln!(
+            text,
+            "0000000000000000: 00000002 00000000 {flags:08X} {kind:04X} {state:02X} {inode:5}{name}"
+        );
+    }
+    text
+}
+
+/// The number in the links of `/proc/PID/fd`, or zero if the socket has no open file.
+fn inode(kernel: &Kernel, socket: SocketId) -> u64 {
+    let file = kernel.files.find(|object| matches!(object, Object::Socket(it) if *it == socket));
+    file.map_or(0, |file| file.0)
 }
 
 pub(crate) fn routes(kernel: &Kernel) -> String {

@@ -70,6 +70,11 @@ impl Socket {
         self.listener.is_some()
     }
 
+    /// The number of connections that wait for `accept`.
+    pub(super) fn unaccepted(&self) -> usize {
+        self.listener.as_ref().map_or(0, |listener| listener.established.len())
+    }
+
     pub(super) fn peer(&self) -> Option<SocketAddr> {
         let connection = self.connection.as_ref()?;
         (connection.state == State::Established).then_some(connection.peer)
