@@ -38,6 +38,16 @@ class Postgres(sql.Sql):
         self.cursors[self.server].execute(statement)
         return self.cursors[self.server]
 
+    def create_table(self):
+        """Any of the servers may have been elected as the primary."""
+        refusals = []
+        for self.server in self.options.servers:
+            try:
+                return self.run(sql.SCHEMA)
+            except psycopg2.Error as error:
+                refusals.append(f"{self.server}: {driver.first_line(error)}")
+        raise SystemExit("\n".join(refusals))
+
     def begin(self):
         return f"BEGIN ISOLATION LEVEL {LEVELS.get(self.options.isolation, 'SERIALIZABLE')}"
 
@@ -64,8 +74,7 @@ parser.add_argument("--connect", default="dbname=postgres", help="a connection s
 parser.add_argument("--setup", action="store_true", help="only create the table")
 client = Postgres(parser.parse_args())
 if client.options.setup:
-    client.server = client.options.servers[0]
-    client.run(sql.SCHEMA)
+    client.create_table()
 else:
     extensions.set_wait_callback(client.wait)
     # A new backend costs more than many transactions, so the snapshot has one for each client.
