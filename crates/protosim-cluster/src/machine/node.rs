@@ -334,7 +334,7 @@ impl Node {
             }
             kernel::Event::Crashed { job, program, signal, has_parent, backtrace } => {
                 let Machine { supervisor, uptime, .. } = machine;
-                supervisor.on_crash(*uptime, job, &program, signal, has_parent, &backtrace);
+                supervisor.on_crash(*uptime, job, (&program, has_parent), signal, &backtrace);
             }
             kernel::Event::Unsupported(what) => {
                 let name = format!("{NOT_SIMULATED}{what}");

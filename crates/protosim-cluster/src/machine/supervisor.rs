@@ -534,9 +534,8 @@ impl Supervisor {
         &mut self,
         now: u64,
         job: Job,
-        program: &str,
+        (program, has_parent): (&str, bool),
         signal: Signal,
-        has_parent: bool,
         frames: &[String],
     ) {
         if has_parent && self.config.children_may_crash {

@@ -9,7 +9,8 @@ use crate::process::{self, Pid, Signal};
 
 impl Terminals {
     fn controlling(&self, session: Pid) -> Option<End> {
-        let (&index, _) = self.0.iter().find(|(_, terminal)| terminal.session == Some(session))?;
+        let mut open = self.0.iter().filter(|(_, terminal)| !terminal.is_hung_up);
+        let (&index, _) = open.find(|(_, terminal)| terminal.session == Some(session))?;
         Some(End { index, is_master: false })
     }
 
@@ -43,12 +44,14 @@ pub(super) fn acquire(call: &mut Call<'_>, end: End) -> Result<(), Errno> {
     if terminal.session == Some(call.pid) { Ok(()) } else { Err(Errno::EPERM) }
 }
 
-/// Frees the terminal of the session that this process leads, if there is one.
+/// Frees the terminals of the session that this process leads, also those that have hung up.
 pub(crate) fn end_session(kernel: &mut Kernel, leader: Pid) {
-    let Some(end) = kernel.terminals.controlling(leader) else { return };
-    signal_foreground(kernel, end, Signal::HUP);
-    let terminal = end.terminal(kernel);
-    (terminal.session, terminal.foreground) = (None, None);
+    let own = kernel.terminals.0.values_mut().filter(|terminal| terminal.session == Some(leader));
+    let groups =
+        own.filter_map(|terminal| terminal.session.take().and_then(|_| terminal.foreground.take()));
+    for group in Vec::from_iter(groups) {
+        signal_group(kernel, group, Signal::HUP);
+    }
 }
 
 /// The master is closed. The foreground group hears of that when the leader of the session ends.

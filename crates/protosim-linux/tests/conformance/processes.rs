@@ -308,6 +308,7 @@ fn invalid_arguments() {
     note("getpriority", sys!(SYS_getpriority, 7));
     note("getparam", [sys!(SYS_sched_getparam, -1, &mut 0), sys!(SYS_sched_getparam)]);
     note("prctl", [PR_SET_PDEATHSIG, PR_SET_DUMPABLE].map(|option| sys!(SYS_prctl, option, 99)));
+    note("ambient", [0, 99].map(|it| sys!(SYS_prctl, PR_CAP_AMBIENT, PR_CAP_AMBIENT_LOWER, it)));
     note("capget", sys!(SYS_capget, &mut [0; 2], &mut [0; 6]));
     note("getrandom", sys!(SYS_getrandom, &mut 0, 4, -1));
     note("getitimer", [sys!(SYS_getitimer, 9, &mut [0; 8]), sys!(SYS_getitimer)]);

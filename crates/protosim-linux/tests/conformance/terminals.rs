@@ -12,6 +12,7 @@ probes!(
     closing_one_side_hangs_up_the_other,
     keys_signal_the_foreground_group,
     background_group_is_stopped,
+    session_can_replace_a_terminal_that_has_hung_up,
 );
 
 /// A master and its slave.
@@ -162,4 +163,16 @@ fn background_group_is_stopped() {
         }
         Ok(())
     });
+}
+
+fn session_can_replace_a_terminal_that_has_hung_up() -> Result {
+    in_child(|| {
+        unsafe { (setsid(), signal(SIGHUP, SIG_IGN)) };
+        let pairs = [pair()?, pair()?];
+        note("first", pairs.each_ref().map(|(_, slave)| sys!(SYS_ioctl, slave, TIOCSCTTY)));
+        let [(master, _old), (_master, new)] = pairs;
+        drop(master);
+        note("second", (status(open(c"/dev/tty", O_RDWR)), sys!(SYS_ioctl, &new, TIOCSCTTY)));
+        Ok(())
+    })
 }

@@ -16,6 +16,10 @@ const ABSENT: &[&str] = &[
     "/proc/N/loginuid",
     "/proc/sys/crypto",
     "/sys/fs/selinux",
+    // What a hypervisor hides of a CPU.
+    "/sys/devices/system/cpu/cpuN/cpufreq",
+    "/sys/devices/system/cpu/cpuN/microcode",
+    "/sys/devices/system/cpu/cpufreq",
     // Huge pages and NUMA.
     "/proc/N/numa_maps",
     "/sys/devices/system/node",
@@ -42,7 +46,12 @@ pub(in crate::fs) fn report<'a>(
         return;
     }
     let names = directory.split('/').chain(names.iter().map(|name| &**name));
-    let path = Vec::from_iter(names.map(|it| if is_number(it) { "N" } else { it })).join("/");
+    let names = names.map(|name| match name.strip_prefix("cpu") {
+        Some(number) if is_number(number) => "cpuN",
+        _ if is_number(name) => "N",
+        _ => name,
+    });
+    let path = Vec::from_iter(names).join("/");
     let path = path.replace("/N/task/N/", "/N/").replace("/N/net/", "/net/");
     let is_of_zombie = ["/proc/N/cwd", "/proc/N/exe", "/proc/N/root"].contains(&&*path);
     if !is_of_zombie && !ABSENT.iter().any(|start| path.starts_with(start)) {

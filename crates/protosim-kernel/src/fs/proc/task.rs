@@ -39,6 +39,8 @@ impl Vfs<'_> {
         let file = |number: &str| process?.descriptors.0.get(&number.parse().ok()?);
         Some(match path.names[..] {
             [] => Entry::Directory(procfs::names().chain(ENTRIES).map(Into::into).collect()),
+            ["cwd"] if path.pid == INIT => link("/"),
+            ["exe"] if path.pid == INIT => link("/sbin/init"),
             ["cwd"] => link(process?.directory.clone().path(self.kernel)),
             ["exe"] => link(process?.program.as_bytes()),
             ["root"] => link("/"),
