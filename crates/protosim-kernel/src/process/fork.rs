@@ -89,6 +89,9 @@ fn create_once(call: &mut Call<'_>, request: Request) -> Outcome<Pid> {
         call.write(request.pidfd, &descriptor.to_bytes())?;
     }
     let tasks = &mut call.kernel.tasks;
+    if tasks.threads.len() + tasks.zombies.len() >= tasks.process(call.pid).limits.tasks() {
+        return Err(Errno::EAGAIN.into());
+    }
     if tasks.threads.len() >= THREADS_MAX || !is_thread && tasks.processes.len() >= PROCESSES_MAX {
         let limits = format_args!("beyond {THREADS_MAX} threads or {PROCESSES_MAX} processes");
         return Err(call.unsupported(limits, Errno::EAGAIN));

@@ -1,4 +1,4 @@
-//! Resource limits. Those of open files, file sizes, pending signals and the stack have an effect.
+//! Resource limits. Only those with a method here have an effect.
 
 use super::Pid;
 use crate::abi::*;
@@ -41,6 +41,11 @@ impl Limits {
     /// The size of the first thread's stack. It has room for the largest arguments.
     pub(super) fn stack(&self) -> u64 {
         self.0[STACK][0].clamp(8 << 20, 1 << 30).next_multiple_of(PAGE)
+    }
+
+    /// The most threads and zombies of the user.
+    pub(super) const fn tasks(&self) -> usize {
+        self.0[RLIMIT_NPROC as usize][0] as usize
     }
 
     pub(super) const fn pending_signals(&self) -> usize {
