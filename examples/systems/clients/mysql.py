@@ -1,0 +1,31 @@
+"""A register is a row in MySQL or MariaDB. mysql.sql creates the table and the user."""
+
+import encodings.idna  # The first connection would import it, in each run.
+import json
+import sys
+
+import pymysql
+
+connections = {}
+
+
+def perform(f, server, key, value=None, **_):
+    if server not in connections:
+        connections[server] = pymysql.connect(
+            host=server, user="test", autocommit=True, connect_timeout=1, read_timeout=2)
+    cursor = connections[server].cursor()
+    if f == "read":
+        cursor.execute("SELECT v FROM test.kv WHERE k = %s", [key])
+        return (cursor.fetchone() or [None])[0]
+    cursor.execute("REPLACE INTO test.kv VALUES (%s, %s)", [key, value])
+    return None
+
+
+for line in sys.stdin:
+    operation = json.loads(line)
+    try:
+        reply = {"outcome": "ok", "value": perform(**operation)}
+    except (pymysql.Error, OSError) as error:
+        connections.pop(operation["server"], None)
+        reply = {"outcome": "unknown", "error": str(error)}
+    print(json.dumps(reply), flush=True)

@@ -1,0 +1,6 @@
+SET sql_log_bin = 0;
+FLUSH PRIVILEGES;
+CREATE DATABASE test;
+CREATE TABLE test.kv (k VARCHAR(9) PRIMARY KEY, v INT);
+CREATE USER test@'%';
+GRANT ALL ON *.* TO test@'%';
