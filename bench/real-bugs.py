@@ -11,7 +11,6 @@ core. With 0 for --ranges, --shrink or --control, that column of the table stays
 import argparse
 import collections
 import contextlib
-import ctypes
 import json
 import lzma
 import math
@@ -21,14 +20,14 @@ import shlex
 import shutil
 import signal
 import statistics
-import struct
 import subprocess
 import sys
 import tempfile
 import urllib.request
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parent.parent
+from common import CONDA, NPM, PACKAGES, PIP, ROOT, debian_version, install_once, log, open_counter
+
 PAGE = ROOT / "docs/real-bugs.md"
 RANGE = 1_000_000
 
@@ -145,24 +144,9 @@ NEWEST = {
 MIRROR = "http://deb.debian.org/debian"
 
 
-def open_counter():
-    """Counts the CPU time of all descendants. `getrusage` would miss the simulated programs."""
-    software, task_clock, inherit_and_exclude_kernel, perf_event_open = 1, 1, 0b100010, 298
-    attributes = struct.pack("IIQ24xQ16x", software, 64, task_clock, inherit_and_exclude_kernel)
-    counter = ctypes.CDLL(None).syscall(perf_event_open, attributes, 0, -1, -1, 0)
-    if counter < 0:
-        sys.exit("cannot count CPU time: set the sysctl kernel.perf_event_paranoid to 2 or less")
-    return lambda: int.from_bytes(os.read(counter, 8), "little") / 1e9
-
-
-def log(text):
-    print(text, file=sys.stderr, flush=True)
-
-
 def require_debian(name):
-    query = ["dpkg-query", "--show", "--showformat=${db:Status-Status} ${Version}", name]
-    found = subprocess.run(query, capture_output=True, text=True, check=False).stdout
-    if not found.startswith(f"installed {DEBIAN[name]}"):
+    version = debian_version(name)
+    if not version or not version.startswith(DEBIAN[name]):
         sys.exit(f"{name} {DEBIAN[name]} is missing. Run: apt-get install {' '.join(DEBIAN)}")
 
 
@@ -173,24 +157,17 @@ def install(subject):
     directory = options.packages.resolve() / f"{name}-{version}"
     if name in DEBIAN:
         return flags
+    setting = f"packages={directory}"
     if name == "pysyncobj":
-        command = [sys.executable, "-m", "pip", "install", "-q", "--target", directory,
-                   f"{name}=={version}"]
-        setting = f"packages={directory}"
+        install_once(PIP, directory, f"{name}=={version}")
     elif name in PYTHON_QUEUES:
-        command = [sys.executable, "-m", "pip", "install", "-q", "--target",
-                   directory / "lib/python", f"{name}=={version}", *PYTHON_QUEUES[name],
-                   *PINNED.get(package, [])]
-        setting = f"packages={directory}"
+        install_once(PIP, directory / "lib/python", f"{name}=={version}", *PYTHON_QUEUES[name],
+                     *PINNED.get(package, []))
     elif name == "bullmq":
-        command = ["npm", "install", "--silent", "--prefix", directory, f"{name}@{version}",
-                   *PINNED.get(package, ["ioredis"])]
-        setting = f"packages={directory}"
+        install_once(NPM, directory, f"{name}@{version}", *PINNED.get(package, ["ioredis"]))
     else:
-        command = ["micromamba", "create", "-qy", "-c", "conda-forge", "-p", directory, package]
+        install_once(CONDA, directory, package)
         setting = f"lib={directory}/lib" if name == "libsqlite" else f"bin={directory}/bin"
-    if not directory.exists():
-        subprocess.run(command, check=True)
     return ["--set", setting, *flags]
 
 
@@ -400,7 +377,7 @@ parser.add_argument("--control", type=int, default=300, help="core-seconds for a
 parser.add_argument("--shrink", type=int, default=500, help="the most runs to shrink a failure")
 parser.add_argument("--newest", nargs="*", choices=NEWEST, help="these systems, or all")
 parser.add_argument("--minutes", type=float, default=20, help="core-minutes for a newest release")
-parser.add_argument("--packages", type=Path, default=ROOT / "target/real-bugs/packages")
+parser.add_argument("--packages", type=Path, default=PACKAGES)
 parser.add_argument("--out", type=lambda it: Path(it).resolve(), default=ROOT / "target/real-bugs")
 options = parser.parse_args()
 if not options.protosim or not set(options.rows) <= set(ROWS):
