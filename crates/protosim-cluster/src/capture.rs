@@ -37,16 +37,28 @@ pub struct Capture {
     #[arg(long, value_name = "DIR")]
     files: Option<PathBuf>,
     /// Run a command on a machine, in a fork of the run: at the moment of `replay --at`, or else at
-    /// the end. All further words belong to the command.
-    #[arg(long, value_names = ["MACHINE", "COMMAND"], num_args = 2.., allow_hyphen_values = true)]
+    /// the end. All further words belong to the command. Without any, this opens a shell.
+    #[arg(long, value_names = ["MACHINE", "COMMAND"], num_args = 1.., allow_hyphen_values = true)]
     exec: Vec<String>,
+    /// Let gdb move through a process of this machine, also backwards: from the moment of
+    /// `replay --at`, or else from the start. `MACHINE:2` chooses another one of the listed processes.
+    #[arg(long, value_name = "MACHINE", conflicts_with = "exec")]
+    gdb: Option<String>,
 }
 
-/// A shell command, and the machine on which it runs.
+#[derive(Clone, Debug)]
+pub(crate) enum Tool {
+    Command(String),
+    Shell,
+    /// It may name the number of a process.
+    Gdb(Option<usize>),
+}
+
+/// A tool, and the machine at which it looks.
 #[derive(Clone, Debug)]
 pub(crate) struct Inspection {
     pub(crate) machine: String,
-    pub(crate) command: String,
+    pub(crate) tool: Tool,
     /// Whether it waits for a run that stops at a moment. Earlier ones only look for that moment.
     pub(crate) has_moment: bool,
 }
@@ -90,13 +102,35 @@ impl Capture {
         [&self.logs, &self.strace, &self.pcap, &self.files].into_iter().flatten()
     }
 
+    /// The machine and the tool that it asks for.
+    fn tool(&self) -> Option<(&str, Tool)> {
+        if let Some(text) = &self.gdb {
+            let numbered =
+                text.split_once(':').and_then(|(name, it)| Some((name, it.parse().ok()?)));
+            let (machine, number) = numbered.unzip();
+            return Some((machine.unwrap_or(text), Tool::Gdb(number)));
+        }
+        let (machine, words) = self.exec.split_first()?;
+        let tool = match words {
+            [] => Tool::Shell,
+            [line] => Tool::Command(line.clone()),
+            _ => Tool::Command(shlex::try_join(words.iter().map(String::as_str)).ok()?),
+        };
+        Some((machine, tool))
+    }
+
     /// Creates the files, if it names any. `has_moment` tells whether the command line has `--at`.
     ///
     /// # Errors
     ///
     /// If one of them cannot be created.
     pub fn create(self, has_moment: bool) -> Result<Option<Tap>, ConfigError> {
-        if self.paths().next().is_none() && self.exec.is_empty() {
+        let inspection = self.tool().map(|(machine, tool)| Inspection {
+            machine: machine.to_owned(),
+            tool,
+            has_moment,
+        });
+        if self.paths().next().is_none() && inspection.is_none() {
             return Ok(None);
         }
         let create = |path: Option<PathBuf>| -> Result<Sink, String> {
@@ -111,12 +145,6 @@ impl Capture {
         };
         let (logs, syscalls, packets) =
             (create(self.logs)?, create(self.strace)?, create(self.pcap)?);
-        let inspection = self.exec.split_first().map(|(machine, words)| {
-            // A single word is a line for the shell.
-            let quoted = shlex::try_join(words.iter().map(String::as_str)).ok();
-            let command = quoted.filter(|_| words.len() > 1).unwrap_or_else(|| words.join(" "));
-            Inspection { machine: machine.clone(), command, has_moment }
-        });
         let mut tap = Tap { logs, syscalls, packets, files: self.files, inspection, age: None };
         tap.begin();
         Ok(Some(tap))
@@ -131,7 +159,7 @@ fn write(sink: &mut Sink, bytes: &[u8]) {
     }
 }
 
-fn warn(error: &io::Error) {
+pub(crate) fn warn(error: &io::Error) {
     writeln!(io::stderr(), "warning: a record of this run is incomplete: {error}").ok();
 }
 

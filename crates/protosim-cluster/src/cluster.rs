@@ -60,6 +60,7 @@ pub(crate) struct Learned {
     /// The reasons why runs might not repeat. The user has been warned of each.
     pub(crate) doubts: Vec<Doubt>,
     pub(crate) tap: Option<Tap>,
+    pub(crate) inspection_error: Option<ConfigError>,
     configs: BTreeMap<Settings, Arc<Config>>,
 }
 
@@ -98,12 +99,16 @@ impl Cluster {
     pub fn record_next_run(&self, tap: Tap) -> Result<(), ConfigError> {
         let names: Vec<&str> = self.config.machines.iter().map(|it| &*it.name).collect();
         if let Some(wanted) = tap.inspection.as_ref().filter(|it| !names.contains(&&*it.machine)) {
-            let error =
-                ConfigError::new(format!("--exec: there is no machine `{}`", wanted.machine));
+            let error = ConfigError::new(format!("there is no machine `{}`", wanted.machine));
             return Err(error.hint(format!("use one of: {}", names.join(", "))));
         }
         lock(&self.learned).tap = Some(tap);
         Ok(())
+    }
+
+    /// Why the run that has filled the tap could not offer its command, shell or debugger.
+    pub fn inspection_error(&self) -> Option<ConfigError> {
+        lock(&self.learned).inspection_error.take()
     }
 
     /// The verdicts of all oracles. Unless the history is `whole`, some of them must wait.

@@ -38,6 +38,7 @@
 //! | `pool` | the threads that own machines |
 //! | `cluster` | [`Cluster`], which joins all of these |
 //! | `simulation` | [`Simulation`]: the boot, the phases of a run, and its verdict |
+//! | `debugger` | a command, a shell or gdb at a moment of a run |
 //! | `runner` | runs scenarios from snapshots on several threads |
 //! | `system` | connects a cluster to the sweeps, the shrinker and the reports |
 //! | [`manifest`] | reads a cluster from `protosim.toml` |
@@ -46,6 +47,7 @@
 pub mod capture;
 mod cluster;
 pub mod config;
+mod debugger;
 mod dns;
 mod draw;
 pub mod history;

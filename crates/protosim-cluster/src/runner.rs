@@ -11,6 +11,7 @@ use protosim_linux::Host;
 
 use crate::capture::Tap;
 use crate::cluster::Cluster;
+use crate::debugger;
 use crate::pool::lock;
 use crate::scenario::{Programs, Scenario, Settings};
 use crate::simulation::{self, Booted, Observers, Simulation};
@@ -58,8 +59,14 @@ impl Worker {
             if self.must_start_again(cluster, tap.is_some(), &mut tap) {
                 continue;
             }
-            let run =
+            let mut run =
                 Simulation::start(cluster, &self.host, booted, scenario, controls, (watch, tap));
+            if let Some(inspection) = run.inspection().cloned()
+                && let Some(result) = debugger::inspect(&mut run, &inspection, controls.until)
+            {
+                run.end_inspection();
+                lock(&cluster.learned).inspection_error = result.err();
+            }
             let outcome;
             (outcome, (watch, tap)) = run.finish_with(controls);
             self.share_environment(cluster);

@@ -45,11 +45,18 @@ impl SystemUnderTest for Programs {
         defers_work: true,
         has_engine_mutations: false,
         certain_mutations: &[Mutation::EarlierAnswer],
-        replay_options: &[ReplayOption {
-            label: "logs",
-            arguments: "--logs -",
-            purpose: "read the output of the programs",
-        }],
+        replay_options: &[
+            ReplayOption {
+                label: "logs",
+                arguments: "--logs -",
+                purpose: "read the output of the programs",
+            },
+            ReplayOption {
+                label: "stop",
+                arguments: "--at violation",
+                purpose: "stop time, and then `--exec MACHINE` for a shell or `--gdb MACHINE`",
+            },
+        ],
     };
     const RUN_COST: u64 = 50;
     const STEP_TEXTS: [&'static str; 2] = ["runs", "runs"];

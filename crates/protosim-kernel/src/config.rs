@@ -50,4 +50,6 @@ pub struct Command {
     pub environment: Vec<(String, String)>,
     /// The absolute path of the working directory.
     pub directory: String,
+    /// The rows and columns of the user's terminal, if that replaces the standard streams.
+    pub terminal: Option<[u16; 2]>,
 }

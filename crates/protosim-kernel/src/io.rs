@@ -111,7 +111,7 @@ pub(crate) fn readiness(kernel: &Kernel, tid: Pid, id: FileId) -> Readiness {
         Object::Notifier(notifier) => poll::readiness(kernel, tid, notifier),
         Object::Inotify => fs::inotify::readiness(kernel, id),
         Object::Signals(set) => process::signal_readiness(kernel, tid, *set),
-        Object::Terminal(end) => terminal::readiness(kernel, *end),
+        Object::Terminal(end) => terminal::readiness(kernel, tid, *end),
         Object::Console(console) => console::readiness(kernel, *console),
     }
 }

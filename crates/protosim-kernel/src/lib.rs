@@ -43,4 +43,4 @@ pub use fs::{DiskFault, Image, Persistence, STRICT_ONLY};
 pub use machine::{Hold, Machine};
 pub use net::Packet;
 pub use platform::Platform;
-pub use process::Signal;
+pub use process::{Core, Signal, TracedThread, Tracee, Tracer, TurnRecord};

@@ -1,5 +1,6 @@
 //! A simulated computer, as the rest of the simulator sees it.
 
+mod debugging;
 mod disk;
 
 use crate::clock::Clocks;
@@ -46,7 +47,9 @@ impl Machine {
     /// another fork of the same machine has run in between, so long stretches are cheaper.
     #[must_use]
     pub fn fork(&mut self) -> Self {
-        Self { kernel: self.kernel.clone(), platform: self.platform.duplicate(), jobs: self.jobs }
+        let mut kernel = self.kernel.clone();
+        kernel.scheduler.tracer = None;
+        Self { kernel, platform: self.platform.duplicate(), jobs: self.jobs }
     }
 
     /// Replaces the seed of all later schedules, latencies and random bytes.

@@ -1,9 +1,12 @@
 //! What the kernel needs of a real computer: address spaces that execute instructions, memory that
 //! they share, and a read-only view of the host's files.
 
+mod probe;
+
 use std::fmt::Debug;
 use std::ops::Range;
 
+pub use self::probe::{Access, Breakpoints, Pace, Probe};
 pub use crate::abi::vdso_image;
 pub use crate::arch::Registers;
 use crate::clock::Clocks;
@@ -200,6 +203,18 @@ pub trait Platform: Debug {
     /// Executes instructions until the next trap, and updates `registers` and `turn`.
     fn run(&mut self, space: Space, registers: &mut Registers, turn: &mut Turn) -> Trap;
 
+    /// As [`run`](Self::run), for a debugger. Returns `None` unless the turn has ended.
+    fn probe(
+        &mut self,
+        space: Space,
+        registers: &mut Registers,
+        turn: &mut Turn,
+        probe: &mut Probe<'_>,
+    ) -> Option<Trap>;
+
+    /// The memory that the next instruction of a thread will use.
+    fn accesses(&mut self, space: Space, registers: &Registers) -> Vec<Access>;
+
     /// Describes the frames of a stopped thread, innermost first. `files` has the mappings of the
     /// host's files, each with its path and offset.
     fn backtrace(
@@ -232,6 +247,9 @@ pub trait Platform: Debug {
     /// Reads a regular file of the host. Returns the number of bytes, which is less than requested
     /// only at the end of the file, or `None` if the host refuses.
     fn read_host(&mut self, path: &str, offset: u64, bytes: &mut [u8]) -> Option<usize>;
+
+    /// Fills the gaps of an image with the files of the real host, for this platform alone.
+    fn add_host_tools(&mut self);
 
     /// Makes an independent platform with copies of the shared memory and of all address spaces,
     /// under the same identifiers.

@@ -1,6 +1,7 @@
 //! Processes and threads: their state, and the table of all of them.
 
 pub(crate) mod address_space;
+mod core_dump;
 mod delivery;
 mod elf;
 pub(crate) mod exec;
@@ -22,11 +23,14 @@ mod signal;
 pub(crate) mod signal_calls;
 pub(crate) mod system;
 pub(crate) mod time;
+mod tracee;
+mod tracing;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 pub(crate) use self::address_space::AddressSpace;
+pub use self::core_dump::Core;
 use self::delivery::AlternateStack;
 use self::futex::Waiter;
 use self::limits::Limits;
@@ -38,6 +42,8 @@ use self::signal::{Action, Info};
 pub(crate) use self::signal::{SignalSet, send_from_outside};
 pub(crate) use self::signal_calls::{read_signals, signal_readiness};
 use self::time::Timer;
+pub use self::tracee::{TracedThread, Tracee};
+pub use self::tracing::{Tracer, TurnRecord};
 use crate::abi::*;
 use crate::call::{Attempt, OnSignal};
 use crate::clock::Nanos;

@@ -3,7 +3,9 @@
 mod control;
 mod discipline;
 mod requests;
+pub(crate) mod user;
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 
 pub(crate) use self::control::{end_session, open_controlling};
@@ -80,6 +82,10 @@ struct Terminal {
     last_input: Nanos,
     /// Counts the changes that may wake a reader or a writer.
     edges: u64,
+    /// Whether the user of the simulator is the master.
+    is_users: bool,
+    /// The thread that has last looked for input, and when.
+    reader: Cell<Option<(Pid, Nanos)>>,
 }
 
 /// The terminals of a machine, by their numbers in `/dev/pts`.
@@ -104,6 +110,8 @@ impl Terminals {
             foreground: None,
             last_input: 0,
             edges: 0,
+            is_users: false,
+            reader: Cell::default(),
         };
         self.0.insert(index, terminal);
         Some(index)
@@ -163,7 +171,8 @@ pub(crate) fn read(call: &mut Call<'_>, id: FileId, end: End, size: usize) -> Ou
 
 /// Blocks until there is a line, or for as long as `VMIN` and `VTIME` say.
 fn wait_for_input(call: &Call<'_>, id: FileId, end: End, size: usize) -> Outcome<()> {
-    let Terminal { discipline, last_input, .. } = &call.kernel.terminals.0[&end.index];
+    let Terminal { discipline, last_input, reader, .. } = &call.kernel.terminals.0[&end.index];
+    reader.set(Some((call.tid, call.kernel.now())));
     if discipline.has(ICANON) {
         return if discipline.is_readable() { Ok(()) } else { Err(would_block(call.kernel, id)) };
     }
@@ -216,8 +225,10 @@ pub(crate) fn write(call: &mut Call<'_>, id: FileId, end: End, bytes: &[u8]) -> 
     Ok(bytes.len() as u64)
 }
 
-pub(crate) fn readiness(kernel: &Kernel, end: End) -> Readiness {
-    let Terminal { discipline, is_hung_up, slaves, edges, .. } = &kernel.terminals.0[&end.index];
+pub(crate) fn readiness(kernel: &Kernel, tid: Pid, end: End) -> Readiness {
+    let Terminal { discipline, is_hung_up, slaves, edges, reader, .. } =
+        &kernel.terminals.0[&end.index];
+    reader.set(Some((tid, kernel.now())));
     let events = if end.is_master {
         when(!discipline.output.is_empty(), IN) | when(*slaves == Some(0), HUP)
     } else {

@@ -9,6 +9,7 @@ pub(crate) const SIGSEGV: i32 = 11;
 pub(crate) const SIGALRM: i32 = 14;
 pub(crate) const SIGSYS: i32 = 31;
 pub(crate) const SI_KERNEL: i32 = 0x80;
+const TRAP_TRACE: i32 = 2;
 pub(crate) const SIG_SETMASK: u64 = 2;
 pub(crate) const SA_SIGINFO_RESTORER_ONSTACK_NODEFER: u64 = 0x4c00_0004;
 pub(crate) const CLONE_PARENT_SIGCHLD: u64 = 0x8011;
@@ -34,4 +35,16 @@ pub(crate) struct SigInfo {
     pub(crate) address: u64,
     syscall: u32,
     pub(crate) architecture: u32,
+}
+
+impl SigInfo {
+    /// That of a single step.
+    pub(crate) const STEP: Self = Self {
+        signal: SIGTRAP,
+        errno: 0,
+        code: TRAP_TRACE,
+        address: 0,
+        syscall: 0,
+        architecture: 0,
+    };
 }

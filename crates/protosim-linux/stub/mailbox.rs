@@ -37,8 +37,8 @@ pub(crate) const PREEMPT: u64 = 0x7fff;
 /// The nanoseconds that a read of a clock takes.
 pub(crate) const CLOCK_READ: u64 = 2000;
 
-/// The size of [`Mailbox::instruction`].
-pub(crate) const CODE_SIZE: usize = 8;
+/// The bytes that hold any instruction.
+pub(crate) const CODE_SIZE: usize = 16;
 
 /// The size of each half of [`Mailbox::data`].
 pub(crate) const DATA_HALF: usize = 1 << 17;
@@ -60,7 +60,7 @@ pub(crate) mod operation {
     pub(crate) const FORK: u64 = READ + 5;
     /// Lets the guest run. It is the last request.
     pub(crate) const RESUME: u64 = READ + 6;
-    /// `(address)`: fills in [`Mailbox::instruction`](super::Mailbox::instruction).
+    /// `(address)`: copies an instruction into the mailbox.
     pub(crate) const FETCH: u64 = READ + 7;
 }
 
@@ -167,7 +167,7 @@ pub(crate) struct Mailbox {
     /// The size of the vector registers.
     pub(crate) vector_size: Word,
     /// The bytes at the instruction pointer, after each signal but `SIGSYS`.
-    pub(crate) instruction: Word,
+    pub(crate) instruction: [Word; CODE_SIZE / 8],
     /// The `(at, address, length)` of memory that the stub has copied without being asked.
     pub(crate) prefetched: [[Word; 3]; 12],
     pub(crate) requests: [[Word; 7]; 32],
@@ -176,6 +176,11 @@ pub(crate) struct Mailbox {
 }
 
 impl Mailbox {
+    pub(crate) fn instruction(&self) -> [u8; CODE_SIZE] {
+        let [low, high] = load(&self.instruction).map(u128::from);
+        (high << 64 | low).to_le_bytes()
+    }
+
     /// A pointer to `length` bytes of the data, unless they are out of bounds.
     pub(crate) fn data(&self, at: u64, length: u64) -> Option<*mut u8> {
         let is_inside = at.checked_add(length)? <= 2 * DATA_HALF as u64;

@@ -3,9 +3,7 @@
 //! This only affects speed. The simulator requests whatever is missing.
 
 use crate::linux::SIGSYS;
-use crate::mailbox::{
-    CODE_SIZE, DATA_HALF, PAGE, PREFETCH_TABLE, PrefetchTable, prefetch_rule as rule,
-};
+use crate::mailbox::{DATA_HALF, PAGE, PREFETCH_TABLE, PrefetchTable, prefetch_rule as rule};
 use crate::{arch, mailbox, read_guest};
 
 /// Linux maps nothing below this address, and a failed copy costs a signal.
@@ -43,7 +41,7 @@ fn add_buffers(address: u64, count: u64) -> Option<()> {
 }
 
 pub(crate) fn instruction(address: u64) {
-    mailbox().instruction.set(u64::from_ne_bytes(read_guest::<CODE_SIZE>(address)));
+    mailbox::store(&mailbox().instruction, &words::<2>(address));
 }
 
 pub(crate) fn collect(signal: i32, registers: &[u64; 18]) {

@@ -250,7 +250,8 @@ fn simulate(
     if let Some(tap) = tap {
         cluster.record_next_run(tap).map_err(CliError::usage)?;
     }
-    Ok(cli::run(all, &system(cluster, options.words())))
+    let code = cli::run(all, &system(Arc::clone(&cluster), options.words()));
+    cluster.inspection_error().map_or(Ok(code), |error| Err(CliError::usage(error)))
 }
 
 fn print(bytes: &[u8]) -> Result<ExitCode, CliError> {

@@ -146,7 +146,7 @@ impl Lookup {
         let (name, arguments) = self.command(text, is_own)?;
         environment.entry("PATH".to_owned()).or_insert_with(|| self.path());
         let (environment, directory) = (environment.into_iter().collect(), "/data".to_owned());
-        Ok(Program { name, command: Command { arguments, environment, directory } })
+        Ok(Program { name, command: Command { arguments, environment, directory, terminal: None } })
     }
 
     /// The name and the arguments of a command.

@@ -13,7 +13,7 @@ use protosim_engine::engine::{
 };
 use protosim_engine::format;
 use protosim_engine::run::NOT_SIMULATED;
-use protosim_kernel::{self as kernel, Clocks, Exit, Packet, Stream};
+use protosim_kernel::{self as kernel, Clocks, Core, Exit, Packet, Stream};
 use protosim_linux::Host;
 
 use super::agent::{Agent, CommandList, Counters, Machine, Work};
@@ -52,6 +52,8 @@ pub(crate) struct Surroundings {
     pub(crate) off: Cell<NodeSet>,
     /// The number of spin loops that were known at the start.
     pub(crate) spin_loops: usize,
+    /// The process whose crash is a violation, until the monitor takes it.
+    pub(crate) core: RefCell<Option<Core>>,
     pub(crate) zone: RefCell<Zone>,
 }
 
@@ -88,6 +90,8 @@ pub enum Order {
     Install(&'static str, String),
     /// Run a program, and keep its output.
     Exec(Arc<Program>),
+    /// Press keys of the user's terminal.
+    Type(Vec<u8>),
 }
 
 /// What a command has printed on a machine, and how it has ended.
@@ -116,6 +120,8 @@ pub struct Node {
     /// How often it has got [`Order::Exec`], and the result of the last one.
     pub(crate) executions: u32,
     pub(crate) execution: Execution,
+    /// What the user's terminal has shown, until it is taken.
+    pub(crate) screen: RefCell<Vec<u8>>,
     /// The number of the latest change of a file that [`Event::Unsynced`] has reported.
     unsynced: u64,
     outages: Outages,
@@ -141,6 +147,7 @@ impl Surroundings {
             draw: 0,
             mutation: None,
             off: Cell::default(),
+            core: RefCell::default(),
             spin_loops: host.spin_loops().len(),
             zone: RefCell::new(Zone::new(config)),
         }
@@ -200,6 +207,7 @@ impl Node {
             crash_point: None,
             executions: 0,
             execution: Execution::default(),
+            screen: RefCell::default(),
             unsynced: 0,
             outages: Outages::default(),
             queries: Queries::default(),
@@ -227,6 +235,7 @@ impl Node {
             syscalls: RefCell::default(),
             crash_point: self.crash_point.clone(),
             execution: self.execution.clone(),
+            screen: RefCell::default(),
             outages: self.outages.clone(),
             queries: self.queries.clone(),
             errors: self.errors.clone(),
@@ -272,6 +281,7 @@ impl Node {
             (Order::Conclude(entries), Some(agent)) => agent.conclude(*now, &entries),
             (Order::Send(list), Some(agent)) => agent.send(*now, list),
             (Order::Work(_) | Order::Conclude(_) | Order::Send(_), None) => {}
+            (Order::Type(keys), _) => kernel.type_keys(&keys),
             (Order::Check, _) => supervisor.check(kernel),
             (Order::Install(path, text), _) => {
                 let error = kernel.install(path, Some(text.as_bytes()), 0o644).err();
@@ -333,8 +343,11 @@ impl Node {
                 }
             }
             kernel::Event::Crashed { job, program, signal, has_parent, backtrace } => {
-                let Machine { supervisor, uptime, .. } = machine;
-                supervisor.on_crash(*uptime, job, (&program, has_parent), signal, &backtrace);
+                let Machine { kernel, supervisor, uptime, .. } = machine;
+                let core = kernel.take_core();
+                if supervisor.on_crash(*uptime, job, (&program, has_parent), signal, &backtrace) {
+                    self.surroundings.core.replace(core);
+                }
             }
             kernel::Event::Unsupported(what) => {
                 let name = format!("{NOT_SIMULATED}{what}");
@@ -533,6 +546,7 @@ impl Process for Node {
                 break;
             }
         }
+        self.screen.get_mut().extend(self.machine.kernel.take_screen());
         context.digest(self.machine.kernel.hash());
     }
 

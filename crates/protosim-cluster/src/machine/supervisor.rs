@@ -529,7 +529,7 @@ impl Supervisor {
         self.timeout.times(1 << exits.saturating_sub(PROMPT_RESTARTS).min(16)).min(self.pause_max)
     }
 
-    /// Any process of a job has died of a fault, or has aborted.
+    /// Any process of a job has died of a fault, or has aborted. Returns whether that ends the run.
     pub(crate) fn on_crash(
         &mut self,
         now: u64,
@@ -537,20 +537,22 @@ impl Supervisor {
         (program, has_parent): (&str, bool),
         signal: Signal,
         frames: &[String],
-    ) {
+    ) -> bool {
         if has_parent && self.config.children_may_crash {
             let text = format!("sees that the child {program} dies of {signal}");
-            return self.events.push(Event::Noted(text));
+            self.events.push(Event::Noted(text));
+            return false;
         }
         self.report_panics();
-        let Some(mut task) = self.tasks.get(&job).cloned() else { return };
+        let Some(mut task) = self.tasks.get(&job).cloned() else { return false };
         // Servers that rely on a restart often abort on purpose.
         let may_abort = task.may_exit && task.panic.is_none();
-        if may_abort && signal == SIGABRT || task.purpose == Purpose::Exec {
-            return;
+        if may_abort && signal == SIGABRT || task.purpose == Purpose::Exec || self.has_failed {
+            return false;
         }
         task.tail.end(now);
         let file_name = |path: &str| path.rsplit('/').next().unwrap_or_default().to_owned();
+        let core = format!("In the directory of the failure, `gdb {program} core` shows more.");
         let (program, command) = (file_name(program), &task.program.name);
         let is_command = program == *command
             || program == file_name(&task.program.command.arguments[0]) && !program.ends_with("sh");
@@ -561,8 +563,9 @@ impl Supervisor {
             tail: &task.tail,
         };
         let frames: String = frames.iter().map(|frame| format!("\n    {frame}")).collect();
-        let stack = format!("\n\nThe stack of {program}:\n{frames}");
+        let stack = format!("\n\nThe stack of {program}:\n{frames}\n\n{core}");
         self.fail(FindingKind::Panic, "no-crash", &death, &stack);
+        true
     }
 
     fn fail(&mut self, kind: FindingKind, property: &'static str, death: &Death<'_>, more: &str) {

@@ -83,7 +83,7 @@ pub(crate) fn boot(
     let mut nodes: Vec<_> = world.into_processes().collect();
     if let Err(verdict) = result {
         tap.take_if(|_| is_exact).into_iter().for_each(|tap| tap.finish(&mut nodes));
-        return Booted { notes: notes.only_marks(), ..failed(verdict) };
+        return Booted { notes: notes.of_failed_boot(), ..failed(verdict) };
     }
     for packet in in_flight {
         nodes[packet.name.from.index()].in_flight.push((packet.name.to, packet.message));

@@ -1,41 +1,90 @@
-//! Runs the user's command in a fork, so that the run itself stays as it was.
+//! What a debugger needs of a run.
 
-use std::io::{self, Write as _};
+use std::collections::BTreeMap;
 
-use protosim_engine::engine::Time;
-use protosim_engine::format;
+use protosim_engine::engine::{NodeIndex, Span, Time};
 use protosim_engine::run::Ended;
-use protosim_kernel::Exit;
 
 use super::run::{Simulation, SimulationError};
 use crate::capture::Inspection;
-use crate::machine::Execution;
+use crate::config::Config;
+use crate::machine::{Order, Purpose};
+
+/// The state of the user's terminal.
+pub(crate) struct Screen {
+    /// What is new.
+    pub(crate) output: Vec<u8>,
+    pub(crate) awaits_keys: bool,
+    pub(crate) has_exited: bool,
+}
 
 impl Simulation {
-    /// Runs until `until` or to the end, and prints what the command says there.
-    pub(super) fn inspect(&mut self, inspection: &Inspection, until: Option<Time>) {
-        let Inspection { machine, command, .. } = inspection;
-        self.run_until(until.unwrap_or(Time::MAX));
-        let heading = format!("{}  {machine}$ {command}", format::time(self.now()));
-        let (execution, problem) = match self.fork().exec(machine, command) {
-            Ok(execution) => (execution, None),
-            Err(SimulationError::Unfinished(execution)) => {
-                (execution, Some("the command does not end".to_owned()))
-            }
-            Err(error) => (Execution::default(), Some(error.to_string())),
-        };
-        let end = match execution.exit {
-            Some(Exit::Code(0)) | None => problem,
-            Some(Exit::Code(code)) => Some(format!("exit code {code}")),
-            Some(Exit::Signal(signal)) => Some(signal.to_string()),
-        };
-        let mut lines = [vec![heading], execution.stdout, execution.stderr].concat();
-        lines.extend(end.map(|end| format!("({end})")));
-        if self.world.observer().0.surroundings.is_exact() {
-            writeln!(io::stdout(), "{}\n", lines.join("\n")).ok();
+    pub(crate) fn config(&self) -> &Config {
+        &self.cluster.config
+    }
+
+    /// What the user still wants to look at.
+    pub(crate) fn inspection(&self) -> Option<&Inspection> {
+        self.world.observer().0.tap.as_ref()?.inspection.as_ref()
+    }
+
+    pub(crate) fn end_inspection(&mut self) {
+        self.world.observer_mut().0.tap.iter_mut().for_each(|tap| tap.inspection = None);
+    }
+
+    /// Whether the run would repeat. It would not after it or a fork has found a spin loop.
+    pub(crate) fn is_exact(&self) -> bool {
+        self.world.observer().0.surroundings.is_exact()
+    }
+
+    /// Ends the run at a moment, without a verdict.
+    pub(crate) fn stop_at(&mut self, moment: Time) {
+        self.run_until(moment);
+        self.ended.get_or_insert_with(|| Err(Ended::Budget(format!("stopped at {moment}"))));
+    }
+
+    /// Runs to the end. Returns the time of each step of a machine, by the number of its first turn.
+    pub(crate) fn time_turns(mut self, machine: &str) -> BTreeMap<u64, Time> {
+        self.world.observer_mut().0.turns = self.node(machine).ok().map(|it| (it, BTreeMap::new()));
+        self.run_until(Time::MAX);
+        self.world.observer_mut().0.turns.take().map(|(_, times)| times).unwrap_or_default()
+    }
+
+    /// Starts a shell command in the user's terminal, which has this many rows and columns.
+    pub(crate) fn open_terminal(
+        &mut self,
+        machine: &str,
+        command: &str,
+        size: [u16; 2],
+    ) -> Result<NodeIndex, SimulationError> {
+        let node = self.node(machine)?;
+        self.world.process(node).ok_or_else(|| SimulationError::Off(machine.to_owned()))?;
+        self.world.observer_mut().0.is_executing = true;
+        self.world.command(node, Order::Exec(self.shell(node, command, Some(size))));
+        Ok(node)
+    }
+
+    /// Types keys, and lets time pass. The error says why the terminal is gone.
+    pub(crate) fn use_terminal(
+        &mut self,
+        node: NodeIndex,
+        keys: Vec<u8>,
+        span: Span,
+    ) -> Result<Screen, String> {
+        if !keys.is_empty() {
+            self.world.observer_mut().0.restart_run_limit();
+            self.world.command(node, Order::Type(keys));
         }
-        if let Some(until) = until {
-            self.ended.get_or_insert_with(|| Err(Ended::Budget(format!("stopped at {until}"))));
+        let next = self.now().plus(span);
+        if self.drive(|run| run.advance(next)).is_err() {
+            let reason = self.world.observer().0.record.aborted.clone();
+            return Err(reason.unwrap_or_else(|| "the run has too many events".to_owned()));
         }
+        let process = self.world.process(node).ok_or("the machine has lost its power")?;
+        Ok(Screen {
+            output: process.screen.take(),
+            awaits_keys: process.machine.kernel.awaits_keys(),
+            has_exited: process.executions > 0 && process.supervisor().job(Purpose::Exec).is_none(),
+        })
     }
 }

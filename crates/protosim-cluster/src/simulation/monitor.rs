@@ -11,6 +11,7 @@ use protosim_engine::faults::{Fault, FaultId};
 use protosim_engine::model::process_of;
 use protosim_engine::run::{self, Coverage, Finding, Totals, intern};
 use protosim_engine::sut::Seen;
+use protosim_kernel::Core;
 
 use super::profile::Profile;
 use super::transcript::{Sort, Transcript};
@@ -35,12 +36,14 @@ pub(crate) struct Notes {
     /// What the servers have shown, and since when. The last entry is what they show now.
     facts: Vec<(Time, Vec<Facts>)>,
     pub(super) transcript: Transcript,
+    /// The process whose crash has ended the run.
+    pub(super) core: Option<Core>,
 }
 
 impl Notes {
-    /// What a failed boot leaves: its marks, which say what was not simulated.
-    pub(super) fn only_marks(self) -> Self {
-        Self { marks: self.marks, ..Self::default() }
+    /// What a failed boot leaves: its core, and the marks that say what was not simulated.
+    pub(super) fn of_failed_boot(self) -> Self {
+        Self { marks: self.marks, core: self.core, ..Self::default() }
     }
 
     /// The time of a run starts at zero, and the first election belongs to the boot.
@@ -102,6 +105,8 @@ pub struct Monitor {
     pub(super) is_executing: bool,
     /// The real time that `--run-limit` limits.
     pub(super) profile: Profile,
+    /// The machine that a debugger records, and the time of each step by its first turn.
+    pub(super) turns: Option<(NodeIndex, BTreeMap<u64, Time>)>,
     /// One for each oracle.
     memories: Vec<Memory>,
 }
@@ -127,6 +132,7 @@ impl Monitor {
             record,
             surroundings: Rc::clone(surroundings),
             tap: None,
+            turns: None,
             is_executing: false,
             profile: Profile::start(),
             memories,
@@ -366,6 +372,7 @@ impl Observer<Node> for Monitor {
             }
             Event::Violated(violation) => {
                 let Violation { kind, property, place, message } = *violation.clone();
+                self.notes.core = self.notes.core.take().or_else(|| self.surroundings.core.take());
                 self.record.report(Finding { kind, property, place, message, at: now });
             }
             Event::Shown(_, facts) => self.show(now, node, facts),
@@ -387,7 +394,10 @@ impl Observer<Node> for Monitor {
         self.record.changed = now;
     }
 
-    fn before_step(&mut self, now: Time, node: NodeIndex, _: &Node, input: &Input<'_, Node>) {
+    fn before_step(&mut self, now: Time, node: NodeIndex, process: &Node, input: &Input<'_, Node>) {
+        if let Some((_, times)) = self.turns.as_mut().filter(|(machine, _)| *machine == node) {
+            times.insert(process.machine.kernel.turns(), now);
+        }
         self.surroundings.zone.borrow_mut().now = now;
         let Input::Command(Order::Intervene(what)) = input else { return };
         if matches!(what, Intervention::Kill) && self.record.trail.retired.contains(node) {

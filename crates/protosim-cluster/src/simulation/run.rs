@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::fmt;
+use std::fs::File;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -13,14 +14,14 @@ use protosim_engine::run::{
     Watched,
 };
 use protosim_engine::sut::{Cluster as _, SystemUnderTest as _};
-use protosim_kernel::{Command, DiskFault};
+use protosim_kernel::{Command, DiskFault, Machine};
 use protosim_linux::Host;
 
 use super::boot::{self, Booted};
 use super::monitor::{Monitor, Record};
 use super::phases::Phases;
 use super::transcript;
-use crate::capture::Tap;
+use crate::capture::{self, Tap};
 use crate::cluster::Cluster;
 use crate::config::{ConfigError, Program};
 use crate::history::Operation;
@@ -200,12 +201,23 @@ impl Simulation {
     /// Real processes are copied only when they run again, so a fork takes about a millisecond.
     #[must_use]
     pub fn fork(&mut self) -> Self {
+        self.fork_with("", |_| {})
+    }
+
+    /// A fork in which `change` has been applied to the kernel of one machine.
+    pub(crate) fn fork_with(&mut self, machine: &str, change: impl Fn(&mut Machine)) -> Self {
         let monitor = &self.world.observer().0;
         let surroundings = Rc::new((*monitor.surroundings).clone());
         let (notes, record) = (monitor.notes.clone(), monitor.record.clone());
         let observers =
             (Monitor::new(&self.cluster, &surroundings, notes, record), Watch::default());
-        let fork = |node: &mut Node| node.fork(&surroundings);
+        let fork = |node: &mut Node| {
+            let mut copy = node.fork(&surroundings);
+            if copy.supervisor().config.name == machine {
+                change(&mut copy.machine.kernel);
+            }
+            copy
+        };
         let waiting = self.world.blueprint_mut().0.get_mut();
         let waiting = waiting.iter_mut().map(|node| node.as_mut().map(fork)).collect();
         Self {
@@ -262,21 +274,13 @@ impl Simulation {
     ///
     /// If there is no such machine, if it has no power, or if the command does not end.
     pub fn exec(&mut self, machine: &str, command: &str) -> Result<Execution, SimulationError> {
-        let names = self.scenario.names();
-        let node = names.node(&names.canonical(&Selector::new(machine)));
-        let node = node.ok_or_else(|| SimulationError::NoSuchMachine(machine.to_owned()))?;
+        let node = self.node(machine)?;
         if self.failure.is_some() {
             return Err(SimulationError::Off(machine.to_owned()));
         }
         self.run_until(self.now());
-        let config = &self.world.view().latest(node).supervisor().config;
-        let program =
-            config.run.iter().chain(&config.workload).chain(config.scripts.values()).next();
-        let usual = program.map(|program| program.command.clone()).unwrap_or_default();
-        let arguments = ["/bin/sh", "-c", command].map(str::to_owned).into();
-        let command = Command { arguments, directory: "/data".to_owned(), ..usual };
         self.world.observer_mut().0.is_executing = true;
-        let result = self.execute(node, Arc::new(Program { name: "sh".to_owned(), command }));
+        let result = self.execute(node, self.shell(node, command, None));
         self.world.observer_mut().0.is_executing = false;
         self.keep_origin();
         match result {
@@ -288,6 +292,32 @@ impl Simulation {
                 Err(SimulationError::Unfinished(self.world.view().latest(node).execution.clone()))
             }
         }
+    }
+
+    pub(crate) const fn has_booted(&self) -> bool {
+        self.failure.is_none()
+    }
+
+    pub(super) fn node(&self, machine: &str) -> Result<NodeIndex, SimulationError> {
+        let names = self.scenario.names();
+        let node = names.node(&names.canonical(&Selector::new(machine)));
+        node.ok_or_else(|| SimulationError::NoSuchMachine(machine.to_owned()))
+    }
+
+    /// A shell command in the environment of a machine's programs.
+    pub(super) fn shell(
+        &self,
+        node: NodeIndex,
+        command: &str,
+        terminal: Option<[u16; 2]>,
+    ) -> Arc<Program> {
+        let config = &self.world.view().latest(node).supervisor().config;
+        let program =
+            config.run.iter().chain(&config.workload).chain(config.scripts.values()).next();
+        let usual = program.map(|program| program.command.clone()).unwrap_or_default();
+        let arguments = ["/bin/sh", "-c", command].map(str::to_owned).into();
+        let command = Command { arguments, directory: "/data".to_owned(), terminal, ..usual };
+        Arc::new(Program { name: "sh".to_owned(), command })
     }
 
     /// Runs a program until it ends, or for the time of a recovery. `None` if the machine is off.
@@ -320,10 +350,6 @@ impl Simulation {
 
     /// Returns the tap only if the run must start again.
     pub(crate) fn finish_with(mut self, controls: &mut Controls) -> (Outcome, Observers) {
-        let tap = self.world.observer_mut().0.tap.as_mut();
-        if let Some(inspection) = tap.and_then(|tap| tap.inspection.clone()) {
-            self.inspect(&inspection, controls.until);
-        }
         self.run_until(Time::MAX);
         let compared = self.compare_dumps();
         let Self { cluster, scenario, mut world, progress, ended, failure, .. } = self;
@@ -351,6 +377,12 @@ impl Simulation {
                 *counters.entry(name).or_default() += count;
             }
             cluster.workload.record(&outcome, &monitor.history(), &counters);
+        }
+        if let Some((core, directory)) =
+            monitor.notes.core.as_ref().zip(controls.directory.as_ref())
+        {
+            let written = File::create(directory.join("core")).and_then(|file| core.write(file));
+            written.err().iter().for_each(capture::warn);
         }
         let is_exact = monitor.surroundings.is_exact();
         let mut tap = world.observer_mut().0.tap.take();

@@ -16,6 +16,8 @@ pub struct Controls {
     pub mutation: Option<Mutation>,
     /// While runs are recorded: the packets of the last one that had a fault by chance.
     pub recorded: Option<Vec<(PacketName, PacketFault)>>,
+    /// The directory of a failure, to which the run may add files of its own.
+    pub directory: Option<std::path::PathBuf>,
     /// A runner sets this if its last run must start again, which its listener cannot watch.
     pub needs_new_listener: bool,
 }

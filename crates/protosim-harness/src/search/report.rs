@@ -213,8 +213,10 @@ impl<'a> Report<'a> {
         let diagram = Diagram::new(names, self.outcome.counters.events);
         let grid = Grid::new(Box::new(trace.clone()), Detail::Grid, names);
         let listeners = (Recorder::default(), (diagram, grid));
+        let mut runner = self.system.runner();
+        runner.controls().directory = Some(directory.to_owned());
         let (again, (recorder, (mut diagram, mut grid)), history) =
-            self.system.runner().run_with_history(&self.scenario, listeners);
+            runner.run_with_history(&self.scenario, listeners);
         grid.finish();
         write(README, &format!("# A failure\n\n```\n{}```\n\n{FILES}", self.text(0)))?;
         write(

@@ -1,5 +1,6 @@
 //! The structures that are equal on all 64-bit CPUs. Padding is explicit.
 
+use super::Layout as _;
 use super::{Errno, layout};
 use crate::clock::{MICROSECOND, Nanos, SECOND};
 
@@ -103,5 +104,22 @@ impl Timeval {
 
     pub(crate) fn get(self) -> Result<Nanos, Errno> {
         Timespec::from(self).get()
+    }
+}
+
+impl ElfHeader {
+    /// The header of a file without sections, whose table of segments follows at once.
+    pub(crate) const fn new(kind: u16, segment_count: u16) -> Self {
+        Self {
+            ident: ELF_IDENT,
+            kind,
+            machine: super::ELF_MACHINE,
+            version: 1,
+            segments: Self::SIZE as u64,
+            size: Self::SIZE as u16,
+            segment_size: ElfSegment::SIZE as u16,
+            segment_count,
+            ..Self::ZERO
+        }
     }
 }

@@ -18,18 +18,7 @@ const STRINGS_SIZE: [u64; 2] = [10, PAGE - STRINGS[1]];
 pub fn vdso_image(functions: [u64; 3]) -> Vec<u8> {
     const GLOBAL_FUNCTION: u8 = 0x12;
     const VER_FLG_BASE: u16 = 1;
-    let (size, segment_size) = (ElfHeader::SIZE as u16, ElfSegment::SIZE as u16);
-    let header = ElfHeader {
-        ident: ELF_IDENT,
-        kind: ET_DYN,
-        machine: ELF_MACHINE,
-        version: 1,
-        segments: size.into(),
-        size,
-        segment_size,
-        segment_count: 2,
-        ..ElfHeader::ZERO
-    };
+    let header = ElfHeader::new(ET_DYN, 2);
     let segment = |kind, flags, offset, size, align| ElfSegment {
         kind,
         flags,

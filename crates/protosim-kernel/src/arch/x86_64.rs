@@ -11,6 +11,11 @@ pub(crate) const SYSCALL_SIZE: u64 = 2;
 /// The bytes below the stack pointer that a function may use without moving it.
 pub(crate) const RED_ZONE: u64 = 128;
 
+pub(crate) const FXSAVE_SIZE: usize = 512;
+
+/// `user_regs_struct`.
+pub(crate) type UserRegisters = [u64; 27];
+
 pub(crate) const ARCH_SET_FS: u32 = 0x1002;
 pub(crate) const MAP_32BIT: u64 = 0x40;
 pub(crate) const MINSIGSTKSZ: u64 = 0x800;
@@ -80,6 +85,15 @@ impl Registers {
 
     pub(crate) fn arguments(&self) -> [u64; 6] {
         [Self::RDI, Self::RSI, Self::RDX, Self::R10, Self::R8, Self::R9].map(|index| self.0[index])
+    }
+
+    #[rustfmt::skip]
+    pub(crate) const fn for_ptrace(&self) -> UserRegisters {
+        let [r8, r9, r10, r11, r12, r13, r14, r15, rdi, rsi, rbp, rbx, rdx, rax, rcx, rsp, rip,
+             flags, fs_base, gs_base] = self.0;
+        let (syscall, cs, ss) = (u64::MAX, 0x33, 0x2b);
+        [r15, r14, r13, r12, rbp, rbx, r11, r10, r9, r8, rax, rcx, rdx, rsi, rdi, syscall, rip, cs,
+         flags, rsp, ss, fs_base, gs_base, 0, 0, 0, 0]
     }
 
     /// Calls the handler of a signal, whose [`SignalFrame`] is at `frame`.

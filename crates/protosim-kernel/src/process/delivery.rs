@@ -108,6 +108,7 @@ impl Call<'_> {
             let (files, registers) = (files.collect::<Vec<_>>(), self.thread().registers);
             let backtrace = self.platform.backtrace(self.space, &registers, &files);
             let (job, program) = (self.process().job, self.process().program.clone());
+            super::tracing::note_crash(self, signal);
             let has_parent = self.process().parent != INIT;
             self.kernel.events.push(Event::Crashed { job, program, signal, has_parent, backtrace });
         }

@@ -297,9 +297,13 @@ pub(crate) fn start(
 }
 
 fn search_and_execute(call: &mut Call<'_>, job: Job, command: &Command) -> Outcome {
-    call.open(Object::Console(Console::Input(job)), O_RDONLY)?;
-    call.open(Object::Console(Console::Output(job, Stream::Stdout)), O_WRONLY)?;
-    call.open(Object::Console(Console::Output(job, Stream::Stderr)), O_WRONLY)?;
+    if let Some(size) = command.terminal {
+        crate::terminal::user::attach(call, size)?;
+    } else {
+        call.open(Object::Console(Console::Input(job)), O_RDONLY)?;
+        call.open(Object::Console(Console::Output(job, Stream::Stdout)), O_WRONLY)?;
+        call.open(Object::Console(Console::Output(job, Stream::Stderr)), O_WRONLY)?;
+    }
     let arguments: Strings =
         command.arguments.iter().map(|text| text.as_bytes().to_vec()).collect();
     let variables = command.environment.iter();

@@ -175,7 +175,7 @@ impl Call<'_> {
         used.iter().zip(0..).take_while(|(used, next)| *used == next).count() as u64
     }
 
-    fn vector_address(&self, area: u64) -> u64 {
+    pub(super) fn vector_address(&self, area: u64) -> u64 {
         VECTOR_AREAS.start + area * self.platform.vector_size()
     }
 

@@ -3,12 +3,16 @@
 //! One thread runs at a time, and threads change only at calls and reads of clocks. Computing takes
 //! no time, but each call does.
 
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::rc::Rc;
+
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::delivery::SignalOutcome;
 use super::holds::{self, Holds};
 use super::signal::Info;
-use super::{Blocked, Pid, Signal, State, Thread, time};
+use super::{Blocked, Core, Pid, Signal, State, Thread, Tracer, time, tracing};
 use crate::abi::*;
 use crate::call::{Attempt, Call, OnSignal, Stop};
 use crate::clock::{MICROSECOND, MILLISECOND, Nanos};
@@ -47,6 +51,11 @@ pub(crate) struct Scheduler {
     pub(crate) holds: Holds,
     pub(crate) is_tracing: bool,
     pub(crate) hash: u64,
+    /// Counts the turns of all threads.
+    pub(crate) turns: u64,
+    pub(crate) tracer: Option<Rc<RefCell<Tracer>>>,
+    /// One for each crash since the last step began.
+    pub(crate) cores: VecDeque<Core>,
     has_failed: bool,
 }
 
@@ -170,6 +179,7 @@ fn choose(kernel: &mut Kernel) -> Option<(Pid, u64)> {
 /// Runs threads until none can go on, until the quantum is over, or until a crash point.
 pub(crate) fn run(kernel: &mut Kernel, platform: &mut dyn Platform) {
     let end = kernel.now() + QUANTUM;
+    kernel.scheduler.cores.clear();
     fire_timers(kernel, platform);
     while kernel.now() < end && !kernel.scheduler.has_failed {
         let goes_on = |(tid, steps): &(Pid, u64)| {
@@ -225,7 +235,8 @@ fn execute(call: &mut Call<'_>) {
         may_spin: thread.may_spin,
         seed: call.kernel.seed,
     };
-    let trap = call.platform.run(call.space, &mut thread.registers, &mut turn);
+    let trap = tracing::run(call, &mut turn);
+    let thread = call.thread();
     thread.may_spin = turn.may_spin;
     let activity = match trap {
         Trap::Call => number(thread).map(Activity::Call),

@@ -6,7 +6,7 @@ use std::net::Ipv4Addr;
 use std::ops::Range;
 use std::rc::Rc;
 
-use protosim_kernel::platform::{Change, HostFile, Registers, Space, Trap, Turn};
+use protosim_kernel::platform::{Access, Change, HostFile, Probe, Registers, Space, Trap, Turn};
 use protosim_kernel::{Clocks, Command, Config, Event, Job, Machine, Platform};
 use syscalls::Errno;
 use syscalls::x86_64::Sysno;
@@ -136,6 +136,22 @@ impl Platform for Puppet {
     fn save_vectors(&mut self, _: Space, _: u64) {}
 
     fn load_vectors(&mut self, _: Space, _: Option<u64>) {}
+
+    fn probe(
+        &mut self,
+        space: Space,
+        registers: &mut Registers,
+        turn: &mut Turn,
+        _: &mut Probe<'_>,
+    ) -> Option<Trap> {
+        Some(self.run(space, registers, turn))
+    }
+
+    fn accesses(&mut self, _: Space, _: &Registers) -> Vec<Access> {
+        Vec::new()
+    }
+
+    fn add_host_tools(&mut self) {}
 
     fn backtrace(
         &mut self,

@@ -1,13 +1,15 @@
 //! What depends on the CPU, which is x86-64: instructions, flags and stack frames.
 
+mod accesses;
 pub(super) mod cpuid;
 pub(super) mod sensitive;
 pub(super) mod unwind;
 
-use iced_x86::{Decoder, DecoderOptions};
+use iced_x86::{Decoder, DecoderOptions, Register};
 use nix::libc::{self, SI_KERNEL, SIGSEGV, SIGSYS};
 use protosim_kernel::platform::{Failure, Registers, Trap};
 
+pub(super) use self::accesses::accesses;
 use super::execute::Stop;
 use super::mailbox::PREEMPT;
 use super::stub::Stub;
@@ -31,6 +33,14 @@ pub(super) fn is_supported() -> bool {
     unsafe { libc::getauxval(libc::AT_HWCAP2) & HWCAP2_FSGSBASE != 0 }
 }
 
+/// The index of a general register in [`Registers`].
+fn index(register: Register) -> usize {
+    use Registers as R;
+    let first = [R::RAX, R::RCX, R::RDX, R::RBX, R::RSP, R::RBP, R::RSI, R::RDI];
+    let number = register.full_register().number();
+    first.get(number).copied().unwrap_or_else(|| R::R8 + number - first.len())
+}
+
 pub(super) const fn start_step(registers: &mut Registers) {
     registers.0[Registers::FLAGS] |= TRAP_FLAG;
 }
@@ -44,8 +54,8 @@ pub(super) const fn is_stepping(registers: &Registers) -> bool {
 }
 
 /// Whether a single step has no visible effect. `pushf` shows the trap flag to the guest.
-pub(super) const fn can_step(stop: &Stop) -> bool {
-    !matches!(stop.instruction, [0x9c, ..] | [0x66 | 0x48, 0x9c, ..])
+pub(super) const fn can_step(instruction: &[u8]) -> bool {
+    !matches!(instruction, [0x9c, ..] | [0x66 | 0x48, 0x9c, ..])
 }
 
 /// Takes the trap flag out of what `pushf` has stored in a single step.

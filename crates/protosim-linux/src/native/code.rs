@@ -19,7 +19,7 @@ use super::memory_file;
 use crate::{Doubt, SpinLoop};
 
 /// The distance between two copies, which is beyond the size of any executable.
-const STRIDE: u64 = 1 << 40;
+pub(super) const STRIDE: u64 = 1 << 40;
 const SIZE: u64 = 1 << 60;
 
 /// The FIPS builds of BoringSSL and AWS-LC have this message. They hash their code in memory, and
@@ -46,6 +46,8 @@ pub(super) struct Code {
     copied: RangeSet<u64>,
     /// The positions of breakpoints, with the bytes that they replace.
     breakpoints: BTreeMap<u64, u8>,
+    /// The same for a debugger.
+    temporary: Vec<(u64, u8)>,
     /// Each has a breakpoint from the next [`Self::arm`] on, once its code is copied.
     pub(super) spin_loops: Vec<SpinLoop>,
     armed: usize,
@@ -56,20 +58,29 @@ impl Code {
     pub(super) fn new() -> io::Result<Self> {
         let file = memory_file("protosim-code")?;
         file.set_len(SIZE)?;
-        let (modules, starts, copied, breakpoints, spin_loops, doubts) = Default::default();
-        Ok(Self { file, modules, starts, copied, breakpoints, spin_loops, armed: 0, doubts })
+        let (modules, starts, copied, breakpoints, temporary, spin_loops, doubts) =
+            Default::default();
+        Ok(Self {
+            file,
+            modules,
+            starts,
+            copied,
+            breakpoints,
+            temporary,
+            spin_loops,
+            armed: 0,
+            doubts,
+        })
     }
 
-    /// The position of a part of a file. `load` gives the whole file if that part is new.
+    /// The position of a part of a file. `load` gives the whole file if that part is new. The
+    /// part must end within [`STRIDE`].
     pub(super) fn copy<B: AsRef<[u8]>>(
         &mut self,
         name: &str,
         part: Range<u64>,
         load: impl FnOnce() -> io::Result<B>,
     ) -> io::Result<u64> {
-        if part.end > STRIDE {
-            return Err(nix::Error::EFBIG.into());
-        }
         let next = self.modules.len() as u64 * STRIDE;
         let start = self.starts.get(name).copied().unwrap_or(next);
         let gaps: Vec<_> = self.copied.gaps(&(start + part.start..start + part.end)).collect();
@@ -149,6 +160,23 @@ impl Code {
             let position = start.map(|start| start + known.offset);
             if let Some(position) = position.filter(|position| self.copied.contains(position)) {
                 self.breakpoints.insert(position, self.read(position..position + 1)?[0]);
+                self.restore_breakpoint(position)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Replaces the breakpoints of a debugger.
+    pub(super) fn set_temporary(
+        &mut self,
+        positions: impl IntoIterator<Item = u64>,
+    ) -> io::Result<()> {
+        while let Some((position, original)) = self.temporary.pop() {
+            self.file.write_all_at(&[original], position)?;
+        }
+        for position in positions {
+            if !self.has_breakpoint(position) {
+                self.temporary.push((position, self.read(position..position + 1)?[0]));
                 self.restore_breakpoint(position)?;
             }
         }

@@ -1,9 +1,11 @@
 //! Runs a thread until the kernel has something to do.
 
+mod probe;
+
 use std::time::Duration;
 
 use nix::libc::{SIGALRM, SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP, TRAP_TRACE};
-use protosim_kernel::platform::{Failure, Registers, Trap, Turn};
+use protosim_kernel::platform::{Failure, Probe, Registers, Trap, Turn};
 
 use super::arch::{self, can_step, sensitive};
 use super::code::Code;
@@ -96,32 +98,34 @@ enum Stepping {
     Stopping(u64),
 }
 
-/// Adds the spin loops that it finds to `code`.
-pub(super) fn run(
-    stub: &mut Stub,
-    registers: &mut Registers,
-    turn: &mut Turn,
-    code: &mut Code,
-) -> Result<Trap, Failure> {
-    stub.turns += 1;
-    if stub.turns.is_multiple_of(TURNS_PER_MEMORY_CHECK) {
-        stub.check_memory()?;
-    }
-    code.arm().map_err(refused("set a breakpoint"))?;
-    Thread { stub, registers, turn, code, watchdog: Watchdog::default() }.run()
-}
-
 /// A thread during its turn.
-struct Thread<'a> {
+pub(super) struct Thread<'a> {
     stub: &'a mut Stub,
     registers: &'a mut Registers,
     turn: &'a mut Turn,
     code: &'a mut Code,
     watchdog: Watchdog,
+    /// The breakpoints of a debugger, while they are set.
+    probe: Option<Probe<'a>>,
 }
 
-impl Thread<'_> {
-    fn run(&mut self) -> Result<Trap, Failure> {
+impl<'a> Thread<'a> {
+    pub(super) fn new(
+        stub: &'a mut Stub,
+        registers: &'a mut Registers,
+        turn: &'a mut Turn,
+        code: &'a mut Code,
+    ) -> Result<Self, Failure> {
+        stub.turns += 1;
+        if stub.turns.is_multiple_of(TURNS_PER_MEMORY_CHECK) {
+            stub.check_memory()?;
+        }
+        code.arm().map_err(refused("set a breakpoint"))?;
+        Ok(Self { stub, registers, turn, code, watchdog: Watchdog::default(), probe: None })
+    }
+
+    /// Runs to the end of the turn, unless a probe stops it. Adds new spin loops to the code.
+    pub(super) fn run(&mut self) -> Result<Option<Trap>, Failure> {
         let (mut passes, mut stepping, mut breakpoint) = (Passes::default(), Stepping::No, None);
         if std::mem::take(&mut self.turn.may_spin) {
             // This search begins at the same instruction in each run, so a hint is enough for it,
@@ -138,20 +142,23 @@ impl Thread<'_> {
             };
             let (state, clocks) = (self.stub.mailbox().state_hash.get(), self.turn.clocks);
             match (stop.signal, &mut stepping) {
-                (SIGALRM, _) if can_step(&stop) => {
+                (probe::HIT, _) => return Ok(None),
+                (SIGALRM, _) if can_step(&stop.instruction) => {
                     stepping = Stepping::Searching(self.watchdog.search(self.stub));
                 }
                 (SIGALRM, _) => {}
                 (_, Stepping::No) if stop.is_step() => {}
                 (_, Stepping::Stopping(steps)) if stop.is_step() => match steps.checked_sub(1) {
-                    Some(fewer) if can_step(&stop) => *steps = fewer,
-                    _ => return Ok(Trap::Spinning),
+                    Some(fewer) if can_step(&stop.instruction) => *steps = fewer,
+                    _ => return Ok(Some(Trap::Spinning)),
                 },
                 (_, Stepping::Searching(finder)) if stop.is_step() => {
                     match finder.step(self.registers, state, &stop.instruction, clocks) {
-                        Verdict::Continue if can_step(&stop) => {}
-                        Verdict::Stop(cycle) if can_step(&stop) && self.accept(cycle) => {
-                            return Ok(Trap::Spinning);
+                        Verdict::Continue if can_step(&stop.instruction) => {}
+                        Verdict::Stop(cycle)
+                            if can_step(&stop.instruction) && self.accept(cycle) =>
+                        {
+                            return Ok(Some(Trap::Spinning));
                         }
                         _ => stepping = Stepping::No,
                     }
@@ -167,7 +174,7 @@ impl Thread<'_> {
                 _ if arch::is_protection_fault(&stop) && self.emulate(&stop) => {
                     self.doubt_if_unpatched(&stop);
                 }
-                _ => return Ok(arch::trap(&stop, self.registers)),
+                _ => return Ok(Some(arch::trap(&stop, self.registers))),
             }
         }
     }
@@ -237,7 +244,7 @@ impl Thread<'_> {
     fn advance(&mut self) -> Result<Stop, Failure> {
         let is_step = arch::is_stepping(self.registers);
         loop {
-            let mut stop = self.resume()?;
+            let mut stop = self.resume_probed()?;
             let guard = arch::is_fetch_fault(&stop).then(|| self.stub.code_map.guard(stop.address));
             let Some((range, protection)) = guard.flatten() else { return Ok(stop) };
             self.stub.code_map.remove(&range);
@@ -262,13 +269,11 @@ impl Thread<'_> {
     /// Emulates the sensitive instructions at a stop, and executes the one that follows.
     fn inspect(&mut self, mut stop: Stop) -> Result<Stop, Failure> {
         while self.emulate(&stop) {
-            self.stub.push(operation::FETCH, [self.registers.0[Registers::RIP]])?;
-            self.stub.flush()?;
-            stop.instruction = self.stub.mailbox().instruction.get().to_ne_bytes();
+            stop.instruction = self.stub.fetch(self.registers.0[Registers::RIP])?;
         }
         self.stub.code_map.count_inspection();
         let next = self.step()?;
-        if next.is_step() && !can_step(&stop) {
+        if next.is_step() && !can_step(&stop.instruction) {
             arch::hide_step(self.stub, self.registers)?;
         }
         Ok(next)
@@ -300,7 +305,7 @@ impl Thread<'_> {
         turn.clocks.advance(reads * CLOCK_READ);
         registers.0 = mailbox::load(&mailbox.registers);
         arch::end_step(registers);
-        let instruction = mailbox.instruction.get().to_ne_bytes();
+        let instruction = mailbox.instruction();
         Ok(Stop { signal, code: code as i32, address, exception, instruction })
     }
 }

@@ -9,7 +9,7 @@ use nix::libc;
 use protosim_kernel::platform::{Backing, Change, Failure};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::code::Code;
+use super::code::{Code, STRIDE};
 use super::code_map::CodeMap;
 use super::files::HostFiles;
 use super::mailbox::{CODE_FD, SHARED_FD, operation};
@@ -19,6 +19,9 @@ use super::stub::{Stub, refused};
 const PRIVATE: u64 = (libc::MAP_FIXED | libc::MAP_NORESERVE | libc::MAP_PRIVATE) as u64;
 const SHARED: u64 = (libc::MAP_FIXED | libc::MAP_NORESERVE | libc::MAP_SHARED) as u64;
 const ZEROS: u64 = PRIVATE | libc::MAP_ANONYMOUS as u64;
+
+/// The largest executable on a simulated disk that is patched.
+const FILE_MAX: u64 = 4 << 30;
 
 /// What mappings come from.
 pub(super) struct Sources<'a> {
@@ -37,11 +40,13 @@ impl Sources<'_> {
         file: Option<Range<u64>>,
     ) -> io::Result<Option<u64>> {
         match (backing, file) {
-            (Backing::Host(path, offset), _) => {
-                let part = *offset..offset.saturating_add(length);
+            (Backing::Host(path, offset), _) if offset.saturating_add(length) <= STRIDE => {
+                let part = *offset..offset + length;
                 self.code.copy(path, part, || self.files.map(path)).map(Some)
             }
-            (Backing::Shared(start), Some(file)) => {
+            (Backing::Shared(start), Some(file))
+                if file.end.max(start + length) - file.start <= FILE_MAX =>
+            {
                 let mut bytes = vec![0; object::elf::ELFMAG.len()];
                 self.shared.file.read_exact_at(&mut bytes, file.start)?;
                 if bytes != object::elf::ELFMAG {
@@ -53,7 +58,7 @@ impl Sources<'_> {
                 let offset = start - file.start;
                 self.code.copy(&name, offset..offset + length, || Ok(bytes)).map(Some)
             }
-            (Backing::Shared(_) | Backing::Anonymous, _) => Ok(None),
+            (Backing::Host(..) | Backing::Shared(_) | Backing::Anonymous, _) => Ok(None),
         }
     }
 }

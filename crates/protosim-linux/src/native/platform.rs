@@ -9,10 +9,13 @@ use std::rc::Rc;
 
 use protosim_kernel::Platform;
 use protosim_kernel::platform::{
-    self, Argument, Change, Failure, HostFile, Registers, Space, Trap, Turn, VDSO, VECTOR_AREAS,
+    self, Access, Argument, Change, Failure, HostFile, Probe, Registers, Space, Trap, Turn, VDSO,
+    VECTOR_AREAS,
 };
 
+use super::arch;
 use super::code::Code;
+use super::execute::Thread;
 use super::files::HostFiles;
 use super::mailbox::{
     CLOCK_GETTIME, GETTIMEOFDAY, PREFETCH_TABLE, PrefetchTable, TIME, operation,
@@ -22,7 +25,6 @@ use super::mapping::{self, Sources};
 use super::pool::Pool;
 use super::shared_memory::{SharedFile, SharedMemory};
 use super::stub::{Stub, refused};
-use super::{arch, execute};
 
 #[derive(Debug)]
 pub(super) struct Processes {
@@ -115,6 +117,18 @@ impl Processes {
         attempt().map_err(|failure| self.failure = Some(failure)).ok()
     }
 
+    /// Lets a thread of a space run.
+    fn execute(
+        &mut self,
+        space: Space,
+        work: impl FnOnce(&mut Stub, &mut Code) -> Result<Option<Trap>, Failure>,
+    ) -> Option<Trap> {
+        let code = Rc::clone(&self.code);
+        let trap = self.with(space, |stub| work(stub, &mut code.borrow_mut()));
+        self.is_prefetch_valid = true;
+        trap.unwrap_or_else(|| self.failure.clone().map(Trap::Failed))
+    }
+
     /// Queues a request that changes the memory of a space.
     fn modify(&mut self, space: Space, work: impl FnOnce(&mut Stub) -> Result<(), Failure>) {
         self.with(space, work);
@@ -200,11 +214,24 @@ impl Platform for Processes {
     }
 
     fn run(&mut self, space: Space, registers: &mut Registers, turn: &mut Turn) -> Trap {
-        let code = Rc::clone(&self.code);
         let trap =
-            self.with(space, |stub| execute::run(stub, registers, turn, &mut code.borrow_mut()));
-        self.is_prefetch_valid = true;
-        trap.unwrap_or_else(|| Trap::Failed(self.failure.clone().expect("it has failed")))
+            self.execute(space, |stub, code| Thread::new(stub, registers, turn, code)?.run());
+        trap.expect("only a probe stops within a turn")
+    }
+
+    fn probe(
+        &mut self,
+        space: Space,
+        registers: &mut Registers,
+        turn: &mut Turn,
+        probe: &mut Probe<'_>,
+    ) -> Option<Trap> {
+        self.execute(space, |stub, code| Thread::new(stub, registers, turn, code)?.run_with(probe))
+    }
+
+    fn accesses(&mut self, space: Space, registers: &Registers) -> Vec<Access> {
+        let code = self.with(space, |stub| stub.fetch(registers.0[Registers::RIP]));
+        code.map(|code| arch::accesses(&code, registers)).unwrap_or_default()
     }
 
     fn backtrace(
@@ -252,6 +279,11 @@ impl Platform for Processes {
 
     fn read_host(&mut self, path: &str, offset: u64, bytes: &mut [u8]) -> Option<usize> {
         self.files.borrow_mut().read(path, offset, bytes)
+    }
+
+    fn add_host_tools(&mut self) {
+        let files = self.files.borrow().with_fallback();
+        self.files = Rc::new(RefCell::new(files));
     }
 
     fn duplicate(&mut self) -> Box<dyn Platform> {

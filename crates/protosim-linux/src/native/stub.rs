@@ -17,7 +17,7 @@ use protosim_kernel::platform::Failure;
 
 use super::code::Code;
 use super::code_map::CodeMap;
-use super::mailbox::{self, DATA_HALF, Mailbox, PAGE, Semaphore, operation};
+use super::mailbox::{self, CODE_SIZE, DATA_HALF, Mailbox, PAGE, Semaphore, operation};
 use super::pool::{Pool, Slot};
 use super::shared_memory::SharedMemory;
 use crate::Error;
@@ -165,6 +165,12 @@ impl Stub {
             self.read_data(at, chunk).expect("the room is reserved");
         }
         Ok(())
+    }
+
+    /// Reads an instruction. Bytes that are not mapped are zero.
+    pub(super) fn fetch(&mut self, address: u64) -> Result<[u8; CODE_SIZE], Failure> {
+        self.push(operation::FETCH, [address])?;
+        self.flush().map(|()| self.mailbox().instruction())
     }
 
     /// Reads the guest's memory as it was at its last stop. Returns false unless the stub has

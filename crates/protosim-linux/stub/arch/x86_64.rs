@@ -242,6 +242,11 @@ impl Context {
         true
     }
 
+    pub(crate) const fn is_stepping(&self) -> bool {
+        const TRAP_FLAG: u64 = 0x100;
+        self.registers[FLAGS] & TRAP_FLAG != 0
+    }
+
     pub(crate) fn save_registers(&self, signal: i32, info: &SigInfo) {
         let [general @ .., fs, gs] = &mailbox().registers;
         let (fs_base, gs_base);

@@ -3,6 +3,7 @@
 #![cfg(all(target_os = "linux", target_arch = "x86_64"))]
 #![expect(clippy::unwrap_used, reason = "a helper that fails should fail its test")]
 
+mod debugger;
 mod dns;
 mod file;
 mod jobs;

@@ -8,7 +8,7 @@ use iced_x86::{Decoder, DecoderOptions, Instruction, Mnemonic, OpKind, Register}
 use memchr::memmem;
 use protosim_kernel::platform::{Registers, Turn};
 
-use super::cpuid;
+use super::{cpuid, index};
 use crate::native::elf::Elf;
 use crate::native::mailbox::CODE_SIZE;
 
@@ -130,14 +130,6 @@ fn is_plausible(instruction: &Instruction) -> bool {
         || is_obsolete
         || has_wild_address
         || is_bare_string)
-}
-
-/// The index of a general register in [`Registers`].
-fn index(register: Register) -> usize {
-    use Registers as R;
-    let first = [R::RAX, R::RCX, R::RDX, R::RBX, R::RSP, R::RBP, R::RSI, R::RDI];
-    let number = register.number();
-    first.get(number).copied().unwrap_or_else(|| R::R8 + number - first.len())
 }
 
 /// Executes the next instruction if it is sensitive, with or without a patch.

@@ -1,0 +1,50 @@
+//! Stops time in a run, and lets the user look around. All of it happens in forks, so the run itself
+//! stays as it was.
+
+mod command;
+mod cursor;
+mod gdb;
+mod remote;
+mod replay;
+mod shell;
+mod timeline;
+mod x86_64;
+
+use std::io::{self, Write as _};
+
+use protosim_engine::engine::Time;
+
+use crate::capture::{Inspection, Tool};
+use crate::config::ConfigError;
+use crate::simulation::Simulation;
+
+/// Serves the user at a moment of a run that has just begun. `None` if the run must start again
+/// first, because it has found a spin loop.
+pub(crate) fn inspect(
+    run: &mut Simulation,
+    Inspection { machine, tool, .. }: &Inspection,
+    moment: Option<Time>,
+) -> Option<Result<(), ConfigError>> {
+    if !run.has_booted() {
+        let error = ConfigError::new("the boot fails, so the run has no moment to stop at");
+        return Some(Err(error.hint("use --logs, --strace or --files")));
+    }
+    let at_moment = |run: &mut Simulation| {
+        run.run_until(moment.unwrap_or(Time::MAX));
+        run.is_exact().then(|| run.fork_with(machine, protosim_kernel::Machine::add_host_tools))
+    };
+    let result = match tool {
+        Tool::Command(line) => command::run(at_moment(run)?, machine, line),
+        Tool::Shell => shell::run(at_moment(run)?, machine),
+        Tool::Gdb(process) => {
+            let timeline = timeline::Timeline::record(run.fork(), machine);
+            run.is_exact().then(|| gdb::serve(timeline, *process, moment))?
+        }
+    };
+    moment.into_iter().for_each(|moment| run.stop_at(moment));
+    Some(result)
+}
+
+fn say(text: &str) {
+    writeln!(io::stdout(), "{text}").ok();
+}

@@ -1,0 +1,102 @@
+//! An interactive shell on a machine. Time stands still while a program waits for the keyboard.
+
+#![expect(clippy::disallowed_methods, reason = "the user types in real time")]
+
+use std::io::{self, BufRead as _, IsTerminal as _, Write as _};
+use std::process::{Command, Stdio};
+use std::sync::mpsc::{Receiver, channel};
+
+use protosim_engine::engine::Span;
+use protosim_engine::format;
+
+use crate::config::ConfigError;
+use crate::simulation::Simulation;
+
+/// How often the screen is updated, in virtual time.
+const INTERVAL: Span = Span::from_us(500);
+
+const END_OF_FILE: u8 = 0x04;
+const DEFAULT_SIZE: [u16; 2] = [24, 80];
+
+/// Runs `stty` on the user's terminal, if there is one.
+fn stty(arguments: &[&str]) -> Option<String> {
+    let output = Command::new("stty").args(arguments).stdin(Stdio::inherit()).output().ok()?;
+    output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
+}
+
+/// Passes each key on, until it is dropped. It has the earlier settings of the terminal.
+struct RawMode(String);
+
+impl RawMode {
+    fn enter() -> Option<Self> {
+        let mode = Self(stty(&["-g"])?);
+        stty(&["raw", "-echo"]).map(|_| mode)
+    }
+}
+
+impl Drop for RawMode {
+    fn drop(&mut self) {
+        stty(&[&self.0]);
+    }
+}
+
+fn size() -> Option<[u16; 2]> {
+    let text = stty(&["size"])?;
+    let (rows, columns) = text.split_once(' ')?;
+    Some([rows.parse().ok()?, columns.parse().ok()?])
+}
+
+/// The user's input, at most a line at a time.
+fn keyboard() -> Receiver<Vec<u8>> {
+    let (sender, receiver) = channel();
+    std::thread::spawn(move || {
+        let mut input = io::stdin().lock();
+        while let Ok(keys) = input.fill_buf()
+            && let Some(line) = keys.split_inclusive(|key| *key == b'\n').next()
+            && sender.send(line.to_vec()).is_ok()
+        {
+            let length = line.len();
+            input.consume(length);
+        }
+    });
+    receiver
+}
+
+pub(super) fn run(mut fork: Simulation, machine: &str) -> Result<(), ConfigError> {
+    let (now, is_terminal) = (format::time(fork.now()), io::stdin().is_terminal());
+    let kind = std::env::var("TERM").ok().filter(|_| is_terminal);
+    let variables =
+        [format!("TERM={}", kind.as_deref().unwrap_or("dumb")), format!("PS1={machine}$ ")];
+    let variables = shlex::try_join(variables.iter().map(String::as_str)).unwrap_or_default();
+    let command = format!(
+        "command -v bash >/dev/null && set -- bash --norc || set -- sh; exec env {variables} \"$@\""
+    );
+    let refuse =
+        |error| ConfigError::new(format!("at {now}, {error}")).hint("choose another moment");
+    let node =
+        fork.open_terminal(machine, &command, size().unwrap_or(DEFAULT_SIZE)).map_err(refuse)?;
+    super::say(&format!(
+        "This is {machine} at {now}, in a fork of the run. Time passes only while a command runs:\n\
+         `sleep 1` looks a second later. `exit` ends the fork.\n"
+    ));
+    let (raw_mode, keyboard, mut keys) = (RawMode::enter(), keyboard(), Vec::new());
+    let end = loop {
+        let screen = match fork.use_terminal(node, keys, INTERVAL) {
+            Ok(screen) => screen,
+            Err(reason) => break reason,
+        };
+        let shown = io::stdout().write_all(&screen.output).and_then(|()| io::stdout().flush());
+        if screen.has_exited || shown.is_err() {
+            break "the shell has exited".to_owned();
+        }
+        // A script types each line at its prompt. A person may also interrupt a command.
+        keys = match (screen.awaits_keys, is_terminal) {
+            (true, _) => keyboard.recv().unwrap_or_else(|_| vec![END_OF_FILE]),
+            (false, true) => keyboard.try_recv().unwrap_or_default(),
+            (false, false) => Vec::new(),
+        };
+    };
+    drop(raw_mode);
+    super::say(&format!("\nThe fork ends at {}: {end}.\n", format::time(fork.now())));
+    Ok(())
+}

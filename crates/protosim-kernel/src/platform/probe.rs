@@ -1,0 +1,59 @@
+//! What a debugger asks of a platform.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+/// A use of memory, or a watchpoint for such uses.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Access {
+    /// The addresses.
+    pub range: Range<u64>,
+    /// Whether they are read.
+    pub reads: bool,
+    /// Whether they are written.
+    pub writes: bool,
+}
+
+/// A thread hits one of these before it executes the instruction in question.
+#[derive(Clone, Debug, Default)]
+pub struct Breakpoints {
+    /// Addresses of instructions. Those outside the code of files have no effect.
+    pub code: BTreeSet<u64>,
+    /// Watchpoints. The kernel's own accesses do not hit them.
+    pub data: Vec<Access>,
+}
+
+impl Breakpoints {
+    /// The first watchpoint that one of `accesses` hits.
+    #[must_use]
+    pub fn watchpoint(&self, accesses: &[Access]) -> Option<&Access> {
+        self.data.iter().find(|Access { range, reads, writes }| {
+            let mut alike = accesses.iter().filter(|it| it.reads && *reads || it.writes && *writes);
+            alike.any(|it| it.range.start < range.end && range.start < it.range.end)
+        })
+    }
+}
+
+/// How far a thread runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Pace {
+    /// One instruction.
+    Step,
+    /// To the first hit.
+    UntilHit,
+    /// To the end of its turn, exactly as it would without breakpoints.
+    WholeTurn,
+}
+
+/// A request to run a thread with breakpoints.
+#[derive(Clone, Debug)]
+pub struct Probe<'a> {
+    /// What to look for.
+    pub breakpoints: &'a Breakpoints,
+    /// The address of each mapped page with a watchpoint, and its `PROT_` bits.
+    pub pages: BTreeMap<u64, u32>,
+    /// How far the thread runs.
+    pub pace: Pace,
+    /// The platform sets this after a hit.
+    pub is_hit: bool,
+}

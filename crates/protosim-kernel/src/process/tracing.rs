@@ -1,0 +1,93 @@
+//! What a debugger learns from a machine, without changing its run.
+//!
+//! A *turn* is what one thread executes between two visits of the kernel. It depends on nothing but
+//! its process. So the machine only notes in which turns a breakpoint is hit, and a debugger steps
+//! through a [copy](Tracee) of such a turn.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use super::tracee::Tracee;
+use super::{AddressSpace, Signal};
+use crate::abi::*;
+use crate::call::Call;
+use crate::platform::{Breakpoints, Pace, Probe, Registers, Space, Trap, Turn};
+
+/// What a machine must look for, and what it has found.
+#[derive(Debug, Default)]
+pub struct Tracer {
+    /// The address space that has breakpoints, and those.
+    pub breakpoints: Option<(Space, Breakpoints)>,
+    /// The turn at whose start [`Self::tracee`] is taken.
+    pub capture: Option<u64>,
+    /// The copy of that turn.
+    pub tracee: Option<Tracee>,
+    /// All turns so far.
+    pub turns: Vec<TurnRecord>,
+    /// The numbers of the turns that have hit a breakpoint.
+    pub hits: Vec<u64>,
+}
+
+/// A turn that has happened.
+#[derive(Clone, Debug)]
+pub struct TurnRecord {
+    /// The number of earlier turns of its machine.
+    pub number: u64,
+    /// Identifies a program from its start to its end, also across power losses.
+    pub space: Space,
+    /// The ID of the process.
+    pub pid: u32,
+    /// The ID of the thread.
+    pub tid: u32,
+    /// The path of the executable.
+    pub program: Rc<str>,
+    /// The address at which the thread has stopped.
+    pub end: u64,
+    /// The signal with which the process has crashed after it.
+    pub crash: Option<Signal>,
+}
+
+impl AddressSpace {
+    pub(super) fn probe<'a>(&self, breakpoints: &'a Breakpoints, pace: Pace) -> Probe<'a> {
+        let ranges = breakpoints.data.iter().map(|watched| &watched.range);
+        let pages = ranges.flat_map(|range| range.start / PAGE..range.end.div_ceil(PAGE));
+        let protected = |page| Some((page * PAGE, self.area_at(page * PAGE)?.protection));
+        Probe { breakpoints, pages: pages.filter_map(protected).collect(), pace, is_hit: false }
+    }
+}
+
+/// Runs one turn of the caller.
+pub(super) fn run(call: &mut Call<'_>, turn: &mut Turn) -> Trap {
+    let (number, space) = (call.kernel.scheduler.turns, call.space);
+    call.kernel.scheduler.turns += 1;
+    let Some(tracer) = call.kernel.scheduler.tracer.clone() else {
+        return call.platform.run(space, &mut call.kernel.tasks.thread(call.tid).registers, turn);
+    };
+    let tracer = &mut *tracer.borrow_mut();
+    let same = tracer.turns.last().filter(|last| last.space == space);
+    let program =
+        same.map_or_else(|| call.process().program.as_str().into(), |it| Rc::clone(&it.program));
+    if tracer.capture == Some(number) {
+        tracer.tracee = Some(Tracee::of(call, Some(*turn)));
+    }
+    let none = Breakpoints::default();
+    let own = tracer.breakpoints.as_ref().filter(|it| it.0 == space).map_or(&none, |it| &it.1);
+    let mut probe = call.kernel.tasks.memory(space).probe(own, Pace::WholeTurn);
+    let registers = &mut call.kernel.tasks.thread(call.tid).registers;
+    let trap = call.platform.probe(space, registers, turn, &mut probe);
+    let (pid, tid, end) = (call.pid, call.tid, registers.0[Registers::RIP]);
+    tracer.turns.push(TurnRecord { number, space, pid, tid, program, end, crash: None });
+    tracer.hits.extend(probe.is_hit.then_some(number));
+    trap.expect("a whole turn ends with a trap")
+}
+
+/// Keeps a copy of the caller, which is about to die.
+pub(super) fn note_crash(call: &mut Call<'_>, signal: Signal) {
+    if let Some(tracer) = &call.kernel.scheduler.tracer
+        && let Some(last) = tracer.borrow_mut().turns.iter_mut().rfind(|it| it.space == call.space)
+    {
+        last.crash = Some(signal);
+    }
+    let tracee = Rc::new(RefCell::new(Tracee::of(call, None)));
+    call.kernel.scheduler.cores.push_back(super::Core { signal, tracee });
+}
