@@ -33,6 +33,8 @@ pub(super) struct Replay {
     space: Space,
     turn: usize,
     cursor: Cursor,
+    /// The turn at whose start the last move has begun, if that was a step backwards.
+    left: Option<usize>,
 }
 
 impl Replay {
@@ -47,7 +49,7 @@ impl Replay {
             cursor.finish();
         }
         let space = timeline.turns[turn].space;
-        Ok(Self { breakpoints: Breakpoints::default(), timeline, space, turn, cursor })
+        Ok(Self { breakpoints: Breakpoints::default(), timeline, space, turn, cursor, left: None })
     }
 
     pub(super) const fn tracee(&self) -> &Tracee {
@@ -100,6 +102,7 @@ impl Replay {
 
     /// Lets one thread execute one instruction. All that happens before its next turn is skipped.
     pub(super) fn step(&mut self, tid: u32) -> Result<Halt, Diverged> {
+        self.left = None;
         if self.tracee().tid == tid && !self.tracee().has_ended() {
             let watchpoint = self.watchpoint();
             self.cursor.step();
@@ -112,6 +115,7 @@ impl Replay {
     /// Takes back one instruction of the current thread.
     pub(super) fn step_back(&mut self, interrupt: Interrupt<'_>) -> Result<Halt, Diverged> {
         let tid = self.tracee().tid;
+        self.left = None;
         while !self.cursor.step_back(interrupt) {
             if interrupt() {
                 return Ok(Halt::Interrupted);
@@ -119,6 +123,7 @@ impl Replay {
             let Some(last) = self.own(0..self.turn, Some(tid)).next_back() else {
                 return Ok(Halt::Begin);
             };
+            self.left = Some(self.turn);
             self.enter(last)?;
             self.cursor.finish();
         }
@@ -127,6 +132,7 @@ impl Replay {
 
     /// Runs to the next breakpoint, or past the next access of a watchpoint.
     pub(super) fn run(&mut self, interrupt: Interrupt<'_>) -> Result<Halt, Diverged> {
+        self.left = None;
         if self.watchpoint().is_none() {
             self.cursor.run(&self.breakpoints);
             while self.tracee().has_ended() {
@@ -152,6 +158,8 @@ impl Replay {
 
     /// Goes back to the last breakpoint, or to the moment before the last access of a watchpoint.
     pub(super) fn run_back(&mut self, interrupt: Interrupt<'_>) -> Result<Halt, Diverged> {
+        // gdb leaves a breakpoint with a step, which must not skip the hits of other threads.
+        self.left.take().into_iter().try_for_each(|turn| self.enter(turn))?;
         // gdb returns to a waiting thread with a breakpoint at the place where it waits.
         let waits = |turn: &usize| self.breakpoints.code.contains(&self.timeline.turns[*turn].end);
         let waiting = self.own(0..self.turn, None).rfind(waits);

@@ -33,7 +33,8 @@ impl Project {
         let mut lines = BufReader::new(server.stdout.take().unwrap()).lines().map(Result::unwrap);
         let gdb = lines.find(|line| line.starts_with("  gdb ")).unwrap();
         self.write("target/script", script.replace("; ", "\n"));
-        let done = self.shell(&format!("{gdb} -nx -batch -x target/script"), "");
+        let done =
+            self.shell(&format!("timeout -s KILL 300 {gdb} -nx -batch -x target/script"), "");
         let rest: String = lines.collect();
         assert!(!options.is_empty() || rest.contains("as recorded"), "{rest}");
         server.wait().unwrap();
