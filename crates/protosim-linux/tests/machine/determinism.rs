@@ -294,6 +294,7 @@ fn event_loop_that_spins_backs_off() {
 }
 
 /// Extrapolates the rounds of a loop that fill a period, as runtimes do for their spin locks.
+#[expect(clippy::float_arithmetic, reason = "a guest is an ordinary program")]
 fn calibrate(_: &[String]) {
     let (began, period, mut rounds) = (std::time::Instant::now(), Duration::from_micros(4), 1.0);
     while let Some(elapsed) = Some(began.elapsed()).filter(|it| *it < period) {
