@@ -17,6 +17,12 @@ use crate::kernel::Kernel;
 
 pub(super) const NETMASK: Ipv4Addr = Ipv4Addr::new(255, 255, 255, 0);
 
+/// The last host of the machine's network. It forwards nothing, but programs look for the default
+/// route to choose their own address.
+pub(super) fn gateway(address: Ipv4Addr) -> Ipv4Addr {
+    Ipv4Addr::from_bits((address | !NETMASK).to_bits() - 1)
+}
+
 const EPHEMERAL_PORTS: Range<u16> = 32_768..61_000;
 
 #[derive(Clone, Debug, Default)]
@@ -59,7 +65,7 @@ pub(super) fn bindable(config: &Config, common: &Common, name: &[u8]) -> Result<
 }
 
 /// The source and the destination of packets that a socket at `local` sends to `to`. There is no
-/// gateway, and the only address of IPv6 is `::1`.
+/// other network, and the only address of IPv6 is `::1`.
 pub(super) fn route(
     config: &Config,
     common: &Common,

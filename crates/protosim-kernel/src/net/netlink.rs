@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::net::Ipv6Addr;
 
 use super::interfaces::{self, Interface};
+use super::ip;
 use super::socket::{Common, Family, Incoming};
 use super::table::Key;
 use crate::abi::*;
@@ -89,7 +90,7 @@ fn dump(config: &Config, kind: u16, family: u8) -> Option<Vec<Record>> {
     let entries = match kind {
         18 /* RTM_GETLINK */ => return Some(all.map(link).into()),
         22 /* RTM_GETADDR */ => vec![address(all[0]), address(all[1]), ipv6_address(all[0])],
-        26 /* RTM_GETROUTE */ => vec![route(all[1])],
+        26 /* RTM_GETROUTE */ => vec![default_route(all[1]), local_route(all[1])],
         _ => return None,
     };
     Some(entries.into_iter().filter(|entry| family == 0 || entry.0[0] == family).collect())
@@ -118,6 +119,8 @@ fn link(interface: Interface) -> Record {
 }
 
 const PERMANENT: u8 = 0x80;
+const SCOPE_UNIVERSE: u8 = 0;
+const SCOPE_LINK: u8 = 253;
 const SCOPE_HOST: u8 = 254;
 
 fn prefix(interface: Interface) -> u8 {
@@ -143,13 +146,29 @@ fn ipv6_address(loopback: Interface) -> Record {
     entry(header.u32(loopback.index), &[(1 /* IFA_ADDRESS */, &Ipv6Addr::LOCALHOST.octets())])
 }
 
-/// The route to the machine's own network: in the main table, made by the kernel, for the link.
-fn route(interface: Interface) -> Record {
-    let header = [Family::Inet as u8, prefix(interface), 0, 0, 254, 2, 253, 1];
-    let attributes: [(u16, &[u8]); _] = [
-        (1 /* RTA_DST */, &(interface.address & interface.netmask).octets()),
-        (7 /* RTA_PREFSRC */, &interface.address.octets()),
-        (4 /* RTA_OIF */, &interface.index.to_le_bytes()),
-    ];
-    entry(Record::default().bytes(&header).u32(0), &attributes)
+const RTA_DST: u16 = 1;
+const RTA_OIF: u16 = 4;
+const RTA_GATEWAY: u16 = 5;
+const RTA_PREFSRC: u16 = 7;
+
+/// The route to the machine's own network.
+fn local_route(interface: Interface) -> Record {
+    let (network, own) = (interface.address & interface.netmask, interface.address);
+    let attributes: [(u16, &[u8]); _] =
+        [(RTA_DST, &network.octets()), (RTA_PREFSRC, &own.octets())];
+    entry(route(interface, prefix(interface), SCOPE_LINK), &attributes)
+}
+
+fn default_route(interface: Interface) -> Record {
+    let gateway = ip::gateway(interface.address).octets();
+    entry(route(interface, 0, SCOPE_UNIVERSE), &[(RTA_GATEWAY, &gateway)])
+}
+
+fn route(interface: Interface, prefix: u8, scope: u8) -> Record {
+    const RT_TABLE_MAIN: u8 = 254;
+    const RTPROT_KERNEL: u8 = 2;
+    const RTN_UNICAST: u8 = 1;
+    let header =
+        [Family::Inet as u8, prefix, 0, 0, RT_TABLE_MAIN, RTPROT_KERNEL, scope, RTN_UNICAST];
+    entry(Record::default().bytes(&header).u32(0), &[(RTA_OIF, &interface.index.to_le_bytes())])
 }

@@ -123,10 +123,12 @@ fn inode(kernel: &Kernel, socket: SocketId) -> u64 {
 }
 
 pub(crate) fn routes(kernel: &Kernel) -> String {
-    let [network, mask] =
-        [kernel.config.address & ip::NETMASK, ip::NETMASK].map(|it| words(&it.octets()));
+    let address = kernel.config.address;
+    let [gateway, network, mask] =
+        [ip::gateway(address), address & ip::NETMASK, ip::NETMASK].map(|it| words(&it.octets()));
     format!(
         "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n\
+         eth0\t00000000\t{gateway}\t0003\t0\t0\t0\t00000000\t0\t0\t0\n\
          eth0\t{network}\t00000000\t0001\t0\t0\t0\t{mask}\t0\t0\t0\n"
     )
 }
