@@ -19,7 +19,8 @@ def perform(f, server, key, value=None, **_):
     if f == "read":
         connection.request("GET", path, headers=HEADERS)
     else:
-        body = {"apiVersion": "v1", "kind": "ConfigMap", "data": {"value": str(value)}}
+        body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": key},
+                "data": {"value": str(value)}}
         connection.request("PATCH", f"{path}?fieldManager=test", json.dumps(body), HEADERS)
     response = connection.getresponse()
     body = json.load(response)
