@@ -15,6 +15,7 @@ use protosim_kernel::Packet;
 
 use crate::config::ConfigError;
 use crate::machine::Node;
+use crate::perfetto::{self, Perfetto};
 
 /// The header of a pcap file with times in nanoseconds, whose packets begin with their IP header.
 const PCAP_HEADER: [u32; 6] = [0xa1b2_3c4d, 0x0004_0002, 0, 0, 0x0004_0000, 101];
@@ -29,6 +30,9 @@ pub struct Capture {
     /// Write all system calls to this file as strace does, or to stderr for `-`.
     #[arg(long, value_name = "FILE")]
     strace: Option<PathBuf>,
+    /// Write all processes, threads and system calls to this file, for ui.perfetto.dev.
+    #[arg(long, value_name = "FILE")]
+    perfetto: Option<PathBuf>,
     /// Write all packets to this file, for Wireshark or tcpdump.
     #[arg(long, value_name = "FILE")]
     pcap: Option<PathBuf>,
@@ -89,17 +93,19 @@ impl Destination for SharedText {
 pub struct Tap {
     logs: Sink,
     syscalls: Sink,
+    timeline: Sink,
+    perfetto: Perfetto,
     packets: Sink,
     files: Option<PathBuf>,
     pub(crate) inspection: Option<Inspection>,
     /// The length of the boot, once it is over.
-    pub(crate) age: Option<Span>,
+    age: Option<Span>,
 }
 
 impl Capture {
     /// The paths that it names.
     pub fn paths(&self) -> impl Iterator<Item = &PathBuf> {
-        [&self.logs, &self.strace, &self.pcap, &self.files].into_iter().flatten()
+        [&self.logs, &self.strace, &self.perfetto, &self.pcap, &self.files].into_iter().flatten()
     }
 
     /// The machine and the tool that it asks for.
@@ -145,7 +151,9 @@ impl Capture {
         };
         let (logs, syscalls, packets) =
             (create(self.logs)?, create(self.strace)?, create(self.pcap)?);
-        let mut tap = Tap { logs, syscalls, packets, files: self.files, inspection, age: None };
+        let mut tap =
+            Tap { logs, syscalls, packets, files: self.files, inspection, ..Tap::default() };
+        tap.timeline = create(self.perfetto)?;
         tap.begin();
         Ok(Some(tap))
     }
@@ -171,22 +179,20 @@ impl Tap {
 
     /// Empties the records for a new boot.
     pub(crate) fn begin(&mut self) {
-        let sinks = [&mut self.logs, &mut self.syscalls, &mut self.packets];
+        let sinks = [&mut self.logs, &mut self.syscalls, &mut self.timeline, &mut self.packets];
         sinks.into_iter().flatten().for_each(|sink| sink.clear());
         write(&mut self.packets, PCAP_HEADER.map(u32::to_le_bytes).as_flattened());
-        self.age = None;
+        write(&mut self.timeline, perfetto::HEADER.as_bytes());
+        (self.perfetto, self.age) = Default::default();
     }
 
     /// Whether a snapshot of the boot would not do.
     pub(crate) const fn records_boot(&self) -> bool {
-        self.logs.is_some()
-            || self.syscalls.is_some()
-            || self.packets.is_some()
-            || self.files.is_some()
+        self.logs.is_some() || self.has_syscalls() || self.packets.is_some() || self.files.is_some()
     }
 
     pub(crate) const fn has_syscalls(&self) -> bool {
-        self.syscalls.is_some()
+        self.syscalls.is_some() || self.timeline.is_some()
     }
 
     /// The start of a line. The times of the run are those of its report.
@@ -197,15 +203,46 @@ impl Tap {
     pub(crate) fn line(&mut self, now: Time, name: &str, line: &str) {
         let stamp = self.stamp(now, name);
         write(&mut self.logs, format!("{stamp} {line}\n").as_bytes());
+        self.note(now, name, line);
         // The user may follow the file. The last flush reports an error.
         self.logs.iter_mut().for_each(|logs| drop(logs.flush()));
     }
 
-    pub(crate) fn syscalls(&mut self, now: Time, name: &str, syscalls: Vec<String>) {
+    /// Takes the calls of the machine's last step, which began at `now`.
+    pub(crate) fn syscalls(&mut self, now: Time, node: &Node) {
+        let name = &node.supervisor().config.name;
         let stamp = self.stamp(now, name);
-        for call in syscalls {
-            write(&mut self.syscalls, format!("{stamp} {call}\n").as_bytes());
+        for call in node.syscalls.take() {
+            write(&mut self.syscalls, format!("{stamp} {}\n", call.line).as_bytes());
+            if self.timeline.is_some() {
+                let end = self.since_boot(now) + call.time.end.saturating_sub(node.machine.uptime);
+                write(&mut self.timeline, self.perfetto.call(name, end, &call).as_bytes());
+            }
         }
+    }
+
+    pub(crate) fn end_boot(&mut self, age: Span) {
+        self.age = Some(age);
+        self.fault(Time::ZERO, "the run begins");
+    }
+
+    pub(crate) fn fault(&mut self, now: Time, text: &str) {
+        self.note(now, "faults", text);
+    }
+
+    pub(crate) fn lose_power(&mut self, node: &Node) {
+        self.perfetto.lose_power(&node.supervisor().config.name);
+    }
+
+    fn note(&mut self, now: Time, track: &str, text: &str) {
+        if self.timeline.is_some() {
+            let at = self.since_boot(now);
+            write(&mut self.timeline, self.perfetto.note(track, at, text).as_bytes());
+        }
+    }
+
+    fn since_boot(&self, now: Time) -> u64 {
+        now.plus(self.age.unwrap_or_default()).as_ns()
     }
 
     pub(crate) fn packet(&mut self, now: Time, packet: &Packet) {
@@ -223,8 +260,10 @@ impl Tap {
 
     /// Copies the files of the machines, and completes all records.
     pub(crate) fn finish(mut self, nodes: &mut [Node]) {
-        let mut sinks =
-            [&mut self.logs, &mut self.syscalls, &mut self.packets].into_iter().flatten();
+        write(&mut self.timeline, perfetto::FOOTER.as_bytes());
+        let mut sinks = [&mut self.logs, &mut self.syscalls, &mut self.timeline, &mut self.packets]
+            .into_iter()
+            .flatten();
         let flushed = sinks.try_for_each(|sink| sink.flush());
         let copied = self.files.iter().try_for_each(|directory| {
             nodes.iter_mut().try_for_each(|node| copy_files(node, directory))

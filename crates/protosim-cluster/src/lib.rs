@@ -33,6 +33,7 @@
 //! | [`oracle`] | the trait [`Oracle`](oracle::Oracle), which judges a run |
 //! | [`machine`] | one machine: its kernel, its supervisor, and its share of the workload |
 //! | [`workload`] | the trait [`Workload`](workload::Workload), and the models of clients |
+//! | `perfetto` | the format of traces for Perfetto |
 //! | [`capture`] | logs, system calls, packets and files for other tools |
 //! | `draw` | the faults of a seed |
 //! | `pool` | the threads that own machines |
@@ -57,6 +58,7 @@ pub mod machine;
 pub mod maelstrom;
 pub mod manifest;
 pub mod oracle;
+mod perfetto;
 mod pool;
 mod runner;
 pub mod scenario;

@@ -12,8 +12,11 @@ use protosim_engine::run::Finding;
 
 use crate::history::{History, Trail};
 
-/// Judges runs. Each method has a default that finds nothing.
+/// Judges runs. Each check has a default that finds nothing.
 pub trait Oracle: Send + Sync {
+    /// The properties that it checks. A report lists them with their results.
+    fn properties(&self) -> Vec<Property>;
+
     /// Judges what clients have seen, with at most `steps` steps for each key. Returns a verdict
     /// for each kind of anomaly. The list may be empty if there is none.
     fn judge(&self, history: &History, steps: u64) -> Vec<HistoryVerdict> {
@@ -48,6 +51,39 @@ pub trait Oracle: Send + Sync {
     fn converged(&self, servers: Servers<'_>) -> Option<Finding> {
         let _ = servers;
         None
+    }
+}
+
+/// A property of a test.
+#[derive(Clone, Debug)]
+pub struct Property {
+    pub(crate) name: String,
+    pub(crate) meaning: String,
+    pub(crate) checked: Checked,
+}
+
+/// When a property is checked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Checked {
+    /// Throughout a run.
+    Always,
+    /// On the history of the clients, however the run has ended.
+    OnHistory,
+    /// Only when a run reaches its end.
+    AtEnd,
+}
+
+impl Property {
+    /// A property with the name that its findings have.
+    #[must_use]
+    pub fn new(name: &str, meaning: &str, checked: Checked) -> Self {
+        Self { name: name.to_owned(), meaning: meaning.to_owned(), checked }
+    }
+
+    /// The only property of an oracle that judges histories.
+    #[must_use]
+    pub fn of_history(name: &str, meaning: &str) -> Vec<Self> {
+        vec![Self::new(name, meaning, Checked::OnHistory)]
     }
 }
 

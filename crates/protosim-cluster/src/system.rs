@@ -10,7 +10,7 @@ use protosim_engine::faults::{Fault, TriggerContext};
 use protosim_engine::fields::Fields;
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::names::{NodeNames, Party, split_server, with_server};
-use protosim_engine::run::{self, Driven, Finding, FindingKind, Outcome, Watched};
+use protosim_engine::run::{self, Driven, Finding, FindingKind, Outcome, RunningProgram, Watched};
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
 use protosim_engine::scenario::{Overrides, Profile};
@@ -21,7 +21,7 @@ use serde_json::{Map, Value};
 use crate::cluster::Cluster;
 use crate::config::{FaultKind, MachineConfig, Origin};
 use crate::history::{Answer, History, Operation};
-use crate::machine::{EVENT_KINDS, Event, Message, Node, Order, Work};
+use crate::machine::{EVENT_KINDS, Event, Message, Node, Order, Work, output};
 use crate::pool::lock;
 use crate::runner::Runner;
 use crate::scenario::{Programs, Scenario, Section, SpinLoop};
@@ -218,12 +218,19 @@ impl SystemUnderTest for Programs {
         cluster.workload.describe(&message.packet).unwrap_or_else(|| message.packet.to_string())
     }
 
+    fn message_evidence(cluster: &Arc<Cluster>, message: &Message, _: u8) -> String {
+        let packet = &message.packet;
+        let text = cluster.workload.describe(packet).or_else(|| packet.statement());
+        text.unwrap_or_else(|| packet.to_string())
+    }
+
     fn message_relevance(message: &Message) -> Relevance {
         if message.packet.data().is_empty() { Relevance::Transport } else { Relevance::Routine }
     }
 
     fn event_text(_: &Arc<Cluster>, event: &Event) -> String {
-        event.text()
+        let line = Self::log_line(event).map(output::readable);
+        line.map_or_else(|| event.text(), |line| format!("logs {line}"))
     }
 
     fn event_relevance(event: &Event) -> Relevance {
@@ -255,6 +262,10 @@ impl SystemUnderTest for Programs {
         let facts = supervisor.facts.iter().map(|(name, value)| format!(" {name}={value}"));
         (!supervisor.config.is_client)
             .then(|| supervisor.state().to_owned() + &facts.collect::<String>())
+    }
+
+    fn programs(node: &Node) -> Vec<RunningProgram<'_>> {
+        node.supervisor().programs().collect()
     }
 
     fn role_text(node: &Node) -> String {

@@ -199,6 +199,18 @@ pub fn signature(signature: u64) -> String {
     format!("{signature:016x}")
 }
 
+/// At most about `letters` of a text. The middle is left out, because a log line often ends with
+/// its reason.
+#[must_use]
+pub fn abridged(text: &str, letters: usize) -> String {
+    let all: Vec<char> = text.chars().collect();
+    if all.len() <= letters {
+        return text.to_owned();
+    }
+    let (start, end) = (&all[..letters * 2 / 3], &all[all.len() - letters / 3..]);
+    start.iter().chain(&['…']).chain(end).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -16,7 +16,7 @@ use crate::fields::Fields;
 use crate::format::{count, counted};
 use crate::model::HistoryVerdict;
 use crate::names::Party;
-use crate::run::{Controls, Finding, Listener, Outcome, Watch, downcast};
+use crate::run::{Controls, Finding, Listener, Outcome, RunningProgram, Watch, downcast};
 use crate::scenario::validate::Validation;
 use crate::scenario::{Overrides, Scenario};
 
@@ -247,6 +247,11 @@ pub trait SystemUnderTest: Copy + Debug + Default + Eq + Send + Sync + 'static {
     /// Names the interesting parts of a server's state, the most important ones first. A part that
     /// does not exist at the moment may be absent.
     fn inspect(node: &Self::Node, fields: &mut Fields) {}
+
+    /// The programs that run on the node, if it is a machine.
+    fn programs(node: &Self::Node) -> Vec<RunningProgram<'_>> {
+        Vec::new()
+    }
 
     /// Whether the node is a server that leads.
     fn is_leader(node: &Self::Node) -> bool {

@@ -81,11 +81,25 @@ pub enum Event {
     /// A program has asked for something that is not simulated, such as `ioctl 0x5413`, and got an
     /// error. Each is reported once.
     Unsupported(String),
-    /// A finished call in the notation of `strace`, if [`Machine::trace`](crate::Machine::trace)
-    /// has asked for them.
-    Call(String),
+    /// A finished call, if [`Machine::trace`](crate::Machine::trace) has asked for them.
+    Call(Box<TracedCall>),
     /// The simulation cannot go on. The machine does nothing more.
     Failed(RunError),
+}
+
+/// A system call that has returned.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TracedCall {
+    /// The ID of the process, and the name of its main thread unless that has ended.
+    pub process: (u32, Option<String>),
+    /// The ID of the thread, and its name unless the call has ended it.
+    pub thread: (u32, Option<String>),
+    /// The name of the call.
+    pub name: &'static str,
+    /// When it began and returned, on the monotonic clock.
+    pub time: std::ops::Range<u64>,
+    /// The call in the notation of `strace`.
+    pub line: String,
 }
 
 /// A moment at which a power loss can leave other states than before. `Display` gives words such as

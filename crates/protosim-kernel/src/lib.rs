@@ -38,7 +38,7 @@ mod terminal;
 pub use clock::Clocks;
 pub use config::{Command, Config};
 pub use error::Error;
-pub use event::{CrashPoint, Event, Exit, Job, Phase, RunError, Stream};
+pub use event::{CrashPoint, Event, Exit, Job, Phase, RunError, Stream, TracedCall};
 pub use fs::{DiskFault, Image, Persistence, STRICT_ONLY};
 pub use machine::{Hold, Machine};
 pub use net::Packet;

@@ -36,6 +36,11 @@ pub enum Diagnosis {
     Other(&'static str),
 }
 
+impl Diagnosis {
+    /// The name of an anomaly that no loss of data explains.
+    pub(crate) const TOO_HIGH: &str = "a total that is too high";
+}
+
 impl Anomaly<'_> {
     /// [`Diagnosis::Outdated`], where `shows` says whether a read has the change of the witness.
     pub fn outdated(self, shows: impl Fn(&Entry, &Output) -> bool) -> Diagnosis {

@@ -18,6 +18,16 @@ pub(crate) enum Cause {
 }
 
 impl Cause {
+    /// The property that a difference violates.
+    pub(crate) const fn property(self) -> &'static str {
+        match self {
+            Self::Restart | Self::Kill | Self::PowerLoss => "same-after-restart",
+            Self::Upgrade => "same-after-upgrade",
+            Self::Restore(_) => "same-after-restore",
+            Self::Replica(_) => "replicas-converge",
+        }
+    }
+
     /// `None` unless the fault stops a server.
     pub(crate) fn of(fault: &Fault) -> Option<Self> {
         let causes = [

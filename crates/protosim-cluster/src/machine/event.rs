@@ -77,6 +77,8 @@ pub enum Event {
     Unsynced(String),
     /// The facts of the server have changed, as the words say. These are all of them.
     Shown(String, Facts),
+    /// The disk has lost, corrupted or refused data, as the words say.
+    Damaged(String),
     /// Any other change of the machine.
     Noted(String),
     /// A coverage mark exists, or has been reached.
@@ -137,7 +139,10 @@ impl Event {
             Self::Served(job) => format!("sees that job {job} is done"),
             Self::Responded(all) => format!("has {}", counted(all.len() as u64, "outcome")),
             Self::Unsynced(path) => format!("replies before {path} is synced"),
-            Self::Shown(text, _) | Self::Noted(text) | Self::Aborted(text) => text.clone(),
+            Self::Shown(text, _)
+            | Self::Damaged(text)
+            | Self::Noted(text)
+            | Self::Aborted(text) => text.clone(),
             Self::Mark { name, is_reached: true } => format!("reaches {name}"),
             Self::Mark { name, is_reached: false } => format!("declares {name}"),
             Self::Violated(violation) => format!("violates {}", violation.property),
@@ -160,7 +165,11 @@ impl Event {
             Self::Invoked { .. } | Self::Returned(_) | Self::GaveUp(_) => {
                 Relevance::Step { operation: 0 }
             }
-            Self::Leads | Self::Started(_) | Self::Noted(_) | Self::Violated(_) => Relevance::Turn,
+            Self::Leads
+            | Self::Started(_)
+            | Self::Damaged(_)
+            | Self::Noted(_)
+            | Self::Violated(_) => Relevance::Turn,
             Self::Shown(..) | Self::Unsynced(_) => Relevance::Hint,
             Self::Logged(line) if output::is_error(line) && !output::is_indented(line) => {
                 Relevance::Hint
@@ -196,6 +205,7 @@ impl process::Event for Event {
             | Self::Served(_)
             | Self::Responded(_)
             | Self::Shown(..)
+            | Self::Damaged(_)
             | Self::Noted(_)
             | Self::Mark { .. }
             | Self::Violated(_)

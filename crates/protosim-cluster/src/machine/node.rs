@@ -114,7 +114,7 @@ pub struct Node {
     /// Its packets that were under way at the end of the boot. The run sends them again.
     pub(crate) in_flight: Vec<(NodeIndex, Message)>,
     /// The system calls that no observer has taken yet.
-    pub(crate) syscalls: RefCell<Vec<String>>,
+    pub(crate) syscalls: RefCell<Vec<kernel::TracedCall>>,
     /// The words of the crash point at which the last step has ended.
     pub(crate) crash_point: Option<String>,
     /// How often it has got [`Order::Exec`], and the result of the last one.
@@ -367,7 +367,7 @@ impl Node {
                     "holds thread {thread} for {span} before `{call}`"
                 )));
             }
-            kernel::Event::Call(call) => self.syscalls.get_mut().push(call),
+            kernel::Event::Call(call) => self.syscalls.get_mut().push(*call),
             kernel::Event::Failed(reason) => {
                 let name = &machine.supervisor.config.name;
                 machine.emit(Event::Aborted(format!("{name}: {reason}")));

@@ -2,10 +2,14 @@
 
 use std::collections::VecDeque;
 
+use protosim_engine::format::abridged;
 use serde_json::{Map, Value};
 
 /// The number of lines in the message of a failure.
 const LINES: usize = 12;
+
+/// Lines from the start of a program only fill a message up to this number of lines.
+const LINES_WITH_STARTUP: usize = 3;
 
 /// The most bytes that are kept of a line.
 const WIDTH: usize = 400;
@@ -26,6 +30,11 @@ pub(crate) fn is_error(line: &str) -> bool {
     has_word(line, &ERROR_WORDS)
 }
 
+/// Whether a log line looks like the reason for a crash.
+pub(crate) fn is_fatal(line: &str) -> bool {
+    has_word(line, &FATAL_WORDS) && !is_frame(line) && !line.contains("+0x")
+}
+
 fn has_word(line: &str, words: &[&str]) -> bool {
     let line = line.to_ascii_lowercase();
     words.iter().any(|word| line.contains(word))
@@ -42,10 +51,49 @@ pub(crate) fn message(line: &str) -> String {
     fields.iter().fold(message, |text, (name, value)| format!("{text} {name}={value}"))
 }
 
+/// A line for a report that shows the time itself. It has no timestamp, and the error in a line of
+/// JSON follows the message.
+pub(crate) fn readable(line: &str) -> String {
+    let Ok(mut fields) = serde_json::from_str::<Map<String, Value>>(line) else {
+        return without_timestamp(line.trim_start()).to_owned();
+    };
+    let names = ["msg", "message", "error", "err", "reason"];
+    let text = |value: Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let parts: Vec<_> = names.iter().filter_map(|name| fields.remove(*name)).map(text).collect();
+    if parts.is_empty() {
+        return line.to_owned();
+    }
+    fields.remove("stacktrace");
+    fields.insert("msg".to_owned(), parts.join(": ").replace('\n', " ").into());
+    message(&Value::Object(fields).to_string())
+}
+
+/// Removes a time of day near the start of a line, if only a date or numbers come before it.
+fn without_timestamp(line: &str) -> &str {
+    let is_time = |part: &[u8]| {
+        let shape = part.iter().map(|byte| if byte.is_ascii_digit() { b'0' } else { *byte });
+        shape.eq(*b"00:00:00")
+    };
+    let mut rest = line;
+    while let Some((word, after)) = rest.split_once([' ', '\t']) {
+        if word.as_bytes().windows("00:00:00".len()).any(is_time) {
+            return after.trim_start_matches("UTC ").trim_start();
+        } else if !word.contains(char::is_numeric) && !MONTHS.contains(&word) {
+            break;
+        }
+        rest = after;
+    }
+    line
+}
+
 /// The last lines of a program.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Tail {
     lines: VecDeque<String>,
+    /// The same lines for a reader. Long ones keep their reason.
+    shown: VecDeque<String>,
+    /// How many of the lines were written before the machine was ready.
+    startup: usize,
     /// The last error, unless only the frames of a stack have followed the line before it. Go
     /// prints hundreds of them after its reason.
     error: Option<String>,
@@ -69,8 +117,8 @@ struct Fatal {
 
 impl Tail {
     /// Takes a line that was written at `now`, in nanoseconds.
-    pub(super) fn push(&mut self, now: u64, line: &str) {
-        let line = line[..line.floor_char_boundary(WIDTH)].trim_end();
+    pub(super) fn push(&mut self, now: u64, whole: &str) {
+        let line = whole[..whole.floor_char_boundary(WIDTH)].trim_end();
         if line.is_empty() {
             return;
         }
@@ -90,8 +138,17 @@ impl Tail {
         }
         if self.lines.len() == LINES {
             self.lines.pop_front();
+            self.shown.pop_front();
+            self.startup = self.startup.saturating_sub(1);
         }
         self.lines.push_back(line.to_owned());
+        let is_cut = whole.len() > WIDTH;
+        self.shown.push_back(if is_cut { abridged(&readable(whole), WIDTH) } else { line.into() });
+    }
+
+    /// The machine is ready, so the lines up to now say little about a later failure.
+    pub(super) fn end_startup(&mut self) {
+        self.startup = self.lines.len();
     }
 
     fn note_fatal(&mut self, now: u64, line: &str) {
@@ -103,7 +160,7 @@ impl Tail {
             }
             // The report under a heading has no better line.
             Some(Fatal { is_heading: true, .. }) => {}
-            _ if has_word(line, &FATAL_WORDS) && !is_frame(line) && !line.contains("+0x") => {
+            _ if is_fatal(line) => {
                 let is_heading = line.ends_with(['=', '-', '*', ':']);
                 self.fatal = Some(Fatal { lines: vec![line.to_owned()], is_heading, written: now });
             }
@@ -125,8 +182,11 @@ impl Tail {
     pub(super) fn paragraph(&self) -> String {
         let fatal = self.fatal.iter().filter(|fatal| !self.lines.contains(&fatal.lines[0]));
         let fatal = fatal.map(|fatal| format!("\n    {}\n    ...", fatal.lines.join("\n    ")));
+        let routine = self.lines.iter().take(self.startup);
+        let routine = routine.take_while(|line| !is_error(line) && !is_fatal(line)).count();
+        let skipped = routine.min(self.lines.len().saturating_sub(LINES_WITH_STARTUP));
         let lines: String =
-            fatal.chain(self.lines.iter().map(|it| format!("\n    {it}"))).collect();
+            fatal.chain(self.shown.iter().skip(skipped).map(|it| format!("\n    {it}"))).collect();
         if lines.is_empty() { lines } else { format!("\n{lines}") }
     }
 
@@ -232,6 +292,29 @@ mod tests {
             tail(&format!("=== ASSERTION FAILED ===\nlog.c:7 'is_open' is false\n{report}bye"));
         assert_eq!(tail.error().unwrap(), "ASSERTION FAILED 'is_open' is false");
         assert!(tail.paragraph().contains("log.c:7"));
+    }
+
+    #[test]
+    fn long_line_keeps_its_reason() {
+        let filler = "x".repeat(WIDTH);
+        let json = format!(r#"{{"a":"{filler}","msg":"no log","error":"torn","z":"{filler}"}}"#);
+        assert!(tail(&json).paragraph().contains("no log: torn"));
+        assert!(tail(&format!("cannot open {filler}: torn")).paragraph().ends_with(": torn"));
+    }
+
+    #[test]
+    fn only_a_leading_timestamp_is_removed() {
+        assert_eq!(readable("7:M 01 Jan 2026 00:00:01.4 # bye"), "# bye");
+        assert_eq!(readable("2026-01-01 00:00:03.1 UTC [17] LOG: up"), "[17] LOG: up");
+        assert_eq!(readable("due at 00:00:03 again"), "due at 00:00:03 again");
+    }
+
+    #[test]
+    fn startup_lines_make_room_for_later_ones() {
+        let mut tail = tail("banner\nloading\nlistening");
+        tail.end_startup();
+        ["one", "two"].iter().for_each(|line| tail.push(0, line));
+        assert_eq!(tail.paragraph(), "\n\n    listening\n    one\n    two");
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use protosim_engine::engine::disk::{HUNG, ORDINARY};
 use protosim_engine::engine::{DiskFailureMode, Intervention, Span, WriteFault};
-use protosim_engine::run::FindingKind;
+use protosim_engine::run::{FindingKind, RunningProgram};
 use protosim_kernel::{DiskFault, Exit, Hold, Job, Machine, Signal};
 
 use super::event::Event;
@@ -197,11 +197,20 @@ impl Supervisor {
         self.tasks.iter().find(|(_, task)| task.purpose == purpose).map(|(job, _)| *job)
     }
 
+    pub(crate) fn programs(&self) -> impl Iterator<Item = RunningProgram<'_>> {
+        let reported = self.tasks.iter().filter(|(_, task)| task.purpose.is_reported());
+        reported.map(|(job, Task { program, .. })| RunningProgram {
+            id: job.0,
+            name: &program.name,
+            arguments: &program.command.arguments,
+        })
+    }
+
     /// Cuts the power. That ends all programs, and all faults of the disk.
     pub(crate) fn lose_power(&mut self, kernel: &mut Machine, seed: u64) {
         // The most important loss comes first, but a report shows the last events of a step.
         let losses = kernel.lose_power(seed).into_iter().rev();
-        self.events.extend(losses.map(|loss| Event::Noted(format!("finds that {loss}"))));
+        self.events.extend(losses.map(|loss| Event::Damaged(format!("finds that {loss}"))));
         set_disk(kernel, ORDINARY, DiskFailureMode::default());
         self.tasks.clear();
         self.facts.clear();
@@ -264,6 +273,7 @@ impl Supervisor {
             return is_due && self.start(kernel, Purpose::Probe, probe);
         }
         (self.stage, self.was_ready, self.last_exit) = (Stage::Ready, true, None);
+        self.tasks.values_mut().for_each(|task| task.tail.end_startup());
         self.events.push(Event::Ready);
         false
     }
@@ -356,7 +366,7 @@ impl Supervisor {
                 let Some(damage) = kernel.decay("/data", seed.into()) else { return };
                 (self.has_decayed, self.last_exit) = (true, None);
                 self.excuse();
-                self.events.push(Event::Noted(format!("finds that {damage}")));
+                self.events.push(Event::Damaged(format!("finds that {damage}")));
             }
         }
     }
@@ -402,7 +412,7 @@ impl Supervisor {
             self.excuse();
         }
         self.events
-            .extend(errors.into_iter().map(|error| Event::Noted(format!("sees that {error}"))));
+            .extend(errors.into_iter().map(|error| Event::Damaged(format!("sees that {error}"))));
     }
 
     pub(crate) fn on_line(&mut self, now: u64, job: Job, line: String) {

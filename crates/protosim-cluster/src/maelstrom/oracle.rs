@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::call::{self, Body, Entries, Verb, result};
 use super::options::{Test, WorkloadName};
 use crate::history::{Answer, Breach, Entry, History, Operation, output};
-use crate::oracle::Oracle;
+use crate::oracle::{Oracle, Property};
 use crate::workload::check_registers;
 
 /// The guarantee of the workload.
@@ -41,6 +41,10 @@ pub(super) fn guarantee(Test { options, .. }: &Test) -> String {
 }
 
 impl Oracle for Guarantee {
+    fn properties(&self) -> Vec<Property> {
+        Property::of_history("workload", &guarantee(&self.0))
+    }
+
     fn judge(&self, history: &History, steps: u64) -> Vec<HistoryVerdict> {
         use WorkloadName as Name;
         let options = &self.0.options;
@@ -128,6 +132,10 @@ fn is_forbidden(breach: &Breach, entries: &[Entry]) -> bool {
 }
 
 impl Oracle for Availability {
+    fn properties(&self) -> Vec<Property> {
+        Property::of_history("availability", "Enough requests succeed")
+    }
+
     /// Only requests that have ended count, since another failure may have stopped the run.
     fn judge(&self, history: &History, _: u64) -> Vec<HistoryVerdict> {
         let History { entries, given_up, .. } = history;

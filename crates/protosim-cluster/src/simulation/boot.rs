@@ -88,7 +88,7 @@ pub(crate) fn boot(
     for packet in in_flight {
         nodes[packet.name.from.index()].in_flight.push((packet.name.to, packet.message));
     }
-    tap.iter_mut().for_each(|tap| tap.age = Some(age));
+    tap.iter_mut().for_each(|tap| tap.end_boot(age));
     Booted { nodes, age, notes, failure: None }
 }
 

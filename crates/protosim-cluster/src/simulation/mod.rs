@@ -6,6 +6,7 @@ mod inspection;
 mod monitor;
 mod phases;
 mod profile;
+mod properties;
 mod roles;
 mod run;
 mod store;

@@ -8,6 +8,7 @@ use protosim_engine::engine::{
     Incarnation, Input, Intervention, NodeIndex, NodeSet, Nodes, Observer, Packet, Time,
 };
 use protosim_engine::faults::{Fault, FaultId};
+use protosim_engine::format;
 use protosim_engine::model::process_of;
 use protosim_engine::run::{self, Coverage, Finding, Totals, intern};
 use protosim_engine::sut::Seen;
@@ -238,7 +239,7 @@ impl Monitor {
 
     fn tap_syscalls(&mut self, now: Time, node: &Node) {
         if let Some(tap) = &mut self.tap {
-            tap.syscalls(now, &node.supervisor().config.name, node.syscalls.take());
+            tap.syscalls(now, node);
         }
     }
 }
@@ -267,6 +268,9 @@ impl run::Monitor<Programs> for Monitor {
     fn fault_begins(&mut self, now: Time, fault: &Fault, nodes: NodeSet, id: Option<FaultId>) {
         use FaultKind::{Clock, Decay, Disk, Kill, Outage, Packets, Partition, Pause, PowerLoss};
         use FaultKind::{Dns, Stall, Terminate, Upgrade};
+        if let Some(tap) = &mut self.tap {
+            tap.fault(now, &format::fault(fault, nodes, self.cluster.config.names));
+        }
         self.record.trail.fault_begins(now, fault, nodes, id);
         self.surroundings.zone.borrow_mut().fault_begins(now, fault, nodes, id);
         let (config, outages) = (&self.cluster.config, &mut self.record.outages);
@@ -322,6 +326,7 @@ impl Observer<Node> for Monitor {
             self.record.outages.power_losses.push(now);
         }
         self.tap_syscalls(now, process);
+        self.tap.iter_mut().for_each(|tap| tap.lose_power(process));
         self.notes.transcript.push(now, node, "loses its power", Sort::Remark);
         self.show(now, node, &Facts::new());
     }
@@ -388,6 +393,7 @@ impl Observer<Node> for Monitor {
                 self.record.starting.insert(node);
                 self.notes.transcript.push(now, node, &event.text(), Sort::Remark);
             }
+            Event::Damaged(text) => self.notes.transcript.push(now, node, text, Sort::Damage),
             Event::Ready => self.record.starting.remove(node),
             Event::Started(_) | Event::Commanded | Event::Noted(_) => {}
         }

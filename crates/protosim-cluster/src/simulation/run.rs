@@ -10,8 +10,8 @@ use protosim_engine::engine::{Mutation, NodeIndex, Span, Time, World};
 use protosim_engine::faults::{Fault, Selector, Skipped, TriggerContext};
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::run::{
-    self, Controls, Driver, Ended, Finding, Monitor as _, Outcome, Progress, Verdict, Watch,
-    Watched,
+    self, Controls, Driver, Ended, Finding, Monitor as _, Outcome, ProgramDetails, Progress,
+    Verdict, Watch, Watched,
 };
 use protosim_engine::sut::{Cluster as _, SystemUnderTest as _};
 use protosim_kernel::{Command, DiskFault, Machine};
@@ -20,6 +20,7 @@ use protosim_linux::Host;
 use super::boot::{self, Booted};
 use super::monitor::{Monitor, Record};
 use super::phases::Phases;
+use super::properties::{self, Extent};
 use super::transcript;
 use crate::capture::{self, Tap};
 use crate::cluster::Cluster;
@@ -352,23 +353,35 @@ impl Simulation {
     pub(crate) fn finish_with(mut self, controls: &mut Controls) -> (Outcome, Observers) {
         self.run_until(Time::MAX);
         let compared = self.compare_dumps();
+        let comparisons = self.phases.loader.iter().flat_map(|it| &it.journal.comparisons);
+        let mut extent = Extent {
+            has_booted: self.failure.is_none(),
+            has_reached_end: matches!(self.ended, Some(Ok(()))),
+            is_judged: false,
+            comparisons: comparisons.map(|comparison| comparison.cause).collect(),
+        };
         let Self { cluster, scenario, mut world, progress, ended, failure, .. } = self;
         let progress = progress.expect("no driver has it");
         let mut run = Driver::resume(&scenario, &cluster, &mut world, progress);
         let steps = controls.check_steps.map_or(CHECK_STEPS, |steps| steps.min(CHECK_STEPS));
         let (mut verdict, further) = match failure {
             Some(verdict) => (verdict, Vec::new()),
-            None => judge(&mut run, ended.and_then(Result::err), compared, steps),
+            None => judge(&mut run, ended.and_then(Result::err), compared, steps, &mut extent),
         };
+        let mut suspects = Vec::new();
         if let Verdict::Fail(finding) = &mut verdict {
             let notes = &run.world.observer().0.notes;
+            suspects = notes.transcript.suspects(&cluster.config, finding);
             finding.message += &transcript::settings(&cluster, &scenario.cluster);
             finding.message += &notes.transcript.paragraph(&cluster.config, finding.at);
         }
         let (outcome, watch) = run.finish(verdict, controls);
         // The engine's own marks are about its disks and clocks, which machines do not use.
         let monitor = &world.observer().0;
-        let outcome = Outcome { coverage: monitor.totals().coverage, further, ..outcome };
+        let mut outcome = Outcome { coverage: monitor.totals().coverage, further, ..outcome };
+        let properties = properties::results(&cluster, &outcome, &extent);
+        let boot = monitor.surroundings.age;
+        outcome.programs = Some(Box::new(ProgramDetails { boot, properties, suspects }));
         if outcome.verdict == Verdict::Pass {
             let mut counters = Counters::new();
             for (name, count) in
@@ -427,6 +440,7 @@ fn judge(
     ended: Option<Ended>,
     compared: Result<Vec<Finding>, String>,
     steps: u64,
+    extent: &mut Extent,
 ) -> (Verdict, Vec<Finding>) {
     // The programs are in other processes, so a panic is one of the simulator.
     if let Some(panic) = run.panic_finding() {
@@ -447,6 +461,7 @@ fn judge(
             HistoryVerdict::Linearizable(_) | HistoryVerdict::Holds => {}
         }
     }
+    extent.is_judged = unknown.is_none();
     let oracles = monitor.cluster.oracles.iter();
     findings.extend(oracles.flat_map(|oracle| oracle.conclude(&history, &monitor.record.trail)));
     findings.extend(monitor.record.findings.iter().cloned());

@@ -4,24 +4,26 @@ use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 
 use protosim_engine::engine::{NodeIndex, Time};
-use protosim_engine::format;
+use protosim_engine::format::{self, abridged};
+use protosim_engine::run::{Finding, FindingKind};
 
 use crate::cluster::Cluster;
 use crate::config::Config;
-use crate::history::shortened;
-use crate::machine::output::{self, message};
+use crate::history::Diagnosis;
+use crate::machine::output::{self, message, readable};
 use crate::scenario::Section;
 
 /// The most lines that are kept of a run, and the most of each sort that a report shows.
 const KEPT: usize = 4096;
-const LOGS: usize = 12;
+const LOGS: usize = 8;
 const FIRST_ERRORS: usize = 3;
-const STARTUP: usize = 6;
-const COMMANDS: usize = 40;
-const REMARKS: usize = 8;
+const STARTUP: usize = 2;
+const COMMANDS: usize = 6;
+const REMARKS: usize = 6;
+const DAMAGES: usize = 2;
 
 /// The most letters of a line.
-const LETTERS: usize = 150;
+const LETTERS: usize = 240;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Sort {
@@ -32,6 +34,8 @@ pub(super) enum Sort {
     Command,
     /// What the simulator says about a machine.
     Remark,
+    /// Data that a disk has lost, corrupted or refused.
+    Damage,
 }
 
 #[derive(Clone, Debug)]
@@ -40,6 +44,12 @@ struct Line {
     node: NodeIndex,
     text: String,
     sort: Sort,
+}
+
+impl Line {
+    const fn is_log(&self) -> bool {
+        matches!(self.sort, Sort::Log | Sort::Startup)
+    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -61,22 +71,53 @@ impl Transcript {
         self.routine = Rc::new(self.lines.drain(..).map(|line| gist(&line.text)).collect());
     }
 
+    /// The last damage to files before a finding. If the finding is about a program that has
+    /// failed, also its fatal line.
+    pub(super) fn suspects(
+        &self,
+        config: &Config,
+        finding: &Finding,
+    ) -> Vec<(Time, NodeIndex, String)> {
+        if finding.place == Diagnosis::TOO_HIGH {
+            return Vec::new();
+        }
+        let latest = || self.lines.iter().rev().filter(|line| line.at <= finding.at);
+        let name = |line: &Line| config.name(line.node.number());
+        let title = finding.message.lines().next().unwrap_or_default();
+        let has_failed = finding.kind == FindingKind::Panic || finding.property == "becomes-ready";
+        let is_named = |line: &&Line| title.split([' ', ':', ',']).any(|word| word == name(line));
+        // The message has the last lines of that program. Older errors are not the reason.
+        let is_quoted = |line: &&Line| {
+            let has =
+                |text: &str| finding.message.contains(&text[..text.floor_char_boundary(LETTERS)]);
+            has(line.text.trim()) || has(&readable(&line.text))
+        };
+        let logs = || latest().filter(|it| has_failed && it.is_log()).filter(is_named);
+        let is_error = |it: &&Line| output::is_error(&it.text) && !output::is_indented(&it.text);
+        let fatal = logs().filter(|it| output::is_fatal(&it.text));
+        let fatal = fatal.chain(logs().filter(is_error)).find(is_quoted);
+        let fatal =
+            fatal.map(|it| (it, format!("logs {}", abridged(&readable(&it.text), LETTERS))));
+        let damages =
+            latest().filter(|it| it.sort == Sort::Damage && (!has_failed || is_named(it)));
+        let lines = damages.take(DAMAGES).map(|it| (it, it.text.clone())).chain(fatal);
+        lines.map(|(line, text)| (line.at, line.node, format!("{} {text}", name(line)))).collect()
+    }
+
     /// A paragraph with the last commands and the unusual log lines up to `end`, if there are any.
     pub(super) fn paragraph(&self, config: &Config, end: Time) -> String {
         let past = || self.lines.iter().enumerate().filter(move |(_, line)| line.at <= end);
         let mut seen = BTreeSet::new();
         let is_news = |(_, line): &(usize, &Line)| {
             let gist = gist(&line.text);
-            !matches!(line.sort, Sort::Log | Sort::Startup)
-                || !self.routine.contains(&gist) && seen.insert((line.node, gist))
+            !line.is_log() || !self.routine.contains(&gist) && seen.insert((line.node, gist))
         };
         let mut news: Vec<_> = past().filter(is_news).collect();
         // Frames of stacks would crowd out the errors. The first error is often the cause.
         if news.iter().filter(|(_, line)| line.sort == Sort::Log).count() > LOGS {
             news.retain(|(_, line)| line.sort != Sort::Log || !output::is_indented(&line.text));
         }
-        let is_error =
-            |it: &&(usize, &Line)| it.1.sort == Sort::Log && output::is_error(&it.1.text);
+        let is_error = |it: &&(usize, &Line)| it.1.is_log() && output::is_error(&it.1.text);
         let first = news.iter().filter(is_error).take(FIRST_ERRORS);
         let last = |(sort, most)| news.iter().rev().filter(move |it| it.1.sort == sort).take(most);
         let limits = [(Sort::Log, LOGS), (Sort::Startup, STARTUP), (Sort::Command, COMMANDS)];
@@ -87,9 +128,9 @@ impl Transcript {
         let line = |(_, Line { at, node, text, sort }): &(usize, &Line)| {
             let name = config.name(node.number());
             let text = match sort {
-                Sort::Log | Sort::Startup => shortened(&message(text), LETTERS),
-                Sort::Command => format!("> {}", shortened(text, LETTERS)),
-                Sort::Remark => format!("({text})"),
+                Sort::Log | Sort::Startup => abridged(&readable(text), LETTERS),
+                Sort::Command => format!("> {}", abridged(text, LETTERS)),
+                Sort::Remark | Sort::Damage => format!("({text})"),
             };
             format!("\n{:>12}  {name}  {text}", format::time(*at))
         };

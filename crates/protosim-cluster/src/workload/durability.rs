@@ -12,7 +12,7 @@ use protosim_engine::model::HistoryVerdict;
 use super::models::set;
 use crate::config::Durability;
 use crate::history::{Entry, History, Outages, output};
-use crate::oracle::Oracle;
+use crate::oracle::{Oracle, Property};
 
 /// An acknowledged element.
 struct Added {
@@ -29,6 +29,10 @@ const fn nanos(time: Time) -> i64 {
 }
 
 impl Oracle for Durability {
+    fn properties(&self) -> Vec<Property> {
+        Property::of_history("durable", "Acknowledged writes survive as promised")
+    }
+
     fn judge(&self, history: &History, _: u64) -> Vec<HistoryVerdict> {
         let History { entries, outages: Some(outages), .. } = history else { return Vec::new() };
         let added = |(index, entry): (usize, &Entry)| {

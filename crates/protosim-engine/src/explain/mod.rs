@@ -8,6 +8,7 @@ mod cause;
 pub mod decision;
 mod nearest;
 mod select;
+mod suspects;
 mod wording;
 
 use std::collections::BTreeSet;
@@ -26,6 +27,8 @@ use crate::system::System;
 pub struct Explanation {
     /// The first sentence of the finding.
     pub title: String,
+    /// The likely cause of a failure of programs, oldest event first.
+    pub suspects: Vec<Cause>,
     /// The events that led to the failure, oldest first.
     pub causes: Vec<Cause>,
     /// The violation, with the state of the servers that the finding names.
@@ -69,8 +72,10 @@ impl Explanation {
             what: format!("{} is violated", finding.property),
             effects: named.filter_map(|node| trace.state_of(node)).take(3).collect(),
         };
+        let suspects = |programs| suspects::suspects(&trace, &subject, nearest.as_ref(), programs);
         Self {
             title,
+            suspects: outcome.programs.as_deref().map(suspects).unwrap_or_default(),
             causes: causes.collect(),
             violation: Some(violation),
             passing: nearest.map(|nearest| nearest.passing(&trace, subject.is_waiting)),

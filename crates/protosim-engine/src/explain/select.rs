@@ -47,7 +47,7 @@ impl<'a> Subject<'a> {
 
     /// Whether the finding lists the request that begins or ends here. A finding about a history
     /// has a line `<begin> .. <end>` for each operation.
-    fn lists(&self, entry: &Entry) -> bool {
+    pub(super) fn lists(&self, entry: &Entry) -> bool {
         let time = format::time(entry.at);
         let has = |bound: String| self.finding.message.contains(&bound);
         entry.sort == Sort::Request && has(format!("{time} .."))

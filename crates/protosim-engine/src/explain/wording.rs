@@ -12,8 +12,9 @@ use crate::run::Relevance;
 const EVENTS: usize = 4;
 const MESSAGES: usize = 3;
 
-/// The most letters of a message or an event.
+/// The most letters of a message, and of an event.
 const LETTERS: usize = 130;
+const EVENT_LETTERS: usize = 240;
 
 /// The entry at `place`. A message that arrives in one of the `shown` entries has only its kind.
 pub(super) fn cause(trace: &CausalTrace, place: usize, shown: &BTreeSet<usize>) -> Cause {
@@ -52,7 +53,9 @@ fn events(entry: &Entry) -> Vec<String> {
     let mut kept = events.split_off(events.len().saturating_sub(EVENTS));
     kept.sort_by_key(|(place, _)| *place);
     let more = (!events.is_empty()).then(|| "…".to_owned());
-    more.into_iter().chain(kept.iter().map(|(_, (text, _))| shorten(text))).collect()
+    more.into_iter()
+        .chain(kept.iter().map(|(_, (text, _))| format::abridged(text, EVENT_LETTERS)))
+        .collect()
 }
 
 /// Each different message of a step, with its receivers.
@@ -78,7 +81,12 @@ fn messages(trace: &CausalTrace, entry: &Entry, shown: &BTreeSet<usize>) -> Vec<
     };
     let text = |group: &Vec<&Sent>| {
         let is_shown = group.iter().any(|it| it.arrival.is_some_and(|it| shown.contains(&it)));
-        let message = if is_shown { group[0].kind.to_owned() } else { shorten(&group[0].text) };
+        // The kind of a program's packet is only `Data`.
+        let message = if is_shown && !trace.defers_work {
+            group[0].kind.to_owned()
+        } else {
+            shorten(&group[0].text)
+        };
         let mut receivers: Vec<String> = group.iter().map(receiver).collect();
         receivers.sort();
         receivers.dedup();

@@ -186,7 +186,7 @@ fn open_write(write: &Write, zone: &str) -> (Time, String) {
 }
 
 /// The inspected state of a process, or else its short text.
-fn state_of(process: &dyn NodeView) -> Fields {
+pub(super) fn state_of(process: &dyn NodeView) -> Fields {
     let mut fields = process.fields();
     if fields == Fields::default()
         && let Some(state) = process.state_text().filter(|state| !state.is_empty())

@@ -173,6 +173,10 @@ pub fn run(system: &System, outcome: &Outcome, wall_ns: u64, context: &FailureCo
             counted(outcome.counters.events, "event")
         ),
     };
+    let suspects: Vec<String> = context.explanation.suspects.iter().flat_map(cause).collect();
+    if !suspects.is_empty() {
+        text += &paragraph(&format!("Likely cause\n{}", suspects.join("\n")));
+    }
     text += &paragraph(&findings(system, outcome));
     text += &paragraph(&explanation(&context.explanation).join("\n"));
     text += &format!("\n{}", not_simulated(outcome));

@@ -559,6 +559,7 @@ impl<'a, G: Driven> Driver<'a, G> {
             seed: self.scenario.reported_seed(),
             verdict,
             further: Vec::new(),
+            programs: None,
             trace_hash: self.world.trace_hash(),
             counters: *self.world.counters(),
             requests,

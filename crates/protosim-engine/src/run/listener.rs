@@ -3,7 +3,7 @@
 
 use std::any::Any;
 
-use super::{ClientEvent, Relevance};
+use super::{ClientEvent, Relevance, RunningProgram};
 use crate::engine::disk::{DiskIncident, Resolution, Write};
 use crate::engine::{Dropped, Incarnation, NodeIndex, NodeSet, PacketName, Time, Token, Trace};
 use crate::faults::Fault;
@@ -73,6 +73,9 @@ pub trait NodeView {
 
     /// The interesting parts of a server's state.
     fn fields(&self) -> Fields;
+
+    /// The programs that run on a machine.
+    fn programs(&self) -> Vec<RunningProgram<'_>>;
 
     /// Whether the node is a server that leads.
     fn is_leader(&self) -> bool;

@@ -13,6 +13,7 @@ mod name;
 mod outcome;
 pub mod panics;
 mod prepare;
+mod programs;
 mod watch;
 pub mod watchdog;
 
@@ -27,4 +28,5 @@ pub use listener::{EventView, Listener, MessageView, NodeView, Notice, PacketVie
 pub use name::{Name, intern};
 pub use outcome::{FaultCounts, Outcome, Unfired, Verdict};
 pub use prepare::{prepare, setup};
+pub use programs::{ProgramDetails, PropertyResult, PropertyStatus, RunningProgram};
 pub use watch::Watch;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 
-use super::{Coverage, Finding};
+use super::{Coverage, Finding, ProgramDetails};
 use crate::engine::world::Counters;
 use crate::engine::{Seed, Span};
 use crate::faults::{Fault, Skipped};
@@ -121,6 +121,9 @@ pub struct Outcome {
     pub replicas: u8,
     /// The number of clients.
     pub clients: u8,
+    /// More for reports, if the run was one of real programs.
+    #[doc(hidden)]
+    pub programs: Option<Box<ProgramDetails>>,
 }
 
 impl Outcome {

@@ -5,7 +5,7 @@ use std::fmt;
 
 use super::history::History;
 use super::listener::{EventView, MessageView, NodeView, Notice, PacketView, Stimulus};
-use super::{ClientEvent, Listener, Relevance};
+use super::{ClientEvent, Listener, Relevance, RunningProgram};
 use crate::engine::disk::{Disk, DiskContent, DiskIncident, Resolution, Write};
 use crate::engine::{
     Dropped, Incarnation, Input, NodeIndex, Nodes, Observer, Packet, Process, Time, Trace, Zone,
@@ -175,6 +175,10 @@ impl<G: SystemUnderTest> NodeView for View<'_, G, G::Node> {
         let mut fields = Fields::default();
         G::inspect(self.1, &mut fields);
         fields
+    }
+
+    fn programs(&self) -> Vec<RunningProgram<'_>> {
+        G::programs(self.1)
     }
 
     fn is_leader(&self) -> bool {

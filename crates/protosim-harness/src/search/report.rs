@@ -14,6 +14,7 @@ use protosim_engine::report::html::{self, Diagram};
 use protosim_engine::report::json::Explained;
 use protosim_engine::report::text::{self, FailureContext, NextStep};
 use protosim_engine::run::Outcome;
+use protosim_engine::run::history::ClientHistory;
 use protosim_engine::scenario::{Overrides, Scenario};
 use protosim_engine::system::{Names, System};
 
@@ -184,8 +185,18 @@ impl<'a> Report<'a> {
         let diagram = Diagram::new(self.scenario.names(), self.outcome.counters.events);
         let (_, mut diagram, history) =
             self.system.runner().run_with_history(&self.scenario, diagram);
-        let page = html::run(self.system, &self.outcome, &self.context, &mut diagram, &*history);
-        write_atomically(path, page.as_bytes())
+        write_atomically(path, self.page(&mut diagram, &*history).as_bytes())
+    }
+
+    fn page(&self, diagram: &mut Diagram, history: &dyn ClientHistory) -> String {
+        html::run(self.system, &self.recorded(), &self.outcome, &self.context, diagram, history)
+    }
+
+    /// The text of the scenario, with all that another process needs to repeat the run.
+    fn recorded(&self) -> String {
+        let mut scenario = self.scenario.clone();
+        self.system.record(&mut scenario);
+        text_of(&scenario)
     }
 
     /// Writes the scenario to `path` and a web page beside it, and adds the commands for the file.
@@ -219,10 +230,7 @@ impl<'a> Report<'a> {
             runner.run_with_history(&self.scenario, listeners);
         grid.finish();
         write(README, &format!("# A failure\n\n```\n{}```\n\n{FILES}", self.text(0)))?;
-        write(
-            REPORT,
-            &html::run(self.system, &self.outcome, &self.context, &mut diagram, &*history),
-        )?;
+        write(REPORT, &self.page(&mut diagram, &*history))?;
         let environment = self.system.environment();
         if !environment.is_empty() {
             let lines = environment.iter().map(|(name, value)| format!("{name}\t{value}\n"));
@@ -234,9 +242,7 @@ impl<'a> Report<'a> {
             write(EVENTS, &recorder.finish(again.trace_hash).text())?;
         }
         // The scenario comes last, so a directory that has one is complete.
-        let mut scenario = self.scenario.clone();
-        self.system.record(&mut scenario);
-        write(SCENARIO, &text_of(&scenario))?;
+        write(SCENARIO, &self.recorded())?;
         Ok(again.equals(&self.outcome))
     }
 }

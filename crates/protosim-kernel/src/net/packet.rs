@@ -150,6 +150,12 @@ impl Packet {
         }
     }
 
+    /// The payload as a statement, a command or a reply, if there is a payload.
+    #[must_use]
+    pub fn statement(&self) -> Option<String> {
+        (!self.data().is_empty()).then(|| super::payload::statement(self.data()))
+    }
+
     /// For a segment of TCP: what identifies its direction of its connection, and how many bytes of
     /// that end with its data. A retransmission does not end beyond an earlier segment.
     #[must_use]

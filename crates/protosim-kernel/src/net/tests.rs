@@ -256,6 +256,15 @@ fn packets_quote_text_and_summarize_other_data() {
     assert_eq!(shown(b"\x01\xff$%&("), "(6 bytes)");
 }
 
+#[test]
+fn statements_have_no_framing() {
+    let shown = |bytes: &[u8]| datagram(bytes).statement().unwrap();
+    assert_eq!(shown(b"Q\0\0\0\x0aBEGIN\0"), "`BEGIN`");
+    assert_eq!(shown(b"C\0\0\0\x0bCOMMIT\0Z\0\0\0\x05I"), "`COMMIT`");
+    assert_eq!(shown(b"HTTP/1.0 200 OK\r\nServer: x\r\n\r\n{\"a\": 1}\n"), r#"`200 OK {"a": 1}`"#);
+    assert_eq!(shown(b"Q\0\0\0\x01"), "5 bytes");
+}
+
 /// tcpdump 4.99 decodes these bytes as they are meant, and finds their checksums correct.
 #[test]
 fn packets_have_the_format_of_the_wire() {

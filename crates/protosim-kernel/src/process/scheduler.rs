@@ -16,7 +16,7 @@ use super::{Blocked, Core, Pid, Signal, State, Thread, Tracer, time, tracing};
 use crate::abi::*;
 use crate::call::{Attempt, Call, OnSignal, Stop};
 use crate::clock::{MICROSECOND, MILLISECOND, Nanos};
-use crate::event::{Event, RunError};
+use crate::event::{Event, RunError, TracedCall};
 use crate::kernel::Kernel;
 use crate::platform::{Platform, Registers, Trap, Turn};
 use crate::{fs, net, poll, syscalls as table};
@@ -389,6 +389,15 @@ fn record(call: &mut Call<'_>, result: Result<u64, Errno>, [rip, rsp]: [u64; 2])
     }
     if scheduler.is_tracing {
         let line = table::trace::describe(call, result);
-        call.kernel.events.push(Event::Call(line));
+        let tasks = &call.kernel.tasks;
+        let name = |thread: &Thread| String::from_utf8_lossy(&thread.name).into_owned();
+        let traced = TracedCall {
+            process: (call.pid, tasks.threads.get(&call.pid).map(name)),
+            thread: (call.tid, tasks.threads.get(&call.tid).map(name)),
+            name: call.number.name(),
+            time: call.attempt.started.saturating_sub(CALL_TIME)..call.kernel.now(),
+            line,
+        };
+        call.kernel.events.push(Event::Call(Box::new(traced)));
     }
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use linearizability::Completion;
 use protosim_cluster::history::{Answer, Diagnosis, Entry, History, Operation, Output};
-use protosim_cluster::oracle::Oracle;
+use protosim_cluster::oracle::{Oracle, Property};
 use protosim_cluster::workload::{Model, Turn};
 use protosim_engine::engine::Seed;
 use protosim_engine::model::HistoryVerdict;
@@ -100,6 +100,10 @@ impl<O: Debug, A: Debug + DeserializeOwned> Model for Typed<O, A> {
 }
 
 impl<O: Debug, A: Debug + DeserializeOwned> Oracle for Typed<O, A> {
+    fn properties(&self) -> Vec<Property> {
+        Property::of_history("model", "The model of the test explains all answers")
+    }
+
     /// Judges a history as if the requests whose connection was refused had no effect. A dozen
     /// unknown outcomes would have more orders than any search can try.
     ///

@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use protosim_cluster::oracle::{Memory, Oracle, Servers};
+use protosim_cluster::oracle::{Checked, Memory, Oracle, Property, Servers};
 use protosim_engine::engine::Span;
 use protosim_engine::run::{Finding, FindingKind};
 
@@ -28,6 +28,10 @@ where
     E: Display,
     F: Fn(&mut T, Servers<'_>) -> Result<(), E> + Send + Sync,
 {
+    fn properties(&self) -> Vec<Property> {
+        vec![Property::new(self.name, "An invariant of the test", Checked::Always)]
+    }
+
     fn watch(&self, memory: &mut Memory, servers: Servers<'_>) -> Option<Finding> {
         let memory = memory.get_or_insert_with(|| Box::new(T::default())).downcast_mut();
         let message = violation(|| (self.check)(memory.expect("each has its own"), servers))?;
@@ -37,6 +41,10 @@ where
 }
 
 impl<E: Display, F: Fn(Servers<'_>) -> Result<(), E> + Send + Sync> Oracle for Eventually<F> {
+    fn properties(&self) -> Vec<Property> {
+        vec![Property::new(self.name, "It holds after the faults stop", Checked::AtEnd)]
+    }
+
     fn converges_within(&self) -> Option<Span> {
         Some(self.within)
     }

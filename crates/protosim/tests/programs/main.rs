@@ -10,6 +10,7 @@ mod jobs;
 mod maelstrom;
 mod properties;
 mod questions;
+mod report;
 mod settings;
 mod signatures;
 mod simulation;

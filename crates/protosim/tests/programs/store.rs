@@ -124,7 +124,7 @@ fn report_shows_the_request_that_a_stop_interrupts() {
         [kill, request("10ms", "write k0 7"), request("3s", "read k1"), request("4s", "read k1")];
     let steps = steps.map(|step| step.to_string()).join(",");
     let done = project.run_steps(&steps, "");
-    done.has(10, &[r#"> 7000 "{\"f\":\"write\""#]);
+    done.has(10, &[r#"store ← c0 `{"f":"write""#]);
 
     // The same with a database behind the server.
     let file = project.read("protosim.toml");

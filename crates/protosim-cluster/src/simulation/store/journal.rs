@@ -33,7 +33,7 @@ pub(super) struct Point {
 /// A dump that must equal the state at some point.
 #[derive(Clone, Debug)]
 pub(crate) struct Comparison {
-    pub(super) cause: Cause,
+    pub(crate) cause: Cause,
     /// The position of the latest point that it may equal.
     pub(super) last: usize,
     /// When the store has started again after that point, if it has.

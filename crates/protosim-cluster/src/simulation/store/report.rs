@@ -44,12 +44,7 @@ impl Report<'_> {
                 patterns.entry(difference.pattern).or_default().insert(*owner);
             }
         }
-        let property = match self.comparison.cause {
-            Cause::Restart | Cause::Kill | Cause::PowerLoss => "same-after-restart",
-            Cause::Upgrade => "same-after-upgrade",
-            Cause::Restore(_) => "same-after-restore",
-            Cause::Replica(_) => "replicas-converge",
-        };
+        let property = self.comparison.cause.property();
         let mut shown = BTreeSet::new();
         let finding = |(pattern, owners): (String, BTreeSet<Owner>)| {
             let owner = self.shortest(owners.iter().copied())?;

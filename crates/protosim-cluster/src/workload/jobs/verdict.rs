@@ -5,14 +5,26 @@ use protosim_engine::format;
 use protosim_engine::run::{Finding, FindingKind};
 
 use super::ledger::{Ledger, Problem, STATE, SUBMIT, about};
-use super::promise::Jobs;
+use super::promise::{Delivery, Jobs};
 use crate::history::{Entry, History, JobId, Trail, output};
-use crate::oracle::Oracle;
+use crate::oracle::{Checked, Oracle, Property};
 
 /// The most IDs that a message lists.
 const LISTED: usize = 6;
 
 impl Oracle for Jobs {
+    fn properties(&self) -> Vec<Property> {
+        let lists_failed = self.config.machines.iter().any(|it| it.scripts.contains_key("failed"));
+        let all = [
+            (self.delivery != Delivery::AtMostOnce, "lost", "No accepted job is lost"),
+            (self.delivery != Delivery::AtLeastOnce, "duplicated", "No job is done twice"),
+            (lists_failed, "misreported", "No finished job is listed as failed"),
+            (true, "stuck", "Workers take new jobs after the faults stop"),
+        ];
+        let checked = all.into_iter().filter(|(applies, ..)| *applies);
+        checked.map(|(_, name, meaning)| Property::new(name, meaning, Checked::AtEnd)).collect()
+    }
+
     fn conclude(&self, history: &History, trail: &Trail) -> Vec<Finding> {
         let ledger = Ledger::of(&history.entries);
         let last = history.entries.last().map_or(0, |entry| entry.call);

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::set::added;
 use crate::history::{Anomaly, Answer, Diagnosis, Entry, History, Operation, Output, output};
-use crate::oracle::Oracle;
+use crate::oracle::{Oracle, Property};
 use crate::workload::model::{Model, Turn};
 use crate::workload::reply;
 
@@ -43,6 +43,10 @@ impl Model for Counter {
 }
 
 impl Oracle for Counter {
+    fn properties(&self) -> Vec<Property> {
+Property::of_history("linearizable", "The answers are those of one counter")
+}
+
     fn judge(&self, history: &History, steps: u64) -> Vec<HistoryVerdict> {
         let convert = |operation: Option<&Operation>, output: Option<&Output>| {
             let input = operation.and_then(added).map_or(CounterInput::Read, CounterInput::Add);
@@ -68,7 +72,7 @@ fn diagnose(Anomaly { entries, culprit, .. }: Anomaly<'_>) -> Diagnosis {
     };
     let most: i64 = entries.iter().filter(may_count).filter_map(|it| added(&it.input)).sum();
     match total(culprit) > Some(most) {
-        true => Diagnosis::Plain("a total that is too high"),
+        true => Diagnosis::Plain(Diagnosis::TOO_HIGH),
         false => Diagnosis::Plain("a total that no order gives"),
     }
 }

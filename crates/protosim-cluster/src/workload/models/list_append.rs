@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::register::in_order;
 use crate::history::{Answer, Entry, History, Operation, Output, is_key};
-use crate::oracle::Oracle;
+use crate::oracle::{Oracle, Property};
 use crate::workload::model::{Model, Turn};
 use crate::workload::reply;
 
@@ -99,6 +99,10 @@ impl Model for ListAppend {
 }
 
 impl Oracle for ListAppend {
+    fn properties(&self) -> Vec<Property> {
+Property::of_history(self.0.name(), "Transactions have this isolation level")
+}
+
     fn judge(&self, history: &History, _: u64) -> Vec<HistoryVerdict> {
         vec![transactions::judge(&history.entries, self.0, self, accesses)]
     }

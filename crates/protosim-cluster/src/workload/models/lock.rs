@@ -5,7 +5,7 @@ use protosim_engine::model::HistoryVerdict;
 use serde_json::Value;
 
 use crate::history::{Anomaly, Diagnosis, History, Operation, Output, output};
-use crate::oracle::Oracle;
+use crate::oracle::{Oracle, Property};
 use crate::workload::model::{Model, Turn};
 
 #[derive(Debug, Default)]
@@ -30,6 +30,10 @@ impl Model for Lock {
 }
 
 impl Oracle for Lock {
+    fn properties(&self) -> Vec<Property> {
+Property::of_history("linearizable", "The answers are those of one lock")
+}
+
     fn judge(&self, history: &History, steps: u64) -> Vec<HistoryVerdict> {
         let convert = |operation: Option<&Operation>, output: Option<&Output>| {
             // A release for a holder that does not exist has no effect.

@@ -8,7 +8,7 @@ use protosim_engine::model::HistoryVerdict;
 use serde_json::Value;
 
 use crate::history::{Anomaly, Answer, Diagnosis, Entry, History, Operation, Output, output};
-use crate::oracle::Oracle;
+use crate::oracle::{Oracle, Property};
 use crate::workload::model::{Model, Turn};
 use crate::workload::reply;
 
@@ -63,6 +63,10 @@ impl Model for Registers {
 }
 
 impl Oracle for Registers {
+    fn properties(&self) -> Vec<Property> {
+Property::of_history("linearizable", "The answers are those of one register for each key")
+}
+
     fn judge(&self, history: &History, steps: u64) -> Vec<HistoryVerdict> {
         check(history, steps)
     }

@@ -5,7 +5,7 @@ use protosim_engine::model::HistoryVerdict;
 use serde_json::Value;
 
 use crate::history::{Anomaly, Answer, Diagnosis, Entry, History, Operation, Output, output};
-use crate::oracle::Oracle;
+use crate::oracle::{Oracle, Property};
 use crate::workload::model::{Model, Turn};
 use crate::workload::reply;
 
@@ -40,6 +40,10 @@ impl Model for Set {
 }
 
 impl Oracle for Set {
+    fn properties(&self) -> Vec<Property> {
+Property::of_history("linearizable", "The answers are those of one set")
+}
+
     fn judge(&self, history: &History, steps: u64) -> Vec<HistoryVerdict> {
         let convert = |operation: Option<&Operation>, output: Option<&Output>| {
             let input = operation.and_then(added).map_or(SetInput::Read, SetInput::Add);

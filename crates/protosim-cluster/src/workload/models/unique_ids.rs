@@ -5,7 +5,7 @@ use protosim_engine::model::HistoryVerdict;
 use serde_json::Value;
 
 use crate::history::{History, Operation, Output};
-use crate::oracle::Oracle;
+use crate::oracle::{Oracle, Property};
 use crate::workload::model::{Model, Turn};
 use crate::workload::reply;
 
@@ -36,6 +36,10 @@ impl Model for UniqueIds {
 }
 
 impl Oracle for UniqueIds {
+    fn properties(&self) -> Vec<Property> {
+Property::of_history("unique", "No ID is given out twice")
+}
+
     fn judge(&self, history: &History, _: u64) -> Vec<HistoryVerdict> {
         history.check_guarantee(ModelName::UniqueIds, |_, line| vec![line], "", Some)
     }

@@ -6,7 +6,7 @@ use protosim_engine::model::HistoryVerdict;
 use serde_json::{Value, json};
 
 use crate::history::{Breach, History, Operation, Output};
-use crate::oracle::Oracle;
+use crate::oracle::{Oracle, Property};
 use crate::workload::model::{Model, Turn};
 use crate::workload::reply::{number, stored, text};
 
@@ -61,6 +61,10 @@ fn changes(value: &Value) -> Option<Output> {
 }
 
 impl Oracle for Watch {
+    fn properties(&self) -> Vec<Property> {
+Property::of_history("ordered-changes", "Watchers see every change, in order")
+}
+
     fn judge(&self, history: &History, _: u64) -> Vec<HistoryVerdict> {
         // Only a log that has a watcher is checked.
         let watcher = r#"{"process": "none", "f": "watch", "call": 0, "return": 1, "output": []}"#;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use super::programs::Programs;
 use super::states::{Role, States};
 use super::texts::Texts;
 use crate::engine::disk::{Resolution, Write};
@@ -11,7 +12,8 @@ use crate::engine::{Dropped, Incarnation, NodeIndex, PacketName, Time, Zone};
 use crate::fields::Fields;
 use crate::format;
 use crate::names::NodeNames;
-use crate::run::{EventView, Listener, NodeView, Notice, PacketView, Relevance};
+use crate::report::moment::state_of;
+use crate::run::{ClientEvent, EventView, Listener, NodeView, Notice, PacketView, Relevance};
 
 /// The most events that a diagram shows. Of a longer run, it shows the end.
 const EVENTS_MAX: u64 = 1 << 17;
@@ -29,6 +31,9 @@ pub(super) struct Rows {
     events: Vec<u64>,
     /// The lines in the logs of services: time, node, text.
     logs: Vec<u64>,
+    /// The moments at which clients have given up a request: time, node, text.
+    abandoned: Vec<u64>,
+    programs: Programs,
     states: States,
     bands: Vec<Band>,
     /// The phases of the run: time and text.
@@ -147,10 +152,15 @@ impl Diagram {
         if self.is_on && node.number() < self.names.servers {
             let (role, fields) = match process {
                 None => (Role::Down, Fields::default()),
-                Some(process) if process.is_leader() => (Role::Leader, process.fields()),
-                Some(process) => (Role::Follower, process.fields()),
+                Some(process) if process.is_leader() => (Role::Leader, state_of(process)),
+                Some(process) => (Role::Follower, state_of(process)),
             };
             self.rows.states.push(now, node, role, &fields, &mut self.texts);
+            self.rows.programs.update(
+                now,
+                node,
+                &process.map(NodeView::programs).unwrap_or_default(),
+            );
         }
     }
 
@@ -161,6 +171,10 @@ impl Diagram {
             false => Sort::Ordinary,
         };
         self.push_event(now, node, &event.text(), sort);
+        if let Some(ClientEvent::Restarted) = event.client_event() {
+            let text = self.texts.place(&event.text());
+            self.rows.abandoned.extend([now.as_ns(), node.number().into(), text]);
+        }
         if let Some(line) = event.log_line().filter(|_| self.is_on) {
             self.rows.logs.extend([now.as_ns(), node.number().into(), self.texts.place(line)]);
         }

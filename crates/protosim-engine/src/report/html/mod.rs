@@ -4,6 +4,7 @@
 
 mod clients;
 mod diagram;
+mod programs;
 mod run;
 mod states;
 mod sweep;
@@ -25,13 +26,16 @@ const PAGE: &str = include_str!("page/page.html");
 const STYLE: &str = include_str!("page/style.css");
 
 /// The scripts, in an order in which each uses only earlier ones.
-const SCRIPTS: [&str; 10] = [
+const SCRIPTS: [&str; 13] = [
     include_str!("page/basics.js"),
     include_str!("page/scale.js"),
+    include_str!("page/chatter.js"),
     include_str!("page/run.js"),
     include_str!("page/drawing.js"),
     include_str!("page/diagram.js"),
     include_str!("page/clients.js"),
+    include_str!("page/requests.js"),
+    include_str!("page/machines.js"),
     include_str!("page/logs.js"),
     include_str!("page/summary.js"),
     include_str!("page/sweep.js"),

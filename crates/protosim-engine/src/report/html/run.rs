@@ -18,10 +18,12 @@ fn line(Cause { at, node, what, effects }: &Cause) -> Value {
     json!({ "at": at.as_ns(), "lane": lane, "what": what, "effects": effects })
 }
 
-/// The page of a run that was recorded by these listeners. `run.js` reads its data.
+/// The page of a run that was recorded by these listeners. `run.js` reads its data. `scenario` is
+/// the text of its file.
 #[must_use]
 pub fn run(
     system: &System,
+    scenario: &str,
     outcome: &Outcome,
     context: &FailureContext,
     diagram: &mut Diagram,
@@ -44,10 +46,21 @@ pub fn run(
     let subject = format!("{} seed {}", system.names().name, outcome.seed.number());
     let title = format!("{verdict} · {subject}");
     let nodes = NodeIndex::first(outcome.replicas + outcome.clients);
-    let Explanation { causes, violation, passing, decision, .. } = &context.explanation;
+    let Explanation { suspects, causes, violation, passing, decision, .. } = &context.explanation;
     let lines = |causes: &[Cause]| causes.iter().map(line).collect::<Value>();
+    let programs = outcome.programs.as_ref().map(|programs| {
+        json!({
+            "boot_ns": programs.boot.as_ns(),
+            "properties": programs.properties,
+            "caveats": outcome.caveats().collect::<Value>(),
+            "suspects": lines(suspects),
+            "command": system.names().command,
+            "scenario": scenario,
+        })
+    });
     let run = json!({
         "kind": "run",
+        "programs": programs,
         "subject": subject,
         "virtual_ns": outcome.virtual_time.as_ns(),
         "steps": outcome.counters.events,
@@ -64,7 +77,7 @@ pub fn run(
         "passing": passing.as_ref().map(|it| (it.sentence(), lines(&it.instead))),
         // The moment of decision: a sentence, and the curve.
         "decision": decision.as_ref().map(|decision| (decision.sentence(), decision)),
-        // The wall time at which a run begins, in milliseconds since 1970.
+        // The wall time at which the first node boots, in milliseconds since 1970.
         "epoch_ms": EPOCH.as_ns() / 1_000_000,
         "commands": context.commands().collect::<Vec<_>>(),
         "servers": names.servers,

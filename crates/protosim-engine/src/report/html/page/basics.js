@@ -52,7 +52,7 @@ function lowerBound(list, value, length = list.length) {
   return low;
 }
 
-/** A button that copies a text. */
+/** A button that copies a text, or the result of a function. */
 function copyButton(text) {
   const button = make("button", { class: "copy", title: "Copy", click: copy }, "Copy");
   function copy() {
@@ -60,7 +60,7 @@ function copyButton(text) {
       button.textContent = "Copied";
       setTimeout(() => (button.textContent = "Copy"), 1500);
     };
-    const area = make("textarea", { class: "offscreen" }, text);
+    const area = make("textarea", { class: "offscreen" }, typeof text === "function" ? text() : text);
     document.body.append(area);
     area.select();
     // Pages that were opened from a file may not use the clipboard in another way.
@@ -75,4 +75,14 @@ function copyButton(text) {
 function withNodes(text) {
   const parts = text.split(/\b([rc]\d{1,2})\b(?!:)/);
   return parts.map((part, place) => (place % 2 === 0 ? part : make("span", { class: "node" }, part)));
+}
+
+/** Shows the parts of a text between backticks as code. */
+function withCode(text) {
+  return text.split("`").map((part, place) => (place % 2 === 0 ? withNodes(part) : make("code", {}, part)));
+}
+
+/** Whether a fault or a program lasts at a time. */
+function isDuring({ begin, end }, time) {
+  return begin <= time && time < (end ?? Infinity);
 }

@@ -8,17 +8,21 @@ const RECORDS_AROUND = 20;
 function stateTable(run, diagram) {
   const title = make("h2", {});
   const body = make("tbody", {});
-  const head = make("tr", {}, ["", "", ...run.fields].map((name) => make("th", {}, name)));
+  const columns = run.programs && machineColumns(run);
+  const row = (server, time) => (columns
+    ? make("tr", {}, make("th", { scope: "row" }, run.nodes[server]), columns.map(([, text]) => make("td", {}, text(server, time) || "–")))
+    : stateRow(run, server, time));
+  const head = make("tr", {}, ["", ...(columns?.map(([name]) => name) ?? ["", ...run.fields])].map((name) => make("th", {}, name)));
   const around = make("ol", { class: "around" });
   const show = (time) => {
-    around.replaceChildren(...recordsAround(run, time).map((record) => recordLine(run, diagram, record, time)));
+    around.replaceChildren(...recordsAround(run, diagram, time).map((record) => recordLine(run, diagram, record, time)));
     title.replaceChildren(
       "State at ", make("b", {}, run.clock(time)), make("span", { class: "utc" }, run.utc(time)),
       make("button", { title: "The previous event (←)", click: () => diagram.step(-1) }, "◀"),
       make("button", { title: "The next event (→)", click: () => diagram.step(1) }, "▶"),
       make("span", { class: "now" }, eventsAt(run, time)),
     );
-    body.replaceChildren(...run.states.map((_, server) => stateRow(run, server, time)));
+    body.replaceChildren(...run.states.map((_, server) => row(server, time)));
   };
   diagram.listeners.push(show);
   show(diagram.cursor);
@@ -30,17 +34,19 @@ function stateTable(run, diagram) {
 }
 
 /** The messages and events just before and after a moment. */
-function recordsAround(run, time) {
-  const near = (rows, kind) => {
+function recordsAround(run, diagram, time) {
+  const near = (rows, kind, isShown) => [-1, 1].flatMap((step) => {
     const records = [];
-    const now = lowerBound(rows.at, time);
-    const end = Math.min(now + RECORDS_AROUND, rows.length);
-    for (let row = Math.max(now - RECORDS_AROUND, 0); row < end; row++) {
-      records.push({ kind, row, at: rows.at[row] });
+    const first = lowerBound(rows.at, time) + Math.min(step, 0);
+    for (let row = first; row in rows.at && records.length < RECORDS_AROUND; row += step) {
+      if (isShown(row)) records.push({ kind, row, at: rows.at[row] });
     }
-    return records;
-  };
-  const records = [...near(run.events, "event"), ...near(run.messages, "message")];
+    return step < 0 ? records.reverse() : records;
+  });
+  const records = [
+    ...near(run.events, "event", (row) => !run.programs || run.events.sort[row] !== SORT.minor),
+    ...near(run.messages, "message", (row) => !diagram.isFolded(row)),
+  ];
   records.sort((one, other) => one.at - other.at);
   const now = records.findIndex((record) => record.at >= time);
   const middle = now < 0 ? records.length : now;
@@ -57,8 +63,8 @@ function recordLine(run, diagram, { kind, row, at }, time) {
   const who = isMessage ? `${nodes[messages.from[row]]} → ${nodes[messages.to[row]]}` : nodes[events.node[row]];
   const marks = [at === time && "now", run.marked[rows.text[row]] && "marked"].filter(Boolean).join(" ");
   return make(
-    "li", { class: marks, click: () => diagram.travel(at), title: text },
-    make("time", {}, run.clock(at)), make("span", { class: "node" }, who), ` ${text} `,
+    "li", { class: marks, click: () => diagram.travel(at, isMessage ? messages.to[row] : events.node[row]), title: text },
+    make("time", {}, run.clock(at)), make("span", { class: "node" }, who), " ", run.programs ? withCode(text) : text, " ",
     outcome > OUTCOME.done && make("span", { class: "culprit" }, OUTCOMES[outcome]),
   );
 }
@@ -101,7 +107,7 @@ function operationsSection(run, diagram) {
     section.append(make("p", {}, `The longest valid order has ${counted(clients.order.length, "operation")}. The next one fits nowhere:`));
   } else if (clients.reason) {
     section.append(make("p", {}, `No verdict: ${clients.reason}`));
-  } else {
+  } else if (clients.order.length > 0) {
     section.append(make("p", {}, "The history is linearizable. This order explains all answers:"));
   }
   const order = clients.order.length > 0 ? clients.order : [...operations.at.keys()];

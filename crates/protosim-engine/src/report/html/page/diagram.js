@@ -1,6 +1,9 @@
 /** With more moments than this, the first view shows only the beginning of the story. */
 const MOMENTS_AT_FIRST = 160;
 
+/** The first view of programs has about this many messages, so that their labels have room. */
+const STATEMENTS_AT_FIRST = 28;
+
 /** With fewer operations, the first view of a checked history shows all of them. */
 const OPERATIONS_AT_FIRST = 80;
 
@@ -12,13 +15,20 @@ class Diagram {
     this.hiddenKinds = run.kinds.map(() => false);
     this.hiddenNodes = run.nodes.map(() => false);
     this.shownFields = run.fields.map((_, place) => place < 3);
-    this.cursor = run.causes[0]?.at ?? run.finding?.at ?? run.end;
+    this.showsChatter = false;
+    this.cursor = this.firstMoment();
     this.listeners = [];
     this.build();
     this.painter = new Painter(this.canvas, run);
     this.rescale();
     this.showStory();
     this.listen();
+  }
+
+  /** The moment at which the page opens. */
+  firstMoment() {
+    const { programs, causes, finding, end } = this.run;
+    return (programs?.suspects ?? causes)[0]?.at ?? finding?.at ?? end;
   }
 
   build() {
@@ -40,7 +50,7 @@ class Diagram {
     const button = (text, title, action) => make("button", { title, click: action }, text);
     this.pace = button("Even spacing", "Pauses take little room. Press T for a proportional axis", () => this.changePace());
     this.search = make("input", {
-      type: "search", placeholder: "Highlight, e.g. op12", "aria-label": "Highlight messages and events",
+      type: "search", placeholder: `Highlight, e.g. ${this.run.programs ? "COMMIT" : "op12"}`, "aria-label": "Highlight messages and events",
       input: () => this.highlight(),
     });
     const { run } = this;
@@ -53,12 +63,28 @@ class Diagram {
       button("−", "Zoom out (−)", () => this.zoom(1.6)),
       button("+", "Zoom in (+)", () => this.zoom(1 / 1.6)),
       this.pace,
-      run.kinds.length > 0 && this.filter("Messages", run.kinds.map((kind, place) => `${kind} (${count(counts[place])})`), this.hiddenKinds, counts),
+      run.programs ? this.chatterBox() : run.kinds.length > 0 && this.filter("Messages", run.kinds.map((kind, place) => `${kind} (${count(counts[place])})`), this.hiddenKinds, counts),
       this.filter("Nodes", run.nodes, this.hiddenNodes),
-      run.fields.length > 0 && this.filter("Fields", run.fields, this.shownFields, null, true),
+      !run.programs && run.fields.length > 0 && this.filter("Fields", run.fields, this.shownFields, null, true),
       this.search,
       this.status,
     );
+  }
+
+  chatterBox() {
+    const folded = this.run.isChatter.reduce((sum, flag) => sum + flag, 0);
+    const change = (event) => {
+      this.showsChatter = event.target.checked;
+      this.travel(this.cursor);
+    };
+    const title = "Heartbeats between servers, and the handshakes and acknowledgements of TCP";
+    return folded > 0 && make("label", { class: "chatter", title }, make("input", { type: "checkbox", change }), `Idle chatter (${count(folded)})`);
+  }
+
+  /** Whether a message is hidden as idle chatter. */
+  isFolded(row) {
+    const { isChatter, marked, messages } = this.run;
+    return !this.showsChatter && isChatter[row] === 1 && !marked[messages.text[row]];
   }
 
   /** A menu of check boxes. `flags` says what is hidden, or what is shown if `isShown`. */
@@ -98,8 +124,8 @@ class Diagram {
       "p", { class: "legend" },
       run.messages.length > 0 && [
         entry("focus", run.finding ? "about the failing operation" : "highlighted"), entry("message", "message"),
-        entry("lost", "lost"), entry("copy", "duplicate"), entry("write", "disk write"), entry("fault", "fault"),
-        entry("leader", "★ leader"),
+        entry("lost", "lost"), entry("copy", "duplicate"), !run.programs && entry("write", "disk write"), entry("fault", "fault"),
+        run.programs ? [entry("ready", "ready"), entry("starting", "starting or stopping")] : entry("leader", "★ leader"),
       ],
       run.conflict.size > 0 && entry("conflict", "contradictory operation"),
       make("span", { class: "keys" }, "← → step · drag to pan · Ctrl+wheel or + − to zoom · click to travel in time"),
@@ -118,12 +144,11 @@ class Diagram {
       return { from, to, longest };
     };
     const { operations } = run;
-    const returned = operations.returned.map((time) => (time < 0 ? run.end : time));
     this.places = {
       messages: ends(run.messages),
       writes: ends(run.writes),
       events: scale.all(run.events.at),
-      operations: { from: scale.all(operations.at), to: scale.all(returned) },
+      operations: { from: scale.all(operations.at), to: scale.all(run.ends) },
       effects: this.effects(),
     };
     // Messages that never arrive end where they began.
@@ -173,9 +198,11 @@ class Diagram {
     let top = SIZE.axis + this.bandsHeight + 4;
     for (const lane of lanes) {
       lane.top = top;
-      lane.height = lane.isServer ? server : client;
+      const tracks = run.tracks[lane.node]?.length ?? 0;
+      lane.strip = lane.isServer ? Math.max(SIZE.strip, tracks * SIZE.track) : SIZE.bar;
+      lane.height = lane.isServer ? Math.max(server, run.programs ? lane.strip + SIZE.statements : 0) : client;
       lane.middle = top + lane.height / 2;
-      lane.reach = (lane.isServer ? SIZE.strip : SIZE.bar) / 2 + 6;
+      lane.reach = lane.strip / 2 + 6;
       lane.operations = [];
       lane.writes = [];
       top += lane.height;
@@ -186,6 +213,7 @@ class Diagram {
     run.writes.node.forEach((node, row) => this.laneOf[node]?.writes.push(row));
     this.canvas.style.height = `${top + 2}px`;
     this.segments = run.states.map((states) => this.segmentsOf(states));
+    this.names.style.width = `${Math.max(34, ...lanes.map(({ name }) => this.painter.widthOf(name, 14, 650) + 10))}px`;
     this.names.replaceChildren(...lanes.map((lane) => this.nameOf(lane)));
   }
 
@@ -239,6 +267,7 @@ class Diagram {
   /** Shows the events that led to the failure, as far as they fit. */
   showStory() {
     const { run, scale, causes } = this;
+    if (run.programs) return this.showStatements();
     if (!run.finding || causes.length === 0) return this.showConflict();
     const { moments } = run;
     const begin = causes[0].place;
@@ -247,6 +276,16 @@ class Diagram {
     const end = scale.place(times.at(-1) > times[0] ? times.at(-1) : last);
     const margin = Math.max((end - begin) * 0.04, scale.end * 1e-4);
     this.show(begin - margin, end + margin);
+  }
+
+  /** Shows the messages around the likely cause, or else around the finding. */
+  showStatements() {
+    const { run, scale } = this;
+    const center = scale.place(this.firstMoment());
+    const places = this.places.messages.from.filter((_, row) => !run.isChatter[row]);
+    const first = Math.max(Math.min(lowerBound(places, center) - STATEMENTS_AT_FIRST / 2, places.length - STATEMENTS_AT_FIRST), 0);
+    const [left, right] = [places[first - 1] ?? 0, places[first + STATEMENTS_AT_FIRST] ?? scale.end];
+    this.show(left - (right - left) * 0.02, right + (right - left) * 0.02);
   }
 
   /** Shows the operations that contradict each other, with some others around them. */
@@ -281,14 +320,14 @@ class Diagram {
     this.show(this.left + move, this.right + move);
   }
 
-  /** Travels to a moment, and shows it. */
-  travel(time) {
-    this.cursor = Math.min(Math.max(time, 0), this.run.end);
+  /** Travels to a moment, and shows it. `node` is the one that the reader has clicked, if any. */
+  travel(time, node) {
+    this.cursor = Math.min(Math.max(Math.round(time), 0), this.run.end);
     const place = this.scale.place(this.cursor);
     const width = this.right - this.left;
     if (place < this.left || place > this.right) this.show(place - width / 2, place + width / 2);
     else this.draw();
-    for (const listener of this.listeners) listener(this.cursor);
+    for (const listener of this.listeners) listener(this.cursor, node);
   }
 
   /** Travels to the next or the previous moment at which something happened. */
@@ -363,7 +402,7 @@ class Diagram {
       if (drag.hasMoved) this.show(drag.left - move, drag.right - move);
     });
     canvas.addEventListener("pointerup", (event) => {
-      if (drag && !drag.hasMoved) this.travel(this.nearestMoment(placeAt(event)));
+      if (drag && !drag.hasMoved) this.travel(this.nearestMoment(placeAt(event)), this.nodeAt(event.offsetY));
       drag = null;
     });
     canvas.addEventListener("pointerleave", () => (this.tip.hidden = true));
@@ -386,6 +425,10 @@ class Diagram {
     overview.addEventListener("pointermove", jump);
     document.addEventListener("keydown", (event) => this.onKey(event));
     new ResizeObserver(() => this.draw()).observe(canvas);
+  }
+
+  nodeAt(y) {
+    return this.lanes.find(({ top, height }) => top <= y && y < top + height)?.node;
   }
 
   /** The nearest moment at which something happened, unless it is far away on the screen. */

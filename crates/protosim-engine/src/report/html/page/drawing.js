@@ -1,5 +1,5 @@
 /** Sizes in pixels. */
-const SIZE = { axis: 26, band: 17, bandRows: 4, strip: 20, bar: 15, badge: 9, stub: 0.42 };
+const SIZE = { axis: 26, band: 17, bandRows: 4, strip: 20, track: 15, statements: 62, bar: 15, badge: 9, stub: 0.42 };
 
 /** With more messages in view, those of a link are at least `CROWDED` pixels apart. */
 const MESSAGES_DRAWN = 1500;
@@ -19,6 +19,9 @@ const NARROW = 2;
 
 /** Equal labels are at least this far apart. */
 const REPEAT = 260;
+
+/** The color of text on a fault, in both themes. */
+const ON_FAULT = "#1b1300";
 
 const FONT = "system-ui, sans-serif";
 
@@ -41,8 +44,8 @@ class Painter {
     this.colors.tones = [0, 1, 2, 3, 4, 5].map((tone) => color(`tone-${tone}`));
   }
 
-  /** Draws `scene`: what `Diagram` shows. Remembers what is where, for the pointer. */
-  draw(scene) {
+  /** Empties the canvas, and fits it to its element. */
+  clear() {
     const { context, canvas } = this;
     const density = window.devicePixelRatio || 1;
     this.width = canvas.clientWidth;
@@ -50,6 +53,12 @@ class Painter {
     canvas.width = Math.round(this.width * density);
     canvas.height = Math.round(this.height * density);
     context.setTransform(density, 0, 0, density, 0, 0);
+  }
+
+  /** Draws `scene`: what `Diagram` shows. Remembers what is where, for the pointer. */
+  draw(scene) {
+    this.clear();
+    this.isFolded = (row) => scene.isFolded(row);
     Object.assign(this, scene, { regions: [], lines: [], boxes: [], labels: [], collected: new Map() });
     this.unit = this.width / (this.right - this.left);
     this.drawAxis();
@@ -156,7 +165,7 @@ class Painter {
       const room = width - 10;
       const text = this.widthOf(band.text) < room ? band.text : band.text.split(" ")[0];
       if (!isCrowded && this.widthOf(text) < room) {
-        this.text(text, Math.max(left, 0) + 5, y + SIZE.band / 2 - 1, { color: "#1b1300" });
+        this.text(text, Math.max(left, 0) + 5, y + SIZE.band / 2 - 1, { color: ON_FAULT });
       }
       const end = () => (band.end === null ? "the end" : this.run.clock(band.end));
       const lines = () => [band.text, `${this.run.clock(band.begin)} to ${end()}`];
@@ -167,12 +176,43 @@ class Painter {
   drawLane(lane) {
     this.line(0, lane.top + lane.height, this.width, lane.top + lane.height, this.colors.line);
     this.line(0, lane.middle, this.width, lane.middle, this.colors.line);
-    if (lane.isServer) {
+    if (lane.isServer && this.run.programs) {
+      this.drawPrograms(lane);
+    } else if (lane.isServer) {
       this.drawStates(lane);
       this.drawWrites(lane);
     } else {
       this.drawOperations(lane);
     }
+  }
+
+  /** A bar for each program of a machine. Its color says whether the machine is ready. */
+  drawPrograms(lane) {
+    const { run, colors } = this;
+    const [tracks, { at, rows }] = [run.tracks[lane.node], run.states[lane.node]];
+    const [top, height] = [lane.middle - lane.strip / 2, lane.strip / tracks.length];
+    const x = (time) => Math.min(Math.max(this.x(this.scale.place(time ?? Infinity)), -4), this.width + 4);
+    rows.forEach(({ role, values }, place) => {
+      const [from, to, state] = [x(at[place]), x(at[place + 1]), run.texts[values[0]]];
+      if (to === from) return;
+      if (role === ROLE.down || state === "stopped") {
+        this.box(from + 1, top + 1, to - from - 2, lane.strip - 2, colors.paper, colors.down);
+        const text = this.fitting([role === ROLE.down ? "no power" : state], to - from - 10);
+        if (text) this.text(text, Math.max(from, 0) + 5, lane.middle, { color: colors.down });
+      }
+      tracks.forEach((track, row) => track.forEach(({ name, command, begin, end }) => {
+        const [left, y] = [Math.max(x(begin), from), top + row * height];
+        const width = Math.min(x(end), to) - left;
+        if (width <= 0) return;
+        this.box(left, y, width - 1, height - 1, colors.tones[state.startsWith("ready") ? 2 : 4]);
+        const isAmbiguous = tracks.some((other) => other !== track && other[0].name === name);
+        const label = isAmbiguous && command.includes(name) ? shorten(command.slice(command.indexOf(name)), 60) : name;
+        const text = this.fitting([state !== "ready" && `${label} · ${state}`, label, name], width - 10);
+        if (text) this.text(text, Math.max(left, 0) + 5, y + height / 2);
+        const lines = () => [`${name} on ${lane.name}: ${state}`, command, `${run.clock(begin)} to ${end === null ? "the end" : run.clock(end)}`];
+        this.regions.push({ x: left, y, width, height, lines });
+      }));
+    });
   }
 
   /** The state of a server: a strip whose color follows the first field. */
@@ -284,7 +324,8 @@ class Painter {
   describeOperation(row) {
     const { run } = this;
     const { operations } = run;
-    const end = operations.returned[row] < 0 ? "the end, without an answer" : run.clock(operations.returned[row]);
+    const open = run.reasons.has(row) ? `${run.clock(run.ends[row])}: it ${run.reasons.get(row)}` : "the end, without an answer";
+    const end = operations.returned[row] < 0 ? open : run.clock(operations.returned[row]);
     const lines = [`${run.clientOf(row)} ${operationTexts(run, row)[0]}`, `${run.clock(operations.at[row])} to ${end}`];
     return run.conflict.has(row) ? [...lines, "It contradicts the other marked operations."] : lines;
   }
@@ -299,20 +340,20 @@ class Painter {
     const { from, to, longest } = this.places.messages;
     const [ordinary, strong] = [[], []];
     for (let row = lowerBound(from, this.left - longest); from[row] <= this.right; row++) {
-      if (to[row] < this.left || this.hiddenKinds[messages.kind[row]]) continue;
+      if (to[row] < this.left || this.hiddenKinds[messages.kind[row]] || this.isFolded(row)) continue;
       if (!this.laneOf[messages.from[row]] || !this.laneOf[messages.to[row]]) continue;
       (marked[messages.text[row]] ? strong : ordinary).push(row);
     }
     this.inView = ordinary.length + strong.length;
     const drawn = ordinary.length > MESSAGES_DRAWN ? this.thinnedOut(ordinary) : ordinary;
     this.leftOut = ordinary.length - drawn.length;
-    const behind = this.requestsBehind(drawn, strong);
+    const behind = this.run.programs ? new Set() : this.requestsBehind(drawn, strong);
     this.context.globalAlpha = 0.25;
     for (const row of behind) this.drawMessage(row, false, false, false);
     this.strokeCollected();
     this.context.globalAlpha = 1;
     const hasHeads = drawn.length < 700;
-    const hasLabels = this.inView - behind.size < MESSAGES_LABELLED;
+    const hasLabels = this.run.programs ? hasHeads : this.inView - behind.size < MESSAGES_LABELLED;
     for (const row of drawn) if (!behind.has(row)) this.drawMessage(row, false, hasHeads, hasLabels);
     this.strokeCollected();
     const blue = strong.length > MESSAGES_DRAWN / 5 ? this.thinnedOut(strong) : strong;
@@ -376,9 +417,9 @@ class Painter {
     const isCopy = messages.outcome[row] >= COPY;
     const isLost = outcome !== OUTCOME.done && outcome !== OUTCOME.underWay;
     const x1 = this.x(this.places.messages.from[row]);
-    const y1 = from.middle + down * (from.isServer ? SIZE.strip : SIZE.bar) / 2;
+    const y1 = from.middle + down * from.strip / 2;
     let x2 = this.x(this.places.messages.to[row]);
-    let y2 = to.middle - down * (to.isServer ? SIZE.strip : SIZE.bar) / 2;
+    let y2 = to.middle - down * to.strip / 2;
     if (messages.took[row] === 0 && outcome !== OUTCOME.done) {
       x2 = x1 + 14;
       y2 = y1 + (y2 - y1) * SIZE.stub;
@@ -392,7 +433,13 @@ class Painter {
     if (isLost) this.cross(x2, y2, alarm, isQuiet ? 2.5 : isMarked ? 4.5 : 3.5);
     else if (hasHead) this.drawHead(x1, y1, x2, y2, color, isMarked ? 8 : 6);
     this.lines.push({ row, x1, y1, x2, y2 });
-    if (hasLabel) {
+    if (hasLabel && this.run.programs) {
+      // The label is beside a server, where the lanes have room.
+      const [x, y, away] = from.isServer || messages.took[row] === 0 ? [x1, y1, down] : [x2, y2, -down];
+      const text = shorten(texts[messages.text[row]].replaceAll("`", ""), 40);
+      const shifts = [0, 13 * away, 26 * away];
+      this.labels.push({ text, x: x - 2, y: y + 12 * away, shifts, color: isMarked ? color : this.colors.ink, isMarked });
+    } else if (hasLabel) {
       const text = shorten(texts[messages.text[row]], isMarked ? 44 : 26);
       this.labels.push({ text, x: (x1 + x2) / 2, y: (y1 + y2) / 2, color: isMarked ? color : this.colors.muted, isMarked });
     }
@@ -414,12 +461,12 @@ class Painter {
   drawLabels() {
     const order = this.labels.sort((one, other) => other.isMarked - one.isMarked);
     const last = new Map();
-    for (const { text, x, y, color, isMarked } of order.slice(0, 200)) {
+    for (const { text, x, y, shifts, color, isMarked } of order.slice(0, 200)) {
       // A message that goes to all servers, or is repeated, needs one label.
-      if (x - (last.get(text) ?? -Infinity) < REPEAT) continue;
+      if (x - (last.get(text) ?? -Infinity) < (this.run.programs ? REPEAT / 4 : REPEAT)) continue;
       const weight = isMarked ? 600 : 400;
       const width = this.widthOf(text, 10.5, weight);
-      const place = this.freePlace(x + 5, y - 6, width, 13);
+      const place = this.freePlace(x + 5, y - 6, width, 13, shifts);
       if (!place) continue;
       last.set(text, x);
       this.context.strokeStyle = this.colors.paper;
@@ -434,9 +481,9 @@ class Painter {
   }
 
   /** The first free place near a point, which is taken from now on. */
-  freePlace(x, y, width, height) {
+  freePlace(x, y, width, height, shifts = [0, -9, 9]) {
     if (x < 0 || x + width > this.width) return null;
-    for (const shift of [0, -9, 9]) {
+    for (const shift of shifts) {
       const box = { x, y: y + shift, width, height };
       const isTaken = (other) =>
         other.x < box.x + width && box.x < other.x + other.width &&
@@ -464,7 +511,7 @@ class Painter {
       const x = this.x(this.places.events[row]);
       if (x - last[lane.node] < 4 && sort <= SORT.turn) continue;
       last[lane.node] = x;
-      const y = lane.middle - SIZE.strip / 2 - 3;
+      const y = lane.middle - lane.strip / 2 - 3;
       if (sort === SORT.crash || sort === SORT.disk) {
         this.cross(x, y, colors[sort], 4);
       } else {
@@ -516,7 +563,7 @@ class Painter {
   badgeHeight(node) {
     const lane = this.laneOf[node];
     if (!lane) return SIZE.axis + this.bandsHeight;
-    return lane.isServer ? lane.middle - SIZE.strip / 2 - 13 : lane.middle;
+    return lane.isServer ? lane.middle - lane.strip / 2 - 13 : lane.middle;
   }
 
   drawCursor() {

@@ -16,7 +16,9 @@ async function main() {
 /** The page of a simulated run. */
 function runPage(run) {
   const diagram = new Diagram(run);
+  const plot = run.programs && run.operations.length > 0 ? new RequestPlot(run, diagram) : null;
   const repaint = () => {
+    plot?.draw();
     diagram.painter.readColors();
     diagram.draw();
   };
@@ -25,18 +27,24 @@ function runPage(run) {
     document.documentElement.dataset.theme = "light";
     diagram.painter.readColors();
     diagram.drawNow();
+    plot?.draw();
   });
   window.addEventListener("resize", () => diagram.rearrange());
   matchMedia("(prefers-color-scheme: dark)").addEventListener("change", repaint);
+  // A cluster that fails in its boot has no run to show.
+  const hasRun = !run.programs || run.steps > 0;
   return [
     header(run),
     summary(run, diagram),
-    diagram.element,
-    stateTable(run, diagram),
+    run.programs && propertySection(run),
+    plot?.element,
+    hasRun && diagram.element,
+    hasRun && stateTable(run, diagram),
     logSection(run, diagram),
     operationsSection(run, diagram),
     commands(run),
-  ].filter((part) => part !== null);
+    run.programs && hasRun && stopBar(run, diagram),
+  ].filter(Boolean);
 }
 
 main();

@@ -4,6 +4,7 @@ const COLUMNS = {
   writes: ["at", "took", "node", "zone", "size", "outcome"],
   events: ["at", "node", "text", "sort"],
   logs: ["at", "node", "text"],
+  abandoned: ["at", "node", "text"],
   operations: ["lane", "at", "returned", "text", "answer"],
 };
 
@@ -50,6 +51,10 @@ class Run {
     this.states = this.#statesByServer(rows.states?.rows ?? []);
     this.end = this.#lastMoment();
     this.conflict = new Set(data.clients.conflict);
+    this.bands = this.bands.filter(({ begin }) => !this.programs || begin <= this.end);
+    this.tracks = this.#tracksByServer(rows.programs ?? []);
+    this.#endRequests(table(rows.abandoned ?? [], COLUMNS.abandoned));
+    this.isChatter = findChatter(this);
     this.findWords();
     this.moments = this.#moments();
   }
@@ -60,7 +65,8 @@ class Run {
   }
 
   /** The same time on a correct wall clock, as services write it into their logs. */
-  utc(time) {
+  utc(sinceStart) {
+    const time = sinceStart + (this.programs?.boot_ns ?? 0);
     const micros = String(Math.floor(time / 1e3) % 1e3).padStart(3, "0");
     return new Date(this.epoch_ms + Math.floor(time / 1e6)).toISOString().replace("Z", `${micros}Z`);
   }
@@ -82,6 +88,39 @@ class Run {
     return states;
   }
 
+  /** For each server: its programs, in as few rows as possible. */
+  #tracksByServer(programs) {
+    const servers = Array.from({ length: this.servers }, () => []);
+    for (const program of programs) {
+      const free = servers[program.node].find((track) => !isDuring(track.at(-1), program.begin));
+      if (free) free.push(program);
+      else servers[program.node].push([program]);
+    }
+    return servers;
+  }
+
+  /** Finds when the client stopped waiting for each request, and why if it has no answer. */
+  #endRequests(abandoned) {
+    const { at, lane, returned } = this.operations;
+    this.reasons = new Map();
+    this.ends = returned.map((time, row) => {
+      if (time >= 0) return time;
+      const place = this.programs ? abandoned.node.indexOf(lane[row], lowerBound(abandoned.at, at[row] + 1)) : -1;
+      if (place >= 0) this.reasons.set(row, this.texts[abandoned.text[place]]);
+      return Math.min(abandoned.at[place] ?? Infinity, this.end);
+    });
+  }
+
+  /** The outcome of a program's request: one of the keys of `RESULTS`. */
+  resultOf(row) {
+    if (this.operations.returned[row] < 0) return "unknown";
+    return /^failed($| \()/.test(this.texts[this.operations.answer[row]]) ? "failed" : "ok";
+  }
+
+  faultsAt(time) {
+    return this.bands.filter((band) => isDuring(band, time));
+  }
+
   #lastMoment() {
     let end = this.finding?.at ?? this.virtual_ns ?? 0;
     for (const time of this.operations.returned) end = Math.max(end, time);
@@ -93,7 +132,13 @@ class Run {
   findWords() {
     const words = this.finding?.words ?? [];
     const operations = this.finding ? this.#operationsInFinding() : [];
-    this.marked = this.matching([...words, ...operations]);
+    this.marked = this.matching(this.programs ? this.#idsInFinding() : [...words, ...operations]);
+  }
+
+  /** The IDs of jobs in the first sentence of the finding, and the statements of its likely cause. */
+  #idsInFinding() {
+    const statements = this.programs.suspects.flatMap(({ what }) => what.match(/← \S+ (`.*\d.*`)/)?.[1] ?? []);
+    return [...statements, ...(this.finding?.message.split("\n")[0].match(/(?<![.\d])\d{5,}/g) ?? [])];
   }
 
   /** The operations whose text is in the finding. Short and frequent ones say nothing. */
@@ -123,7 +168,8 @@ class Run {
     const known = new Set();
     for (let event = 0; event < events.length; event++) {
       const what = events.text[event] * this.nodes.length + events.node[event];
-      const isNew = events.sort[event] !== SORT.minor && !known.has(what);
+      // A program may sync a thousand files in a row.
+      const isNew = !this.programs && events.sort[event] !== SORT.minor && !known.has(what);
       if (isNew || events.sort[event] > SORT.ordinary) times.add(events.at[event]);
       known.add(what);
     }
@@ -131,7 +177,7 @@ class Run {
       times.add(operations.at[place]);
       if (operations.returned[place] >= 0) times.add(operations.returned[place]);
     }
-    for (const { at } of this.causes) times.add(at);
+    for (const { at } of [...this.causes, ...(this.programs?.suspects ?? [])]) times.add(at);
     if (this.finding) times.add(this.finding.at);
     return Float64Array.from(times).sort();
   }
@@ -150,7 +196,7 @@ class Run {
    */
   times() {
     const bands = this.bands.flatMap((band) => [band.begin, band.end ?? band.begin]);
-    const sent = this.fields.length > 0 ? [] : this.messages.at;
+    const sent = this.fields.length > 0 && !this.programs ? [] : this.messages.at.filter((_, row) => !this.isChatter[row]);
     return [...this.moments, ...bands, ...sent, this.begins, this.end];
   }
 }

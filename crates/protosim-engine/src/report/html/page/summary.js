@@ -10,7 +10,7 @@ function isAboutHistory(run) {
 /** The verdict, and the run in a few figures. */
 function header(run) {
   const verdict = run.finding ? "FAIL" : run.unknown ? "UNKNOWN" : "PASS";
-  const servers = `${counted(run.servers, "server")}, ${counted(run.nodes.length - run.servers, "client")}`;
+  const servers = `${counted(run.servers, run.programs ? "machine" : "server")}, ${counted(run.nodes.length - run.servers, "client")}`;
   const facts = [run.subject, servers, run.virtual_ns && `${span(run.virtual_ns)} of virtual time`, run.steps && counted(run.steps, "event")];
   return make(
     "header", {},
@@ -37,8 +37,8 @@ function summary(run, diagram) {
       : done;
     return make("section", { class: "summary" }, make("h1", {}, words));
   }
-  if (run.causes.length === 0) return make("section", { class: "summary single" }, contradiction(run), further(run));
-  const verdict = make("div", {}, contradiction(run), further(run), decision(run, diagram), passing(run));
+  if (run.causes.length === 0) return make("section", { class: "summary single" }, contradiction(run), suspects(run, diagram), further(run));
+  const verdict = make("div", {}, contradiction(run), suspects(run, diagram), further(run), decision(run, diagram), passing(run));
   return make("section", { class: "summary" }, verdict, causes(run, diagram));
 }
 
@@ -58,6 +58,13 @@ function contradiction(run) {
   const withNames = (part) => (typeof part === "string" ? withNodes(part) : part);
   const sides = make("div", { class: "sides" }, markDifferences(rest).map((parts) => make("div", {}, parts.map(withNames))));
   return make("div", { class: "contradiction" }, make("h1", {}, withNodes(title.trim())), sides);
+}
+
+/** The likely cause of a failure of programs. */
+function suspects(run, diagram) {
+  if (!run.programs?.suspects.length) return null;
+  const entry = (cause) => make("button", { click: () => diagram.travel(cause.at, cause.lane) }, make("time", {}, run.clock(cause.at)), causeText(cause));
+  return make("div", { class: "suspects" }, make("h2", {}, "Likely cause"), run.programs.suspects.map(entry));
 }
 
 /** The other properties that the run violated. */
@@ -87,14 +94,14 @@ function markDifferences(lines) {
 
 /** An event and its effects. */
 function causeText({ what, effects }) {
-  const rest = effects.length > 0 && make("span", { class: "effects" }, ": ", withNodes(effects.join("; ")));
-  return make("span", {}, withNodes(what), rest);
+  const rest = effects.length > 0 && make("span", { class: "effects" }, ": ", withCode(effects.join("; ")));
+  return make("span", {}, withCode(what), rest);
 }
 
 /** The few events that led to the failure. Each is a link to its place in the diagram. */
 function causes(run, diagram) {
   const entry = (number, cause) => make(
-    "button", { click: () => diagram.travel(cause.at) },
+    "button", { click: () => diagram.travel(cause.at, cause.lane) },
     make("i", {}, number), make("time", {}, run.clock(cause.at)), causeText(cause),
   );
   const list = run.causes.map((cause, place) => make("li", {}, entry(String(place + 1), cause)));
@@ -124,7 +131,8 @@ function decision(run, diagram) {
 
 /** The most similar run that passes. */
 function passing(run) {
-  if (!run.passing) return null;
+  // The likely cause of programs names that fault.
+  if (!run.passing || (run.programs && run.passing[1].length === 0)) return null;
   const [sentence, instead] = run.passing;
   const lines = instead.map((cause) => make("li", {}, make("time", {}, run.clock(cause.at)), causeText(cause)));
   const more = lines.length > 0 && make("details", {}, make("summary", {}, "Only that run has"), make("ol", {}, lines));

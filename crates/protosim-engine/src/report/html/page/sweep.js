@@ -30,7 +30,7 @@ function figures(data) {
   const entries = [
     ["passed", count(data.passed)], ["failed", count(data.failed)], ["unknown", count(data.unknown_count)],
     ["virtual time", time], ["events", count(data.events)], ["messages", count(data.messages)],
-    ["requests", count(data.requests)], ["leader changes", count(data.view_changes)],
+    ["requests", count(data.requests)], data.view_changes > 0 && ["leader changes", count(data.view_changes)],
     data.regressions && ["regressions", data.regressions],
   ].filter(Boolean);
   return make("section", { class: "figures" }, entries.map(([name, value]) => make("div", {}, make("span", {}, name), make("b", {}, value))));

@@ -1,0 +1,107 @@
+//! Lists each property of a test with its result in one run.
+
+use std::collections::BTreeSet;
+
+use protosim_engine::run::{
+    Finding, FindingKind, Outcome, PropertyResult, PropertyStatus, Verdict,
+};
+
+use crate::cluster::Cluster;
+use crate::config::MachineConfig;
+use crate::history::Cause;
+use crate::oracle::{Checked, Property};
+
+/// How far the checks of a run have come.
+#[derive(Debug)]
+pub(super) struct Extent {
+    pub(super) has_booted: bool,
+    pub(super) has_reached_end: bool,
+    /// Whether each oracle has a verdict on the history.
+    pub(super) is_judged: bool,
+    /// The reasons for which dumps of a store were compared.
+    pub(super) comparisons: Vec<Cause>,
+}
+
+/// The violated properties, and then the others.
+pub(super) fn results(
+    cluster: &Cluster,
+    outcome: &Outcome,
+    extent: &Extent,
+) -> Vec<PropertyResult> {
+    let all = declared(cluster, extent);
+    // An oracle may name a finding after its anomaly, and not after its property.
+    let has_anomaly = outcome.findings().any(|finding| {
+        finding.kind == FindingKind::NotLinearizable
+            && all.iter().all(|it| it.name != name(finding))
+    });
+    let is_stuck = outcome.findings().any(|finding| finding.kind.is_slowness());
+    let has_run = extent.has_booted && !matches!(outcome.verdict, Verdict::Unknown(_));
+    let status = |is_checked| {
+        if has_run && is_checked { PropertyStatus::Held } else { PropertyStatus::Undecided }
+    };
+    let violated = outcome.findings().map(|finding| {
+        let title = finding.message.lines().next().unwrap_or_default();
+        let text = if finding.place.is_empty() { title } else { &finding.place };
+        PropertyResult { name: name(finding), text: text.into(), status: PropertyStatus::Violated }
+    });
+    let mut results: Vec<_> = violated.collect();
+    let mut listed: BTreeSet<_> = results.iter().map(|result| result.name.clone()).collect();
+    let others = all.into_iter().map(|Property { name, meaning, checked }| {
+        let status = status(match checked {
+            Checked::Always => true,
+            Checked::OnHistory => extent.is_judged && !has_anomaly && outcome.requests > 0,
+            Checked::AtEnd => extent.has_reached_end && !is_stuck && outcome.waived.is_empty(),
+        });
+        PropertyResult { name, text: meaning, status }
+    });
+    let assertions = outcome.coverage.iter().filter(|(mark, _)| mark.starts_with('`'));
+    let assertions = assertions.map(|(mark, times)| PropertyResult {
+        name: format!("assertion {mark}"),
+        text: "An assertion in a program".to_owned(),
+        status: status(times > 0),
+    });
+    results.extend(others.chain(assertions).filter(|result| listed.insert(result.name.clone())));
+    results
+}
+
+/// The property of a finding. Named checks and assertions are properties of their own.
+fn name(Finding { property, place, .. }: &Finding) -> String {
+    match (*property, place.strip_prefix('`').and_then(|rest| rest.split_once('`'))) {
+        ("check", Some((name, _))) => format!("check `{name}`"),
+        ("assertion", _) => format!("assertion `{place}`"),
+        _ => (*property).to_owned(),
+    }
+}
+
+fn declared(cluster: &Cluster, extent: &Extent) -> Vec<Property> {
+    use Checked::{Always, AtEnd, OnHistory};
+    let (machines, mut all) = (&cluster.config.machines, Vec::new());
+    for oracle in &cluster.oracles {
+        let is_cut_short = oracle.needs_whole_history() && !extent.has_reached_end;
+        let checked = |usual| if is_cut_short { AtEnd } else { usual };
+        let properties = oracle.properties().into_iter();
+        all.extend(properties.map(|it| Property { checked: checked(it.checked), ..it }));
+    }
+    for cause in &extent.comparisons {
+        all.push(Property::new(cause.property(), "The dumps are equal", OnHistory));
+        if matches!(cause, Cause::Kill | Cause::PowerLoss) {
+            all.extend(Property::of_history("durable", "Acknowledged commands survive"));
+        }
+    }
+    for check in machines.iter().flat_map(|machine| &machine.checks) {
+        all.push(Property::new(&format!("check `{}`", check.name), "It prints nothing", AtEnd));
+    }
+    let any = |has: fn(&MachineConfig) -> bool| machines.iter().any(|machine| has(machine));
+    let has_clients = any(|it| it.is_client);
+    let built_in = [
+        (any(|it| it.workload.is_some()), "workload", "The workload exits with 0", AtEnd),
+        (any(|it| it.check.is_some()), "check", "The final check exits with 0", AtEnd),
+        (any(|it| !it.forbidden.is_empty()), "forbidden-log", "No line matches `forbid`", Always),
+        (true, "no-crash", "No program crashes or exits unexpectedly", Always),
+        (true, "becomes-ready", "All machines recover after the faults stop", AtEnd),
+        (has_clients, "requests-answered", "Clients finish after the faults stop", AtEnd),
+    ];
+    let built_in = built_in.into_iter().filter(|(applies, ..)| *applies);
+    all.extend(built_in.map(|(_, name, meaning, checked)| Property::new(name, meaning, checked)));
+    all
+}

@@ -1,0 +1,145 @@
+//! Reports in the terminal, in a browser, and for Perfetto.
+
+#[path = "../../../../tests/src/browser.rs"]
+#[expect(unreachable_pub, reason = "another crate exports it")]
+mod browser;
+
+use serde_json::{Value, json};
+
+use self::browser::Browser;
+use crate::Project;
+
+const READER: &str = include_str!("../../../../tests/tests/report/reader.js");
+
+#[test]
+fn lost_write_and_fatal_line_come_first() {
+    let file = r#"
+        [machines.db]
+        setup = "touch a b c d e f"
+        run = """if test -e used; then echo 'fatal: bad log'; echo bye; exit 1; fi; \
+          touch used; sync; sleep 3; for name in a b c d e f; do seq 5000 > $name; done; sleep 99"""
+    "#;
+    let crash = r#"{"at": "4s", "do": {"crash": {"node": "db"}}, "for": "1s"}"#;
+    let done = Project::new("cause", file).run_steps(crash, "");
+    let first = done.has(13, &[]).1.split("\n\n").nth(1).unwrap();
+    for part in ["Likely cause", "db crashes", "was never synced", "db logs fatal: bad log"] {
+        assert!(first.contains(part), "no `{part}` at the start of:\n{}", done.1);
+    }
+}
+
+#[test]
+fn perfetto_gets_named_threads_and_the_durations_of_calls() {
+    let file = "[machines.db]\nrun = 'sleep 0.25; echo up; sleep 99'\nready.log = 'up'";
+    let project = Project::new("perfetto", file);
+    let crash = r#"{"at": "1s", "do": {"crash": {"node": "db"}}, "for": "1s"}"#;
+    let hash = |flags| project.run_steps(crash, flags).has(0, &[]).record()["trace_hash"].clone();
+    assert_eq!(hash("--format json"), hash("--format json --perfetto trace"));
+    let events: Vec<Value> = serde_json::from_str(&project.read("trace")).unwrap();
+    let named = |name: &'static str| events.iter().filter(move |event| event["name"] == name);
+    let sleeps: Vec<_> = named("clock_nanosleep").collect();
+    assert_ne!(sleeps[0]["pid"], sleeps[1]["pid"], "each boot has its own processes");
+    for sleep in sleeps {
+        assert!((250_000.0..251_000.0).contains(&sleep["dur"].as_f64().unwrap()), "{sleep}");
+        for (kind, name) in [("process_name", "db: sleep"), ("thread_name", "sleep")] {
+            let last = named(kind).rfind(|event| event["tid"] == sleep["tid"]).unwrap();
+            assert_eq!(last["args"]["name"], name);
+        }
+    }
+    assert_eq!(named("up").count(), 2);
+}
+
+/// Finds a failure, and reads its page with `report.js`, which filters the logs by `filter`.
+fn read_failure(project: &Project, options: &str, filter: &str) -> Value {
+    let done = project.run(&format!("{options}sweep --jobs 1 --shrink 0s"));
+    let mut failures = project.0.join("target/protosim/latest/failures").read_dir().expect(&done.1);
+    let mut browser = Browser::start(&project.0.join("target"));
+    browser.open(&failures.next().unwrap().unwrap().path().join("report.html"));
+    let script = include_str!("report.js");
+    let found = browser.run(&format!("{READER}\nconst FILTER = {filter:?};\n{script}"));
+    assert!(browser.problems().is_empty(), "{:?}", browser.problems());
+    assert_eq!(found["empty"], 0, "{found}");
+    assert!(found["folded"].as_u64() < found["unfolded"].as_u64(), "{found}");
+    shows(&found, "held", "no-crash");
+    shows(&found, "requests", "median");
+    let (_, time) = found["command"].as_str().unwrap().split_once("scenario.json --at ").unwrap();
+    let time: f64 = time.split_once("s --exec ").unwrap().0.parse().unwrap();
+    assert!((time - found["moment"].as_f64().unwrap()).abs() < 1e-6, "{found}");
+    found
+}
+
+fn read_example(name: &str, options: &str, filter: &str) -> Value {
+    let project = Project::empty(name);
+    let directory = format!("{}/../../examples/{name}", env!("CARGO_MANIFEST_DIR"));
+    for entry in std::fs::read_dir(directory).unwrap().map(Result::unwrap) {
+        if entry.path().is_file() {
+            std::fs::copy(entry.path(), project.0.join(entry.file_name())).unwrap();
+        }
+    }
+    read_failure(&project, options, filter)
+}
+
+#[track_caller]
+fn shows(found: &Value, part: &str, text: &str) {
+    assert!(found[part].to_string().contains(text), "no `{text}` in `{part}` of {found}");
+}
+
+#[test]
+#[ignore = "it needs Chromium and Python, so only .ci/run runs it"]
+fn page_of_a_store_names_the_unsynced_write() {
+    let project = Project::empty("store");
+    project.run("init store").has(0, &[]);
+    let found = read_failure(&project, "", "");
+    shows(&found, "suspects", "finds that");
+    shows(&found, "suspects", "/data/log");
+    shows(&found, "violated", "linearizable");
+    shows(&found, "painted", "server.py");
+}
+
+#[test]
+#[ignore = "it needs Chromium and Python, so only .ci/run runs it"]
+fn page_of_jobs_names_the_repeated_call_and_a_command_that_works() {
+    let project = Project::empty("jobs");
+    project.run("init jobs").has(0, &[]);
+    let found = read_failure(&project, "", "paid");
+    assert_eq!(found["violated"], json!(["duplicated"]));
+    shows(&found, "suspects", "order=77");
+    shows(&found, "suspects", "the same as at");
+    shows(&found, "held", "lost");
+    shows(&found, "painted", "worker.py");
+    let command = found["command"].as_str().unwrap().strip_prefix("protosim ").unwrap();
+    let done = project.run(&format!("{command} expr 123456 + 1"));
+    assert!(done.1.contains("123457"), "{}", done.1);
+}
+
+#[test]
+#[ignore = "it needs Chromium and Redis, so only .ci/run runs it"]
+fn page_of_sentinel_has_commands_and_the_clock_of_the_logs() {
+    let found = read_example("sentinel", "", "+switch-master");
+    assert_eq!(found["lanes"], json!(["redis-0", "redis-1", "redis-2"]));
+    shows(&found, "painted", "--sentinel");
+    shows(&found, "painted", "SMEMBERS set");
+    shows(&found, "logs", "+switch-master");
+    for line in found["logs"].as_array().unwrap() {
+        let [utc, text] = [0, 1].map(|place| line[place].as_str().unwrap());
+        let second = utc.split(['T', '.']).nth(1).unwrap();
+        assert!(text.contains(second) && text.contains("+switch-master"), "{line}");
+    }
+}
+
+#[test]
+#[ignore = "it needs Chromium and etcd, so only .ci/run runs it"]
+fn page_of_etcd_shows_which_member_has_answered() {
+    let found = read_example("etcd", "--set reads=serializable ", "");
+    shows(&found, "suspects", "etcd-");
+    shows(&found, "violated", "linearizable");
+    shows(&found, "painted", "POST /v3/kv/");
+}
+
+#[test]
+#[ignore = "it needs Chromium and PostgreSQL, so only .ci/run runs it"]
+fn page_of_orders_names_the_repeated_statement() {
+    let found = read_example("orders", "", "");
+    shows(&found, "suspects", "the same as at");
+    shows(&found, "painted", "INSERT INTO payments");
+    shows(&found, "held", "forbidden-log");
+}
