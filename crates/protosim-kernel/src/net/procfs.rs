@@ -74,8 +74,10 @@ pub(crate) fn tcp(kernel: &Kernel, is_ipv6: bool) -> String {
             Some(State::Established) => Shown::Established,
             Some(State::TimeWait) => Shown::TimeWait,
         };
-        let (peer, queued) =
-            (connection.map(|it| it.peer), socket.queued().unwrap_or((socket.unaccepted(), 0)));
+        let (peer, queued) = (
+            connection.map(|it| it.peer),
+            socket.queued().unwrap_or_else(|_| (socket.unaccepted(), 0)),
+        );
         Some(Row { id: SocketId::Tcp(key), common, local: socket.local, peer, state, queued })
     });
     table(kernel, is_ipv6, rows)
