@@ -27,7 +27,7 @@ mod native;
 
 use std::env::consts::{ARCH, OS};
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use protosim_kernel::{Config, Machine};
@@ -42,17 +42,36 @@ pub struct Options {
     /// Absolute paths that the listing of their directory leaves out, such as the simulator's own
     /// output. Programs can still open them.
     pub unlisted: Vec<PathBuf>,
+    /// Listings within `shared` also leave out each directory that has a file with this name.
+    pub unlisted_tag: Option<&'static str>,
     /// The most resident memory of one process, in bytes.
     pub memory_limit: u64,
     /// The most CPU time that a thread may use between two calls.
     pub compute_limit: Duration,
 }
 
+impl Options {
+    /// Whether the listing of its directory has this absolute path.
+    #[must_use]
+    pub fn lists(&self, path: &Path) -> bool {
+        let is_shared = self.shared.iter().any(|shared| path.starts_with(shared));
+        let is_tagged = is_shared && self.unlisted_tag.is_some_and(|tag| path.join(tag).exists());
+        !is_tagged && self.unlisted.iter().all(|unlisted| unlisted != path)
+    }
+}
+
 impl Default for Options {
     fn default() -> Self {
         let compute_limit = Duration::from_secs(20);
-        let (shared, unlisted) = Default::default();
-        Self { root: "/".into(), shared, unlisted, memory_limit: 4 << 30, compute_limit }
+        let (shared, unlisted, unlisted_tag) = Default::default();
+        Self {
+            root: "/".into(),
+            shared,
+            unlisted,
+            unlisted_tag,
+            memory_limit: 4 << 30,
+            compute_limit,
+        }
     }
 }
 

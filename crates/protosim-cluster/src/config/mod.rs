@@ -15,6 +15,7 @@ use protosim_engine::engine::{NodeIndex, NodeSet, Span};
 use protosim_engine::names::NodeNames;
 use protosim_engine::run::intern;
 use protosim_engine::scenario::Profile;
+use protosim_harness::search::artefacts::OUTPUT_TAG;
 use protosim_linux::{Host, Options};
 
 pub use self::dns::Dns;
@@ -199,9 +200,10 @@ impl Config {
             faults.retain(|kind| flags.faults.is_empty() || flags.faults.contains(kind));
         }
         self.host.unlisted = flags.outputs.iter().flat_map(std::path::absolute).collect();
+        self.host.unlisted_tag = Some(OUTPUT_TAG);
         Host::new(self.host.clone()).map_err(|error| error.to_string())?;
         let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
-        let entries = entries.filter(|entry| !self.host.unlisted.contains(&entry.path()));
+        let entries = entries.filter(|entry| self.host.lists(&entry.path()));
         let mut names: Vec<_> = entries.map(|it| it.file_name().display().to_string()).collect();
         names.sort();
         self.sources.push(("its directory".to_owned(), names.join(" ")));

@@ -25,6 +25,8 @@ impl Directory {
     /// `command`, and to which `latest` points.
     #[expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "the date in the name")]
     pub(super) fn create(system: &System, out: Option<&Path>, command: &str) -> Self {
+        // The first file that cannot be written will report an error.
+        tag_if_new(out.unwrap_or(&artefacts::root(system))).ok();
         if let Some(out) = out {
             return Self { path: out.to_owned(), has_warned: Cell::new(false) };
         }
@@ -81,6 +83,14 @@ impl Directory {
         let is_same = self.warn(report.write_directory(&path))?;
         Some((path, is_same))
     }
+}
+
+/// Creates and tags the outermost directory of `path` that is missing.
+fn tag_if_new(path: &Path) -> io::Result<()> {
+    let path = std::path::absolute(path)?;
+    let Some(new) = path.ancestors().take_while(|it| !it.exists()).last() else { return Ok(()) };
+    fs::create_dir(new)?;
+    fs::write(new.join(artefacts::OUTPUT_TAG), "")
 }
 
 /// Creates a directory called `name`, or with a number behind the name if that exists.

@@ -39,6 +39,10 @@ pub const PROGRAM: &str = "program.txt";
 /// The file with what a run depends on apart from its scenario: one name and value on each line.
 pub const ENVIRONMENT: &str = "environment.txt";
 
+/// The empty file in a directory that a command has created for its output. Simulated programs must
+/// not see such a directory, or the output of one run would change the next one.
+pub const OUTPUT_TAG: &str = ".protosim-output";
+
 /// The file that explains the failure.
 pub const REPORT: &str = "report.html";
 

@@ -49,9 +49,15 @@ fn perfetto_gets_named_threads_and_the_durations_of_calls() {
 }
 
 /// Finds a failure, and reads its page with `report.js`, which filters the logs by `filter`.
-fn read_failure(project: &Project, options: &str, filter: &str) -> Value {
-    let done = project.run(&format!("{options}sweep --jobs 1 --shrink 0s"));
-    let mut failures = project.0.join("target/protosim/latest/failures").read_dir().expect(&done.1);
+///
+/// The likely cause is a guess, and seeds depend on the installed servers. So this takes the first
+/// of a few failures for which the terminal shows `cause`.
+fn read_failure(project: &Project, options: &str, [cause, filter]: [&str; 2]) -> Value {
+    let sweep = format!("{options}sweep --jobs 1 --shrink 0s --max-failures 1 --seeds");
+    let mut texts = (0..4).map(|n| project.run(&format!("{sweep} {}..{n}99", 100 * n)).1);
+    let has_cause = |part: &str| part.contains("Likely cause") && part.contains(cause);
+    assert!(texts.any(|text| text.split("\n\n").any(has_cause)), "no cause has `{cause}`");
+    let mut failures = project.0.join("target/protosim/latest/failures").read_dir().unwrap();
     let mut browser = Browser::start(&project.0.join("target"));
     browser.open(&failures.next().unwrap().unwrap().path().join("report.html"));
     let script = include_str!("report.js");
@@ -59,6 +65,7 @@ fn read_failure(project: &Project, options: &str, filter: &str) -> Value {
     assert!(browser.problems().is_empty(), "{:?}", browser.problems());
     assert_eq!(found["empty"], 0, "{found}");
     assert!(found["folded"].as_u64() < found["unfolded"].as_u64(), "{found}");
+    shows(&found, "suspects", cause);
     shows(&found, "held", "no-crash");
     shows(&found, "requests", "median");
     let (_, time) = found["command"].as_str().unwrap().split_once("scenario.json --at ").unwrap();
@@ -67,7 +74,7 @@ fn read_failure(project: &Project, options: &str, filter: &str) -> Value {
     found
 }
 
-fn read_example(name: &str, options: &str, filter: &str) -> Value {
+fn read_example(name: &str, options: &str, texts: [&str; 2]) -> Value {
     let project = Project::empty(name);
     let directory = format!("{}/../../examples/{name}", env!("CARGO_MANIFEST_DIR"));
     for entry in std::fs::read_dir(directory).unwrap().map(Result::unwrap) {
@@ -75,7 +82,7 @@ fn read_example(name: &str, options: &str, filter: &str) -> Value {
             std::fs::copy(entry.path(), project.0.join(entry.file_name())).unwrap();
         }
     }
-    read_failure(&project, options, filter)
+    read_failure(&project, options, texts)
 }
 
 #[track_caller]
@@ -88,8 +95,7 @@ fn shows(found: &Value, part: &str, text: &str) {
 fn page_of_a_store_names_the_unsynced_write() {
     let project = Project::empty("store");
     project.run("init store").has(0, &[]);
-    let found = read_failure(&project, "", "");
-    shows(&found, "suspects", "finds that");
+    let found = read_failure(&project, "", ["finds that", ""]);
     shows(&found, "suspects", "/data/log");
     shows(&found, "violated", "linearizable");
     shows(&found, "painted", "server.py");
@@ -100,10 +106,9 @@ fn page_of_a_store_names_the_unsynced_write() {
 fn page_of_jobs_names_the_repeated_call_and_a_command_that_works() {
     let project = Project::empty("jobs");
     project.run("init jobs").has(0, &[]);
-    let found = read_failure(&project, "", "paid");
+    let found = read_failure(&project, "", ["the same as at", "paid"]);
     assert_eq!(found["violated"], json!(["duplicated"]));
     shows(&found, "suspects", "order=77");
-    shows(&found, "suspects", "the same as at");
     shows(&found, "held", "lost");
     shows(&found, "painted", "worker.py");
     let command = found["command"].as_str().unwrap().strip_prefix("protosim ").unwrap();
@@ -114,7 +119,7 @@ fn page_of_jobs_names_the_repeated_call_and_a_command_that_works() {
 #[test]
 #[ignore = "it needs Chromium and Redis, so only .ci/run runs it"]
 fn page_of_sentinel_has_commands_and_the_clock_of_the_logs() {
-    let found = read_example("sentinel", "", "+switch-master");
+    let found = read_example("sentinel", "", ["redis-", "+switch-master"]);
     assert_eq!(found["lanes"], json!(["redis-0", "redis-1", "redis-2"]));
     shows(&found, "painted", "--sentinel");
     shows(&found, "painted", "SMEMBERS set");
@@ -129,8 +134,7 @@ fn page_of_sentinel_has_commands_and_the_clock_of_the_logs() {
 #[test]
 #[ignore = "it needs Chromium and etcd, so only .ci/run runs it"]
 fn page_of_etcd_shows_which_member_has_answered() {
-    let found = read_example("etcd", "--set reads=serializable ", "");
-    shows(&found, "suspects", "etcd-");
+    let found = read_example("etcd", "--set reads=serializable ", ["etcd-", ""]);
     shows(&found, "violated", "linearizable");
     shows(&found, "painted", "POST /v3/kv/");
 }
@@ -138,8 +142,7 @@ fn page_of_etcd_shows_which_member_has_answered() {
 #[test]
 #[ignore = "it needs Chromium and PostgreSQL, so only .ci/run runs it"]
 fn page_of_orders_names_the_repeated_statement() {
-    let found = read_example("orders", "", "");
-    shows(&found, "suspects", "the same as at");
+    let found = read_example("orders", "", ["the same as at", ""]);
     shows(&found, "painted", "INSERT INTO payments");
     shows(&found, "held", "forbidden-log");
 }

@@ -100,3 +100,11 @@ fn sweep_of_one_seed_compares_it_with_another_process() {
     let done = Project::new("differs", file).run("sweep --seeds 5..6 --profile calm --shrink 0s");
     assert!(done.0 != 0 && done.1.contains("(in another process): seed 5"), "{}", done.1);
 }
+
+#[test]
+fn output_of_a_sweep_does_not_change_its_runs() {
+    let project = Project::new("lists", "[machines.db]\nrun = \"ls {dir}; exec sleep 1000\"\n");
+    let before = project.run("hashes --seeds 5..6").1;
+    project.run("sweep --seeds 5..6 --out results/first").has(0, &[]);
+    assert_eq!(project.run("hashes --seeds 5..6").1, before);
+}
