@@ -16,6 +16,7 @@ use crate::cluster::service::AnyService;
 
 fn outcome(verdict: Verdict) -> Outcome {
     Outcome {
+        programs: None,
         seed: Seed::new(42),
         verdict,
         further: Vec::new(),
@@ -57,6 +58,7 @@ fn failure_report_has_verdict_evidence_and_commands() {
     let reproduce = NextStep::new("reproduce", system.by_file(path, None));
     let context = FailureContext {
         explanation: Explanation {
+            suspects: Vec::new(),
             title: String::new(),
             causes: vec![crash.clone(), cause(1_847, "r1 ← r2 PrepareOk v2 op118", &effects)],
             violation: Some(cause(1_847, "agreement is violated", &[])),
