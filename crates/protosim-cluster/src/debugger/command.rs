@@ -7,7 +7,7 @@ use crate::config::ConfigError;
 use crate::simulation::{Simulation, SimulationError};
 
 /// Prints what the command says.
-pub(super) fn run(mut fork: Simulation, machine: &str, command: &str) -> Result<(), ConfigError> {
+pub(super) fn run(fork: &mut Simulation, machine: &str, command: &str) -> Result<(), ConfigError> {
     let now = format::time(fork.now());
     let execution = match fork.exec(machine, command) {
         Ok(execution) | Err(SimulationError::Unfinished(execution)) => execution,

@@ -89,7 +89,8 @@ pub(super) fn serve(
         let bind = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port));
         let listener = bind(PORT).or_else(|_| bind(0))?;
         super::say(&format!(
-            "{text}\nThe cluster stands still at {now}. In another terminal or an editor, run:\n\n  \
+            "{text}\nThe cluster stands still at {now}, the nearest moment at which this process \
+             runs.\nIn another terminal or an editor, run:\n\n  \
              gdb -ex 'set sysroot {root}' -ex 'target remote {}'\n",
             listener.local_addr()?
         ));

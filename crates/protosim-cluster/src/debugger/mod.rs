@@ -29,13 +29,11 @@ pub(crate) fn inspect(
         let error = ConfigError::new("the boot fails, so the run has no moment to stop at");
         return Some(Err(error.hint("use --logs, --strace or --files")));
     }
-    let at_moment = |run: &mut Simulation| {
-        run.run_until(moment.unwrap_or(Time::MAX));
-        run.is_exact().then(|| run.fork_with(machine, protosim_kernel::Machine::add_host_tools))
-    };
     let result = match tool {
-        Tool::Command(line) => command::run(at_moment(run)?, machine, line),
-        Tool::Shell => shell::run(at_moment(run)?, machine),
+        Tool::Command(line) => {
+            run.visit(moment, machine, |fork| command::run(fork, machine, line))?
+        }
+        Tool::Shell => run.visit(moment, machine, |fork| shell::run(fork, machine))?,
         Tool::Gdb(process) => {
             let timeline = timeline::Timeline::record(run.fork(), machine);
             run.is_exact().then(|| gdb::serve(timeline, *process, moment))?

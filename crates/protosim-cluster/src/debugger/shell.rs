@@ -62,7 +62,7 @@ fn keyboard() -> Receiver<Vec<u8>> {
     receiver
 }
 
-pub(super) fn run(mut fork: Simulation, machine: &str) -> Result<(), ConfigError> {
+pub(super) fn run(fork: &mut Simulation, machine: &str) -> Result<(), ConfigError> {
     let (now, is_terminal) = (format::time(fork.now()), io::stdin().is_terminal());
     let kind = std::env::var("TERM").ok().filter(|_| is_terminal);
     let variables =

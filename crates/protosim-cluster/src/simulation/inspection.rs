@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use protosim_engine::engine::{NodeIndex, Span, Time};
 use protosim_engine::run::Ended;
+use protosim_kernel::Machine;
 
 use super::run::{Simulation, SimulationError};
 use crate::capture::Inspection;
@@ -35,6 +36,22 @@ impl Simulation {
     /// Whether the run would repeat. It would not after it or a fork has found a spin loop.
     pub(crate) fn is_exact(&self) -> bool {
         self.world.observer().0.surroundings.is_exact()
+    }
+
+    /// Runs to a moment or to the end, and lets `action` work in a fork, which continues the
+    /// user's records. `None` unless the run [is exact](Self::is_exact).
+    pub(crate) fn visit<T>(
+        &mut self,
+        moment: Option<Time>,
+        machine: &str,
+        action: impl FnOnce(&mut Self) -> T,
+    ) -> Option<T> {
+        self.run_until(moment.unwrap_or(Time::MAX));
+        let mut fork = self.is_exact().then(|| self.fork_with(machine, Machine::add_host_tools))?;
+        fork.world.observer_mut().0.tap = self.world.observer_mut().0.tap.take();
+        let result = action(&mut fork);
+        self.world.observer_mut().0.tap = fork.world.observer_mut().0.tap.take();
+        Some(result)
     }
 
     /// Ends the run at a moment, without a verdict.

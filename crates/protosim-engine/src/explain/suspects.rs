@@ -62,7 +62,9 @@ fn statement<'a>(trace: &CausalTrace, entry: &'a Entry) -> Option<(NodeIndex, &'
 fn repeated(trace: &CausalTrace, fault: usize) -> Option<(usize, usize)> {
     let entries = trace.entries.iter().enumerate();
     let all = entries.filter_map(|(place, entry)| Some((place, statement(trace, entry)?)));
-    let numbered = all.filter(|(_, (_, text))| text.contains(char::is_numeric));
+    let numbered = all.filter(|(_, (_, text))| {
+        text.split(|it: char| !it.is_alphanumeric()).any(|word| word.starts_with(char::is_numeric))
+    });
     let (before, after): (Vec<_>, Vec<_>) = numbered.partition(|(place, _)| *place < fault);
     let Entry { at, node, .. } = trace.entries[fault];
     let stopped = trace.last_stop.filter(|(time, _)| *time == at);

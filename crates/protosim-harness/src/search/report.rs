@@ -39,7 +39,7 @@ const FILES: &str = "\
 | `trace.txt` | what the nodes did, with a column for each server |
 | `events.hash` | a hash for each event, with which a replay finds the first difference |
 | `program.txt` | how the program was started |
-| `shrunk.json` `shrunk.html` | the smallest scenario with the same failure, once it is shrunk |
+| `shrunk.json` `shrunk.html` | a smaller run with the same failure, which `replay` prefers |
 ";
 
 /// Knows the commands with which the user starts a run again.

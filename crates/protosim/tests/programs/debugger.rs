@@ -78,6 +78,12 @@ fn shell_leaves_the_run_as_it_was() {
 }
 
 #[test]
+fn records_go_on_during_a_command() {
+    let replay = "replay calm.json --at 1500ms --strace - --exec db sleep 1";
+    assert!(ticking().run(replay).1.lines().any(|it| it.starts_with("1.9") && it.contains("tick")));
+}
+
+#[test]
 fn image_without_a_shell_gets_the_tools_of_the_host() {
     let project = Project::new("bare", "root = 'image'\n[machines.db]\nrun = '/bin/sleep 1000'");
     project.write("calm.json", CALM);
