@@ -35,7 +35,7 @@ impl Packet {
         const NO_SYSCALL: u64 = u64::MAX;
         let first = [R::RAX, R::RBX, R::RCX, R::RDX, R::RSI, R::RDI, R::RBP, R::RSP];
         let general = first.into_iter().chain(R::R8..R::R8 + 8).chain([R::RIP]);
-        let mut before: Vec<_> = general.flat_map(|index| registers[index].to_le_bytes()).collect();
+        let mut before = Vec::from_iter(general.flat_map(|index| registers[index].to_le_bytes()));
         before.extend(&registers[R::FLAGS].to_le_bytes()[..4]);
         before.extend(SEGMENTS.map(u32::to_le_bytes).as_flattened());
         before.extend(vectors[X87..SSE].chunks(16).flat_map(|slot| &slot[..10]));

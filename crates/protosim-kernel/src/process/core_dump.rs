@@ -97,7 +97,9 @@ const fn is_dumped(area: &Area) -> bool {
 
 /// The start of a string, with its terminator.
 fn truncated<const N: usize>(text: &str) -> [u8; N] {
-    std::array::from_fn(|index| text.bytes().nth(index).filter(|_| index + 1 < N).unwrap_or(0))
+    std::array::from_fn(|index| {
+        text.as_bytes().get(index).copied().filter(|_| index + 1 < N).unwrap_or(0)
+    })
 }
 
 fn notes(tracee: &mut Tracee, signal: Signal) -> Vec<u8> {
