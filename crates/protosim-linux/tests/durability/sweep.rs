@@ -155,15 +155,19 @@ pub(crate) fn passes(seeds: u64) -> Result<(), String> {
 
 /// Checks that the default setting finds a mistake, and that the first report names the call.
 pub(crate) fn finds(mistake: Mistake) -> Result<(), String> {
-    let clue = match mistake {
-        Mistake::NoSyncOfDirectory => "to /data/snapshot is undone: the directory /data was not",
-        Mistake::RetryAfterFailedSync => "`fdatasync` of /data/log fails with EIO",
-        Mistake::RenameBeforeSync => "/data/snapshot lost",
-        Mistake::TrustInLength | Mistake::ReplyFromUnsyncedData | Mistake::NoChecksum => "`write`",
+    const FAILED_SYNC: &str = "`fdatasync` of /data/log fails with EIO";
+    let clues: &[&str] = match mistake {
+        Mistake::NoSyncOfDirectory => &["to /data/snapshot is undone: the directory /data was not"],
+        Mistake::RetryAfterFailedSync => &[FAILED_SYNC],
+        Mistake::RenameBeforeSync => &["/data/snapshot lost"],
+        Mistake::ReplyFromUnsyncedData => &["`write`"],
+        // Both a power loss and a write-back that fails for some pages can tear a record.
+        Mistake::TrustInLength | Mistake::NoChecksum => &["`write`", FAILED_SYNC],
     };
     let host = Host::new(Options::default()).expect("this computer can run programs");
     let failure = |seed| Some((seed, run(&host, Some(mistake), false, seed).err()?));
     let (seed, report) = (0..500).find_map(failure).ok_or("500 seeds pass")?;
     println!("seed {seed}: {report}");
-    if report.contains(clue) { Ok(()) } else { Err(format!("the report lacks \"{clue}\"")) }
+    let has_clue = clues.iter().any(|clue| report.contains(clue));
+    if has_clue { Ok(()) } else { Err(format!("the report has none of {clues:?}")) }
 }
