@@ -44,8 +44,8 @@ impl Model for Counter {
 
 impl Oracle for Counter {
     fn properties(&self) -> Vec<Property> {
-Property::of_history("linearizable", "The answers are those of one counter")
-}
+        Property::of_history("linearizable", "The answers are those of one counter")
+    }
 
     fn judge(&self, history: &History, steps: u64) -> Vec<HistoryVerdict> {
         let convert = |operation: Option<&Operation>, output: Option<&Output>| {

@@ -100,8 +100,8 @@ impl Model for ListAppend {
 
 impl Oracle for ListAppend {
     fn properties(&self) -> Vec<Property> {
-Property::of_history(self.0.name(), "Transactions have this isolation level")
-}
+        Property::of_history(self.0.name(), "Transactions have this isolation level")
+    }
 
     fn judge(&self, history: &History, _: u64) -> Vec<HistoryVerdict> {
         vec![transactions::judge(&history.entries, self.0, self, accesses)]

@@ -31,8 +31,8 @@ impl Model for Lock {
 
 impl Oracle for Lock {
     fn properties(&self) -> Vec<Property> {
-Property::of_history("linearizable", "The answers are those of one lock")
-}
+        Property::of_history("linearizable", "The answers are those of one lock")
+    }
 
     fn judge(&self, history: &History, steps: u64) -> Vec<HistoryVerdict> {
         let convert = |operation: Option<&Operation>, output: Option<&Output>| {

@@ -41,8 +41,8 @@ impl Model for Set {
 
 impl Oracle for Set {
     fn properties(&self) -> Vec<Property> {
-Property::of_history("linearizable", "The answers are those of one set")
-}
+        Property::of_history("linearizable", "The answers are those of one set")
+    }
 
     fn judge(&self, history: &History, steps: u64) -> Vec<HistoryVerdict> {
         let convert = |operation: Option<&Operation>, output: Option<&Output>| {

@@ -37,8 +37,8 @@ impl Model for UniqueIds {
 
 impl Oracle for UniqueIds {
     fn properties(&self) -> Vec<Property> {
-Property::of_history("unique", "No ID is given out twice")
-}
+        Property::of_history("unique", "No ID is given out twice")
+    }
 
     fn judge(&self, history: &History, _: u64) -> Vec<HistoryVerdict> {
         history.check_guarantee(ModelName::UniqueIds, |_, line| vec![line], "", Some)

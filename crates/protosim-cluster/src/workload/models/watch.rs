@@ -62,8 +62,8 @@ fn changes(value: &Value) -> Option<Output> {
 
 impl Oracle for Watch {
     fn properties(&self) -> Vec<Property> {
-Property::of_history("ordered-changes", "Watchers see every change, in order")
-}
+        Property::of_history("ordered-changes", "Watchers see every change, in order")
+    }
 
     fn judge(&self, history: &History, _: u64) -> Vec<HistoryVerdict> {
         // Only a log that has a watcher is checked.
