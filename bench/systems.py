@@ -106,7 +106,7 @@ def measure(name):
     times = [(one.seconds - other.seconds, other.seconds) for one, other in zip(cold, warm[0])][1:]
     cells = [
         calm.verdict,
-        *(f"{statistics.median(column):.1f}" for column in zip(*times)),
+        *(f"{max(0, statistics.median(column)):.1f}" for column in zip(*times)),
         ", ".join(f"{count} {verdict}" for verdict, count in verdicts.most_common()),
         f"{equal} of {SEEDS}, on {len(cores)} core{'s' if cores[1:] else ''}",
     ]
