@@ -57,7 +57,7 @@ impl Machine {
         self.kernel.seed = Seed(seed);
     }
 
-    /// The machine's own time. Calls take time, so after [`run`](Self::run) it is up to 250 µs
+    /// The machine's own time. Calls take time, so after [`run`](Self::run) it is up to 500 µs
     /// later than the one that was set.
     #[must_use]
     pub const fn clocks(&self) -> Clocks {
@@ -71,7 +71,7 @@ impl Machine {
         self.kernel.clocks = clocks;
     }
 
-    /// Runs threads until none can go on, until an [`Event::CrashPoint`], or for 250 µs. Returns
+    /// Runs threads until none can go on, until an [`Event::CrashPoint`], or for 230 µs. Returns
     /// all events since the last call.
     pub fn run(&mut self) -> Vec<Event> {
         scheduler::run(&mut self.kernel, &mut *self.platform);
