@@ -3,6 +3,7 @@
 MySQL leaves it to an operator to start a group, and to restart one that has lost its majority.
 """
 
+import contextlib
 import socket
 import sys
 import time
@@ -48,6 +49,9 @@ def repair():
     elif state == "OFFLINE":
         states = {query(server, STATE) for server in servers}
         if "ONLINE" in states:
+            # MySQL does not sync its relay logs, so they may be torn. The group has their contents.
+            with contextlib.suppress(pymysql.Error):  # A new server has no such channel.
+                query(local, "RESET REPLICA FOR CHANNEL 'group_replication_applier'")
             start(bootstrap=False)
         elif states == {"OFFLINE"} and most_advanced() == local:
             start(bootstrap=True)
