@@ -1,0 +1,90 @@
+//! The keys of the Compose specification, and what becomes of each.
+
+use super::yaml::Node;
+use crate::error::{Error, Result};
+
+pub(super) const TOP: &str = "configs include name networks secrets services version volumes";
+
+const SIMULATED: &str = "build cap_add cap_drop command configs container_name depends_on deploy \
+    domainname entrypoint env_file environment expose extends extra_hosts group_add healthcheck \
+    hostname image init links network_mode networks platform ports privileged profiles read_only \
+    restart scale secrets security_opt stdin_open stop_grace_period stop_signal tmpfs ulimits user \
+    volumes volumes_from working_dir";
+
+/// These concern only the engine, or the world outside the project.
+const IRRELEVANT: &str = "annotations attach cgroup_parent develop dns dns_opt dns_search \
+    label_file labels logging pull_policy pull_refresh_after";
+
+/// These limit or tune resources. The result of each run lists them as not simulated.
+const UNENFORCED: &str = "blkio_config cpu_count cpu_percent cpu_period cpu_quota cpu_rt_period \
+    cpu_rt_runtime cpu_shares cpus cpuset mem_limit mem_reservation mem_swappiness memswap_limit \
+    oom_kill_disable oom_score_adj pids_limit shm_size storage_opt tty";
+
+const REFUSED: &str = "cgroup credential_spec device_cgroup_rules devices external_links gpus ipc \
+    isolation mac_address models pid post_start pre_start pre_stop provider runtime use_api_socket \
+    userns_mode uts";
+
+/// The kernel parameters that only lift a limit which simulations do not reach.
+const HARMLESS_SYSCTLS: &str = "net.core.somaxconn net.ipv4.ip_unprivileged_port_start \
+    net.ipv4.tcp_max_syn_backlog vm.max_map_count vm.overcommit_memory";
+
+fn lists(list: &str, key: &str) -> bool {
+    list.split(' ').any(|other| other == key)
+}
+
+/// The error for a feature whose absence would change what a service does.
+pub(super) fn not_simulated(node: &Node, what: &str, remedy: &str) -> Error {
+    let hint = format!(
+        "{remedy}. To leave this file as it is, use `!reset` or `!override` in a second one, and \
+         add that to `compose` in protosim.toml"
+    );
+    node.error(format!("{what} is not simulated")).hint(hint)
+}
+
+/// Refuses the keys of a mapping that are neither `known` nor extensions.
+pub(super) fn check(node: &Node, known: &str) -> Result<()> {
+    match node.map()?.iter().find(|(key, _)| !key.starts_with("x-") && !lists(known, key)) {
+        Some((key, value)) => Err(value
+            .error(format!("unknown key `{key}`"))
+            .hint("check its spelling and indentation")),
+        None => Ok(()),
+    }
+}
+
+/// Refuses all keys of a list.
+pub(super) fn refuse(node: &Node, keys: &str, remedy: &str) -> Result<()> {
+    let found = keys.split(' ').find_map(|key| Some((key, node.get(key)?)));
+    found.map_or(Ok(()), |(key, value)| Err(not_simulated(value, &format!("`{key}`"), remedy)))
+}
+
+/// Checks the keys of a service, and returns those that are not enforced.
+pub(super) fn check_service(service: &Node) -> Result<Vec<String>> {
+    check(service, &[SIMULATED, IRRELEVANT, UNENFORCED, REFUSED, "sysctls"].join(" "))?;
+    refuse(service, REFUSED, "remove it")?;
+    let mut unenforced: Vec<_> =
+        service.map()?.keys().filter(|key| lists(UNENFORCED, key)).cloned().collect();
+    for (name, value) in service.table("sysctls")? {
+        if !lists(HARMLESS_SYSCTLS, name) {
+            return Err(not_simulated(value, &format!("`{name}`"), "remove it"));
+        }
+        unenforced.push(name.clone());
+    }
+    if let Some(deploy) = service.get("deploy") {
+        check(
+            deploy,
+            "endpoint_mode labels mode placement replicas resources restart_policy \
+             rollback_config update_config",
+        )?;
+        for (name, resources) in deploy.table("resources")? {
+            refuse(resources, "devices", "remove it")?;
+            unenforced.push(format!("deploy.resources.{name}"));
+        }
+    }
+    if let Some(platform) = service.get("platform") {
+        let name = platform.text()?;
+        if !["", "linux"].contains(&name) && !name.contains("amd64") && !name.contains("x86_64") {
+            return Err(not_simulated(platform, "this platform", "use `linux/amd64`"));
+        }
+    }
+    Ok(unenforced)
+}

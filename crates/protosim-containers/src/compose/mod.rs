@@ -1,0 +1,17 @@
+//! Reads Compose files. `docker compose config` is the reference for what they mean.
+
+mod build;
+mod keys;
+mod merge;
+mod model;
+mod network;
+mod project;
+mod service;
+mod variables;
+mod volumes;
+mod yaml;
+
+pub use self::model::{Condition, Mount, MountSource, Port, Restart, Service};
+pub use self::project::{Project, find_files};
+pub use self::variables::Variables;
+pub use self::yaml::Place;

@@ -1,0 +1,132 @@
+//! A service of a Compose file, with all short forms and variables resolved.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use super::yaml::Place;
+use crate::image::{Build, HealthCheck};
+
+/// What the file says about one service. Its image supplies the fields that are `None`.
+#[derive(Clone, Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent keys of a file")]
+pub struct Service {
+    /// Where the file defines it.
+    pub place: Option<Place>,
+    /// The name of its image.
+    pub image: String,
+    /// How to build that.
+    pub build: Option<Build>,
+    /// The number of containers. It is zero if no active profile has the service.
+    pub replicas: u8,
+    /// The start of its command line.
+    pub entrypoint: Option<Vec<String>>,
+    /// The rest of it.
+    pub command: Option<Vec<String>>,
+    /// Its variables. One without a value is removed from those of the image.
+    pub environment: BTreeMap<String, Option<String>>,
+    /// Its working directory.
+    pub directory: Option<String>,
+    /// `USER` or `USER:GROUP`.
+    pub user: Option<String>,
+    /// Further groups.
+    pub groups: Vec<String>,
+    /// The capabilities that it gets in addition to the usual ones, by name.
+    pub added_capabilities: Vec<String>,
+    /// Those that it does not get.
+    pub dropped_capabilities: Vec<String>,
+    /// Whether set-user-ID programs gain nothing.
+    pub no_new_privileges: bool,
+    /// Soft and hard resource limits, by name.
+    pub limits: BTreeMap<String, [u64; 2]>,
+    /// What `uname` says.
+    pub hostname: Option<String>,
+    /// Its other names in DNS.
+    pub aliases: BTreeSet<String>,
+    /// The networks that it is in.
+    pub networks: BTreeSet<String>,
+    /// Further entries of `/etc/hosts`: an address or `host-gateway`, by name.
+    pub hosts: BTreeMap<String, String>,
+    /// Its exposed and published ports.
+    pub ports: BTreeSet<Port>,
+    /// Its volumes, secrets and configs, by their absolute paths in the container.
+    pub mounts: BTreeMap<String, Mount>,
+    /// Whether its root file system is read-only.
+    pub is_read_only: bool,
+    /// The services that it waits for.
+    pub dependencies: BTreeMap<String, Condition>,
+    /// What it changes in the health check of its image.
+    pub health_check: HealthCheck,
+    /// What happens when it exits.
+    pub restart: Restart,
+    /// The name or the number of the signal that stops it.
+    pub stop_signal: Option<String>,
+    /// The nanoseconds between that signal and `SIGKILL`.
+    pub stop_grace_period: Option<u64>,
+    /// Whether an init process forwards signals to it.
+    pub has_init: bool,
+    /// Whether its standard input stays open.
+    pub keeps_input: bool,
+    /// Its keys that are accepted, but not enforced, such as limits on memory.
+    pub unenforced: Vec<String>,
+}
+
+/// What a service waits for in another one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Condition {
+    /// Its command runs.
+    Started,
+    /// Its health check has passed.
+    Healthy,
+    /// Its command has exited with 0.
+    Completed,
+}
+
+/// When a container starts again after it has exited.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Restart {
+    /// It stays stopped.
+    #[default]
+    Never,
+    /// After a failure, at most this many times.
+    OnFailure(u32),
+    /// After each exit.
+    Always,
+}
+
+/// A port of a container.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Port {
+    /// Its number in the container.
+    pub target: u16,
+    /// Its number on the host, if the file fixes one.
+    pub published: Option<u16>,
+    /// Whether it is for UDP instead of TCP.
+    pub is_udp: bool,
+}
+
+/// What covers a path of a container.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Mount {
+    /// Where its files come from.
+    pub source: MountSource,
+    /// Whether the container cannot change them.
+    pub is_read_only: bool,
+}
+
+/// The kinds of mounts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MountSource {
+    /// A volume.
+    Volume {
+        /// Its name, followed by a path if only a part of it is mounted. `None` if it is anonymous.
+        name: Option<String>,
+        /// Whether it begins with the image's files at that path.
+        copies: bool,
+    },
+    /// An absolute path of the host.
+    Bind(PathBuf),
+    /// A `tmpfs`.
+    Memory,
+    /// A file with these contents.
+    Text(String),
+}

@@ -1,0 +1,96 @@
+//! The local container engines, which build images and keep them.
+
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use super::manifest::PLATFORM;
+use crate::error::{Error, Result};
+
+/// How many lines of a failed command an error shows.
+const LAST_LINES: usize = 20;
+
+/// How to build an image.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Build {
+    /// An absolute path, or a URL.
+    pub context: PathBuf,
+    /// The text of a Dockerfile that is not in a file.
+    pub inline: Option<String>,
+    /// Further options of `docker build`, as `--name=value`.
+    pub options: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Engine {
+    Docker,
+    Podman,
+    Buildah,
+}
+
+impl Engine {
+    /// In the order of preference.
+    pub(super) const ALL: [Self; 3] = [Self::Docker, Self::Podman, Self::Buildah];
+
+    pub(super) const fn name(self) -> &'static str {
+        match self {
+            Self::Docker => "docker",
+            Self::Podman => "podman",
+            Self::Buildah => "buildah",
+        }
+    }
+
+    fn run(self, arguments: &[&str]) -> Result<String> {
+        let mut command = Command::new(self.name());
+        // An attestation has a time, so each build would get a new ID.
+        command.env("BUILDX_NO_DEFAULT_ATTESTATIONS", "1");
+        let output = command.args(arguments).stdin(Stdio::null()).output()?;
+        if output.status.success() {
+            return Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned());
+        }
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        let last = text.lines().skip(text.lines().count().saturating_sub(LAST_LINES));
+        let last: String = last.map(|line| format!("\n    {line}")).collect();
+        Err(Error::new(format!("`{} {}` failed:\n{last}", self.name(), arguments[0])))
+    }
+
+    /// Whether it is installed, and its daemon answers.
+    pub(super) fn is_usable(self) -> bool {
+        self.run(&["version"]).is_ok()
+    }
+
+    /// The ID of an image, if this engine has it.
+    pub(super) fn find(self, name: &str) -> Option<String> {
+        let format = if self == Self::Buildah { "{{.FromImageID}}" } else { "{{.Id}}" };
+        self.run(&["inspect", "--type=image", "--format", format, name]).ok()
+    }
+
+    pub(super) fn save(self, id: &str, archive: &Path) -> Result<()> {
+        let archive = archive.display().to_string();
+        match self {
+            Self::Docker | Self::Podman => self.run(&["save", "--output", &archive, id]),
+            Self::Buildah => self.run(&["push", id, &format!("docker-archive:{archive}")]),
+        }
+        .map(drop)
+    }
+
+    /// `scratch` is a path for an inline Dockerfile.
+    pub(super) fn build(self, build: &Build, tag: &str, scratch: &Path) -> Result<()> {
+        let (context, file) = (build.context.to_string_lossy(), scratch.to_string_lossy());
+        let mut arguments = vec!["build", "--platform", PLATFORM, "--tag", tag];
+        if self == Self::Docker {
+            // Some builders of Buildx keep their result to themselves.
+            arguments.extend(self.run(&["buildx", "version"]).is_ok().then_some("--load"));
+        } else {
+            // The format of OCI has no health check.
+            arguments.extend(["--format=docker", "--layers"]);
+        }
+        if let Some(text) = &build.inline {
+            std::fs::write(scratch, text)?;
+            arguments.extend(["--file", &file]);
+        }
+        arguments.extend(build.options.iter().map(String::as_str).chain(["--", &*context]));
+        self.run(&arguments)
+            .map(drop)
+            .map_err(|error| error.hint("make `docker compose build` work first"))
+    }
+}

@@ -1,0 +1,101 @@
+//! Unpacks a layer into numbered files and a list of its entries.
+//!
+//! No name or link from the archive reaches the host's file system here.
+
+use std::fs::{self, File};
+use std::io::{self, BufRead as _, BufReader, Read};
+use std::path::{Component, Path};
+
+use serde::{Deserialize, Serialize};
+use tar::EntryType;
+
+use super::digest::{Digest, Verifier};
+use super::unpacked::Attributes;
+use crate::error::{Error, Result};
+
+const ENTRIES: &str = "entries.json";
+const GZIP_MAGIC: &[u8] = b"\x1f\x8b";
+const ZSTD_MAGIC: &[u8] = b"\x28\xb5\x2f\xfd";
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Entry {
+    pub(super) path: String,
+    pub(super) kind: Kind,
+    pub(super) attributes: Attributes,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) enum Kind {
+    /// Its contents are in the file that is named after the position of the entry.
+    File,
+    Directory,
+    Symlink(String),
+    HardLink(String),
+    /// A device or a FIFO, which is left out.
+    Special,
+}
+
+/// A relative path without `.` and `..`. As in a container, `..` does not leave the root.
+pub(super) fn normalize(path: &Path) -> String {
+    let mut names = Vec::new();
+    for component in path.components() {
+        match component {
+            Component::Normal(name) => names.push(name.to_string_lossy()),
+            Component::ParentDir => drop(names.pop()),
+            Component::Prefix(_) | Component::RootDir | Component::CurDir => {}
+        }
+    }
+    names.join("/")
+}
+
+/// Fills an empty directory. `digest` is that of the layer without its compression.
+pub(super) fn unpack(blob: &mut dyn Read, digest: &Digest, directory: &Path) -> Result<()> {
+    let mut blob = BufReader::new(blob);
+    let start = blob.fill_buf()?;
+    let mut plain: Box<dyn Read> = if start.starts_with(GZIP_MAGIC) {
+        Box::new(flate2::bufread::MultiGzDecoder::new(blob))
+    } else if start.starts_with(ZSTD_MAGIC) {
+        Box::new(ruzstd::decoding::StreamingDecoder::new(blob).map_err(Error::new)?)
+    } else {
+        Box::new(blob)
+    };
+    let mut verifier = Verifier::new(&mut plain);
+    let entries = extract(&mut verifier, directory);
+    // A wrong digest explains more than the error that it causes.
+    verifier.verify(digest)?;
+    Ok(fs::write(directory.join(ENTRIES), serde_json::to_vec(&entries?)?)?)
+}
+
+fn extract(archive: &mut dyn Read, directory: &Path) -> Result<Vec<Entry>> {
+    let mut entries = Vec::new();
+    for member in tar::Archive::new(archive).entries()? {
+        let mut member = member?;
+        let header = member.header();
+        let format = header.entry_type();
+        if format == EntryType::XGlobalHeader {
+            continue;
+        }
+        let id = |id: io::Result<u64>| u32::try_from(id.unwrap_or(0)).map_err(Error::new);
+        let attributes = Attributes {
+            user: id(header.uid())?,
+            group: id(header.gid())?,
+            mode: header.mode()? & 0o7777,
+        };
+        let kind = match (format, member.link_name()?) {
+            (EntryType::Directory, _) => Kind::Directory,
+            (EntryType::Symlink, Some(target)) => Kind::Symlink(target.display().to_string()),
+            (EntryType::Link, Some(target)) => Kind::HardLink(normalize(&target)),
+            (EntryType::Regular | EntryType::Continuous | EntryType::GNUSparse, _) => Kind::File,
+            _ => Kind::Special,
+        };
+        if let Kind::File = kind {
+            io::copy(&mut member, &mut File::create(directory.join(entries.len().to_string()))?)?;
+        }
+        entries.push(Entry { path: normalize(&member.path()?), kind, attributes });
+    }
+    Ok(entries)
+}
+
+pub(super) fn entries(directory: &Path) -> Result<Vec<Entry>> {
+    Ok(serde_json::from_slice(&fs::read(directory.join(ENTRIES))?)?)
+}

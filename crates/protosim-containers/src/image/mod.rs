@@ -1,0 +1,17 @@
+//! Finds container images, verifies them, and unpacks them into a cache.
+
+mod archive;
+mod cache;
+mod digest;
+mod engine;
+mod layer;
+mod manifest;
+mod registry;
+mod root;
+mod store;
+mod unpacked;
+
+pub use self::engine::Build;
+pub use self::manifest::{HealthCheck, Settings};
+pub use self::store::Store;
+pub use self::unpacked::{Account, Attributes, Image};

@@ -1,0 +1,105 @@
+//! Decides where an image comes from.
+
+use std::cell::OnceCell;
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+
+use super::archive::Archive;
+use super::cache::Cache;
+use super::engine::{Build, Engine};
+use super::manifest::Manifest;
+use super::registry::Registry;
+use super::unpacked::Image;
+use crate::error::{Error, Result};
+
+/// The prefixes of images in files, as Podman and Skopeo write them.
+const TRANSPORTS: [&str; 3] = ["oci:", "oci-archive:", "docker-archive:"];
+
+/// The images that this computer has or can get.
+#[derive(Debug)]
+pub struct Store {
+    cache: PathBuf,
+    engines: OnceCell<Vec<Engine>>,
+}
+
+impl Default for Store {
+    /// Uses `protosim` in the user's cache directory.
+    fn default() -> Self {
+        let given = std::env::var_os("XDG_CACHE_HOME").filter(|path| !path.is_empty());
+        let usual = || std::env::home_dir().unwrap_or_default().join(".cache");
+        Self {
+            cache: given.map_or_else(usual, PathBuf::from).join("protosim"),
+            engines: OnceCell::new(),
+        }
+    }
+}
+
+impl Store {
+    /// The image with this name, after its `build` if it has one. Paths start at `directory`.
+    ///
+    /// # Errors
+    ///
+    /// If it is missing, damaged, or for another platform.
+    pub fn image(&self, name: &str, build: Option<&Build>, directory: &Path) -> Result<Image> {
+        let cache = Cache::open(&self.cache).map_err(|error| {
+            error.within(self.cache.display()).hint("set XDG_CACHE_HOME to a writable directory")
+        })?;
+        let image = match TRANSPORTS.iter().find_map(|transport| name.strip_prefix(transport)) {
+            Some(rest) => match rest.split_once(':') {
+                Some((path, name)) => import(&cache, &directory.join(path), Some(name)),
+                None => import(&cache, &directory.join(rest), None),
+            },
+            None => self.find(&cache, name, build),
+        };
+        image.map_err(|error| {
+            error
+                .within(format!("cannot use the image `{name}`"))
+                .hint("build, save or push it again")
+        })
+    }
+
+    fn find(&self, cache: &Cache, name: &str, build: Option<&Build>) -> Result<Image> {
+        let is_plain = |letter: char| letter.is_ascii_alphanumeric();
+        if !name.starts_with(is_plain)
+            || !name.chars().all(|it| is_plain(it) || "._-/:@".contains(it))
+        {
+            return Err(Error::new("this is not a valid name")
+                .hint("write NAME:TAG, `oci:DIRECTORY` or `docker-archive:FILE`"));
+        }
+        let engines = self
+            .engines
+            .get_or_init(|| Engine::ALL.into_iter().filter(|it| it.is_usable()).collect());
+        if let Some(build) = build {
+            let engine = engines.first().ok_or_else(|| {
+                Error::new("`build` needs Docker, Podman or Buildah").hint(
+                    "start one, or name a built image in `machines.NAME.image` of protosim.toml",
+                )
+            })?;
+            writeln!(io::stderr(), "building {name} with {}", engine.name()).ok();
+            engine.build(build, name, &cache.scratch("Dockerfile"))?;
+        }
+        if let Some((engine, id)) =
+            engines.iter().find_map(|engine| Some((engine, engine.find(name)?)))
+        {
+            return cache.named(&id, &|| {
+                writeln!(io::stderr(), "copying {name} from {}", engine.name()).ok();
+                let archive = cache.scratch("image.tar");
+                engine.save(&id, &archive)?;
+                import(cache, &archive, None)
+            });
+        }
+        cache.named(name, &|| {
+            writeln!(io::stderr(), "pulling {name}").ok();
+            let registry = Registry::new(name, cache.scratch("download"))?;
+            cache.import(
+                &registry,
+                &Manifest::read(&registry, &registry.manifest)?.resolve(&registry)?,
+            )
+        })
+    }
+}
+
+fn import(cache: &Cache, path: &Path, name: Option<&str>) -> Result<Image> {
+    let archive = Archive::new(path)?;
+    cache.import(&archive, &archive.select(name)?)
+}

@@ -1,0 +1,129 @@
+//! An image in the cache: its files and its users.
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use serde::{Deserialize, Serialize};
+
+use super::manifest::Settings;
+use crate::error::{Error, Result};
+
+const LINKS_MAX: usize = 40;
+
+/// A verified image. Nothing may change its files.
+#[derive(Debug)]
+pub struct Image {
+    /// The digest of its configuration, which covers all layers.
+    pub id: String,
+    /// The absolute path of the directory with its files.
+    pub root: String,
+    /// How to run it.
+    pub settings: Settings,
+    /// By their paths in the image, the files whose owner is not that of their directory, or whose
+    /// mode differs from that in the cache.
+    pub attributes: BTreeMap<String, Attributes>,
+}
+
+/// The owner and the mode of a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Attributes {
+    /// The user ID.
+    pub user: u32,
+    /// The group ID.
+    pub group: u32,
+    /// The permissions.
+    pub mode: u32,
+}
+
+impl Attributes {
+    pub(super) const ROOT: Self = Self { user: 0, group: 0, mode: 0o755 };
+}
+
+/// The user of a container.
+#[derive(Debug)]
+pub struct Account {
+    /// The user ID.
+    pub user: u32,
+    /// The primary group.
+    pub group: u32,
+    /// All groups.
+    pub groups: Vec<u32>,
+    /// The home directory.
+    pub home: String,
+}
+
+impl Image {
+    /// Where the host would have a path of the image. Symbolic links stay within the image.
+    #[must_use]
+    pub fn locate(&self, path: &str) -> Option<String> {
+        let on_host = |path: &str| format!("{}{path}", self.root);
+        let target = |path: &str| Some(fs::read_link(on_host(path)).ok()?.display().to_string());
+        follow_links(path, &target).map(|path| on_host(&path))
+    }
+
+    /// The rows of a file in the format of `/etc/passwd`.
+    fn table(&self, path: &str, columns: usize) -> Vec<Vec<String>> {
+        let bytes = self.locate(path).and_then(|path| fs::read(path).ok()).unwrap_or_default();
+        let text = String::from_utf8_lossy(&bytes);
+        let rows = text.lines().map(|line| Vec::from_iter(line.split(':').map(str::to_owned)));
+        rows.filter(|row| row.len() >= columns).collect()
+    }
+
+    /// Looks up `USER` or `USER:GROUP`, and further groups. Each is a name or a number.
+    ///
+    /// # Errors
+    ///
+    /// If the image does not know a name.
+    pub fn account(&self, name: &str, more_groups: &[String]) -> Result<Account> {
+        const NAME: usize = 0;
+        const ID: usize = 2;
+        const PRIMARY_GROUP: usize = 3;
+        const MEMBERS: usize = 3;
+        const HOME: usize = 5;
+        let (user, group) = name.split_once(':').unwrap_or((name, ""));
+        let user = if user.is_empty() { "0" } else { user };
+        let users = self.table("/etc/passwd", HOME + 1);
+        let groups = self.table("/etc/group", MEMBERS + 1);
+        let number = |table: &[Vec<String>], name: &str| {
+            let id = table.iter().find(|row| row[NAME] == name).map_or(name, |row| &row[ID]);
+            id.parse::<u32>().map_err(|_| {
+                Error::new(format!("the image has no user or group `{name}`")).hint("use a number")
+            })
+        };
+        let row = users.iter().find(|row| row[NAME] == user || row[ID] == user);
+        let mut names = vec![group];
+        if group.is_empty() {
+            names[0] = row.map_or("0", |row| &row[PRIMARY_GROUP]);
+            let is_user = |member: &str| row.is_some_and(|row| row[NAME] == member);
+            let joined = groups.iter().filter(|row| row[MEMBERS].split(',').any(is_user));
+            names.extend(joined.map(|row| &*row[ID]));
+        }
+        names.extend(more_groups.iter().map(String::as_str));
+        let groups: Vec<u32> =
+            names.iter().map(|name| number(&groups, name)).collect::<Result<_>>()?;
+        let home = row.map_or("/", |row| &row[HOME]).to_owned();
+        Ok(Account { user: number(&users, user)?, group: groups[0], groups, home })
+    }
+}
+
+/// The absolute form of a path without symbolic links, unless they loop. The root is empty.
+pub(super) fn follow_links(path: &str, target: &dyn Fn(&str) -> Option<String>) -> Option<String> {
+    let mut pending: Vec<_> = path.rsplit('/').map(str::to_owned).collect();
+    let (mut resolved, mut links) = (String::new(), 0..LINKS_MAX);
+    while let Some(name) = pending.pop() {
+        let next = format!("{resolved}/{name}");
+        match &*name {
+            "" | "." => {}
+            ".." => resolved.truncate(resolved.rfind('/').unwrap_or(0)),
+            _ if let Some(target) = target(&next) => {
+                links.next()?;
+                if target.starts_with('/') {
+                    resolved.clear();
+                }
+                pending.extend(target.rsplit('/').map(str::to_owned));
+            }
+            _ => resolved = next,
+        }
+    }
+    Some(resolved)
+}
