@@ -1,6 +1,9 @@
 //! What a machine is, and what it runs.
 
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddrV4};
+
+use crate::abi::USER;
+use crate::fs::Source;
 
 /// The properties of a machine that survive a power loss.
 #[derive(Clone, Debug)]
@@ -16,6 +19,10 @@ pub struct Config {
     /// Absolute paths of directories of the host that programs can read, in addition to `/usr`,
     /// `/etc` and the other directories of the system.
     pub visible: Vec<String>,
+    /// A container image. It is the machine's writable root, and replaces all of those directories.
+    pub image: Option<Source>,
+    /// The ports of this machine that lead to others.
+    pub forwards: Vec<Forward>,
     /// The number of CPUs that programs see, from 1 to 64.
     pub processors: u32,
     /// The size of the memory that programs see, in bytes.
@@ -34,6 +41,8 @@ impl Config {
             hosts,
             name_server: Ipv4Addr::LOCALHOST,
             visible: Vec::new(),
+            image: None,
+            forwards: Vec::new(),
             processors: 2,
             memory: 4 << 30,
         }
@@ -52,4 +61,52 @@ pub struct Command {
     pub directory: String,
     /// The rows and columns of the user's terminal, if that replaces the standard streams.
     pub terminal: Option<[u16; 2]>,
+    /// Who runs it.
+    pub user: User,
+    /// The resource limits that differ from the default: the resource, the soft and the hard limit.
+    pub limits: Vec<(usize, [u64; 2])>,
+}
+
+/// The numbers of a user and a group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Owner {
+    /// The user ID.
+    pub user: u32,
+    /// The group ID.
+    pub group: u32,
+}
+
+impl Owner {
+    /// The superuser.
+    pub const ROOT: Self = Self { user: 0, group: 0 };
+}
+
+impl Default for Owner {
+    fn default() -> Self {
+        Self { user: USER, group: USER }
+    }
+}
+
+/// The identity of a new job. The default is the user 1000, who cannot gain any privilege.
+#[derive(Clone, Debug, Default)]
+pub struct User {
+    /// Its user and its primary group.
+    pub ids: Owner,
+    /// Its supplementary groups.
+    pub groups: Vec<u32>,
+    /// The capabilities that root has in this job, one bit for each.
+    pub capabilities: u64,
+    /// Whether the set-user-ID and set-group-ID bits of programs are ignored.
+    pub no_new_privileges: bool,
+}
+
+/// A local port whose packets go to another machine, like a published port of a container.
+#[derive(Clone, Copy, Debug)]
+pub struct Forward {
+    /// The address that programs use. An unspecified one stands for all of this machine.
+    pub from: SocketAddrV4,
+    /// The real receiver.
+    pub to: SocketAddrV4,
+    /// Whether it applies to UDP instead of TCP.
+    pub is_udp: bool,
 }

@@ -17,12 +17,16 @@ mod journal;
 mod layout;
 mod locks;
 mod mapping;
+mod mount;
 mod names;
 mod open;
+mod overlay;
 mod path;
+mod permissions;
 mod power;
 mod proc;
 pub(crate) mod seals;
+mod sharing;
 mod status;
 mod sync;
 mod tree;
@@ -46,17 +50,23 @@ pub(crate) use data::{
 pub use disk::DiskFault;
 pub(crate) use disk::{decay, set_fault};
 pub use image::Image;
-pub(crate) use layout::{export, install};
+pub(crate) use layout::{complete_image, create_directories, export, install, protect_root};
 pub(crate) use locks::{descriptor_closed, flock, lock_range};
 pub(crate) use mapping::{map, mirror_of};
+pub use mount::{Mount, Storage};
+pub(crate) use mount::{clear_memory, mount};
 pub(crate) use names::{
     bind_socket, find_socket, getdents, link, mkdir, mknod, readlink, rename, symlink, unlink,
 };
 pub(crate) use open::{close, creat, memfd_create, open, open_executable, openat2};
+pub use overlay::{Attributes, Source};
 pub(crate) use path::{At, Directory, chdir, chroot, directory, getcwd, path_of};
+pub(crate) use permissions::{access, chmod, chown, granted_ids};
 pub(crate) use power::lose_power;
 pub use power::{Persistence, STRICT_ONLY};
-pub(crate) use status::{STAT_FLAGS, access, chmod, chown, stat, statfs, statx, umask, utimes};
+pub use sharing::SharedChange;
+pub(crate) use sharing::apply as apply_shared;
+pub(crate) use status::{STAT_FLAGS, stat, statfs, statx, umask, utimes};
 pub(crate) use sync::{
     fdatasync, fsync, sync, sync_all, sync_file_range, sync_mapping, syncfs, unsynced_since,
 };
@@ -72,6 +82,11 @@ pub(crate) struct FileSystem {
     aio: aio::Aio,
     locks: locks::Locks,
     watchers: inotify::Watchers,
+    pub(crate) shares: sharing::Shares,
+    /// The number of mounts that have been added.
+    mounts: u8,
+    /// Whether the host's system fills the gaps of the image.
+    pub(crate) has_host_tools: bool,
     /// The last of the nodes that every machine has from the start.
     last_built_in: Ino,
 }
@@ -87,6 +102,9 @@ impl FileSystem {
             aio: aio::Aio::default(),
             locks: locks::Locks::default(),
             watchers: inotify::Watchers::default(),
+            shares: sharing::Shares::default(),
+            mounts: 0,
+            has_host_tools: false,
         }
     }
 }

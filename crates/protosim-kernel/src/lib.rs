@@ -36,10 +36,12 @@ mod syscalls;
 mod terminal;
 
 pub use clock::Clocks;
-pub use config::{Command, Config};
+pub use config::{Command, Config, Forward, Owner, User};
 pub use error::Error;
 pub use event::{CrashPoint, Event, Exit, Job, Phase, RunError, Stream, TracedCall};
-pub use fs::{DiskFault, Image, Persistence, STRICT_ONLY};
+pub use fs::{
+    Attributes, DiskFault, Image, Mount, Persistence, STRICT_ONLY, SharedChange, Source, Storage,
+};
 pub use machine::{Hold, Machine};
 pub use net::Packet;
 pub use platform::Platform;

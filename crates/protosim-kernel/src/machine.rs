@@ -1,5 +1,6 @@
 //! A simulated computer, as the rest of the simulator sees it.
 
+mod container;
 mod debugging;
 mod disk;
 
@@ -35,10 +36,15 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// A machine without programs. It has the empty directories `/data` and `/tmp`.
+    /// A machine without programs. Unless it has an image, it has the empty
+    /// directories `/data` and `/tmp`.
     #[must_use]
-    pub fn new(config: Config, seed: u64, platform: Box<dyn Platform>) -> Self {
-        Self { kernel: Kernel::new(config, Seed(seed)), platform, jobs: 0 }
+    pub fn new(config: Config, seed: u64, mut platform: Box<dyn Platform>) -> Self {
+        let mut kernel = Kernel::new(config, Seed(seed));
+        if kernel.config.image.is_some() {
+            fs::complete_image(&mut kernel, &mut *platform);
+        }
+        Self { kernel, platform, jobs: 0 }
     }
 
     /// An independent copy. With equal inputs, both go on as this machine alone would have.

@@ -7,6 +7,7 @@ mod address;
 mod ancillary;
 pub(crate) mod calls;
 mod connection;
+mod forward;
 mod interfaces;
 mod ip;
 mod netlink;

@@ -248,9 +248,6 @@ pub trait Platform: Debug {
     /// only at the end of the file, or `None` if the host refuses.
     fn read_host(&mut self, path: &str, offset: u64, bytes: &mut [u8]) -> Option<usize>;
 
-    /// Fills the gaps of an image with the files of the real host, for this platform alone.
-    fn add_host_tools(&mut self);
-
     /// Makes an independent platform with copies of the shared memory and of all address spaces,
     /// under the same identifiers.
     fn duplicate(&mut self) -> Box<dyn Platform>;

@@ -1,7 +1,9 @@
 //! Processes and threads: their state, and the table of all of them.
 
 pub(crate) mod address_space;
+pub(crate) mod capabilities;
 mod core_dump;
+pub(crate) mod credentials;
 mod delivery;
 mod elf;
 pub(crate) mod exec;
@@ -61,6 +63,7 @@ pub(crate) const INIT: Pid = 1;
 #[derive(Clone, Debug)]
 pub(crate) struct Process {
     pub(crate) job: Job,
+    pub(crate) credentials: credentials::Credentials,
     pub(crate) descriptors: Descriptors,
     pub(crate) directory: Directory,
     pub(crate) umask: u32,

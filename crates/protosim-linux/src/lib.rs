@@ -35,9 +35,7 @@ use protosim_kernel::{Config, Machine};
 /// The settings of a [`Host`].
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The directory that programs see as the host's `/`, such as an unpacked container image.
-    pub root: PathBuf,
-    /// Absolute paths that name the real host's directories even if `root` is another one.
+    /// Absolute paths below which programs have the permissions of the owner, not of everyone.
     pub shared: Vec<String>,
     /// Absolute paths that the listing of their directory leaves out, such as the simulator's own
     /// output. Programs can still open them.
@@ -64,14 +62,7 @@ impl Default for Options {
     fn default() -> Self {
         let compute_limit = Duration::from_secs(20);
         let (shared, unlisted, unlisted_tag) = Default::default();
-        Self {
-            root: "/".into(),
-            shared,
-            unlisted,
-            unlisted_tag,
-            memory_limit: 4 << 30,
-            compute_limit,
-        }
+        Self { shared, unlisted, unlisted_tag, memory_limit: 4 << 30, compute_limit }
     }
 }
 
@@ -93,9 +84,6 @@ pub enum Error {
          and a container must allow the calls seccomp and prctl"
     )]
     NoSeccomp(io::Error),
-    /// [`Options::root`] cannot be resolved.
-    #[error("cannot use {} as root: {}", .0.display(), .1)]
-    Root(PathBuf, io::Error),
     /// It refuses a memory file or a mapping.
     #[error("cannot create shared memory: {0}")]
     Memory(#[from] io::Error),

@@ -53,7 +53,7 @@ impl Host {
         }
         let mut executable = memory_file("protosim-stub")?;
         executable.write_all(STUB)?;
-        let files = Rc::new(RefCell::new(HostFiles::new(&options)?));
+        let files = Rc::new(RefCell::new(HostFiles::new(&options)));
         let (options, affinity) = (Rc::new(options), RefCell::default());
         let code = Rc::new(RefCell::new(Code::new()?));
         let host = Self { options, files, code, executable, affinity };

@@ -13,7 +13,7 @@ use protosim_cluster::Cluster;
 use protosim_cluster::capture::Capture;
 use protosim_cluster::config::{ConfigError, FaultKind, Flags};
 use protosim_cluster::maelstrom::{Invocation, Maelstrom};
-use protosim_cluster::manifest::schema;
+use protosim_cluster::manifest::{self, schema};
 use protosim_cluster::scenario::Programs;
 use protosim_engine::command;
 use protosim_engine::engine::Span;
@@ -100,11 +100,12 @@ fn for_programs(command: Command) -> Command {
 
 fn all_commands() -> Command {
     let shell = Arg::new("shell").required(true).value_parser(clap::value_parser!(Shell));
-    let starter =
-        Arg::new("kind").value_parser(clap::value_parser!(Starter)).default_value("store");
-    let starter = starter.help("The kind of system to test");
+    let starter = Arg::new("kind").value_parser(clap::value_parser!(Starter));
+    let starter = starter.help("A sample to start from [default without a Compose file: store]");
     commands().subcommands([
-        Command::new("init").about("Write a first protosim.toml, and programs for it").arg(starter),
+        Command::new("init")
+            .about("Write a first protosim.toml, for a Compose file or a sample")
+            .arg(starter),
         Command::new(MAELSTROM)
             .about("Test a node for Maelstrom, with the options of `maelstrom test`"),
         Command::new("schema").about("Print the JSON Schema of protosim.toml, for editors"),
@@ -177,7 +178,7 @@ fn with<A: Args>(command: Command) -> Command {
 fn run(matches: &ArgMatches) -> Result<ExitCode, CliError> {
     match matches.subcommand() {
         Some(("init", matches)) => {
-            return init(*matches.get_one("kind").expect("it has a default"));
+            return matches.get_one("kind").copied().map_or_else(init_compose, init);
         }
         Some(("schema", _)) => return print(schema().as_bytes()),
         Some(("completions", matches)) => {
@@ -266,6 +267,25 @@ enum Starter {
     Store,
     /// An application with a queue and workers, which must do each job once.
     Jobs,
+}
+
+/// Writes the file even if the Compose file needs a change, because the remedy may belong there.
+fn init_compose() -> Result<ExitCode, CliError> {
+    let Some((text, result)) = manifest::starter(&std::env::current_dir()?) else {
+        return init(Starter::Store);
+    };
+    if Path::new(FILE).exists() {
+        return Err(CliError::usage(format!("{FILE} exists")).hint("edit it, or remove it"));
+    }
+    std::fs::write(FILE, &text).map_err(|error| CliError::usage(format!("{FILE}: {error}")))?;
+    print(format!("wrote {FILE}:\n\n{text}\n").as_bytes())?;
+    result.map_err(CliError::usage)?;
+    print(
+        b"Check the command of your tests, and then run:\n\n  \
+        protosim run --seed 0 --profile calm    # without faults\n  \
+        protosim sweep --only-faults delay      # to find flaky tests\n  \
+        protosim sweep                          # with all faults\n",
+    )
 }
 
 fn init(starter: Starter) -> Result<ExitCode, CliError> {

@@ -27,6 +27,10 @@ impl ConfigError {
         Self { hint: Some(hint.into()), ..self }
     }
 
+    pub(crate) fn of_container(error: protosim_containers::Error) -> Self {
+        Self { hint: error.hint, ..Self::new(error.message) }
+    }
+
     /// Names the option that has caused it.
     pub(crate) fn of_option(self, option: &str) -> Self {
         Self { message: format!("{option}: {}", self.message), ..self }

@@ -35,6 +35,8 @@ pub enum FaultKind {
     Outage,
     /// Lookups are slow or fail, and names move. Only a cluster with `[dns]` has it.
     Dns,
+    /// Packets and threads are a little late, as on a busy computer. Nothing breaks.
+    Delay,
 }
 
 impl FaultKind {
@@ -42,7 +44,7 @@ impl FaultKind {
     pub(crate) const STOPS: [Self; 3] = [Self::Kill, Self::Terminate, Self::PowerLoss];
 
     /// All kinds.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::Kill,
         Self::Terminate,
         Self::PowerLoss,
@@ -56,6 +58,7 @@ impl FaultKind {
         Self::Packets,
         Self::Outage,
         Self::Dns,
+        Self::Delay,
     ];
 
     /// The group of a fault in the key `faults`. `None` if programs cannot have it.

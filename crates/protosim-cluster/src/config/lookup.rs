@@ -39,8 +39,6 @@ pub type Environment = BTreeMap<String, String>;
 pub struct Lookup {
     /// The directory of the file.
     directory: PathBuf,
-    /// The unpacked image that replaces the host's `/`.
-    root: Option<PathBuf>,
     /// The directories of the key `path`.
     path: Vec<PathBuf>,
     /// The directories that the host's `PATH` has before those of the system.
@@ -51,17 +49,16 @@ pub struct Lookup {
 }
 
 impl Lookup {
-    /// Looks relative to the `directory` of a test, in the image `root` if there is one.
+    /// Looks relative to the `directory` of a test.
     #[must_use]
-    pub fn new(directory: &Path, root: Option<PathBuf>) -> Self {
+    pub fn new(directory: &Path) -> Self {
         let visible = BTreeSet::from([directory.to_owned()]);
         let is_system = |path: &PathBuf| SYSTEM_PATH.iter().any(|system| path == Path::new(system));
-        let preferred = host_path(root.as_deref()).into_iter().take_while(|it| !is_system(it));
+        let preferred = host_path().into_iter().take_while(|it| !is_system(it));
         Self {
             // The shim of a version manager needs the user's home, and is slow to simulate.
             preferred: preferred.filter(|it| !it.ends_with("shims")).collect(),
             directory: directory.to_owned(),
-            root,
             path: Vec::new(),
             discovered: Vec::new(),
             visible,
@@ -86,13 +83,13 @@ impl Lookup {
         let mut directory = self.directory.join(pattern);
         if let Some((parent, rest)) = pattern.split_once("/*/") {
             let parent = self.directory.join(parent);
-            let names = fs::read_dir(self.on_host(&parent)).into_iter().flatten().flatten();
+            let names = fs::read_dir(&parent).into_iter().flatten().flatten();
             let fitting = names.map(|entry| parent.join(entry.file_name()).join(rest));
-            let fitting = fitting.filter(|path| self.on_host(path).is_dir());
+            let fitting = fitting.filter(|path| path.is_dir());
             directory =
                 fitting.max_by_key(|it| (it.as_os_str().len(), it.clone())).unwrap_or(directory);
         }
-        if !self.on_host(&directory).is_dir() {
+        if !directory.is_dir() {
             let error = ConfigError::new(format!("there is no directory {pattern}"));
             return Err(error.hint("install the package that has it"));
         }
@@ -119,7 +116,7 @@ impl Lookup {
     pub fn visible(&self) -> Vec<String> {
         let is_covered = |path: &Path| {
             self.visible.iter().any(|other| other != path && path.starts_with(other))
-                || self.root.is_none() && SYSTEM.iter().any(|system| path.starts_with(system))
+                || SYSTEM.iter().any(|system| path.starts_with(system))
         };
         let visible = self.visible.iter().filter(|path| !is_covered(path));
         visible.map(|path| path.display().to_string()).collect()
@@ -146,7 +143,10 @@ impl Lookup {
         let (name, arguments) = self.command(text, is_own)?;
         environment.entry("PATH".to_owned()).or_insert_with(|| self.path());
         let (environment, directory) = (environment.into_iter().collect(), "/data".to_owned());
-        Ok(Program { name, command: Command { arguments, environment, directory, terminal: None } })
+        Ok(Program {
+            name,
+            command: Command { arguments, environment, directory, ..Command::default() },
+        })
     }
 
     /// The name and the arguments of a command.
@@ -155,43 +155,36 @@ impl Lookup {
         text: &str,
         is_own: impl Fn(&str) -> bool,
     ) -> Result<(String, Vec<String>), ConfigError> {
-        let text = text.trim();
-        let mut words = shlex::split(text).ok_or("the command has an unclosed quote")?;
-        let program = words.first().ok_or("the command is empty")?;
-        if needs_shell(text) || program.contains('=') {
+        let (mut words, shell) = split(text)?;
+        let program = &words[0];
+        if let Some(arguments) = shell {
             // Any word may be a program, and any may be missing on purpose.
             for word in &words {
                 self.find(word).ok();
             }
-            return Ok((name(&words), ["/bin/sh", "-c", text].map(str::to_owned).into()));
+            return Ok((name(&words), arguments));
         }
         if !is_own(program) {
             let path = self.find(program)?;
-            check_format(&self.on_host(&path))?;
+            check_format(&path)?;
             words[0] = path.display().to_string();
         }
         Ok((name(&words), words))
     }
 
-    fn has(&self, path: &Path) -> bool {
-        let path = self.on_host(path);
-        // A link in an image may point to a path that only makes sense in there.
-        path.is_file() || self.root.is_some() && path.is_symlink()
-    }
-
     /// All programs with this name, the preferred one first.
     pub(crate) fn candidates(&self, program: &str) -> Vec<PathBuf> {
-        let of_host = host_path(self.root.as_deref());
+        let of_host = host_path();
         let first = self.path.iter().chain(&self.preferred).map(Path::new);
         let directories = first.chain(self.searched()).chain(of_host.iter().map(Path::new));
         let paths = directories.map(|directory| directory.join(program));
-        paths.filter(|path| path.is_absolute() && self.has(path)).collect()
+        paths.filter(|path| path.is_absolute() && path.is_file()).collect()
     }
 
     /// Finds a program, and makes it visible, with its interpreter if it is a script.
     fn find(&mut self, program: &str) -> Result<PathBuf, ConfigError> {
         let found = self.find_file(program)?;
-        if let Some(interpreter) = interpreter(&self.on_host(&found)) {
+        if let Some(interpreter) = interpreter(&found) {
             // The setup of a machine may still create it.
             self.find_file(&interpreter).ok();
         }
@@ -202,7 +195,7 @@ impl Lookup {
         let found = if program.contains('/') {
             let path: PathBuf = self.directory.join(program).components().collect();
             Some(path)
-                .filter(|it| self.has(it))
+                .filter(|it| it.is_file())
                 .ok_or_else(|| format!("there is no program {program}"))?
         } else {
             self.candidates(program).into_iter().next().ok_or_else(|| {
@@ -228,26 +221,41 @@ impl Lookup {
     fn show_installation(&mut self, directory: &Path) {
         let prefix =
             directory.parent().filter(|it| directory.ends_with("bin") && it.parent().is_some());
-        if self.root.is_none() {
-            self.visible.extend(fs::canonicalize(prefix.unwrap_or(directory)));
-        }
-    }
-
-    /// Where the host has what machines see at `path`.
-    fn on_host(&self, path: &Path) -> PathBuf {
-        match (&self.root, path.strip_prefix("/")) {
-            (Some(root), Ok(inner)) if !self.visible.iter().any(|it| path.starts_with(it)) => {
-                root.join(inner)
-            }
-            _ => path.to_owned(),
-        }
+        self.visible.extend(fs::canonicalize(prefix.unwrap_or(directory)));
     }
 }
 
-/// The user's `PATH`, unless machines have an image.
-fn host_path(root: Option<&Path>) -> Vec<PathBuf> {
-    let path = std::env::var_os("PATH").filter(|_| root.is_none());
-    path.iter().flat_map(std::env::split_paths).collect()
+fn host_path() -> Vec<PathBuf> {
+    std::env::var_os("PATH").iter().flat_map(std::env::split_paths).collect()
+}
+
+impl Program {
+    /// A program of an image, with the user, the environment and the directory of `base`.
+    pub(crate) fn like(base: &Command, arguments: Vec<String>) -> Self {
+        let script = arguments
+            .iter()
+            .position(|word| word == "-c")
+            .filter(|flag| *flag == 1 && arguments[0].ends_with("sh"));
+        let words = script.and_then(|flag| shlex::split(arguments.get(flag + 1)?));
+        Self {
+            name: name(words.as_ref().unwrap_or(&arguments)),
+            command: Command { arguments, ..base.clone() },
+        }
+    }
+
+    /// The same for a command line. The image needs a shell only if the line does.
+    pub(crate) fn parse_like(base: &Command, text: &str) -> Result<Self, ConfigError> {
+        let (words, shell) = split(text)?;
+        Ok(Self::like(base, shell.unwrap_or(words)))
+    }
+}
+
+/// The words of a command line, and the arguments of a shell if it needs one.
+fn split(text: &str) -> Result<(Vec<String>, Option<Vec<String>>), ConfigError> {
+    let text = text.trim();
+    let words = shlex::split(text).ok_or("the command has an unclosed quote")?;
+    let is_script = words.first().ok_or("the command is empty")?.contains('=') || needs_shell(text);
+    Ok((words, is_script.then(|| ["/bin/sh", "-c", text].map(str::to_owned).into())))
 }
 
 fn needs_shell(text: &str) -> bool {

@@ -5,9 +5,10 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use protosim_engine::engine::{NodeIndex, Span};
-use protosim_kernel::Command;
+use protosim_kernel::{Command, Mount};
 use regex::Regex;
 
+use super::container::{Container, TestRole};
 use super::fault_kind::FaultKind;
 
 /// The programs of one machine, and how to judge them.
@@ -30,6 +31,12 @@ pub struct MachineConfig {
     pub is_client: bool,
     /// Whether it is a part of the simulator, which no fault may strike.
     pub is_reliable: bool,
+    /// Its image and how to run that. Without one, it sees the system of the host.
+    pub container: Option<Arc<Container>>,
+    /// Its volumes, outer ones first.
+    pub mounts: Vec<Mount>,
+    /// The directories that must exist.
+    pub directories: Vec<String>,
     /// The paths and contents of its first files.
     pub files: Vec<(String, String)>,
     /// The machines that must be ready before this one starts.
@@ -58,6 +65,10 @@ pub struct MachineConfig {
     pub checks: Vec<Arc<Check>>,
     /// The command that is the workload of a client.
     pub workload: Option<Arc<Program>>,
+    /// Whether that is a test suite, which reports its tests and can order faults.
+    pub runs_suite: bool,
+    /// Its part of a test template of Antithesis.
+    pub test_commands: Vec<(TestRole, Arc<Program>)>,
     /// The administrative scripts or the commands for jobs that a client may run, by name.
     pub scripts: BTreeMap<String, Arc<Program>>,
     /// Whether programs that exit are started again.
@@ -75,6 +86,16 @@ pub struct MachineConfig {
 }
 
 impl MachineConfig {
+    /// Whether it can look up the names of another machine.
+    pub(crate) fn shares_network(&self, other: &Self) -> bool {
+        let Some((own, other)) = self.container.as_ref().zip(other.container.as_ref()) else {
+            return true;
+        };
+        own.networks.is_empty()
+            || other.networks.is_empty()
+            || !own.networks.is_disjoint(&other.networks)
+    }
+
     /// A server without programs.
     #[must_use]
     pub fn server(name: &str, kind: &str) -> Self {

@@ -1,5 +1,6 @@
 //! The machines of a cluster and the timeouts of its test, checked and complete.
 
+mod container;
 mod dns;
 mod error;
 mod fault_kind;
@@ -18,6 +19,8 @@ use protosim_engine::scenario::Profile;
 use protosim_harness::search::artefacts::OUTPUT_TAG;
 use protosim_linux::{Host, Options};
 
+pub(crate) use self::container::Health;
+pub use self::container::{Container, TestRole};
 pub use self::dns::Dns;
 pub use self::error::ConfigError;
 pub use self::fault_kind::FaultKind;
@@ -142,6 +145,8 @@ pub struct Load {
     pub give_up: Span,
     /// How long jobs may take without faults. Zero if the workload has none.
     pub within: Span,
+    /// How long a suite or the commands of a test template may take after the faults.
+    pub suite_limit: Span,
 }
 
 impl Load {
@@ -218,6 +223,15 @@ impl Config {
     pub(crate) fn workers(&self) -> NodeSet {
         let all = (0..).map(NodeIndex::new).zip(&self.machines);
         all.filter(|(_, machine)| machine.is_worker).map(|(node, _)| node).collect()
+    }
+
+    /// The client that runs a test suite, if there is one.
+    pub(crate) fn suite(&self) -> Option<NodeIndex> {
+        self.machines.last()?.runs_suite.then(|| NodeIndex::new(self.names.servers))
+    }
+
+    pub(crate) fn has_test_templates(&self) -> bool {
+        self.machines.iter().any(|machine| !machine.test_commands.is_empty())
     }
 
     /// How long anything may take after the faults. An application may back off for minutes.

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, TcpListener};
-use std::path::Path;
 
 use gdbstub::stub::GdbStub;
 use protosim_engine::engine::Time;
@@ -79,8 +78,9 @@ pub(super) fn serve(
             (others.len() > LISTED).then_some("  and more: --at lists those near a moment\n"),
         );
     }
-    let root = Some(&timeline.origin.config().host.root).filter(|root| *root != Path::new("/"));
-    let root = root.map_or_else(|| "/".to_owned(), |root| root.display().to_string());
+    let config = timeline.origin.config().machines.iter().find(|config| config.name == *machine);
+    let container = config.and_then(|config| config.container.as_ref());
+    let root = container.map_or("/", |container| &container.image.path).to_owned();
     let last = chosen.turns.iter().rfind(|turn| Some(timeline.time(**turn)) <= moment);
     let replay = Replay::new(timeline, *last.unwrap_or(&chosen.turns[0]), moment);
     let replay = replay.map_err(|_| diverged())?;

@@ -13,7 +13,7 @@ use simple_dns::{CLASS, Name, Packet as Message, PacketFlag, RCODE, ResourceReco
 use super::Zone;
 
 pub(crate) const NAME_SERVER: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 253);
-const PORT: u16 = 53;
+pub(crate) const PORT: u16 = 53;
 const ROUND_TRIP: Span = Span::from_us(200);
 
 #[derive(Clone, Debug)]
@@ -22,6 +22,7 @@ struct Query {
     due: u64,
     packet: Packet,
     name: String,
+    asker: NodeIndex,
     failure: Option<DnsFailure>,
 }
 
@@ -47,7 +48,7 @@ impl Queries {
             None => Some(format!("looks up {name}, which takes {}", format::seconds(delay))),
         };
         let due = now + ROUND_TRIP.plus(delay).as_ns();
-        self.0.push(Query { due, packet: packet.clone(), name, failure });
+        self.0.push(Query { due, packet: packet.clone(), name, asker, failure });
         text
     }
 
@@ -70,26 +71,30 @@ impl Query {
         if query.has_flags(PacketFlag::RECURSION_DESIRED) {
             reply.set_flags(PacketFlag::RECURSION_DESIRED);
         }
-        match (self.failure, find(zone, &self.name)) {
+        match (self.failure, find(zone, self.asker, &self.name)) {
             (Some(DnsFailure::Timeout), _) => return None,
             (Some(DnsFailure::Servfail), _) => *reply.rcode_mut() = RCODE::ServerFailure,
             (Some(DnsFailure::Nxdomain), _) | (None, None) => *reply.rcode_mut() = RCODE::NameError,
-            (None, Some(data)) => {
+            (None, Some(all)) => {
                 let ttl = Duration::from_nanos(zone.ttl().as_ns()).as_secs().try_into().ok()?;
-                let record = ResourceRecord::new(question.qname.clone(), CLASS::IN, ttl, data);
-                reply.answers.extend(record.match_qtype(question.qtype).then_some(record));
+                let records = all
+                    .into_iter()
+                    .map(|data| ResourceRecord::new(question.qname.clone(), CLASS::IN, ttl, data));
+                reply.answers.extend(records.filter(|record| record.match_qtype(question.qtype)));
             }
         }
         Some(self.packet.reply(reply.build_bytes_vec_compressed().ok()?))
     }
 }
 
-/// The one record of a name.
-fn find<'a>(zone: &'a Zone, name: &str) -> Option<RData<'a>> {
+/// The records of a name. That of a service has one for each replica.
+fn find<'a>(zone: &'a Zone, asker: NodeIndex, name: &str) -> Option<Vec<RData<'a>>> {
     let Some(reversed) = name.strip_suffix(".in-addr.arpa") else {
-        return zone.records().find(|it| it.0 == name).map(|(_, address)| RData::A(address.into()));
+        let records = zone.records(asker).filter(|record| record.0 == name);
+        let all: Vec<_> = records.map(|(_, address)| RData::A(address.into())).collect();
+        return (!all.is_empty()).then_some(all);
     };
     let address = Ipv4Addr::from_bits(reversed.parse::<Ipv4Addr>().ok()?.to_bits().swap_bytes());
-    let (name, _) = zone.records().find(|record| record.1 == address)?;
-    Some(RData::PTR(PTR(Name::new_unchecked(name))))
+    let (name, _) = zone.records(asker).find(|record| record.1 == address)?;
+    Some(vec![RData::PTR(PTR(Name::new_unchecked(name)))])
 }

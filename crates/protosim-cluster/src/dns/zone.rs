@@ -104,9 +104,17 @@ impl Zone {
         self.config.dns.as_ref().map_or(Dns::TTL, |dns| dns.ttl)
     }
 
-    pub(super) fn records(&self) -> impl Iterator<Item = (&str, Ipv4Addr)> {
+    /// The names that a machine can look up.
+    pub(super) fn records(&self, asker: NodeIndex) -> impl Iterator<Item = (&str, Ipv4Addr)> {
         let current = self.leases.iter().filter(|lease| lease.left.is_none());
-        let all = self.config.hosts().chain(current.map(|lease| (&*lease.name, lease.address)));
+        let own = &self.config.machines[asker.index()];
+        let is_visible = move |host| {
+            (0..)
+                .zip(&self.config.machines)
+                .any(|(position, other)| address(position) == host && own.shares_network(other))
+        };
+        let hosts = self.config.hosts().filter(move |(_, host)| is_visible(*host));
+        let all = hosts.chain(current.map(|lease| (&*lease.name, lease.address)));
         all.chain([("localhost", Ipv4Addr::LOCALHOST)])
     }
 

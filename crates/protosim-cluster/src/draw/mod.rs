@@ -3,6 +3,7 @@
 //! Real programs are slow to simulate, so runs are short, with few requests and few faults. The
 //! faults are patterns that meet work, and those of the engine's swarm, as far as the file allows.
 
+mod delays;
 mod dns;
 mod operations;
 mod patterns;
@@ -96,6 +97,7 @@ fn with_requests(config: &Config, seed: Seed, overrides: &Overrides) -> Scenario
     if is_calm || !config.faults.contains(&FaultKind::Packets) || !is_lossy || operates {
         network = network.without_faults();
     }
+    let network = plan.delays(seed, network, is_calm);
     let fresh = stream.chance_ppm(FRESH_PPM) && !is_calm && !boot;
     let size = if config.load.sizes.is_empty() { 0 } else { *stream.pick(&config.load.sizes) };
     let may_split = config.splits && config.faults.contains(&FaultKind::Packets) && !is_calm;

@@ -196,7 +196,9 @@ impl Plan<'_> {
 
     fn length(&mut self) -> Span {
         let (least, most) = *self.stream.pick_weighted(&LENGTHS);
-        Span::from_ms(self.stream.magnitude(least, most))
+        let length = Span::from_ms(self.stream.magnitude(least, most));
+        // No test waits for minutes.
+        self.config.suite().map_or(length, |_| length.min(self.duration))
     }
 
     /// A step that begins when `node` gets some work, or at one of its next packets of this kind.
@@ -210,6 +212,11 @@ impl Plan<'_> {
             0 if load.has_jobs() => return Step::on(Trigger { node, ..event("Job") }, fault),
             1 | 2 if load.has_jobs() => Trigger { node: node.clone(), ..event("Job") },
             _ if load.has_requests => event("Invoked"),
+            // The length of a suite is unknown, so its start gets most faults.
+            0 | 1 if self.config.suite().is_some() => {
+                let at = Time::from_ns(self.stream.below(self.duration.as_ns()));
+                return Step { on: Some(data(nth)), ..Step::at(at, fault) };
+            }
             _ => return Step::on(data(nth), fault),
         };
         self.wait_for(Gate::Start, work);

@@ -1,7 +1,7 @@
 //! A machine as a node of the engine: its clocks, its packets and its power.
 
 use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::net::Ipv4Addr;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -13,14 +13,15 @@ use protosim_engine::engine::{
 };
 use protosim_engine::format;
 use protosim_engine::run::NOT_SIMULATED;
-use protosim_kernel::{self as kernel, Clocks, Core, Exit, Packet, Stream};
+use protosim_kernel::{self as kernel, Clocks, Core, Exit, Packet, SharedChange, Storage, Stream};
 use protosim_linux::Host;
 
 use super::agent::{Agent, CommandList, Counters, Machine, Work};
-use super::assertions;
+use super::control::{CONTROL_ADDRESS, Control};
 use super::event::{self, Event};
 use super::outage::Outages;
 use super::supervisor::{Goal, Purpose, Supervisor};
+use super::{assertions, provision};
 use crate::config::{Config, ConfigError, MachineConfig, Program, address};
 use crate::dns::{NAME_SERVER, Queries, Zone};
 use crate::history::Entry;
@@ -55,6 +56,8 @@ pub(crate) struct Surroundings {
     /// The process whose crash is a violation, until the monitor takes it.
     pub(crate) core: RefCell<Option<Core>>,
     pub(crate) zone: RefCell<Zone>,
+    /// For each machine with a shared volume, the changes of the others that it has not seen yet.
+    pub(crate) unseen: RefCell<BTreeMap<NodeIndex, Vec<SharedChange>>>,
 }
 
 /// The nodes that have not booted yet. Each is taken out when the engine boots it.
@@ -92,6 +95,12 @@ pub enum Order {
     Exec(Arc<Program>),
     /// Press keys of the user's terminal.
     Type(Vec<u8>),
+    /// Answer the oldest request of the suite for a fault.
+    Respond(Result<(), String>),
+    /// Start a command of a test template, which has this number.
+    StartTest(u32, Arc<Program>),
+    /// Kill all of those.
+    KillTests,
 }
 
 /// What a command has printed on a machine, and how it has ended.
@@ -126,7 +135,8 @@ pub struct Node {
     unsynced: u64,
     outages: Outages,
     queries: Queries,
-    /// The errors for packets to addresses without a running machine, and when they are due.
+    pub(crate) control: Control,
+    /// The answers to packets that reach no running machine, and when they are due.
     errors: VecDeque<(u64, Packet)>,
     /// The node's clock at the start of the run.
     began: LocalTime,
@@ -138,6 +148,9 @@ pub struct Node {
 impl Surroundings {
     /// Those of a boot: all machines take part, and nothing goes wrong.
     pub(crate) fn new(host: &Rc<Host>, config: &Arc<Config>) -> Self {
+        let sharing = (0..).map(NodeIndex::new).zip(&config.machines).filter(|(_, machine)| {
+            machine.mounts.iter().any(|mount| matches!(mount.storage, Storage::Shared(_)))
+        });
         Self {
             host: Rc::clone(host),
             config: Arc::clone(config),
@@ -150,6 +163,7 @@ impl Surroundings {
             core: RefCell::default(),
             spin_loops: host.spin_loops().len(),
             zone: RefCell::new(Zone::new(config)),
+            unseen: RefCell::new(sharing.map(|(node, _)| (node, Vec::new())).collect()),
         }
     }
 
@@ -165,19 +179,9 @@ impl Surroundings {
         own: &MachineConfig,
         seed: Seed,
     ) -> Result<kernel::Machine, ConfigError> {
-        let is_listed = |it: &(_, _)| self.config.dns.is_none() || it.1 == address(node.number());
-        let hosts = self.config.hosts().filter(is_listed);
-        let config = kernel::Config {
-            hosts: hosts.map(|(name, address)| (name.to_owned(), address)).collect(),
-            name_server: NAME_SERVER,
-            visible: self.config.host.shared.clone(),
-            ..kernel::Config::new(&own.name, address(node.number()))
-        };
+        let config = provision::config(&self.config, node, own);
         let mut kernel = self.host.machine(config, seed.number()).map_err(|it| it.to_string())?;
-        for (path, text) in &own.files {
-            let mode = if text.starts_with("#!") { 0o755 } else { 0o644 };
-            kernel.install(path, Some(text.as_bytes()), mode).map_err(|it| it.to_string())?;
-        }
+        provision::add_files(&mut kernel, own).map_err(|it| it.to_string())?;
         Ok(kernel)
     }
 }
@@ -211,6 +215,7 @@ impl Node {
             unsynced: 0,
             outages: Outages::default(),
             queries: Queries::default(),
+            control: Control::default(),
             errors: VecDeque::new(),
             began: LocalTime::ZERO,
             booted: (LocalTime::ZERO, 0),
@@ -238,6 +243,7 @@ impl Node {
             screen: RefCell::default(),
             outages: self.outages.clone(),
             queries: self.queries.clone(),
+            control: self.control.clone(),
             errors: self.errors.clone(),
             ..*self
         }
@@ -282,6 +288,13 @@ impl Node {
             (Order::Send(list), Some(agent)) => agent.send(*now, list),
             (Order::Work(_) | Order::Conclude(_) | Order::Send(_), None) => {}
             (Order::Type(keys), _) => kernel.type_keys(&keys),
+            (Order::Respond(result), _) => {
+                self.control.respond(result).into_iter().for_each(|packet| kernel.receive(packet));
+            }
+            (Order::StartTest(number, program), _) => {
+                supervisor.start_test(kernel, number, program);
+            }
+            (Order::KillTests, _) => supervisor.kill_tests(kernel),
             (Order::Check, _) => supervisor.check(kernel),
             (Order::Install(path, text), _) => {
                 let error = kernel.install(path, Some(text.as_bytes()), 0o644).err();
@@ -291,6 +304,19 @@ impl Node {
                 self.executions += 1;
                 self.execution = Execution::default();
                 supervisor.start(kernel, Purpose::Exec, program);
+            }
+        }
+    }
+
+    /// Passes on its changes of shared volumes, and applies those of the other machines.
+    pub(crate) fn share_volumes(&mut self, own: NodeIndex) {
+        let kernel = &mut self.machine.kernel;
+        let published = kernel.take_shared_changes();
+        for (node, unseen) in &mut *self.surroundings.unseen.borrow_mut() {
+            if *node == own {
+                unseen.drain(..).for_each(|change| kernel.apply_shared_change(&change));
+            } else {
+                unseen.extend_from_slice(&published);
             }
         }
     }
@@ -312,8 +338,7 @@ impl Node {
                 return Some(packet);
             }
             kernel::Event::Line { stream: Stream::Assertions, text, .. } => {
-                let event = assertions::read(&machine.supervisor.config.name, &text);
-                machine.supervisor.events.extend(event);
+                machine.supervisor.on_assertion(&text);
             }
             kernel::Event::Line { job, stream, text } if has(job, Purpose::Exec) => {
                 let Execution { stdout, stderr, .. } = execution;
@@ -428,6 +453,11 @@ impl Node {
         if packet.to == NAME_SERVER {
             return self.ask_name_server(packet, context);
         }
+        if packet.to == CONTROL_ADDRESS && self.supervisor().config.runs_suite {
+            let answer =
+                self.control.receive(packet).map(|answer| (self.machine.uptime + 1, answer));
+            return answer.into_iter().for_each(|answer| self.errors.push_front(answer));
+        }
         if self.outages.swallow(packet) {
             return;
         }
@@ -516,6 +546,7 @@ impl Process for Node {
         self.machine.uptime = monotonic;
         self.machine.cause = monotonic;
         self.crash_point = None;
+        self.share_volumes(context.node());
         while let Some((_, error)) = self.errors.pop_front_if(|(due, _)| *due <= monotonic) {
             self.machine.kernel.receive(error);
         }
@@ -546,6 +577,7 @@ impl Process for Node {
                 break;
             }
         }
+        self.share_volumes(context.node());
         self.screen.get_mut().extend(self.machine.kernel.take_screen());
         context.digest(self.machine.kernel.hash());
     }

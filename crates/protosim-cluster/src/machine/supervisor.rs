@@ -5,10 +5,13 @@ use std::sync::Arc;
 
 use protosim_engine::engine::disk::{HUNG, ORDINARY};
 use protosim_engine::engine::{DiskFailureMode, Intervention, Span, WriteFault};
-use protosim_engine::run::{FindingKind, RunningProgram};
+use protosim_engine::run::{FindingKind, NOT_SIMULATED, RunningProgram};
 use protosim_kernel::{DiskFault, Exit, Hold, Job, Machine, Signal};
 
+use super::assertions;
 use super::event::Event;
+use super::junit::{self, Test};
+use super::lifecycle::Lifecycle;
 use super::output::{self, Panic, Tail};
 use crate::config::{Config, MachineConfig, Program};
 use crate::oracle::Facts;
@@ -58,6 +61,8 @@ pub(crate) enum Purpose {
     Check,
     /// A command of the user, who judges its end.
     Exec,
+    /// The command of a test template with this number.
+    Test(u32),
 }
 
 impl Purpose {
@@ -117,6 +122,15 @@ pub(crate) struct Supervisor {
     /// Whether a file has become corrupt. The programs may then complain, and refuse to work.
     pub(crate) has_decayed: bool,
     pub(crate) facts: Facts,
+    /// `None` unless it is a server with an image.
+    pub(crate) lifecycle: Option<Lifecycle>,
+    /// The results of its suite.
+    pub(crate) tests: Vec<Test>,
+    /// Whether a program has sent the event `setup_complete` of Antithesis.
+    pub(crate) is_set_up: bool,
+    /// The number of the last command of a test template that it has got, and how many succeeded.
+    pub(crate) last_test: u32,
+    pub(crate) tests_passed: u32,
     has_failed: bool,
     steps_done: usize,
     stage: Stage,
@@ -139,7 +153,16 @@ pub(crate) struct Supervisor {
 impl Supervisor {
     pub(crate) fn new(config: Arc<MachineConfig>, cluster: &Config) -> Self {
         let longest = PAUSE_MAX.min(cluster.patience().percent(30));
+        let keys = config.container.iter().flat_map(|container| &container.unenforced);
+        let events = keys
+            .map(|key| Event::Mark { name: format!("{NOT_SIMULATED}`{key}`"), is_reached: true })
+            .collect();
         Self {
+            lifecycle: config.container.clone().filter(|_| !config.is_client).map(Lifecycle::new),
+            tests: Vec::new(),
+            is_set_up: false,
+            last_test: 0,
+            tests_passed: 0,
             config,
             timeout: cluster.timeout,
             pause_max: if cluster.is_application { longest } else { Span::ZERO }
@@ -160,7 +183,7 @@ impl Supervisor {
             last_exit: None,
             equal_exits: 0,
             failure: None,
-            events: Vec::new(),
+            events,
         }
     }
 
@@ -190,7 +213,13 @@ impl Supervisor {
     }
 
     pub(crate) fn deadline(&self) -> Option<u64> {
-        self.tasks.values().filter_map(|task| task.killed_at).chain(self.wait_until).min()
+        let ports = self.lifecycle.as_ref().and_then(|lifecycle| lifecycle.deadline);
+        self.tasks
+            .values()
+            .filter_map(|task| task.killed_at)
+            .chain(self.wait_until)
+            .chain(ports)
+            .min()
     }
 
     pub(crate) fn job(&self, purpose: Purpose) -> Option<Job> {
@@ -226,6 +255,12 @@ impl Supervisor {
     pub(crate) fn advance(&mut self, kernel: &mut Machine, now: u64) -> bool {
         self.wait_until.take_if(|time| *time <= now);
         self.end_grace_periods(kernel, now);
+        if let Some(lifecycle) = &mut self.lifecycle {
+            lifecycle.deadline.take_if(|time| *time <= now);
+            if lifecycle.has_completed {
+                (self.stage, self.was_ready) = (Stage::Ready, true);
+            }
+        }
         if self.goal == Goal::Idle || self.is_ready() || self.job(Purpose::Setup).is_some() {
             return false;
         }
@@ -238,6 +273,7 @@ impl Supervisor {
         let may_start = self.config.overlaps || self.job(Purpose::Stopping).is_none();
         if self.stage == Stage::Stopped && self.wait_until.is_none() && may_start {
             (self.stage, self.probes, self.started.0) = (Stage::Started, 0, now);
+            self.wait_until = self.lifecycle.as_mut().and_then(|it| it.start(kernel, now));
             let mut has_started = false;
             let services = if self.is_upgraded { &self.config.upgrade } else { &self.config.run };
             for (place, program) in services.clone().into_iter().enumerate() {
@@ -255,7 +291,8 @@ impl Supervisor {
         for (job, task) in self.tasks.extract_if(.., is_due) {
             kernel.kill(job);
             let name = &task.program.name;
-            self.events.push(Event::Noted(format!("kills {name} after its grace period")));
+            let limit = if task.purpose == Purpose::Probe { "timeout" } else { "grace period" };
+            self.events.push(Event::Noted(format!("kills {name} after its {limit}")));
             self.wait_until = Some(now + AFTER_KILL.as_ns());
         }
     }
@@ -266,6 +303,9 @@ impl Supervisor {
         let must_speak = ready.log.is_some() || ready.handshake.is_some();
         let least = if must_speak { Stage::Logged } else { Stage::Started };
         if self.stage < least || !ready.ports.iter().all(|port| kernel.is_listening(*port)) {
+            return false;
+        }
+        if self.lifecycle.as_mut().is_some_and(|it| !it.is_up(kernel) || it.config.is_one_shot) {
             return false;
         }
         if let Some(probe) = ready.probe.clone().filter(|_| self.stage < Stage::Probed) {
@@ -288,17 +328,24 @@ impl Supervisor {
         match kernel.start(&program.command).map_err(|error| error.to_string()) {
             Ok(job) => {
                 // Only an agent writes to a program. Others would wait for input in vain.
-                let reads = self.config.is_client || self.config.ready.handshake.is_some();
+                let reads = self.config.is_client
+                    || self.config.ready.handshake.is_some()
+                    || self.lifecycle.as_ref().is_some_and(|it| it.config.keeps_input);
                 if !reads || purpose != Purpose::Service(0) {
                     kernel.close_input(job);
                 }
-                let may_exit = self.config.restarts || self.has_decayed;
+                let has_policy = self.lifecycle.as_ref().is_some_and(Lifecycle::restarts);
+                let may_exit = self.config.restarts || self.has_decayed || has_policy;
                 let is_judged = matches!(purpose, Purpose::Service(_)) && !self.has_decayed;
-                let panic = (is_judged && !self.config.may_panic).then(Panic::default);
+                let panic =
+                    (is_judged && !self.config.may_panic && !has_policy).then(Panic::default);
                 if purpose.is_reported() {
                     self.events.push(Event::Started(program.name.clone()));
                 }
-                let (tail, killed_at) = (Tail::default(), None);
+                let lifecycle = self.lifecycle.as_ref().filter(|_| purpose == Purpose::Probe);
+                let killed_at =
+                    lifecycle.and_then(|it| it.probe_deadline(kernel.clocks().monotonic));
+                let tail = Tail::default();
                 let task = Task { purpose, program, tail, may_exit, panic, killed_at };
                 self.tasks.insert(job, task);
                 true
@@ -311,6 +358,31 @@ impl Supervisor {
                 false
             }
         }
+    }
+
+    /// Starts a command of a test template, unless the container has stopped meanwhile.
+    pub(crate) fn start_test(&mut self, kernel: &mut Machine, number: u32, program: Arc<Program>) {
+        self.last_test = number;
+        if self.is_ready() {
+            self.start(kernel, Purpose::Test(number), program);
+        }
+    }
+
+    pub(crate) fn kill_tests(&mut self, kernel: &mut Machine) {
+        for (job, task) in
+            self.tasks.extract_if(.., |_, task| matches!(task.purpose, Purpose::Test(_)))
+        {
+            kernel.kill(job);
+            self.events.push(Event::Noted(format!("kills {}", task.program.name)));
+        }
+    }
+
+    /// Reads the results of the suite. Returns whether a test has failed.
+    fn report_tests(&mut self, kernel: &mut Machine) -> bool {
+        self.tests = junit::collect(kernel);
+        let before = self.events.len();
+        self.events.extend(self.tests.iter().filter_map(Test::violation));
+        self.events.len() > before
     }
 
     /// The run ends: reports unfinished lines, and starts the final check.
@@ -339,7 +411,14 @@ impl Supervisor {
                     if let Purpose::Service(_) = task.purpose {
                         task.purpose = Purpose::Stopping;
                         task.killed_at = self.config.grace.map(|grace| now + grace.as_ns());
-                        kernel.signal(*job, SIGTERM);
+                        match self.lifecycle.as_ref().map(|it| it.stop(kernel, *job)) {
+                            None => kernel.signal(*job, SIGTERM),
+                            Some(true) => {}
+                            Some(false) => self.events.push(Event::Noted(format!(
+                                "sees that {} ignores the signal, as process 1",
+                                task.program.name
+                            ))),
+                        }
                     }
                 }
             }
@@ -363,7 +442,8 @@ impl Supervisor {
             Intervention::Disk { percent, failure } => set_disk(kernel, percent, failure),
             Intervention::FailFlush => kernel.set_disk_fault(DiskFault::OneWriteError, true),
             Intervention::Decay { seed } => {
-                let Some(damage) = kernel.decay("/data", seed.into()) else { return };
+                let directory = if self.lifecycle.is_some() { "/" } else { "/data" };
+                let Some(damage) = kernel.decay(directory, seed.into()) else { return };
                 (self.has_decayed, self.last_exit) = (true, None);
                 self.excuse();
                 self.events.push(Event::Damaged(format!("finds that {damage}")));
@@ -374,6 +454,7 @@ impl Supervisor {
     /// Kills the services. They start again at once, unless a fault keeps them stopped.
     pub(crate) fn kill_services(&mut self, kernel: &mut Machine, now: u64) {
         self.report_panics();
+        self.kill_tests(kernel);
         self.tasks.retain(|job, task| {
             let ends = matches!(
                 task.purpose,
@@ -413,6 +494,12 @@ impl Supervisor {
         }
         self.events
             .extend(errors.into_iter().map(|error| Event::Damaged(format!("sees that {error}"))));
+    }
+
+    /// Takes a line of an SDK of Antithesis.
+    pub(crate) fn on_assertion(&mut self, line: &str) {
+        self.is_set_up |= line.contains("\"antithesis_setup\"");
+        self.events.extend(assertions::read(&self.config.name, line));
     }
 
     pub(crate) fn on_line(&mut self, now: u64, job: Job, line: String) {
@@ -478,6 +565,7 @@ impl Supervisor {
         task.tail.end(now);
         if matches!(task.purpose, Purpose::Service(_) | Purpose::Stopping) {
             self.forget_facts();
+            self.kill_tests(kernel);
         }
         let (how, is_success) = (exit_text(exit), exit == Exit::Code(0));
         if task.purpose.is_reported() {
@@ -500,6 +588,12 @@ impl Supervisor {
                 self.wait_until = Some(now + timeout.percent(10 * self.probes).as_ns());
                 self.last_exit = Some((task, exit));
             }
+            Purpose::Service(_)
+                if !self.config.restarts
+                    && self.lifecycle.as_mut().is_some_and(|it| it.exit(is_success)) =>
+            {
+                self.events.push(Event::Ready);
+            }
             Purpose::Service(_) if task.may_exit => {
                 (self.stage, self.wait_until) =
                     (Stage::Stopped, Some(now + self.pause(now).as_ns()));
@@ -515,20 +609,33 @@ impl Supervisor {
                 self.wait_until = Some(now + AFTER_KILL.as_ns());
             }
             Purpose::Stopping | Purpose::Script | Purpose::Request | Purpose::Exec => {}
+            Purpose::Workload if self.config.runs_suite && self.report_tests(kernel) => {}
+            Purpose::Test(_) if is_success => {
+                self.tests_passed += 1;
+                self.events.push(Event::Mark {
+                    name: format!("{} succeeds", task.program.name),
+                    is_reached: true,
+                });
+            }
+            Purpose::Test(_) => self.fail(FindingKind::Safety, "test-command", &death, ""),
             Purpose::Workload | Purpose::Check if is_success => {}
             Purpose::Setup => self.fail(FindingKind::Panic, "setup", &death, ""),
             Purpose::Workload => self.fail(FindingKind::Safety, "workload", &death, ""),
             Purpose::Check => self.fail(FindingKind::Safety, "check", &death, ""),
             Purpose::Service(_) => {
-                let hint = if self.config.ready.handshake.is_some() {
-                    ""
-                } else if is_success {
-                    "\n\nA program must stay in the foreground. If it may exit, set `restart`."
-                } else {
-                    "\n\nIf it exits on purpose, and relies on a supervisor, set `restart`."
-                };
+                let hint = self.exit_hint(is_success);
                 self.fail(FindingKind::Panic, "no-crash", &death, hint);
             }
+        }
+    }
+
+    fn exit_hint(&self, is_success: bool) -> &'static str {
+        if self.config.ready.handshake.is_some() {
+            ""
+        } else if is_success {
+            "\n\nA program must stay in the foreground. If it may exit, set `restart`."
+        } else {
+            "\n\nIf it exits on purpose, and relies on a supervisor, set `restart`."
         }
     }
 
@@ -625,6 +732,7 @@ impl Supervisor {
             (Stage::Stopped, ..) => "its programs do not keep running".to_owned(),
             (_, Some(port), _) => format!("nothing listens on port {port}"),
             (Stage::Started, _, Some(pattern)) => format!("no line matches `{pattern}`"),
+            _ if let Some(lifecycle) = &self.lifecycle => lifecycle.missing().to_owned(),
             _ => ready.handshake.unwrap_or("the command in `ready` does not succeed").to_owned(),
         }
     }

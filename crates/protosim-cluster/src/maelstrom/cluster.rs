@@ -40,7 +40,7 @@ impl Maelstrom {
     /// If the program of the nodes cannot run.
     pub fn new(test: Test, words: &[String], flags: Flags) -> Result<Arc<Self>, ConfigError> {
         let directory = std::env::current_dir().map_err(|error| error.to_string())?;
-        let mut lookup = Lookup::new(&directory, None);
+        let mut lookup = Lookup::new(&directory);
         let run = vec![Arc::new(program(&test, &mut lookup)?)];
         let handshake = Some("it has not flushed a reply to `init`, or to `topology`");
         let node = |name: &String| MachineConfig {

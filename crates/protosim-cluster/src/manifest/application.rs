@@ -21,8 +21,9 @@ impl Manifest {
         if self.has_templates() {
             return false;
         }
-        self.workload.as_ref().is_some_and(|table| table.get_ref().submit.is_some())
-            || self.faults.as_ref().is_some_and(|faults| faults.contains(&FaultKind::Outage))
+        self.workload.as_ref().is_some_and(|table| {
+            table.get_ref().submit.is_some() || table.get_ref().suite_key().is_some()
+        }) || self.faults.as_ref().is_some_and(|faults| faults.contains(&FaultKind::Outage))
             || kinds.any(|kind| {
                 kind.trusted
                     || kind.grace.is_some()
@@ -63,9 +64,10 @@ impl Kind {
         let possible: &[_] = match (&self.stand_in, &self.run) {
             // After `SIGTERM`, it answers with errors.
             (Some(_), _) => &[Outage, Pause, Terminate, Partition, Packets],
-            (None, None) => &[],
-            (None, Some(_)) if self.trusted => &[Outage, Pause, Partition, Packets],
-            (None, Some(_)) => &FaultKind::ALL,
+            _ if self.container.as_ref().is_some_and(|it| it.settings.is_one_shot) => &[],
+            (None, None) if self.container.is_none() => &[],
+            (None, _) if self.trusted => &[Outage, Pause, Partition, Packets],
+            (None, _) => &FaultKind::ALL,
         };
         let allowed = manifest.faults.as_deref().unwrap_or(&FaultKind::ALL);
         Ok(allowed.iter().copied().filter(|kind| possible.contains(kind)).collect())
@@ -79,7 +81,11 @@ impl Workload {
         without_effect("failed", self.failed.as_ref(), reason)?;
         without_effect("state", self.state.as_ref(), reason)?;
         without_effect("expect", self.expect.as_ref(), reason)?;
-        without_effect("within", self.within.as_ref(), reason)?;
+        without_effect(
+            "within",
+            self.within.as_ref().filter(|_| self.suite_key().is_none()),
+            reason,
+        )?;
         without_effect("workers", self.workers.as_ref(), reason)
     }
 }

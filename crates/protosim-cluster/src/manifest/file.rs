@@ -12,6 +12,7 @@ use serde::de::value::SeqAccessDeserializer;
 use serde::de::{self, IntoDeserializer as _, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
+use super::container::Definition;
 use super::placeholders::{self, Values};
 use crate::config::{ConfigError, FaultKind};
 use crate::workload::Delivery;
@@ -46,8 +47,11 @@ pub(super) struct Manifest {
     /// Regular expressions that no program may log.
     #[serde(default)]
     pub(super) forbid: Vec<Text>,
-    /// An unpacked container image that replaces the host's system directories.
-    pub(super) root: Option<Text>,
+    /// A Compose file, or several that override the first. Each service becomes a kind of machine.
+    pub(super) compose: Several<String>,
+    /// The profiles of that file to activate.
+    #[serde(default)]
+    pub(super) profiles: Vec<Text>,
     /// Directories of programs, which are searched first. One `*` selects the highest version.
     #[serde(default)]
     pub(super) path: Vec<Text>,
@@ -64,7 +68,8 @@ pub(super) struct Manifest {
     /// Environment variables of all programs.
     #[serde(default)]
     pub(super) environment: Table,
-    /// The kinds of machines, by their names.
+    /// The kinds of machines, by their names. The table of a Compose service adds to it.
+    #[serde(default)]
     pub(super) machines: BTreeMap<Text, Kind>,
     /// With this table, machines find each other by DNS, and seeds draw its faults.
     pub(super) dns: Option<Dns>,
@@ -86,9 +91,13 @@ pub(super) struct Dns {
 }
 
 /// A kind of machine.
-#[derive(Debug, Deserialize, JsonSchema)]
+#[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Kind {
+    /// A container image: a name, `oci:DIRECTORY`, `oci-archive:FILE` or `docker-archive:FILE`.
+    pub(super) image: Option<Text>,
+    #[serde(skip)]
+    pub(super) container: Option<Definition>,
     /// The number of machines, which are then called `NAME-0`, `NAME-1` and so on.
     pub(super) count: Option<Spanned<u8>>,
     /// Other host names of the machine.
@@ -204,7 +213,13 @@ pub(super) struct Workload {
     pub(super) driver: Option<Text>,
     /// Your client: it reads operations as lines of JSON, and writes their outcomes.
     pub(super) client: Option<Text>,
-    /// A command that is the workload, such as a test suite. It must exit with 0.
+    /// The command of a test suite. It runs in a copy of this directory, and reports in JUnit XML.
+    pub(super) suite: Option<Text>,
+    /// The Compose service in whose image the suite runs. Without `suite`, that is its own command.
+    pub(super) service: Option<Text>,
+    #[serde(skip)]
+    pub(super) container: Option<Definition>,
+    /// A command that is the workload. It must exit with 0.
     pub(super) command: Option<Text>,
     /// A command that submits the job `{id}`. It exits with 0 if the job was accepted.
     pub(super) submit: Option<Text>,
@@ -216,7 +231,7 @@ pub(super) struct Workload {
     pub(super) state: Option<Text>,
     /// How often an accepted job must be done. Defaults to `exactly-once`.
     pub(super) expect: Option<Spanned<Delivery>>,
-    /// How long jobs may take after the faults have stopped. Defaults to 5m.
+    /// How long jobs or a suite may take after the faults have stopped. Defaults to 5m.
     pub(super) within: Option<Spanned<Span>>,
     /// The kinds or machines that must each be able to do a job alone. Defaults to `worker`.
     pub(super) workers: Option<Spanned<Vec<Text>>>,
@@ -289,6 +304,11 @@ pub(super) struct Workload {
 pub(super) struct Spanned<T>(toml::Spanned<T>);
 
 impl<T> Spanned<T> {
+    /// A value that the file only implies, with the place of its cause.
+    pub(super) fn new(span: std::ops::Range<usize>, value: T) -> Self {
+        Self(toml::Spanned::new(span, value))
+    }
+
     /// Gives an error the place of this value.
     pub(super) fn locate<V>(
         &self,

@@ -34,6 +34,7 @@ impl Cluster {
         let (mut config, operations) = source.resolve_all()?;
         let hash = format!("{:016x}", identity_of_text(&source.text));
         config.sources.push(("protosim.toml".to_owned(), hash));
+        config.sources.extend(source.manifest.container_sources());
         let config = config.finish(flags, &source.directory)?;
         let mut cluster = match operations {
             Some(operations) => operations.cluster(config),
@@ -73,12 +74,22 @@ impl Source {
         let text = std::fs::read_to_string(path).map_err(unreadable)?;
         let file = std::fs::canonicalize(path).map_err(unreadable)?;
         let mut manifest = file::parse(&text).map_err(|error| error.in_file(path, &text))?;
-        for (name, value) in fixed {
-            let missing = || format!("--set: {} has no parameter `{name}`", path.display());
-            let values = manifest.parameters.get_mut(name).ok_or_else(missing)?;
-            values.get_mut().0 = vec![Word(value.clone())];
+        let directory: PathBuf = file.parent().unwrap_or(&file).into();
+        let set = |manifest: &mut Manifest, (name, value): &(String, String)| {
+            manifest
+                .parameters
+                .get_mut(name)
+                .map(|values| values.get_mut().0 = vec![Word(value.clone())])
+        };
+        // Images depend on parameters, and their test templates add one.
+        let unknown: Vec<_> =
+            fixed.iter().filter(|pair| set(&mut manifest, pair).is_none()).collect();
+        manifest.load_containers(&directory, &|error| error.in_file(path, &text))?;
+        for pair in unknown {
+            set(&mut manifest, pair).ok_or_else(|| {
+                format!("--set: {} has no parameter `{}`", path.display(), pair.0)
+            })?;
         }
-        let directory = file.parent().unwrap_or(&file).into();
         Ok(Self { manifest, path: path.into(), text, directory, python: Python::default() })
     }
 
@@ -100,8 +111,9 @@ impl Source {
             for value in values.get_ref().0.iter().skip(1) {
                 let other = self.resolve(&[(name.clone(), value.0.clone())].into())?;
                 let [own, usual] = [&other.0, &first].map(|it| format!("{:?}", it.store));
-                if other.1 != operations || own != usual || other.0.host.root != first.host.root {
-                    let rule = "the model, the operations, the templates and `root` must be equal for all seeds";
+                if other.1 != operations || own != usual {
+                    let rule =
+                        "the model, the operations and the templates must be equal for all seeds";
                     let hint = "give this parameter one value, and use `--set`";
                     return Err(self.locate(ConfigError::new(rule).hint(hint).at(values.span())));
                 }

@@ -1,6 +1,9 @@
 //! Reads a cluster from `protosim.toml`.
 
+mod antithesis;
 mod application;
+mod compose;
+mod container;
 mod dns;
 mod drivers;
 mod file;
@@ -9,5 +12,8 @@ mod mix;
 mod placeholders;
 mod resolve;
 mod store;
+mod suite;
+mod volumes;
 
+pub use self::compose::starter;
 pub use self::file::schema;

@@ -6,15 +6,18 @@ use std::path::Path;
 use std::sync::Arc;
 
 use protosim_engine::engine::{NodeIndex, NodeSet, Span};
+use protosim_kernel::Command;
 use protosim_linux::Options;
 use regex::Regex;
 
+use super::container::Definition;
 use super::drivers::{Driver, Python};
 use super::file::{
     Kind, Manifest, OneOrMany, Spanned, StandIn, Table, Text, Workload, within, without_effect,
 };
 use super::mix::{Operations, level_word, quoted};
 use super::placeholders::{Values, fill};
+use super::{antithesis, volumes};
 use crate::config::{
     Config, ConfigError, Environment, Load, Lookup, MACHINES_MAX, MachineConfig, Origin, Program,
     Readiness, SHELL, Store, Transport, address,
@@ -34,7 +37,10 @@ const GRACE: Span = Span::from_secs(10);
 /// The most jobs of a drawn run.
 const JOBS: u32 = 12;
 
-/// How long jobs may take after the faults.
+/// How long a container may need to start, on top of what its health check allows.
+const CONTAINER_START: Span = Span::from_secs(90);
+
+/// How long jobs and suites may take after the faults.
 const WITHIN: Span = Span::from_secs(300);
 
 /// The words of scenarios that would be ambiguous as names of machines.
@@ -55,6 +61,9 @@ pub(super) struct Resolver<'a> {
     /// The placeholders and the environment of the current machine.
     pub(super) values: Values,
     environment: Environment,
+    /// What its programs start with if it has an image, and else their directory.
+    pub(super) base: Option<Command>,
+    directory: Option<String>,
     pub(super) files: Vec<(String, String)>,
     /// The built-in client, and the start of its command.
     driver: Option<(&'static Driver, String)>,
@@ -71,13 +80,7 @@ pub(super) fn config(
     let servers = servers(manifest)?;
     let mut values = common_values(manifest, &servers, directory)?;
     values.extend(settings.clone());
-    let root = manifest.root.as_ref().map(|root| {
-        let path = directory.join(root.fill(&values)?);
-        let missing = |error| format!("cannot read the image {}: {error}", path.display());
-        root.locate(path.canonicalize().map_err(missing))
-    });
-    let root = root.transpose()?;
-    let mut lookup = Lookup::new(directory, root.clone());
+    let mut lookup = Lookup::new(directory);
     for text in &manifest.visible {
         text.locate(lookup.show(&text.fill(&values)?))?;
     }
@@ -93,6 +96,8 @@ pub(super) fn config(
         environment,
         files,
         driver: None,
+        base: None,
+        directory: None,
         store: None,
     };
     if let Some(table) = &manifest.workload {
@@ -108,6 +113,7 @@ pub(super) fn config(
         operations = resolver.operations(table)?;
         machines.extend(resolver.clients(table, operations.as_ref(), timeout)?);
     }
+    volumes::connect(&mut machines);
     let mut config = Config::new(Origin::File, machines, timeout);
     if let Some(table) = &manifest.workload {
         config.load = resolver.load(table.get_ref(), operations.as_ref(), config.load)?;
@@ -119,22 +125,48 @@ pub(super) fn config(
     for (kind, table) in &manifest.machines {
         table.check_backup(dumped == Some(kind))?;
     }
+    apply_settings(manifest, &mut config)?;
+    let mut shared = resolver.lookup.visible();
+    let containers = manifest.machines.values().flat_map(|table| &table.container);
+    shared.extend(
+        containers
+            .flat_map(volumes::bound_paths)
+            .filter(|path| !Path::new(path).starts_with(directory)),
+    );
+    config.host = Options { shared, ..Options::default() };
+    Ok((config, operations))
+}
+
+/// Applies the keys that concern all machines.
+fn apply_settings(manifest: &Manifest, config: &mut Config) -> Result<()> {
     let grace = config.machines.iter().filter_map(|machine| machine.grace).max();
-    let recovery = config.recovery.plus(grace.unwrap_or_default());
+    let containers = config.machines.iter().filter_map(|machine| machine.container.as_ref());
+    let start = containers.map(|container| container.health.limit.plus(CONTAINER_START)).max();
+    let recovery = config.recovery.plus(grace.unwrap_or_default()).plus(start.unwrap_or_default());
     config.recovery = within(manifest.recovery.as_ref(), SPANS, recovery)?;
     config.is_application = manifest.is_application();
-    config.faults = manifest.faults.clone().unwrap_or(config.faults);
+    if let Some(faults) = &manifest.faults {
+        config.faults.clone_from(faults);
+    }
     config.splits = manifest.split_segments;
     config.wrong_clocks = manifest.wrong_clocks;
+    // Few entrypoints survive a fault while they create their data.
+    if start.is_some() && manifest.boot_faults.is_none() {
+        config.boot_ppm = 0;
+    }
     if manifest.boot_faults == Some(false) {
         without_effect("boot_percent", manifest.boot_percent.as_ref(), "`boot_faults` is false")?;
         config.boot_ppm = 0;
     } else if let Some(percent) = &manifest.boot_percent {
         config.boot_ppm = within(Some(percent), 0..=100, 0)? * 10_000;
     }
-    let (root, shared) = (root.unwrap_or_else(|| "/".into()), resolver.lookup.visible());
-    config.host = Options { root, shared, ..Options::default() };
-    Ok((config, operations))
+    if config.has_test_templates() {
+        config.load.suite_limit = WITHIN;
+        config.boot_ppm = 0;
+    } else if let Some(name) = manifest.parameters.get(antithesis::PARAMETER) {
+        return name.refuse("no container runs a test template with this name");
+    }
+    Ok(())
 }
 
 fn small(count: usize) -> u8 {
@@ -150,6 +182,15 @@ pub(super) fn check_host_name(word: &str) -> Result<()> {
     Err(ConfigError::new("this is not a host name").hint(hint))
 }
 
+pub(super) fn check_machine_name(word: &str) -> Result<()> {
+    let number = word.strip_prefix(['c', 'n', 'r']);
+    if number.is_some_and(|it| it.parse::<u8>().is_ok()) || RESERVED.contains(&word) {
+        return Err(ConfigError::new("this name is reserved for machines in scenarios")
+            .hint("choose another"));
+    }
+    check_host_name(word)
+}
+
 /// The servers in the order of the file.
 fn servers(manifest: &Manifest) -> Result<Vec<Server<'_>>> {
     let mut kinds: Vec<_> = manifest.machines.iter().collect();
@@ -157,14 +198,7 @@ fn servers(manifest: &Manifest) -> Result<Vec<Server<'_>>> {
     let mut servers = Vec::<Server<'_>>::new();
     for (kind, table) in kinds {
         let word = kind.get_ref();
-        kind.locate(check_host_name(word))?;
-        let number = word.strip_prefix(['c', 'n', 'r']);
-        if number.is_some_and(|it| it.parse::<u8>().is_ok()) || RESERVED.contains(&&**word) {
-            return kind.refuse(
-                ConfigError::new("this name is reserved for machines in scenarios")
-                    .hint("choose another"),
-            );
-        }
+        kind.locate(check_machine_name(word))?;
         for index in 0..within(table.count.as_ref(), 1..=MACHINES_MAX, 1)? {
             let name = if table.count.is_some() { format!("{word}-{index}") } else { word.clone() };
             if servers.iter().any(|other| other.name == name) {
@@ -177,7 +211,8 @@ fn servers(manifest: &Manifest) -> Result<Vec<Server<'_>>> {
         }
     }
     if servers.is_empty() {
-        return Err(ConfigError::new("there are no machines").hint("add a table `[machines.NAME]`"));
+        return Err(ConfigError::new("there are no machines")
+            .hint("add a table `[machines.NAME]`, or `compose`"));
     }
     Ok(servers)
 }
@@ -203,15 +238,29 @@ fn common_values(manifest: &Manifest, servers: &[Server<'_>], directory: &Path) 
 
 impl Resolver<'_> {
     /// Makes a machine the current one.
-    fn enter(&mut self, position: u8, name: &str, index: u8, tables: [&Table; 2]) -> Result<()> {
+    fn enter(
+        &mut self,
+        position: u8,
+        name: &str,
+        index: u8,
+        tables: [&Table; 2],
+        container: Option<&Definition>,
+    ) -> Result<()> {
         let own = [name.to_owned(), index.to_string(), address(position).to_string()];
         self.values.extend(["name", "index", "address"].map(str::to_owned).into_iter().zip(own));
         let [environment, files] = tables;
-        self.environment = Lookup::environment();
+        self.environment =
+            if container.is_some() { Environment::new() } else { Lookup::environment() };
         for (name, value) in self.manifest.environment.iter().chain(environment) {
             self.environment.insert(name.get_ref().clone(), self.text(value)?);
         }
-        self.files = self.driver.iter().flat_map(|(driver, _)| driver.files()).collect();
+        self.base = container.map(|definition| definition.base(name, &self.environment));
+        self.files = self
+            .driver
+            .iter()
+            .filter(|_| container.is_none())
+            .flat_map(|(driver, _)| driver.files())
+            .collect();
         for (path, contents) in files {
             let absolute = Path::new("/data").join(self.text(path)?).display().to_string();
             self.files.push((absolute, self.text(contents)?));
@@ -221,6 +270,10 @@ impl Resolver<'_> {
 
     pub(super) fn text(&self, text: &Text) -> Result<String> {
         text.fill(&self.values)
+    }
+
+    pub(super) fn server_count(&self) -> u8 {
+        small(self.servers.len())
     }
 
     /// The host name of the server at this position.
@@ -240,12 +293,18 @@ impl Resolver<'_> {
     pub(super) fn program_at(&mut self, text: &str, span: Range<usize>) -> Result<Arc<Program>> {
         let is_own =
             |path: &str| path.starts_with("/data/") || self.files.iter().any(|it| it.0 == path);
-        let program = fill(text, &self.values)
-            .and_then(|text| self.lookup.program(&text, self.environment.clone(), is_own));
+        let program = fill(text, &self.values).and_then(|text| {
+            if let Some(base) = &self.base {
+                return Program::parse_like(base, &text);
+            }
+            let mut program = self.lookup.program(&text, self.environment.clone(), is_own)?;
+            program.command.directory = self.directory.clone().unwrap_or(program.command.directory);
+            Ok(program)
+        });
         program.map(Arc::new).map_err(|error| error.at(span))
     }
 
-    fn program(&mut self, text: Option<&Text>) -> Result<Option<Arc<Program>>> {
+    pub(super) fn program(&mut self, text: Option<&Text>) -> Result<Option<Arc<Program>>> {
         text.map(|text| self.program_at(text.get_ref(), text.span())).transpose()
     }
 
@@ -279,9 +338,12 @@ impl Resolver<'_> {
         match (&table.stand_in, &table.run) {
             (Some(stand_in), run) => {
                 without_effect("run", run.as_ref(), "the machine is a stand-in")?;
+                if table.container.is_some() {
+                    return stand_in.refuse("a container cannot be a stand-in");
+                }
                 Ok(vec![self.stand_in(stand_in.get_ref(), kind)?])
             }
-            (None, None) if table.setup.is_none() => {
+            (None, None) if table.setup.is_none() && table.container.is_none() => {
                 let hint = "add `run`, or `setup` for a step that runs once";
                 kind.refuse(ConfigError::new("this machine runs nothing").hint(hint))
             }
@@ -292,11 +354,18 @@ impl Resolver<'_> {
     fn server(&mut self, position: u8) -> Result<MachineConfig> {
         let Server { ref name, kind, table, index } = self.servers[usize::from(position)];
         let name = name.clone();
-        self.enter(position, &name, index, [&table.environment, &table.files])?;
+        self.enter(
+            position,
+            &name,
+            index,
+            [&table.environment, &table.files],
+            table.container.as_ref(),
+        )?;
         let after = table.after.iter().map(|word| self.select(word)).collect::<Result<Vec<_>>>()?;
         let stand_in = table.stand_in.as_ref().map(|it| it.get_ref());
-        let has_grace =
-            self.manifest.is_application() && stand_in.is_none() || self.store.is_some();
+        let has_grace = self.manifest.is_application() && stand_in.is_none()
+            || self.store.is_some()
+            || table.container.is_some();
         if !has_grace {
             without_effect("overlap", table.overlap.as_ref(), "there is no `grace`")?;
         }
@@ -309,7 +378,7 @@ impl Resolver<'_> {
             without_effect("rollback", table.rollback.as_ref(), "there is no `upgrade`")?;
         }
         let ports = table.ready.port.iter().flat_map(|ports| ports.0.clone());
-        Ok(MachineConfig {
+        let mut machine = MachineConfig {
             aliases,
             is_trusted: table.is_trusted(),
             spared: table.spared(),
@@ -339,7 +408,11 @@ impl Resolver<'_> {
             faults: table.faults(self.manifest)?,
             files: self.files.clone(),
             ..MachineConfig::server(&name, kind.get_ref())
-        })
+        };
+        if let Some(definition) = &table.container {
+            self.serve(definition, kind, index, &mut machine)?;
+        }
+        Ok(machine)
     }
 
     /// Refuses machines that have the same name, or that wait for each other.
@@ -357,7 +430,12 @@ impl Resolver<'_> {
         {
             if !started.contains(node) {
                 let error = ConfigError::new("this machine would never start");
-                return server.table.after[0].refuse(error.hint("remove the cycle in `after`"));
+                return server
+                    .table
+                    .after
+                    .first()
+                    .unwrap_or(server.kind)
+                    .refuse(error.hint("remove the cycle in `after`"));
             }
             for (alias, text) in machine.aliases.iter().zip(&server.table.aliases) {
                 if !names.insert(alias) {
@@ -371,23 +449,28 @@ impl Resolver<'_> {
     /// What clients request, unless the workload is a command.
     fn operations(&self, spanned: &Spanned<Workload>) -> Result<Option<Operations>> {
         let table = spanned.get_ref();
-        let choice = "set exactly one of `driver`, `client`, `command` and `submit`";
+        let choice = "set exactly one of `driver`, `client`, `suite`, `command` and `submit`";
         if self.store.is_some() {
+            without_effect("suite", table.suite_key(), "the workload has `templates`")?;
             return Ok(None);
         }
         if table.submit.is_none() {
             table.refuse_keys_of_jobs()?;
         }
-        match (&table.driver, &table.client, table.command.as_ref().or(table.submit.as_ref())) {
-            (None, Some(_), None) if table.model.is_none() => {
+        let commands = [table.command.as_ref(), table.submit.as_ref(), table.suite_key()];
+        if table.suite_key().is_some() {
+            without_effect("clients", table.clients.as_ref(), "a suite runs once")?;
+        }
+        match (&table.driver, &table.client, commands.iter().flatten().count()) {
+            (None, Some(_), 0) if table.model.is_none() => {
                 let hint = format!("use one of: {}", quoted(models::NAMES));
                 spanned
                     .refuse(ConfigError::new("a client needs a `model`, or `templates`").hint(hint))
             }
-            (Some(_), None, None) | (None, Some(_), None) => {
+            (Some(_), None, 0) | (None, Some(_), 0) => {
                 Operations::resolve(table, &self.values).map(Some)
             }
-            (None, None, _) if table.command.is_some() != table.submit.is_some() => {
+            (None, None, 1) => {
                 let reason = "only a `driver` or a `client` has it";
                 without_effect("model", table.model.as_ref(), reason)?;
                 without_effect("servers", table.servers.as_ref(), reason)?;
@@ -422,13 +505,15 @@ impl Resolver<'_> {
 
     fn load(&self, table: &Workload, operations: Option<&Operations>, usual: Load) -> Result<Load> {
         let (most, usual) = match table.submit {
-            Some(_) => (JobId::COUNT_MAX, Load { requests: JOBS, within: WITHIN, ..usual }),
+            Some(_) => (JobId::COUNT_MAX, Load { requests: JOBS, ..usual }),
             None => (100_000, usual),
         };
+        let limit = within(table.within.as_ref(), SPANS, WITHIN)?;
         Ok(Load {
             servers: if table.submit.is_some() { Vec::new() } else { self.targets(table)? },
             has_requests: operations.is_some() || table.submit.is_some(),
-            within: within(table.within.as_ref(), SPANS, usual.within)?,
+            within: table.submit.as_ref().map_or(Span::ZERO, |_| limit),
+            suite_limit: table.suite_key().map_or(Span::ZERO, |_| limit),
             has_admin: operations.is_some_and(Operations::has_admin),
             sizes: operations.map(|operations| operations.sizes.clone()).unwrap_or_default(),
             requests: within(table.requests.as_ref(), 1..=most, usual.requests)?,
@@ -457,6 +542,7 @@ impl Resolver<'_> {
         let mut clients = Vec::new();
         for index in 0..count {
             let mut client = self.client(table, index)?;
+            self.add_suite(table, &mut client)?;
             if let Some(text) = &table.driver {
                 let (command, has_setup) = self.driver_command(table, text, operations, timeout)?;
                 client.run.push(self.program_at(&command, text.span())?);
@@ -473,7 +559,14 @@ impl Resolver<'_> {
     fn client(&mut self, table: &Workload, index: u8) -> Result<MachineConfig> {
         let servers = small(self.servers.len());
         let client = MachineConfig::client(index, servers + index.min(1));
-        self.enter(servers + index, &client.name, index, [&table.environment, &table.files])?;
+        self.enter(
+            servers + index,
+            &client.name,
+            index,
+            [&table.environment, &table.files],
+            table.container.as_ref(),
+        )?;
+        self.directory = table.suite.as_ref().map(|_| self.values["dir"].clone());
         let mut scripts = self.job_commands(table)?;
         if let Some(store) = self.store.clone().filter(|it| it.transport == Transport::Shell) {
             scripts.insert(SHELL.to_owned(), self.shell(&store)?);
@@ -503,16 +596,9 @@ impl Resolver<'_> {
         };
         let Some(text) = &table.driver else { return Ok(()) };
         let driver = text.locate(Driver::named(text.get_ref(), self.store.is_some()))?;
-        self.enter(small(self.servers.len()), "c0", 0, [&table.environment, &table.files])?;
-        // The programs of an image cannot be asked.
-        let python = match self.manifest.root {
-            Some(_) => "python3".into(),
-            None => text.locate(driver.python(
-                found,
-                &self.lookup.candidates("python3"),
-                &self.environment,
-            ))?,
-        };
+        self.enter(small(self.servers.len()), "c0", 0, [&table.environment, &table.files], None)?;
+        let candidates = self.lookup.candidates("python3");
+        let python = text.locate(driver.python(found, &candidates, &self.environment))?;
         let (client, server) = driver.commands(&python);
         self.values.extend(server.map(|command| (driver.name.to_owned(), command)));
         self.driver = Some((driver, client));

@@ -11,6 +11,7 @@ use protosim_engine::format;
 use protosim_engine::run::{Finding, FindingKind, Verdict, Watch, Watched};
 use protosim_linux::{Host, SpinLoop};
 
+use super::composer;
 use super::monitor::{Monitor, Notes, Record};
 use crate::capture::Tap;
 use crate::cluster::Cluster;
@@ -85,6 +86,7 @@ pub(crate) fn boot(
         tap.take_if(|_| is_exact).into_iter().for_each(|tap| tap.finish(&mut nodes));
         return Booted { notes: notes.of_failed_boot(), ..failed(verdict) };
     }
+    (0..).map(NodeIndex::new).zip(&mut nodes).for_each(|(index, node)| node.share_volumes(index));
     for packet in in_flight {
         nodes[packet.name.from.index()].in_flight.push((packet.name.to, packet.message));
     }
@@ -135,7 +137,11 @@ fn run(world: &mut Watched<Programs>, config: &Config, goal: Goal) -> Result<(),
             (waiting, since) = (late.len(), world.now());
         } else if world.now().since(since) > config.recovery {
             let event = format!("{} after its start", config.recovery);
-            return Err(failed(config, not_ready(world, late[0], &event)));
+            // The others only wait for this one.
+            let has_started =
+                |node: &&NodeIndex| world.view().latest(**node).supervisor().goal > Goal::Idle;
+            let node = late.iter().find(has_started).unwrap_or(&late[0]);
+            return Err(failed(config, not_ready(world, *node, &event)));
         }
     }
     if goal == Goal::Running {
@@ -148,6 +154,14 @@ fn run(world: &mut Watched<Programs>, config: &Config, goal: Goal) -> Result<(),
                 advance(world, config, config.timeout.percent(10))?;
                 refuse_restarts(world, config, &excused)?;
             }
+        }
+        while config.has_test_templates()
+            && let Some(finding) = composer::prepare(world, config)
+        {
+            if world.now().since(since) > config.load.suite_limit.max(config.recovery) {
+                return Err(failed(config, finding));
+            }
+            advance(world, config, config.timeout.percent(10))?;
         }
     }
     Ok(())
@@ -237,7 +251,14 @@ pub(super) fn start_machines(
         if !supervisor(node).is_some_and(|it| it.has_reached(goal) || it.has_given_up()) {
             late.push(node);
         }
-        let was_ready = |other: &NodeIndex| supervisor(*other).is_some_and(|it| it.was_ready);
+        let was_ready = |other: &NodeIndex| {
+            let needs_start_only =
+                machine.container.as_ref().is_some_and(|it| it.after_start.contains(*other));
+            supervisor(*other).is_some_and(|it| {
+                it.was_ready
+                    || needs_start_only && it.lifecycle.as_ref().is_some_and(|it| it.was_up())
+            })
+        };
         if supervisor(node).is_some_and(|it| it.goal < goal) && machine.after.iter().all(was_ready)
         {
             world.command(node, Order::Reach(goal));

@@ -2,8 +2,10 @@
 
 mod boot;
 mod checks;
+mod composer;
 mod inspection;
 mod monitor;
+mod orders;
 mod phases;
 mod profile;
 mod properties;

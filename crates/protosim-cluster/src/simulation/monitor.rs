@@ -280,7 +280,7 @@ impl run::Monitor<Programs> for Monitor {
         match FaultKind::of(fault) {
             Some(Kill | Terminate | PowerLoss | Upgrade) => outages.stops.push(now),
             Some(Pause | Stall | Clock | Disk) => outages.delayed = outages.delayed.or(Some(now)),
-            Some(Partition | Packets | Decay | Outage | Dns) | None => {}
+            Some(Partition | Packets | Decay | Outage | Dns | FaultKind::Delay) | None => {}
         }
     }
 

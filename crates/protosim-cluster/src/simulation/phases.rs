@@ -15,6 +15,8 @@ use protosim_engine::model::HistoryVerdict;
 use protosim_engine::run::{Driver, Ended, Finding, FindingKind, Monitor as _, Notice};
 
 use super::boot;
+use super::composer::Composer;
+use super::orders::Orders;
 use super::store::{Loader, Twin};
 use crate::cluster::Cluster;
 use crate::config::Config;
@@ -71,6 +73,8 @@ pub(super) struct Phases {
     pub(super) loader: Option<Loader>,
     /// Whether this run only serves a comparison. It has no checks, and ends with its dump.
     pub(super) is_twin: bool,
+    orders: Orders,
+    composer: Option<Composer>,
 }
 
 impl Phases {
@@ -86,6 +90,8 @@ impl Phases {
             is_retiring: false,
             loader: Loader::new(config, &run.scenario.cluster),
             is_twin: false,
+            orders: Orders::default(),
+            composer: config.has_test_templates().then(|| Composer::new(run.scenario.seed)),
         }
     }
 
@@ -121,7 +127,9 @@ impl Phases {
                 self.is_retiring = true;
                 return Ok(false);
             }
+            self.orders.step(run, &cluster.config);
             self.step(run, &cluster)?;
+            self.due = self.due.min(self.orders.due(run.world.now()).or(self.due));
         }
         Ok(true)
     }
@@ -145,7 +153,7 @@ impl Phases {
             }
             Phase::Draining | Phase::Concluding => {
                 retire_worker(run, config);
-                stuck(run, config)
+                stuck(run, config).or_else(|| self.composer.as_mut()?.conclude(run.world, config))
             }
             Phase::Checking => unfinished_check(run, config),
             Phase::Settling | Phase::Done => None,
@@ -177,7 +185,10 @@ impl Phases {
                 self.loader.iter_mut().for_each(|loader| loader.conclude(now));
                 self.phase = Phase::Comparing;
             }
-            Phase::Converging(_) => self.wait(Phase::Draining, now, config),
+            Phase::Converging(_) => {
+                self.wait(Phase::Draining, now, config);
+                self.deadline = now.plus(drain_limit(config));
+            }
             Phase::Comparing if self.is_twin => self.phase = Phase::Done,
             Phase::Draining => {
                 self.phase = Phase::Settling;
@@ -228,18 +239,25 @@ impl Phases {
             run.settle();
             self.judge_early(run, cluster)?;
         }
-        let loading = self.load(run)?;
+        let end = Time::ZERO.plus(run.scenario.duration);
+        let driving = self.composer.as_mut().map(|composer| composer.drive(run.world, config));
+        let loading = self.load(run)?.or(driving);
         // Without clients, only time makes the programs work.
         let has_work = loading.is_some()
             || run.clients().next().is_none()
             || is_recovering(run, config)
             || awaits_fault(run)
             || config.is_application && is_operating(run, config);
-        if run.has_faults_left() || has_work && now < Time::ZERO.plus(run.scenario.duration) {
+        if run.has_faults_left() || has_work && config.suite().is_none() && now < end {
             boot::start_machines(run.world, config, Goal::Running);
             run.assign();
             self.phase = Phase::Faults;
             self.due = Some(run.next_check().min(loading.unwrap_or(Time::MAX)));
+            return Ok(());
+        }
+        // The end of the faults would also end those that the suite has ordered.
+        self.due = self.orders.due(now).filter(|_| now < end.plus(config.load.suite_limit));
+        if self.due.is_some() {
             return Ok(());
         }
         run.refuse_unfired()?;
@@ -303,6 +321,11 @@ impl Phases {
         }
         Ok(())
     }
+}
+
+/// How long the workload may take after the faults.
+fn drain_limit(config: &Config) -> Span {
+    if config.load.suite_limit.is_zero() { config.patience() } else { config.load.suite_limit }
 }
 
 fn fail(run: &mut Run<'_>, finding: Finding) -> Result<(), Ended> {
@@ -388,7 +411,8 @@ fn stuck(run: &Run<'_>, config: &Config) -> Option<Finding> {
     if run.clients_are_done() {
         return None;
     }
-    let mut message = format!("Clients are not done after {} without faults.\n", config.patience());
+    let mut message =
+        format!("Clients are not done after {} without faults.\n", drain_limit(config));
     for problem in running(run).filter_map(|node| node.agent.as_ref()?.problem()) {
         message += &format!("\n    {problem}");
     }

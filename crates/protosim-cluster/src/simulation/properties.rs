@@ -9,6 +9,7 @@ use protosim_engine::run::{
 use crate::cluster::Cluster;
 use crate::config::MachineConfig;
 use crate::history::Cause;
+use crate::machine::{Node, TestStatus};
 use crate::oracle::{Checked, Property};
 
 /// How far the checks of a run have come.
@@ -64,11 +65,27 @@ pub(super) fn results(
     results
 }
 
+/// The tests of a suite that have not failed.
+pub(super) fn tests(suite: &Node) -> impl Iterator<Item = PropertyResult> {
+    suite.supervisor().tests.iter().filter_map(|test| {
+        let (text, status) = match test.status {
+            TestStatus::Passed => ("It passes", PropertyStatus::Held),
+            TestStatus::Skipped => ("The suite skips it", PropertyStatus::Undecided),
+            TestStatus::Failed(_) => return None,
+        };
+        Some(PropertyResult {
+            name: format!("test `{}`", test.name),
+            text: text.to_owned(),
+            status,
+        })
+    })
+}
+
 /// The property of a finding. Named checks and assertions are properties of their own.
 fn name(Finding { property, place, .. }: &Finding) -> String {
     match (*property, place.strip_prefix('`').and_then(|rest| rest.split_once('`'))) {
         ("check", Some((name, _))) => format!("check `{name}`"),
-        ("assertion", _) => format!("assertion `{place}`"),
+        ("assertion" | "test", _) => format!("{property} `{place}`"),
         _ => (*property).to_owned(),
     }
 }
@@ -95,6 +112,7 @@ fn declared(cluster: &Cluster, extent: &Extent) -> Vec<Property> {
     let has_clients = any(|it| it.is_client);
     let built_in = [
         (any(|it| it.workload.is_some()), "workload", "The workload exits with 0", AtEnd),
+        (cluster.config.has_test_templates(), "test-command", "Each one exits with 0", AtEnd),
         (any(|it| it.check.is_some()), "check", "The final check exits with 0", AtEnd),
         (any(|it| !it.forbidden.is_empty()), "forbidden-log", "No line matches `forbid`", Always),
         (true, "no-crash", "No program crashes or exits unexpectedly", Always),

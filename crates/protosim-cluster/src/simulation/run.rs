@@ -317,7 +317,8 @@ impl Simulation {
             config.run.iter().chain(&config.workload).chain(config.scripts.values()).next();
         let usual = program.map(|program| program.command.clone()).unwrap_or_default();
         let arguments = ["/bin/sh", "-c", command].map(str::to_owned).into();
-        let command = Command { arguments, directory: "/data".to_owned(), terminal, ..usual };
+        let directory = program.map_or("/data", |program| &program.command.directory).to_owned();
+        let command = Command { arguments, directory, terminal, ..usual };
         Arc::new(Program { name: "sh".to_owned(), command })
     }
 
@@ -379,7 +380,13 @@ impl Simulation {
         // The engine's own marks are about its disks and clocks, which machines do not use.
         let monitor = &world.observer().0;
         let mut outcome = Outcome { coverage: monitor.totals().coverage, further, ..outcome };
-        let properties = properties::results(&cluster, &outcome, &extent);
+        let mut properties = properties::results(&cluster, &outcome, &extent);
+        let suite = cluster
+            .config
+            .suite()
+            .filter(|_| extent.has_booted)
+            .and_then(|node| world.process(node));
+        properties.extend(suite.into_iter().flat_map(properties::tests));
         let boot = monitor.surroundings.age;
         outcome.programs = Some(Box::new(ProgramDetails { boot, properties, suspects }));
         if outcome.verdict == Verdict::Pass {

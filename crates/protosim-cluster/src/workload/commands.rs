@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use protosim_engine::format::counted;
-use protosim_engine::run::Outcome;
+use protosim_engine::run::{Outcome, PropertyStatus};
 
 use super::source::Workload;
 use crate::config::Config;
@@ -22,9 +22,22 @@ impl Workload for Commands {
         let clients = counted(outcome.clients.into(), "client");
         let text = match self.0.machines.iter().find_map(|machine| machine.workload.as_ref()) {
             Some(command) => format!("{} has succeeded on {clients}", command.name),
+            None if self.0.has_test_templates() => "the commands of a test template".to_owned(),
             None => "none: only the programs themselves were checked".to_owned(),
         };
-        vec![("workload", text)]
+        let tests = self.0.suite().map(|_| ("tests", tests(outcome)));
+        [("workload", text)].into_iter().chain(tests).collect()
+    }
+}
+
+fn tests(outcome: &Outcome) -> String {
+    let count = |status| {
+        let properties = outcome.programs.iter().flat_map(|details| &details.properties);
+        properties.filter(|it| it.name.starts_with("test `") && it.status == status).count()
+    };
+    match [PropertyStatus::Held, PropertyStatus::Undecided].map(count) {
+        [0, 0] => "only the exit code was checked: the suite has written no JUnit XML".to_owned(),
+        [passed, skipped] => format!("{passed} passed, {skipped} skipped"),
     }
 }
 

@@ -10,6 +10,9 @@ pub(crate) const IOPRIO_CLASS_BE: u32 = 2;
 pub(crate) const IOPRIO_CLASS_IDLE: u32 = 3;
 pub(crate) const IOPRIO_NR_LEVELS: u32 = 8;
 
+/// In place of a user or a group, this keeps the current one.
+pub(crate) const UNCHANGED_ID: u32 = u32::MAX;
+
 /// The device numbers of `/dev/tty`, `/dev/ptmx` and `/dev/pts/0`.
 pub(crate) const TTY_DEVICE: u32 = 0x500;
 pub(crate) const PTMX_DEVICE: u32 = 0x502;

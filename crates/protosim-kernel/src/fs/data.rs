@@ -17,12 +17,18 @@ use crate::process::Signal;
 /// The entropy of the kernel, which is constant since Linux 5.18.
 pub(super) const ENTROPY_BITS: u32 = 256;
 
-/// Changes the cache of a file, and notes that the disk lacks the change.
-pub(super) fn record(kernel: &mut Kernel, ino: Ino, call: Sysno, edit: Edit) {
+pub(super) fn edit_cache(kernel: &mut Kernel, ino: Ino, edit: &Edit) {
     let tree = &mut kernel.fs.tree;
     tree[ino].touch(kernel.clocks.realtime);
     tree[ino].is_written = true;
-    tree.update(ino, |file| file.apply(&edit));
+    tree.update(ino, |file| file.apply(edit));
+}
+
+/// Changes the cache of a file, and notes that the disk or other machines lack the change.
+pub(super) fn record(kernel: &mut Kernel, ino: Ino, call: Sysno, edit: Edit) {
+    edit_cache(kernel, ino, &edit);
+    kernel.fs.publish_edit(ino, &edit);
+    let tree = &mut kernel.fs.tree;
     if tree[ino].is_on_disk() {
         tree.sequence += 1;
         let sequence = tree.sequence;
@@ -80,6 +86,9 @@ pub(crate) fn read(
     }
     let bytes = match node {
         Node::Own(ino) => match &call.kernel.fs.tree[ino].kind {
+            Kind::File(file) if let Some(path) = &file.host_path => {
+                host::read(call.platform, path, start, size)?
+            }
             Kind::File(file) => {
                 let range = file.cache.clip(start, size as u64);
                 if !range.is_empty() {
@@ -181,7 +190,8 @@ pub(crate) fn lseek(call: &mut Call<'_>, descriptor: u64, offset: i64, whence: u
         Node::Unnamed(_) if is_assertions(call.kernel, id) => return Ok(0),
         Node::Unnamed(_) => return Err(Errno::ESPIPE.into()),
     };
-    let (start, pages) = (offset as u64, file.map(|file| &file.cache.pages));
+    let (start, pages) =
+        (offset as u64, file.filter(|file| file.host_path.is_none()).map(|file| &file.cache.pages));
     let target = match whence {
         SEEK_SET => Some(start),
         SEEK_CUR => position(call.kernel, id).checked_add_signed(offset),
@@ -228,6 +238,7 @@ pub(crate) fn truncate(call: &mut Call<'_>, at: At, size: u64) -> Outcome {
         _ => return Err(Errno::EINVAL.into()),
     }
     let ino = vfs.changeable(&node)?;
+    vfs.copy_up(&node)?;
     super::open::check_not_executed(call.kernel, &node)?;
     resize(call, ino, size)
 }

@@ -76,6 +76,8 @@ pub(super) struct Mirror {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct File {
+    /// The file of the host that has the bytes. The cache then has only their number.
+    pub(super) host_path: Option<Arc<str>>,
     pub(super) cache: Image,
     pub(super) disk: Image,
     pub(super) changes: Vec<Change>,
@@ -102,6 +104,13 @@ impl File {
         let mut image = Image { size: contents.len() as u64, ..Image::default() };
         image.write(0, contents);
         Self::recovered(image)
+    }
+
+    pub(super) fn on_host(path: &Arc<str>, size: u64) -> Self {
+        Self {
+            host_path: Some(Arc::clone(path)),
+            ..Self::recovered(Image { size, ..Image::default() })
+        }
     }
 
     pub(super) fn recovered(disk: Image) -> Self {

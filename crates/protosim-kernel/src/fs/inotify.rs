@@ -169,6 +169,7 @@ pub(crate) fn add_watch(call: &mut Call<'_>, descriptor: u64, at: At, mask: u32)
         return Err(Errno::ENOTDIR.into());
     }
     Vfs::of(call).check_access(&node, READ)?;
+    super::sharing::report_local(call.kernel, &node, "inotify");
     let instance = instance(call, id)?;
     let (watch, old) = match instance.find(&node) {
         Some(_) if mask & IN_MASK_CREATE != 0 => return Err(Errno::EEXIST.into()),

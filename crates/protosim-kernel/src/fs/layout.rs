@@ -7,16 +7,16 @@ use super::host::EPOCH;
 use super::journal::Link;
 use super::path::Last;
 use super::tree::{Device, Entries, Ino, Kind, ROOT, Tree, Volume};
-use super::{Image, Node, Vfs};
+use super::{Image, Node, Source, Vfs};
 use crate::abi::*;
 use crate::clock::Clocks;
-use crate::config::Config;
+use crate::config::{Config, Owner};
 use crate::kernel::Kernel;
 use crate::platform::Platform;
 use crate::process::system::RELEASE;
 
 /// The directories of the host that every machine sees, besides `/etc`.
-const SYSTEM: [&str; 6] = ["/bin", "/lib", "/lib64", "/opt", "/sbin", "/usr"];
+pub(super) const SYSTEM: [&str; 6] = ["/bin", "/lib", "/lib64", "/opt", "/sbin", "/usr"];
 
 const DEVICES: [(&str, Device); 7] = [
     ("tty", Device::Tty),
@@ -28,13 +28,12 @@ const DEVICES: [(&str, Device); 7] = [
     ("assertions", Device::Assertions),
 ];
 
-const LINKS: [(&str, &str); 6] = [
+const LINKS: [(&str, &str); 5] = [
     ("/dev/ptmx", "pts/ptmx"),
     ("/dev/fd", "/proc/self/fd"),
     ("/dev/stdin", "/proc/self/fd/0"),
     ("/dev/stdout", "/proc/self/fd/1"),
     ("/dev/stderr", "/proc/self/fd/2"),
-    ("/var/run", "/run"),
 ];
 
 /// The options of a build of Linux whose features are simulated. Preflight checks look them up.
@@ -50,10 +49,37 @@ impl Tree {
     /// Makes a node whose name is on the disk, and so are the names above it.
     fn put(&mut self, parent: Ino, name: &[u8], kind: Kind, mode: u32, clocks: Clocks) -> Ino {
         let ino = self.create(parent, name, kind, mode, clocks.realtime);
-        self.relink(Sysno::mknod, ino, vec![Link::new(parent, name, Some(ino))], clocks);
+        self.name_durably(ino, clocks);
+        ino
+    }
+
+    /// Enters the name of a new node, and puts it on the disk with the names above it.
+    pub(super) fn name_durably(&mut self, ino: Ino, clocks: Clocks) {
+        let link = Link::new(self[ino].parent, &self[ino].name, Some(ino));
+        self.relink(Sysno::mknod, ino, vec![link], clocks);
         let ancestry: Vec<_> = self.ancestry(ino).collect();
         self.commit(|_, operation| ancestry.contains(&operation.subject));
-        ino
+    }
+
+    fn add_directories(&mut self, directories: &[(&str, Option<&str>, u32, Volume)]) {
+        for (path, lower, mode, volume) in directories {
+            let ino =
+                self.provide(path, &directory(*lower), *mode).expect("nothing is mounted yet");
+            self[ino].volume = *volume;
+        }
+    }
+
+    /// Fills `/dev`, `/proc` and `/sys`, and adds one more symbolic link.
+    fn add_special_files(&mut self, link: (&str, &str)) {
+        for (name, device) in DEVICES {
+            self.provide(&format!("/dev/{name}"), &Kind::Device(device), 0o666);
+        }
+        for (path, target) in LINKS.into_iter().chain([link]) {
+            self.provide(path, &Kind::Link(target.as_bytes().into()), 0o777);
+        }
+        for path in ["/dev/pts", "/proc", "/sys"] {
+            self.provide(path, &Kind::Mount(Node::Proc(path.into())), 0o555);
+        }
     }
 
     /// The node at a path. If it is missing, it is made with its parents. There is none if the path
@@ -106,8 +132,33 @@ fn settings(config: &Config) -> [(&'static str, Vec<u8>); 10] {
 }
 
 pub(super) fn tree(config: &Config) -> Tree {
-    let mut tree = Tree::new(EPOCH);
-    for (path, lower, mode, volume) in [
+    config.image.as_ref().map_or_else(|| host_tree(config), image_tree)
+}
+
+fn image_tree(image: &Source) -> Tree {
+    let mut tree = Tree::new(EPOCH, Owner::ROOT);
+    tree.add_directories(&[
+        ("/dev", None, 0o755, Volume::Data),
+        ("/dev/shm", None, 0o1777, Volume::Memory),
+        ("/dev/antithesis", None, 0o1777, Volume::Data),
+    ]);
+    tree.add_special_files(("/dev/antithesis/sdk.jsonl", "/dev/assertions"));
+    tree.entries(ROOT).source = Some(image.clone());
+    tree
+}
+
+/// Adds the files that a container engine provides. An image can refuse them with an odd `/etc`.
+pub(crate) fn complete_image(kernel: &mut Kernel, platform: &mut dyn Platform) {
+    for (name, contents) in settings(&kernel.config) {
+        if ["hostname", "hosts", "resolv.conf"].contains(&name) {
+            install(kernel, platform, &format!("/etc/{name}"), Some(&contents), 0o644).ok();
+        }
+    }
+}
+
+fn host_tree(config: &Config) -> Tree {
+    let mut tree = Tree::new(EPOCH, Owner::default());
+    tree.add_directories(&[
         ("/data", None, 0o755, Volume::Data),
         ("/home/user", None, 0o755, Volume::Root),
         ("/run", None, 0o755, Volume::Root),
@@ -117,10 +168,7 @@ pub(super) fn tree(config: &Config) -> Tree {
         ("/boot", None, 0o755, Volume::ReadOnly),
         ("/dev", None, 0o755, Volume::ReadOnly),
         ("/dev/shm", None, 0o1777, Volume::Memory),
-    ] {
-        let ino = tree.provide(path, &directory(lower), mode).expect("nothing is mounted yet");
-        tree[ino].volume = volume;
-    }
+    ]);
     for (name, contents) in settings(config) {
         tree.provide(&format!("/etc/{name}"), &Kind::File(File::with(&contents)), 0o644);
     }
@@ -130,14 +178,11 @@ pub(super) fn tree(config: &Config) -> Tree {
         &Kind::File(File::with(options.as_bytes())),
         0o644,
     );
-    for (name, device) in DEVICES {
-        tree.provide(&format!("/dev/{name}"), &Kind::Device(device), 0o666);
-    }
-    for (path, target) in LINKS {
-        tree.provide(path, &Kind::Link(target.as_bytes().into()), 0o777);
-    }
-    for path in ["/dev/pts", "/proc", "/sys"] {
-        tree.provide(path, &Kind::Mount(Node::Proc(path.into())), 0o555);
+    tree.add_special_files(("/var/run", "/run"));
+    for ino in ROOT..=tree.last() {
+        if tree[ino].is_read_only() {
+            tree[ino].owner = Owner::ROOT;
+        }
     }
     let visible = config.visible.iter().map(|path| path.trim_end_matches('/'));
     let mut visible: Vec<_> = visible.chain(SYSTEM).collect();
@@ -156,7 +201,7 @@ pub(super) fn tree(config: &Config) -> Tree {
 impl Vfs<'_> {
     /// The machine's own directory at an absolute path. A missing one is made, and one of the host
     /// is covered by one that shows the same names.
-    fn own_directory(&mut self, path: &[u8]) -> Result<Ino, Errno> {
+    pub(super) fn own_directory(&mut self, path: &[u8]) -> Result<Ino, Errno> {
         let (clocks, mut ino) = (self.kernel.clocks, ROOT);
         for name in path.split(|byte| *byte == b'/').filter(|name| !name.is_empty()) {
             ino = match self.resolve(Node::Own(ino), name, Last::Follow)?.node {
@@ -217,7 +262,7 @@ pub(crate) fn export(kernel: &Kernel, platform: &mut dyn Platform) -> Vec<(Strin
         for (name, child) in tree[ino].entries().into_iter().flat_map(|entries| &entries.cache) {
             let path = format!("{above}/{}", String::from_utf8_lossy(name));
             match tree[*child].file() {
-                Some(file) if *child > kernel.fs.last_built_in => {
+                Some(file) if *child > kernel.fs.last_built_in && file.host_path.is_none() => {
                     files.push((path, super::mapping::snapshot(platform, file)));
                 }
                 Some(_) | None => directories.push((path, *child)),
@@ -226,4 +271,20 @@ pub(crate) fn export(kernel: &Kernel, platform: &mut dyn Platform) -> Vec<(Strin
     }
     files.sort_by(|a, b| a.0.cmp(&b.0));
     files
+}
+
+/// Creates the directories of a path that are missing.
+pub(crate) fn create_directories(
+    kernel: &mut Kernel,
+    platform: &mut dyn Platform,
+    path: &str,
+) -> Result<(), Errno> {
+    Vfs::new(kernel, platform).own_directory(path.as_bytes()).map(drop)
+}
+
+/// Forbids all changes of the root file system. Mounts stay as they are.
+pub(crate) fn protect_root(kernel: &mut Kernel) {
+    for inode in kernel.fs.tree.nodes.values_mut().filter(|inode| inode.volume == Volume::Root) {
+        std::sync::Arc::make_mut(inode).volume = Volume::ReadOnly;
+    }
 }

@@ -103,6 +103,7 @@ pub(crate) fn flock(call: &mut Call<'_>, descriptor: u64, operation: u32) -> Out
         return Ok(0);
     };
     let lock = Lock { node, owner: Owner::Flock(id), range: 0..END, is_exclusive: kind == LOCK_EX };
+    super::sharing::report_local(call.kernel, &lock.node, "locks");
     // Linux gives up the old lock before it waits for the new one.
     let locks = &mut call.kernel.fs.locks;
     let count = locks.held.len();
@@ -175,6 +176,7 @@ pub(crate) fn lock_range(call: &mut Call<'_>, id: FileId, command: u32, address:
         return Err(Errno::EINVAL.into());
     }
     let lock = Lock { node: node_of(call.kernel, id), owner, range, is_exclusive: kind == F_WRLCK };
+    super::sharing::report_local(call.kernel, &lock.node, "locks");
     let (file, locks) = (&call.kernel.files[id], &mut call.kernel.fs.locks);
     let is_allowed =
         (kind != F_RDLCK || file.is_readable()) && (kind != F_WRLCK || file.is_writable());

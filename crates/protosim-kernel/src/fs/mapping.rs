@@ -38,6 +38,9 @@ pub(crate) fn map(
         return Ok(Backing::Anonymous);
     }
     let file = call.kernel.fs.tree[ino].file().ok_or(Errno::ENODEV)?;
+    if let Some(path) = &file.host_path {
+        return Ok(Backing::Host(path.to_string(), offset));
+    }
     if may_write {
         file.check_seals(seals::WRITES)?;
     }
@@ -53,6 +56,9 @@ pub(crate) fn map(
         }
         Mirror { region, is_writable: false }
     };
+    if may_write {
+        super::sharing::report_local(call.kernel, &node, "writable mappings");
+    }
     mirror.is_writable |= may_write;
     call.kernel.fs.tree.update(ino, |file| file.mirror = Some(mirror));
     if may_write && call.kernel.fs.tree[ino].is_on_disk() {

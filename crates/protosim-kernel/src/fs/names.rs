@@ -4,7 +4,7 @@ use super::file::File;
 use super::journal::Link;
 use super::path::{self, At, Last, Place, Target, WRITE};
 use super::tree::{Entries, Ino, Kind};
-use super::{Node, Vfs, disk, handle, proc, status, usable};
+use super::{Node, Vfs, disk, handle, permissions, proc, sharing, status, usable};
 use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::descriptors::Object;
@@ -13,6 +13,7 @@ fn relink(call: &mut Call<'_>, subject: Ino, links: Vec<Link>) {
     if call.kernel.fs.tree[links[0].directory].is_on_disk() {
         disk::crash_point(call.kernel, call.number, crate::Phase::After, subject);
     }
+    call.kernel.fs.publish_links(subject, &links);
     call.kernel.fs.notify_links(subject, &links);
     call.kernel.fs.tree.relink(call.number, subject, links, call.kernel.clocks);
     super::sync::schedule(call.kernel);
@@ -29,7 +30,10 @@ fn vacancy(call: &mut Call<'_>, place: &Place, is_directory: bool) -> Result<Ino
 
 pub(super) fn create(call: &mut Call<'_>, at: &Place, kind: Kind, mode: u32) -> Result<Ino, Errno> {
     let parent = vacancy(call, at, matches!(kind, Kind::Directory(_)))?;
-    let ino = call.kernel.fs.tree.create(parent, &at.name, kind, mode, call.kernel.clocks.realtime);
+    if matches!(kind, Kind::Socket | Kind::Fifo) {
+        sharing::report_local(call.kernel, &at.directory, "sockets and FIFOs");
+    }
+    let ino = permissions::create(call, parent, &at.name, kind, mode);
     if call.kernel.fs.room(parent) == 0 {
         let error = disk::fail(call.kernel, call.number, ino, Errno::ENOSPC);
         call.kernel.fs.tree.collect(ino);
@@ -122,7 +126,8 @@ fn movable(call: &Call<'_>, parent: Ino, place: &Place) -> Result<Option<Ino>, E
 }
 
 /// Checks that a node can be removed by a call that expects a directory, or that expects none.
-fn check_removal(call: &Call<'_>, ino: Ino, is_directory: bool) -> Result<(), Errno> {
+fn check_removal(call: &mut Call<'_>, ino: Ino, is_directory: bool) -> Result<(), Errno> {
+    Vfs::of(call).adopt_all(ino);
     match (call.kernel.fs.tree[ino].entries(), is_directory) {
         (Some(_), false) => Err(Errno::EISDIR),
         (None, true) => Err(Errno::ENOTDIR),
@@ -148,6 +153,7 @@ pub(crate) fn unlink(call: &mut Call<'_>, at: At, flags: u32) -> Outcome {
     let parent = Vfs::of(call).changeable(&place.directory)?;
     let ino = movable(call, parent, &place)?.ok_or(Errno::ENOENT)?;
     Vfs::of(call).writable_directory(&place.directory)?;
+    permissions::check_sticky(call, parent, ino)?;
     check_removal(call, ino, is_directory)?;
     if place.has_slash && !is_directory {
         return Err(Errno::ENOTDIR.into());
@@ -191,6 +197,8 @@ pub(crate) fn rename(call: &mut Call<'_>, old: At, new: At, flags: u32) -> Outco
     }?;
     Vfs::of(call).writable_directory(&old.directory)?;
     Vfs::of(call).writable_directory(&new.directory)?;
+    permissions::check_sticky(call, from, ino)?;
+    other.map_or(Ok(()), |other| permissions::check_sticky(call, to, other))?;
     let left = other.filter(|_| flags == RENAME_EXCHANGE);
     relink(call, ino, vec![Link::new(from, &old.name, left), Link::new(to, &new.name, Some(ino))]);
     Ok(0)
@@ -227,6 +235,7 @@ impl Vfs<'_> {
         let bytes = |names: Vec<String>| names.into_iter().map(String::into_bytes).collect();
         let names: Vec<Vec<u8>> = match directory {
             Node::Own(ino) => {
+                self.adopt_all(*ino);
                 let entries = self.kernel.fs.tree[*ino].entries().expect("it is a directory");
                 let lower = entries.lower.as_ref().map(|path| self.platform.host_directory(path));
                 let mut names: Vec<Vec<u8>> = bytes(lower.unwrap_or_default());

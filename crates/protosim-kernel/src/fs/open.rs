@@ -6,7 +6,7 @@ use super::file::File;
 use super::path::{self, At, EXECUTE, Last, READ, WRITE};
 use super::tree::{Device, Kind, ROOT, Volume};
 use super::{Handle, Node};
-use super::{Vfs, data, names};
+use super::{Vfs, data, names, permissions};
 use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::console::Console;
@@ -132,8 +132,8 @@ pub(crate) fn open(call: &mut Call<'_>, at: At, mut flags: u32, mode: u32) -> Ou
         }
         Some(node) if has(__O_TMPFILE) => {
             let parent = Vfs::of(call).writable_directory(&node)?;
-            let (kind, now) = (Kind::File(File::default()), call.kernel.clocks.realtime);
-            Node::Own(call.kernel.fs.tree.create(parent, b"#", kind, permissions, now))
+            let kind = Kind::File(File::default());
+            Node::Own(permissions::create(call, parent, b"#", kind, permissions))
         }
         Some(Node::Unnamed(id)) => return reopen(call, id, flags),
         Some(node) if has(O_PATH) => node,
@@ -173,6 +173,7 @@ fn prepare(call: &mut Call<'_>, node: &Node, flags: u32) -> Outcome<Option<u64>>
     }
     if wanted & WRITE != 0 {
         check_not_executed(call.kernel, node)?;
+        Vfs::of(call).copy_up(node)?;
     }
     if let Some(device) = Vfs::of(call).terminal(node) {
         return terminal::open(call, device, flags).map(Some);
@@ -241,9 +242,9 @@ pub(crate) fn memfd_create(call: &mut Call<'_>, name: u64, flags: u32) -> Outcom
     } else {
         (Some(F_SEAL_EXEC), 0o666)
     };
-    let (tree, now) = (&mut call.kernel.fs.tree, call.kernel.clocks.realtime);
-    let ino = tree.create(ROOT, &name, Kind::File(File { seals, ..File::default() }), mode, now);
-    tree[ino].volume = Volume::Memory;
+    let kind = Kind::File(File { seals, ..File::default() });
+    let ino = permissions::create(call, ROOT, &name, kind, mode);
+    call.kernel.fs.tree[ino].volume = Volume::Memory;
     let object = attach(call.kernel, Node::Own(ino), O_RDWR);
     call.open(object, O_RDWR | O_LARGEFILE | if flags & MFD_CLOEXEC == 0 { 0 } else { O_CLOEXEC })
 }

@@ -1,7 +1,7 @@
 //! The resolution of paths, as `path_resolution(7)` describes it, and working directories.
 
 use super::proc::{Entry, missing};
-use super::tree::{Ino, Kind, ROOT, Volume};
+use super::tree::{Ino, Kind, ROOT};
 use super::{Node, Vfs, host, node_of, usable};
 use crate::abi::*;
 use crate::call::{Call, Outcome};
@@ -67,6 +67,10 @@ impl At {
     /// Adds `AT_` flags.
     pub(crate) const fn with(self, flags: u64) -> Self {
         Self { flags: self.flags | flags, ..self }
+    }
+
+    pub(super) const fn has(self, flag: u32) -> bool {
+        self.flags as u32 & flag != 0
     }
 
     /// Adds the `AT_` flags of a call, which may have the two common ones and `others`.
@@ -284,6 +288,10 @@ impl Vfs<'_> {
                 match entries.cache.get(name).map(|child| (*child, &tree[*child].kind)) {
                     Some((_, Kind::Mount(node))) => node.clone(),
                     Some((child, _)) => return Some(Node::Own(child)),
+                    None if entries.source.is_some() => match self.adopt(*ino, name) {
+                        Some(child) => return Some(Node::Own(child)),
+                        None => self.host_tool(*ino, name)?,
+                    },
                     None => Node::Host(host::join(entries.lower.as_ref()?, name)?),
                 }
             }
@@ -350,19 +358,18 @@ impl Vfs<'_> {
     fn check_directory(&mut self, node: &Node) -> Result<(), Errno> {
         match self.mode(node)? {
             mode if mode & S_IFMT != S_IFDIR => Err(Errno::ENOTDIR),
-            mode if mode >> 6 & EXECUTE == 0 => Err(Errno::EACCES),
-            _ => Ok(()),
+            mode => self.check_mode(node, mode, EXECUTE),
         }
     }
 
     /// The number of a node that programs may change.
     pub(super) fn changeable(&mut self, node: &Node) -> Result<Ino, Errno> {
         let Node::Own(ino) = node else { return Err(Errno::EROFS) };
-        let volume = self.tree().get(*ino).ok_or(Errno::ENOENT)?.volume;
-        if volume == Volume::ReadOnly { Err(Errno::EROFS) } else { Ok(*ino) }
+        let inode = self.tree().get(*ino).ok_or(Errno::ENOENT)?;
+        if inode.is_read_only() { Err(Errno::EROFS) } else { Ok(*ino) }
     }
 
-    /// Checks a sum of [`READ`], [`WRITE`] and [`EXECUTE`]. The user owns all that can change.
+    /// Checks a sum of [`READ`], [`WRITE`] and [`EXECUTE`].
     pub(super) fn check_access(&mut self, node: &Node, wanted: u32) -> Result<(), Errno> {
         let mode = self.mode(node)?;
         let is_stored = !matches!(node, Node::Proc(_));
@@ -370,7 +377,7 @@ impl Vfs<'_> {
         {
             self.changeable(node)?;
         }
-        if mode >> 6 & wanted == wanted { Ok(()) } else { Err(Errno::EACCES) }
+        self.check_mode(node, mode, wanted)
     }
 
     /// The number of a directory in which the user may add and remove names.
@@ -437,7 +444,7 @@ pub(crate) fn chdir(call: &mut Call<'_>, at: At) -> Outcome {
 pub(crate) fn chroot(call: &mut Call<'_>, at: At) -> Outcome {
     let node = at.node(call)?;
     Vfs::of(call).check_directory(&node)?;
-    Err(Errno::EPERM.into())
+    crate::process::capabilities::deny(call, CAP_SYS_CHROOT)
 }
 
 pub(crate) fn getcwd(call: &mut Call<'_>, address: u64, size: u64) -> Outcome {

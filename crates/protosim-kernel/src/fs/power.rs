@@ -12,7 +12,7 @@ use super::Vfs;
 use super::file::{Edit, File, SIZE_MAX};
 use super::image::{Image, SECTOR, pieces, within};
 use super::journal::Operation;
-use super::tree::{Ino, Kind, ROOT, Tree, Volume};
+use super::tree::{Ino, Kind, ROOT, Tree};
 use crate::abi::*;
 use crate::clock::Nanos;
 use crate::kernel::Kernel;
@@ -274,12 +274,11 @@ fn mount(tree: &mut Tree) {
             let inode = &mut tree[ino];
             (inode.parent, inode.name, inode.links, inode.holds, inode.opens) =
                 (parent, name, 0, 0, 0);
+            let is_shared = inode.is_shared();
             match &mut inode.kind {
+                Kind::File(file) if is_shared || file.host_path.is_some() => file.mirror = None,
                 Kind::File(file) => *file = File::recovered(std::mem::take(&mut file.disk)),
                 Kind::Directory(entries) => {
-                    if inode.volume == Volume::Memory {
-                        entries.disk.clear();
-                    }
                     entries.cache = entries.disk.clone();
                     names.extend(
                         entries.disk.iter().map(|(name, child)| (ino, name.clone(), *child)),
@@ -305,6 +304,7 @@ pub(crate) fn lose_power(
     seed: Seed,
 ) -> Vec<String> {
     let dirty = Vfs::new(kernel, platform).dirty_files(Nanos::MAX);
+    super::clear_memory(kernel);
     let (tree, disk) = (&mut kernel.fs.tree, &mut kernel.fs.disk);
     // Half of the losses stay within the default, so that many failures need no more than that.
     let is_strict = disk.is_strict

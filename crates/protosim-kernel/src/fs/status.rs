@@ -4,12 +4,13 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::disk::CAPACITY;
 use super::host::{self, EPOCH};
-use super::path::At;
+use super::path::{At, WRITE};
 use super::tree::{Device, Ino, Kind, ROOT, Volume};
-use super::{Node, Vfs};
+use super::{Node, Vfs, permissions};
 use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::clock::SECOND;
+use crate::config::Owner;
 
 /// The numbers of devices, as major times 256 plus minor.
 const DISK: u32 = 0x801;
@@ -18,6 +19,8 @@ const DATA: u32 = 0x811;
 const UNNAMED: u32 = 0x0e;
 const PROC: u32 = 0x15;
 const MEMORY: u32 = 0x17;
+/// The first of those of mounts.
+const MOUNTED: u32 = 0xfe00;
 
 /// The `AT_` flags that only the calls for a status have.
 pub(crate) const STAT_FLAGS: u32 = AT_NO_AUTOMOUNT | AT_STATX_SYNC_TYPE;
@@ -28,7 +31,7 @@ struct Status {
     number: u64,
     mode: u32,
     links: u32,
-    owner: u32,
+    owner: Owner,
     /// The device that the node stands for.
     special: u32,
     size: u64,
@@ -54,6 +57,7 @@ impl Vfs<'_> {
     pub(super) fn attributes_changed(&mut self, ino: Ino) {
         self.kernel.fs.tree[ino].changed = self.kernel.clocks.realtime;
         self.kernel.fs.notify(ino, IN_ATTRIB);
+        self.kernel.fs.publish_attributes(ino);
     }
 
     fn status(&mut self, node: &Node) -> Result<Status, Errno> {
@@ -75,19 +79,25 @@ impl Vfs<'_> {
                 born,
             }
         };
+        let caller = self.caller.and_then(|(pid, _)| self.kernel.tasks.credentials(pid));
+        let caller = caller.map(|credentials| credentials.owner()).unwrap_or_default();
         if let Some(device) = self.terminal(node) {
             let (special, number) = (device.number(), device.number().into());
-            return Ok(Status { special, number, ..at(EPOCH, PROC, USER) });
+            return Ok(Status { special, number, ..at(EPOCH, PROC, caller) });
         }
         Ok(match node {
             Node::Own(ino) => self.own_status(*ino),
             Node::Host(path) => {
                 let size = host::size(self.platform, path);
                 let blocks = size.div_ceil(PAGE) * 8;
-                Status { size, blocks, ..at(host::modified(self.platform, path), HOST, 0) }
+                Status {
+                    size,
+                    blocks,
+                    ..at(host::modified(self.platform, path), HOST, Owner::ROOT)
+                }
             }
             Node::Proc(path) => at(EPOCH, PROC, self.proc_owner(path)),
-            Node::Unnamed(_) => at(EPOCH, UNNAMED, USER),
+            Node::Unnamed(_) => at(EPOCH, UNNAMED, caller),
         })
     }
 
@@ -98,18 +108,19 @@ impl Vfs<'_> {
     fn own_status(&self, ino: Ino) -> Status {
         let tree = &self.kernel.fs.tree;
         let inode = &tree[ino];
-        let (device, owner) = match inode.volume {
-            Volume::Root => (DISK, USER),
-            Volume::Data => (DATA, USER),
-            Volume::Memory => (MEMORY, USER),
-            Volume::ReadOnly => (HOST, if ino > self.kernel.fs.last_built_in { USER } else { 0 }),
+        let device = match inode.volume {
+            Volume::Root => DISK,
+            Volume::Data => DATA,
+            Volume::Memory => MEMORY,
+            Volume::ReadOnly => HOST,
+            Volume::Mounted(number) | Volume::Shared { number, .. } => MOUNTED + u32::from(number),
         };
         let status = Status {
             device,
             number: ino,
             mode: inode.mode(),
             links: inode.links,
-            owner,
+            owner: inode.owner,
             accessed: inode.accessed,
             modified: inode.modified,
             changed: Timespec::new(inode.changed),
@@ -119,7 +130,16 @@ impl Vfs<'_> {
             blocks: 0,
         };
         match &inode.kind {
+            Kind::File(file) if file.host_path.is_some() => Status {
+                size: file.cache.size,
+                blocks: file.cache.size.div_ceil(PAGE) * 8,
+                ..status
+            },
             Kind::File(file) => Status { size: file.cache.size, blocks: file.blocks * 8, ..status },
+            // As on overlayfs, one link means that the subdirectories are not counted.
+            Kind::Directory(entries) if entries.source.is_some() => {
+                Status { size: PAGE, blocks: 8, ..status }
+            }
             Kind::Directory(entries) => {
                 let below = entries.cache.values().map(|child| &tree[*child].kind);
                 let below = below.filter(|it| matches!(it, Kind::Directory(_) | Kind::Mount(_)));
@@ -156,7 +176,7 @@ pub(crate) fn stat(call: &mut Call<'_>, at: At, address: u64) -> Outcome {
         inode: it.number,
         links: it.links.into(),
         mode: it.mode,
-        owners: [it.owner; 2],
+        owners: [it.owner.user, it.owner.group],
         special: it.special.into(),
         size: it.size,
         block_size: PAGE,
@@ -192,8 +212,8 @@ pub(crate) fn statx(call: &mut Call<'_>, at: At, flags: u64, mask: u32, address:
         mask: STATX_BASIC_STATS | STATX_BTIME,
         block_size: PAGE as u32,
         links,
-        uid: owner,
-        gid: owner,
+        uid: owner.user,
+        gid: owner.group,
         mode,
         inode,
         size,
@@ -215,7 +235,7 @@ pub(crate) fn statfs(call: &mut Call<'_>, at: At, address: u64) -> Outcome {
     const VALID_AND_NOATIME: u64 = 0x420;
     let (device, fs) = (status(call, at)?.device, &call.kernel.fs);
     let (magic, blocks, free, is_read_only) = match device {
-        DISK | DATA => (EXT4_SUPER_MAGIC, CAPACITY, fs.room(ROOT), false),
+        DISK | DATA | MOUNTED.. => (EXT4_SUPER_MAGIC, CAPACITY, fs.room(ROOT), false),
         HOST => (EXT4_SUPER_MAGIC, CAPACITY, 0, true),
         MEMORY => (TMPFS_MAGIC, CAPACITY, CAPACITY.saturating_sub(fs.tree.used), false),
         PROC => (PROC_SUPER_MAGIC, 0, 0, true),
@@ -239,48 +259,8 @@ pub(crate) fn statfs(call: &mut Call<'_>, at: At, address: u64) -> Outcome {
     Ok(0)
 }
 
-pub(crate) fn access(call: &mut Call<'_>, at: At, wanted: u32) -> Outcome {
-    if wanted > 7 {
-        return Err(Errno::EINVAL.into());
-    }
-    let node = at.node(call)?;
-    Vfs::of(call).check_access(&node, wanted)?;
-    Ok(0)
-}
-
 pub(crate) fn umask(call: &mut Call<'_>, mask: u32) -> u64 {
     std::mem::replace(&mut call.process().umask, mask & 0o777).into()
-}
-
-/// The node whose attributes a call changes. Those of pipes and sockets are not kept.
-fn change(call: &mut Call<'_>, at: At) -> Result<Option<Ino>, Errno> {
-    let node = at.node(call)?;
-    if let Node::Unnamed(_) = node {
-        return Ok(None);
-    }
-    let ino = Vfs::of(call).changeable(&node)?;
-    Vfs::of(call).attributes_changed(ino);
-    Ok(Some(ino))
-}
-
-pub(crate) fn chmod(call: &mut Call<'_>, at: At, mode: u32) -> Outcome {
-    if let Some(ino) = change(call, at)? {
-        let inode = &mut call.kernel.fs.tree[ino];
-        if inode.mode() & S_IFMT == S_IFLNK {
-            return Err(Errno::EOPNOTSUPP.into());
-        }
-        if (inode.permissions ^ mode) & S_IXUGO != 0 {
-            inode.file().map_or(Ok(()), |file| file.check_seals(F_SEAL_EXEC))?;
-        }
-        inode.permissions = mode & 0o7777;
-    }
-    Ok(0)
-}
-
-pub(crate) fn chown(call: &mut Call<'_>, at: At, user: u32, group: u32) -> Outcome {
-    change(call, at)?;
-    let is_kept = |id| id == USER || id == u32::MAX;
-    if is_kept(user) && is_kept(group) { Ok(0) } else { Err(Errno::EPERM.into()) }
 }
 
 /// Serves `utime`, `utimes`, `futimesat` and `utimensat`, which differ in the format of their
@@ -306,10 +286,16 @@ pub(crate) fn utimes(call: &mut Call<'_>, at: At, address: u64) -> Outcome {
     if accessed.or(modified).is_none() {
         return Ok(0);
     }
-    if let Some(ino) = change(call, at)? {
+    if let Some(ino) = permissions::subject(call, at)? {
+        let is_touch = address == 0 || times.iter().all(|time| time.nanos == UTIME_NOW);
+        match permissions::check_owner(call, ino) {
+            Err(_) if is_touch => Vfs::of(call).check_access(&Node::Own(ino), WRITE)?,
+            result => result?,
+        }
         let inode = &mut call.kernel.fs.tree[ino];
         inode.accessed = accessed.unwrap_or(inode.accessed);
         inode.modified = modified.unwrap_or(inode.modified);
+        Vfs::of(call).attributes_changed(ino);
     }
     Ok(0)
 }

@@ -1,6 +1,6 @@
 //! The nodes that belong to the machine, and their lifetimes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Index, IndexMut};
 use std::sync::Arc;
 
@@ -9,8 +9,10 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::Node;
 use super::file::File;
 use super::journal::Operation;
+use super::overlay::Source;
 use crate::abi::*;
 use crate::clock::Nanos;
+use crate::config::Owner;
 
 /// The number of a node. None is used twice.
 pub(super) type Ino = u64;
@@ -24,6 +26,13 @@ pub(super) enum Volume {
     Root,
     /// `/data`. It shares the space and the faults of the disk with the root.
     Data,
+    /// The mount with this number, which is on the disk too.
+    Mounted(u8),
+    /// A mount that other machines have too. It is not on the disk, and survives a power loss.
+    Shared {
+        number: u8,
+        is_read_only: bool,
+    },
     /// A `tmpfs`, which a power loss empties.
     Memory,
     /// Programs cannot change it.
@@ -48,6 +57,9 @@ pub(super) struct Entries {
     pub(super) disk: BTreeMap<Name, Ino>,
     /// A directory of the host that supplies all other names.
     pub(super) lower: Option<Arc<str>>,
+    /// A directory of the host of which this is a copy, and the names that were taken from it.
+    pub(super) source: Option<Source>,
+    pub(super) adopted: BTreeSet<Name>,
 }
 
 #[derive(Clone, Debug)]
@@ -67,6 +79,7 @@ pub(super) struct Inode {
     pub(super) kind: Kind,
     pub(super) volume: Volume,
     pub(super) permissions: u32,
+    pub(super) owner: Owner,
     /// The extended attributes, by their names.
     pub(super) attributes: BTreeMap<Vec<u8>, Vec<u8>>,
     /// Programs can set these two times, also to one before 1970.
@@ -92,7 +105,15 @@ pub(super) struct Inode {
 
 impl Inode {
     pub(super) const fn is_on_disk(&self) -> bool {
-        matches!(self.volume, Volume::Root | Volume::Data)
+        matches!(self.volume, Volume::Root | Volume::Data | Volume::Mounted(_))
+    }
+
+    pub(super) const fn is_shared(&self) -> bool {
+        matches!(self.volume, Volume::Shared { .. })
+    }
+
+    pub(super) const fn is_read_only(&self) -> bool {
+        matches!(self.volume, Volume::ReadOnly | Volume::Shared { is_read_only: true, .. })
     }
 
     pub(super) const fn mode(&self) -> u32 {
@@ -130,6 +151,8 @@ pub(super) struct Tree {
     /// The number of pages that all files occupy.
     pub(super) used: u64,
     last: Ino,
+    /// The owner of the nodes that no program has made.
+    owner: Owner,
 }
 
 impl Index<Ino> for Tree {
@@ -147,9 +170,9 @@ impl IndexMut<Ino> for Tree {
 }
 
 impl Tree {
-    pub(super) fn new(now: Nanos) -> Self {
+    pub(super) fn new(now: Nanos, owner: Owner) -> Self {
         let (nodes, journal) = Default::default();
-        let mut tree = Self { nodes, journal, sequence: 0, used: 0, last: ROOT - 1 };
+        let mut tree = Self { nodes, journal, sequence: 0, used: 0, last: ROOT - 1, owner };
         tree.create(ROOT, b"", Kind::Directory(Entries::default()), 0o755, now);
         (tree[ROOT].links, tree[ROOT].holds) = (1, 1);
         tree
@@ -178,6 +201,7 @@ impl Tree {
             kind,
             volume,
             permissions: permissions & 0o7777,
+            owner: self.owner,
             attributes: BTreeMap::new(),
             accessed: Timespec::new(now),
             modified: Timespec::new(now),
@@ -242,6 +266,12 @@ impl Tree {
                 }
             }
         }
+    }
+
+    /// Whether a node is in memory, and leads to no other mount.
+    pub(super) fn is_volatile(&self, ino: Ino) -> bool {
+        let mut children = self[ino].entries().into_iter().flat_map(|it| it.cache.values());
+        self[ino].volume == Volume::Memory && children.all(|child| self.is_volatile(*child))
     }
 
     /// A node and the directories above it, without the root.

@@ -25,8 +25,8 @@ impl Machine {
     }
 
     /// From now on, programs find the host's file wherever the machine's image has none.
-    pub fn add_host_tools(&mut self) {
-        self.platform.add_host_tools();
+    pub const fn add_host_tools(&mut self) {
+        self.kernel.fs.has_host_tools = true;
     }
 
     /// Types on the [user's terminal](crate::Command::terminal).

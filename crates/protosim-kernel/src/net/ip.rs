@@ -30,6 +30,7 @@ pub(super) struct Layer {
     /// Packets that the machine has sent to itself. It is empty between calls.
     looped: VecDeque<(SocketAddr, SocketAddr, Body)>,
     is_delivering: bool,
+    flows: super::forward::Flows,
     /// The number of ports that were drawn for each destination.
     ports_drawn: BTreeMap<Option<SocketAddr>, u64>,
     /// The second of the first draw. It gives each boot other ports.
@@ -109,10 +110,13 @@ pub(super) fn ephemeral_ports(
     let drawn = layer.ports_drawn.entry(to).or_default();
     *drawn += 1;
     let first = kernel.seed.below(pairs, "port", &[epoch, to.map_or(0, address::subject)]) + *drawn;
-    (0..2 * pairs).map(move |step| {
-        let parity = u64::from(to.is_none()) ^ (step / pairs);
-        EPHEMERAL_PORTS.start + ((first + step) % pairs * 2 + parity) as u16
-    })
+    let config = std::sync::Arc::clone(&kernel.config);
+    (0..2 * pairs)
+        .map(move |step| {
+            let parity = u64::from(to.is_none()) ^ (step / pairs);
+            EPHEMERAL_PORTS.start + ((first + step) % pairs * 2 + parity) as u16
+        })
+        .filter(move |port| config.forwards.iter().all(|rule| rule.from.port() != *port))
 }
 
 /// Picks one of the sockets that share a port with `SO_REUSEPORT`, by the address of the sender.
@@ -130,6 +134,8 @@ pub(super) fn pick<R: Ord, T: Copy>(
 
 /// Sends a packet. One for the machine itself waits for [`deliver_looped`].
 pub(super) fn send(kernel: &mut Kernel, from: SocketAddr, to: SocketAddr, body: Body) {
+    let is_udp = !matches!(body, Body::Segment(_));
+    let (from, to) = kernel.net.ip.flows.outward(&kernel.config, (from, to), is_udp);
     match (from, to) {
         (SocketAddr::V4(from), SocketAddr::V4(to))
             if !is_own(&kernel.config, (*to.ip()).into()) =>
@@ -165,7 +171,8 @@ pub(super) fn deliver_looped(kernel: &mut Kernel) {
 /// Delivers a packet from another machine.
 pub(crate) fn receive(kernel: &mut Kernel, packet: Packet) {
     let (from, to) = ((packet.from, packet.ports.0), (packet.to, packet.ports.1));
-    deliver(kernel, from.into(), to.into(), packet.body);
+    let (to, from) = kernel.net.ip.flows.inward((to.into(), from.into()));
+    deliver(kernel, from, to, packet.body);
 }
 
 fn deliver(kernel: &mut Kernel, from: SocketAddr, to: SocketAddr, body: Body) {

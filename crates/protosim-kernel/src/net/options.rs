@@ -9,6 +9,7 @@ use super::{Network, SocketId, tcp, udp, unix};
 use crate::abi::{self, *};
 use crate::call::{Call, Outcome};
 use crate::clock::{MICROSECOND, Nanos, SECOND};
+use crate::kernel::Kernel;
 
 /// `rmem_max` and `wmem_max`.
 const BUFFER_MAX: u32 = 4 << 20;
@@ -256,7 +257,7 @@ pub(crate) fn get(
     let size = usize::try_from(call.read_struct::<u32>(size_address)? as i32)
         .map_err(|_| Errno::EINVAL)?;
     check_level(&call.kernel.net, socket, level).map_err(|_| Errno::EOPNOTSUPP)?;
-    let Some(mut value) = value(&mut call.kernel.net, socket, level, name) else {
+    let Some(mut value) = value(call.kernel, socket, level, name) else {
         return Err(call.unsupported(format_args!("{level}, {name}"), Errno::ENOPROTOOPT));
     };
     value.0.truncate(size);
@@ -265,7 +266,8 @@ pub(crate) fn get(
     Ok(0)
 }
 
-fn value(net: &mut Network, socket: SocketId, level: u32, name: u32) -> Option<Record> {
+fn value(kernel: &mut Kernel, socket: SocketId, level: u32, name: u32) -> Option<Record> {
+    let net = &mut kernel.net;
     let (common, record) = (net.common(socket), Record::default());
     let options = &common.options;
     Some(match (level, name, socket) {
@@ -292,7 +294,7 @@ fn value(net: &mut Network, socket: SocketId, level: u32, name: u32) -> Option<R
                 None
             };
             match peer.filter(|peer| peer.pid != 0) {
-                Some(peer) => Record(unix::credentials(peer.pid)),
+                Some(peer) => Record(unix::credentials(&kernel.tasks, peer.pid)),
                 None => record.u32(0).u64(u64::MAX),
             }
         }

@@ -204,6 +204,26 @@ impl Packet {
         (segment.control != Control::Reset).then_some(reset)
     }
 
+    /// The answer of a TCP server without state, which accepts each connection and all its bytes.
+    /// With a `response`, it sends that as its whole stream.
+    #[must_use]
+    pub fn acknowledgement(&self, response: Option<Vec<u8>>) -> Option<Self> {
+        let Body::Segment(segment) = &self.body else { return None };
+        let control = match segment.control {
+            Control::Syn => Control::SynAck,
+            _ if response.is_some() => Control::Fin,
+            Control::Ack if segment.data.is_empty() => return None,
+            Control::Ack | Control::Fin | Control::Probe => Control::Ack,
+            Control::SynAck | Control::Gap | Control::Reset => return None,
+        };
+        let data = response.unwrap_or_default();
+        let mut answer = Segment { control, window: u16::MAX.into(), data, ..segment.reset() };
+        answer.tags.0 = !segment.tags.0;
+        answer.acknowledged += u64::from(segment.control == Control::Fin);
+        let ports = (self.ports.1, self.ports.0);
+        Some(Self { from: self.to, to: self.from, ports, body: Body::Segment(answer) })
+    }
+
     /// The same bytes of a stream in two segments, as a proxy or a smaller MTU would deliver them.
     /// `draw` decides where the first one ends. `None` if there is nothing to split.
     #[must_use]

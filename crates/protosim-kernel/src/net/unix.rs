@@ -13,7 +13,7 @@ use crate::fs;
 use crate::kernel::Kernel;
 use crate::platform::Platform;
 use crate::poll::{HUP, IN, OUT, Readiness, when};
-use crate::process::Pid;
+use crate::process::{Pid, Tasks};
 
 /// `max_dgram_qlen`, as systemd sets it.
 const DATAGRAMS_MAX: usize = 512;
@@ -148,9 +148,10 @@ pub(super) fn encode(name: &[u8]) -> Vec<u8> {
     Record::default().u16(Family::Unix as u16).bytes(name).0
 }
 
-/// A `ucred`.
-pub(super) fn credentials(pid: Pid) -> Vec<u8> {
-    Record::default().u32(pid).u32(USER).u32(USER).0
+/// A `ucred`, with the IDs that the process has now.
+pub(super) fn credentials(tasks: &Tasks, pid: Pid) -> Vec<u8> {
+    let owner = tasks.credentials(pid).map(|credentials| credentials.owner()).unwrap_or_default();
+    Record::default().u32(pid).u32(owner.user).u32(owner.group).0
 }
 
 /// The path or the abstract name in a `sockaddr_un`.
@@ -333,7 +334,7 @@ pub(super) fn receive(
     let (mut incoming, pid) = (Incoming::default(), first.pid);
     let passes_credentials = socket.common.options.is_on(SO_PASSCRED);
     if passes_credentials {
-        incoming.control.push((SOL_SOCKET, SCM_CREDENTIALS, credentials(pid)));
+        incoming.control.push((SOL_SOCKET, SCM_CREDENTIALS, credentials(&kernel.tasks, pid)));
     }
     if !first.name.is_empty() {
         incoming.from = encode(&first.name);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::address_space::{Area, STACK_TOP};
+use super::credentials::Credentials;
 use super::elf::Elf;
 use super::limits::Limits;
 use super::signal::SIG_IGN;
@@ -97,6 +98,9 @@ fn execute(
         reset_process(call, path);
         let file = opened[opened.len() - 1 - usize::from(interpreter.is_some())];
         call.process().program = fs::path_of(call.kernel, file);
+        let is_allowed = !call.process().settings.no_new_privileges;
+        let [user, group] = if is_allowed { fs::granted_ids(call.kernel, file) } else { [None; 2] };
+        call.process().credentials.execute(user, group);
         load(call, &program, interpreter.as_ref(), path, &arguments, environment);
     });
     opened.into_iter().for_each(|file| release(call.kernel, call.platform, file));
@@ -205,7 +209,7 @@ fn load(
         }
         words.push(0);
     }
-    let user = USER.into();
+    let credentials = call.credentials();
     let auxiliary = [
         [AT_PHDR.into(), base + program.headers.0],
         [AT_PHENT.into(), ElfSegment::SIZE as u64],
@@ -213,13 +217,13 @@ fn load(
         [AT_PAGESZ.into(), PAGE],
         [AT_BASE.into(), linker_base],
         [AT_ENTRY.into(), base.wrapping_add(program.entry)],
-        [AT_UID.into(), user],
-        [AT_EUID.into(), user],
-        [AT_GID.into(), user],
-        [AT_EGID.into(), user],
+        [AT_UID.into(), credentials.user.real.into()],
+        [AT_EUID.into(), credentials.user.effective.into()],
+        [AT_GID.into(), credentials.group.real.into()],
+        [AT_EGID.into(), credentials.group.effective.into()],
         [AT_PLATFORM.into(), random + 16],
         [AT_CLKTCK.into(), 100],
-        [AT_SECURE.into(), 0],
+        [AT_SECURE.into(), credentials.is_elevated().into()],
         [AT_RANDOM.into(), random],
         [AT_EXECFN.into(), next],
         [AT_SYSINFO_EHDR.into(), VDSO],
@@ -251,8 +255,9 @@ pub(crate) fn start(
     let directory = fs::directory(kernel, platform, command.directory.as_bytes())
         .map_err(|error| Error::Directory(command.directory.clone(), error))?;
     let (pid, space) = (kernel.tasks.new_pid(), platform.create());
-    let process = Process {
+    let mut process = Process {
         job,
+        credentials: Credentials::new(&command.user),
         descriptors: Descriptors::default(),
         directory,
         umask: 0o022,
@@ -281,6 +286,10 @@ pub(crate) fn start(
         cpu_time: 0,
         draws: 0,
     };
+    process.settings.no_new_privileges = command.user.no_new_privileges;
+    for (resource, limit) in &command.limits {
+        process.limits.0[*resource] = *limit;
+    }
     kernel.tasks.processes.insert(pid, process);
     kernel.tasks.threads.insert(pid, Thread::new(pid, Vec::new(), 0));
     kernel.tasks.spaces.insert(space, AddressSpace::default());

@@ -1,49 +1,11 @@
-//! The numbers and the privileges of a process or a thread.
+//! The numbers and the thread-local storage of a process or a thread.
 
-use super::Pid;
 use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::platform::{ADDRESS_END, Registers};
 
 pub(crate) fn getppid(call: &mut Call<'_>) -> Outcome {
     Ok(call.process().parent.into())
-}
-
-/// `setuid` and its relatives. There is only one user and one group.
-pub(crate) fn set_ids(ids: &[u64]) -> Outcome {
-    let is_unchanged = ids.iter().all(|id| matches!(*id as u32, USER | u32::MAX));
-    if is_unchanged { Ok(0) } else { Err(Errno::EPERM.into()) }
-}
-
-pub(crate) fn get_ids(call: &mut Call<'_>, results: [u64; 3]) -> Outcome {
-    results.into_iter().try_for_each(|result| call.write(result, &USER.to_le_bytes()))?;
-    Ok(0)
-}
-
-/// The process that a header names, and the size of its data. An unknown version is replaced.
-fn capability_header(call: &mut Call<'_>, address: u64) -> Result<(i32, usize), Errno> {
-    let CapHeader { version, pid } = call.read_struct(address)?;
-    match version {
-        _LINUX_CAPABILITY_VERSION_1 => Ok((pid, CapData::SIZE)),
-        _LINUX_CAPABILITY_VERSION_2 | _LINUX_CAPABILITY_VERSION_3 => Ok((pid, 2 * CapData::SIZE)),
-        _ => call.write(address, &_LINUX_CAPABILITY_VERSION_3.to_bytes()).and(Err(Errno::EINVAL)),
-    }
-}
-
-/// A process has no capabilities.
-pub(crate) fn capget(call: &mut Call<'_>, header: u64, result: u64) -> Outcome {
-    match capability_header(call, header) {
-        Ok(_) | Err(Errno::EINVAL) if result == 0 => Ok(0),
-        Ok((..=-1, _)) => Err(Errno::EINVAL.into()),
-        Ok((pid @ 1.., _)) if !call.kernel.tasks.exists(pid as Pid) => Err(Errno::ESRCH.into()),
-        header => Ok(call.write(result, &vec![0; header?.1]).map(|()| 0)?),
-    }
-}
-
-pub(crate) fn capset(call: &mut Call<'_>, header: u64, sets: u64) -> Outcome {
-    let (pid, size) = capability_header(call, header)?;
-    let is_own = pid == 0 || pid as Pid == call.tid;
-    if is_own && call.read(sets, size)? == vec![0; size] { Ok(0) } else { Err(Errno::EPERM.into()) }
 }
 
 pub(crate) fn set_tid_address(call: &mut Call<'_>, address: u64) -> Outcome {

@@ -55,13 +55,14 @@ impl Limits {
 
 pub(crate) fn prlimit(call: &mut Call<'_>, pid: Pid, resource: u32, new: u64, old: u64) -> Outcome {
     let new: Option<Rlimit> = call.read_optional(new)?;
+    let may_raise = call.credentials().has(CAP_SYS_RESOURCE);
     let process = call.kernel.tasks.processes.get_mut(&if pid == 0 { call.pid } else { pid });
     let limit =
         process.ok_or(Errno::ESRCH)?.limits.0.get_mut(resource as usize).ok_or(Errno::EINVAL)?;
     let before = *limit;
     *limit = match new.map_or(before, |new| [new.soft, new.hard]) {
         [soft, hard] if soft > hard => return Err(Errno::EINVAL.into()),
-        [_, hard] if hard > before[1] => return Err(Errno::EPERM.into()),
+        [_, hard] if hard > before[1] && !may_raise => return Err(Errno::EPERM.into()),
         limit => limit,
     };
     call.write_optional(old, &before.to_bytes())?;

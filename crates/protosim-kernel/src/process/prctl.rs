@@ -1,7 +1,7 @@
 //! `prctl`, and the settings of a process.
 
 use super::time::TIMER_SLACK;
-use super::{Signal, Thread};
+use super::{Signal, Thread, capabilities};
 use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::clock::Nanos;
@@ -9,7 +9,7 @@ use crate::clock::Nanos;
 /// The size of a thread's name, with its terminator.
 const TASK_COMM_LEN: usize = 16;
 
-/// Only the first two settings have an effect. Programs can read the others back.
+/// Only the first four settings have an effect. Programs can read the others back.
 #[derive(Clone, Copy, Debug, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "independent options")]
 pub(super) struct Settings {
@@ -18,10 +18,10 @@ pub(super) struct Settings {
     /// Whether it adopts the orphans among its descendants.
     pub(super) is_subreaper: bool,
     pub(super) no_new_privileges: bool,
+    pub(super) keeps_capabilities: bool,
     pub(super) oom_score_adj: i16,
     no_dumps: bool,
     no_huge_pages: bool,
-    keeps_capabilities: bool,
     timer_slack: Option<Nanos>,
     inherited_slack: Option<Nanos>,
 }
@@ -73,18 +73,14 @@ pub(crate) fn prctl(call: &mut Call<'_>, option: u32, value: u64) -> Outcome {
             let name = Record::default().bytes(&call.thread().name).padded(TASK_COMM_LEN);
             call.write(value, &name.0)?;
         }
-        PR_CAPBSET_READ if value <= CAP_LAST_CAP.into() => {}
         PR_GET_SECUREBITS | PR_SET_PTRACER => {}
-        PR_CAP_AMBIENT => match (value as u32, call.args[2] <= CAP_LAST_CAP.into()) {
-            (PR_CAP_AMBIENT_CLEAR_ALL, _) if !has_more => {}
-            (PR_CAP_AMBIENT_IS_SET | PR_CAP_AMBIENT_LOWER, true) => {}
-            (PR_CAP_AMBIENT_RAISE, true) => return Err(Errno::EPERM.into()),
-            _ => return Err(Errno::EINVAL.into()),
-        },
-        PR_CAPBSET_DROP | PR_SET_SECUREBITS => return Err(Errno::EPERM.into()),
+        PR_CAPBSET_READ | PR_CAPBSET_DROP | PR_CAP_AMBIENT => {
+            return capabilities::prctl(call, option, value);
+        }
+        PR_SET_SECUREBITS => return capabilities::deny(call, CAP_SETPCAP),
         // Linux can be built without `PR_SET_VMA`. The others have invalid arguments.
         PR_SET_VMA | PR_SET_NO_NEW_PRIVS | PR_GET_NO_NEW_PRIVS | PR_SET_THP_DISABLE
-        | PR_GET_THP_DISABLE | PR_CAPBSET_READ => return Err(Errno::EINVAL.into()),
+        | PR_GET_THP_DISABLE => return Err(Errno::EINVAL.into()),
         _ => return Err(call.unsupported(option, Errno::EINVAL)),
     }
     Ok(0)

@@ -54,7 +54,7 @@ fn select(call: &Call<'_>, which: u32, who: u32) -> Result<Vec<(Pid, Priority)>,
         (PRIO_PROCESS, _) => return Ok(vec![(who, get(call, who)?)]),
         (PRIO_PGRP, 0) => Some(tasks.processes[&call.pid].group),
         (PRIO_PGRP, group) if tasks.processes.values().any(|it| it.group == group) => Some(group),
-        (PRIO_USER, 0 | USER) => None,
+        (PRIO_USER, _) if who == 0 || who == call.credentials().user.real => None,
         (PRIO_PGRP | PRIO_USER, _) => return Err(Errno::ESRCH),
         _ => return Err(Errno::EINVAL),
     };

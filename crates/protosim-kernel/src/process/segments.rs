@@ -7,6 +7,7 @@ use super::address_space::Area;
 use super::memory;
 use crate::abi::*;
 use crate::call::{Call, Outcome};
+use crate::config::Owner;
 use crate::platform::Backing;
 use crate::regions::REGION_SIZE;
 
@@ -23,6 +24,7 @@ struct Segment {
     mode: u32,
     region: u64,
     creator: Pid,
+    owner: Owner,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -52,9 +54,10 @@ pub(crate) fn shmget(call: &mut Call<'_>, key: u32, size: u64, flags: u64) -> Ou
         None if flags & SHM_HUGETLB != 0 => Errno::ENOMEM,
         None => {
             let (mode, region) = (flags as u32 & 0o777, call.kernel.regions.allocate()?);
+            let owner = call.credentials().owner();
             let Segments { by_id, created } = &mut call.kernel.tasks.segments;
             *created += 1;
-            by_id.insert(*created, Segment { key, size, mode, region, creator: call.pid });
+            by_id.insert(*created, Segment { key, size, mode, region, creator: call.pid, owner });
             return Ok((*created).into());
         }
     };
@@ -96,10 +99,11 @@ pub(crate) fn shmctl(call: &mut Call<'_>, id: u64, command: u32, result: u64) ->
             memory::free_region(call.kernel, call.platform, segment.region);
         }
         2 /* IPC_STAT */ => {
-            let Segment { key, mode, size, creator, .. } = segment;
-let attached = memory::users_of_region(call.kernel, segment.region) as u64;
-            let status = ShmidDs { key, owners: [USER; 4], mode, size, creator, attached, ..ShmidDs::ZERO };
-call.write(result, &status.to_bytes())?;
+            let Segment { key, mode, size, creator, owner, .. } = segment;
+            let attached = memory::users_of_region(call.kernel, segment.region) as u64;
+            let owners = [owner.user, owner.group, owner.user, owner.group];
+            let status = ShmidDs { key, owners, mode, size, creator, attached, ..ShmidDs::ZERO };
+            call.write(result, &status.to_bytes())?;
         }
         _ => return Err(call.unsupported(command, Errno::EINVAL)),
     }

@@ -137,6 +137,12 @@ impl Info {
         Self { signal, code: 0, fields: [sender as u64 | (USER as u64) << 32, 0] }
     }
 
+    /// A signal that the caller sends.
+    pub(super) fn sent_by(call: &Call<'_>, signal: Signal) -> Self {
+        let user = u64::from(call.credentials().user.real);
+        Self { signal, code: 0, fields: [u64::from(call.pid) | user << 32, 0] }
+    }
+
     /// The `SIGCHLD` for a status of `wait`.
     pub(super) const fn child(pid: Pid, status: u32) -> Self {
         let (code, value) = match status & 0x7f {
@@ -188,6 +194,13 @@ impl Thread {
 }
 
 impl Tasks {
+    /// Whether a process handles, blocks or waits for a signal.
+    pub(crate) fn expects(&self, pid: Pid, signal: Signal) -> bool {
+        let main = self.threads.get(&pid);
+        self.processes[&pid].effect(signal) == Effect::Handle
+            || main.is_some_and(|main| main.mask.contains(signal) || main.awaits(signal))
+    }
+
     /// The next signal that interrupts a thread. As on Linux, the main thread handles a signal for
     /// the whole process, unless it blocks that signal.
     pub(super) fn deliverable(&self, thread: &Thread) -> Option<Info> {

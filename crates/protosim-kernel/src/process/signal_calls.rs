@@ -111,6 +111,10 @@ pub(crate) fn sigtimedwait(call: &mut Call<'_>, set: u64, info: u64, timeout: u6
     Err(Stop::Blocked { until, on_signal: OnSignal::Fail })
 }
 
+fn may_signal(call: &Call<'_>, pid: Pid) -> bool {
+    call.kernel.tasks.credentials(pid).is_some_and(|target| call.credentials().may_signal(target))
+}
+
 /// The signal 0 only tests whether its target exists.
 pub(crate) fn kill(call: &mut Call<'_>, target: i32, number: u64) -> Outcome {
     let signal = Signal::optional(number)?;
@@ -124,12 +128,17 @@ pub(crate) fn kill(call: &mut Call<'_>, target: i32, number: u64) -> Outcome {
         1.. => pid == process,
     };
     let meant = tasks.processes.iter().filter(|(pid, process)| is_meant(**pid, process.group));
-    let pids: Vec<Pid> = meant.map(|(pid, _)| *pid).collect();
+    let (pids, refused): (Vec<Pid>, Vec<Pid>) =
+        meant.map(|(pid, _)| *pid).partition(|pid| may_signal(call, *pid));
+    if pids.is_empty() && !refused.is_empty() && target != -1 {
+        return Err(Errno::EPERM.into());
+    }
     if !tasks.unreaped().any(|(pid, process)| is_meant(pid, process.group)) {
         return Err(if target == INIT as i32 { Errno::EPERM } else { Errno::ESRCH }.into());
     }
     for (pid, signal) in pids.into_iter().filter_map(|pid| Some((pid, signal?))) {
-        signal::send(call.kernel, pid, None, Info::user(signal, call.pid));
+        let info = Info::sent_by(call, signal);
+        signal::send(call.kernel, pid, None, info);
     }
     Ok(0)
 }
@@ -141,7 +150,7 @@ fn send_to(call: &mut Call<'_>, pid: Pid, tid: Option<Pid>, info: Option<Info>) 
         Some(tid) if tid as i32 <= 0 || pid as i32 <= 0 => return Err(Errno::EINVAL.into()),
         Some(tid) if tasks.owner(tid) != pid => return Err(Errno::ESRCH.into()),
         _ if !tasks.exists(pid) => return Err(Errno::ESRCH.into()),
-        _ if pid == INIT => return Err(Errno::EPERM.into()),
+        _ if !may_signal(call, pid) => return Err(Errno::EPERM.into()),
         _ => {}
     }
     // The number of a thread stands for its process, and that thread is the first choice.
@@ -162,7 +171,7 @@ fn send_to(call: &mut Call<'_>, pid: Pid, tid: Option<Pid>, info: Option<Info>) 
 /// `tgkill`, and `tkill` without a process.
 pub(crate) fn kill_thread(call: &mut Call<'_>, pid: Option<Pid>, tid: Pid, number: u64) -> Outcome {
     let info =
-        Signal::optional(number)?.map(|it| Info { code: SI_TKILL, ..Info::user(it, call.pid) });
+        Signal::optional(number)?.map(|it| Info { code: SI_TKILL, ..Info::sent_by(call, it) });
     send_to(call, pid.unwrap_or_else(|| call.kernel.tasks.owner(tid)), Some(tid), info)
 }
 

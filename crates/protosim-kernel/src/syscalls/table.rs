@@ -8,6 +8,8 @@ use crate::call::{Buffers, Call, Outcome};
 use crate::fs::{self, At, aio, inotify, xattr};
 use crate::net::{calls as net, options, pipe, splice, transfer};
 use crate::poll::{epoll, eventfd, milliseconds, select, timerfd};
+use crate::process::capabilities;
+use crate::process::credentials::{self, Class};
 use crate::process::{exec, exit, fork, futex, identity, limits, memory, segments};
 use crate::process::{groups, pidfd, prctl, priority, signal_calls as signals, system, time};
 use crate::{abi, descriptors, io};
@@ -341,16 +343,30 @@ syscalls! { |call|
     Full setpgid(pid: Uint, group: Uint) => groups::setpgid(call, pid, group);
     Full getsid(pid: Uint) => groups::getsid(call, pid);
     Full setsid() => groups::setsid(call);
-    Full getuid | geteuid | getgid | getegid | setfsuid | setfsgid() => Ok(USER.into());
-    Full getresuid | getresgid(real: Ptr, effective: Ptr, saved: Ptr)
-        => identity::get_ids(call, [real, effective, saved]);
-    Full setuid | setgid(id: Long) => identity::set_ids(&[id]);
-    Full setreuid | setregid(real: Long, effective: Long) => identity::set_ids(&[real, effective]);
-    Full setresuid | setresgid(real: Long, effective: Long, saved: Long)
-        => identity::set_ids(&[real, effective, saved]);
-    Full getgroups(size: Int) => if size < 0 { Err(Errno::EINVAL.into()) } else { Ok(0) };
-    Full capget(header: IntPtr, to: Ptr) => identity::capget(call, header, to);
-    Full capset(header: Ptr, sets: Ptr) => identity::capset(call, header, sets);
+    Full getuid() => Ok(call.credentials().user.real.into());
+    Full geteuid() => Ok(call.credentials().user.effective.into());
+    Full getresuid(real: Ptr, effective: Ptr, saved: Ptr)
+        => credentials::get_all(call, Class::User, [real, effective, saved]);
+    Full setuid(id: Uint) => credentials::set(call, Class::User, id);
+    Full setreuid(real: Uint, effective: Uint)
+        => credentials::set_two(call, Class::User, real, effective);
+    Full setresuid(real: Uint, effective: Uint, saved: Uint)
+        => credentials::set_all(call, Class::User, [real, effective, saved]);
+    Full setfsuid() => credentials::set_for_files(call, Class::User, call.args[0] as u32);
+    Full getgid() => Ok(call.credentials().group.real.into());
+    Full getegid() => Ok(call.credentials().group.effective.into());
+    Full getresgid(real: Ptr, effective: Ptr, saved: Ptr)
+        => credentials::get_all(call, Class::Group, [real, effective, saved]);
+    Full setgid(id: Uint) => credentials::set(call, Class::Group, id);
+    Full setregid(real: Uint, effective: Uint)
+        => credentials::set_two(call, Class::Group, real, effective);
+    Full setresgid(real: Uint, effective: Uint, saved: Uint)
+        => credentials::set_all(call, Class::Group, [real, effective, saved]);
+    Full setfsgid() => credentials::set_for_files(call, Class::Group, call.args[0] as u32);
+    Full getgroups(size: Int) => credentials::getgroups(call, size, call.args[1]);
+    Full setgroups(size: Uint, list: Ptr) => credentials::setgroups(call, size, list);
+    Full capget(header: IntPtr, to: Ptr) => capabilities::capget(call, header, to);
+    Full capset(header: Ptr, sets: Ptr) => capabilities::capset(call, header, sets);
     Full set_tid_address(address: Ptr) => identity::set_tid_address(call, address);
     Partial arch_prctl(command: Flags, address: Ptr)
         => identity::arch_prctl(call, command, address);
@@ -457,7 +473,7 @@ syscalls! { |call|
     Denied chroot(path: Path) => fs::chroot(call, At::path(path));
     Denied clock_settime(clock: Uint, time: Time) => time::clock_settime(call, clock, time);
     Denied settimeofday(time: Time) => time::settimeofday(call, time);
-    Denied setgroups | mount | sethostname | setdomainname() => Err(Errno::EPERM.into());
+    Denied mount | sethostname | setdomainname() => capabilities::deny(call, CAP_SYS_ADMIN);
     Absent rseq | membarrier | pkey_alloc | get_mempolicy | set_mempolicy | mbind()
         => Err(Errno::ENOSYS.into());
 }

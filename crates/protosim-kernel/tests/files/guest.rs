@@ -151,8 +151,6 @@ impl Platform for Puppet {
         Vec::new()
     }
 
-    fn add_host_tools(&mut self) {}
-
     fn backtrace(
         &mut self,
         _: Space,

@@ -2,7 +2,6 @@
 
 use std::io;
 use std::ops::Range;
-use std::os::unix::ffi::OsStringExt as _;
 use std::os::unix::fs::FileExt as _;
 
 use nix::libc;
@@ -91,7 +90,7 @@ pub(super) fn apply(
                     stub.push(libc::SYS_mmap as u64, args(PRIVATE, CODE_FD, position))
                 }
                 (None, Backing::Host(path, offset)) => {
-                    let mut location = sources.files.locate(&path).into_os_string().into_vec();
+                    let mut location = path.into_bytes();
                     location.push(0);
                     stub.push_with(operation::MAP_FILE, &location, |at| args(PRIVATE, at, offset))
                 }

@@ -281,11 +281,6 @@ impl Platform for Processes {
         self.files.borrow_mut().read(path, offset, bytes)
     }
 
-    fn add_host_tools(&mut self) {
-        let files = self.files.borrow().with_fallback();
-        self.files = Rc::new(RefCell::new(files));
-    }
-
     fn duplicate(&mut self) -> Box<dyn Platform> {
         self.flush();
         // The memory of dropped copies should be free before the next one needs its own.

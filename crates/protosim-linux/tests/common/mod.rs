@@ -31,7 +31,8 @@ pub(crate) fn machine_with(options: Options, seed: u64) -> Machine {
 pub(crate) fn start(machine: &mut Machine, arguments: &[&str]) -> Job {
     let arguments = arguments.iter().map(|argument| (*argument).to_owned()).collect();
     let environment = vec![("PATH".to_owned(), "/usr/bin:/bin".to_owned())];
-    let command = Command { arguments, environment, directory: "/data".to_owned(), terminal: None };
+    let command =
+        Command { arguments, environment, directory: "/data".to_owned(), ..Command::default() };
     machine.start(&command).expect("the program starts")
 }
 

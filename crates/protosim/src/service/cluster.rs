@@ -158,7 +158,7 @@ impl Service {
         flags: Flags,
     ) -> Result<Arc<Cluster>, ConfigError> {
         let package = std::env::current_dir().map_err(|error| error.to_string())?;
-        let mut lookup = Lookup::new(&package, None);
+        let mut lookup = Lookup::new(&package);
         self.visible.iter().try_for_each(|path| lookup.show(&path.to_string_lossy()))?;
         let machines = self.machines(programs, &mut lookup)?;
         if self.requests == 0 || self.timeout < Span::from_ms(1) {

@@ -36,7 +36,7 @@ fn mistakes_in_the_file_have_a_place_and_a_remedy() {
         (
             "run = 'sh'\n[workload]\nclient = 'sh'\nmodel = '{x}'\n\
              [parameters]\nx = ['set', 'lock']",
-            "7:5: the model, the operations, the templates and `root` must be equal for all seeds",
+            "7:5: the model, the operations and the templates must be equal for all seeds",
         ),
     ] {
         project.write("protosim.toml", format!("[machines.db]\n{keys}\n"));

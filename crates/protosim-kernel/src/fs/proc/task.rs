@@ -2,6 +2,7 @@
 
 use super::{Entry, MOUNTINFO, MOUNTS, link, numbers};
 use crate::abi::*;
+use crate::config::Owner;
 use crate::descriptors::Object;
 use crate::fs::path::Target;
 use crate::fs::{Vfs, handle, node_of, status};
@@ -92,8 +93,10 @@ impl Vfs<'_> {
         procfs::write(self.kernel, id, names[0], bytes).map(|()| bytes.len() as u64)
     }
 
-    /// The user owns the directories of all processes but the first, and root owns the rest.
-    pub(in crate::fs) fn proc_owner(&self, path: &str) -> u32 {
-        if self.task_path(path).is_some_and(|path| path.pid != INIT) { USER } else { 0 }
+    /// The directory of a process belongs to its user, and root owns the rest.
+    pub(in crate::fs) fn proc_owner(&self, path: &str) -> Owner {
+        let credentials =
+            self.task_path(path).and_then(|path| self.kernel.tasks.credentials(path.pid));
+        credentials.map_or(Owner::ROOT, |credentials| credentials.owner())
     }
 }

@@ -4,6 +4,7 @@ use super::memory::Usage;
 use super::{Task, tids};
 use crate::abi::*;
 use crate::process::address_space::STACK_TOP;
+use crate::process::credentials::{Credentials, Ids};
 use crate::process::limits::UNLIMITED;
 use crate::process::priority::{NICE_BASE, Priority};
 use crate::process::signal::{Info, SIG_IGN};
@@ -101,19 +102,32 @@ pub(super) fn status(task: &Task<'_>) -> String {
     let [pending, shared, blocked, ignored, caught] = task.signals();
     let affinity = task.priority().affinity(&task.kernel.config);
     let last = task.field(|it| it.descriptors.0.keys().next_back().copied()).unwrap_or(0);
-    let capabilities =
-        ["Inh", "Prm", "Eff", "Bnd", "Amb"].map(|it| format!("Cap{it}:\t{:016x}\n", 0));
+    let Credentials { user, group: primary, groups, capabilities: sets } =
+        task.field(|process| process.credentials.clone());
+    let ids =
+        |ids: Ids| format!("\t{}\t{}\t{}\t{}", ids.real, ids.effective, ids.saved, ids.file_system);
+    let capabilities = [
+        ("Inh", sets.inheritable),
+        ("Prm", sets.permitted),
+        ("Eff", sets.effective),
+        ("Bnd", sets.bounding),
+        ("Amb", sets.ambient),
+    ]
+    .map(|(name, set)| format!("Cap{name}:\t{set:016x}\n"));
     format!(
         "Name:\t{name}\nUmask:\t{umask:04o}\nState:\t{letter} ({state})\nTgid:\t{pid}\nNgid:\t0\n\
-         Pid:\t{id}\nPPid:\t{parent}\nTracerPid:\t0\nUid:{user}\nGid:{user}\nFDSize:\t{slots}\n\
-         Groups:\t \nNStgid:\t{pid}\nNSpid:\t{id}\nNSpgid:\t{group}\nNSsid:\t{session}\n{memory}\
+         Pid:\t{id}\nPPid:\t{parent}\nTracerPid:\t0\nUid:{user}\nGid:{gids}\nFDSize:\t{slots}\n\
+         Groups:\t{groups} \n\
+         NStgid:\t{pid}\nNSpid:\t{id}\nNSpgid:\t{group}\nNSsid:\t{session}\n{memory}\
          Threads:\t{threads}\nSigPnd:\t{pending:016x}\nShdPnd:\t{shared:016x}\n\
          SigBlk:\t{blocked:016x}\nSigIgn:\t{ignored:016x}\nSigCgt:\t{caught:016x}\n{capabilities}\
          NoNewPrivs:\t{no_new_privileges}\nCpus_allowed:\t{affinity:x}\n\
          Cpus_allowed_list:\t{cpus}\nvoluntary_ctxt_switches:\t0\nnonvoluntary_ctxt_switches:\t0\n",
         name = String::from_utf8_lossy(task.name()),
         umask = task.field(|process| process.umask),
-        user = format!("\t{}", task.field(|_| USER)).repeat(4),
+        user = ids(user),
+        gids = ids(primary),
+        groups = Vec::from_iter(groups.iter().map(u32::to_string)).join(" "),
         slots = (last + 1).next_power_of_two().max(u64::BITS),
         memory = memory(task),
         threads = tids(task.kernel, pid).len(),

@@ -1,0 +1,50 @@
+//! The timing of a busy computer. Nothing breaks, so a test that fails under it is flaky.
+
+use protosim_engine::engine::{LinkRates, NodeIndex, Seed, Span, Time};
+use protosim_engine::faults::{Fault, Step};
+
+use super::{Plan, small};
+use crate::config::FaultKind;
+
+/// The share of a suite's runs that have only delays, if other faults are allowed too.
+const DELAYS_PPM: u32 = 150_000;
+
+/// The longest delay of a packet or a thread.
+const DELAY_MAX_US: u64 = 50_000;
+
+/// The latency between two containers of one computer, which suites are written for.
+const BRIDGE_US: u64 = 50;
+
+impl Plan<'_> {
+    /// Replaces the steps of some runs by delays. Returns the links of the run.
+    pub(super) fn delays(&mut self, seed: Seed, mut links: LinkRates, is_calm: bool) -> LinkRates {
+        let (faults, stream) = (&self.config.faults, &mut seed.stream("delays"));
+        let is_suite = self.config.suite().is_some();
+        if is_suite {
+            (links.latency, links.jitter) = (Span::from_us(BRIDGE_US), Span::ZERO);
+        }
+        let is_drawn = faults.len() == 1 || is_suite && stream.chance_ppm(DELAYS_PPM);
+        if is_calm || !is_drawn || !faults.contains(&FaultKind::Delay) {
+            return links;
+        }
+        self.steps.clear();
+        for node in NodeIndex::first(self.names.servers + self.names.clients) {
+            for _ in 0..stream.below(3) {
+                let span = Span::from_us(stream.magnitude(500, DELAY_MAX_US));
+                let places = Some(stream.below(16).to_le_bytes()[0]);
+                let fault = Fault::Stall { node: self.names.name(node), after: 0, span, places };
+                self.steps.push(Step {
+                    why: "threads are late".to_owned(),
+                    ..Step::at(Time::ZERO, fault)
+                });
+            }
+        }
+        LinkRates {
+            latency: Span::from_us(stream.magnitude(BRIDGE_US / 5, BRIDGE_US * 10)),
+            jitter: Span::from_us(stream.magnitude(1, BRIDGE_US * 10)),
+            tail_ppm: small(stream.magnitude(100, 30_000)),
+            tail: Span::from_us(stream.magnitude(1_000, DELAY_MAX_US)),
+            ..links.without_faults()
+        }
+    }
+}

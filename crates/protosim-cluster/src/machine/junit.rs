@@ -1,0 +1,89 @@
+//! Reads the results of a test suite from the JUnit XML that it has written.
+
+use protosim_engine::run::FindingKind;
+use quick_xml::Reader;
+use quick_xml::escape::unescape;
+use quick_xml::events::{BytesStart, Event as Xml};
+
+use super::event::Event;
+
+/// A long message keeps this many lines of its start, and as many of its end.
+const LINES: usize = 10;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Test {
+    pub(crate) name: String,
+    pub(crate) status: TestStatus,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum TestStatus {
+    Passed,
+    Skipped,
+    Failed(String),
+}
+
+impl Test {
+    /// Each test that fails has a signature of its own.
+    pub(super) fn violation(&self) -> Option<Event> {
+        let TestStatus::Failed(text) = &self.status else { return None };
+        let mut lines: Vec<_> = text.lines().filter(|line| !line.trim().is_empty()).collect();
+        if lines.len() > 2 * LINES {
+            lines.splice(LINES..lines.len() - LINES, ["..."]);
+        }
+        let message = format!("The test `{}` fails.\n\n    {}", self.name, lines.join("\n    "));
+        Some(Event::violated(FindingKind::Safety, "test", self.name.clone(), message))
+    }
+}
+
+/// The tests in all XML files that the programs of a machine have written.
+pub(super) fn collect(kernel: &mut protosim_kernel::Machine) -> Vec<Test> {
+    let mut tests = Vec::new();
+    for (_, file) in kernel.files().iter().filter(|(path, _)| path.ends_with(".xml")) {
+        let bytes = Vec::from_iter(file.parts().map(|(_, part)| part)).concat();
+        tests.extend(parse(&String::from_utf8_lossy(&bytes)));
+    }
+    tests
+}
+
+fn decode(bytes: &[u8]) -> String {
+    let text = String::from_utf8_lossy(bytes);
+    match text.trim().strip_prefix("<![CDATA[") {
+        Some(data) => data.trim_end_matches("]]>").to_owned(),
+        None => unescape(&text).as_ref().unwrap_or(&text).to_string(),
+    }
+}
+
+fn attribute(element: &BytesStart<'_>, name: &str) -> String {
+    element.try_get_attribute(name).ok().flatten().map(|it| decode(&it.value)).unwrap_or_default()
+}
+
+fn parse(text: &str) -> Vec<Test> {
+    let (mut reader, mut tests) = (Reader::from_str(text), Vec::<Test>::new());
+    reader.config_mut().expand_empty_elements = true;
+    while let Some(event) = reader.read_event().ok().filter(|event| *event != Xml::Eof) {
+        let Xml::Start(element) = event else { continue };
+        match (element.name().as_ref(), tests.last_mut()) {
+            (b"testcase", _) => {
+                let [class, name] = ["classname", "name"].map(|key| attribute(&element, key));
+                let name = if name.starts_with(&class) || name.ends_with(&class) {
+                    name
+                } else {
+                    format!("{class}.{name}")
+                };
+                tests.push(Test { name, status: TestStatus::Passed });
+            }
+            (b"skipped", Some(test)) => test.status = TestStatus::Skipped,
+            (b"failure" | b"error", Some(test)) if test.status != TestStatus::Skipped => {
+                let body =
+                    reader.read_text(element.name()).map(|body| decode(&body)).unwrap_or_default();
+                let title = attribute(&element, "message");
+                let is_repeated = body.contains(title.lines().next().unwrap_or_default());
+                test.status =
+                    TestStatus::Failed(if is_repeated { body } else { format!("{title}\n{body}") });
+            }
+            _ => {}
+        }
+    }
+    tests
+}

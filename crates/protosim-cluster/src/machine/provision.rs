@@ -1,0 +1,67 @@
+//! Prepares the kernel of a machine: its names, its forwarded ports, and its first files.
+
+use std::net::{Ipv4Addr, SocketAddrV4};
+
+use protosim_engine::engine::NodeIndex;
+use protosim_kernel::{self as kernel, Forward};
+
+use super::control::{CONTROL_ADDRESS, CONTROL_NAME};
+use crate::config::{Config, MachineConfig, address};
+use crate::dns::{self, NAME_SERVER};
+
+/// Docker's name server. Configurations of proxies often have its address.
+const EMBEDDED_DNS: Forward = Forward {
+    from: SocketAddrV4::new(Ipv4Addr::new(127, 0, 0, 11), dns::PORT),
+    to: SocketAddrV4::new(NAME_SERVER, dns::PORT),
+    is_udp: true,
+};
+
+pub(super) fn config(cluster: &Config, node: NodeIndex, own: &MachineConfig) -> kernel::Config {
+    let name = own.container.as_ref().map_or(&own.name, |container| &container.hostname);
+    let mut config = kernel::Config::new(name, address(node.number()));
+    config.name_server = NAME_SERVER;
+    if let Some(container) = &own.container {
+        config.image = Some(container.image.clone());
+        config.hosts.extend(container.hosts.clone());
+        config.forwards.push(EMBEDDED_DNS);
+    } else {
+        let hosts =
+            cluster.hosts().filter(|host| cluster.dns.is_none() || host.1 == config.address);
+        config.hosts = hosts.map(|(name, address)| (name.to_owned(), address)).collect();
+        config.visible.clone_from(&cluster.host.shared);
+        config.forwards.extend(published_ports(cluster).into_iter().filter(|_| own.is_client));
+    }
+    config.hosts.extend(own.runs_suite.then(|| (CONTROL_NAME.to_owned(), CONTROL_ADDRESS)));
+    config
+}
+
+/// A client without an image stands for the host of the containers.
+fn published_ports(cluster: &Config) -> Vec<Forward> {
+    let mut forwards = Vec::new();
+    for (position, server) in (0..).zip(cluster.servers()) {
+        for port in server.container.iter().flat_map(|container| &container.ports) {
+            forwards.extend(port.published.map(|published| Forward {
+                from: SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, published),
+                to: SocketAddrV4::new(address(position), port.target),
+                is_udp: port.is_udp,
+            }));
+        }
+    }
+    forwards
+}
+
+pub(super) fn add_files(
+    kernel: &mut kernel::Machine,
+    own: &MachineConfig,
+) -> Result<(), kernel::Error> {
+    own.mounts.iter().try_for_each(|mount| kernel.mount(mount))?;
+    own.directories.iter().try_for_each(|path| kernel.create_directories(path))?;
+    for (path, text) in &own.files {
+        let mode = if text.starts_with("#!") { 0o755 } else { 0o644 };
+        kernel.install(path, Some(text.as_bytes()), mode)?;
+    }
+    if own.container.as_ref().is_some_and(|container| container.is_read_only) {
+        kernel.protect_root();
+    }
+    Ok(())
+}

@@ -1,0 +1,85 @@
+//! The volumes of a container.
+
+use super::journal::Link;
+use super::overlay::Source;
+use super::path::Last;
+use super::tree::{Entries, Kind, Volume};
+use super::{Node, Vfs};
+use crate::abi::*;
+use crate::kernel::Kernel;
+use crate::platform::Platform;
+
+/// A file system that covers a path of a machine.
+#[derive(Clone, Debug)]
+pub struct Mount {
+    /// The absolute path on the machine.
+    pub target: String,
+    /// What it has at first. Without a source, it is an empty directory.
+    pub source: Option<Source>,
+    /// Where its changes go. They never reach the source.
+    pub storage: Storage,
+    /// Whether programs of this machine cannot change it.
+    pub is_read_only: bool,
+}
+
+/// Where the changes of a [`Mount`] go.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Storage {
+    /// To the disk of the machine.
+    Disk,
+    /// To its memory.
+    Memory,
+    /// To this path of a file system that all machines share. It has no faults.
+    Shared(String),
+}
+
+pub(crate) fn mount(
+    kernel: &mut Kernel,
+    platform: &mut dyn Platform,
+    mount: &Mount,
+) -> Result<(), Errno> {
+    let (clocks, number) = (kernel.clocks, kernel.fs.mounts);
+    kernel.fs.mounts = number.checked_add(1).ok_or(Errno::ENOSPC)?;
+    let mut vfs = Vfs::new(kernel, platform);
+    let (above, name) = mount.target.rsplit_once('/').ok_or(Errno::EINVAL)?;
+    let above = vfs.own_directory(above.as_bytes())?;
+    let place = vfs.resolve(Node::Own(above), name.as_bytes(), Last::Name)?;
+    let place = vfs.resolve(Node::Own(above), name.as_bytes(), Last::Follow).unwrap_or(place);
+    let (Node::Own(parent), false) = (place.directory, matches!(&*place.name, b"" | b"." | b".."))
+    else {
+        return Err(Errno::EINVAL);
+    };
+    let ino = if let Some(source) = &mount.source {
+        vfs.import(parent, &place.name, source).ok_or(Errno::ENOENT)?
+    } else {
+        let mode = if mount.storage == Storage::Memory { 0o1777 } else { 0o755 };
+        let kind = Kind::Directory(Entries::default());
+        vfs.tree().create(parent, &place.name, kind, mode, clocks.realtime)
+    };
+    kernel.fs.tree.name_durably(ino, clocks);
+    kernel.fs.tree[ino].volume = match &mount.storage {
+        Storage::Shared(path) => {
+            kernel.fs.shares.add(number, path, ino);
+            Volume::Shared { number, is_read_only: mount.is_read_only }
+        }
+        _ if mount.is_read_only => Volume::ReadOnly,
+        Storage::Disk => Volume::Mounted(number),
+        Storage::Memory => Volume::Memory,
+    };
+    Ok(())
+}
+
+/// Removes all names from the file systems in memory.
+pub(crate) fn clear_memory(kernel: &mut Kernel) {
+    let tree = &mut kernel.fs.tree;
+    let mut removals = Vec::new();
+    for (directory, inode) in tree.nodes.iter().filter(|(_, it)| it.volume == Volume::Memory) {
+        let names = inode.entries().into_iter().flat_map(|entries| &entries.cache);
+        let volatile = names.filter(|(_, ino)| tree.is_volatile(**ino));
+        removals.extend(volatile.map(|(name, ino)| (*ino, Link::new(*directory, name, None))));
+    }
+    removals.sort_by_key(|(_, link)| std::cmp::Reverse(tree.ancestry(link.directory).count()));
+    for (ino, link) in removals {
+        tree.relink(Sysno::unlink, ino, vec![link], kernel.clocks);
+    }
+}

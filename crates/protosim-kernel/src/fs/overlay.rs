@@ -1,0 +1,111 @@
+//! Writable copies of the host's directories: container images and bind mounts.
+//!
+//! A name becomes one of the machine's own when it is first looked up. The bytes of a file stay on
+//! the host until it is opened for writing. So a large image costs only what programs use.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::file::File;
+use super::layout::SYSTEM;
+use super::tree::{Entries, Ino, Kind};
+use super::{Node, Vfs, host};
+use crate::abi::*;
+use crate::config::Owner;
+use crate::platform::HostFile;
+
+/// What an unprivileged user cannot store in the host's own file system.
+#[derive(Clone, Copy, Debug)]
+pub struct Attributes {
+    /// The owner of a file. Those below a directory inherit it.
+    pub owner: Owner,
+    /// The lowest 12 bits of its mode.
+    pub permissions: u32,
+}
+
+/// A file or a directory of the host, of which a machine gets a copy.
+#[derive(Clone, Debug)]
+pub struct Source {
+    /// Its absolute path, without symbolic links.
+    pub path: Arc<str>,
+    /// Its owner.
+    pub owner: Owner,
+    /// By their paths on the host, the files with another owner, or a mode other than 644 or 755.
+    pub attributes: Arc<BTreeMap<String, Attributes>>,
+}
+
+impl Source {
+    fn child(&self, name: &[u8]) -> Option<Self> {
+        let path = host::join(&self.path, name)?;
+        let owner = self.attributes.get(&*path).map_or(self.owner, |attributes| attributes.owner);
+        Some(Self { path, owner, attributes: Arc::clone(&self.attributes) })
+    }
+}
+
+impl Vfs<'_> {
+    /// Makes the node for a source, without entering its name in `parent`.
+    pub(super) fn import(&mut self, parent: Ino, name: &[u8], source: &Source) -> Option<Ino> {
+        let mode = self.mode(&Node::Host(Arc::clone(&source.path))).ok()?;
+        let kind = match self.platform.host_file(&source.path)? {
+            HostFile::Regular { size, .. } => Kind::File(File::on_host(&source.path, size)),
+            HostFile::Forbidden { is_directory: false } => {
+                Kind::File(File::on_host(&source.path, PAGE))
+            }
+            HostFile::Directory | HostFile::Forbidden { is_directory: true } => {
+                Kind::Directory(Entries { source: Some(source.clone()), ..Entries::default() })
+            }
+            HostFile::Link(target) => Kind::Link(target.as_bytes().into()),
+        };
+        let mode = source.attributes.get(&*source.path).map_or(mode, |it| it.permissions);
+        let modified = host::modified(self.platform, &source.path);
+        let ino = self.tree().create(parent, name, kind, mode, modified);
+        self.tree()[ino].owner = source.owner;
+        Some(ino)
+    }
+
+    /// Takes a name from the source of a directory, as if it had always been on the disk.
+    pub(super) fn adopt(&mut self, directory: Ino, name: &[u8]) -> Option<Ino> {
+        let entries = self.kernel.fs.tree[directory].entries()?;
+        if entries.adopted.contains(name) || entries.cache.contains_key(name) {
+            return None;
+        }
+        let source = entries.source.as_ref()?.child(name)?;
+        let ino = self.import(directory, name, &source)?;
+        let inode = &mut self.tree()[ino];
+        (inode.links, inode.holds) = (1, 1);
+        let name = Arc::clone(&inode.name);
+        let entries = self.tree().entries(directory);
+        entries.cache.insert(Arc::clone(&name), ino);
+        entries.disk.insert(Arc::clone(&name), ino);
+        entries.adopted.insert(name);
+        Some(ino)
+    }
+
+    /// Completes the entries of a node, if it is a directory with a source.
+    pub(super) fn adopt_all(&mut self, ino: Ino) {
+        let source = self.kernel.fs.tree[ino].entries().and_then(|entries| entries.source.as_ref());
+        let Some(source) = source else { return };
+        for name in self.platform.host_directory(&source.path) {
+            self.adopt(ino, name.as_bytes());
+        }
+    }
+
+    /// The file of the host's system that a debugger's shell finds in place of a missing one.
+    pub(super) fn host_tool(&self, directory: Ino, name: &[u8]) -> Option<Node> {
+        let fs = Some(&self.kernel.fs).filter(|fs| fs.has_host_tools)?;
+        let path = host::join(fs.tree.display(directory).trim_end_matches('/'), name)?;
+        SYSTEM.iter().any(|system| path.starts_with(system)).then_some(Node::Host(path))
+    }
+
+    /// Copies the bytes of a file from the host, so that they can change.
+    pub(super) fn copy_up(&mut self, node: &Node) -> Result<(), Errno> {
+        let tree = &mut self.kernel.fs.tree;
+        if let Some(ino) = tree.regular(node)
+            && let Some(path) = &tree.file(ino).host_path
+        {
+            let contents = host::read(self.platform, path, 0, usize::MAX)?;
+            tree.update(ino, |file| *file = File::with(&contents));
+        }
+        Ok(())
+    }
+}

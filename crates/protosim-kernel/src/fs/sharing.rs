@@ -1,0 +1,182 @@
+//! Volumes that several machines share.
+//!
+//! Each machine has a replica, and publishes its changes. The simulator runs one machine at a time,
+//! and gives it the changes of all others first. So programs see one consistent file system.
+
+use std::collections::BTreeMap;
+
+use super::file::{Edit, File};
+use super::journal::Link;
+use super::tree::{Ino, Inode, Kind, Volume};
+use super::{FileSystem, Node, Vfs, data};
+use crate::abi::*;
+use crate::config::Owner;
+use crate::kernel::Kernel;
+use crate::platform::Platform;
+
+/// A path in the shared file system.
+type Path = Vec<u8>;
+
+/// A change of a shared volume, which the other machines must apply.
+#[derive(Clone, Debug)]
+pub struct SharedChange(Path, Action);
+
+#[derive(Clone, Debug)]
+enum Action {
+    Create(Box<Inode>),
+    Link { from: Path },
+    Remove,
+    Rename { from: Path, is_exchange: bool },
+    Edit(Edit),
+    Attributes { owner: Owner, permissions: u32, modified: Timespec },
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Shares {
+    /// The path and the top node of each shared mount, by its number.
+    mounts: BTreeMap<u8, (Path, Ino)>,
+    /// The changes that the simulator has not taken yet.
+    pub(crate) published: Vec<SharedChange>,
+}
+
+impl Shares {
+    pub(super) fn add(&mut self, number: u8, path: &str, top: Ino) {
+        self.mounts.insert(number, (path.into(), top));
+    }
+}
+
+impl FileSystem {
+    fn shared_path(&self, ino: Ino) -> Option<Path> {
+        let Volume::Shared { number, .. } = self.tree[ino].volume else { return None };
+        let (path, top) =
+            Some(&self.shares.mounts[&number]).filter(|_| self.tree[ino].links > 0)?;
+        Some([path, self.tree.path(ino).strip_prefix(&*self.tree.path(*top))?].concat())
+    }
+
+    pub(super) fn publish_edit(&mut self, ino: Ino, edit: &Edit) {
+        let change =
+            self.shared_path(ino).map(|path| SharedChange(path, Action::Edit(edit.clone())));
+        self.shares.published.extend(change);
+    }
+
+    pub(super) fn publish_attributes(&mut self, ino: Ino) {
+        let Inode { owner, permissions, modified, .. } = self.tree[ino];
+        let action = Action::Attributes { owner, permissions, modified };
+        self.shares.published.extend(self.shared_path(ino).map(|path| SharedChange(path, action)));
+    }
+
+    /// Publishes a change of names that is about to happen.
+    pub(super) fn publish_links(&mut self, subject: Ino, links: &[Link]) {
+        let path = |link: &Link| {
+            Some([&self.shared_path(link.directory)?, &b"/"[..], &link.name].concat())
+        };
+        let Some((from, to)) = path(&links[0]).zip(links.last().and_then(path)) else { return };
+        let action = match (links, self.shared_path(subject)) {
+            ([old, _], _) => Action::Rename { from, is_exchange: old.node.is_some() },
+            ([Link { node: None, .. }], _) => Action::Remove,
+            (_, Some(from)) => Action::Link { from },
+            (_, None) => Action::Create(Box::new(self.tree[subject].clone())),
+        };
+        self.shares.published.push(SharedChange(to, action));
+    }
+}
+
+/// Tells the user if a program uses a feature on a shared volume that works only within a machine.
+pub(super) fn report_local(kernel: &mut Kernel, node: &Node, feature: &str) {
+    if matches!(node, Node::Own(ino) if kernel.fs.tree.get(*ino).is_some_and(Inode::is_shared)) {
+        kernel.unsupported(format!("{feature} between the machines that share a volume"));
+    }
+}
+
+/// Applies the change of another machine to each mount that shows its path.
+pub(crate) fn apply(kernel: &mut Kernel, platform: &mut dyn Platform, change: &SharedChange) {
+    kernel.changes += 1;
+    for (prefix, top) in kernel.fs.shares.mounts.clone().into_values() {
+        Replica { vfs: Vfs::new(kernel, platform), prefix, top }.apply(change);
+    }
+}
+
+struct Replica<'a> {
+    vfs: Vfs<'a>,
+    prefix: Path,
+    top: Ino,
+}
+
+impl Replica<'_> {
+    /// The node at a path, unless that is outside the mount or covered by another one.
+    fn find(&mut self, path: &[u8]) -> Option<Ino> {
+        let mut names = path.strip_prefix(&*self.prefix)?.split(|byte| *byte == b'/');
+        names.next().filter(|rest| rest.is_empty())?;
+        let volume = self.vfs.tree().get(self.top)?.volume;
+        names.try_fold(self.top, |directory, name| {
+            let Node::Own(ino) = self.vfs.child(&Node::Own(directory), name)? else { return None };
+            (self.vfs.tree()[ino].volume == volume).then_some(ino)
+        })
+    }
+
+    /// The name at a path, with the node that it has now.
+    fn entry(&mut self, path: &[u8]) -> Option<Link> {
+        let slash = path.iter().rposition(|byte| *byte == b'/')?;
+        let link = Link::new(self.find(&path[..slash])?, &path[slash + 1..], self.find(path));
+        let exists = self.vfs.tree()[link.directory].entries()?.cache.contains_key(&link.name);
+        (exists == link.node.is_some()).then_some(link)
+    }
+
+    fn relink(&mut self, subject: Ino, links: Vec<Link>) {
+        let kernel = &mut *self.vfs.kernel;
+        kernel.fs.notify_links(subject, &links);
+        kernel.fs.tree.relink(Sysno::rename, subject, links, kernel.clocks);
+    }
+
+    /// Returns `None` if the change does not concern this mount.
+    fn apply(&mut self, SharedChange(path, action): &SharedChange) -> Option<()> {
+        match action {
+            Action::Create(inode) => {
+                let new = self.entry(path).filter(|link| link.node.is_none())?;
+                let file = inode.file().map(|file| Kind::File(File::recovered(file.cache.clone())));
+                let kind = file.unwrap_or_else(|| inode.kind.clone());
+                let tree = self.vfs.tree();
+                let ino =
+                    tree.create(new.directory, &new.name, kind, inode.permissions, inode.born);
+                tree[ino].owner = inode.owner;
+                self.relink(ino, vec![Link { node: Some(ino), ..new }]);
+            }
+            Action::Remove => {
+                let old = self.entry(path)?;
+                self.relink(old.node?, vec![Link { node: None, ..old }]);
+            }
+            Action::Link { from } | Action::Rename { from, .. } if self.find(from).is_none() => {
+                self.entry(path)?;
+                self.vfs
+                    .kernel
+                    .unsupported("moving a file into a volume of another machine".into());
+            }
+            Action::Link { from } => {
+                let (ino, new) = (self.find(from)?, self.entry(path)?);
+                self.relink(ino, vec![Link { node: Some(ino), ..new }]);
+            }
+            Action::Rename { from, is_exchange } => {
+                let (old, new) = (self.entry(from)?, self.entry(path));
+                let left = new.as_ref().and_then(|new| new.node).filter(|_| *is_exchange);
+                let (ino, mut links) = (old.node?, vec![Link { node: left, ..old }]);
+                links.extend(new.map(|new| Link { node: Some(ino), ..new }));
+                self.relink(ino, links);
+            }
+            Action::Edit(edit) => {
+                let node = Node::Own(self.find(path)?);
+                let ino = self.vfs.tree().regular(&node)?;
+                self.vfs.copy_up(&node).ok()?;
+                self.vfs.mirror(ino, edit);
+                data::edit_cache(self.vfs.kernel, ino, edit);
+                self.vfs.kernel.fs.notify(ino, IN_MODIFY);
+            }
+            Action::Attributes { owner, permissions, modified } => {
+                let ino = self.find(path)?;
+                let inode = &mut self.vfs.tree()[ino];
+                (inode.owner, inode.permissions, inode.modified) =
+                    (*owner, *permissions, *modified);
+            }
+        }
+        Some(())
+    }
+}

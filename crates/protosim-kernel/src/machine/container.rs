@@ -1,0 +1,57 @@
+//! What a container engine does with a machine.
+
+use super::Machine;
+use crate::Error;
+use crate::event::Job;
+use crate::fs::{self, Mount, SharedChange};
+use crate::process::Signal;
+
+impl Machine {
+    /// Covers a path, before any program runs. Outer mounts must come first.
+    ///
+    /// # Errors
+    ///
+    /// If the source is missing, or the path leads through a file or `/proc`.
+    pub fn mount(&mut self, mount: &Mount) -> Result<(), Error> {
+        fs::mount(&mut self.kernel, &mut *self.platform, mount)
+            .map_err(|error| Error::Install(mount.target.clone(), error))
+    }
+
+    /// Creates the directories of an absolute path that are missing.
+    ///
+    /// # Errors
+    ///
+    /// If the path leads through a file or `/proc`.
+    pub fn create_directories(&mut self, path: &str) -> Result<(), Error> {
+        fs::create_directories(&mut self.kernel, &mut *self.platform, path)
+            .map_err(|error| Error::Install(path.to_owned(), error))
+    }
+
+    /// Makes the root file system read-only. Mounts stay as they are.
+    pub fn protect_root(&mut self) {
+        fs::protect_root(&mut self.kernel);
+    }
+
+    /// Empties the file systems in memory, as the restart of a container does.
+    pub fn clear_memory(&mut self) {
+        fs::clear_memory(&mut self.kernel);
+    }
+
+    /// The changes of shared volumes since the last call.
+    pub fn take_shared_changes(&mut self) -> Vec<SharedChange> {
+        std::mem::take(&mut self.kernel.fs.shares.published)
+    }
+
+    /// Applies a change of another machine. All of them must arrive in order, before the next run.
+    pub fn apply_shared_change(&mut self, change: &SharedChange) {
+        fs::apply_shared(&mut self.kernel, &mut *self.platform, change);
+    }
+
+    /// Whether the first process of a job handles, blocks or waits for a signal. As the first
+    /// process of a container, it would ignore any other.
+    #[must_use]
+    pub fn expects(&self, job: Job, signal: Signal) -> bool {
+        let tasks = &self.kernel.tasks;
+        tasks.of_job(job).into_iter().any(|(pid, is_first)| is_first && tasks.expects(pid, signal))
+    }
+}
