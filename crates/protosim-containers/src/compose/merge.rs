@@ -119,7 +119,16 @@ fn canonical(service: &Node, variables: &Variables) -> Result<Node> {
                 }
                 Value::Map(map)
             }
-            ("depends_on" | "networks" | "sysctls" | "additional_contexts", _) => {
+            ("depends_on", Value::List(_)) => {
+                // The short form has a condition too, which replaces that of an earlier file.
+                let mut map = as_map(node, &[])?;
+                for item in map.values_mut() {
+                    let condition = item.with(Value::Text("service_started".to_owned()));
+                    item.value = Value::Map([("condition".to_owned(), condition)].into());
+                }
+                Value::Map(map)
+            }
+            ("networks" | "sysctls" | "additional_contexts", _) => {
                 Value::Map(as_map(node, &['='])?)
             }
             ("extra_hosts", _) => Value::Map(as_map(node, &['=', ':'])?),
@@ -148,12 +157,12 @@ fn merge(base: &mut Node, over: Node) {
     match (&mut base.value, over.value) {
         (Value::Map(base), Value::Map(over)) => {
             for (key, node) in over {
-                if ["reset", "override"].contains(&&*node.tag)
+                if ["!reset", "!override"].contains(&&*node.tag)
                     || REPLACED.contains(&&*key) && !matches!(node.value, Value::Map(_))
                 {
                     base.remove(&key);
                 }
-                if node.tag != "reset" {
+                if node.tag != "!reset" {
                     merge(base.entry(key).or_default(), node);
                 }
             }

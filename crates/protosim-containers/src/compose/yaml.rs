@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
+use std::io::Read as _;
 use std::path::{Component, Path, PathBuf};
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use saphyr_parser::{Event, Marker, Parser, ScalarStyle};
+use libyaml_safer::{EventData, Mark, Parser, ScalarStyle};
 
 use crate::error::{Error, Result};
 
@@ -29,14 +30,15 @@ struct File {
 #[derive(Clone, Default)]
 pub struct Place {
     file: Arc<File>,
-    marker: Marker,
+    mark: Mark,
 }
 
 impl Place {
     /// Adds this position and its line to an error.
     #[must_use]
     pub fn locate(&self, error: Error) -> Error {
-        let (number, indent) = (self.marker.line().max(1), self.marker.col());
+        let [number, indent] = [self.mark.line + 1, self.mark.column]
+            .map(|it| usize::try_from(it).unwrap_or(usize::MAX));
         let line = self.file.text.lines().nth(number - 1).unwrap_or_default();
         let path = self.file.path.strip_prefix(std::env::current_dir().unwrap_or_default());
         let path = path.unwrap_or(&self.file.path).display();
@@ -60,7 +62,7 @@ pub(super) struct Node {
     pub(super) value: Value,
     /// For the value of a key, this is the place of the key.
     pub(super) place: Place,
-    /// Such as `reset` for `!reset`.
+    /// Such as `!reset`.
     pub(super) tag: String,
 }
 
@@ -82,42 +84,47 @@ pub(super) fn read(path: &Path, directory: &Path) -> Result<Vec<Node>> {
     let text =
         text.map_err(|error| Error::new(format!("cannot read {}: {error}", path.display())))?;
     let file = Arc::new(File { path: path.to_owned(), text, directory: directory.to_owned() });
-    let place = |marker| Place { file: Arc::clone(&file), marker };
+    let place = |mark| Place { file: Arc::clone(&file), mark };
+    let mut parser = Parser::new();
+    let last_newline = if file.text.ends_with('\n') { "" } else { "\n" };
+    parser.set_input(file.text.as_bytes().chain(last_newline.as_bytes()));
     // For each open collection: the node, its anchor, and the items before it.
-    let (mut open, mut items) = (Vec::<(Node, usize, Vec<Node>)>::new(), Vec::new());
-    let (mut anchors, mut count) = (BTreeMap::<usize, Node>::new(), 0);
-    for event in Parser::new_from_str(file.text.trim_start_matches('\u{feff}')) {
-        let (event, span) = event.map_err(|error| {
-            place(*error.marker()).locate(Error::new(error.info()).within("invalid YAML"))
+    let (mut open, mut items) = (Vec::<(Node, Option<String>, Vec<Node>)>::new(), Vec::new());
+    let (mut anchors, mut count) = (BTreeMap::<String, Node>::new(), 0);
+    for event in parser {
+        let event = event.map_err(|error| {
+            let place = place(error.problem_mark().unwrap_or_default());
+            place.locate(Error::new(error.problem()).within("invalid YAML"))
         })?;
-        let mut node = Node { place: place(span.start), ..Node::default() };
-        let anchor = match &event {
+        let mut node = Node { place: place(event.start_mark), ..Node::default() };
+        let anchor = match event.data {
             _ if open.len() > DEPTH_MAX || count > NODES_MAX => {
                 return Err(node.error("the file is too complex"));
             }
-            Event::Scalar(text, style, anchor, tag) => {
-                node.tag.extend(tag.as_ref().map(|tag| &*tag.suffix));
-                let is_plain = *style == ScalarStyle::Plain && node.tag != "str";
-                node.value = if is_plain { plain(text) } else { Value::Text(text.to_string()) };
-                *anchor
+            EventData::Scalar { anchor, tag, value, style, .. } => {
+                node.tag.extend(tag);
+                let is_plain = style == ScalarStyle::Plain && !node.tag.ends_with(":str");
+                node.value = if is_plain { plain(&value) } else { Value::Text(value) };
+                anchor
             }
-            Event::Alias(anchor) => {
+            EventData::Alias { anchor } => {
                 node = anchors
-                    .get(anchor)
-                    .ok_or_else(|| node.error("this alias contains itself"))?
+                    .get(&anchor)
+                    .ok_or_else(|| node.error("no earlier value has this anchor"))?
                     .clone();
                 count += node.size();
-                0
+                None
             }
-            Event::SequenceStart(anchor, tag) | Event::MappingStart(anchor, tag) => {
-                node.tag.extend(tag.as_ref().map(|tag| &*tag.suffix));
-                open.push((node, *anchor, std::mem::take(&mut items)));
+            EventData::SequenceStart { anchor, tag, .. }
+            | EventData::MappingStart { anchor, tag, .. } => {
+                node.tag.extend(tag);
+                open.push((node, anchor, std::mem::take(&mut items)));
                 continue;
             }
-            Event::SequenceEnd | Event::MappingEnd => {
+            end @ (EventData::SequenceEnd | EventData::MappingEnd) => {
                 let (start, anchor, outer) = open.pop().expect("the parser balances its events");
                 let inner = std::mem::replace(&mut items, outer);
-                let value = if event == Event::SequenceEnd {
+                let value = if end == EventData::SequenceEnd {
                     Value::List(inner)
                 } else {
                     Value::Map(pair(inner)?)
@@ -125,13 +132,12 @@ pub(super) fn read(path: &Path, directory: &Path) -> Result<Vec<Node>> {
                 node = Node { value, ..start };
                 anchor
             }
-            Event::Nothing
-            | Event::StreamStart
-            | Event::StreamEnd
-            | Event::DocumentStart(_)
-            | Event::DocumentEnd => continue,
+            EventData::StreamStart { .. }
+            | EventData::StreamEnd
+            | EventData::DocumentStart { .. }
+            | EventData::DocumentEnd { .. } => continue,
         };
-        anchors.extend((anchor > 0).then(|| (anchor, node.clone())));
+        anchors.extend(anchor.map(|anchor| (anchor, node.clone())));
         items.push(node);
     }
     Ok(items)

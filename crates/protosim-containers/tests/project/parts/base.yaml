@@ -1,0 +1,5 @@
+services:
+  base:
+    build: ./context
+    environment: { INHERITED: a, REPLACED: old }
+    volumes: ["./inherited:/inherited", "./old:/replaced"]

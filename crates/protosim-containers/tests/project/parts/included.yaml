@@ -1,0 +1,4 @@
+services:
+  included:
+    image: included:${TAG}
+    volumes: ["./here:/here"]
