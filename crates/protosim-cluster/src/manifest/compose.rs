@@ -68,6 +68,7 @@ pub fn starter(directory: &Path) -> Option<(String, Result<()>)> {
     for (name, service) in services.iter().filter(|_| tests.is_some() || suite.is_some()) {
         if service.build.is_none()
             && service.replicas > 0
+            && project.as_ref().is_ok_and(|project| !is_one_shot(project, name))
             && tests.is_none_or(|tests| tests.0 != *name)
         {
             let name = kind_name(name);
@@ -77,6 +78,14 @@ pub fn starter(directory: &Path) -> Option<(String, Result<()>)> {
         }
     }
     Some((text + &workload, project.and_then(|project| check_size(&project))))
+}
+
+/// Whether another service waits for the end of this one.
+fn is_one_shot(project: &Project, name: &str) -> bool {
+    project
+        .services
+        .iter()
+        .any(|(_, other)| other.dependencies.get(name) == Some(&Condition::Completed))
 }
 
 fn check_size(project: &Project) -> Result<()> {
@@ -189,10 +198,7 @@ impl Manifest {
                     continue;
                 }
             }
-            let mut awaited =
-                project.services.iter().filter_map(|(_, other)| other.dependencies.get(name));
-            definition.settings.is_one_shot =
-                awaited.any(|condition| *condition == Condition::Completed);
+            definition.settings.is_one_shot = is_one_shot(project, name);
             definition.service.aliases.insert(name.clone());
             definition.prefix = Some(format!("{}-{name}", project.name));
             if service.replicas > 1 {

@@ -29,6 +29,9 @@ const CAPABILITIES: &str = "CHOWN DAC_OVERRIDE DAC_READ_SEARCH FOWNER FSETID KIL
 const LIMITS: &str = "cpu fsize data stack core rss nproc nofile memlock as locks sigpending \
     msgqueue nice rtprio rttime";
 
+/// Engines allow far more open files than a service of the host gets.
+const OPEN_FILES: (&str, [u64; 2]) = ("nofile", [65_536; 2]);
+
 /// What root has in a container of Docker.
 const USUAL_CAPABILITIES: &str = "AUDIT_WRITE CHOWN DAC_OVERRIDE FOWNER FSETID KILL MKNOD \
     NET_BIND_SERVICE NET_RAW SETFCAP SETGID SETPCAP SETUID SYS_CHROOT";
@@ -143,8 +146,9 @@ fn command(service: &Service, image: &Image) -> Result<Command, Error> {
         usual.map(|(name, value)| (name.to_owned(), Some(value.to_owned()))).collect();
     environment.extend(service.environment.clone());
     let directory = service.directory.as_deref().or(settings.working_dir.as_deref());
-    let limits =
-        service.limits.iter().map(|(name, limit)| Ok((position(LIMITS, name, "limit")?, *limit)));
+    let limits = service.limits.iter().map(|(name, limit)| (&**name, *limit));
+    let limits = [OPEN_FILES].into_iter().chain(limits);
+    let limits = limits.map(|(name, limit)| Ok((position(LIMITS, name, "limit")?, limit)));
     Ok(Command {
         environment: environment
             .into_iter()

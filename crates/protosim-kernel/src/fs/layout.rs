@@ -143,6 +143,7 @@ fn image_tree(image: &Source) -> Tree {
         ("/dev/antithesis", None, 0o1777, Volume::Data),
     ]);
     tree.add_special_files(("/dev/antithesis/sdk.jsonl", "/dev/assertions"));
+    tree.provide("/.dockerenv", &Kind::File(File::default()), 0o755);
     tree.entries(ROOT).source = Some(image.clone());
     tree
 }

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use protosim_kernel::{Clocks, Command, Config, Event, Exit, Job, Machine};
+use protosim_kernel::{Clocks, Command, Config, Event, Exit, Job, Machine, User};
 use protosim_linux::{Host, Options};
 
 pub(crate) const SECOND: u64 = 1_000_000_000;
@@ -29,10 +29,19 @@ pub(crate) fn machine_with(options: Options, seed: u64) -> Machine {
 }
 
 pub(crate) fn start(machine: &mut Machine, arguments: &[&str]) -> Job {
+    start_as(User::default(), machine, arguments)
+}
+
+pub(crate) fn start_as(user: User, machine: &mut Machine, arguments: &[&str]) -> Job {
     let arguments = arguments.iter().map(|argument| (*argument).to_owned()).collect();
     let environment = vec![("PATH".to_owned(), "/usr/bin:/bin".to_owned())];
-    let command =
-        Command { arguments, environment, directory: "/data".to_owned(), ..Command::default() };
+    let command = Command {
+        arguments,
+        environment,
+        directory: "/data".to_owned(),
+        user,
+        ..Command::default()
+    };
     machine.start(&command).expect("the program starts")
 }
 

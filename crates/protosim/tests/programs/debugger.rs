@@ -8,10 +8,11 @@ use crate::{Done, Project};
 const CALM: &str = r#"{"format": 1, "duration": "8s", "steps": []}"#;
 
 impl Project {
-    fn spawn(&self, command: &str) -> Child {
+    pub(crate) fn spawn(&self, command: &str) -> Child {
         Command::new("sh")
             .args(["-c", &format!("exec 2>&1; {command}")])
             .env("PROTOSIM", env!("CARGO_BIN_EXE_protosim"))
+            .env("XDG_CACHE_HOME", self.0.join("target/cache"))
             .env_remove("CARGO_TARGET_DIR")
             .current_dir(&self.0)
             .stdin(Stdio::piped())
@@ -20,7 +21,7 @@ impl Project {
             .unwrap()
     }
 
-    fn shell(&self, command: &str, input: &str) -> Done {
+    pub(crate) fn shell(&self, command: &str, input: &str) -> Done {
         let mut child = self.spawn(command);
         child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
         let output = child.wait_with_output().unwrap();
@@ -44,7 +45,7 @@ impl Project {
 
 impl Done {
     #[track_caller]
-    fn has_in_order(&self, parts: &[&str]) {
+    pub(crate) fn has_in_order(&self, parts: &[&str]) {
         let mut rest = &*self.has(0, &[]).1;
         for part in parts {
             let found = rest.split_once(part);
@@ -85,10 +86,9 @@ fn records_go_on_during_a_command() {
 
 #[test]
 fn image_without_a_shell_gets_the_tools_of_the_host() {
-    let project = Project::new("bare", "root = 'image'\n[machines.db]\nrun = '/bin/sleep 1000'");
+    let project = Project::new("bare", "[machines.db]\nimage = 'oci:image'\nrun = 'sleep 1000'");
     project.write("calm.json", CALM);
-    let copy = "mkdir image; cp -L --parents /bin/sleep $(ldd /bin/sleep | grep -o '/[^ ]*') image";
-    project.shell(copy, "").has(0, &[]);
+    project.image("programs sleep; layer; commit");
     let done = project.shell("$PROTOSIM replay calm.json --at 1s --exec db", "ls /bin | wc -l\n");
     done.has_in_order(&["wc -l\r\n1\r\n"]);
 }

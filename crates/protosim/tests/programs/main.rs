@@ -3,9 +3,12 @@
 #![cfg(all(target_os = "linux", target_arch = "x86_64"))]
 #![expect(clippy::unwrap_used, reason = "a helper that fails should fail its test")]
 
+mod antithesis;
+mod compose;
 mod debugger;
 mod dns;
 mod file;
+mod images;
 mod jobs;
 mod maelstrom;
 mod properties;
@@ -15,6 +18,7 @@ mod settings;
 mod signatures;
 mod simulation;
 mod store;
+mod suites;
 mod templates;
 mod watching;
 
@@ -61,6 +65,7 @@ impl Project {
 
     fn run_with(&self, variables: &[(&str, &Path)], arguments: &str) -> Done {
         let mut command = Command::new(env!("CARGO_BIN_EXE_protosim"));
+        command.env("XDG_CACHE_HOME", self.0.join("target/cache"));
         command.envs(variables.iter().copied());
         command.args(arguments.split(' ')).current_dir(&self.0).env_remove("CARGO_TARGET_DIR");
         command.env_remove("GITHUB_ACTIONS");

@@ -27,6 +27,10 @@ impl Vfs<'_> {
         let (tasks, mut names) = (&self.kernel.tasks, path.strip_prefix("/proc/")?.split('/'));
         let id = names.next()?.parse().ok().filter(|id| tasks.exists(*id))?;
         let (pid, names) = (tasks.owner(id), Vec::from_iter(names));
+        // Containers often write their logs to the streams of process 1.
+        let is_main =
+            pid == INIT && self.kernel.config.image.is_some() && names.first() == Some(&"fd");
+        let pid = if is_main { *tasks.pids().first()? } else { pid };
         let ["task", tid, ref names @ ..] = names[..] else {
             return Some(TaskPath { pid, id, is_thread: false, names });
         };
@@ -55,6 +59,7 @@ impl Vfs<'_> {
                 Entry::Directory(numbers(procfs::tids(self.kernel, path.pid)))
             }
             ["mounts" | "mountinfo"] => Entry::File,
+            ["cgroup"] if self.kernel.config.image.is_some() => Entry::File,
             [name] if procfs::WRITABLE.contains(&name) && path.pid != INIT => Entry::Setting,
             [name] if procfs::names().any(|known| known == name) => Entry::File,
             _ => return None,
@@ -63,6 +68,7 @@ impl Vfs<'_> {
 
     pub(super) fn task_text(&mut self, path: &TaskPath<'_>) -> Option<Vec<u8>> {
         match path.names[..] {
+            ["cgroup"] => Some("0::/\n".into()),
             ["mounts"] => Some(MOUNTS.into()),
             ["mountinfo"] => Some(MOUNTINFO.into()),
             ["fdinfo", number] if self.kernel.tasks.is_alive(path.pid) => {

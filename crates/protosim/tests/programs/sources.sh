@@ -1,0 +1,63 @@
+# Runs one image of Buildah from each kind of source. The directory `files` has its files.
+set -ex
+export CONTAINERS_STORAGE_CONF=$PWD/storage.conf BUILDAH_ISOLATION=chroot DOCKER_CONFIG=$PWD
+runtime=$(mktemp -d)
+printf '[storage]\ndriver="vfs"\ngraphroot="%s/store"\nrunroot="%s"\n' "$PWD" $runtime >storage.conf
+
+# expect IMAGE OUTPUT
+expect() {
+  $PROTOSIM run --seed 0 --profile calm --logs - --set image=$1 >output 2>&1 || true
+  grep "$2" output || { cat output; exit 1; }
+}
+
+runs() {
+  rm -rf "$XDG_CACHE_HOME"
+  expect $1 'box hello'
+}
+
+printf 'FROM scratch\nCOPY files /\nCMD ["echo", "hello"]\n' >Dockerfile
+buildah build --quiet --tag greeter .
+runs greeter
+for target in oci:layout:v1 oci-archive:oci.tar docker-archive:docker.tar:greeter:v1; do
+  buildah push --quiet greeter $target
+  runs $target
+done
+buildah push --quiet --compression-format zstd greeter oci:zstd
+runs oci:zstd
+
+/usr/bin/python3 -Wignore -c 'import crypt as c; print("me:" + c.crypt("pw", c.mksalt(c.METHOD_BLOWFISH, rounds=16)))' >users
+cat >registry.yml <<END
+version: 0.1
+storage: {filesystem: {rootdirectory: "$PWD/registry"}}
+http: {addr: "127.0.0.1:0"}
+auth: {htpasswd: {realm: test, path: users}}
+END
+docker-registry serve registry.yml >registry.log 2>&1 &
+trap "kill $! || true; rm -rf $runtime" EXIT
+until host=$(grep -om1 '127.0.0.1:[0-9]*' registry.log); do kill -0 $!; sleep 0.1; done
+buildah manifest create both >/dev/null
+buildah manifest add both $(buildah commit --quiet $(buildah from --arch arm64 scratch)) --arch arm64
+push="buildah manifest push --quiet --all --tls-verify=false --creds me:pw --digestfile digest both"
+$push docker://$host/app:arm
+buildah manifest add both greeter
+$push docker://$host/app:v1
+buildah rm --all
+buildah rmi --all --force
+
+expect $host/app:v1 'needs a login'
+printf '{"auths": {"%s": {"auth": "%s"}}}' $host $(printf me:pw | base64) >config.json
+expect $host/app:arm 'built for linux/arm64'
+expect $host/app:v2 'does not have it (404'
+runs $host/app@$(cat digest)
+rm -rf "$XDG_CACHE_HOME"
+layer=$(find registry -name data -size +100k)
+mv $layer intact
+head -c 99999 intact >$layer
+expect $host/app:v1 'layer 1: wrong digest'
+mv intact $layer
+expect $host/app:v1 'box hello'
+
+kill $!
+wait
+expect $host/app:v1 'box hello'
+expect $host/app:v3 "the pull from $host failed"

@@ -1,0 +1,76 @@
+//! An existing test suite as the workload. The ignored test needs curl and Redis.
+
+use crate::Project;
+
+const IDLE: &str = "\n  app: {<<: *sh, command: [sleep 999]}";
+
+#[test]
+fn each_test_has_its_own_result() {
+    let project = Project::compose(IDLE, "workload.suite = 'cp results junit.xml'");
+    let passing = r#"<testcase name="a"/><testcase name="b"><skipped/></testcase>"#;
+    project.write("stale.xml", r#"<testcase name="old"><failure/></testcase>"#);
+    project.write("results", format!("<testsuite>{passing}</testsuite>"));
+    project.run_calm().has(0, &["1 passed, 1 skipped"]);
+    let failing = r#"<testcase classname="k" name="c"><failure>1 &lt; 0</failure></testcase>
+        <testcase name="d"><error message="broken"/></testcase>"#;
+    project.write("results", format!("<testsuite>{passing}{failing}</testsuite>"));
+    project.run_calm().has(10, &["The test `k.c` fails", "1 < 0"]);
+    assert!(
+        project.run("run --seed 0 --profile calm --format json").record()["further"]
+            .to_string()
+            .contains("broken")
+    );
+    assert!(!project.0.join("junit.xml").exists());
+}
+
+#[test]
+fn service_can_be_the_suite_and_its_failure_records_the_image() {
+    let services =
+        format!("{IDLE}\n  tests: {{<<: *sh, command: [echo /seed/*; exit 4], profiles: [t]}}");
+    let project = Project::compose(&services, "workload.service = 'tests'");
+    project.run("sweep --shrink 0s --jobs 1").has(10, &["on c0 exits with code 4", "/seed/a"]);
+    project
+        .shell("grep -r $(ls target/cache/*/images) target/protosim", "")
+        .has(0, &["the image of app"]);
+}
+
+#[test]
+fn delays_find_a_flaky_test() {
+    let project =
+        Project::new("flaky", "machines.idle.run = 'sleep 999'\nworkload.suite = 'sh test'");
+    project.write("test", "cp test copy & sleep 0.005; cmp test copy");
+    project.run("sweep --seeds 0..10 --profile calm --jobs 1").has(0, &[]);
+    project.run("sweep --only-faults delay --shrink 0s --jobs 1").has(10, &["cmp: "]);
+    project.run("replay latest").has(10, &["as recorded"]);
+}
+
+#[test]
+#[ignore = "needs curl and Redis"]
+fn suite_reaches_published_ports_and_orders_faults() {
+    let services = "
+  db: {<<: *sh, command: [sleep 2; exec redis-server --protected-mode no], ports: ['7000:6379']}";
+    let project = Project::compose(services, "workload.suite = 'sh test'");
+    project.image("programs sh sleep redis-server; layer; commit");
+    project.write(
+        "test",
+        "count() { echo $1: $(timeout 1 redis-cli -h ${2-localhost} -p 7000 incr n 2>&1); }
+        order() { curl -sS -d '' $PROTOSIM_URL/$1; }
+        count first; count second ::1
+        order terminate/db; count stopped; order heal; count saved
+        order kill/db; sleep 30; count killed; order heal; count lost
+        order isolate/db?for=5s; count isolated; sleep 5; count back
+        order kill/web; order explode/db",
+    );
+    project.run_calm().has_in_order(&[
+        "first: 1",
+        "second: 2",
+        "stopped: Could not connect",
+        "saved: 3",
+        "killed: Could not connect",
+        "lost: 3",
+        "isolated:\n",
+        "back: 4",
+        "no machine `web`",
+        "expected /heal",
+    ]);
+}
