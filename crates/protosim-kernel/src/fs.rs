@@ -65,7 +65,7 @@ pub(crate) use permissions::{access, chmod, chown, granted_ids};
 pub(crate) use power::lose_power;
 pub use power::{Persistence, STRICT_ONLY};
 pub use sharing::SharedChange;
-pub(crate) use sharing::apply as apply_shared;
+pub(crate) use sharing::{apply as apply_shared, take as take_shared};
 pub(crate) use status::{STAT_FLAGS, stat, statfs, statx, umask, utimes};
 pub(crate) use sync::{
     fdatasync, fsync, sync, sync_all, sync_file_range, sync_mapping, syncfs, unsynced_since,
@@ -82,7 +82,7 @@ pub(crate) struct FileSystem {
     aio: aio::Aio,
     locks: locks::Locks,
     watchers: inotify::Watchers,
-    pub(crate) shares: sharing::Shares,
+    shares: sharing::Shares,
     /// The number of mounts that have been added.
     mounts: u8,
     /// Whether the host's system fills the gaps of the image.

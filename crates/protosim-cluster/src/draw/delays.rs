@@ -16,8 +16,14 @@ const DELAY_MAX_US: u64 = 50_000;
 const BRIDGE_US: u64 = 50;
 
 impl Plan<'_> {
-    /// Replaces the steps of some runs by delays. Returns the links of the run.
-    pub(super) fn delays(&mut self, seed: Seed, mut links: LinkRates, is_calm: bool) -> LinkRates {
+    /// Replaces the steps of some runs by delays. Returns the links and the length of the run.
+    pub(super) fn delays(
+        &mut self,
+        seed: Seed,
+        mut links: LinkRates,
+        duration: Span,
+        is_calm: bool,
+    ) -> (LinkRates, Span) {
         let (faults, stream) = (&self.config.faults, &mut seed.stream("delays"));
         let is_suite = self.config.suite().is_some();
         if is_suite {
@@ -25,7 +31,7 @@ impl Plan<'_> {
         }
         let is_drawn = faults.len() == 1 || is_suite && stream.chance_ppm(DELAYS_PPM);
         if is_calm || !is_drawn || !faults.contains(&FaultKind::Delay) {
-            return links;
+            return (links, duration);
         }
         self.steps.clear();
         for node in NodeIndex::first(self.names.servers + self.names.clients) {
@@ -39,12 +45,13 @@ impl Plan<'_> {
                 });
             }
         }
-        LinkRates {
+        let links = LinkRates {
             latency: Span::from_us(stream.magnitude(BRIDGE_US / 5, BRIDGE_US * 10)),
             jitter: Span::from_us(stream.magnitude(1, BRIDGE_US * 10)),
             tail_ppm: small(stream.magnitude(100, 30_000)),
             tail: Span::from_us(stream.magnitude(1_000, DELAY_MAX_US)),
             ..links.without_faults()
-        }
+        };
+        (links, if is_suite { duration.max(self.config.load.suite_limit) } else { duration })
     }
 }

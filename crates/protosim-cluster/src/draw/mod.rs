@@ -97,7 +97,7 @@ fn with_requests(config: &Config, seed: Seed, overrides: &Overrides) -> Scenario
     if is_calm || !config.faults.contains(&FaultKind::Packets) || !is_lossy || operates {
         network = network.without_faults();
     }
-    let network = plan.delays(seed, network, is_calm);
+    let (network, duration) = plan.delays(seed, network, duration, is_calm);
     let fresh = stream.chance_ppm(FRESH_PPM) && !is_calm && !boot;
     let size = if config.load.sizes.is_empty() { 0 } else { *stream.pick(&config.load.sizes) };
     let may_split = config.splits && config.faults.contains(&FaultKind::Packets) && !is_calm;

@@ -25,13 +25,19 @@ pub(crate) enum TestStatus {
 
 impl Test {
     /// Each test that fails has a signature of its own.
-    pub(super) fn violation(&self) -> Option<Event> {
+    pub(super) fn violation(&self, all: &[Self]) -> Option<Event> {
         let TestStatus::Failed(text) = &self.status else { return None };
         let mut lines: Vec<_> = text.lines().filter(|line| !line.trim().is_empty()).collect();
         if lines.len() > 2 * LINES {
             lines.splice(LINES..lines.len() - LINES, ["..."]);
         }
-        let message = format!("The test `{}` fails.\n\n    {}", self.name, lines.join("\n    "));
+        let count = |status| all.iter().filter(|test| test.status == status).count();
+        let [passed, skipped] = [TestStatus::Passed, TestStatus::Skipped].map(count);
+        let (name, text, failed) = (&self.name, lines.join("\n    "), all.len() - passed - skipped);
+        let message = format!(
+            "The test `{name}` fails.\n\n    {text}\n\n\
+             Tests: {failed} failed, {passed} passed, {skipped} skipped."
+        );
         Some(Event::violated(FindingKind::Safety, "test", self.name.clone(), message))
     }
 }

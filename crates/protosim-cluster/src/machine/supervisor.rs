@@ -381,7 +381,7 @@ impl Supervisor {
     fn report_tests(&mut self, kernel: &mut Machine) -> bool {
         self.tests = junit::collect(kernel);
         let before = self.events.len();
-        self.events.extend(self.tests.iter().filter_map(Test::violation));
+        self.events.extend(self.tests.iter().filter_map(|test| test.violation(&self.tests)));
         self.events.len() > before
     }
 

@@ -191,6 +191,10 @@ impl Phases {
             }
             Phase::Comparing if self.is_twin => self.phase = Phase::Done,
             Phase::Draining => {
+                let is_long = now.since(self.healed) > config.load.duration.times(4);
+                if is_long && config.suite().is_some() && !run.scenario.steps.is_empty() {
+                    run.waive("most of the suite under faults: set `duration` to its length");
+                }
                 self.phase = Phase::Settling;
                 self.due = Some(now.plus(config.load.settle)).filter(|due| *due > now);
             }

@@ -1,18 +1,22 @@
 //! Advisory locks: of whole files with `flock`, and of ranges with `fcntl`.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::ops::Range;
 
 use super::{Node, handle, host, node_of, usable};
 use crate::abi::*;
-use crate::call::{BLOCKED, Call, Outcome};
-use crate::clock::Nanos;
+use crate::call::{BLOCKED, Call, OnSignal, Outcome, Stop};
+use crate::clock::{MILLISECOND, Nanos};
 use crate::descriptors::FileId;
 use crate::kernel::Kernel;
 use crate::process::Pid;
 
 /// The end of a lock that covers a file however it grows.
 const END: u64 = 1 << 63;
+
+/// How often a call tries again for a lock of another machine, which cannot wake it.
+const REMOTE_RETRY: Nanos = 5 * MILLISECOND;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Owner {
@@ -21,11 +25,26 @@ enum Owner {
     File(FileId),
     /// These locks conflict only with each other.
     Flock(FileId),
+    /// Another machine that shares the file.
+    Remote {
+        machine: Ipv4Addr,
+        is_flock: bool,
+    },
 }
 
-#[derive(Clone, Debug)]
-struct Lock {
-    node: Node,
+impl Owner {
+    const fn is_flock(self) -> bool {
+        matches!(self, Self::Flock(_) | Self::Remote { is_flock: true, .. })
+    }
+
+    const fn machine(self) -> Option<Ipv4Addr> {
+        if let Self::Remote { machine, .. } = self { Some(machine) } else { None }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Lock {
+    pub(super) node: Node,
     owner: Owner,
     range: Range<u64>,
     is_exclusive: bool,
@@ -34,7 +53,7 @@ struct Lock {
 impl Lock {
     fn conflicts(&self, other: &Self) -> bool {
         self.owner != other.owner
-            && matches!(self.owner, Owner::Flock(_)) == matches!(other.owner, Owner::Flock(_))
+            && self.owner.is_flock() == other.owner.is_flock()
             && (self.is_exclusive || other.is_exclusive)
             && self.range.start < other.range.end
             && other.range.start < self.range.end
@@ -51,6 +70,23 @@ pub(super) struct Locks {
 }
 
 impl Locks {
+    /// The locks of this machine's own processes.
+    pub(super) fn local(&self) -> impl Iterator<Item = &Lock> {
+        self.held.iter().filter(|lock| lock.owner.machine().is_none())
+    }
+
+    /// Drops all locks of another machine, or else of this one.
+    pub(super) fn clear(&mut self, machine: Option<Ipv4Addr>) {
+        self.held.retain(|lock| lock.owner.machine() != machine);
+        self.awaited.retain(|_, _| machine.is_some());
+    }
+
+    /// Adds a lock that another machine has on its replica of `node`.
+    pub(super) fn add_remote(&mut self, machine: Ipv4Addr, node: Node, lock: &Lock) {
+        let owner = Owner::Remote { machine, is_flock: lock.owner.is_flock() };
+        self.held.push(Lock { node, owner, ..lock.clone() });
+    }
+
     pub(super) fn file_closed(&mut self, id: FileId) {
         self.held.retain(|lock| lock.owner != Owner::File(id) && lock.owner != Owner::Flock(id));
     }
@@ -94,6 +130,10 @@ pub(crate) fn descriptor_closed(kernel: &mut Kernel, pid: Pid, id: FileId) {
     }
 }
 
+const fn wait_for_remote(kernel: &Kernel) -> Stop {
+    Stop::Blocked { until: Some(kernel.now() + REMOTE_RETRY), on_signal: OnSignal::Restart }
+}
+
 pub(crate) fn flock(call: &mut Call<'_>, descriptor: u64, operation: u32) -> Outcome {
     let (id, kind) = (usable(call, descriptor)?, operation & !LOCK_NB);
     if ![LOCK_SH, LOCK_EX, LOCK_UN].contains(&kind) {
@@ -103,7 +143,6 @@ pub(crate) fn flock(call: &mut Call<'_>, descriptor: u64, operation: u32) -> Out
         return Ok(0);
     };
     let lock = Lock { node, owner: Owner::Flock(id), range: 0..END, is_exclusive: kind == LOCK_EX };
-    super::sharing::report_local(call.kernel, &lock.node, "locks");
     // Linux gives up the old lock before it waits for the new one.
     let locks = &mut call.kernel.fs.locks;
     let count = locks.held.len();
@@ -112,6 +151,7 @@ pub(crate) fn flock(call: &mut Call<'_>, descriptor: u64, operation: u32) -> Out
     match locks.obstacle(&lock) {
         _ if kind == LOCK_UN => {}
         Some(_) if operation & LOCK_NB != 0 => return Err(Errno::EAGAIN.into()),
+        Some(held) if held.owner.machine().is_some() => return Err(wait_for_remote(call.kernel)),
         Some(_) => return Err(BLOCKED),
         None => locks.take(lock),
     }
@@ -176,7 +216,6 @@ pub(crate) fn lock_range(call: &mut Call<'_>, id: FileId, command: u32, address:
         return Err(Errno::EINVAL.into());
     }
     let lock = Lock { node: node_of(call.kernel, id), owner, range, is_exclusive: kind == F_WRLCK };
-    super::sharing::report_local(call.kernel, &lock.node, "locks");
     let (file, locks) = (&call.kernel.files[id], &mut call.kernel.fs.locks);
     let is_allowed =
         (kind != F_RDLCK || file.is_readable()) && (kind != F_WRLCK || file.is_writable());
@@ -191,6 +230,9 @@ pub(crate) fn lock_range(call: &mut Call<'_>, id: FileId, command: u32, address:
         }
         _ if !is_allowed => return Err(Errno::EBADF.into()),
         _ if kind == F_UNLCK => locks.release(&lock),
+        Some(held) if waits && held.owner.machine().is_some() => {
+            return Err(wait_for_remote(call.kernel));
+        }
         Some(_) if waits => return wait(call, lock),
         Some(_) => return Err(Errno::EAGAIN.into()),
         None => locks.take(lock),

@@ -337,6 +337,7 @@ pub(crate) fn lose_power(
         phrases.push(format!("{more} more unsynced changes are lost"));
     }
     disk.boots += 1;
-    (kernel.fs.syncs, kernel.fs.aio, kernel.fs.locks, kernel.fs.watchers) = Default::default();
+    (kernel.fs.syncs, kernel.fs.aio, kernel.fs.watchers) = Default::default();
+    kernel.fs.locks.clear(None);
     phrases
 }

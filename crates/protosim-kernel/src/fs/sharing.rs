@@ -4,9 +4,11 @@
 //! and gives it the changes of all others first. So programs see one consistent file system.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 
 use super::file::{Edit, File};
 use super::journal::Link;
+use super::locks::Lock;
 use super::tree::{Ino, Inode, Kind, Volume};
 use super::{FileSystem, Node, Vfs, data};
 use crate::abi::*;
@@ -24,19 +26,32 @@ pub struct SharedChange(Path, Action);
 #[derive(Clone, Debug)]
 enum Action {
     Create(Box<Inode>),
-    Link { from: Path },
+    Link {
+        from: Path,
+    },
     Remove,
-    Rename { from: Path, is_exchange: bool },
+    Rename {
+        from: Path,
+        is_exchange: bool,
+    },
     Edit(Edit),
-    Attributes { owner: Owner, permissions: u32, modified: Timespec },
+    /// All locks that a machine has now, each with its own path.
+    Locks(Ipv4Addr, Vec<(Path, Lock)>),
+    Attributes {
+        owner: Owner,
+        permissions: u32,
+        modified: Timespec,
+    },
 }
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Shares {
+pub(super) struct Shares {
     /// The path and the top node of each shared mount, by its number.
     mounts: BTreeMap<u8, (Path, Ino)>,
     /// The changes that the simulator has not taken yet.
-    pub(crate) published: Vec<SharedChange>,
+    published: Vec<SharedChange>,
+    /// The locks that the other machines know of.
+    locks: Vec<(Path, Lock)>,
 }
 
 impl Shares {
@@ -47,7 +62,7 @@ impl Shares {
 
 impl FileSystem {
     fn shared_path(&self, ino: Ino) -> Option<Path> {
-        let Volume::Shared { number, .. } = self.tree[ino].volume else { return None };
+        let Volume::Shared { number, .. } = self.tree.get(ino)?.volume else { return None };
         let (path, top) =
             Some(&self.shares.mounts[&number]).filter(|_| self.tree[ino].links > 0)?;
         Some([path, self.tree.path(ino).strip_prefix(&*self.tree.path(*top))?].concat())
@@ -88,9 +103,29 @@ pub(super) fn report_local(kernel: &mut Kernel, node: &Node, feature: &str) {
     }
 }
 
+/// The changes since the last call.
+pub(crate) fn take(kernel: &mut Kernel) -> Vec<SharedChange> {
+    let fs = &mut kernel.fs;
+    let locks = fs.locks.local().filter_map(|lock| {
+        let Node::Own(ino) = lock.node else { return None };
+        Some((fs.shared_path(ino)?, lock.clone()))
+    });
+    let locks: Vec<_> = locks.collect();
+    if locks != fs.shares.locks {
+        fs.shares.locks.clone_from(&locks);
+        fs.shares
+            .published
+            .push(SharedChange(Path::new(), Action::Locks(kernel.config.address, locks)));
+    }
+    std::mem::take(&mut fs.shares.published)
+}
+
 /// Applies the change of another machine to each mount that shows its path.
 pub(crate) fn apply(kernel: &mut Kernel, platform: &mut dyn Platform, change: &SharedChange) {
     kernel.changes += 1;
+    if let Action::Locks(machine, _) = change.1 {
+        kernel.fs.locks.clear(Some(machine));
+    }
     for (prefix, top) in kernel.fs.shares.mounts.clone().into_values() {
         Replica { vfs: Vfs::new(kernel, platform), prefix, top }.apply(change);
     }
@@ -161,6 +196,12 @@ impl Replica<'_> {
                 let (ino, mut links) = (old.node?, vec![Link { node: left, ..old }]);
                 links.extend(new.map(|new| Link { node: Some(ino), ..new }));
                 self.relink(ino, links);
+            }
+            Action::Locks(machine, locks) => {
+                for (path, lock) in locks {
+                    let Some(ino) = self.find(path) else { continue };
+                    self.vfs.kernel.fs.locks.add_remote(*machine, Node::Own(ino), lock);
+                }
             }
             Action::Edit(edit) => {
                 let node = Node::Own(self.find(path)?);

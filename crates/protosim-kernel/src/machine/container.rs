@@ -39,7 +39,7 @@ impl Machine {
 
     /// The changes of shared volumes since the last call.
     pub fn take_shared_changes(&mut self) -> Vec<SharedChange> {
-        std::mem::take(&mut self.kernel.fs.shares.published)
+        fs::take_shared(&mut self.kernel)
     }
 
     /// Applies a change of another machine. All of them must arrive in order, before the next run.

@@ -43,6 +43,17 @@ pub(super) struct Capabilities {
     pub(super) ambient: u64,
 }
 
+impl Capabilities {
+    /// Switches some capabilities on or off when an ID becomes that of root, or stops being it.
+    const fn follow(&mut self, before: u32, after: u32, affected: u64) {
+        match (before, after) {
+            (0, 1..) => self.effective &= !affected,
+            (1.., 0) => self.effective |= self.permitted & affected,
+            _ => {}
+        }
+    }
+}
+
 /// The capabilities that follow the user of the file system.
 const FILE_CAPABILITIES: u64 = 1 << CAP_CHOWN
     | 1 << CAP_DAC_OVERRIDE
@@ -161,13 +172,7 @@ fn assign(call: &mut Call<'_>, class: Class, new: Ids) {
             (capabilities.permitted, capabilities.effective) = (0, 0);
         }
     }
-    let mut follow = |before: u32, after: u32, affected: u64| match (before, after) {
-        (0, 1..) => capabilities.effective &= !affected,
-        (1.., 0) => capabilities.effective |= capabilities.permitted & affected,
-        _ => {}
-    };
-    follow(old.effective, new.effective, u64::MAX);
-    follow(old.file_system, new.file_system, FILE_CAPABILITIES);
+    capabilities.follow(old.effective, new.effective, u64::MAX);
 }
 
 /// `getresuid` and `getresgid`.
@@ -220,6 +225,9 @@ pub(crate) fn set_for_files(call: &mut Call<'_>, class: Class, id: u32) -> Outco
     let (old, is_privileged) = current(call, class);
     if id != UNCHANGED_ID && (is_privileged || old.contains(id)) {
         assign(call, class, Ids { file_system: id, ..old });
+        if let Class::User = class {
+            call.process().credentials.capabilities.follow(old.file_system, id, FILE_CAPABILITIES);
+        }
     }
     Ok(old.file_system.into())
 }

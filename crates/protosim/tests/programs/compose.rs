@@ -9,7 +9,7 @@ impl Project {
         let start = "x-sh: &sh {image: 'oci:image', entrypoint: [sh, -ec]}\nservices:";
         project.write("compose.yaml", [start, &services.replace('$', "$$")].concat());
         project.image(
-            "programs sh sleep cat mv rm mkdir getent; mkdir files/seed; touch files/seed/a
+            "programs sh sleep cat mv rm mkdir getent flock; mkdir files/seed; touch files/seed/a
             layer; commit",
         );
         project
@@ -103,6 +103,18 @@ volumes: {data: }";
         project.shell("echo host/* missin* $(cat host/text)", "").1,
         "host/old host/text missin* host\n"
     );
+}
+
+#[test]
+fn lock_on_a_shared_volume_excludes_other_containers() {
+    let services = "
+  app:
+    <<: *sh
+    command: ['cd /seed; exec 3<a; flock 3; n=$(cat a); sleep 0.1; echo x$n >a; cat a']
+    scale: 3
+    volumes: ['data:/seed']
+volumes: {data: }";
+    Project::compose(services, "").run_calm().has_in_order(&[" x\n", " xx\n", " xxx\n"]);
 }
 
 #[test]

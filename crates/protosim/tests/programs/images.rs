@@ -59,7 +59,7 @@ fn layers_write_only_into_the_cache() {
     project.image(
         r#"mkdir outside; touch outside/kept; programs sh; ln -s "$PWD/outside" files/link; layer
         touch files/a files/b files/c files/d
-        layer --transform "s|^./a|link/a|; s|^./b|$PWD/outside/b|; s|^./c|link/.wh.kept|" \
+        layer --transform "s|^./a|link/a|;s|^./b|$PWD/outside/b|;s|^./c|link/.wh.kept|" \
             --transform "s|^./d|../../../../../../outside/d|"
         commit '"Cmd": ["sh", "-c", "echo /link/* /outside/*"]'"#,
     );

@@ -1,6 +1,7 @@
 # Runs one image of Buildah from each kind of source. The directory `files` has its files.
 set -ex
 export CONTAINERS_STORAGE_CONF=$PWD/storage.conf BUILDAH_ISOLATION=chroot DOCKER_CONFIG=$PWD
+echo {} >config.json
 runtime=$(mktemp -d)
 printf '[storage]\ndriver="vfs"\ngraphroot="%s/store"\nrunroot="%s"\n' "$PWD" $runtime >storage.conf
 

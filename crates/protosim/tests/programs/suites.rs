@@ -14,7 +14,7 @@ fn each_test_has_its_own_result() {
     let failing = r#"<testcase classname="k" name="c"><failure>1 &lt; 0</failure></testcase>
         <testcase name="d"><error message="broken"/></testcase>"#;
     project.write("results", format!("<testsuite>{passing}{failing}</testsuite>"));
-    project.run_calm().has(10, &["The test `k.c` fails", "1 < 0"]);
+    project.run_calm().has(10, &["The test `k.c` fails", "1 < 0", "2 failed, 1 passed, 1 skipped"]);
     assert!(
         project.run("run --seed 0 --profile calm --format json").record()["further"]
             .to_string()
@@ -32,6 +32,16 @@ fn service_can_be_the_suite_and_its_failure_records_the_image() {
     project
         .shell("grep -r $(ls target/cache/*/images) target/protosim", "")
         .has(0, &["the image of app"]);
+}
+
+#[test]
+fn suite_that_outlasts_its_faults_has_a_caveat() {
+    let project =
+        Project::new("long", "machines.db.run = 'sleep 999'\nworkload.suite = 'sleep 200'");
+    project.run("run --seed 0 --only-faults kill").has(0, &["set `duration`"]);
+    assert!(
+        !project.run("run --seed 0 --only-faults delay").has(0, &[]).1.contains("set `duration`")
+    );
 }
 
 #[test]
