@@ -4,12 +4,12 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use protosim_engine::engine::Seed;
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::scenario::{Overrides, Profile};
-use protosim_linux::{Doubt, SpinLoop};
+use protosim_linux::{Doubt, SpinLoop, Survey};
 
 use crate::capture::Tap;
 use crate::config::{Config, ConfigError};
@@ -36,6 +36,7 @@ pub struct Cluster {
     pub(crate) parameters: Option<Parameters>,
     pub(crate) pool: Pool,
     pub(crate) learned: Mutex<Learned>,
+    pub(crate) survey: OnceLock<Survey>,
 }
 
 /// Parameters, of which each seed draws one value.
@@ -68,19 +69,26 @@ impl Cluster {
     /// A cluster without oracles and marks.
     #[must_use]
     pub fn new(config: Arc<Config>, workload: Arc<dyn Workload>) -> Self {
-        let (oracles, marks, parameters, pool, learned) = Default::default();
-        Self { config, workload, oracles, marks, parameters, pool, learned }
+        let (oracles, marks, parameters, pool, learned, survey) = Default::default();
+        Self { config, workload, oracles, marks, parameters, pool, learned, survey }
     }
 
-    /// Draws the scenario of a seed.
-    #[must_use]
-    pub fn draw(&self, seed: Seed, overrides: &Overrides) -> Scenario {
+    /// See [`Self::draw`].
+    pub(crate) fn draw_with<'a>(
+        &self,
+        seed: Seed,
+        overrides: &Overrides,
+        survey: impl FnOnce() -> &'a Survey,
+    ) -> Scenario {
         if let Some(scenario) = self.workload.draw(seed, overrides) {
             return scenario;
         }
         let is_given = overrides.profile != Profile::default();
         let profile = if is_given { overrides.profile } else { self.config.profile };
         let mut scenario = draw::scenario(&self.config, seed, &Overrides { profile, ..*overrides });
+        if profile != Profile::Calm {
+            draw::places::add(&self.config, &mut scenario, || &survey().sites);
+        }
         let block =
             seed.number() / self.parameters.as_ref().map_or(1, |it| it.seeds_per_boot.into());
         for (name, values) in self.choices() {

@@ -4,16 +4,19 @@ use std::io::{self, Write as _};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use protosim_engine::engine::Seed;
 use protosim_engine::report::event_at::SharedText;
 use protosim_engine::run::{Controls, Outcome, Watch};
+use protosim_engine::scenario::Overrides;
 use protosim_engine::sut::{self, Cluster as _};
-use protosim_linux::Host;
+use protosim_linux::{Host, Survey};
 
 use crate::capture::Tap;
 use crate::cluster::Cluster;
+use crate::config::ConfigError;
 use crate::debugger;
 use crate::pool::lock;
-use crate::scenario::{Programs, Scenario, Settings};
+use crate::scenario::{Programs, Scenario, Section, Settings};
 use crate::simulation::{self, Booted, Observers, Simulation};
 
 /// The most snapshots of a worker. The shrinker needs those of its best and its next scenario.
@@ -55,7 +58,7 @@ impl Worker {
         }
         loop {
             self.share_spin_loops(cluster);
-            let booted = self.boot(cluster, scenario, &mut tap);
+            let booted = self.boot(cluster, &scenario.cluster, &mut tap);
             if self.must_start_again(cluster, tap.is_some(), &mut tap) {
                 continue;
             }
@@ -77,6 +80,21 @@ impl Worker {
                 controls.needs_new_listener = true;
                 tap.into_iter().for_each(|tap| lock(&cluster.learned).tap = Some(tap));
                 return (outcome, watch);
+            }
+        }
+    }
+
+    /// Repeats the survey until it finds no new spin loop.
+    fn survey(&mut self, cluster: &Arc<Cluster>) -> Survey {
+        loop {
+            self.share_spin_loops(cluster);
+            let booted = self.boot(cluster, &Section::of(&cluster.config), &mut None);
+            if self.must_start_again(cluster, false, &mut None) {
+                continue;
+            }
+            let survey = simulation::survey(cluster, &self.host, booted);
+            if !self.must_start_again(cluster, false, &mut None) {
+                return survey;
             }
         }
     }
@@ -128,14 +146,8 @@ impl Worker {
         }
     }
 
-    /// The cluster at the start of `scenario`: a fork of a snapshot, unless its boot is recorded.
-    fn boot(
-        &mut self,
-        cluster: &Arc<Cluster>,
-        scenario: &Scenario,
-        tap: &mut Option<Tap>,
-    ) -> Booted {
-        let section = &scenario.cluster;
+    /// The cluster at the start of a run: a fork of a snapshot, unless its boot is recorded.
+    fn boot(&mut self, cluster: &Arc<Cluster>, section: &Section, tap: &mut Option<Tap>) -> Booted {
         if cluster.config.flags.is_cold || tap.as_ref().is_some_and(Tap::records_boot) {
             return simulation::boot(cluster, &self.host, section, tap);
         }
@@ -149,6 +161,42 @@ impl Worker {
         }
         let (_, snapshot) = self.snapshots.last_mut().expect("it was just put there");
         snapshot.fork(section.servers() + section.clients())
+    }
+}
+
+impl Cluster {
+    /// Draws the scenario of a seed.
+    ///
+    /// The first seed with faults at places in the code takes as long as a boot and a few runs,
+    /// which find those places.
+    #[must_use]
+    pub fn draw(self: &Arc<Self>, seed: Seed, overrides: &Overrides) -> Scenario {
+        self.draw_with(seed, overrides, || self.survey())
+    }
+
+    /// Says how many places the focus has, if there is one.
+    ///
+    /// # Errors
+    ///
+    /// If it names a function or a file that no server has.
+    pub fn check_focus(self: &Arc<Self>) -> Result<Option<usize>, ConfigError> {
+        if self.config.focus.is_empty() {
+            return Ok(None);
+        }
+        // The lines of a change may be comments, or belong to a test.
+        let Some(pattern) = self.survey().unmatched.iter().find(|it| !it.has_lines()) else {
+            return Ok(Some(self.survey().sites.len()));
+        };
+        Err(ConfigError::new(format!("the focus `{pattern}` matches no compiled code of a server"))
+            .hint("a function needs a symbol, and a file needs debug information"))
+    }
+
+    fn survey(self: &Arc<Self>) -> &Survey {
+        let cluster = Arc::clone(self);
+        let task = move |worker: &mut Option<Worker>| {
+            worker.get_or_insert_with(|| Worker::new(&cluster)).survey(&cluster)
+        };
+        self.survey.get_or_init(|| self.pool.run(self.config.flags.jobs, task))
     }
 }
 

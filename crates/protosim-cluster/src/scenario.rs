@@ -4,10 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use protosim_engine::engine::{NodeIndex, Span, Time};
+use protosim_engine::faults::plan::REACHED;
+use protosim_engine::faults::{Fault, Step};
 use protosim_engine::names::NodeNames;
+use protosim_engine::scenario::Action;
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
 use protosim_engine::sut;
+use protosim_linux::Place;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -26,6 +30,34 @@ pub type Scenario = protosim_engine::scenario::Scenario<Programs>;
 
 /// A value for some of the parameters. The others have their first one.
 pub type Settings = BTreeMap<String, String>;
+
+/// The places in the code for which a step waits, to begin or to end. One may lack its name.
+pub(crate) fn failpoints<A>(step: &Step<A>) -> impl Iterator<Item = &str> {
+    let triggers = step.on.iter().chain(step.lasts.trigger());
+    let reached = triggers.filter(|trigger| trigger.kind.as_deref() == Some(REACHED));
+    reached.map(|trigger| trigger.text.as_deref().unwrap_or_default())
+}
+
+/// All places in the code that a step names.
+pub(crate) fn places<E>(step: &Step<Action<E>>) -> impl Iterator<Item = &str> {
+    let stalled =
+        if let Some(Fault::Stall { at, .. }) = step.action.fault() { at.as_deref() } else { None };
+    failpoints(step).chain(stalled)
+}
+
+/// Why the places of a step are invalid, if they are.
+pub(crate) fn mistake_in_places<E>(step: &Step<Action<E>>) -> Option<String> {
+    let message = match step.action.fault() {
+        Some(Fault::Stall { places: Some(_), at: Some(_), .. }) => "use either `places` or `at`",
+        Some(Fault::Stall { times: 0, .. }) => "`times` starts at 1",
+        Some(Fault::Stall { times: 2.., at: None, .. }) => "`times` has no effect without `at`",
+        _ if failpoints(step).any(str::is_empty) => {
+            "`Reached` needs a function or a line in `text`"
+        }
+        _ => return places(step).find_map(|it| Some(it.parse::<Place>().err()?.to_string())),
+    };
+    Some(message.to_owned())
+}
 
 /// The machines of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -151,6 +151,9 @@ impl SystemUnderTest for Programs {
         }
         // The shrinker would otherwise move the fault of another machine there.
         for (position, step) in scenario.steps.iter().enumerate() {
+            if let Some(message) = crate::scenario::mistake_in_places(step) {
+                validation.refuse(&whole.field("steps").item(position), message);
+            }
             let Some(fault) = step.action.fault() else { continue };
             if let Some(message) = crate::dns::mistake(config, fault) {
                 validation.refuse(&whole.field("steps").item(position), message);

@@ -96,9 +96,14 @@ pub fn fault(fault: &Fault, struck: NodeSet, names: NodeNames) -> String {
         Fault::Sleep { .. } => format!("sleep {struck}, whose monotonic clock stands still"),
         Fault::Stall { span, places: Some(group), .. } => {
             format!(
-                "stall threads of {struck} for {} at rare places, group {group}",
+                "stall threads of {struck} for {} at rare system calls (group {group})",
                 seconds(*span)
             )
+        }
+        Fault::Stall { after, span, at: Some(place), times, .. } => {
+            let (span, visit) = (seconds(*span), u64::from(*after) + 1);
+            let again = if *times > 1 { format!(", {times} times") } else { String::new() };
+            format!("stall a thread of {struck} for {span} at visit {visit} of `{place}`{again}")
         }
         Fault::Stall { after, span, .. } => {
             format!("stall a thread of {struck} for {}, after {after} calls", seconds(*span))

@@ -69,12 +69,14 @@ pub enum Event {
     Syncing(String),
     /// The step has ended at a crash point.
     CrashPoint(CrashPoint),
-    /// A fault has stopped a thread just before a call.
+    /// The step has ended because a thread is at the failpoint with this name.
+    Reached(&'static str),
+    /// A fault has stopped a thread.
     Held {
         /// The number of the thread.
         thread: u32,
-        /// The name of the call.
-        call: &'static str,
+        /// What it is about to do.
+        at: HeldAt,
         /// How long the thread stands still, in nanoseconds.
         span: u64,
     },
@@ -85,6 +87,24 @@ pub enum Event {
     Call(Box<TracedCall>),
     /// The simulation cannot go on. The machine does nothing more.
     Failed(RunError),
+}
+
+/// Where a thread stands still. `Display` gives words such as ``before `fsync` ``.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HeldAt {
+    /// Before the system call with this name.
+    Call(&'static str),
+    /// At the place in the code with this name.
+    Place(&'static str),
+}
+
+impl fmt::Display for HeldAt {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Call(name) => write!(formatter, "before `{name}`"),
+            Self::Place(name) => write!(formatter, "at `{name}`"),
+        }
+    }
 }
 
 /// A system call that has returned.

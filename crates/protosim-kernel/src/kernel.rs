@@ -66,6 +66,7 @@ impl Kernel {
         self.clocks.monotonic = 0;
         (self.tasks, self.files, self.consoles, self.alarms) = Default::default();
         self.scheduler.holds = Holds::default();
+        self.scheduler.held.iter_mut().flatten().for_each(|held| held.until = 0);
     }
 
     pub(crate) const fn now(&self) -> Nanos {

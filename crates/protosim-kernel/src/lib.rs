@@ -38,11 +38,11 @@ mod terminal;
 pub use clock::Clocks;
 pub use config::{Command, Config, Forward, Owner, User};
 pub use error::Error;
-pub use event::{CrashPoint, Event, Exit, Job, Phase, RunError, Stream, TracedCall};
+pub use event::{CrashPoint, Event, Exit, HeldAt, Job, Phase, RunError, Stream, TracedCall};
 pub use fs::{
     Attributes, DiskFault, Image, Mount, Persistence, STRICT_ONLY, SharedChange, Source, Storage,
 };
 pub use machine::{Hold, Machine};
 pub use net::Packet;
 pub use platform::Platform;
-pub use process::{Core, Signal, TracedThread, Tracee, Tracer, TurnRecord};
+pub use process::{Core, HeldThread, Overtaker, Signal, TracedThread, Tracee, Tracer, TurnRecord};

@@ -3,26 +3,18 @@
 mod container;
 mod debugging;
 mod disk;
+mod stalls;
 
+pub use self::stalls::Hold;
 use crate::clock::Clocks;
 use crate::config::{Command, Config};
 use crate::event::{Event, Exit, Job};
 use crate::kernel::Kernel;
 use crate::net::{self, Packet};
 use crate::platform::Platform;
-use crate::process::holds::Holds;
 use crate::process::{self, Signal, exec, exit, scheduler};
 use crate::random::Seed;
 use crate::{Error, console, fs};
-
-/// A fault that stops one thread just before a call, while all others go on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Hold {
-    /// The number of calls that pass first. Only calls that use files, sockets or locks count.
-    pub after: u32,
-    /// How long the thread stands still, in nanoseconds.
-    pub span: u64,
-}
 
 /// A computer with its programs, files and sockets.
 ///
@@ -77,8 +69,8 @@ impl Machine {
         self.kernel.clocks = clocks;
     }
 
-    /// Runs threads until none can go on, until an [`Event::CrashPoint`], or for 230 µs. Returns
-    /// all events since the last call.
+    /// Runs threads until none can go on, until a crash point or a failpoint, or for 230 µs.
+    /// Returns all events since the last call.
     pub fn run(&mut self) -> Vec<Event> {
         scheduler::run(&mut self.kernel, &mut *self.platform);
         std::mem::take(&mut self.kernel.events)
@@ -153,23 +145,6 @@ impl Machine {
                 Exit::Signal(Signal::KILL),
             );
         }
-    }
-
-    /// Holds the thread that makes a certain later call. It replaces a hold that has not struck
-    /// yet.
-    pub const fn hold(&mut self, hold: Hold) {
-        self.kernel.scheduler.holds.once = Some(hold);
-    }
-
-    /// Holds threads for `span` nanoseconds at one of 16 groups of call sites. The rarer a site is,
-    /// the more of its visits are held.
-    pub fn hold_at_call_sites(&mut self, group: u8, span: u64) {
-        self.kernel.scheduler.holds.add_call_sites(group, span);
-    }
-
-    /// Holds no further thread. A power loss has the same effect.
-    pub fn end_holds(&mut self) {
-        self.kernel.scheduler.holds = Holds::default();
     }
 
     /// Cuts the power: all jobs and sockets vanish without an event or a packet, and `seed` decides

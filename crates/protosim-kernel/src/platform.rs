@@ -1,11 +1,13 @@
 //! What the kernel needs of a real computer: address spaces that execute instructions, memory that
 //! they share, and a read-only view of the host's files.
 
+mod places;
 mod probe;
 
 use std::fmt::Debug;
 use std::ops::Range;
 
+pub use self::places::{Location, PlaceId, SurveyedThread, Tripwire};
 pub use self::probe::{Access, Breakpoints, Pace, Probe};
 pub use crate::abi::vdso_image;
 pub use crate::arch::Registers;
@@ -31,7 +33,7 @@ pub const SHARED_SIZE: u64 = 1 << 62;
 pub struct Space(pub u32);
 
 /// What a thread needs in order to run without the kernel for a while.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Turn {
     /// The clocks. Each read advances both by [`Turn::CLOCK_READ`].
     pub clocks: Clocks,
@@ -40,6 +42,12 @@ pub struct Turn {
     /// Whether the platform wants to look for a spin loop at once. The kernel keeps this from one
     /// turn of a thread to the next.
     pub may_spin: bool,
+    /// The places at which the turn may end.
+    pub tripwires: Vec<Tripwire>,
+    /// Whether the last turn has ended at one, so that the first instruction is no new visit.
+    pub is_resuming: bool,
+    /// The thread, if the platform should sample its uses of memory.
+    pub surveyed: Option<SurveyedThread>,
     /// The state of [`Turn::draw`].
     pub(crate) seed: Seed,
 }
@@ -76,6 +84,8 @@ pub enum Trap {
     },
     /// It has used up its clock reads.
     Preempted,
+    /// The count of a [`Tripwire`] has run out. The instruction there has not been executed.
+    Reached,
     /// It waits for another thread in a loop without calls.
     Spinning,
     /// The platform cannot go on.
@@ -215,14 +225,14 @@ pub trait Platform: Debug {
     /// The memory that the next instruction of a thread will use.
     fn accesses(&mut self, space: Space, registers: &Registers) -> Vec<Access>;
 
-    /// Describes the frames of a stopped thread, innermost first. `files` has the mappings of the
-    /// host's files, each with its path and offset.
-    fn backtrace(
-        &mut self,
-        space: Space,
-        registers: &Registers,
-        files: &[(Range<u64>, String, u64)],
-    ) -> Vec<String>;
+    /// The frames of a stopped thread, innermost first.
+    fn stack(&mut self, space: Space, registers: &Registers) -> Vec<Location>;
+
+    /// One line for each function of a stack, also for inlined ones.
+    fn describe(&self, stack: &[Location]) -> Vec<String>;
+
+    /// Looks up a place in the code. It may be in a program that is loaded later.
+    fn place(&mut self, name: &str) -> PlaceId;
 
     /// Reads shared memory: a sparse array of [`SHARED_SIZE`] bytes, which are zero at first.
     fn read_shared(&mut self, offset: u64, bytes: &mut [u8]);

@@ -15,8 +15,10 @@ pub(crate) mod holds;
 pub(crate) mod identity;
 pub(crate) mod limits;
 pub(crate) mod memory;
+mod overtaking;
 pub(crate) mod pidfd;
 pub(crate) mod prctl;
+mod preemption;
 pub(crate) mod priority;
 pub(crate) mod procfs;
 pub(crate) mod scheduler;
@@ -36,6 +38,7 @@ pub use self::core_dump::Core;
 use self::delivery::AlternateStack;
 use self::futex::Waiter;
 use self::limits::Limits;
+pub use self::overtaking::{HeldThread, Overtaker};
 use self::prctl::Settings;
 use self::priority::Priority;
 use self::segments::Segments;
@@ -130,6 +133,8 @@ pub(crate) struct Thread {
     /// Its last call, and how often in a row it has made that one without blocking.
     repeats: (Sysno, u32),
     may_spin: bool,
+    /// Repeated stalls do not hold it before this time.
+    spared_until: Nanos,
     cpu_time: Nanos,
 }
 
@@ -142,6 +147,10 @@ enum State {
     /// It has made a call, which the kernel serves from this time on.
     Entering {
         from: Nanos,
+    },
+    /// It stands still at a place in its code. Signals wait for the end of its next turn.
+    Preempted {
+        until: Nanos,
     },
     Blocked(Box<Blocked>),
 }
@@ -176,6 +185,7 @@ impl Thread {
             polls: 0,
             repeats: (Sysno::execve, 0),
             may_spin: false,
+            spared_until: 0,
             cpu_time: 0,
         }
     }

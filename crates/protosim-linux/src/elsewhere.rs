@@ -2,7 +2,16 @@
 
 use protosim_kernel::Platform;
 
-use crate::{Doubt, Error, Options, SpinLoop};
+use crate::{Doubt, Error, Options, Pattern, ProgramCoverage, SpinLoop, Survey};
+
+#[derive(Debug, Default)]
+pub(crate) struct Visits;
+
+impl Visits {
+    pub(crate) fn report(&self, _: &[Pattern]) -> Vec<ProgramCoverage> {
+        Vec::new()
+    }
+}
 
 #[derive(Debug)]
 pub(crate) enum Host {}
@@ -21,6 +30,18 @@ impl Host {
     }
 
     pub(crate) fn add_spin_loop(&self, _: SpinLoop) {
+        match *self {}
+    }
+
+    pub(crate) fn begin_survey(&self, _: &[Pattern]) {
+        match *self {}
+    }
+
+    pub(crate) fn end_survey(&self) -> Survey {
+        match *self {}
+    }
+
+    pub(crate) fn has_place(&self, _: &str) -> bool {
         match *self {}
     }
 

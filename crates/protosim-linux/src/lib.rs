@@ -19,18 +19,26 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+mod coverage;
 #[cfg(native)]
 mod native;
 #[cfg(not(native))]
 #[path = "elsewhere.rs"]
 mod native;
+mod pattern;
+mod place;
 
 use std::env::consts::{ARCH, OS};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use protosim_kernel::{Config, Machine};
+
+pub use self::coverage::{Coverage, FunctionCoverage, ProgramCoverage};
+pub use self::pattern::{Pattern, PatternError};
+pub use self::place::{Place, Sharing, Site, Survey};
 
 /// The settings of a [`Host`].
 #[derive(Clone, Debug)]
@@ -46,6 +54,8 @@ pub struct Options {
     pub memory_limit: u64,
     /// The most CPU time that a thread may use between two calls.
     pub compute_limit: Duration,
+    /// Records the functions and lines that run.
+    pub coverage: Option<Arc<Coverage>>,
 }
 
 impl Options {
@@ -62,7 +72,14 @@ impl Default for Options {
     fn default() -> Self {
         let compute_limit = Duration::from_secs(20);
         let (shared, unlisted, unlisted_tag) = Default::default();
-        Self { shared, unlisted, unlisted_tag, memory_limit: 4 << 30, compute_limit }
+        Self {
+            shared,
+            unlisted,
+            unlisted_tag,
+            memory_limit: 4 << 30,
+            compute_limit,
+            coverage: None,
+        }
     }
 }
 
@@ -172,6 +189,26 @@ impl Host {
     /// Adds a loop that an earlier run has found in the same file, which saves finding it again.
     pub fn add_spin_loop(&self, known: SpinLoop) {
         self.0.add_spin_loop(known);
+    }
+
+    /// Looks for the places at which the threads of [some machines](Machine::join_survey) meet.
+    /// With a `focus`, it looks only at those functions, and finds all their calls too.
+    ///
+    /// Programs that read their own code may fail meanwhile, so these runs must not be judged.
+    pub fn begin_survey(&self, focus: &[Pattern]) {
+        self.0.begin_survey(focus);
+    }
+
+    /// Ends the survey. The result depends only on the runs since its start.
+    #[must_use]
+    pub fn end_survey(&self) -> Survey {
+        self.0.end_survey()
+    }
+
+    /// Whether any program that has been loaded so far has the [`Place`] with this name.
+    #[must_use]
+    pub fn has_place(&self, name: &str) -> bool {
+        self.0.has_place(name)
     }
 
     /// The reasons why the runs so far might not repeat.

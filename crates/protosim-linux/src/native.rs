@@ -11,11 +11,16 @@ mod files;
 #[path = "../stub/mailbox.rs"]
 mod mailbox;
 mod mapping;
+mod module;
+mod places;
 mod platform;
 mod pool;
+mod program;
 mod shared_memory;
 mod spin;
 mod stub;
+mod survey;
+mod visits;
 
 use std::cell::RefCell;
 use std::fs::File;
@@ -33,7 +38,9 @@ use self::platform::Processes;
 use self::pool::Pool;
 use self::shared_memory::SharedMemory;
 use self::stub::Stub;
-use crate::{Doubt, Error, Options, SpinLoop};
+use self::survey::Surveyor;
+pub(crate) use self::visits::Visits;
+use crate::{Doubt, Error, Options, Pattern, SpinLoop, Survey};
 
 const STUB: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/stub"));
 
@@ -55,7 +62,7 @@ impl Host {
         executable.write_all(STUB)?;
         let files = Rc::new(RefCell::new(HostFiles::new(&options)));
         let (options, affinity) = (Rc::new(options), RefCell::default());
-        let code = Rc::new(RefCell::new(Code::new()?));
+        let code = Rc::new(RefCell::new(Code::new(options.coverage.clone())?));
         let host = Self { options, files, code, executable, affinity };
         host.first_stub()?;
         Ok(host)
@@ -81,6 +88,22 @@ impl Host {
 
     pub(crate) fn add_spin_loop(&self, known: SpinLoop) {
         self.code.borrow_mut().add_spin_loop(known);
+    }
+
+    pub(crate) fn begin_survey(&self, focus: &[Pattern]) {
+        self.end_survey();
+        self.code.borrow_mut().surveyor = Some(Surveyor::new(focus));
+    }
+
+    pub(crate) fn end_survey(&self) -> Survey {
+        let Code { surveyor, modules, .. } = &mut *self.code.borrow_mut();
+        surveyor.take().map(|surveyor| surveyor.finish(modules)).unwrap_or_default()
+    }
+
+    pub(crate) fn has_place(&self, name: &str) -> bool {
+        let Code { places, modules, .. } = &mut *self.code.borrow_mut();
+        let id = places.id(name);
+        !places.positions(id, modules).is_empty()
     }
 
     pub(crate) fn processor(&self) -> Vec<&'static str> {

@@ -17,12 +17,18 @@ use protosim_cluster::manifest::{self, schema};
 use protosim_cluster::scenario::Programs;
 use protosim_engine::command;
 use protosim_engine::engine::Span;
+use protosim_engine::format::counted;
 use protosim_engine::sut::SystemUnderTest as _;
 use protosim_engine::system::System;
 use protosim_harness::cli::{self, CliError};
+use protosim_harness::search::artefacts;
+
+use crate::coverage::CoverageArgs;
 
 const FILE: &str = "protosim.toml";
 const MAELSTROM: &str = "maelstrom";
+
+const EMPTY_FOCUS: &str = "the first runs reach no code of the focus, so no fault aims at it";
 
 /// The only shared command that needs no cluster.
 const CHECK: &str = "check";
@@ -40,6 +46,10 @@ struct Options {
     /// Inject only these kinds of faults. The file must allow them too.
     #[arg(long, value_name = "KIND,...", global = true, value_delimiter = ',')]
     only_faults: Vec<FaultKind>,
+    /// Let most faults strike this code: functions (wal.*), sources (log.rs:10-20), or the changes
+    /// since a commit (since:main).
+    #[arg(long, value_name = "PATTERN,...", global = true, value_delimiter = ',')]
+    focus: Vec<String>,
     /// Boot the cluster for each run instead of resuming a snapshot. The runs are the same.
     #[arg(long, global = true, hide = true)]
     cold: bool,
@@ -60,6 +70,7 @@ impl Options {
             .into_iter()
             .chain(set)
             .chain(faults)
+            .chain(self.focus.iter().map(|word| ("--focus", word.clone())))
             .flat_map(|(flag, value)| [flag.to_owned(), value])
             .collect()
     }
@@ -81,6 +92,7 @@ fn commands() -> Command {
         .long_about(None)
         .mut_subcommand("sweep", short_sweep)
         .mut_subcommands(with_cluster)
+        .mut_subcommand("sweep", with::<CoverageArgs>)
         .mut_subcommand("run", with::<Capture>)
         .mut_subcommand("replay", with::<Capture>)
 }
@@ -238,10 +250,16 @@ fn simulate(
             .create(matches.try_contains_id("at").unwrap_or(false))
             .map_err(CliError::usage)?;
     }
+    let recording = match name {
+        "sweep" => CoverageArgs::from_arg_matches(matches).map_err(CliError::usage)?.start()?,
+        _ => None,
+    };
     let jobs = matches.try_get_one::<u16>("jobs").ok().flatten();
     let flags = Flags {
         parameters: options.set.clone(),
         faults: options.only_faults.clone(),
+        focus: options.focus.clone(),
+        coverage: recording.as_ref().map(|recording| Arc::clone(&recording.coverage)),
         outputs,
         is_cold: options.cold,
         jobs: jobs.map_or_else(|| Flags::default().jobs, |jobs| usize::from(*jobs)),
@@ -251,7 +269,20 @@ fn simulate(
     if let Some(tap) = tap {
         cluster.record_next_run(tap).map_err(CliError::usage)?;
     }
-    let code = cli::run(all, &system(Arc::clone(&cluster), options.words()));
+    if name == "sweep" {
+        match cluster.check_focus().map_err(CliError::usage)? {
+            None if options.focus.is_empty() => Ok(()),
+            None | Some(0) => writeln!(io::stderr(), "warning: {EMPTY_FOCUS}"),
+            Some(count) => writeln!(io::stderr(), "focus: {}", counted(count as u64, "place")),
+        }
+        .ok();
+    }
+    let system = system(Arc::clone(&cluster), options.words());
+    let code = cli::run(all, &system);
+    if let Some(recording) = recording {
+        let out = matches.get_one::<PathBuf>("out").cloned();
+        recording.finish(out.unwrap_or_else(|| artefacts::root(&system)));
+    }
     cluster.inspection_error().map_or(Ok(code), |error| Err(CliError::usage(error)))
 }
 

@@ -76,6 +76,8 @@
 #[cfg(feature = "programs")]
 mod command;
 #[cfg(feature = "programs")]
+mod coverage;
+#[cfg(feature = "programs")]
 pub mod service;
 
 #[cfg(feature = "programs")]

@@ -4,6 +4,7 @@ mod container;
 mod dns;
 mod error;
 mod fault_kind;
+mod focus;
 mod lookup;
 mod machine;
 mod store;
@@ -17,13 +18,14 @@ use protosim_engine::names::NodeNames;
 use protosim_engine::run::intern;
 use protosim_engine::scenario::Profile;
 use protosim_harness::search::artefacts::OUTPUT_TAG;
-use protosim_linux::{Host, Options};
+use protosim_linux::{Coverage, Host, Options, Pattern};
 
 pub(crate) use self::container::Health;
 pub use self::container::{Container, TestRole};
 pub use self::dns::Dns;
 pub use self::error::ConfigError;
 pub use self::fault_kind::FaultKind;
+pub use self::focus::patterns;
 pub(crate) use self::lookup::interpreter;
 pub use self::lookup::{Environment, Lookup};
 pub use self::machine::{Check, Holds, MachineConfig, Program, Readiness, address};
@@ -61,6 +63,8 @@ pub struct Config {
     pub recovery: Span,
     /// The faults of the network that seeds may draw. Each machine has its own list of the others.
     pub faults: Vec<FaultKind>,
+    /// The code that most seeds strike, with stalls and with stops. Empty if there is no focus.
+    pub focus: Vec<Pattern>,
     /// Whether most seeds draw the faults of operations, such as deploys and long outages.
     pub is_application: bool,
     /// The share of seeds that begin before the programs start, in parts per million.
@@ -97,6 +101,10 @@ pub struct Flags {
     pub parameters: Vec<(String, String)>,
     /// If there are any, seeds draw only these of the cluster's faults.
     pub faults: Vec<FaultKind>,
+    /// If there are any, these words replace the cluster's focus.
+    pub focus: Vec<String>,
+    /// Records the functions and lines that run.
+    pub coverage: Option<Arc<Coverage>>,
     /// Paths that this command may create. Machines do not find them when they list a directory.
     pub outputs: Vec<PathBuf>,
     /// Whether each run boots the cluster again.
@@ -112,6 +120,8 @@ impl Default for Flags {
         Self {
             parameters: Vec::new(),
             faults: Vec::new(),
+            focus: Vec::new(),
+            coverage: None,
             outputs: Vec::new(),
             is_cold: false,
             jobs: std::thread::available_parallelism().map_or(1, usize::from),
@@ -184,6 +194,7 @@ impl Config {
             faults: FaultKind::ALL.into(),
             // Each of these runs may cost as much as twenty others.
             boot_ppm: 25_000,
+            focus: Vec::new(),
             is_application: false,
             splits: false,
             wrong_clocks: false,
@@ -198,12 +209,17 @@ impl Config {
     ///
     /// # Errors
     ///
-    /// If this computer cannot run programs.
+    /// If the focus is invalid, or this computer cannot run programs.
     pub fn finish(mut self, flags: Flags, directory: &Path) -> Result<Arc<Self>, ConfigError> {
         let lists = self.machines.iter_mut().map(|machine| &mut Arc::make_mut(machine).faults);
         for faults in lists.chain([&mut self.faults]) {
             faults.retain(|kind| flags.faults.is_empty() || flags.faults.contains(kind));
         }
+        if !flags.focus.is_empty() {
+            let lists = flags.focus.iter().map(|word| patterns(word, directory));
+            self.focus = lists.collect::<Result<Vec<_>, _>>()?.concat();
+        }
+        self.host.coverage.clone_from(&flags.coverage);
         self.host.unlisted = flags.outputs.iter().flat_map(std::path::absolute).collect();
         self.host.unlisted_tag = Some(OUTPUT_TAG);
         Host::new(self.host.clone()).map_err(|error| error.to_string())?;

@@ -7,6 +7,7 @@ mod delays;
 mod dns;
 mod operations;
 mod patterns;
+pub(crate) mod places;
 mod store;
 
 use protosim_engine::engine::{LinkRates, NodeIndex, Seed, Span, Stream, Time};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use protosim_engine::engine::process::{self, identity_of_text};
-use protosim_engine::faults::plan::CRASH_POINT;
+use protosim_engine::faults::plan::{CRASH_POINT, REACHED};
 use protosim_engine::format::counted;
 use protosim_engine::run::{ClientEvent, FindingKind, Relevance};
 
@@ -30,6 +30,7 @@ pub(crate) const KINDS: &[&str] = &[
     "Renamed",
     "Job",
     UNSYNCED,
+    REACHED,
 ];
 
 /// What a machine reports about itself.
@@ -67,6 +68,8 @@ pub enum Event {
     CrashPoint(String),
     /// The machine is at the crash point after a rename.
     Renamed,
+    /// A thread is at the place in its code with this name.
+    Reached(&'static str),
     /// A packet with the ID of this job has reached the server.
     Job(JobId),
     /// This probe is done, so its worker must leave the next one to the others.
@@ -135,6 +138,7 @@ impl Event {
             Self::Syncing(path) => format!("begins to sync {path}"),
             Self::CrashPoint(words) => format!("is at the moment {words}"),
             Self::Renamed => "has renamed a file".to_owned(),
+            Self::Reached(place) => format!("reaches `{place}`"),
             Self::Job(job) => format!("hears of job {job}"),
             Self::Served(job) => format!("sees that job {job} is done"),
             Self::Responded(all) => format!("has {}", counted(all.len() as u64, "outcome")),
@@ -170,7 +174,7 @@ impl Event {
             | Self::Damaged(_)
             | Self::Noted(_)
             | Self::Violated(_) => Relevance::Turn,
-            Self::Shown(..) | Self::Unsynced(_) => Relevance::Hint,
+            Self::Shown(..) | Self::Unsynced(_) | Self::Reached(_) => Relevance::Hint,
             Self::Logged(line) if output::is_error(line) && !output::is_indented(line) => {
                 Relevance::Hint
             }
@@ -215,11 +219,15 @@ impl process::Event for Event {
             Self::Renamed => 11,
             Self::Job(_) => 12,
             Self::Unsynced(_) => 13,
+            Self::Reached(_) => 14,
         };
         (kind, identity_of_text(&self.text()))
     }
 
     fn identity(&self) -> Option<u64> {
+        if let Self::Reached(place) = self {
+            return Some(identity_of_text(place));
+        }
         if let Self::CrashPoint(words) = self { Some(identity_of_text(words)) } else { None }
     }
 }

@@ -49,6 +49,8 @@ pub(crate) struct Surroundings {
     /// Which of the draws decides about power losses.
     pub(crate) draw: u32,
     pub(crate) mutation: Option<Mutation>,
+    /// The places in the code for which the triggers of the scenario wait.
+    pub(crate) failpoints: Vec<&'static str>,
     /// The machines without power. The monitor keeps it up to date.
     pub(crate) off: Cell<NodeSet>,
     /// The number of spin loops that were known at the start.
@@ -124,7 +126,7 @@ pub struct Node {
     pub(crate) in_flight: Vec<(NodeIndex, Message)>,
     /// The system calls that no observer has taken yet.
     pub(crate) syscalls: RefCell<Vec<kernel::TracedCall>>,
-    /// The words of the crash point at which the last step has ended.
+    /// The words of the crash point or the failpoint at which the last step has ended.
     pub(crate) crash_point: Option<String>,
     /// How often it has got [`Order::Exec`], and the result of the last one.
     pub(crate) executions: u32,
@@ -159,6 +161,7 @@ impl Surroundings {
             splits: false,
             draw: 0,
             mutation: None,
+            failpoints: Vec::new(),
             off: Cell::default(),
             core: RefCell::default(),
             spin_loops: host.spin_loops().len(),
@@ -386,11 +389,13 @@ impl Node {
                 machine.emit(Event::CrashPoint(words));
                 machine.supervisor.events.extend(renamed);
             }
-            kernel::Event::Held { thread, call, span } => {
+            kernel::Event::Reached(place) => {
+                self.crash_point = Some(format!("at `{place}`"));
+                machine.emit(Event::Reached(place));
+            }
+            kernel::Event::Held { thread, at, span } => {
                 let span = format::seconds(Span::from_ns(span));
-                machine.emit(Event::Noted(format!(
-                    "holds thread {thread} for {span} before `{call}`"
-                )));
+                machine.emit(Event::Noted(format!("holds thread {thread} for {span} {at}")));
             }
             kernel::Event::Call(call) => self.syscalls.get_mut().push(*call),
             kernel::Event::Failed(reason) => {
@@ -558,6 +563,10 @@ impl Process for Node {
         } else if let Input::Command(order) = input {
             self.obey(order);
         }
+        let places = self.surroundings.failpoints.iter().copied();
+        self.machine
+            .kernel
+            .set_failpoints(places.filter(|it| context.is_awaited(&Event::Reached(it))));
         self.feed();
         loop {
             let events = self.machine.kernel.run();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use protosim_engine::engine::disk::{HUNG, ORDINARY};
 use protosim_engine::engine::{DiskFailureMode, Intervention, Span, WriteFault};
-use protosim_engine::run::{FindingKind, NOT_SIMULATED, RunningProgram};
+use protosim_engine::run::{FindingKind, NOT_SIMULATED, RunningProgram, intern};
 use protosim_kernel::{DiskFault, Exit, Hold, Job, Machine, Signal};
 
 use super::assertions;
@@ -436,7 +436,10 @@ impl Supervisor {
             Intervention::Stall { span, places: Some(group), .. } => {
                 kernel.hold_at_call_sites(group, span.as_ns());
             }
-            Intervention::Stall { after, span, places: None } => {
+            Intervention::Stall { after, span, at: Some(place), times, .. } => {
+                kernel.hold_at(intern(&place), Hold { after, span: span.as_ns() }, times);
+            }
+            Intervention::Stall { after, span, .. } => {
                 kernel.hold(Hold { after, span: span.as_ns() });
             }
             Intervention::Disk { percent, failure } => set_disk(kernel, percent, failure),

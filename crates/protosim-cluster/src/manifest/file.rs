@@ -36,6 +36,10 @@ pub(super) struct Manifest {
     pub(super) recovery: Option<Spanned<Span>>,
     /// The kinds of faults to inject. Defaults to all.
     pub(super) faults: Option<Vec<FaultKind>>,
+    /// The code that faults strike most: functions such as `wal.*`, sources such as `log.rs:10-20`,
+    /// or the changes since a commit, such as `since:main`.
+    #[serde(default)]
+    pub(super) focus: Vec<Text>,
     /// Whether seeds may stop servers during their very first start. Defaults to true.
     pub(super) boot_faults: Option<bool>,
     /// Whether seeds may split TCP segments, so that a read returns a part of a write.

@@ -35,6 +35,10 @@ impl Cluster {
         let hash = format!("{:016x}", identity_of_text(&source.text));
         config.sources.push(("protosim.toml".to_owned(), hash));
         config.sources.extend(source.manifest.container_sources());
+        for word in source.manifest.focus.iter().filter(|_| flags.focus.is_empty()) {
+            let patterns = word.locate(crate::config::patterns(word.get_ref(), &source.directory));
+            config.focus.extend(patterns.map_err(|error| source.locate(error))?);
+        }
         let config = config.finish(flags, &source.directory)?;
         let mut cluster = match operations {
             Some(operations) => operations.cluster(config),

@@ -3,6 +3,7 @@
 mod boot;
 mod checks;
 mod composer;
+mod held;
 mod inspection;
 mod monitor;
 mod orders;
@@ -12,6 +13,7 @@ mod properties;
 mod roles;
 mod run;
 mod store;
+mod survey;
 mod transcript;
 mod twins;
 
@@ -20,3 +22,4 @@ pub use self::monitor::Monitor;
 pub use self::roles::Roles;
 pub(crate) use self::run::Observers;
 pub use self::run::{Simulation, SimulationError};
+pub(crate) use self::survey::survey;

@@ -356,6 +356,7 @@ impl Observer<Node> for Monitor {
             Event::Syncing(_)
             | Event::CrashPoint(_)
             | Event::Renamed
+            | Event::Reached(_)
             | Event::Job(_)
             | Event::Unsynced(_) => return,
             Event::Responded(all) => {

@@ -1,6 +1,7 @@
 //! A run as a value, which can be paused, forked and inspected.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::fs::File;
 use std::rc::Rc;
@@ -15,19 +16,19 @@ use protosim_engine::run::{
 };
 use protosim_engine::sut::{Cluster as _, SystemUnderTest as _};
 use protosim_kernel::{Command, DiskFault, Machine};
-use protosim_linux::Host;
+use protosim_linux::{Host, Place};
 
 use super::boot::{self, Booted};
 use super::monitor::{Monitor, Record};
 use super::phases::Phases;
 use super::properties::{self, Extent};
-use super::transcript;
+use super::{held, transcript};
 use crate::capture::{self, Tap};
 use crate::cluster::Cluster;
 use crate::config::{ConfigError, Program};
 use crate::history::Operation;
 use crate::machine::{Blueprint, ClientSettings, Counters, Execution, Node, Order, Surroundings};
-use crate::scenario::{Programs, Scenario};
+use crate::scenario::{self, Programs, Scenario};
 
 /// A run with more events has no verdict.
 const EVENTS_MAX: u64 = 5_000_000;
@@ -119,7 +120,10 @@ impl Simulation {
     ) -> Self {
         let mut setup = run::setup(scenario, controls, controls.events_max.unwrap_or(EVENTS_MAX));
         setup.mutation.take_if(|(mutation, _)| *mutation != Mutation::NoRecovery);
+        let failpoints: BTreeSet<_> =
+            scenario.steps.iter().flat_map(scenario::failpoints).collect();
         let surroundings = Rc::new(Surroundings {
+            failpoints: failpoints.into_iter().map(run::intern).collect(),
             nodes: setup.nodes,
             age,
             splits: scenario.cluster.split,
@@ -373,6 +377,8 @@ impl Simulation {
         if let Verdict::Fail(finding) = &mut verdict {
             let notes = &run.world.observer().0.notes;
             suspects = notes.transcript.suspects(&cluster.config, finding);
+            let nodes = run.world.nodes().map(|node| run.world.view().latest(node));
+            finding.message.extend(nodes.map(held::paragraphs));
             finding.message += &transcript::settings(&cluster, &scenario.cluster);
             finding.message += &notes.transcript.paragraph(&cluster.config, finding.at);
         }
@@ -430,6 +436,10 @@ fn prepare(node: &mut Node, position: u8, cluster: &Cluster, scenario: &Scenario
     kernel.set_disk_fault(DiskFault::IgnoresFiles, mutation == Some(Mutation::FileSyncIgnored));
     let ignores_directories = mutation == Some(Mutation::DirectorySyncIgnored);
     kernel.set_disk_fault(DiskFault::IgnoresDirectories, ignores_directories);
+    let faults = scenario.steps.iter().filter_map(|step| step.action.fault());
+    if faults.filter(|fault| matches!(fault, Fault::Stall { .. })).count() <= held::STALLS_MAX {
+        kernel.record_holds();
+    }
     // A real cluster has mostly run for long enough to write its first files back.
     if !section.fresh {
         kernel.sync();
@@ -469,6 +479,7 @@ fn judge(
         }
     }
     extent.is_judged = unknown.is_none();
+    unknown = unknown.or_else(|| missing_place(run.scenario, &monitor.surroundings.host));
     let oracles = monitor.cluster.oracles.iter();
     findings.extend(oracles.flat_map(|oracle| oracle.conclude(&history, &monitor.record.trail)));
     findings.extend(monitor.record.findings.iter().cloned());
@@ -484,6 +495,18 @@ fn judge(
         Some(first) => (Verdict::Fail(Box::new(first)), findings.collect()),
         None => (unknown.map_or(Verdict::Pass, Verdict::Unknown), Vec::new()),
     }
+}
+
+/// Describes a function or a line that the scenario names in vain. Exact places are drawn ones, and
+/// may belong to the program of another setting.
+fn missing_place(scenario: &Scenario, host: &Host) -> Option<String> {
+    let mut places = scenario.steps.iter().flat_map(scenario::places);
+    let name =
+        places.find(|it| matches!(it.parse(), Ok(Place::Named(_))) && !host.has_place(it))?;
+    Some(format!(
+        "no program has code for `{name}`. A function needs a symbol, and a line needs debug \
+         information. For an inlined function, name one of its lines"
+    ))
 }
 
 impl fmt::Display for SimulationError {

@@ -112,6 +112,10 @@ impl Breakpoints {
         }
     }
 
+    pub(crate) fn patterns(&self) -> impl Iterator<Item = &Pattern> {
+        self.breakpoints.iter().map(|breakpoint| &breakpoint.pattern)
+    }
+
     /// Whether a breakpoint waits for this kind.
     #[inline]
     pub(crate) const fn waits_for(&self, moment: WorldEvent, kind: u8) -> bool {

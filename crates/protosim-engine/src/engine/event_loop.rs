@@ -389,7 +389,8 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         let process = node.process.as_mut().expect("a node that is up has a process");
         self.observer.before_step(self.now, index, process, &input);
         let wall = node.clock.wall(self.now);
-        let mut context = Context { effects: &mut self.effects, node: index, wall };
+        let (effects, breakpoints) = (&mut self.effects, &self.breakpoints);
+        let mut context = Context { effects, node: index, wall, breakpoints };
         self.stepping = Some(index);
         self.pulse.begin(self.now, index, message);
         process.step(node.clock.local(self.now), input, &mut context);

@@ -7,9 +7,11 @@
 
 use std::collections::VecDeque;
 use std::fmt;
+use std::sync::Arc;
 
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::breakpoint::{Breakpoints, WorldEvent};
 use super::disk::{DiskContent, DiskFailureMode};
 use super::node::{Incarnation, NodeIndex};
 use super::random::Seed;
@@ -54,7 +56,7 @@ pub fn identity_of_text(text: &str) -> u64 {
 }
 
 /// An act of an operator or a fault on a node that is a whole machine. The machine stays on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Intervention {
     /// Its programs die at once, and stay stopped until [`Self::Start`].
     Kill,
@@ -64,14 +66,18 @@ pub enum Intervention {
     Upgrade,
     /// Takes back one of the above.
     Start,
-    /// One thread stands still at a system call.
+    /// One thread stands still at a system call, or at a place in its code.
     Stall {
-        /// The number of calls that pass first.
+        /// The number of calls or visits that pass first.
         after: u32,
         /// How long the thread stands still.
         span: Span,
         /// The group of places at which threads stand still again and again.
         places: Option<u8>,
+        /// The place in the code.
+        at: Option<Arc<str>>,
+        /// How many threads stand still there.
+        times: u32,
     },
     /// The faults of its disk change.
     Disk {
@@ -102,8 +108,8 @@ pub enum Intervention {
 impl Intervention {
     /// What takes it back, unless it is instant.
     #[must_use]
-    pub const fn end(self) -> Option<Self> {
-        match self {
+    pub const fn end(&self) -> Option<Self> {
+        match *self {
             Self::Kill | Self::Terminate | Self::Upgrade => Some(Self::Start),
             Self::Outage { silent } => Some(Self::EndOutage { silent }),
             Self::Start
@@ -142,7 +148,7 @@ pub trait Process: Sized {
 
     /// The command that carries out an intervention. A state machine has none.
     fn intervention(what: Intervention) -> Option<Self::Command> {
-        let _ = what;
+        drop(what);
         None
     }
 
@@ -356,9 +362,21 @@ pub struct Context<'a, P: Process> {
     pub(super) effects: &'a mut Effects<P>,
     pub(super) node: NodeIndex,
     pub(super) wall: WallTime,
+    pub(super) breakpoints: &'a Breakpoints,
 }
 
 impl<P: Process> Context<'_, P> {
+    /// Whether a trigger waits for this very event of this node. A process can leave out events
+    /// that are costly to detect.
+    #[must_use]
+    pub fn is_awaited(&self, event: &P::Event) -> bool {
+        self.breakpoints.patterns().any(|pattern| {
+            (pattern.moment, pattern.identity) == (WorldEvent::Event, event.identity())
+                && pattern.nodes.contains(self.node)
+                && pattern.kind == event.describe().0
+        })
+    }
+
     /// The node that the process runs on.
     #[must_use]
     pub const fn node(&self) -> NodeIndex {

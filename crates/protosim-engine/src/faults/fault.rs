@@ -249,11 +249,12 @@ pub enum Fault {
         /// The machine.
         node: Selector,
     },
-    /// One thread of a machine stands still at a system call, while all others go on. Instant.
+    /// One thread of a machine stands still at a system call or at a place in its code, while all
+    /// others go on. Instant.
     Stall {
         /// The machine.
         node: Selector,
-        /// The number of calls on files, sockets and locks that pass first.
+        /// The number of calls on files, sockets and locks that pass first, or of visits of `at`.
         #[serde(default)]
         after: u32,
         /// How long the thread stands still.
@@ -263,6 +264,13 @@ pub enum Fault {
         /// rarer a place is, the more of its visits are held.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         places: Option<u8>,
+        /// A place in the code: a function such as `WAL.Save`, a line such as `wal.c:120`, or an
+        /// instruction such as `server!append+0x1f`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        at: Option<String>,
+        /// How many threads stand still at that place, one after the other.
+        #[serde(default = "once", skip_serializing_if = "is_once")]
+        times: u32,
     },
     /// One sector of a file that the programs of a machine have written becomes corrupt. Instant.
     Decay {
@@ -384,6 +392,15 @@ macro_rules! selectors {
             Fault::Heal {} | Fault::Delay {} => Vec::new(),
         }
     };
+}
+
+pub(super) const fn once() -> u32 {
+    1
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "the signature that serde calls")]
+pub(super) const fn is_once(count: &u32) -> bool {
+    *count == 1
 }
 
 impl Fault {

@@ -1,5 +1,7 @@
 //! Starts and ends faults in a world.
 
+use std::sync::Arc;
+
 use super::fault::Fault;
 use super::plan::number_of;
 use super::selector::{Resolver, Selector, TriggerContext};
@@ -204,7 +206,7 @@ impl<P: Process, O: Observer<P>, R: Resolver<P, O>> Injection<'_, P, O, R> {
     fn intervene(&mut self, node: &Selector, what: Intervention) -> Result<Done, Skipped> {
         let nodes = self.select(node)?;
         let nodes: NodeSet =
-            nodes.iter().filter(|node| self.world.intervene(*node, what)).collect();
+            nodes.iter().filter(|node| self.world.intervene(*node, what.clone())).collect();
         let undo = what.end().map(|end| Undo::Intervened(nodes, end));
         if nodes.is_empty() { Err(Skipped::NoEffect) } else { Ok((undo, nodes)) }
     }
@@ -423,8 +425,9 @@ impl Injector {
             Fault::Kill { node } => injection.intervene(node, Intervention::Kill)?,
             Fault::Terminate { node } => injection.intervene(node, Intervention::Terminate)?,
             Fault::Upgrade { node } => injection.intervene(node, Intervention::Upgrade)?,
-            &Fault::Stall { ref node, after, span, places } => {
-                injection.intervene(node, Intervention::Stall { after, span, places })?
+            &Fault::Stall { ref node, after, span, places, ref at, times } => {
+                let at = at.as_deref().map(Arc::from);
+                injection.intervene(node, Intervention::Stall { after, span, places, at, times })?
             }
             Fault::Decay { node, seed } => {
                 injection.intervene(node, Intervention::Decay { seed: *seed })?
@@ -609,7 +612,7 @@ impl Injector {
                     nodes
                 }
                 Undo::Intervened(nodes, end) => {
-                    intervene(nodes.intersection(healed), *end, world);
+                    intervene(nodes.intersection(healed), end.clone(), world);
                     nodes
                 }
                 Undo::Down(nodes)
@@ -666,7 +669,7 @@ fn intervene<P: Process, O: Observer<P>>(
     world: &mut World<P, O>,
 ) {
     for node in nodes.iter() {
-        world.intervene(node, what);
+        world.intervene(node, what.clone());
     }
 }
 

@@ -5,7 +5,7 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::fault::Fault;
+use super::fault::{Fault, is_once, once};
 use super::selector::Selector;
 use crate::engine::{Kinds, Process, Span, Time, WorldEvent};
 
@@ -125,6 +125,10 @@ pub const REPORTED: &str = "Reported";
 /// before. Its words name the call, such as ``after `rename` of /data/log``.
 pub const CRASH_POINT: &str = "CrashPoint";
 
+/// The kind of an event at which a thread is about to execute a place in its code. Its words name
+/// that place, such as `WAL.Save`. It happens only while a trigger waits for it.
+pub const REACHED: &str = "Reached";
+
 /// An event to wait for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -135,7 +139,7 @@ pub struct Trigger {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
     /// The words of an event that a protocol reports, or of a crash point. Any, if they are
-    /// missing.
+    /// missing. For `Reached`, a function or a line of a program.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
     /// The node to which it happens: the sender for `sent`, the receiver for `delivered`. Any node,
@@ -151,15 +155,6 @@ pub struct Trigger {
     /// Which occurrence to wait for, starting at 1.
     #[serde(default = "once", skip_serializing_if = "is_once")]
     pub nth: u32,
-}
-
-const fn once() -> u32 {
-    1
-}
-
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "the signature that serde calls")]
-const fn is_once(nth: &u32) -> bool {
-    *nth == 1
 }
 
 impl fmt::Display for Trigger {

@@ -5,7 +5,7 @@ use super::{INIT, Signal, SignalSet, exit};
 use crate::abi::*;
 use crate::call::{Call, Outcome};
 use crate::event::{Event, Exit};
-use crate::platform::{Backing, Registers};
+use crate::platform::Registers;
 
 /// The stack of `sigaltstack`. It is disabled if it is empty.
 #[derive(Clone, Copy, Debug, Default)]
@@ -100,13 +100,9 @@ impl Call<'_> {
 
     fn die(&mut self, signal: Signal) {
         if signal.default_effect() == Effect::Crash {
-            let areas = self.kernel.tasks.memory(self.space).areas();
-            let files = areas.filter_map(|area| match &area.backing {
-                Backing::Host(path, offset) => Some((area.range.clone(), path.clone(), *offset)),
-                Backing::Anonymous | Backing::Shared(_) => None,
-            });
-            let (files, registers) = (files.collect::<Vec<_>>(), self.thread().registers);
-            let backtrace = self.platform.backtrace(self.space, &registers, &files);
+            let registers = self.thread().registers;
+            let stack = self.platform.stack(self.space, &registers);
+            let backtrace = self.platform.describe(&stack);
             let (job, program) = (self.process().job, self.process().program.clone());
             super::tracing::note_crash(self, signal);
             let has_parent = self.process().parent != INIT;

@@ -7,10 +7,12 @@ use std::collections::BTreeMap;
 
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::overtaking;
+use super::preemption::Preemption;
 use crate::abi::*;
 use crate::call::Call;
 use crate::clock::Nanos;
-use crate::event::Event;
+use crate::event::HeldAt;
 use crate::machine::Hold;
 use crate::platform::Registers;
 use crate::syscalls as table;
@@ -26,6 +28,7 @@ const STACK_ALIGNMENT: u64 = 2048;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Holds {
+    pub(crate) preemption: Preemption,
     pub(crate) once: Option<Hold>,
     /// How long each group of call sites holds a thread.
     spans: BTreeMap<u64, Nanos>,
@@ -51,7 +54,7 @@ impl Holds {
 pub(super) fn span(call: &mut Call<'_>, number: Sysno) -> Nanos {
     let span = call.kernel.scheduler.holds.count_down(number).or_else(|| visit(call, number));
     let Some(span) = span else { return 0 };
-    call.kernel.events.push(Event::Held { thread: call.tid, call: number.name(), span });
+    overtaking::begin(call, HeldAt::Call(number.name()), span);
     span
 }
 

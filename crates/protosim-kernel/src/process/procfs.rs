@@ -94,7 +94,9 @@ impl Task<'_> {
         match self.thread.map(|thread| &thread.state) {
             None if self.id != INIT => ('Z', "zombie"),
             _ if self.field(|process| process.is_stopped) => ('T', "stopped"),
-            Some(State::Running { .. } | State::Entering { .. }) => ('R', "running"),
+            Some(State::Running { .. } | State::Entering { .. } | State::Preempted { .. }) => {
+                ('R', "running")
+            }
             Some(State::Blocked(call)) if call.on_signal == OnSignal::Wait => ('D', "disk sleep"),
             Some(State::Blocked(_)) | None => ('S', "sleeping"),
         }

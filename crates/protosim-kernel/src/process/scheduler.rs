@@ -1,7 +1,7 @@
 //! Decides which thread runs, and carries it through its calls.
 //!
-//! One thread runs at a time, and threads change only at calls and reads of clocks. Computing takes
-//! no time, but each call does.
+//! One thread runs at a time. Threads change at calls, at reads of clocks, and at the places that a
+//! fault names. Computing takes no time, but each call does.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -12,7 +12,10 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::delivery::SignalOutcome;
 use super::holds::{self, Holds};
 use super::signal::Info;
-use super::{Blocked, Core, Pid, Signal, State, Thread, Tracer, time, tracing};
+use super::{
+    Blocked, Core, HeldThread, Pid, Signal, State, Thread, Tracer, overtaking, preemption, time,
+    tracing,
+};
 use crate::abi::*;
 use crate::call::{Attempt, Call, OnSignal, Stop};
 use crate::clock::{MICROSECOND, MILLISECOND, Nanos};
@@ -49,6 +52,10 @@ pub(crate) struct Scheduler {
     period: u64,
     choices: u64,
     pub(crate) holds: Holds,
+    /// The last holds, if they are recorded.
+    pub(crate) held: Option<Vec<HeldThread>>,
+    /// The number of the machine in a survey.
+    pub(crate) survey: Option<u8>,
     pub(crate) is_tracing: bool,
     pub(crate) hash: u64,
     /// Counts the turns of all threads.
@@ -121,6 +128,7 @@ fn ready_at(kernel: &Kernel, thread: &Thread) -> Option<Nanos> {
         _ if process.pending.iter().any(|info| info.signal == Signal::KILL) => Some(0),
         State::Running { .. } if has_signal() => Some(0),
         State::Running { from } | State::Entering { from } => Some(*from),
+        State::Preempted { until } => Some(*until),
         State::Blocked(blocked) if !thread.is_asleep && blocked.changes != kernel.changes => {
             Some(0)
         }
@@ -176,7 +184,8 @@ fn choose(kernel: &mut Kernel) -> Option<(Pid, u64)> {
     Some((tid, 1 + (draw >> 8) % (1 << (draw % 256 % 10))))
 }
 
-/// Runs threads until none can go on, until the quantum is over, or until a crash point.
+/// Runs threads until none can go on, until the quantum is over, or until a crash point or a
+/// failpoint.
 pub(crate) fn run(kernel: &mut Kernel, platform: &mut dyn Platform) {
     let end = kernel.now() + QUANTUM;
     kernel.scheduler.cores.clear();
@@ -193,7 +202,9 @@ pub(crate) fn run(kernel: &mut Kernel, platform: &mut dyn Platform) {
         kernel.scheduler.current = current.map(|(tid, steps)| (tid, steps - 1));
         let Some((tid, _)) = current else { return };
         step(&mut Call::idle(kernel, platform, tid));
-        if std::mem::take(&mut kernel.fs.disk.is_at_crash_point) {
+        if std::mem::take(&mut kernel.fs.disk.is_at_crash_point)
+            || std::mem::take(&mut kernel.scheduler.holds.preemption.is_at_failpoint)
+        {
             return;
         }
     }
@@ -206,7 +217,8 @@ fn step(call: &mut Call<'_>) {
     }
     call.args = call.thread().registers.arguments();
     match std::mem::replace(&mut call.thread().state, State::Running { from: 0 }) {
-        State::Running { .. } => execute(call),
+        State::Running { .. } => execute(call, false),
+        State::Preempted { .. } => execute(call, true),
         State::Entering { .. } => enter(call),
         State::Blocked(blocked) => {
             (call.number, call.attempt) = (blocked.number, blocked.attempt);
@@ -223,8 +235,8 @@ fn charge(call: &mut Call<'_>, span: Nanos) {
 }
 
 /// Lets the thread execute instructions until its next trap.
-fn execute(call: &mut Call<'_>) {
-    if !call.deliver_signals() {
+fn execute(call: &mut Call<'_>, is_resuming: bool) {
+    if !is_resuming && !call.deliver_signals() {
         return;
     }
     call.activate_vectors();
@@ -233,13 +245,20 @@ fn execute(call: &mut Call<'_>) {
         clocks,
         clock_reads: CLOCK_READS_PER_TURN,
         may_spin: thread.may_spin,
+        tripwires: preemption::tripwires(call),
+        is_resuming,
+        surveyed: preemption::surveyed(call),
         seed: call.kernel.seed,
     };
     let trap = tracing::run(call, &mut turn);
+    let made = number(call.thread()).filter(|_| trap == Trap::Call);
+    overtaking::note_turn(call, made);
+    preemption::end_turn(call, &turn.tripwires);
     let thread = call.thread();
     thread.may_spin = turn.may_spin;
     let activity = match trap {
-        Trap::Call => number(thread).map(Activity::Call),
+        Trap::Call => made.map(Activity::Call),
+        Trap::Reached => Some(Activity::Other("stopping at breakpoints")),
         Trap::Fault { .. } => Some(Activity::Other("handling faults")),
         Trap::Preempted => Some(Activity::Other("reading clocks")),
         Trap::Spinning => Some(Activity::Other("spinning")),
@@ -251,12 +270,13 @@ fn execute(call: &mut Call<'_>) {
     let now = call.kernel.now();
     match trap {
         Trap::Call => {
-            let held = number(call.thread()).map_or(0, |number| holds::span(call, number));
+            let held = made.map_or(0, |number| holds::span(call, number));
             call.thread().state = State::Entering { from: now + held };
         }
         Trap::Fault { signal, code, address, exception } => {
             call.fault(Info { signal: Signal(signal), code, fields: [address, 0] }, exception);
         }
+        Trap::Reached => {}
         Trap::Preempted => {
             call.thread().state = State::Running { from: now + call.thread().back_off() }
         }

@@ -73,6 +73,7 @@ impl Tracee {
             threads: self.threads.clone(),
             memory: self.memory.clone(),
             platform: self.platform.duplicate(),
+            turn: self.turn.clone(),
             ..*self
         }
     }

@@ -68,7 +68,7 @@ pub(super) fn run(call: &mut Call<'_>, turn: &mut Turn) -> Trap {
     let program =
         same.map_or_else(|| call.process().program.as_str().into(), |it| Rc::clone(&it.program));
     if tracer.capture == Some(number) {
-        tracer.tracee = Some(Tracee::of(call, Some(*turn)));
+        tracer.tracee = Some(Tracee::of(call, Some(turn.clone())));
     }
     let none = Breakpoints::default();
     let own = tracer.breakpoints.as_ref().filter(|it| it.0 == space).map_or(&none, |it| &it.1);

@@ -6,7 +6,9 @@ use std::net::Ipv4Addr;
 use std::ops::Range;
 use std::rc::Rc;
 
-use protosim_kernel::platform::{Access, Change, HostFile, Probe, Registers, Space, Trap, Turn};
+use protosim_kernel::platform::{
+    Access, Change, HostFile, Location, PlaceId, Probe, Registers, Space, Trap, Turn,
+};
 use protosim_kernel::{Clocks, Command, Config, Event, Job, Machine, Platform};
 use syscalls::Errno;
 use syscalls::x86_64::Sysno;
@@ -151,12 +153,15 @@ impl Platform for Puppet {
         Vec::new()
     }
 
-    fn backtrace(
-        &mut self,
-        _: Space,
-        _: &Registers,
-        _: &[(Range<u64>, String, u64)],
-    ) -> Vec<String> {
+    fn stack(&mut self, _: Space, _: &Registers) -> Vec<Location> {
+        Vec::new()
+    }
+
+    fn place(&mut self, _: &str) -> PlaceId {
+        PlaceId(0)
+    }
+
+    fn describe(&self, _: &[Location]) -> Vec<String> {
         Vec::new()
     }
 

@@ -3,6 +3,7 @@
 mod accesses;
 pub(super) mod cpuid;
 pub(super) mod sensitive;
+pub(super) mod sites;
 pub(super) mod unwind;
 
 use iced_x86::{Decoder, DecoderOptions, Register};

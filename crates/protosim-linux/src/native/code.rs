@@ -7,113 +7,86 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::ops::Range;
-use std::os::unix::fs::FileExt as _;
+use std::sync::Arc;
 
-use memchr::memmem;
-use rangemap::RangeSet;
-use xxhash_rust::xxh3::xxh3_64;
+use protosim_kernel::platform::{Location, Registers, Turn};
 
-use super::arch::{BREAKPOINT, sensitive};
-use super::elf::Elf;
+use super::code_map::CodeMap;
 use super::memory_file;
-use crate::{Doubt, SpinLoop};
+use super::module::{Module, Modules, Purpose, STRIDE};
+use super::places::Places;
+use super::program::Program;
+use super::survey::Surveyor;
+use crate::{Coverage, Doubt, SpinLoop};
 
-/// The distance between two copies, which is beyond the size of any executable.
-pub(super) const STRIDE: u64 = 1 << 40;
 const SIZE: u64 = 1 << 60;
 
-/// The FIPS builds of BoringSSL and AWS-LC have this message. They hash their code in memory, and
-/// abort after a patch. It is split so that it is not in executables that contain this crate.
-const CHECKS_ITSELF: [&str; 3] = ["FIPS", "integrity", "test"];
-
-/// An executable or a library.
-#[derive(Debug)]
-struct Module {
-    name: String,
-    /// The hash of the original.
-    hash: u64,
-    /// The offsets of its sensitive instructions.
-    patches: Vec<u64>,
-}
-
-/// The copies of one host. A *position* is an offset in their common sparse file.
+/// The code of one host, and all that has breakpoints in it.
 #[derive(Debug)]
 pub(super) struct Code {
     pub(super) file: File,
-    modules: Vec<Module>,
+    pub(super) modules: Modules,
     /// The position of each module's first byte.
     starts: BTreeMap<String, u64>,
-    copied: RangeSet<u64>,
-    /// The positions of breakpoints, with the bytes that they replace.
-    breakpoints: BTreeMap<u64, u8>,
-    /// The same for a debugger.
-    temporary: Vec<(u64, u8)>,
-    /// Each has a breakpoint from the next [`Self::arm`] on, once its code is copied.
+    /// The positions of a debugger's breakpoints.
+    temporary: Vec<u64>,
+    /// Each has a breakpoint from the next [`Self::arm`] on, once its program is loaded.
     pub(super) spin_loops: Vec<SpinLoop>,
     armed: usize,
+    pub(super) places: Places,
+    pub(super) surveyor: Option<Surveyor>,
+    coverage: Option<Arc<Coverage>>,
+    /// The shrinker meets the same few stacks again and again.
+    stacks: BTreeMap<Vec<Location>, Vec<String>>,
     pub(super) doubts: Vec<Doubt>,
 }
 
 impl Code {
-    pub(super) fn new() -> io::Result<Self> {
+    pub(super) fn new(coverage: Option<Arc<Coverage>>) -> io::Result<Self> {
         let file = memory_file("protosim-code")?;
         file.set_len(SIZE)?;
-        let (modules, starts, copied, breakpoints, temporary, spin_loops, doubts) =
-            Default::default();
         Ok(Self {
             file,
-            modules,
-            starts,
-            copied,
-            breakpoints,
-            temporary,
-            spin_loops,
+            modules: Modules::default(),
+            starts: BTreeMap::new(),
+            temporary: Vec::new(),
+            spin_loops: Vec::new(),
             armed: 0,
-            doubts,
+            places: Places::default(),
+            surveyor: None,
+            coverage,
+            stacks: BTreeMap::new(),
+            doubts: Vec::new(),
         })
     }
 
-    /// The position of a part of a file. `load` gives the whole file if that part is new. The
-    /// part must end within [`STRIDE`].
-    pub(super) fn copy<B: AsRef<[u8]>>(
+    /// The position of a part of a file. `load` gives the whole file if it is new. The part must
+    /// end within [`STRIDE`].
+    pub(super) fn copy<B: AsRef<[u8]> + Send + Sync + 'static>(
         &mut self,
         name: &str,
         part: Range<u64>,
         load: impl FnOnce() -> io::Result<B>,
     ) -> io::Result<u64> {
-        let next = self.modules.len() as u64 * STRIDE;
-        let start = self.starts.get(name).copied().unwrap_or(next);
-        let gaps: Vec<_> = self.copied.gaps(&(start + part.start..start + part.end)).collect();
-        if gaps.is_empty() {
-            return Ok(start + part.start);
+        if !self.starts.contains_key(name) {
+            self.add(Program::new(name, load()?))?;
         }
-        let bytes = load()?;
-        let bytes = bytes.as_ref();
-        if start == next {
-            let patches = self.patches(name, bytes);
-            self.modules.push(Module { name: name.to_owned(), hash: xxh3_64(bytes), patches });
-            self.starts.insert(name.to_owned(), start);
-        }
-        for gap in gaps {
-            let [from, to] = [gap.start, gap.end].map(|at| bytes.len().min((at - start) as usize));
-            self.file.write_all_at(&bytes[from..to], gap.start)?;
-            let patches = self.module(start).patches.iter().map(|offset| start + offset);
-            for position in patches.filter(|position| gap.contains(position)) {
-                self.file.write_all_at(&[sensitive::PATCH], position)?;
-            }
-            self.copied.insert(gap);
-        }
-        self.armed = 0;
-        Ok(start + part.start)
+        let position = self.starts[name] + part.start;
+        self.modules.at_mut(position).0.load(part);
+        Ok(position)
     }
 
-    fn patches(&mut self, name: &str, bytes: &[u8]) -> Vec<u64> {
-        let patches = Elf::parse(bytes).map(|elf| sensitive::find(&elf)).unwrap_or_default();
-        if patches.is_empty() || memmem::find(bytes, CHECKS_ITSELF.join(" ").as_bytes()).is_none() {
-            return patches;
+    fn add(&mut self, program: Program) -> io::Result<()> {
+        let (name, start) = (program.name.clone(), self.modules.0.len() as u64 * STRIDE);
+        let mut module = Module::new(Arc::new(program), &self.file, start)?;
+        if module.checks_itself {
+            self.doubt(Doubt::ChecksItself(name.clone()));
         }
-        self.doubt(Doubt::ChecksItself(name.to_owned()));
-        Vec::new()
+        self.coverage.iter().for_each(|coverage| coverage.0.watch(&mut module));
+        self.modules.0.push(module);
+        self.starts.insert(name, start);
+        self.armed = 0;
+        Ok(())
     }
 
     pub(super) fn doubt(&mut self, doubt: Doubt) {
@@ -122,28 +95,41 @@ impl Code {
         }
     }
 
-    fn module(&self, position: u64) -> &Module {
-        &self.modules[(position / STRIDE) as usize]
-    }
-
     /// The name of the file at a position, and the offset in it.
     pub(super) fn locate(&self, position: u64) -> (String, u64) {
-        (self.module(position).name.clone(), position % STRIDE)
+        let (module, offset) = self.modules.at(position);
+        (module.program.name.clone(), offset)
     }
 
     /// The names and hashes of all files.
     pub(super) fn hashes(&self) -> impl Iterator<Item = (&str, u64)> {
-        self.modules.iter().map(|module| (&*module.name, module.hash))
+        self.modules.0.iter().map(|module| (&*module.program.name, module.program.hash))
     }
 
     /// The bytes at some positions, with their patches and without their breakpoints.
-    pub(super) fn read(&self, positions: Range<u64>) -> io::Result<Vec<u8>> {
+    pub(super) fn read(&self, positions: Range<u64>) -> Vec<u8> {
         let mut bytes = vec![0; (positions.end - positions.start) as usize];
-        self.file.read_exact_at(&mut bytes, positions.start)?;
-        for (position, original) in self.breakpoints.range(positions.clone()) {
-            bytes[(position - positions.start) as usize] = *original;
-        }
-        Ok(bytes)
+        let (module, offset) = self.modules.at(positions.start);
+        module.read(offset, &mut bytes);
+        bytes
+    }
+
+    /// The functions of a stack, each with its line or its address.
+    pub(super) fn describe(&mut self, stack: &[Location]) -> Vec<String> {
+        let module = |location: &Location| location.position().map(|position| position / STRIDE);
+        let describe = |frames: &[Location]| match frames[0] {
+            Location::Generated(address) => vec![format!("{address:#x}")],
+            Location::File(first) => {
+                let offsets = frames.iter().filter_map(|it| Some(it.position()? % STRIDE));
+                self.modules.at(first).0.program.describe(offsets)
+            }
+        };
+        let parts =
+            stack.chunk_by(|one, next| module(one).is_some() && module(one) == module(next));
+        self.stacks
+            .entry(stack.into())
+            .or_insert_with(|| parts.flat_map(describe).collect())
+            .clone()
     }
 
     pub(super) fn add_spin_loop(&mut self, new: SpinLoop) {
@@ -152,47 +138,43 @@ impl Code {
         }
     }
 
-    /// Sets the breakpoints that are missing.
-    pub(super) fn arm(&mut self) -> io::Result<()> {
-        while let Some(known) = self.spin_loops.get(self.armed) {
-            self.armed += 1;
-            let start = self.starts.get(&known.path).filter(|_| known.offset < STRIDE);
-            let position = start.map(|start| start + known.offset);
-            if let Some(position) = position.filter(|position| self.copied.contains(position)) {
-                self.breakpoints.insert(position, self.read(position..position + 1)?[0]);
-                self.restore_breakpoint(position)?;
+    /// Sets the breakpoints that a turn needs.
+    pub(super) fn arm(&mut self, turn: &Turn, map: &CodeMap) {
+        let armed = std::mem::replace(&mut self.armed, self.spin_loops.len());
+        for known in self.spin_loops[armed..].iter().filter(|known| known.offset < STRIDE) {
+            if let Some(start) = self.starts.get(&known.path) {
+                self.modules.set(start + known.offset, Purpose::SpinLoop);
             }
         }
-        Ok(())
+        for tripwire in &turn.tripwires {
+            self.places.arm(tripwire.place, &mut self.modules);
+        }
+        if let Some((surveyor, thread)) = self.surveyor.as_mut().zip(turn.surveyed.as_ref()) {
+            surveyor.arm(thread, map, &mut self.modules);
+        }
     }
 
     /// Replaces the breakpoints of a debugger.
-    pub(super) fn set_temporary(
-        &mut self,
-        positions: impl IntoIterator<Item = u64>,
-    ) -> io::Result<()> {
-        while let Some((position, original)) = self.temporary.pop() {
-            self.file.write_all_at(&[original], position)?;
+    pub(super) fn set_temporary(&mut self, positions: impl IntoIterator<Item = u64>) {
+        for position in std::mem::replace(&mut self.temporary, Vec::from_iter(positions)) {
+            self.modules.take(position, Purpose::Debugger);
         }
-        for position in positions {
-            if !self.has_breakpoint(position) {
-                self.temporary.push((position, self.read(position..position + 1)?[0]));
-                self.restore_breakpoint(position)?;
-            }
+        self.temporary.iter().for_each(|position| self.modules.set(*position, Purpose::Debugger));
+    }
+
+    /// Serves and clears the breakpoints at a position that must not affect the turn. Returns
+    /// whether there were any.
+    pub(super) fn visit(&mut self, position: u64, turn: &Turn, registers: &Registers) -> bool {
+        let Self { modules, coverage, surveyor, places, .. } = self;
+        let is_new = modules.take(position, Purpose::Coverage);
+        if is_new && let Some(coverage) = coverage {
+            let (module, offset) = modules.at(position);
+            coverage.0.add(&module.program, offset);
         }
-        Ok(())
-    }
-
-    pub(super) fn has_breakpoint(&self, position: u64) -> bool {
-        self.breakpoints.contains_key(&position)
-    }
-
-    /// Takes a breakpoint out for one step.
-    pub(super) fn lift_breakpoint(&self, position: u64) -> io::Result<()> {
-        self.file.write_all_at(&[self.breakpoints[&position]], position)
-    }
-
-    pub(super) fn restore_breakpoint(&self, position: u64) -> io::Result<()> {
-        self.file.write_all_at(&[BREAKPOINT], position)
+        let sample =
+            |it: &mut Surveyor| it.visit(position, turn.surveyed.as_ref(), registers, modules);
+        let is_sampled = surveyor.as_mut().is_some_and(sample);
+        let is_foreign = !turn.tripwires.iter().any(|it| places.contains(it.place, position));
+        is_foreign && modules.take(position, Purpose::Place) || is_new || is_sampled
     }
 }

@@ -3,12 +3,15 @@
 use std::ops::Range;
 
 use gimli::{
-    BaseAddresses, EhFrame, EhFrameHdr, EndianSlice, FrameDescriptionEntry, LittleEndian,
+    BaseAddresses, CieOrFde, EhFrame, EhFrameHdr, EndianSlice, FrameDescriptionEntry, LittleEndian,
     UnwindSection as _,
 };
 use object::elf::{PF_X, PT_GNU_EH_FRAME, PT_LOAD};
 use object::read::elf::{ElfFile64, ProgramHeader as _};
-use object::{LittleEndian as LE, Object as _, ObjectSection as _, SectionKind};
+use object::{
+    LittleEndian as LE, Object as _, ObjectSection as _, ObjectSymbol as _, ObjectSymbolTable as _,
+    RelocationTarget, SectionKind, SymbolKind,
+};
 
 /// An executable or a library. Offsets count from the start of the file, and addresses are the
 /// linker's.
@@ -21,6 +24,14 @@ pub(super) struct FrameInfo<'a> {
     pub(super) entry: FrameDescriptionEntry<EndianSlice<'a, LittleEndian>>,
     pub(super) section: EhFrame<EndianSlice<'a, LittleEndian>>,
     pub(super) bases: BaseAddresses,
+}
+
+/// The target of an entry of the global offset table.
+#[derive(Debug)]
+pub(super) enum Import<'a> {
+    Symbol(&'a str),
+    /// An offset in the same file.
+    Own(u64),
 }
 
 impl<'a> Elf<'a> {
@@ -57,6 +68,51 @@ impl<'a> Elf<'a> {
         }
         let sections = self.0.sections().filter(|section| section.kind() == SectionKind::Text);
         sections.filter_map(|section| section.file_range()).map(|it| self.within(it)).collect()
+    }
+
+    /// The offsets of functions: first those with a symbol, and then all of `.eh_frame`.
+    pub(super) fn functions(&self) -> Vec<(Range<u64>, &'a str)> {
+        let symbols = self.0.dynamic_symbols().chain(self.0.symbols());
+        let symbols = symbols.filter(|symbol| symbol.kind() == SymbolKind::Text);
+        let mut all: Vec<_> =
+            symbols.map(|it| (it.address(), it.size(), it.name().unwrap_or(""))).collect();
+        // Of several names, the public one has the fewest underscores.
+        all.sort_by_key(|(.., name)| name.starts_with('_'));
+        if let Some(header) = self.0.section_by_name(".eh_frame") {
+            let section = EhFrame::new(header.data().unwrap_or_default(), LittleEndian);
+            let bases = BaseAddresses::default().set_eh_frame(header.address());
+            let mut entries = section.entries(&bases);
+            while let Ok(Some(entry)) = entries.next() {
+                let CieOrFde::Fde(entry) = entry else { continue };
+                let entry = entry.parse(EhFrame::cie_from_offset);
+                all.extend(entry.map(|entry| (entry.initial_address(), entry.len(), "")));
+            }
+        }
+        let place =
+            |(address, size, name)| Some((self.within((self.offset_of(address)?, size)), name));
+        all.into_iter().filter_map(place).collect()
+    }
+
+    /// The entries of the global offset table, each with the offset that it would have if the file
+    /// were laid out around its code as in memory.
+    pub(super) fn imports(&self) -> Vec<(u64, Import<'a>)> {
+        let code = self.segments(PT_LOAD).find(|it| it.2 & PF_X != 0);
+        let shift = code.map_or(0, |(range, address, _)| range.start.wrapping_sub(address));
+        let tables = [".got", ".got.plt"].map(|name| self.0.section_by_name(name));
+        let is_entry =
+            |at: u64| tables.iter().flatten().any(|it| at.wrapping_sub(it.address()) < it.size());
+        let symbols = self.0.dynamic_symbol_table();
+        let import = |(address, relocation): (u64, object::Relocation)| {
+            let import = match relocation.target() {
+                RelocationTarget::Symbol(index) => {
+                    Import::Symbol(symbols?.symbol_by_index(index).ok()?.name().ok()?)
+                }
+                _ => Import::Own(self.offset_of(relocation.addend() as u64)?),
+            };
+            Some((address.wrapping_add(shift), import))
+        };
+        let relocations = self.0.dynamic_relocations().into_iter().flatten();
+        relocations.filter(|it| is_entry(it.0)).filter_map(import).collect()
     }
 
     /// The call frame information of the function around an address.

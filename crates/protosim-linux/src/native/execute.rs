@@ -12,8 +12,9 @@ use super::code::Code;
 use super::code_map::CodeMap;
 use super::mailbox::{self, CLOCK_READ, CODE_SIZE, operation};
 use super::mapping::mprotect;
+use super::module::Purpose;
 use super::spin::{Cycle, CycleFinder, Passes, Repetition, Verdict};
-use super::stub::{Stub, refused};
+use super::stub::Stub;
 use crate::{Doubt, SpinLoop};
 
 const _: () = assert!(CLOCK_READ == Turn::CLOCK_READ);
@@ -35,6 +36,18 @@ impl Stop {
     const fn is_step(&self) -> bool {
         self.signal == SIGTRAP && self.code == TRAP_TRACE
     }
+}
+
+/// Reads an instruction without its breakpoints.
+pub(super) fn fetch(
+    stub: &mut Stub,
+    code: &Code,
+    address: u64,
+) -> Result<[u8; CODE_SIZE], Failure> {
+    let Some(position) = stub.code_map.position(address) else { return stub.fetch(address) };
+    let ((module, offset), mut instruction) = (code.modules.at(position), [0; CODE_SIZE]);
+    module.read(offset, &mut instruction);
+    Ok(instruction)
 }
 
 /// Reading the size of a process costs as much as a call, so it happens only now and then.
@@ -120,13 +133,15 @@ impl<'a> Thread<'a> {
         if stub.turns.is_multiple_of(TURNS_PER_MEMORY_CHECK) {
             stub.check_memory()?;
         }
-        code.arm().map_err(refused("set a breakpoint"))?;
+        code.arm(turn, &stub.code_map);
         Ok(Self { stub, registers, turn, code, watchdog: Watchdog::default(), probe: None })
     }
 
     /// Runs to the end of the turn, unless a probe stops it. Adds new spin loops to the code.
     pub(super) fn run(&mut self) -> Result<Option<Trap>, Failure> {
         let (mut passes, mut stepping, mut breakpoint) = (Passes::default(), Stepping::No, None);
+        // Without a breakpoint of its own here, the first hit is a new visit.
+        self.turn.is_resuming &= self.position().is_some_and(|it| self.has_tripwire(it));
         if std::mem::take(&mut self.turn.may_spin) {
             // This search begins at the same instruction in each run, so a hint is enough for it,
             // unless that would set a breakpoint.
@@ -166,8 +181,14 @@ impl<'a> Thread<'a> {
                 (SIGTRAP, _) if let Some(position) = self.last_breakpoint() => {
                     self.registers.0[Registers::RIP] -= 1;
                     breakpoint = Some(position);
+                    if self.trips(position) {
+                        return Ok(Some(Trap::Reached));
+                    }
+                    // A search ends here, or the count of visits would depend on the timer.
                     if !matches!(stepping, Stepping::Stopping(_)) {
-                        let steps = passes.add(self.registers, state, clocks);
+                        let spins = self.code.modules.has(position, Purpose::SpinLoop);
+                        let steps =
+                            spins.then(|| passes.add(self.registers, state, clocks)).flatten();
                         stepping = steps.map_or(Stepping::No, Stepping::Stopping);
                     }
                 }
@@ -207,7 +228,28 @@ impl<'a> Thread<'a> {
     /// The position of the breakpoint that the thread has just executed.
     fn last_breakpoint(&self) -> Option<u64> {
         let address = self.registers.0[Registers::RIP].wrapping_sub(1);
-        self.stub.code_map.position(address).filter(|position| self.code.has_breakpoint(*position))
+        let is_own =
+            |it: &u64| self.code.modules.has(*it, Purpose::SpinLoop) || self.has_tripwire(*it);
+        self.stub.code_map.position(address).filter(is_own)
+    }
+
+    /// The position of the next instruction.
+    fn position(&self) -> Option<u64> {
+        self.stub.code_map.position(self.registers.0[Registers::RIP])
+    }
+
+    fn has_tripwire(&self, position: u64) -> bool {
+        self.turn.tripwires.iter().any(|it| self.code.places.contains(it.place, position))
+    }
+
+    /// Counts a visit. Returns whether it ends the turn.
+    fn trips(&mut self, position: u64) -> bool {
+        let is_new = !std::mem::take(&mut self.turn.is_resuming);
+        for tripwire in &mut self.turn.tripwires {
+            tripwire.visits -=
+                u64::from(is_new && self.code.places.contains(tripwire.place, position));
+        }
+        self.turn.tripwires.iter().any(|tripwire| tripwire.visits == 0)
     }
 
     fn emulate(&mut self, stop: &Stop) -> bool {
@@ -223,9 +265,10 @@ impl<'a> Thread<'a> {
 
     /// Executes the instruction under a breakpoint.
     fn step_over(&mut self, position: u64) -> Result<Stop, Failure> {
-        self.code.lift_breakpoint(position).map_err(refused("set a breakpoint"))?;
+        let (module, byte) = self.code.modules.at_mut(position);
+        module.lift(&byte);
         let stop = self.step();
-        self.code.restore_breakpoint(position).map_err(refused("set a breakpoint"))?;
+        self.code.modules.at_mut(position).0.refresh(&byte);
         stop
     }
 
@@ -279,9 +322,33 @@ impl<'a> Thread<'a> {
         Ok(next)
     }
 
+    /// As [`Self::exchange`], but hides the breakpoints that only observe the thread.
+    fn resume(&mut self) -> Result<Stop, Failure> {
+        let is_step = arch::is_stepping(self.registers);
+        loop {
+            let mut stop = self.exchange()?;
+            if stop.signal == SIGTRAP && !stop.is_step() {
+                let mut before = *self.registers;
+                before.0[Registers::RIP] = before.0[Registers::RIP].wrapping_sub(1);
+                let position = self.stub.code_map.position(before.0[Registers::RIP]);
+                if position.is_some_and(|position| self.code.visit(position, self.turn, &before)) {
+                    *self.registers = before;
+                    if is_step {
+                        arch::start_step(self.registers);
+                    }
+                    continue;
+                }
+            }
+            if stop.signal != SIGSYS && self.position().is_some() {
+                stop.instruction = fetch(self.stub, self.code, self.registers.0[Registers::RIP])?;
+            }
+            return Ok(stop);
+        }
+    }
+
     /// Lets the guest run until its next stop. It can write to the mailbox meanwhile, so this
     /// checks all that it takes from there, except for the guest's own registers.
-    fn resume(&mut self) -> Result<Stop, Failure> {
+    fn exchange(&mut self) -> Result<Stop, Failure> {
         let Self { stub, registers, turn, watchdog, .. } = self;
         stub.push(operation::RESUME, [])?;
         let mut last = turn.clocks;

@@ -8,10 +8,11 @@ use nix::libc;
 use protosim_kernel::platform::{Backing, Change, Failure};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::code::{Code, STRIDE};
+use super::code::Code;
 use super::code_map::CodeMap;
 use super::files::HostFiles;
 use super::mailbox::{CODE_FD, SHARED_FD, operation};
+use super::module::STRIDE;
 use super::shared_memory::SharedFile;
 use super::stub::{Stub, refused};
 
@@ -133,7 +134,7 @@ fn note_protection(
 ) -> Result<(), Failure> {
     if protection & libc::PROT_WRITE as u32 != 0 {
         for (address, positions) in stub.code_map.copies(range) {
-            stub.write(address, &code.read(positions).map_err(refused("read code"))?)?;
+            stub.write(address, &code.read(positions))?;
         }
         stub.code_map.remove(range);
     }

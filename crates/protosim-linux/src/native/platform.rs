@@ -9,13 +9,13 @@ use std::rc::Rc;
 
 use protosim_kernel::Platform;
 use protosim_kernel::platform::{
-    self, Access, Argument, Change, Failure, HostFile, Probe, Registers, Space, Trap, Turn, VDSO,
-    VECTOR_AREAS,
+    self, Access, Argument, Change, Failure, HostFile, Location, PlaceId, Probe, Registers, Space,
+    Trap, Turn, VDSO, VECTOR_AREAS,
 };
 
 use super::arch;
 use super::code::Code;
-use super::execute::Thread;
+use super::execute::{self, Thread};
 use super::files::HostFiles;
 use super::mailbox::{
     CLOCK_GETTIME, GETTIMEOFDAY, PREFETCH_TABLE, PrefetchTable, TIME, operation,
@@ -230,27 +230,31 @@ impl Platform for Processes {
     }
 
     fn accesses(&mut self, space: Space, registers: &Registers) -> Vec<Access> {
-        let code = self.with(space, |stub| stub.fetch(registers.0[Registers::RIP]));
+        let (code, address) = (Rc::clone(&self.code), registers.0[Registers::RIP]);
+        let code = self.with(space, |stub| execute::fetch(stub, &code.borrow(), address));
         code.map(|code| arch::accesses(&code, registers)).unwrap_or_default()
     }
 
-    fn backtrace(
-        &mut self,
-        space: Space,
-        registers: &Registers,
-        files: &[(Range<u64>, String, u64)],
-    ) -> Vec<String> {
-        let host = Rc::clone(&self.files);
-        let load = |path: &str| host.borrow().map(path).ok();
+    fn stack(&mut self, space: Space, registers: &Registers) -> Vec<Location> {
+        let code = Rc::clone(&self.code);
         let walk = |stub: &mut Stub| {
             stub.flush()?;
+            let map = stub.code_map.clone();
             let read = |address| {
                 let mut word = [0; 8];
                 stub.read(address, &mut word).ok().map(|()| u64::from_le_bytes(word))
             };
-            Ok(arch::unwind::walk(registers, files, load, read))
+            Ok(arch::unwind::walk(registers, &map, &code.borrow().modules, read))
         };
         self.with(space, walk).unwrap_or_default()
+    }
+
+    fn describe(&self, stack: &[Location]) -> Vec<String> {
+        self.code.borrow_mut().describe(stack)
+    }
+
+    fn place(&mut self, name: &str) -> PlaceId {
+        self.code.borrow_mut().places.id(name)
     }
 
     fn read_shared(&mut self, offset: u64, bytes: &mut [u8]) {

@@ -12,6 +12,7 @@ mod search;
 mod shortcuts;
 mod simplify;
 mod size;
+mod stalls;
 pub mod without;
 
 use std::collections::BTreeMap;
@@ -314,6 +315,10 @@ fn reduce_fragile(system: &System, search: &mut Search<'_, SameFailure>) {
             simplify(simplify::earlier),
         ]);
     }
+    // While requests wait for each other, a race survives the loss of the holds before it.
+    if stalls::repeat(&search.best) {
+        search.reduce_once(&[simplify(shortcuts::one_fault), steps()]);
+    }
     search.reduce_once(&chance_to_lists(system));
     // Most failures need one fault and the requests in their evidence. A few runs test that guess,
     // and make all later ones short.
@@ -330,6 +335,7 @@ fn reduce_fragile(system: &System, search: &mut Search<'_, SameFailure>) {
         thin(|scenario| remove::fault_places(scenario).len(), remove::faults),
         // Before requests go: faults that fill a log would have to stay in their place.
         simplify(shortcuts::request_after_fault),
+        simplify(stalls::fewer_holds),
         requests(system),
         packet_faults(),
         simplify(simplify::even),

@@ -21,7 +21,7 @@ fn each<'a>(scenario: &'a Scenario, changes: &'a [fn(&mut Scenario)]) -> Candida
 }
 
 /// The candidates of each step, one step after the other.
-fn each_step<'a, I: IntoIterator<Item = UntypedStep> + 'a>(
+pub(super) fn each_step<'a, I: IntoIterator<Item = UntypedStep> + 'a>(
     scenario: &'a Scenario,
     simpler: impl Fn(&'a UntypedStep) -> I + 'a,
 ) -> Candidates<'a, Scenario> {

@@ -1,14 +1,11 @@
 //! Walks the stack of a stopped thread with the call frame information of its executables.
 
-use std::collections::BTreeMap;
-use std::ops::Range;
-
 use gimli::{CfaRule, RegisterRule, X86_64};
-use memmap2::Mmap;
-use object::{Object as _, ObjectSymbol as _};
-use protosim_kernel::platform::Registers;
+use protosim_kernel::platform::{Location, Registers};
 
+use crate::native::code_map::CodeMap;
 use crate::native::elf::{Elf, FrameInfo};
+use crate::native::module::Modules;
 
 const FRAMES_MAX: usize = 32;
 
@@ -19,44 +16,27 @@ struct Frame {
     rbp: u64,
 }
 
-/// One line for each frame, innermost first. `load` reads a file, and `read` a word of the stack.
+/// The frames, innermost first. `read` reads a word of the stack.
 pub(crate) fn walk(
     Registers(registers): &Registers,
-    files: &[(Range<u64>, String, u64)],
-    load: impl Fn(&str) -> Option<Mmap>,
+    map: &CodeMap,
+    modules: &Modules,
     mut read: impl FnMut(u64) -> Option<u64>,
-) -> Vec<String> {
+) -> Vec<Location> {
     let [rip, rsp, rbp] = [Registers::RIP, Registers::RSP, Registers::RBP].map(|r| registers[r]);
     let mut next = Some(Frame { rip, rsp, rbp });
-    let mut contents = BTreeMap::new();
-    let mut lines = Vec::new();
-    while let Some(frame) = next.filter(|frame| frame.rip != 0 && lines.len() < FRAMES_MAX) {
+    let mut stack = Vec::new();
+    while let Some(frame) = next.filter(|frame| frame.rip != 0 && stack.len() < FRAMES_MAX) {
         // A return address may already belong to the next function.
-        let place = frame.rip - u64::from(!lines.is_empty());
-        let Some((range, path, start)) = files.iter().find(|file| file.0.contains(&place)) else {
-            lines.push(format!("{:#x}", frame.rip));
-            next = follow_frame_pointer(frame, &mut read);
-            continue;
-        };
-        let offset = place - range.start + start;
-        let bytes = contents.entry(path).or_insert_with(|| load(path));
-        let elf = bytes.as_deref().and_then(Elf::parse);
-        let located = elf.as_ref().and_then(|elf| Some((elf, elf.address_of(offset)?)));
-        let name = located.and_then(|(elf, address)| symbol(elf, address));
-        let address = located.map_or(offset, |(_, address)| address);
-        lines.push(format!("{} ({path}+{address:#x})", name.as_deref().unwrap_or("??")));
-        next = match located.and_then(|(elf, address)| unwind(elf, address, frame, &mut read)) {
-            Some(caller) => Some(caller),
-            None => follow_frame_pointer(frame, &mut read),
-        };
+        let position = map.position(frame.rip - u64::from(!stack.is_empty()));
+        stack.push(position.map_or(Location::Generated(frame.rip), Location::File));
+        let caller = position.map(|it| modules.at(it)).and_then(|(module, offset)| {
+            let elf = module.program.elf()?;
+            unwind(&elf, elf.address_of(offset)?, frame, &mut read)
+        });
+        next = caller.or_else(|| follow_frame_pointer(frame, &mut read));
     }
-    lines
-}
-
-fn symbol(Elf(elf): &Elf<'_>, address: u64) -> Option<String> {
-    let mut symbols = elf.symbols().chain(elf.dynamic_symbols());
-    let symbol = symbols.find(|symbol| address.wrapping_sub(symbol.address()) < symbol.size())?;
-    Some(format!("{:#}", rustc_demangle::demangle(symbol.name().ok()?)))
+    stack
 }
 
 /// The caller by `.eh_frame`. The outermost frame has a caller with the address 0.

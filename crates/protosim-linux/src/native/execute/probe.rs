@@ -7,9 +7,8 @@ use protosim_kernel::platform::{Failure, Pace, Probe, Registers, Trap};
 
 use super::{Stop, Thread, Watchdog};
 use crate::native::arch;
-use crate::native::mailbox::{CODE_SIZE, PAGE};
+use crate::native::mailbox::PAGE;
 use crate::native::mapping::mprotect;
-use crate::native::stub::refused;
 
 /// The signal of a stop at a debugger's breakpoint. No real one has this number.
 pub(super) const HIT: i32 = 0;
@@ -30,13 +29,9 @@ impl<'a> Thread<'a> {
     }
 
     fn step_for_debugger(&mut self) -> Result<Option<Trap>, Failure> {
-        let address = self.registers.0[Registers::RIP];
-        let position = self.stub.code_map.position(address);
-        let instruction = match position {
-            Some(at) => self.code.read(at..at + CODE_SIZE as u64).map_err(refused("read code"))?,
-            None => self.stub.fetch(address)?.into(),
-        };
-        let stop = match position.filter(|position| self.code.has_breakpoint(*position)) {
+        let instruction = super::fetch(self.stub, self.code, self.registers.0[Registers::RIP])?;
+        let stop = match self.position() {
+            Some(position) if self.trips(position) => return Ok(Some(Trap::Reached)),
             Some(position) => self.step_over(position)?,
             None => self.step()?,
         };
@@ -50,7 +45,7 @@ impl<'a> Thread<'a> {
     fn arm(&mut self, probe: Probe<'a>) -> Result<(), Failure> {
         let addresses = probe.breakpoints.code.iter();
         let positions = addresses.filter_map(|address| self.stub.code_map.position(*address));
-        self.code.set_temporary(positions).map_err(refused("set a breakpoint"))?;
+        self.code.set_temporary(positions);
         let watches_reads = probe.breakpoints.data.iter().any(|watched| watched.reads);
         let allowed = if watches_reads { PROT_NONE } else { !PROT_WRITE } as u32;
         for (page, protection) in &self.probe.insert(probe).pages {
@@ -60,7 +55,7 @@ impl<'a> Thread<'a> {
     }
 
     fn disarm(&mut self) -> Result<Option<Probe<'a>>, Failure> {
-        self.code.set_temporary([]).map_err(refused("set a breakpoint"))?;
+        self.code.set_temporary([]);
         for (page, protection) in self.probe.iter().flat_map(|probe| &probe.pages) {
             mprotect(self.stub, &(*page..page + PAGE), *protection)?;
         }

@@ -1,0 +1,47 @@
+//! The code that a user cares about: patterns, or the changes since a commit.
+
+use std::path::Path;
+use std::process::Command;
+
+use protosim_linux::Pattern;
+
+use super::error::ConfigError;
+
+const SINCE: &str = "since:";
+
+/// Reads a word such as `wal.*`, `log.rs:10-20` or `since:main`. The latter stands for the lines of
+/// compiled code that differ from the last common commit, in the repository of `directory`.
+///
+/// # Errors
+///
+/// If it is no pattern, or Git does not know the commit.
+pub fn patterns(word: &str, directory: &Path) -> Result<Vec<Pattern>, ConfigError> {
+    let Some(commit) = word.strip_prefix(SINCE) else {
+        return Ok(vec![word.parse::<Pattern>().map_err(|error| error.to_string())?]);
+    };
+    let output = Command::new("git")
+        .current_dir(directory)
+        .args(["-c", "core.quotePath=false", "diff-index", "--patch", "--unified=1", "--no-prefix"])
+        .args(["--merge-base", "--end-of-options", commit, "--"])
+        .output()
+        .map_err(|error| format!("`{word}` needs Git: {error}"))?;
+    if !output.status.success() {
+        let reason = String::from_utf8_lossy(&output.stderr);
+        let error = ConfigError::new(format!("`{word}`: {}", reason.lines().next().unwrap_or("")));
+        return Err(error.hint("name a commit or a branch. A shallow clone must fetch it first"));
+    }
+    Ok(changes(&String::from_utf8_lossy(&output.stdout)))
+}
+
+/// The new lines of each hunk. Its context stands in for lines that were deleted.
+fn changes(diff: &str) -> Vec<Pattern> {
+    let mut path = "";
+    let hunks = diff.lines().filter_map(|line| {
+        path = line.strip_prefix("+++ ").map_or(path, str::trim_end);
+        let new = line.strip_prefix("@@ ")?.split(' ').find_map(|it| it.strip_prefix('+'))?;
+        let (first, count) = new.split_once(',').unwrap_or((new, "1"));
+        let (first, count): (u32, u32) = (first.parse().ok()?, count.parse().ok()?);
+        format!("{path}:{first}-{}", first + count.checked_sub(1)?).parse().ok()
+    });
+    hunks.filter(|pattern| matches!(pattern, Pattern::Source(..))).collect()
+}

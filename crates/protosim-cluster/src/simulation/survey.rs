@@ -1,0 +1,61 @@
+//! A few runs that show where the threads of the servers meet. They are the same in each process,
+//! so a scenario stays a function of its seed.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use protosim_engine::engine::{Seed, Time};
+use protosim_engine::run::{Controls, Watch};
+use protosim_engine::scenario::{Overrides, Profile};
+use protosim_engine::sut::Cluster as _;
+use protosim_linux::{Host, Survey};
+
+use super::boot::Booted;
+use super::run::Simulation;
+use crate::cluster::Cluster;
+use crate::config::FaultKind;
+use crate::draw;
+
+/// Seeds differ in their operations, so one run misses some.
+const RUNS_MAX: u64 = 6;
+
+/// No further run begins after this many turns of threads, which take about half a second.
+const TURNS: u64 = 20_000;
+
+/// A user with a focus wants all its code found, also that of a recovery.
+const FOCUS_FACTOR: u64 = 4;
+
+/// `booted` has all machines running, with the first settings.
+pub(crate) fn survey(cluster: &Arc<Cluster>, host: &Rc<Host>, mut booted: Booted) -> Survey {
+    let config = &cluster.config;
+    let has_focus = !config.focus.is_empty();
+    for ((number, node), server) in (0..).zip(&mut booted.nodes).zip(config.servers()) {
+        if has_focus || server.faults.contains(&FaultKind::Stall) {
+            node.machine.kernel.join_survey(number);
+        }
+    }
+    let before: u64 = booted.nodes.iter().map(|node| node.machine.kernel.turns()).sum();
+    let (factor, mut turns) = (if has_focus { FOCUS_FACTOR } else { 1 }, 0);
+    host.begin_survey(&config.focus);
+    for seed in 0..factor * RUNS_MAX {
+        if turns >= factor * TURNS || booted.failure.is_some() {
+            break;
+        }
+        let profile = if has_focus && seed > 0 { Profile::Swarm } else { Profile::Calm };
+        let overrides = Overrides { profile, ..Overrides::default() };
+        let mut scenario = draw::scenario(config, Seed::new(seed), &overrides);
+        scenario.cluster.boot = false;
+        let fork = booted.fork(scenario.cluster.servers() + scenario.cluster.clients());
+        let observers = (Watch::default(), None);
+        let mut run =
+            Simulation::start(cluster, host, fork, &scenario, &Controls::default(), observers);
+        run.run_until(Time::MAX);
+        let after =
+            run.world.nodes().map(|node| run.world.view().latest(node).machine.kernel.turns());
+        turns += after.sum::<u64>().saturating_sub(before);
+    }
+    let mut survey = host.end_survey();
+    // The runs of the sweep will say why nothing has started.
+    survey.unmatched.retain(|_| booted.failure.is_none());
+    survey
+}

@@ -1,0 +1,70 @@
+//! Faults that stop single threads, and failpoints.
+
+use super::Machine;
+use crate::platform::Location;
+use crate::process::HeldThread;
+use crate::process::holds::Holds;
+
+/// A fault that stops one thread, while all others go on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Hold {
+    /// The number of visits or calls that pass first. Only calls on files, sockets and locks count.
+    pub after: u32,
+    /// How long the thread stands still, in nanoseconds.
+    pub span: u64,
+}
+
+impl Machine {
+    /// Holds the thread that makes a certain later call. It replaces a hold that has not struck
+    /// yet.
+    pub const fn hold(&mut self, hold: Hold) {
+        self.kernel.scheduler.holds.once = Some(hold);
+    }
+
+    /// Holds threads for `span` nanoseconds at one of 16 groups of call sites. The rarer a site is,
+    /// the more of its visits are held.
+    pub fn hold_at_call_sites(&mut self, group: u8, span: u64) {
+        self.kernel.scheduler.holds.add_call_sites(group, span);
+    }
+
+    /// Holds a thread at a place in its code, this many `times`. Other threads pass that place
+    /// meanwhile, and their visits do not count. The platform defines the names of places.
+    pub fn hold_at(&mut self, place: &'static str, hold: Hold, times: u32) {
+        let id = self.platform.place(place);
+        self.kernel.scheduler.holds.preemption.add(place, id, hold, times);
+    }
+
+    /// Replaces the places at which each visit ends the step with
+    /// [`Event::Reached`](crate::Event::Reached).
+    pub fn set_failpoints(&mut self, places: impl Iterator<Item = &'static str>) {
+        let failpoints = places.map(|place| (place, self.platform.place(place)));
+        self.kernel.scheduler.holds.preemption.failpoints = failpoints.collect();
+    }
+
+    /// Holds no further thread. A power loss has the same effect.
+    pub fn end_holds(&mut self) {
+        self.kernel.scheduler.holds = Holds::default();
+    }
+
+    /// Fills [`held_threads`](Self::held_threads) from now on. That makes holds slower.
+    pub fn record_holds(&mut self) {
+        self.kernel.scheduler.held.get_or_insert_default();
+    }
+
+    /// The last few holds, the latest one last.
+    #[must_use]
+    pub fn held_threads(&self) -> &[HeldThread] {
+        self.kernel.scheduler.held.as_deref().unwrap_or_default()
+    }
+
+    /// One line for each function of a stack.
+    #[must_use]
+    pub fn describe(&self, stack: &[Location]) -> Vec<String> {
+        self.platform.describe(stack)
+    }
+
+    /// Lets the platform sample the memory that this machine's threads use, under this number.
+    pub const fn join_survey(&mut self, number: u8) {
+        self.kernel.scheduler.survey = Some(number);
+    }
+}

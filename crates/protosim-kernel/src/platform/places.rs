@@ -1,0 +1,57 @@
+//! What the kernel and a platform say about places in the code.
+
+use std::ops::Range;
+
+/// Identifies the instructions that a name stands for. The number must not influence a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PlaceId(pub usize);
+
+/// A breakpoint with a count, which ends a turn with [`Trap::Reached`](super::Trap::Reached).
+#[derive(Clone, Copy, Debug)]
+pub struct Tripwire {
+    /// Where it is.
+    pub place: PlaceId,
+    /// The platform counts this down at each visit. The thread stops when it reaches zero.
+    pub visits: u64,
+}
+
+/// One instruction of a stack. The numbers must not influence a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Location {
+    /// It belongs to an executable or a library. Only the platform can interpret the number.
+    File(u64),
+    /// The program has generated it at this address.
+    Generated(u64),
+}
+
+impl Location {
+    /// The number of [`Self::File`].
+    #[must_use]
+    pub const fn position(self) -> Option<u64> {
+        if let Self::File(position) = self { Some(position) } else { None }
+    }
+}
+
+/// Who else can see the memory of a thread whose accesses the platform samples.
+#[derive(Clone, Debug)]
+pub struct SurveyedThread {
+    /// The number from [`Machine::join_survey`](crate::Machine::join_survey).
+    pub machine: u8,
+    /// The ID of its process.
+    pub pid: u32,
+    /// Its own ID.
+    pub tid: u32,
+    /// Whether its process has other threads.
+    pub has_siblings: bool,
+    /// Its writable mappings of the machine's shared memory, each with its offset there.
+    pub shared: Vec<(Range<u64>, u64)>,
+}
+
+impl SurveyedThread {
+    /// The place of an address in the machine's shared memory.
+    #[must_use]
+    pub fn shared_offset(&self, address: u64) -> Option<u64> {
+        let (range, offset) = self.shared.iter().find(|(range, _)| range.contains(&address))?;
+        Some(offset + (address - range.start))
+    }
+}

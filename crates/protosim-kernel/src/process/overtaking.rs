@@ -1,0 +1,106 @@
+//! Records where threads were held, and what the others did meanwhile. That never changes a run.
+
+use std::ops::Range;
+
+use super::Pid;
+use crate::abi::*;
+use crate::call::Call;
+use crate::clock::Nanos;
+use crate::event::{Event, HeldAt};
+use crate::platform::{Location, Space};
+use crate::syscalls as table;
+
+/// The most holds that are kept, each with another stack.
+const KEPT: usize = 3;
+
+/// A thread that a stall has held.
+#[derive(Clone, Debug)]
+pub struct HeldThread {
+    /// Such as ``thread 101 (`worker`)``.
+    pub thread: String,
+    /// What it was about to do.
+    pub at: HeldAt,
+    /// How long it stood still, in nanoseconds.
+    pub span: u64,
+    /// For [`Machine::describe`](crate::Machine::describe).
+    pub stack: Vec<Location>,
+    /// The threads that ran meanwhile, in the order of their first turns.
+    pub others: Vec<Overtaker>,
+    tid: Pid,
+    pub(crate) until: Nanos,
+    /// The memory that its next instruction uses, with the last value.
+    operand: Option<(Space, Range<u64>, u64)>,
+}
+
+/// A thread that has run while another one was held.
+#[derive(Clone, Debug)]
+pub struct Overtaker {
+    /// As [`HeldThread::thread`].
+    pub thread: String,
+    /// The calls that it has made on files and sockets, each once.
+    pub calls: Vec<&'static str>,
+    /// The old and the new value of its first change of memory that the held thread was about to
+    /// use.
+    pub change: Option<(u64, u64)>,
+    tid: Pid,
+}
+
+fn name(call: &mut Call<'_>) -> String {
+    let tid = call.tid;
+    format!("thread {tid} (`{}`)", call.thread().name.escape_ascii())
+}
+
+/// Reports that the caller is held from now on.
+pub(super) fn begin(call: &mut Call<'_>, at: HeldAt, span: Nanos) {
+    call.kernel.events.push(Event::Held { thread: call.tid, at, span });
+    let Some(mut held) = call.kernel.scheduler.held.take() else { return };
+    let (space, registers) = (call.space, call.thread().registers);
+    let accesses = match at {
+        HeldAt::Place(_) => call.platform.accesses(space, &registers),
+        HeldAt::Call(_) => Vec::new(),
+    };
+    let operand = accesses.into_iter().next().and_then(|access| {
+        read(call, space, &access.range).map(|value| (space, access.range, value))
+    });
+    let stack = call.platform.stack(space, &registers);
+    held.retain(|earlier| earlier.stack != stack);
+    held.drain(..held.len().saturating_sub(KEPT - 1));
+    let (thread, tid, until) = (name(call), call.tid, call.kernel.now().saturating_add(span));
+    held.push(HeldThread { thread, at, span, stack, others: Vec::new(), tid, until, operand });
+    call.kernel.scheduler.held = Some(held);
+}
+
+/// The first word of a range, if it is still mapped.
+fn read(call: &mut Call<'_>, space: Space, range: &Range<u64>) -> Option<u64> {
+    let mut bytes = [0; 8];
+    let length = (range.end - range.start).min(8);
+    call.kernel.tasks.spaces.get(&space)?.check(range.start, length, true).ok()?;
+    call.platform.read(space, range.start, &mut bytes[..length as usize]);
+    Some(u64::from_le_bytes(bytes))
+}
+
+/// Notes a turn of the caller, and the call with which it has ended.
+pub(super) fn note_turn(call: &mut Call<'_>, number: Option<Sysno>) {
+    let Some(mut all) = call.kernel.scheduler.held.take() else { return };
+    let (now, tid) = (call.kernel.now(), call.tid);
+    for held in all.iter_mut().filter(|held| now < held.until && held.tid != tid) {
+        let index = held.others.iter().position(|other| other.tid == tid).unwrap_or_else(|| {
+            held.others.push(Overtaker {
+                thread: name(call),
+                calls: Vec::new(),
+                change: None,
+                tid,
+            });
+            held.others.len() - 1
+        });
+        let Overtaker { calls, change, .. } = &mut held.others[index];
+        let made = number.filter(|number| !table::is_local(*number)).map(|number| number.name());
+        calls.extend(made.filter(|name| !calls.contains(name)));
+        if let Some((space, range, old)) = &mut held.operand
+            && let Some(new) = read(call, *space, range).filter(|new| new != old)
+        {
+            change.get_or_insert((std::mem::replace(old, new), new));
+        }
+    }
+    call.kernel.scheduler.held = Some(all);
+}

@@ -1,0 +1,80 @@
+//! The instructions of a function by which it may meet another thread.
+
+use std::ops::Range;
+
+use iced_x86::{Decoder, DecoderOptions, Instruction, Mnemonic, OpKind, Register};
+use protosim_kernel::platform::Registers;
+
+/// What an instruction does. Offsets outside the code assume that the file is laid out as in memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Effect {
+    /// It uses memory that may be outside its stack.
+    Access,
+    Atomic,
+    /// It calls the function at this offset.
+    Call(u64),
+    /// It calls the function whose address is stored at this offset.
+    CallThrough(u64),
+}
+
+fn decode(bytes: &[u8], range: &Range<u64>) -> impl Iterator<Item = Instruction> {
+    let code = bytes.get(range.start as usize..range.end as usize).unwrap_or_default();
+    let decoder = Decoder::with_ip(64, code, range.start, DecoderOptions::NONE);
+    decoder.into_iter().take_while(|instruction| !instruction.is_invalid())
+}
+
+/// The first instruction of a function from `offset` on that one single step executes unnoticed.
+pub(crate) fn next_instruction(bytes: &[u8], function: &Range<u64>, offset: u64) -> Option<u64> {
+    let is_plain = |it: &Instruction| {
+        super::can_step(&bytes[it.ip() as usize..]) && !it.is_string_instruction()
+    };
+    decode(bytes, function).find(|it| it.ip() >= offset && is_plain(it)).map(|it| it.ip())
+}
+
+/// The offsets of the instructions of a function that have an effect.
+pub(crate) fn find(bytes: &[u8], function: &Range<u64>) -> Vec<(u64, Effect)> {
+    decode(bytes, function).filter_map(|it| Some((it.ip(), effect(&it)?))).collect()
+}
+
+fn effect(instruction: &Instruction) -> Option<Effect> {
+    let has_memory = || instruction.op_kinds().any(|kind| kind == OpKind::Memory);
+    match instruction.mnemonic() {
+        Mnemonic::Call if instruction.is_call_near() => {
+            Some(Effect::Call(instruction.near_branch_target()))
+        }
+        Mnemonic::Call if instruction.is_ip_rel_memory_operand() => {
+            Some(Effect::CallThrough(instruction.ip_rel_memory_address()))
+        }
+        Mnemonic::Lea | Mnemonic::Nop | Mnemonic::Jmp => None,
+        _ if instruction.memory_base() == Register::RSP || !has_memory() => None,
+        // These are thread-local variables, and Go's checks of the stack.
+        _ if instruction.segment_prefix() == Register::FS => None,
+        _ if instruction.op0_register() == Register::RSP => None,
+        Mnemonic::Xchg => Some(Effect::Atomic),
+        _ => Some(if instruction.has_lock_prefix() { Effect::Atomic } else { Effect::Access }),
+    }
+}
+
+/// If the code at `offset` is an entry of the PLT, the offset of the address to which it jumps.
+pub(crate) fn plt_slot(bytes: &[u8], offset: u64) -> Option<u64> {
+    let entry = offset..offset.checked_add(16)?;
+    let jump = decode(bytes, &entry).find(|it| it.mnemonic() != Mnemonic::Endbr64)?;
+    let is_entry = jump.is_jmp_near_indirect() && jump.is_ip_rel_memory_operand();
+    is_entry.then(|| jump.ip_rel_memory_address())
+}
+
+/// The first argument of the function that a thread is about to call.
+pub(crate) const fn first_argument(Registers(registers): &Registers, is_go: bool) -> u64 {
+    registers[if is_go { Registers::RAX } else { Registers::RDI }]
+}
+
+/// Identifies the goroutine that a thread runs, from Go 1.17 on.
+pub(crate) fn goroutine(Registers(registers): &Registers) -> u64 {
+    registers[super::index(Register::R14)]
+}
+
+/// Whether an address is in one of the innermost frames of a thread.
+pub(crate) const fn is_on_stack(Registers(registers): &Registers, address: u64) -> bool {
+    const RED_ZONE: u64 = 128;
+    address.wrapping_sub(registers[Registers::RSP]).wrapping_add(RED_ZONE) < 1024
+}

@@ -1,0 +1,161 @@
+//! The patched copy of one program, and its breakpoints.
+
+use std::fs::File;
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+
+use memchr::memmem;
+use memmap2::{MmapMut, MmapOptions};
+use rangemap::RangeSet;
+
+use super::arch::{BREAKPOINT, sensitive};
+use super::program::{Origin, Program};
+
+/// The FIPS builds of BoringSSL and AWS-LC have this message. They hash their code in memory, and
+/// abort after a patch. It is split so that it is not in executables that contain this crate.
+const CHECKS_ITSELF: [&str; 3] = ["FIPS", "integrity", "test"];
+
+/// What a breakpoint is for. One instruction can have several.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u8)]
+pub(super) enum Purpose {
+    SpinLoop = 1,
+    Debugger = 2,
+    /// A stall or a failpoint.
+    Place = 4,
+    Coverage = 8,
+    /// Each byte of a function has one until a survey sees that function run.
+    Discovery = 16,
+    Sample = 32,
+}
+
+/// Offsets beyond the end of the file have no breakpoints.
+#[derive(Debug)]
+pub(super) struct Module {
+    pub(super) program: Arc<Program>,
+    /// Whether the program would notice a patch that it needs.
+    pub(super) checks_itself: bool,
+    /// The offsets of its sensitive instructions, in order.
+    patches: Vec<u64>,
+    copy: MmapMut,
+    copied: RangeSet<u64>,
+    /// The bits of the purposes at each offset. Pages without any take no memory.
+    purposes: MmapMut,
+}
+
+impl Module {
+    /// The copy begins at `start` in `file`.
+    pub(super) fn new(program: Arc<Program>, file: &File, start: u64) -> io::Result<Self> {
+        let bytes = program.bytes();
+        let mut patches = program.elf().map(|elf| sensitive::find(&elf)).unwrap_or_default();
+        let checks_itself = !patches.is_empty()
+            && memmem::find(bytes, CHECKS_ITSELF.join(" ").as_bytes()).is_some();
+        patches.retain(|_| !checks_itself);
+        patches.sort_unstable();
+        // SAFETY: no other mapping writes to this part of the file. Those of guests are private.
+        let copy = unsafe { MmapOptions::new().offset(start).len(bytes.len()).map_mut(file)? };
+        let purposes = MmapMut::map_anon(bytes.len())?;
+        Ok(Self { program, checks_itself, patches, copy, copied: RangeSet::new(), purposes })
+    }
+
+    pub(super) fn origin(&self) -> Origin {
+        if self.checks_itself { Origin::Runtime } else { self.program.origin() }
+    }
+
+    fn clip(&self, range: &Range<u64>) -> Range<usize> {
+        let end = self.copy.len();
+        end.min(range.start as usize)..end.min(range.end as usize)
+    }
+
+    /// Fills a part of the copy.
+    pub(super) fn load(&mut self, part: Range<u64>) {
+        for gap in self.copied.gaps(&part).collect::<Vec<_>>() {
+            self.refresh(&gap);
+            self.copied.insert(gap);
+        }
+    }
+
+    /// Reads bytes with their patches, and without their breakpoints.
+    pub(super) fn read(&self, offset: u64, bytes: &mut [u8]) {
+        let range = self.clip(&(offset..offset + bytes.len() as u64));
+        patch(&self.program, &self.patches, range.clone(), &mut bytes[..range.len()]);
+    }
+
+    /// Takes the breakpoints out of a range until its next refresh.
+    pub(super) fn lift(&mut self, range: &Range<u64>) {
+        let range = self.clip(range);
+        patch(&self.program, &self.patches, range.clone(), &mut self.copy[range]);
+    }
+
+    pub(super) fn refresh(&mut self, range: &Range<u64>) {
+        const NONE: [u8; 1024] = [0; _];
+        self.lift(range);
+        let range = self.clip(range);
+        let chunks = self.copy[range.clone()].chunks_mut(NONE.len());
+        let chunks = chunks.zip(self.purposes[range].chunks(NONE.len()));
+        for (bytes, purposes) in chunks.filter(|(_, purposes)| !NONE.starts_with(purposes)) {
+            let set = bytes.iter_mut().zip(purposes).filter(|(_, purposes)| **purposes != 0);
+            set.for_each(|(byte, _)| *byte = BREAKPOINT);
+        }
+    }
+
+    pub(super) fn set(&mut self, range: &Range<u64>, purpose: Purpose) {
+        let range = self.clip(range);
+        self.purposes[range.clone()].iter_mut().for_each(|bits| *bits |= purpose as u8);
+        self.copy[range].fill(BREAKPOINT);
+    }
+
+    pub(super) fn clear(&mut self, range: &Range<u64>, purpose: Purpose) {
+        let clipped = self.clip(range);
+        self.purposes[clipped].iter_mut().for_each(|bits| *bits &= !(purpose as u8));
+        self.refresh(range);
+    }
+
+    pub(super) fn has(&self, offset: u64, purpose: Purpose) -> bool {
+        self.purposes.get(offset as usize).is_some_and(|bits| bits & purpose as u8 != 0)
+    }
+}
+
+fn patch(program: &Program, patches: &[u64], range: Range<usize>, bytes: &mut [u8]) {
+    bytes.copy_from_slice(&program.bytes()[range.clone()]);
+    let first = patches.partition_point(|offset| *offset < range.start as u64);
+    for offset in patches[first..].iter().take_while(|offset| **offset < range.end as u64) {
+        bytes[*offset as usize - range.start] = sensitive::PATCH;
+    }
+}
+
+/// The distance between two copies, which is beyond the size of any executable.
+pub(super) const STRIDE: u64 = 1 << 40;
+
+/// The copies of one host. A *position* is an offset in their common sparse file.
+#[derive(Debug, Default)]
+pub(super) struct Modules(pub(super) Vec<Module>);
+
+impl Modules {
+    /// The module of a position, and the offset in it.
+    pub(super) fn at(&self, position: u64) -> (&Module, u64) {
+        (&self.0[(position / STRIDE) as usize], position % STRIDE)
+    }
+
+    /// The module of a position, and the range of that one byte.
+    pub(super) fn at_mut(&mut self, position: u64) -> (&mut Module, Range<u64>) {
+        (&mut self.0[(position / STRIDE) as usize], position % STRIDE..position % STRIDE + 1)
+    }
+
+    pub(super) fn has(&self, position: u64, purpose: Purpose) -> bool {
+        let (module, offset) = self.at(position);
+        module.has(offset, purpose)
+    }
+
+    pub(super) fn set(&mut self, position: u64, purpose: Purpose) {
+        let (module, byte) = self.at_mut(position);
+        module.set(&byte, purpose);
+    }
+
+    /// Clears a breakpoint. Returns whether it was set.
+    pub(super) fn take(&mut self, position: u64, purpose: Purpose) -> bool {
+        let (module, byte) = self.at_mut(position);
+        module.has(byte.start, purpose).then(|| module.clear(&byte, purpose)).is_some()
+    }
+}

@@ -1,0 +1,64 @@
+//! The positions of the places that stalls and failpoints name.
+//!
+//! A turn sets the breakpoints of its own places. They stay until a turn that does not want them
+//! meets them. So machines and forks with different places can take turns on the same code.
+
+use std::collections::BTreeMap;
+
+use protosim_kernel::platform::PlaceId;
+
+use super::module::{Modules, Purpose, STRIDE};
+use crate::Place;
+
+#[derive(Debug)]
+struct Entry {
+    place: Option<Place>,
+    /// The number of modules that have been searched.
+    searched: usize,
+    /// In order.
+    positions: Vec<u64>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Places {
+    ids: BTreeMap<String, PlaceId>,
+    entries: Vec<Entry>,
+}
+
+impl Places {
+    /// An invalid name has no positions.
+    pub(super) fn id(&mut self, name: &str) -> PlaceId {
+        *self.ids.entry(name.to_owned()).or_insert_with(|| {
+            self.entries.push(Entry {
+                place: name.parse().ok(),
+                searched: 0,
+                positions: Vec::new(),
+            });
+            PlaceId(self.entries.len() - 1)
+        })
+    }
+
+    /// The positions in all programs that have been loaded so far.
+    pub(super) fn positions(&mut self, id: PlaceId, modules: &Modules) -> &[u64] {
+        let Entry { place, searched, positions } = &mut self.entries[id.0];
+        while let Some(module) = modules.0.get(*searched) {
+            let place = place.iter().filter(|_| !module.checks_itself);
+            let offsets = place.flat_map(|place| module.program.resolve(place));
+            positions.extend(offsets.map(|offset| *searched as u64 * STRIDE + offset));
+            *searched += 1;
+        }
+        positions
+    }
+
+    pub(super) fn arm(&mut self, id: PlaceId, modules: &mut Modules) {
+        for position in self.positions(id, modules) {
+            if !modules.has(*position, Purpose::Place) {
+                modules.set(*position, Purpose::Place);
+            }
+        }
+    }
+
+    pub(super) fn contains(&self, id: PlaceId, position: u64) -> bool {
+        self.entries[id.0].positions.binary_search(&position).is_ok()
+    }
+}

@@ -1,0 +1,157 @@
+//! An executable or a library, with its functions and their source lines.
+//!
+//! All places are offsets in the file. The tables are read when they are first needed.
+
+mod dwarf;
+mod function;
+mod go;
+mod lines;
+mod origin;
+
+use std::fmt;
+use std::sync::OnceLock;
+
+use xxhash_rust::xxh3::xxh3_64;
+
+pub(super) use self::function::Function;
+pub(super) use self::lines::Lines;
+pub(super) use self::origin::Origin;
+use super::arch::sites;
+use super::elf::Elf;
+use crate::{Pattern, Place};
+
+pub(super) struct Program {
+    pub(super) name: String,
+    pub(super) hash: u64,
+    bytes: Box<dyn AsRef<[u8]> + Send + Sync>,
+    functions: OnceLock<Vec<Function>>,
+    lines: OnceLock<Lines>,
+}
+
+impl Program {
+    pub(super) fn new(name: &str, bytes: impl AsRef<[u8]> + Send + Sync + 'static) -> Self {
+        let (name, hash) = (name.to_owned(), xxh3_64(bytes.as_ref()));
+        let (functions, lines) = Default::default();
+        Self { name, hash, bytes: Box::new(bytes), functions, lines }
+    }
+
+    pub(super) fn bytes(&self) -> &[u8] {
+        (*self.bytes).as_ref()
+    }
+
+    pub(super) fn elf(&self) -> Option<Elf<'_>> {
+        Elf::parse(self.bytes())
+    }
+
+    pub(super) fn file_name(&self) -> &str {
+        self.name.rsplit('/').next().unwrap_or_default()
+    }
+
+    pub(super) fn origin(&self) -> Origin {
+        self.elf().map_or(Origin::Runtime, |elf| Origin::of_program(self.file_name(), &elf))
+    }
+
+    /// In order, and without overlaps.
+    pub(super) fn functions(&self) -> &[Function] {
+        self.functions.get_or_init(|| {
+            let Some(elf) = self.elf() else { return Vec::new() };
+            let mut all = go::Table::find(&elf).map(|table| table.functions()).unwrap_or_default();
+            all.extend(elf.functions().into_iter().map(|(range, name)| Function::new(range, name)));
+            let code = elf.code();
+            all.retain(|Function { range, .. }| {
+                code.iter().any(|code| code.start <= range.start && range.end <= code.end)
+                    && !range.is_empty()
+            });
+            all.sort_by_key(|function| function.range.start);
+            all.dedup_by(|next, last| next.range.start < last.range.end);
+            all
+        })
+    }
+
+    pub(super) fn function_at(&self, offset: u64) -> Option<&Function> {
+        let index = self.functions().partition_point(|function| function.range.end <= offset);
+        self.functions().get(index).filter(|function| function.range.contains(&offset))
+    }
+
+    pub(super) fn lines(&self) -> &Lines {
+        self.lines.get_or_init(|| {
+            let mut lines = Lines::default();
+            let Some(elf) = self.elf() else { return lines };
+            match go::Table::find(&elf) {
+                Some(table) => table.add_lines(&mut lines),
+                None => dwarf::add_lines(&elf, &mut lines),
+            }
+            lines.sort();
+            lines
+        })
+    }
+
+    /// The functions that match, each with its first instruction that does.
+    pub(super) fn find(&self, pattern: &Pattern) -> Vec<(&Function, u64)> {
+        let functions = self.functions().iter();
+        if let Pattern::Function(name) = pattern {
+            let hint = function::hint(name);
+            let found =
+                functions.filter(|it| it.mentions(hint) && pattern.matches_function(it.name()));
+            return found.map(|function| (function, function.entry)).collect();
+        }
+        let lines = self.lines();
+        let wanted: Vec<_> = lines.files.iter().map(|path| pattern.lines_of(path)).collect();
+        let is_wanted =
+            |row: &&lines::Row| wanted[row.file].is_some_and(|it| it.contains(&row.line));
+        let first = |it: &Function| Some(lines.within(&it.range).iter().find(is_wanted)?.offset);
+        let is_here = wanted.iter().any(Option::is_some);
+        let functions = functions.take_while(|_| is_here);
+        functions.filter_map(|it| Some((it, first(it)?.max(it.entry)))).collect()
+    }
+
+    /// The instructions of a place.
+    pub(super) fn resolve(&self, place: &Place) -> Vec<u64> {
+        let offsets = match place {
+            Place::Named(pattern) => self.find(pattern).iter().map(|it| it.1).collect(),
+            Place::Exact { program, .. } if program != self.file_name() => Vec::new(),
+            Place::Exact { function: None, offset, .. } => {
+                Vec::from_iter(self.elf().and_then(|elf| elf.offset_of(*offset)))
+            }
+            Place::Exact { function: Some(name), offset, .. } => {
+                let hint = function::hint(name);
+                let named =
+                    self.functions().iter().filter(|it| it.mentions(hint) && it.name() == name);
+                let inner = named.filter(|it| *offset < it.size());
+                inner.map(|function| function.range.start + offset).collect()
+            }
+        };
+        let snap = |at| sites::next_instruction(self.bytes(), &self.function_at(at)?.range, at);
+        offsets.into_iter().filter_map(snap).collect()
+    }
+
+    /// One line for each of these frames of a stack, and one for each call that is inlined there.
+    pub(super) fn describe(&self, offsets: impl Iterator<Item = u64>) -> Vec<String> {
+        let elf = self.elf();
+        let inlined = elf.as_ref().and_then(dwarf::Inlined::read);
+        let mut frames = Vec::new();
+        for offset in offsets {
+            let address = elf.as_ref().and_then(|elf| elf.address_of(offset)).unwrap_or(offset);
+            let function = self.function_at(offset);
+            let name = function.map(Function::name).filter(|name| !name.is_empty()).unwrap_or("??");
+            let mut calls = match function.filter(|function| function.is_go) {
+                Some(function) => {
+                    let source = self.lines().outermost(function.range.start, offset);
+                    Vec::from_iter(source.map(|source| (String::new(), source)))
+                }
+                None => inlined.as_ref().map(|it| it.at(address)).unwrap_or_default(),
+            };
+            let source =
+                calls.pop().map_or_else(|| format!("{}+{address:#x}", self.name), |it| it.1);
+            frames.extend(calls.iter().map(|(name, source)| format!("{name} ({source})")));
+            frames.push(format!("{name} ({source})"));
+        }
+        frames
+    }
+}
+
+impl fmt::Debug for Program {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Program").field("name", &self.name).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,58 @@
+//! A function of a program, and its name.
+
+use std::ops::Range;
+use std::sync::OnceLock;
+
+use cpp_demangle::DemangleOptions;
+
+#[derive(Debug)]
+pub(crate) struct Function {
+    pub(crate) range: Range<u64>,
+    /// The first instruction that each call executes once.
+    pub(crate) entry: u64,
+    pub(crate) is_go: bool,
+    /// Empty if the program is stripped.
+    pub(crate) symbol: String,
+    name: OnceLock<String>,
+}
+
+impl Function {
+    pub(super) fn new(range: Range<u64>, symbol: &str) -> Self {
+        let (entry, symbol) = (range.start, symbol.to_owned());
+        Self { range, entry, is_go: false, symbol, name: OnceLock::new() }
+    }
+
+    pub(super) fn of_go(range: Range<u64>, entry: u64, name: &str) -> Self {
+        Self { entry, is_go: true, ..Self::new(range, name) }
+    }
+
+    pub(crate) const fn size(&self) -> u64 {
+        self.range.end - self.range.start
+    }
+
+    /// Its name in the source, without parameters.
+    pub(crate) fn name(&self) -> &str {
+        self.name.get_or_init(|| demangle(&self.symbol))
+    }
+
+    /// Whether it may have a name with this [`hint`]. This is much faster than demangling.
+    pub(super) fn mentions(&self, hint: &str) -> bool {
+        !self.symbol.is_empty() && self.symbol.contains(hint)
+    }
+}
+
+/// A part of a name that no mangling changes. It may be empty.
+pub(super) fn hint(name: &str) -> &str {
+    let path = name.split(['<', '{', '(']).next().filter(|path| !path.contains("operator"));
+    let mut words = path.unwrap_or_default().rsplit(|it: char| !it.is_alphanumeric() && it != '_');
+    words.find(|word| !word.is_empty()).unwrap_or_default()
+}
+
+pub(super) fn demangle(symbol: &str) -> String {
+    if let Ok(name) = rustc_demangle::try_demangle(symbol) {
+        return format!("{name:#}");
+    }
+    let options = DemangleOptions::new().no_params().no_return_type();
+    let parsed = symbol.starts_with("_Z").then(|| cpp_demangle::Symbol::new(symbol).ok()).flatten();
+    parsed.and_then(|it| it.demangle(&options).ok()).unwrap_or_else(|| symbol.to_owned())
+}

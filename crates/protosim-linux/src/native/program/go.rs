@@ -1,0 +1,174 @@
+//! Go's table of functions and lines, `pclntab`, which even a stripped executable has.
+//!
+//! The format is described in <https://go.dev/s/go12symtab>. It has changed in Go 1.16 and 1.18.
+
+use std::ffi::CStr;
+
+use memchr::memmem;
+use object::{Object as _, ObjectSection as _};
+
+use super::function::Function;
+use super::lines::{Lines, Row};
+use crate::native::arch::BREAKPOINT;
+use crate::native::elf::Elf;
+
+/// The header after its first byte, which is the version: the rest of the magic number, padding,
+/// and the sizes of an instruction and of a pointer.
+const HEADER: [u8; 7] = [0xff, 0xff, 0xff, 0, 0, 1, 8];
+
+/// The fields of a function after its address, in units of four bytes.
+const NAME: usize = 0;
+const STACK_TABLE: usize = 3;
+const FILE_TABLE: usize = 4;
+const LINE_TABLE: usize = 5;
+const UNIT: usize = 7;
+
+/// The functions by which the start of Go's code is recognized.
+const PROBES: usize = 64;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Version {
+    Go2,
+    Go16,
+    Go18,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Table<'a> {
+    version: Version,
+    count: usize,
+    /// The address and the record of each function.
+    index: &'a [u8],
+    records: &'a [u8],
+    names: &'a [u8],
+    /// The positions in `paths`, by compilation unit and file number.
+    files: &'a [u8],
+    paths: &'a [u8],
+    values: &'a [u8],
+    /// The distance from an address in `index` to its offset in the executable.
+    base: u64,
+}
+
+fn number(bytes: &[u8], size: usize, index: usize) -> Option<usize> {
+    let bytes = bytes.get(index.checked_mul(size)?..)?.get(..size)?;
+    Some(bytes.iter().rfold(0, |number, byte| number << 8 | usize::from(*byte)))
+}
+
+fn string(bytes: &[u8], start: usize) -> Option<&str> {
+    CStr::from_bytes_until_nul(bytes.get(start..)?).ok()?.to_str().ok()
+}
+
+impl<'a> Table<'a> {
+    pub(super) fn find(elf: &Elf<'a>) -> Option<Self> {
+        // An external linker merges the table of a position-independent executable into other data.
+        let sections = [".gopclntab", ".data.rel.ro.gopclntab", ".data.rel.ro"];
+        let bytes = sections.iter().find_map(|name| elf.0.section_by_name(name))?.data().ok()?;
+        memmem::find_iter(bytes.get(1..)?, &HEADER)
+            .find_map(|start| Self::parse(&bytes[start..])?.locate(elf))
+    }
+
+    fn parse(bytes: &'a [u8]) -> Option<Self> {
+        let count = number(bytes, 8, 1).filter(|count| (PROBES..bytes.len()).contains(count))?;
+        let (version, first) = match bytes[0] {
+            0xfb => {
+                let index = &bytes[16..];
+                let files = bytes.get(number(index, 4, 4 * count + 2)?..)?;
+                let ([records, names, paths, values], version) = ([bytes; 4], Version::Go2);
+                return Some(Self {
+                    version,
+                    count,
+                    index,
+                    records,
+                    names,
+                    files,
+                    paths,
+                    values,
+                    base: 0,
+                });
+            }
+            0xfa => (Version::Go16, 3),
+            0xf0 | 0xf1 => (Version::Go18, 4),
+            _ => return None,
+        };
+        let part = |word: usize| bytes.get(number(bytes, 8, first + word)?..);
+        let [names, files, paths, values, index] =
+            [part(0)?, part(1)?, part(2)?, part(3)?, part(4)?];
+        Some(Self { version, count, index, records: index, names, files, paths, values, base: 0 })
+    }
+
+    /// Finds the code. The header has its address only in some versions, and perhaps only after a
+    /// relocation. But almost each function follows the padding of the last one.
+    fn locate(self, elf: &Elf<'_>) -> Option<Self> {
+        let starts: Vec<_> = (0..PROBES).map(|index| self.start(index)).collect::<Option<_>>()?;
+        let is_padding = |offset: u64| elf.0.data().get(offset as usize) == Some(&BREAKPOINT);
+        let is_start = |offset: u64| is_padding(offset.wrapping_sub(1)) && !is_padding(offset);
+        let fits = |base: &u64| {
+            let mut misses = starts.iter().filter(|start| !is_start(base.wrapping_add(**start)));
+            misses.nth(PROBES / 5).is_none()
+        };
+        let offsets = elf.code().into_iter().flat_map(|code| code.step_by(16));
+        let base = offsets.map(|offset| offset.wrapping_sub(starts[0])).find(fits)?;
+        Some(Self { base, ..self })
+    }
+
+    const fn address_size(&self) -> usize {
+        if matches!(self.version, Version::Go18) { 4 } else { 8 }
+    }
+
+    fn start(&self, function: usize) -> Option<u64> {
+        Some(self.base.wrapping_add(number(self.index, self.address_size(), 2 * function)? as u64))
+    }
+
+    fn field(&self, function: usize, field: usize) -> Option<usize> {
+        let record =
+            self.records.get(number(self.index, self.address_size(), 2 * function + 1)?..)?;
+        number(record.get(self.address_size()..)?, 4, field)
+    }
+
+    /// Decodes a table of a function: each value, with the distance from the start at which it ends.
+    fn values(&self, function: usize, field: usize) -> impl Iterator<Item = (u32, u64)> {
+        let start = self.field(function, field).filter(|start| *start != 0);
+        let bytes = start.and_then(|start| self.values.get(start..)).unwrap_or_default();
+        let mut reader = gimli::EndianSlice::new(bytes, gimli::LittleEndian);
+        let (mut value, mut end) = (u32::MAX, 0);
+        std::iter::from_fn(move || {
+            let mut next = || Some(gimli::leb128::read::unsigned(&mut reader).ok()? as u32);
+            let zigzag = next().filter(|zigzag| *zigzag != 0 || end == 0)?;
+            value = value.wrapping_add(zigzag >> 1 ^ (zigzag & 1).wrapping_neg());
+            end += u64::from(next()?);
+            Some((value, end))
+        })
+    }
+
+    pub(super) fn functions(&self) -> Vec<Function> {
+        let function = |index| {
+            let (start, name) = (self.start(index)?, string(self.names, self.field(index, NAME)?)?);
+            let ends: Vec<_> = self.values(index, STACK_TABLE).map(|it| it.1).collect();
+            let end = start.checked_add(*ends.last()?)?;
+            // A function starts again when its stack has grown, but it makes its frame only once.
+            let entry = if ends.len() > 1 { start + ends[0] } else { start };
+            Some(Function::of_go(start..end, entry, name))
+        };
+        (0..self.count).filter_map(function).collect()
+    }
+
+    fn path(&self, function: usize, file: u32) -> Option<&str> {
+        let unit = if self.version == Version::Go2 { 0 } else { self.field(function, UNIT)? };
+        string(self.paths, number(self.files, 4, unit + file as usize)?)
+    }
+
+    pub(super) fn add_lines(&self, lines: &mut Lines) {
+        for (index, start) in (0..self.count).filter_map(|it| Some((it, self.start(it)?))) {
+            let (mut numbers, mut at) = (self.values(index, LINE_TABLE).peekable(), 0);
+            for (file, file_end) in self.values(index, FILE_TABLE) {
+                let file = self.path(index, file).and_then(|path| lines.file(path));
+                while let Some((line, end)) = numbers.peek().copied().filter(|_| at < file_end) {
+                    let offset = start.wrapping_add(at);
+                    lines.rows.extend(file.map(|file| Row { offset, file, line }));
+                    at = end.min(file_end);
+                    numbers.next_if(|_| at == end);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! Tells a user's own code from that of runtimes and of well-known libraries, by names.
+
+use object::{Object as _, ObjectSymbol as _};
+
+use super::function::Function;
+use crate::native::elf::Elf;
+
+/// Where code comes from. Later variants are more likely to have the bug.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Origin {
+    /// It gets no breakpoint unless a scenario names it. Some runtimes copy their own code.
+    Runtime,
+    /// It runs one thread at a time, under a global lock.
+    Interpreter,
+    Library,
+    Own,
+}
+
+const RUNTIME_FILES: &str = "ld- libc. libcrypto libdl. libgcc_s. libjemalloc libm. libmimalloc \
+    libpthread. librt. libssl libstdc++ libc++ libtcmalloc libz. libjava. libjli. libnet. libnio. \
+    libclrjit. libcoreclr. beam.smp";
+
+/// The JVM and Node.js define one of these.
+const RUNTIME_SYMBOLS: [&str; 2] = ["JNI_CreateJavaVM", "napi_create_function"];
+const INTERPRETER_SYMBOL: &str = "_PyEval_EvalFrameDefault";
+
+const GO_PACKAGES: &str = "archive bufio bytes cmp compress container context crypto database \
+    debug encoding errors expvar flag fmt go hash html internal io iter log maps math mime net os \
+    path reflect regexp runtime slices sort strconv strings sync syscall text time type unicode \
+    unique vendor weak";
+
+const ALLOCATORS: &str = "je_ _rjem_ mi_ _mi_";
+
+/// The standard libraries of Rust and C++ are no runtimes here, because a user's code is inlined
+/// into their generic functions.
+const LIBRARIES: &str = "std:: core:: alloc:: hashbrown:: tokio:: mio:: hyper h2:: futures_ \
+    parking_lot tracing bytes:: absl:: boost:: grpc golang.org/ google.golang.org/ go.uber.org/";
+
+const RUNTIME_SOURCES: &str = "/rustc/ /rust/deps/ /lib/rustlib/ /usr/include/ /lib/gcc/ <";
+const LIBRARY_SOURCES: &str = "/registry/src/ /pkg/mod/ /vendor/";
+
+impl Origin {
+    pub(super) fn of_program(file_name: &str, Elf(elf): &Elf<'_>) -> Self {
+        if RUNTIME_FILES.split(' ').any(|prefix| file_name.starts_with(prefix)) {
+            return Self::Runtime;
+        }
+        let mut defined = elf.dynamic_symbols().filter(|symbol| symbol.is_definition());
+        let origin = defined.find_map(|symbol| match symbol.name().ok()? {
+            INTERPRETER_SYMBOL => Some(Self::Interpreter),
+            name => RUNTIME_SYMBOLS.contains(&name).then_some(Self::Runtime),
+        });
+        origin.unwrap_or(Self::Own)
+    }
+
+    pub(crate) fn of_function(function: &Function) -> Self {
+        if Self::is_runtime(function) {
+            return Self::Runtime;
+        }
+        let name = function.name().trim_start_matches('<');
+        if LIBRARIES.split(' ').any(|it| name.starts_with(it)) { Self::Library } else { Self::Own }
+    }
+
+    /// This needs no demangling.
+    pub(crate) fn is_runtime(Function { symbol, is_go, .. }: &Function) -> bool {
+        if !is_go {
+            return ALLOCATORS.split(' ').any(|prefix| symbol.starts_with(prefix));
+        }
+        let root = symbol.split_once('/').or_else(|| symbol.split_once('.'));
+        let is_generated = symbol.starts_with("type.") || symbol.starts_with("type:");
+        is_generated || root.is_none_or(|(root, _)| GO_PACKAGES.split(' ').any(|it| it == root))
+    }
+
+    pub(crate) fn of_source(path: &str) -> Self {
+        match [RUNTIME_SOURCES, LIBRARY_SOURCES].map(|it| it.split(' ').any(|it| path.contains(it)))
+        {
+            [true, _] => Self::Runtime,
+            [false, true] => Self::Library,
+            [false, false] => Self::Own,
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! The names of places in the code, as scenarios store them.
+
+use std::fmt;
+use std::str::FromStr;
+
+use crate::{Pattern, PatternError};
+
+/// Instructions at which a thread can be stopped.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Place {
+    /// The start of these functions or lines, in any program.
+    Named(Pattern),
+    /// One instruction: `server!append+0x1f`, or `server+0x4a01f` if its function has no name.
+    /// If the code has changed, it is the first instruction from there on.
+    Exact {
+        /// The name of the executable or library, without its directory.
+        program: String,
+        /// The full name of the function.
+        function: Option<String>,
+        /// The distance from the start of the function, or else the linker's address.
+        offset: u64,
+    },
+}
+
+impl FromStr for Place {
+    type Err = PatternError;
+
+    fn from_str(text: &str) -> Result<Self, PatternError> {
+        let exact = text.rsplit_once("+0x").and_then(|(base, digits)| {
+            let (program, function) =
+                base.split_once('!').map_or((base, None), |it| (it.0, Some(it.1)));
+            let offset = u64::from_str_radix(digits, 16).ok()?;
+            Some(Self::Exact {
+                program: program.into(),
+                function: function.map(Into::into),
+                offset,
+            })
+        });
+        exact.map_or_else(|| text.parse().map(Self::Named), Ok)
+    }
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Named(pattern) => pattern.fmt(formatter),
+            Self::Exact { program, function: None, offset } => {
+                write!(formatter, "{program}+{offset:#x}")
+            }
+            Self::Exact { program, function: Some(function), offset } => {
+                write!(formatter, "{program}!{function}+{offset:#x}")
+            }
+        }
+    }
+}
+
+/// What [a survey](crate::Host::begin_survey) has found.
+#[derive(Clone, Debug, Default)]
+pub struct Survey {
+    /// The places, in an order that depends only on the programs.
+    pub sites: Vec<Site>,
+    /// The patterns of the focus that match nothing in any program.
+    pub unmatched: Vec<Pattern>,
+}
+
+/// A place that a thread has visited.
+#[derive(Clone, Debug)]
+pub struct Site {
+    /// Always [`Place::Exact`].
+    pub place: Place,
+    /// The machines that have visited it, by the numbers that they got for the survey.
+    pub machines: Vec<u8>,
+    /// Why a thread that stands still here may show a race.
+    pub sharing: Sharing,
+    /// Whether the code is the program's own, and not that of a well-known library.
+    pub is_own: bool,
+    /// Whether only a few turns have visited it.
+    pub is_rare: bool,
+}
+
+/// What a [`Site`] has to do with other threads. Later variants are stronger evidence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Sharing {
+    /// Nothing: its process has one thread, and it uses private memory.
+    Private,
+    /// Its process has other threads.
+    Possible,
+    /// It is in an interpreter, which lets a waiting thread in at its next safe point.
+    Interpreter,
+    /// It takes a lock, is atomic, or uses memory that processes share.
+    Intended,
+    /// Another thread has used the same memory, and one of the two has written it.
+    Observed,
+}
