@@ -78,7 +78,7 @@ impl Cluster {
         &self,
         seed: Seed,
         overrides: &Overrides,
-        survey: impl FnOnce() -> &'a Survey,
+        survey: impl Fn() -> &'a Survey,
     ) -> Scenario {
         if let Some(scenario) = self.workload.draw(seed, overrides) {
             return scenario;

@@ -51,6 +51,9 @@ pub(crate) fn mistake_in_places<E>(step: &Step<Action<E>>) -> Option<String> {
         Some(Fault::Stall { places: Some(_), at: Some(_), .. }) => "use either `places` or `at`",
         Some(Fault::Stall { times: 0, .. }) => "`times` starts at 1",
         Some(Fault::Stall { times: 2.., at: None, .. }) => "`times` has no effect without `at`",
+        Some(Fault::Stall { until_overtaken: true, at: None, .. }) => {
+            "`until_overtaken` needs `at`"
+        }
         _ if failpoints(step).any(str::is_empty) => {
             "`Reached` needs a function or a line in `text`"
         }

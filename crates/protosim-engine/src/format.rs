@@ -100,8 +100,9 @@ pub fn fault(fault: &Fault, struck: NodeSet, names: NodeNames) -> String {
                 seconds(*span)
             )
         }
-        Fault::Stall { after, span, at: Some(place), times, .. } => {
+        Fault::Stall { after, span, at: Some(place), times, until_overtaken, .. } => {
             let (span, visit) = (seconds(*span), u64::from(*after) + 1);
+            let span = if *until_overtaken { format!("up to {span}") } else { span };
             let again = if *times > 1 { format!(", {times} times") } else { String::new() };
             format!("stall a thread of {struck} for {span} at visit {visit} of `{place}`{again}")
         }

@@ -80,6 +80,13 @@ pub enum Event {
         /// How long the thread stands still, in nanoseconds.
         span: u64,
     },
+    /// A hold has ended early.
+    Released {
+        /// The thread that was held.
+        thread: u32,
+        /// The thread that has changed the memory that it is about to use.
+        overtaker: u32,
+    },
     /// A program has asked for something that is not simulated, such as `ioctl 0x5413`, and got an
     /// error. Each is reported once.
     Unsupported(String),

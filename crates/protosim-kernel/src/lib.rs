@@ -42,7 +42,7 @@ pub use event::{CrashPoint, Event, Exit, HeldAt, Job, Phase, RunError, Stream, T
 pub use fs::{
     Attributes, DiskFault, Image, Mount, Persistence, STRICT_ONLY, SharedChange, Source, Storage,
 };
-pub use machine::{Hold, Machine};
+pub use machine::{Hold, Machine, Stall};
 pub use net::Packet;
 pub use platform::Platform;
 pub use process::{Core, HeldThread, Overtaker, Signal, TracedThread, Tracee, Tracer, TurnRecord};

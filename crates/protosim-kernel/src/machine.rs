@@ -5,7 +5,7 @@ mod debugging;
 mod disk;
 mod stalls;
 
-pub use self::stalls::Hold;
+pub use self::stalls::{Hold, Stall};
 use crate::clock::Clocks;
 use crate::config::{Command, Config};
 use crate::event::{Event, Exit, Job};

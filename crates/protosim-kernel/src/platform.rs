@@ -59,6 +59,21 @@ impl Turn {
     /// reads alone fill its period. Runtimes such as .NET measure periods of 1 to 10 µs.
     pub const CLOCK_READ: u64 = 2000;
 
+    /// The most reads of clocks in one turn.
+    pub(crate) const CLOCK_READS: u32 = 128;
+
+    pub(crate) const fn new(clocks: Clocks, seed: Seed) -> Self {
+        Self {
+            clocks,
+            clock_reads: Self::CLOCK_READS,
+            may_spin: false,
+            tripwires: Vec::new(),
+            is_resuming: false,
+            surveyed: None,
+            seed,
+        }
+    }
+
     /// The next number of the CPU's random generator.
     pub fn draw(&mut self) -> u64 {
         self.seed = Seed(self.seed.draw("rdrand", &[self.clocks.monotonic]));
@@ -230,6 +245,9 @@ pub trait Platform: Debug {
 
     /// One line for each function of a stack, also for inlined ones.
     fn describe(&self, stack: &[Location]) -> Vec<String>;
+
+    /// The address of a function that an executable or a library of an address space exports.
+    fn export(&mut self, space: Space, name: &str) -> Option<u64>;
 
     /// Looks up a place in the code. It may be in a program that is loaded later.
     fn place(&mut self, name: &str) -> PlaceId;

@@ -74,8 +74,8 @@ pub struct Site {
     pub sharing: Sharing,
     /// Whether the code is the program's own, and not that of a well-known library.
     pub is_own: bool,
-    /// Whether only a few turns have visited it.
-    pub is_rare: bool,
+    /// An estimate of how often a thread has come here after another one had run.
+    pub visits: u32,
 }
 
 /// What a [`Site`] has to do with other threads. Later variants are stronger evidence.

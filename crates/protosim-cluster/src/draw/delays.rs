@@ -38,7 +38,7 @@ impl Plan<'_> {
             for _ in 0..stream.below(3) {
                 let span = Span::from_us(stream.magnitude(500, DELAY_MAX_US));
                 let places = Some(stream.below(16).to_le_bytes()[0]);
-                let fault = Fault::Stall { node: self.names.name(node), after: 0, span, places };
+                let fault = Fault::stall(self.names.name(node), 0, span, places);
                 self.steps.push(Step {
                     why: "threads are late".to_owned(),
                     ..Step::at(Time::ZERO, fault)

@@ -228,8 +228,7 @@ impl Plan<'_> {
         let after = small(self.stream.magnitude(1, 20) - 1);
         let span = Span::from_ns(self.stream.magnitude(timeout / 100, timeout * 3));
         let (why, before) = ("a thread stands still".to_owned(), self.steps.len());
-        let fault =
-            Fault::Stall { node: node.clone(), after, span, places: None, at: None, times: 1 };
+        let fault = Fault::stall(node.clone(), after, span, None);
         self.push(Step { why, ..Step::on(on, fault) });
         if self.steps.len() > before && self.stream.chance_ppm(EVEN_PPM) {
             let gap = Span::from_ns(self.stream.below(span.as_ns())).min(self.duration);
@@ -248,8 +247,7 @@ impl Plan<'_> {
         for group in groups.into_iter().take(count) {
             let longest = timeout / (4 * count as u64);
             let span = Span::from_ns(self.stream.magnitude(timeout / 500, longest));
-            let (node, places) = (node.clone(), Some(group));
-            let fault = Fault::Stall { node, after: 0, span, places, at: None, times: 1 };
+            let fault = Fault::stall(node.clone(), 0, span, Some(group));
             self.push(Step { why: "threads stand still".to_owned(), ..Step::at(at, fault) });
         }
     }

@@ -21,10 +21,17 @@ const INSTEAD_PPM: u32 = 750_000;
 const BESIDES_PPM: u32 = 200_000;
 
 /// The numbers of places at which a run has stalls.
-const PLACES: [usize; 4] = [4, 16, 16, 48];
+const PLACES: [usize; 4] = [4, 12, 24, 48];
 
 /// How many threads each of them holds.
-const TIMES: u32 = 16;
+const TIMES: u32 = 24;
+
+/// Within these numbers of visits, a place is drawn the more often the rarer it is. Common code
+/// meets other threads all the time in production, so its races were found long ago.
+const VISITS: (u32, u32) = (32, 512);
+
+/// The share of the stalls at shared memory that end when the thread is overtaken.
+const OVERTAKEN_PPM: u32 = 700_000;
 
 /// A thread of CPython asks for the interpreter's lock only after it has waited for 5 ms.
 const INTERPRETER_SPAN: Span = Span::from_ms(8);
@@ -41,11 +48,7 @@ enum Change {
 }
 
 /// Adds faults to a scenario, if its seed says so.
-pub(crate) fn add<'a>(
-    config: &Config,
-    scenario: &mut Scenario,
-    survey: impl FnOnce() -> &'a [Site],
-) {
+pub(crate) fn add<'a>(config: &Config, scenario: &mut Scenario, survey: impl Fn() -> &'a [Site]) {
     let mut plan = Plan {
         config,
         stream: scenario.seed.stream("places"),
@@ -59,6 +62,10 @@ pub(crate) fn add<'a>(
         Change::None => {}
         Change::Races | Change::MoreStalls => plan.stalls_at(survey()),
         Change::Failpoints => plan.stops_at(survey()),
+    }
+    // A server with one thread has no races.
+    if change == Change::Races && plan.steps.is_empty() && !config.focus.is_empty() {
+        plan.stops_at(survey());
     }
     if !plan.steps.is_empty() && change != Change::MoreStalls {
         scenario.steps.clear();
@@ -74,7 +81,7 @@ fn weight(site: &Site) -> u32 {
         Sharing::Intended => 3,
         Sharing::Observed => 8,
     };
-    evidence * if site.is_own { 4 } else { 1 } * if site.is_rare { 2 } else { 1 }
+    evidence * if site.is_own { 4 } else { 1 } * (VISITS.1 / site.visits.clamp(VISITS.0, VISITS.1))
 }
 
 impl Plan<'_> {
@@ -83,10 +90,13 @@ impl Plan<'_> {
         let (stalls, others): (Vec<_>, Vec<_>) =
             faults.filter_map(FaultKind::of).partition(|kind| *kind == FaultKind::Stall);
         if !self.config.focus.is_empty() && !scenario.cluster.boot {
-            let changes = [Change::Races, Change::Races, Change::Failpoints, Change::None];
-            return *self.stream.pick(&changes);
+            let changes = [(7, Change::Races), (2, Change::Failpoints), (1, Change::None)];
+            return *self.stream.pick_weighted(&changes);
         }
+        let may_stall =
+            self.config.servers().iter().any(|it| it.faults.contains(&FaultKind::Stall));
         match (&*stalls, &*others) {
+            _ if !may_stall => Change::None,
             ([_, ..], []) if self.stream.chance_ppm(INSTEAD_PPM) => Change::Races,
             ([_, ..], [_, ..]) if self.stream.chance_ppm(BESIDES_PPM) => Change::MoreStalls,
             _ => Change::None,
@@ -123,12 +133,22 @@ impl Plan<'_> {
             left.retain(|(_, other)| !std::ptr::eq(*other, site));
             let least =
                 if site.sharing == Sharing::Interpreter { INTERPRETER_SPAN } else { Span::ZERO };
-            let span = Span::from_ns(self.stream.magnitude(timeout / 200, timeout / 3)).max(least);
-            let is_eager = self.stream.chance_ppm(EVEN_PPM) || site.is_rare;
+            let until_overtaken =
+                self.stream.chance_ppm(OVERTAKEN_PPM) && site.sharing == Sharing::Observed;
+            let shortest = if until_overtaken { timeout / 20 } else { timeout / 200 };
+            let span = Span::from_ns(self.stream.magnitude(shortest, timeout / 3)).max(least);
+            let is_eager = self.stream.chance_ppm(EVEN_PPM) || site.visits <= 2 * VISITS.0;
             let after = if is_eager { 0 } else { small(self.stream.magnitude(1, 31)) };
             let at = Some(site.place.to_string());
-            let fault =
-                Fault::Stall { node: node.clone(), after, span, places: None, at, times: TIMES };
+            let fault = Fault::Stall {
+                node: node.clone(),
+                after,
+                span,
+                places: None,
+                at,
+                times: TIMES,
+                until_overtaken,
+            };
             let start = Time::from_ns(self.stream.below(self.duration.as_ns() / 8 + 1));
             self.push(Step::at(start, fault));
         }

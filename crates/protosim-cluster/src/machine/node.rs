@@ -397,6 +397,11 @@ impl Node {
                 let span = format::seconds(Span::from_ns(span));
                 machine.emit(Event::Noted(format!("holds thread {thread} for {span} {at}")));
             }
+            kernel::Event::Released { thread, overtaker } => {
+                machine.emit(Event::Noted(format!(
+                    "releases thread {thread}, overtaken by {overtaker}"
+                )));
+            }
             kernel::Event::Call(call) => self.syscalls.get_mut().push(*call),
             kernel::Event::Failed(reason) => {
                 let name = &machine.supervisor.config.name;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use protosim_engine::engine::disk::{HUNG, ORDINARY};
 use protosim_engine::engine::{DiskFailureMode, Intervention, Span, WriteFault};
 use protosim_engine::run::{FindingKind, NOT_SIMULATED, RunningProgram, intern};
-use protosim_kernel::{DiskFault, Exit, Hold, Job, Machine, Signal};
+use protosim_kernel::{DiskFault, Exit, Hold, Job, Machine, Signal, Stall};
 
 use super::assertions;
 use super::event::Event;
@@ -436,8 +436,11 @@ impl Supervisor {
             Intervention::Stall { span, places: Some(group), .. } => {
                 kernel.hold_at_call_sites(group, span.as_ns());
             }
-            Intervention::Stall { after, span, at: Some(place), times, .. } => {
-                kernel.hold_at(intern(&place), Hold { after, span: span.as_ns() }, times);
+            Intervention::Stall {
+                after, span, at: Some(place), times, until_overtaken, ..
+            } => {
+                let hold = Hold { after, span: span.as_ns() };
+                kernel.stall(Stall { place: intern(&place), hold, times, until_overtaken });
             }
             Intervention::Stall { after, span, .. } => {
                 kernel.hold(Hold { after, span: span.as_ns() });

@@ -1,13 +1,12 @@
 //! Stalls in the words of the program: where a thread stood, and what overtook it.
 
 use protosim_engine::engine::Span;
+use protosim_engine::faults::Fault;
 use protosim_engine::format;
 use protosim_kernel::{HeldAt, HeldThread, Overtaker};
 
 use crate::machine::Node;
-
-/// With more stalls in a scenario, the last holds are seldom the cause, and they are not recorded.
-pub(super) const STALLS_MAX: usize = 4;
+use crate::scenario::Scenario;
 
 const FRAMES: usize = 8;
 const OVERTAKERS: usize = 4;
@@ -16,17 +15,25 @@ const CALLS: usize = 6;
 /// The frames of these sources lie between a user's code and an instruction, and explain nothing.
 const LIBRARY_SOURCES: [&str; 3] = ["(/rustc/", "/lib/rustlib/", "(/usr/include/"];
 
+/// Whether the holds of a run are recorded. Among the hundreds that a seed draws, the last ones
+/// would explain nothing.
+pub(super) fn are_recorded(scenario: &Scenario) -> bool {
+    let repeats = |it: &Fault| {
+        matches!(it, Fault::Stall { places: Some(_), .. } | Fault::Stall { times: 2.., .. })
+    };
+    scenario.shrunk_from.is_some()
+        || !scenario.steps.iter().filter_map(|step| step.action.fault()).any(repeats)
+}
+
 /// A paragraph for each of the last holds on a machine.
 pub(super) fn paragraphs(node: &Node) -> String {
     let (kernel, machine) = (&node.machine.kernel, &node.supervisor().config.name);
     let mut text = String::new();
-    for HeldThread { thread, at, span, stack, others, .. } in kernel.held_threads() {
+    for HeldThread { thread, at, span, stack, script, others, .. } in kernel.held_threads() {
         let span = format::seconds(Span::from_ns(*span));
         let call = if let HeldAt::Call(_) = at { format!(" {at}") } else { String::new() };
         text += &format!("\n\nOn {machine}, {thread} was held for {span}{call} in:\n");
-        let mut frames = kernel.describe(stack);
-        frames.retain(|frame| !LIBRARY_SOURCES.iter().any(|source| frame.contains(source)));
-        text.extend(frames.iter().take(FRAMES).map(|frame| format!("\n    {frame}")));
+        text.extend(frames(kernel.describe(stack), script).map(|frame| format!("\n    {frame}")));
         let mut others: Vec<_> = others.iter().collect();
         others.sort_by_key(|other| (other.change.is_none(), other.calls.is_empty()));
         text += if others.is_empty() { "" } else { "\n\nIt was overtaken by:\n" };
@@ -36,6 +43,19 @@ pub(super) fn paragraphs(node: &Node) -> String {
         }
     }
     text
+}
+
+/// The frames that say most. Those of a script replace those of its interpreter.
+fn frames(mut native: Vec<String>, script: &[String]) -> impl Iterator<Item = String> {
+    let is_interpreter = |it: &String| !script.is_empty() && it.to_lowercase().contains("python");
+    native.truncate(native.iter().position(is_interpreter).unwrap_or(usize::MAX));
+    let is_telling = |it: &String| {
+        !it.starts_with("??") && !LIBRARY_SOURCES.iter().any(|source| it.contains(source))
+    };
+    if native.iter().chain(script).any(is_telling) {
+        native.retain(is_telling);
+    }
+    native.into_iter().take(FRAMES).chain(script.iter().take(FRAMES).cloned())
 }
 
 fn deeds(Overtaker { thread, calls, change, .. }: &Overtaker) -> String {

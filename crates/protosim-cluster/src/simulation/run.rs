@@ -436,8 +436,7 @@ fn prepare(node: &mut Node, position: u8, cluster: &Cluster, scenario: &Scenario
     kernel.set_disk_fault(DiskFault::IgnoresFiles, mutation == Some(Mutation::FileSyncIgnored));
     let ignores_directories = mutation == Some(Mutation::DirectorySyncIgnored);
     kernel.set_disk_fault(DiskFault::IgnoresDirectories, ignores_directories);
-    let faults = scenario.steps.iter().filter_map(|step| step.action.fault());
-    if faults.filter(|fault| matches!(fault, Fault::Stall { .. })).count() <= held::STALLS_MAX {
+    if held::are_recorded(scenario) {
         kernel.record_holds();
     }
     // A real cluster has mostly run for long enough to write its first files back.

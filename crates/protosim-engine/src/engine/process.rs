@@ -78,6 +78,8 @@ pub enum Intervention {
         at: Option<Arc<str>>,
         /// How many threads stand still there.
         times: u32,
+        /// Whether they may go on early.
+        until_overtaken: bool,
     },
     /// The faults of its disk change.
     Disk {

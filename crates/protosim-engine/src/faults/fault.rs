@@ -271,6 +271,10 @@ pub enum Fault {
         /// How many threads stand still at that place, one after the other.
         #[serde(default = "once", skip_serializing_if = "is_once")]
         times: u32,
+        /// Whether each goes on as soon as another thread has changed the memory that it is about to
+        /// use, and has then begun to wait.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        until_overtaken: bool,
     },
     /// One sector of a file that the programs of a machine have written becomes corrupt. Instant.
     Decay {
@@ -404,6 +408,12 @@ pub(super) const fn is_once(count: &u32) -> bool {
 }
 
 impl Fault {
+    /// A stall at a system call, or at a group of them.
+    #[must_use]
+    pub const fn stall(node: Selector, after: u32, span: Span, places: Option<u8>) -> Self {
+        Self::Stall { node, after, span, places, at: None, times: 1, until_overtaken: false }
+    }
+
     /// The names of all faults, in the order of [`Self::index`].
     pub const NAMES: [&'static str; 42] = [
         "crash",

@@ -425,9 +425,10 @@ impl Injector {
             Fault::Kill { node } => injection.intervene(node, Intervention::Kill)?,
             Fault::Terminate { node } => injection.intervene(node, Intervention::Terminate)?,
             Fault::Upgrade { node } => injection.intervene(node, Intervention::Upgrade)?,
-            &Fault::Stall { ref node, after, span, places, ref at, times } => {
+            &Fault::Stall { ref node, after, span, places, ref at, times, until_overtaken } => {
                 let at = at.as_deref().map(Arc::from);
-                injection.intervene(node, Intervention::Stall { after, span, places, at, times })?
+                let stall = Intervention::Stall { after, span, places, at, times, until_overtaken };
+                injection.intervene(node, stall)?
             }
             Fault::Decay { node, seed } => {
                 injection.intervene(node, Intervention::Decay { seed: *seed })?

@@ -87,6 +87,12 @@ impl Registers {
         [Self::RDI, Self::RSI, Self::RDX, Self::R10, Self::R8, Self::R9].map(|index| self.0[index])
     }
 
+    /// Enters a function that never returns, with a null pointer as its argument.
+    pub(crate) const fn enter_function(&mut self, function: u64) {
+        self.0[Self::RSP] = (self.0[Self::RSP].wrapping_sub(RED_ZONE) & !15).wrapping_sub(8);
+        (self.0[Self::RIP], self.0[Self::RDI]) = (function, 0);
+    }
+
     #[rustfmt::skip]
     pub(crate) const fn for_ptrace(&self) -> UserRegisters {
         let [r8, r9, r10, r11, r12, r13, r14, r15, rdi, rsi, rbp, rbx, rdx, rax, rcx, rsp, rip,

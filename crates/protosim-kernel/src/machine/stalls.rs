@@ -14,6 +14,21 @@ pub struct Hold {
     pub span: u64,
 }
 
+/// A fault that holds threads at a place in their code. Other threads pass that place meanwhile, and
+/// their visits do not count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Stall {
+    /// The platform defines the names of places.
+    pub place: &'static str,
+    /// Each of its holds.
+    pub hold: Hold,
+    /// The number of holds.
+    pub times: u32,
+    /// Whether a hold ends early when another thread has changed the memory that the held one is
+    /// about to use, and then waits for anything but its disk.
+    pub until_overtaken: bool,
+}
+
 impl Machine {
     /// Holds the thread that makes a certain later call. It replaces a hold that has not struck
     /// yet.
@@ -27,11 +42,10 @@ impl Machine {
         self.kernel.scheduler.holds.add_call_sites(group, span);
     }
 
-    /// Holds a thread at a place in its code, this many `times`. Other threads pass that place
-    /// meanwhile, and their visits do not count. The platform defines the names of places.
-    pub fn hold_at(&mut self, place: &'static str, hold: Hold, times: u32) {
-        let id = self.platform.place(place);
-        self.kernel.scheduler.holds.preemption.add(place, id, hold, times);
+    /// Adds a stall to those that have begun.
+    pub fn stall(&mut self, stall: Stall) {
+        let place = self.platform.place(stall.place);
+        self.kernel.scheduler.holds.preemption.add(place, stall);
     }
 
     /// Replaces the places at which each visit ends the step with

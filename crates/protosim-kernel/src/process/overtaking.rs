@@ -1,13 +1,12 @@
 //! Records where threads were held, and what the others did meanwhile. That never changes a run.
 
-use std::ops::Range;
-
-use super::Pid;
+use super::operand::Operand;
+use super::{Pid, python};
 use crate::abi::*;
 use crate::call::Call;
 use crate::clock::Nanos;
 use crate::event::{Event, HeldAt};
-use crate::platform::{Location, Space};
+use crate::platform::Location;
 use crate::syscalls as table;
 
 /// The most holds that are kept, each with another stack.
@@ -24,12 +23,13 @@ pub struct HeldThread {
     pub span: u64,
     /// For [`Machine::describe`](crate::Machine::describe).
     pub stack: Vec<Location>,
+    /// Its functions in Python, innermost first.
+    pub script: Vec<String>,
     /// The threads that ran meanwhile, in the order of their first turns.
     pub others: Vec<Overtaker>,
     tid: Pid,
     pub(crate) until: Nanos,
-    /// The memory that its next instruction uses, with the last value.
-    operand: Option<(Space, Range<u64>, u64)>,
+    operand: Option<Operand>,
 }
 
 /// A thread that has run while another one was held.
@@ -55,28 +55,33 @@ pub(super) fn begin(call: &mut Call<'_>, at: HeldAt, span: Nanos) {
     call.kernel.events.push(Event::Held { thread: call.tid, at, span });
     let Some(mut held) = call.kernel.scheduler.held.take() else { return };
     let (space, registers) = (call.space, call.thread().registers);
-    let accesses = match at {
-        HeldAt::Place(_) => call.platform.accesses(space, &registers),
-        HeldAt::Call(_) => Vec::new(),
-    };
-    let operand = accesses.into_iter().next().and_then(|access| {
-        read(call, space, &access.range).map(|value| (space, access.range, value))
-    });
+    let operand = if let HeldAt::Place(_) = at { Operand::of(call) } else { None };
+    let script = python::stack(call);
     let stack = call.platform.stack(space, &registers);
-    held.retain(|earlier| earlier.stack != stack);
+    held.retain(|earlier| (&earlier.stack, &earlier.script) != (&stack, &script));
     held.drain(..held.len().saturating_sub(KEPT - 1));
     let (thread, tid, until) = (name(call), call.tid, call.kernel.now().saturating_add(span));
-    held.push(HeldThread { thread, at, span, stack, others: Vec::new(), tid, until, operand });
+    held.push(HeldThread {
+        thread,
+        at,
+        span,
+        stack,
+        script,
+        others: Vec::new(),
+        tid,
+        until,
+        operand,
+    });
     call.kernel.scheduler.held = Some(held);
 }
 
-/// The first word of a range, if it is still mapped.
-fn read(call: &mut Call<'_>, space: Space, range: &Range<u64>) -> Option<u64> {
-    let mut bytes = [0; 8];
-    let length = (range.end - range.start).min(8);
-    call.kernel.tasks.spaces.get(&space)?.check(range.start, length, true).ok()?;
-    call.platform.read(space, range.start, &mut bytes[..length as usize]);
-    Some(u64::from_le_bytes(bytes))
+/// The hold of a thread ends early.
+pub(super) fn end(call: &mut Call<'_>, tid: Pid) {
+    let now = call.kernel.now();
+    for held in call.kernel.scheduler.held.iter_mut().flatten().filter(|held| held.tid == tid) {
+        held.span -= held.until.saturating_sub(now);
+        held.until = held.until.min(now);
+    }
 }
 
 /// Notes a turn of the caller, and the call with which it has ended.
@@ -96,11 +101,8 @@ pub(super) fn note_turn(call: &mut Call<'_>, number: Option<Sysno>) {
         let Overtaker { calls, change, .. } = &mut held.others[index];
         let made = number.filter(|number| !table::is_local(*number)).map(|number| number.name());
         calls.extend(made.filter(|name| !calls.contains(name)));
-        if let Some((space, range, old)) = &mut held.operand
-            && let Some(new) = read(call, *space, range).filter(|new| new != old)
-        {
-            change.get_or_insert((std::mem::replace(old, new), new));
-        }
+        let new = held.operand.as_mut().and_then(|operand| operand.update(call));
+        *change = change.or(new);
     }
     call.kernel.scheduler.held = Some(all);
 }

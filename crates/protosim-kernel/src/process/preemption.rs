@@ -1,45 +1,58 @@
 //! Stops threads at places in their code: for a while, or so that a fault can strike there.
 
-use super::{State, overtaking};
+use super::operand::Operand;
+use super::{Pid, State, overtaking};
 use crate::abi::*;
 use crate::call::Call;
 use crate::clock::Nanos;
 use crate::event::{Event, HeldAt};
-use crate::machine::Hold;
+use crate::machine::Stall;
 use crate::platform::{PlaceId, SurveyedThread, Tripwire};
 
-/// A fault that holds threads at one place, one at a time.
+/// A stall that has begun.
 #[derive(Clone, Debug)]
-struct Stall {
-    name: &'static str,
-    hold: Hold,
+struct Active {
+    stall: Stall,
     tripwire: Tripwire,
-    times: u32,
     done: u32,
     /// The end of its last hold.
     busy_until: Nanos,
 }
 
-impl Stall {
+/// A thread that is held until it is overtaken.
+#[derive(Clone, Debug)]
+struct Waiter {
+    tid: Pid,
+    /// The index of its stall.
+    stall: usize,
+    since: Nanos,
+    operand: Operand,
+    /// The thread that has changed the operand.
+    overtaker: Option<Pid>,
+}
+
+impl Active {
     /// Repeated stalls leave a thread alone for a while after a hold. Otherwise they would add up,
     /// and look like a hang.
     const fn is_armed(&self, now: Nanos, spared_until: Nanos) -> bool {
-        self.done < self.times && self.busy_until <= now && (self.times == 1 || spared_until <= now)
+        let times = self.stall.times;
+        self.done < times && self.busy_until <= now && (times == 1 || spared_until <= now)
     }
 }
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Preemption {
-    stalls: Vec<Stall>,
+    stalls: Vec<Active>,
+    waiters: Vec<Waiter>,
     pub(crate) failpoints: Vec<(&'static str, PlaceId)>,
     /// Whether a thread has just reached a failpoint, which ends the step of the machine.
     pub(super) is_at_failpoint: bool,
 }
 
 impl Preemption {
-    pub(crate) fn add(&mut self, name: &'static str, place: PlaceId, hold: Hold, times: u32) {
-        let tripwire = Tripwire { place, visits: u64::from(hold.after) + 1 };
-        self.stalls.push(Stall { name, hold, tripwire, times, done: 0, busy_until: 0 });
+    pub(crate) fn add(&mut self, place: PlaceId, stall: Stall) {
+        let tripwire = Tripwire { place, visits: u64::from(stall.hold.after) + 1 };
+        self.stalls.push(Active { stall, tripwire, done: 0, busy_until: 0 });
     }
 }
 
@@ -54,6 +67,7 @@ pub(super) fn tripwires(call: &mut Call<'_>) -> Vec<Tripwire> {
 
 /// Takes those tripwires back, before any time has passed. Holds the caller if it has hit one.
 pub(super) fn end_turn(call: &mut Call<'_>, tripwires: &[Tripwire]) {
+    watch_operands(call);
     let (now, spared_until) = (call.kernel.now(), call.thread().spared_until);
     let preemption = &mut call.kernel.scheduler.holds.preemption;
     let (of_failpoints, of_stalls) = tripwires.split_at(preemption.failpoints.len());
@@ -64,22 +78,69 @@ pub(super) fn end_turn(call: &mut Call<'_>, tripwires: &[Tripwire]) {
         preemption.is_at_failpoint = true;
     }
     let mut longest = None;
-    let armed = preemption.stalls.iter_mut().filter(|stall| stall.is_armed(now, spared_until));
-    for (stall, tripwire) in armed.zip(of_stalls) {
-        stall.tripwire = *tripwire;
+    let armed =
+        preemption.stalls.iter_mut().enumerate().filter(|it| it.1.is_armed(now, spared_until));
+    for ((index, active), tripwire) in armed.zip(of_stalls) {
+        active.tripwire = *tripwire;
         if tripwire.visits == 0 {
-            stall.tripwire.visits = u64::from(stall.hold.after) + 1;
-            (stall.done, stall.busy_until) = (stall.done + 1, now.saturating_add(stall.hold.span));
-            longest = longest.max(Some((stall.hold.span, stall.name)));
+            let hold = active.stall.hold;
+            active.tripwire.visits = u64::from(hold.after) + 1;
+            (active.done, active.busy_until) = (active.done + 1, now.saturating_add(hold.span));
+            longest = longest.max(Some((hold.span, index)));
         }
     }
-    if let Some((span, name)) = longest {
-        let (thread, until) = (call.thread(), now.saturating_add(span));
-        (thread.state, thread.spared_until) =
-            (State::Preempted { until }, until.saturating_add(span));
-        overtaking::begin(call, HeldAt::Place(name), span);
+    if let Some((_, index)) = longest {
+        hold(call, index);
     } else if preemption.is_at_failpoint {
         call.thread().state = State::Preempted { until: now };
+    }
+}
+
+fn hold(call: &mut Call<'_>, index: usize) {
+    let Active { stall, busy_until: until, .. } =
+        call.kernel.scheduler.holds.preemption.stalls[index];
+    call.thread().state = State::Preempted { until };
+    call.thread().spared_until = until.saturating_add(stall.hold.span);
+    overtaking::begin(call, HeldAt::Place(stall.place), stall.hold.span);
+    if stall.until_overtaken
+        && let Some(operand) = Operand::of(call)
+    {
+        let waiter = Waiter {
+            tid: call.tid,
+            stall: index,
+            since: call.kernel.now(),
+            operand,
+            overtaker: None,
+        };
+        call.kernel.scheduler.holds.preemption.waiters.push(waiter);
+    }
+}
+
+/// Notes whose operands the caller has changed in its last turn.
+fn watch_operands(call: &mut Call<'_>) {
+    let mut waiters = std::mem::take(&mut call.kernel.scheduler.holds.preemption.waiters);
+    waiters.retain(|waiter| waiter.tid != call.tid);
+    for waiter in waiters.iter_mut().filter(|waiter| waiter.overtaker.is_none()) {
+        waiter.overtaker = waiter.operand.update(call).map(|_| call.tid);
+    }
+    call.kernel.scheduler.holds.preemption.waiters = waiters;
+}
+
+/// The caller has done its work for now, so the threads that it has overtaken go on. Later changes
+/// of the same memory often repair what the first one has broken.
+pub(super) fn release_overtaken(call: &mut Call<'_>) {
+    let (now, waiters) = (call.kernel.now(), &mut call.kernel.scheduler.holds.preemption.waiters);
+    let released: Vec<_> = waiters.extract_if(.., |it| it.overtaker == Some(call.tid)).collect();
+    for Waiter { tid, stall, since, .. } in released {
+        let Some(thread) = call.kernel.tasks.threads.get_mut(&tid) else { continue };
+        if let State::Preempted { until } = &mut thread.state
+            && now < *until
+        {
+            (*until, thread.spared_until) = (now, now + (now - since));
+            call.kernel.scheduler.holds.preemption.stalls[stall].busy_until = now;
+            call.kernel.events.push(Event::Released { thread: tid, overtaker: call.tid });
+            overtaking::end(call, tid);
+        }
     }
 }
 

@@ -27,7 +27,6 @@ use crate::{fs, net, poll, syscalls as table};
 /// The longest time that a machine runs before other machines and faults get their turn.
 const QUANTUM: Nanos = 230 * MICROSECOND;
 const CALL_TIME: Nanos = MICROSECOND;
-const CLOCK_READS_PER_TURN: u32 = 128;
 
 /// Choices are keyed by periods, so that a run returns to its course after a small difference.
 const PERIOD: Nanos = 10 * MILLISECOND;
@@ -240,15 +239,12 @@ fn execute(call: &mut Call<'_>, is_resuming: bool) {
         return;
     }
     call.activate_vectors();
-    let (clocks, thread) = (call.kernel.clocks, call.kernel.tasks.thread(call.tid));
     let mut turn = Turn {
-        clocks,
-        clock_reads: CLOCK_READS_PER_TURN,
-        may_spin: thread.may_spin,
+        may_spin: call.thread().may_spin,
         tripwires: preemption::tripwires(call),
         is_resuming,
         surveyed: preemption::surveyed(call),
-        seed: call.kernel.seed,
+        ..Turn::new(call.kernel.clocks, call.kernel.seed)
     };
     let trap = tracing::run(call, &mut turn);
     let made = number(call.thread()).filter(|_| trap == Trap::Call);
@@ -265,7 +261,7 @@ fn execute(call: &mut Call<'_>, is_resuming: bool) {
         Trap::Failed(_) => None,
     };
     call.kernel.scheduler.last = activity.map(|activity| (call.tid, activity));
-    let reads = CLOCK_READS_PER_TURN.saturating_sub(turn.clock_reads);
+    let reads = Turn::CLOCK_READS.saturating_sub(turn.clock_reads);
     charge(call, CALL_TIME + u64::from(reads) * Turn::CLOCK_READ);
     let now = call.kernel.now();
     match trap {
@@ -388,6 +384,9 @@ fn block(
                 changes: call.kernel.changes,
             };
             call.thread().state = State::Blocked(Box::new(blocked));
+            if on_signal != OnSignal::Wait {
+                preemption::release_overtaken(call);
+            }
             None
         }
     }

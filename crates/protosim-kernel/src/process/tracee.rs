@@ -7,7 +7,7 @@ use super::{AddressSpace, Pid, State};
 use crate::abi::*;
 use crate::call::Call;
 use crate::platform::{
-    Access, Backing, Breakpoints, HostFile, Pace, Platform, Registers, Space, Turn, VDSO,
+    Access, Backing, Breakpoints, HostFile, Pace, Platform, Registers, Space, Trap, Turn, VDSO,
 };
 
 /// A thread of a [`Tracee`].
@@ -108,6 +108,30 @@ impl Tracee {
         if self.platform.probe(self.space, &mut thread.registers, turn, probe).is_some() {
             self.turn = None;
         }
+    }
+
+    /// Lets the thread call a function. Returns what that writes before it makes any other call.
+    pub(super) fn output_of(mut self, function: u64) -> Vec<u8> {
+        const OUTPUT_MAX: usize = 1 << 20;
+        let (mut registers, mut output) = (self.threads[&self.tid].registers, Vec::new());
+        registers.enter_function(function);
+        while let Some(turn) = self.turn.as_mut().filter(|_| output.len() < OUTPUT_MAX)
+            && self.platform.run(self.space, &mut registers, turn) == Trap::Call
+        {
+            let [_, address, length, ..] = registers.arguments();
+            let result = &mut registers.0[Registers::RAX];
+            // CPython 3.14 asks for the names of threads, and can do without them.
+            if [Sysno::prctl, Sysno::openat].iter().any(|number| *number as u64 == *result) {
+                *result = u64::MAX;
+                continue;
+            } else if std::mem::replace(result, length) != Sysno::write as u64 {
+                break;
+            }
+            let mut bytes = vec![0; OUTPUT_MAX.min(length as usize)];
+            self.read(address, &mut bytes);
+            output.extend(bytes);
+        }
+        output
     }
 
     /// The watchpoint that the next instruction of this turn will hit.

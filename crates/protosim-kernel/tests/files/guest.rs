@@ -157,6 +157,10 @@ impl Platform for Puppet {
         Vec::new()
     }
 
+    fn export(&mut self, _: Space, _: &str) -> Option<u64> {
+        None
+    }
+
     fn place(&mut self, _: &str) -> PlaceId {
         PlaceId(0)
     }

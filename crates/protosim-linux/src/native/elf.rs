@@ -93,6 +93,12 @@ impl<'a> Elf<'a> {
         all.into_iter().filter_map(place).collect()
     }
 
+    /// The offset of a symbol that the file exports.
+    pub(super) fn export(&self, name: &str) -> Option<u64> {
+        let mut defined = self.0.dynamic_symbols().filter(|symbol| symbol.is_definition());
+        self.offset_of(defined.find(|it| it.name_bytes() == Ok(name.as_bytes()))?.address())
+    }
+
     /// The entries of the global offset table, each with the offset that it would have if the file
     /// were laid out around its code as in memory.
     pub(super) fn imports(&self) -> Vec<(u64, Import<'a>)> {

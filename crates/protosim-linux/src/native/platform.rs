@@ -253,6 +253,16 @@ impl Platform for Processes {
         self.code.borrow_mut().describe(stack)
     }
 
+    fn export(&mut self, space: Space, name: &str) -> Option<u64> {
+        let (code, copies) =
+            (self.code.borrow(), self.spaces[&space].borrow().code_map.copies(&(0..u64::MAX)));
+        copies.into_iter().find_map(|(address, positions)| {
+            let (module, start) = code.modules.at(positions.start);
+            let distance = module.program.elf()?.export(name)?.checked_sub(start)?;
+            (distance < positions.end - positions.start).then_some(address + distance)
+        })
+    }
+
     fn place(&mut self, name: &str) -> PlaceId {
         self.code.borrow_mut().places.id(name)
     }

@@ -48,6 +48,8 @@ struct Candidate {
     kind: Kind,
     is_go: bool,
     visits: u8,
+    /// The number of switches at which it has lost its breakpoint for good.
+    retired: Option<u32>,
     machines: Vec<u8>,
     sharing: Sharing,
 }
@@ -83,6 +85,8 @@ pub(super) struct Surveyor {
     candidates: BTreeMap<u64, Candidate>,
     uses: BTreeMap<Word, Vec<Use>>,
     visits: usize,
+    /// Counts the changes of the running thread.
+    switches: u32,
     /// The last thread, and the positions that get their breakpoints back when another one runs.
     last: (u8, u32),
     waiting: Vec<u64>,
@@ -95,6 +99,7 @@ impl Surveyor {
 
     pub(super) fn arm(&mut self, thread: &SurveyedThread, map: &CodeMap, modules: &mut Modules) {
         if std::mem::replace(&mut self.last, (thread.machine, thread.tid)) != self.last {
+            self.switches += 1;
             self.waiting.drain(..).for_each(|position| modules.set(position, Purpose::Sample));
         }
         if !thread.has_siblings && thread.shared.is_empty() && self.focus.is_empty() {
@@ -145,6 +150,8 @@ impl Surveyor {
         let is_cheap = self.visits < BUDGET || candidate.sharing >= Sharing::Intended;
         if wants_more && is_cheap && candidate.visits < VISITS_MAX {
             self.waiting.push(position);
+        } else {
+            candidate.retired = Some(self.switches);
         }
         true
     }
@@ -164,8 +171,10 @@ impl Surveyor {
         }
         for (offset, kind) in found {
             let (is_go, machines, sharing) = (function.is_go, Vec::new(), Sharing::Private);
-            self.candidates
-                .insert(start + offset, Candidate { kind, is_go, visits: 0, machines, sharing });
+            self.candidates.insert(
+                start + offset,
+                Candidate { kind, is_go, visits: 0, retired: None, machines, sharing },
+            );
             modules.set(start + offset, Purpose::Sample);
         }
     }
@@ -256,7 +265,8 @@ impl Surveyor {
                 machines: candidate.machines.clone(),
                 sharing: candidate.sharing,
                 is_own: Origin::of_function(function) == Origin::Own,
-                is_rare: candidate.sharing >= Sharing::Intended && candidate.visits < VISITS_MAX,
+                visits: u32::from(candidate.visits).saturating_mul(self.switches)
+                    / candidate.retired.unwrap_or(self.switches).max(1),
             })
         };
         visited.filter_map(site).collect()

@@ -95,11 +95,13 @@ impl Visited {
         let found = patterns.iter().flat_map(|pattern| program.find(pattern));
         let found: BTreeSet<_> = found.map(|(function, _)| function.range.start).collect();
         let origins: Vec<_> = lines.files.iter().map(|path| Origin::of_source(path)).collect();
+        // Code without lines among code with lines was built by someone else.
+        let unknown = if origins.contains(&Origin::Own) { Origin::Library } else { Origin::Own };
         let mut sources = self.sources(lines);
         let mut functions = BTreeMap::<String, FunctionCoverage>::new();
         for function in watched(program) {
             let rows = lines.within(&function.range);
-            let origin = rows.first().map_or(Origin::Own, |row| origins[row.file]);
+            let origin = rows.first().map_or(unknown, |row| origins[row.file]);
             let is_wanted = match patterns {
                 [] => origin == Origin::Own && Origin::of_function(function) == Origin::Own,
                 _ => origin > Origin::Runtime && found.contains(&function.range.start),

@@ -29,7 +29,7 @@ impl Project {
     }
 
     /// Runs the command for gdb that a replay of the latest failure recommends.
-    fn debug(&self, options: &str, script: &str) -> Done {
+    pub(crate) fn debug(&self, options: &str, script: &str) -> Done {
         let mut server = self.spawn(&format!("$PROTOSIM replay latest --gdb bank {options}"));
         let mut lines = BufReader::new(server.stdout.take().unwrap()).lines().map(Result::unwrap);
         let gdb = lines.find(|line| line.starts_with("  gdb ")).unwrap();

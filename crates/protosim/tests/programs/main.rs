@@ -11,6 +11,7 @@ mod file;
 mod images;
 mod jobs;
 mod maelstrom;
+mod places;
 mod properties;
 mod questions;
 mod report;

@@ -17,7 +17,7 @@ fn load(project: &Project) -> Arc<Cluster> {
     Cluster::load(&project.0.join("protosim.toml"), Flags::default()).unwrap()
 }
 
-fn calm(cluster: &Cluster) -> Scenario {
+fn calm(cluster: &Arc<Cluster>) -> Scenario {
     cluster.draw(Seed::new(0), &Overrides { profile: Profile::Calm, ..Overrides::default() })
 }
 

@@ -317,7 +317,7 @@ fn reduce_fragile(system: &System, search: &mut Search<'_, SameFailure>) {
     }
     // While requests wait for each other, a race survives the loss of the holds before it.
     if stalls::repeat(&search.best) {
-        search.reduce_once(&[simplify(shortcuts::one_fault), steps()]);
+        search.reduce_once(&[steps(), simplify(stalls::alone)]);
     }
     search.reduce_once(&chance_to_lists(system));
     // Most failures need one fault and the requests in their evidence. A few runs test that guess,

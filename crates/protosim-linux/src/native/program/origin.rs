@@ -1,7 +1,5 @@
 //! Tells a user's own code from that of runtimes and of well-known libraries, by names.
 
-use object::{Object as _, ObjectSymbol as _};
-
 use super::function::Function;
 use crate::native::elf::Elf;
 
@@ -40,16 +38,14 @@ const RUNTIME_SOURCES: &str = "/rustc/ /rust/deps/ /lib/rustlib/ /usr/include/ /
 const LIBRARY_SOURCES: &str = "/registry/src/ /pkg/mod/ /vendor/";
 
 impl Origin {
-    pub(super) fn of_program(file_name: &str, Elf(elf): &Elf<'_>) -> Self {
-        if RUNTIME_FILES.split(' ').any(|prefix| file_name.starts_with(prefix)) {
+    pub(super) fn of_program(file_name: &str, elf: &Elf<'_>) -> Self {
+        let exports = |name| elf.export(name).is_some();
+        if RUNTIME_FILES.split(' ').any(|prefix| file_name.starts_with(prefix))
+            || RUNTIME_SYMBOLS.into_iter().any(exports)
+        {
             return Self::Runtime;
         }
-        let mut defined = elf.dynamic_symbols().filter(|symbol| symbol.is_definition());
-        let origin = defined.find_map(|symbol| match symbol.name().ok()? {
-            INTERPRETER_SYMBOL => Some(Self::Interpreter),
-            name => RUNTIME_SYMBOLS.contains(&name).then_some(Self::Runtime),
-        });
-        origin.unwrap_or(Self::Own)
+        if exports(INTERPRETER_SYMBOL) { Self::Interpreter } else { Self::Own }
     }
 
     pub(crate) fn of_function(function: &Function) -> Self {

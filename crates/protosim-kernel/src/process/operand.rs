@@ -1,0 +1,42 @@
+//! Watches the memory that a thread is about to use, while that thread stands still.
+
+use crate::call::Call;
+use crate::platform::Space;
+
+/// At most the first word of that memory.
+#[derive(Clone, Debug)]
+pub(super) struct Operand {
+    space: Space,
+    address: u64,
+    size: usize,
+    value: u64,
+}
+
+impl Operand {
+    /// That of the caller's next instruction, if it has one that can change.
+    pub(super) fn of(call: &mut Call<'_>) -> Option<Self> {
+        let (space, registers) = (call.space, call.thread().registers);
+        let range = call.platform.accesses(space, &registers).into_iter().next()?.range;
+        let size = size_of::<u64>().min((range.end - range.start) as usize);
+        let operand = Self { space, address: range.start, size, value: 0 };
+        Some(Self { value: operand.read(call)?, ..operand })
+    }
+
+    /// The old and the new value, if the caller has changed it in its last turn.
+    pub(super) fn update(&mut self, call: &mut Call<'_>) -> Option<(u64, u64)> {
+        let new = self.read(call).filter(|new| *new != self.value)?;
+        Some((std::mem::replace(&mut self.value, new), new))
+    }
+
+    /// `None` if the caller cannot write to it.
+    fn read(&self, call: &mut Call<'_>) -> Option<u64> {
+        let (memory, mut bytes) = (call.kernel.tasks.spaces.get(&self.space)?, [0; 8]);
+        memory.check(self.address, self.size as u64, true).ok()?;
+        match memory.area_at(self.address)?.shared_offset(self.address) {
+            Some(offset) => call.platform.read_shared(offset, &mut bytes[..self.size]),
+            None if call.space != self.space => return None,
+            None => call.platform.read(self.space, self.address, &mut bytes[..self.size]),
+        }
+        Some(u64::from_le_bytes(bytes))
+    }
+}
