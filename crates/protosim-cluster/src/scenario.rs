@@ -52,7 +52,7 @@ pub(crate) fn mistake_in_places<E>(step: &Step<Action<E>>) -> Option<String> {
         Some(Fault::Stall { times: 0, .. }) => "`times` starts at 1",
         Some(Fault::Stall { times: 2.., at: None, .. }) => "`times` has no effect without `at`",
         Some(Fault::Stall { until_overtaken: true, at: None, .. }) => {
-            "`until_overtaken` needs `at`"
+            "`until-overtaken` needs `at`"
         }
         _ if failpoints(step).any(str::is_empty) => {
             "`Reached` needs a function or a line in `text`"
@@ -90,6 +90,9 @@ pub struct Section {
     /// Whether each segment of TCP travels in two parts, so that a read may return only the first.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) split: bool,
+    /// Whether two in five drawn requests are `commands` or `scripts`. Otherwise the seed decides.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) maintenance: bool,
     /// Which unsynced changes survive a power loss.
     #[serde(skip_serializing_if = "Keeps::is_default")]
     pub(crate) keeps: Keeps,
@@ -238,6 +241,7 @@ impl sut::Cluster for Section {
         let settings = std::iter::once(Settings::new()).chain(self.settings.keys().map(reset));
         let mut all = vec![Self { size: 0, ..self.clone() }, Self { fresh: false, ..self.clone() }];
         all.extend([Self { split: false, ..self.clone() }, Self { backup: None, ..self.clone() }]);
+        all.push(Self { maintenance: false, ..self.clone() });
         all.extend(settings.map(|settings| Self { settings, ..self.clone() }));
         all.retain(|other| other != self);
         all

@@ -140,6 +140,11 @@ impl SystemUnderTest for Programs {
             validation.refuse(&whole.field("workload"), message);
         }
         let section = whole.field("cluster");
+        if scenario.cluster.maintenance && !config.load.has_admin {
+            let message =
+                "`maintenance` has no effect: the workload has no `commands` or `scripts`";
+            validation.refuse(&section.field("maintenance"), message);
+        }
         if config.store.is_none() && !scenario.cluster.batches.is_empty() {
             let message = "`batches` has no effect: the workload has no `templates`";
             validation.refuse(&section.field("batches"), message);

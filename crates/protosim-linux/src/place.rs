@@ -76,6 +76,8 @@ pub struct Site {
     pub is_own: bool,
     /// An estimate of how often a thread has come here after another one had run.
     pub visits: u32,
+    /// The number of sites within a few instructions, including this one.
+    pub crowd: u32,
 }
 
 /// What a [`Site`] has to do with other threads. Later variants are stronger evidence.

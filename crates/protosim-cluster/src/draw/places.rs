@@ -12,7 +12,7 @@ use protosim_linux::{Sharing, Site};
 use super::patterns::event;
 use super::{EVEN_PPM, Plan, small};
 use crate::config::{Config, FaultKind};
-use crate::scenario::Scenario;
+use crate::scenario::{Scenario, Section};
 
 /// Of the seeds that have stalls and no other fault, the share that has them at places instead.
 const INSTEAD_PPM: u32 = 750_000;
@@ -21,7 +21,7 @@ const INSTEAD_PPM: u32 = 750_000;
 const BESIDES_PPM: u32 = 200_000;
 
 /// The numbers of places at which a run has stalls.
-const PLACES: [usize; 4] = [4, 12, 24, 48];
+const PLACES: [usize; 4] = [6, 12, 18, 36];
 
 /// How many threads each of them holds.
 const TIMES: u32 = 24;
@@ -29,6 +29,13 @@ const TIMES: u32 = 24;
 /// Within these numbers of visits, a place is drawn the more often the rarer it is. Common code
 /// meets other threads all the time in production, so its races were found long ago.
 const VISITS: (u32, u32) = (32, 512);
+
+/// Neighbors, such as the loads that copy one structure, share a weight, up to this many. The first
+/// stall on the way of a thread shields the later ones, so a crowd would get all holds.
+const CROWD: u32 = 12;
+
+/// The share of the runs for races in which operators are busy. Their work is what requests seldom meet.
+const MAINTENANCE_PPM: u32 = 750_000;
 
 /// The share of the stalls at shared memory that end when the thread is overtaken.
 const OVERTAKEN_PPM: u32 = 700_000;
@@ -70,6 +77,9 @@ pub(crate) fn add<'a>(config: &Config, scenario: &mut Scenario, survey: impl Fn(
     if !plan.steps.is_empty() && change != Change::MoreStalls {
         scenario.steps.clear();
     }
+    if !plan.steps.is_empty() && change == Change::Races {
+        plan.load_for_races(&mut scenario.cluster);
+    }
     scenario.steps.extend(plan.steps.into_iter().map(|step| step.map(Action::Fault)));
 }
 
@@ -81,7 +91,10 @@ fn weight(site: &Site) -> u32 {
         Sharing::Intended => 3,
         Sharing::Observed => 8,
     };
-    evidence * if site.is_own { 4 } else { 1 } * (VISITS.1 / site.visits.clamp(VISITS.0, VISITS.1))
+    evidence
+        * if site.is_own { 4 } else { 1 }
+        * (VISITS.1 / site.visits.clamp(VISITS.0, VISITS.1))
+        * (CROWD / site.crowd.min(CROWD))
 }
 
 impl Plan<'_> {
@@ -100,6 +113,15 @@ impl Plan<'_> {
             ([_, ..], []) if self.stream.chance_ppm(INSTEAD_PPM) => Change::Races,
             ([_, ..], [_, ..]) if self.stream.chance_ppm(BESIDES_PPM) => Change::MoreStalls,
             _ => Change::None,
+        }
+    }
+
+    /// Large values cost time, and add no interleavings.
+    fn load_for_races(&mut self, section: &mut Section) {
+        let load = &self.config.load;
+        section.maintenance = self.stream.chance_ppm(MAINTENANCE_PPM) && load.has_admin;
+        if !load.sizes.is_empty() {
+            section.size = section.size.min(*self.stream.pick(&load.sizes));
         }
     }
 

@@ -117,6 +117,8 @@ pub struct ClientSettings {
     pub round: Span,
     /// The size of values in bytes, or 0.
     pub size: u32,
+    /// Whether many requests are commands of operators, whatever the seed says.
+    pub maintenance: bool,
     /// The mistake that the cluster makes on purpose.
     pub mutation: Option<Mutation>,
 }

@@ -28,7 +28,7 @@ use crate::cluster::Cluster;
 use crate::config::{ConfigError, Program};
 use crate::history::Operation;
 use crate::machine::{Blueprint, ClientSettings, Counters, Execution, Node, Order, Surroundings};
-use crate::scenario::{self, Programs, Scenario};
+use crate::scenario::{self, Programs, Scenario, Section};
 
 /// A run with more events has no verdict.
 const EVENTS_MAX: u64 = 5_000_000;
@@ -445,7 +445,8 @@ fn prepare(node: &mut Node, position: u8, cluster: &Cluster, scenario: &Scenario
     }
     if let Some(index) = position.checked_sub(section.servers()) {
         let round = scenario.workload.map_or(Span::ZERO, |workload| workload.think_max);
-        let settings = ClientSettings { seed: scenario.seed, round, size: section.size, mutation };
+        let Section { size, maintenance, .. } = *section;
+        let settings = ClientSettings { seed: scenario.seed, round, size, maintenance, mutation };
         node.agent = Some(Arc::clone(&cluster.workload).client(index, settings));
     }
 }

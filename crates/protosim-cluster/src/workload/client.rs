@@ -42,7 +42,7 @@ impl Workload for Mix {
         Box::new(Client {
             index,
             settings,
-            shape: Shape::draw(settings.seed, &self, settings.round),
+            shape: Shape::draw(settings.seed, &self, settings.round, settings.maintenance),
             mix: self,
             work: Work::default(),
             finals: VecDeque::new(),

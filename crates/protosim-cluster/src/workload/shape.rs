@@ -25,6 +25,8 @@ const READER_PPM: u32 = 600_000;
 /// The share of runs in which transactions meet on a few keys that soon retire, as in Jepsen.
 const FEW_NEW_KEYS_PPM: u32 = 600_000;
 
+const MAINTENANCE: Duty = Duty::AmongRequests(400_000);
+
 /// When operators work in a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Duty {
@@ -79,7 +81,7 @@ pub(crate) fn burst(seed: Seed, config: &Config) -> u32 {
 }
 
 impl Shape {
-    pub(super) fn draw(seed: Seed, mix: &Mix, round: Span) -> Self {
+    pub(super) fn draw(seed: Seed, mix: &Mix, round: Span, maintenance: bool) -> Self {
         let NodeNames { servers, clients, .. } = mix.config.names;
         let burst = burst(seed, &mix.config);
         let stream = &mut seed.stream("load");
@@ -103,7 +105,7 @@ impl Shape {
             seed,
             functions,
             admin,
-            duty: Duty::draw(seed),
+            duty: if maintenance { MAINTENANCE } else { Duty::draw(seed) },
             clients,
             has_reader: stream.chance_ppm(READER_PPM)
                 && servers > 1

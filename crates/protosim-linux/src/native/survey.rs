@@ -24,6 +24,9 @@ const VISITS_MAX: u8 = 8;
 /// After this many visits in all, ordinary uses of memory record only their first one.
 const BUDGET: usize = 20_000;
 
+/// The most bytes between two places of one crowd.
+const NEARBY: u64 = 40;
+
 /// Uses of memory conflict within this many bytes.
 const WORD: u64 = 8;
 
@@ -260,7 +263,10 @@ impl Surveyor {
                 "" => (None, elf.as_ref()?.address_of(position - start)?),
                 name => (Some(name.to_owned()), position - start - function.range.start),
             };
+            let nearby = self.candidates.range(position.saturating_sub(NEARBY)..=position + NEARBY);
             Some(Site {
+                crowd: nearby.filter(|(_, other)| other.sharing >= candidate.sharing).count()
+                    as u32,
                 place: Place::Exact { program: program.file_name().into(), function: name, offset },
                 machines: candidate.machines.clone(),
                 sharing: candidate.sharing,

@@ -165,7 +165,7 @@ fn drawn_operations_are_read_back_from_their_text() {
         let mix = Mix { functions, keys: 3, commands, scripts, ..Mix::new(&config, model) };
         for number in 0..200 {
             let (seed, known) = (Seed::new(number.into()), BTreeMap::from([("k0".to_owned(), 5)]));
-            let shape = Shape::draw(seed, &mix, Span::ZERO);
+            let shape = Shape::draw(seed, &mix, Span::ZERO, false);
             let operation = shape.operation(&mix, &mut seed.stream("a"), (0, number), &known);
             assert_eq!(mix.parse(&operation.text), Ok(operation));
         }
