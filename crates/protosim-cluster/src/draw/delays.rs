@@ -12,8 +12,9 @@ const DELAYS_PPM: u32 = 150_000;
 /// The longest delay of a packet or a thread.
 const DELAY_MAX_US: u64 = 50_000;
 
-/// The latency between two containers of one computer, which suites are written for.
-const BRIDGE_US: u64 = 50;
+/// Half of a request to a container on the same computer. It includes the time for computing, which
+/// is free in a simulation.
+const BRIDGE_US: u64 = 250;
 
 impl Plan<'_> {
     /// Replaces the steps of some runs by delays. Returns the links and the length of the run.
@@ -46,8 +47,8 @@ impl Plan<'_> {
             }
         }
         let links = LinkRates {
-            latency: Span::from_us(stream.magnitude(BRIDGE_US / 5, BRIDGE_US * 10)),
-            jitter: Span::from_us(stream.magnitude(1, BRIDGE_US * 10)),
+            latency: Span::from_us(stream.magnitude(BRIDGE_US, BRIDGE_US * 2)),
+            jitter: Span::from_us(stream.magnitude(1, BRIDGE_US * 2)),
             tail_ppm: small(stream.magnitude(100, 30_000)),
             tail: Span::from_us(stream.magnitude(1_000, DELAY_MAX_US)),
             ..links.without_faults()

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 use std::io::Read as _;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Component, Path, PathBuf};
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use libyaml_safer::{EventData, Mark, Parser, ScalarStyle};
+use libyaml_safer::{Event, EventData, Mark, Parser, ScalarStyle};
 
 use crate::error::{Error, Result};
 
@@ -85,17 +86,12 @@ pub(super) fn read(path: &Path, directory: &Path) -> Result<Vec<Node>> {
         text.map_err(|error| Error::new(format!("cannot read {}: {error}", path.display())))?;
     let file = Arc::new(File { path: path.to_owned(), text, directory: directory.to_owned() });
     let place = |mark| Place { file: Arc::clone(&file), mark };
-    let mut parser = Parser::new();
-    let last_newline = if file.text.ends_with('\n') { "" } else { "\n" };
-    parser.set_input(file.text.as_bytes().chain(last_newline.as_bytes()));
     // For each open collection: the node, its anchor, and the items before it.
     let (mut open, mut items) = (Vec::<(Node, Option<String>, Vec<Node>)>::new(), Vec::new());
     let (mut anchors, mut count) = (BTreeMap::<String, Node>::new(), 0);
-    for event in parser {
-        let event = event.map_err(|error| {
-            let place = place(error.problem_mark().unwrap_or_default());
-            place.locate(Error::new(error.problem()).within("invalid YAML"))
-        })?;
+    for event in events(&file.text)
+        .map_err(|(mark, problem)| place(mark).locate(Error::new(problem).within("invalid YAML")))?
+    {
         let mut node = Node { place: place(event.start_mark), ..Node::default() };
         let anchor = match event.data {
             _ if open.len() > DEPTH_MAX || count > NODES_MAX => {
@@ -141,6 +137,23 @@ pub(super) fn read(path: &Path, directory: &Path) -> Result<Vec<Node>> {
         items.push(node);
     }
     Ok(items)
+}
+
+/// All events, or the first mistake.
+fn events(text: &str) -> std::result::Result<Vec<Event>, (Mark, &'static str)> {
+    let mut parser = Parser::new();
+    let last_newline = if text.ends_with('\n') { "" } else { "\n" };
+    parser.set_input(text.as_bytes().chain(last_newline.as_bytes()));
+    let mut events = Vec::new();
+    let parse = || parser.try_for_each(|event| event.map(|event| events.push(event)));
+    match catch_unwind(AssertUnwindSafe(parse)) {
+        Ok(Ok(())) => Ok(events),
+        Ok(Err(error)) => Err((error.problem_mark().unwrap_or_default(), error.problem())),
+        Err(_) => Err((
+            events.last().map(|event| event.end_mark).unwrap_or_default(),
+            "cannot read what follows",
+        )),
+    }
 }
 
 /// A scalar without quotes. Compose parses numbers and prints them again, so `1.10` becomes `1.1`.
