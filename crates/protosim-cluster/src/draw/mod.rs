@@ -99,7 +99,7 @@ fn with_requests(config: &Config, seed: Seed, overrides: &Overrides) -> Scenario
         network = network.without_faults();
     }
     let (network, duration) = plan.delays(seed, network, duration, is_calm);
-    let fresh = stream.chance_ppm(FRESH_PPM) && !is_calm && !boot;
+    let fresh = stream.chance_ppm(FRESH_PPM) && !is_calm && !boot && !spares_entrypoints(config);
     let size = if config.load.sizes.is_empty() { 0 } else { *stream.pick(&config.load.sizes) };
     let may_split = config.splits && config.faults.contains(&FaultKind::Packets) && !is_calm;
     let split = may_split && stream.chance_ppm(SPLIT_PPM);
@@ -121,6 +121,11 @@ fn with_requests(config: &Config, seed: Seed, overrides: &Overrides) -> Scenario
         steps: steps.map(|step| step.map(Action::Fault)).collect(),
         ..Scenario::empty(seed)
     }
+}
+
+/// Entrypoints do not sync what they set up, so only a test of the boot may lose it.
+fn spares_entrypoints(config: &Config) -> bool {
+    config.boot_ppm == 0 && config.machines.iter().any(|machine| machine.container.is_some())
 }
 
 /// Whether a server may stop during its first start.
