@@ -9,7 +9,7 @@ probes![transitions, modes, owners, capabilities, programs, other_processes];
 
 const CAPABILITY_VERSION: u32 = 0x2008_0522;
 
-/// The capabilities that root has in any container: `CHOWN` to `SETPCAP`, but not `DAC_READ_SEARCH`.
+/// What root has in any container: `CHOWN` to `SETPCAP`, but not `DAC_READ_SEARCH`.
 const COMMON: u32 = 0x1fb;
 
 /// The IDs, and the effective and permitted capabilities.
