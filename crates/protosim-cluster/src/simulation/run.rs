@@ -377,7 +377,8 @@ impl Simulation {
         if let Verdict::Fail(finding) = &mut verdict {
             let notes = &run.world.observer().0.notes;
             suspects = notes.transcript.suspects(&cluster.config, finding);
-            let nodes = run.world.nodes().map(|node| run.world.view().latest(node));
+            let nodes = run.world.nodes().filter(|_| extent.has_booted);
+            let nodes = nodes.map(|node| run.world.view().latest(node));
             finding.message.extend(nodes.map(held::paragraphs));
             finding.message += &transcript::settings(&cluster, &scenario.cluster);
             finding.message += &notes.transcript.paragraph(&cluster.config, finding.at);
