@@ -398,9 +398,8 @@ impl Node {
                 machine.emit(Event::Noted(format!("holds thread {thread} for {span} {at}")));
             }
             kernel::Event::Released { thread, overtaker } => {
-                machine.emit(Event::Noted(format!(
-                    "releases thread {thread}, overtaken by {overtaker}"
-                )));
+                let note = format!("releases thread {thread}, overtaken by {overtaker}");
+                machine.emit(Event::Noted(note));
             }
             kernel::Event::Call(call) => self.syscalls.get_mut().push(*call),
             kernel::Event::Failed(reason) => {

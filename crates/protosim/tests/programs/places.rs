@@ -31,9 +31,14 @@ impl Bank {
     }
 
     fn has_its_race_explained(&self, project: &Project) {
-        let frame = format!("{}:{})", self.0, self.line("window"));
+        // A hold within the first lock shows the race too: the others then wait right behind it.
+        let frame = format!("{}:", self.0);
         project.run(RACES).has(10, &["1 fault and", "serve (", &frame, "overtaken by"]);
+        let window = format!("{}:{}", self.0, self.line("window"));
+        let stall = format!(r#""node": "bank", "at": "{window}", "span": "30ms", "times": 9"#);
+        let step = format!(r#"{{"at": "0s", "do": {{"stall": {{{stall}}}}}}}"#);
         project.run("replay latest --exact --set mode=racy").has(10, &["as recorded"]);
+        project.run_steps(&step, "--set mode=racy").has(10, &[&format!("{window})")]);
         project.run("sweep --only-faults stall --seeds 0..20").has(0, &[]);
     }
 
@@ -63,7 +68,7 @@ fn loses_power_at_the_fourth_call(project: &Project, function: &str) {
 }
 
 #[test]
-fn race_between_two_locks_is_shrunk_to_its_line() {
+fn race_between_two_locks_is_shrunk_to_one_hold() {
     C.has_its_race_explained(&C.build());
 }
 
