@@ -89,16 +89,6 @@ impl<S: StateMachine> Checkers<S> {
         }
     }
 
-    /// Starts over for another run. Keeps the allocated memory.
-    pub fn reset(&mut self, configuration: &Configuration, reference: S) {
-        self.facts.reset(configuration);
-        self.all = All::default();
-        self.finding = None;
-        self.coverage = Coverage::default();
-        self.reference = reference;
-        self.reference_count = 0;
-    }
-
     /// Bounds the memory of a long run: keeps `kept_ops` operations, or two lengths of the log if
     /// that is more, before the oldest checkpoint on any disk.
     pub const fn prune(&mut self, kept_ops: u64) {

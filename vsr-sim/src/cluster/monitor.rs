@@ -118,28 +118,6 @@ impl Monitor {
         }
     }
 
-    /// Starts over for another run. Keeps the allocated memory.
-    pub fn reset(&mut self, configuration: &Configuration, service: &AnyService, client_count: u8) {
-        self.configuration = *configuration;
-        self.checkers.reset(configuration, service.machine());
-        self.client_log = ClientLog::new(service, configuration.replica_count, client_count);
-        self.diagnosis = Diagnosis::default();
-        self.finding = None;
-        self.halted.clear();
-        self.disk_health = DiskHealth::default();
-        self.disk_use = Default::default();
-        self.foreign = None;
-        self.misread = None;
-        self.view_max = ViewNumber::ZERO;
-        self.view_changes = 0;
-        (self.departed, self.leaderless) = (None, [Span::ZERO; 2]);
-        self.committed = (OpNumber::ZERO, Time::ZERO);
-        self.changed = Time::ZERO;
-        (self.sent, self.kinds_sent) = (0, 0);
-        (self.was_unconfirmed, self.is_retired) = (false, false);
-        self.sent_by = [0; REPLICA_COUNT_MAX as usize];
-    }
-
     /// Bounds the memory of a long run: see [`Checkers::prune`]. Does nothing if the service has no
     /// streaming checker.
     pub fn prune(&mut self, kept_ops: u64) {

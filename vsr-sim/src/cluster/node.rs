@@ -107,14 +107,6 @@ impl Process for Node {
         }
     }
 
-    fn reboot(&mut self, blueprint: &Blueprint, boot: &Boot) {
-        if let (Self::Replica(before), Self::Replica(now)) =
-            (std::mem::replace(self, Self::boot(blueprint, boot)), self)
-        {
-            now.reuse(*before);
-        }
-    }
-
     fn format_disk(blueprint: &Blueprint, node: NodeIndex, next: Incarnation) -> DiskContent {
         let configuration = &blueprint.configuration_after_restart;
         let Some(me) = replica_at(configuration, node) else { return Vec::new() };

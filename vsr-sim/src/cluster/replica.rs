@@ -69,11 +69,6 @@ impl ReplicaNode {
         }
     }
 
-    /// Takes the buffers of an earlier process. They are empty between steps.
-    pub(super) fn reuse(&mut self, before: Self) {
-        self.effects = before.effects;
-    }
-
     /// The replica. Reports and selectors use its state, the ground truth does not.
     #[must_use]
     pub const fn replica(&self) -> &Replica<Recorded<Machine>> {

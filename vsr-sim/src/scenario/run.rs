@@ -181,19 +181,15 @@ impl Runner {
         let events_max = EVENTS_MAX.max(requests * EVENTS_PER_REQUEST_MAX);
         let events_max = self.controls.events_max.map_or(events_max, |most| most.min(events_max));
         let setup = setup(scenario, &self.controls, events_max);
+        let monitor = Monitor::new(&configuration, &self.service, clients);
         let mut world = match self.world.take() {
             Some(mut world) => {
                 *world.blueprint_mut() = blueprint;
-                let (monitor, before) = world.observer_mut();
-                monitor.reset(&configuration, &self.service, clients);
-                *before = watch;
+                *world.observer_mut() = (monitor, watch);
                 world.reset(setup, scenario.seed);
                 world
             }
-            None => {
-                let monitor = Monitor::new(&configuration, &self.service, clients);
-                World::new(blueprint, setup, scenario.seed, (monitor, watch))
-            }
+            None => World::new(blueprint, setup, scenario.seed, (monitor, watch)),
         };
         prepare(scenario, &mut world, &self.controls);
         if let Some(kept) = operations_kept {

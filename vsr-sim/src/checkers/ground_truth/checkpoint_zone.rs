@@ -22,13 +22,6 @@ pub(super) struct CheckpointZone {
 }
 
 impl CheckpointZone {
-    pub(super) fn clear(&mut self) {
-        self.written.clear();
-        self.corrupt.clear();
-        self.named = None;
-        self.extents.clear();
-    }
-
     /// The replica has written whole sectors.
     pub(super) fn write(&mut self, offset: u64, bytes: &[u8]) {
         let place = place_of(offset);

@@ -112,13 +112,6 @@ pub(in super::super) struct Clients {
 }
 
 impl Clients {
-    pub(super) fn reset(&mut self) {
-        self.clients.clear();
-        self.session_count = 0;
-        self.last_evicted = None;
-        self.replied = OpNumber::ZERO;
-    }
-
     /// Keeps the expected replies to an operation that is about to be pruned. A replica may still
     /// resend them.
     pub(super) fn keep_replies(&mut self, known: &OpFacts) {

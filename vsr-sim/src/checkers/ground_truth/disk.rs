@@ -116,20 +116,9 @@ pub(in super::super) struct Disk {
 }
 
 impl Disk {
-    /// Starts over for another run. Keeps the allocated memory.
-    pub(super) fn reset(&mut self, configuration: &Configuration) {
-        self.root = None;
-        self.slot_count = configuration.slots;
-        self.slots.clear();
-        self.prefix = 0;
-        self.copies.clear();
-        self.decoded.0.clear();
-        self.superblock = SuperblockState::default();
-        self.established = SuperblockState::default();
-        self.is_inconsistent = false;
-        self.starts = 0;
-        self.checkpoints.clear();
-        self.checkpoint_max = OpNumber::ZERO;
+    /// A blank disk.
+    pub(super) fn new(configuration: &Configuration) -> Self {
+        Self { slot_count: configuration.slots, ..Self::default() }
     }
 
     /// Records bytes of a checkpoint that the replica wrote.

@@ -156,19 +156,6 @@ pub(in super::super) struct OpFacts {
 }
 
 impl OpFacts {
-    fn reset(&mut self) {
-        self.headers.clear();
-        self.views.clear();
-        // Most operations have a single entry, so memory for further ones is released.
-        self.headers.shrink_to(1);
-        self.views.shrink_to(1);
-        self.committed = None;
-        self.batches = Vec::new();
-        self.requests.clear();
-        self.requests.shrink_to(1);
-        self.checkpoint = ExpectedCheckpoint::default();
-    }
-
     pub(in super::super) fn header(&self, checksum: Checksum) -> Option<&Header> {
         self.headers.iter().find(|header| header.checksum == checksum)
     }
@@ -216,10 +203,8 @@ impl OpFacts {
 /// The logs of all views.
 #[derive(Debug, Default)]
 pub(in super::super) struct Log {
-    /// One for each operation from `first` on; operation 0 is unused. Elements from `used` on are
-    /// spare.
+    /// One for each operation from `first` on; operation 0 is unused.
     ops: VecDeque<OpFacts>,
-    used: usize,
     /// The first operation that was not pruned. All before are committed.
     first: u64,
     /// Whether a pruned operation was asked for.
@@ -242,20 +227,9 @@ pub(in super::super) struct Log {
 }
 
 impl Log {
-    pub(super) fn reset(&mut self, configuration: &Configuration) {
-        self.ops.range_mut(..self.used).for_each(OpFacts::reset);
-        self.used = 0;
-        self.first = 0;
-        self.misses_pruned.set(false);
-        self.slots = u64::from(configuration.slots);
-        self.op_max = self.slots;
-        self.commit = 0;
-        self.committed_at = Time::ZERO;
-        self.grown_at = Time::ZERO;
-        self.applies.clear();
-        self.applies_pruned = 0;
-        self.last_pruned = (OpNumber::ZERO, None);
-        self.newest = (ViewNumber::ZERO, OpNumber::ZERO);
+    pub(super) fn new(configuration: &Configuration) -> Self {
+        let slots = u64::from(configuration.slots);
+        Self { slots, op_max: slots, ..Self::default() }
     }
 
     pub(in super::super) const fn commit(&self) -> OpNumber {
@@ -351,20 +325,17 @@ impl Log {
         OpNumber::new(self.first)
     }
 
-    /// Passes the first operation to `look` and prunes it. The operation must be committed.
-    pub(super) fn prune_first(&mut self, look: impl FnOnce(&OpFacts)) {
-        assert!(self.first <= self.commit && self.used > 0);
-        let Some(mut known) = self.ops.pop_front() else { unreachable!("`used` is positive") };
+    /// Prunes the first operation, which must be committed, and returns its facts.
+    pub(super) fn prune_first(&mut self) -> OpFacts {
+        assert!(self.first <= self.commit);
+        let known = self.ops.pop_front().expect("a committed operation has facts");
         let op = OpNumber::new(self.first);
-        look(&known);
         while let Some((_, place)) = self.applies.pop_front_if(|(applied, _)| *applied == op) {
             self.applies_pruned += 1;
             self.last_pruned = (op, known.requests[place].execution);
         }
-        known.reset();
-        self.ops.push_back(known);
-        self.used -= 1;
         self.first += 1;
+        known
     }
 
     /// The facts about `op`, if there are any.
@@ -373,8 +344,7 @@ impl Log {
             self.misses_pruned.set(true);
             return None;
         };
-        let index = usize::try_from(index).ok()?;
-        if index < self.used { self.ops.get(index) } else { None }
+        self.ops.get(usize::try_from(index).ok()?)
     }
 
     /// The facts about `op`, to be extended. A log must have room for it, and it must not be
@@ -382,11 +352,8 @@ impl Log {
     pub(in super::super) fn get_mut(&mut self, op: OpNumber) -> &mut OpFacts {
         assert!(self.has_room(op) && !self.is_pruned(op));
         let index = usize::try_from(op.get() - self.first).expect("a log fits in memory");
-        if index >= self.used {
-            self.used = index + 1;
-            if self.used > self.ops.len() {
-                self.ops.resize_with(self.used, OpFacts::default);
-            }
+        if index >= self.ops.len() {
+            self.ops.resize_with(index + 1, OpFacts::default);
         }
         &mut self.ops[index]
     }
@@ -480,6 +447,7 @@ impl Log {
     pub(in super::super) fn add_request(&mut self, header: &Header, effect: Effect) {
         let requests = &mut self.get_mut(header.op).requests;
         let place = requests.len();
+        requests.reserve_exact(usize::from(place == 0));
         requests.push(RequestFacts { header: *header, effect, execution: None, replied: None });
         if effect == Effect::Applied {
             self.applies.push_back((header.op, place));

@@ -117,14 +117,19 @@ impl ReplicaFacts {
 
 impl GroundTruth {
     pub(super) fn new(configuration: &Configuration) -> Self {
-        let mut facts = Self {
+        let replica = |_| ReplicaFacts {
+            disk: Disk::new(configuration),
+            is_up: true,
+            ..ReplicaFacts::default()
+        };
+        Self {
             configuration: *configuration,
             root: (bootstrap::root(), ViewNumber::ZERO),
             members: bootstrap::root(),
             now: Time::ZERO,
             all_down_at: None,
-            log: Log::default(),
-            replicas: Vec::new(),
+            log: Log::new(configuration),
+            replicas: configuration.replicas().map(replica).collect(),
             clients: Clients::default(),
             view_changes: ViewChanges::default(),
             phase: None,
@@ -132,33 +137,6 @@ impl GroundTruth {
             is_beyond_budget: false,
             is_undisturbed: false,
             kept_ops: None,
-        };
-        facts.reset(configuration);
-        facts
-    }
-
-    /// Starts over for another run. Keeps the allocated memory.
-    pub(super) fn reset(&mut self, configuration: &Configuration) {
-        self.configuration = *configuration;
-        self.members = bootstrap::root();
-        self.root = (self.members, ViewNumber::ZERO);
-        self.now = Time::ZERO;
-        self.all_down_at = None;
-        self.log.reset(configuration);
-        self.clients.reset();
-        self.view_changes.reset();
-        self.phase = None;
-        self.distrusted = ReplicaSet::EMPTY;
-        (self.is_beyond_budget, self.is_undisturbed) = (false, false);
-        self.kept_ops = None;
-        self.replicas.resize_with(usize::from(configuration.replica_count), Default::default);
-        for replica in &mut self.replicas {
-            replica.disk.reset(configuration);
-            *replica = ReplicaFacts {
-                disk: std::mem::take(&mut replica.disk),
-                is_up: true,
-                ..ReplicaFacts::default()
-            };
         }
     }
 
@@ -178,7 +156,7 @@ impl GroundTruth {
         let margin = kept.max(2 * u64::from(self.configuration.slots));
         let end = oldest.get().saturating_sub(margin).min(self.log.commit().get());
         while self.log.first_op().get() < end {
-            self.log.prune_first(|op| self.clients.keep_replies(op));
+            self.clients.keep_replies(&self.log.prune_first());
         }
     }
 
@@ -197,20 +175,12 @@ impl GroundTruth {
 
     /// Replaces the disk of a replica.
     pub(super) fn replace_disk(&mut self, replica: ReplicaIndex) {
-        let mut new = Disk::default();
-        new.reset(&self.configuration);
-        let known = &mut self.replicas[replica.index()];
-        let checkpoint_max = known.checkpoint_max();
-        let lost = std::mem::replace(&mut known.disk, new);
-        let lost_disk = known.lost_disk.take().unwrap_or_else(|| Box::new(lost));
-        let disk = std::mem::take(&mut known.disk);
-        let lost_disk = Some(lost_disk);
-        let started_disks = std::mem::take(&mut known.started_disks);
-        *known = ReplicaFacts {
-            disk,
-            lost_disk,
-            started_disks,
-            checkpoint_max,
+        let before = std::mem::take(self.replica_mut(replica));
+        *self.replica_mut(replica) = ReplicaFacts {
+            disk: Disk::new(&self.configuration),
+            checkpoint_max: before.checkpoint_max(),
+            lost_disk: before.lost_disk.or_else(|| Some(Box::new(before.disk))),
+            started_disks: before.started_disks,
             ..ReplicaFacts::default()
         };
     }

@@ -44,11 +44,6 @@ pub(in super::super) struct ViewChanges {
 }
 
 impl ViewChanges {
-    pub(super) fn reset(&mut self) {
-        self.promised.clear();
-        self.started.clear();
-    }
-
     /// The logs that were promised to `view`.
     pub(in super::super) fn promised_to(
         &self,

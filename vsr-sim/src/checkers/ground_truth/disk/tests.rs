@@ -23,8 +23,7 @@ const ROOT: Checksum = Checksum::new(100);
 fn new_disk() -> Disk {
     let mut configuration = Configuration::of(3);
     configuration.slots = 8;
-    let mut disk = Disk::default();
-    disk.reset(&configuration);
+    let mut disk = Disk::new(&configuration);
     disk.root = Some(Header { checksum: ROOT, ..bootstrap::root() });
     disk
 }
