@@ -1,7 +1,7 @@
 //! Connects clusters of `vsr-core` to the simulator.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, mpsc};
 
 use protosim_engine::engine::{Mutation, NodeIndex, Process as _, Seed, Span};
 use protosim_engine::faults::TriggerContext;
@@ -14,6 +14,7 @@ use protosim_engine::scenario::validate::Validation;
 use protosim_engine::sut::{ClientEvent, Relevance, Runner as _, Seen, Subject, SystemUnderTest};
 use protosim_engine::system::System;
 use serde_json::{Map, Value};
+use vsr_core::checksum::Checksum;
 use vsr_core::io::{Event as ReplicaEvent, Status};
 use vsr_core::message::{ClientMessage, Command};
 use vsr_core::wire::Frame;
@@ -27,7 +28,6 @@ use crate::cluster::selector::Roles;
 use crate::cluster::service::AnyService;
 use crate::cluster::workload::Workload;
 use crate::cluster::{Node, format, packet};
-use crate::embed::reply_log;
 use crate::scenario::draw;
 use crate::scenario::expectation::Expectation;
 use crate::scenario::run::Runner;
@@ -166,10 +166,19 @@ impl SystemUnderTest for Vsr {
         format::with_client_names(text, servers)
     }
 
+    /// Findings name results by their checksums. A second run recovers the text of each.
     fn glossary(service: &AnyService, scenario: &Scenario, finding: &Finding) -> String {
-        let (service, log) = reply_log(service);
-        Runner::new(&service).run(scenario);
-        log.glossary(&finding.message)
+        let (sender, results) = mpsc::channel();
+        let mut recording = service.clone();
+        recording.results = Some(sender);
+        Runner::new(&recording).run(scenario);
+        let mut results: BTreeMap<String, Vec<u8>> =
+            results.try_iter().map(|result| (Checksum::of(&result).to_string(), result)).collect();
+        let line = |word: &str| {
+            let (checksum, result) = results.remove_entry(word.trim_end_matches([',', ';']))?;
+            Some(format!("\nanswer {checksum} is {}", service.format_result(&result)))
+        };
+        finding.message.split_whitespace().filter_map(line).collect()
     }
 
     fn client_event(event: &Event) -> Option<ClientEvent<Arc<[u8]>, Arc<[u8]>>> {

@@ -238,7 +238,7 @@ impl ClientLog {
     fn invoked(&mut self, now: Time, node: NodeIndex, operation: &[u8]) -> Result<(), RecordError> {
         let process = self.client(node).process;
         let invocation = match &mut self.streaming {
-            Some(streaming) => streaming.invoke(process, now, operation),
+            Some(streaming) => streaming.checker.invoke(process, now, operation),
             None => self.recorder.invoke(process, now, operation),
         }?;
         let client = self.client(node);
@@ -273,7 +273,7 @@ impl ClientLog {
     fn completed(&mut self, now: Time, node: NodeIndex, result: &[u8]) -> Result<(), RecordError> {
         let process = self.client(node).process;
         match &mut self.streaming {
-            Some(streaming) => streaming.complete(process, now, result),
+            Some(streaming) => streaming.checker.complete(process, now, result),
             None => self.recorder.complete(process, now, result),
         }?;
         Ok(())

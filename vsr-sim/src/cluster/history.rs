@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use linearizability::{Budget, History, HistoryError, Model, Recorder, Stream, check_order};
+use linearizability::{Budget, HistoryError, Model, Recorder, Stream, check_order};
 
 use super::service::{HistoryRecorder, RecordError, StreamingChecker};
 use protosim_engine::engine::time::Time;
@@ -33,12 +33,6 @@ pub struct KeptHistory<C: Codec> {
     codec: C,
 }
 
-impl<C: Codec + Default> Default for KeptHistory<C> {
-    fn default() -> Self {
-        Self::of(C::default())
-    }
-}
-
 impl<C: Codec> fmt::Debug for KeptHistory<C> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter
@@ -53,12 +47,6 @@ impl<C: Codec> KeptHistory<C> {
     #[must_use]
     pub fn of(codec: C) -> Self {
         Self { recorder: Recorder::new(), codec }
-    }
-
-    /// The complete history and its model. Requests without a result stay pending.
-    #[must_use]
-    pub fn finish(self) -> CompleteHistory<C::Model> {
-        CompleteHistory { model: self.codec.model(), history: self.recorder.finish() }
     }
 }
 
@@ -78,7 +66,11 @@ impl<C: Codec> HistoryRecorder for KeptHistory<C> {
     }
 
     fn check(self: Box<Self>, commit_order: Vec<usize>, steps: u64) -> HistoryVerdict {
-        self.finish().check(commit_order, steps)
+        let history = self.recorder.finish();
+        let model = self.codec.model();
+        let budget = Budget { steps, bytes: 64 << 20, stop: None };
+        let verdict = check_order(&model, &history, commit_order, &budget);
+        explained(&model, &history, verdict, &budget)
     }
 }
 
@@ -153,24 +145,4 @@ impl<C: Codec> StreamingChecker for StreamedHistory<C> {
 /// The time as the linearizability checker counts it.
 fn time(now: Time) -> i64 {
     i64::try_from(now.as_ns()).unwrap_or(i64::MAX)
-}
-
-/// The complete history of a run.
-#[derive(Debug)]
-pub struct CompleteHistory<M: Model> {
-    /// The model, with the symbols of this history.
-    pub model: M,
-    /// All requests and their results.
-    pub history: History<M::Input, M::Output>,
-}
-
-impl<M: Model> CompleteHistory<M> {
-    /// Checks the history. The commit order is tried first. If it does not explain the history, a
-    /// search of at most `steps` steps for each part follows.
-    #[must_use]
-    pub fn check(&self, commit_order: Vec<usize>, steps: u64) -> HistoryVerdict {
-        let budget = Budget { steps, bytes: 64 << 20, stop: None };
-        let verdict = check_order(&self.model, &self.history, commit_order, &budget);
-        explained(&self.model, &self.history, verdict, &budget)
-    }
 }

@@ -4,13 +4,14 @@
 use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
+use std::sync::mpsc::Sender;
 
 use linearizability::HistoryError;
 use serde_json::{Map, Value};
 use vsr_core::paged_map::PagedMap;
 use vsr_core::state_machine::StateMachine;
 
-use super::mutated::Mutated;
+use super::instrumented::Instrumented;
 use super::workload::Workload;
 use protosim_engine::engine::Mutation;
 use protosim_engine::engine::random::Seed;
@@ -90,22 +91,24 @@ pub struct AnyService {
     service: Arc<dyn Service>,
     /// The mistake that `mutate` tries.
     pub(crate) mutation: Option<Mutation>,
+    /// Receives the result of each operation in the log.
+    pub(crate) results: Option<Sender<Vec<u8>>>,
 }
 
 impl AnyService {
     /// Wraps `service`.
     pub fn new(service: impl Service + 'static) -> Self {
-        Self { service: Arc::new(service), mutation: None }
+        Self { service: Arc::new(service), mutation: None, results: None }
     }
 
-    /// As [`Service::machine`], with the mistake that `mutate` tries.
+    /// As [`Service::machine`], instrumented if `mutate` or a report needs that.
     #[must_use]
     pub fn machine(&self) -> Machine {
         let machine = self.service.machine();
-        match self.mutation {
-            Some(mutation) => Box::new(Mutated { machine, mutation }),
-            None => machine,
+        if self.mutation.is_none() && self.results.is_none() {
+            return machine;
         }
+        Box::new(Instrumented { machine, mutation: self.mutation, results: self.results.clone() })
     }
 }
 

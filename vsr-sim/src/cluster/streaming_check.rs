@@ -5,9 +5,8 @@ use std::collections::BTreeMap;
 
 use vsr_core::number::{ClientId, RequestNumber};
 
-use super::service::{Machine, RecordError, StreamingChecker};
+use super::service::{Machine, StreamingChecker};
 use crate::checkers::Checkers;
-use protosim_engine::engine::time::Time;
 
 /// An operation that a request carries.
 #[derive(Clone, Copy, Debug)]
@@ -19,7 +18,7 @@ struct Sent {
 /// A streaming checker, and the operations that are not executed yet.
 #[derive(Debug)]
 pub(super) struct StreamingCheck {
-    checker: Box<dyn StreamingChecker>,
+    pub(super) checker: Box<dyn StreamingChecker>,
     /// The operations in the history by the requests that carry them: writes until they are
     /// executed, and reads until the next request of the client.
     invocations: BTreeMap<(ClientId, RequestNumber), Sent>,
@@ -39,24 +38,6 @@ impl StreamingCheck {
             executed: 0,
             is_inconclusive: false,
         }
-    }
-
-    pub(super) fn invoke(
-        &mut self,
-        process: u64,
-        now: Time,
-        operation: &[u8],
-    ) -> Result<usize, RecordError> {
-        self.checker.invoke(process, now, operation)
-    }
-
-    pub(super) fn complete(
-        &mut self,
-        process: u64,
-        now: Time,
-        result: &[u8],
-    ) -> Result<usize, RecordError> {
-        self.checker.complete(process, now, result)
     }
 
     /// A request carries this operation.

@@ -85,51 +85,6 @@ impl Default for Workload {
     }
 }
 
-/// Why a [`Workload`] is invalid.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum WorkloadError {
-    /// The number of keys is outside 1 to [`KEY_COUNT_MAX`].
-    Keys(u8),
-    /// All frequencies are zero.
-    Mix,
-    /// The longest pause is shorter than the shortest one.
-    Think,
-}
-
-impl std::fmt::Display for WorkloadError {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Keys(count) => {
-                write!(formatter, "{count} keys: a workload has 1 to {KEY_COUNT_MAX}")
-            }
-            Self::Mix => write!(formatter, "all operations of the mix have weight 0"),
-            Self::Think => write!(formatter, "think_max is shorter than think_min"),
-        }
-    }
-}
-
-impl std::error::Error for WorkloadError {}
-
-impl Workload {
-    /// Checks the limits of all fields.
-    ///
-    /// # Errors
-    ///
-    /// Returns the first field that is invalid.
-    pub const fn check(&self) -> Result<(), WorkloadError> {
-        if self.keys == 0 || self.keys > KEY_COUNT_MAX {
-            return Err(WorkloadError::Keys(self.keys));
-        }
-        if self.mix.sum() == 0 {
-            return Err(WorkloadError::Mix);
-        }
-        if self.think_max.as_ns() < self.think_min.as_ns() {
-            return Err(WorkloadError::Think);
-        }
-        Ok(())
-    }
-}
-
 impl sut::Workload for Workload {
     fn requests(&self) -> u32 {
         self.requests
@@ -140,13 +95,15 @@ impl sut::Workload for Workload {
     }
 
     fn validate(&self, validation: &mut Validation<'_>, path: &Path) {
-        if let Err(error) = self.check() {
-            let field = match error {
-                WorkloadError::Keys(_) => "keys",
-                WorkloadError::Mix => "mix",
-                WorkloadError::Think => "think_max",
-            };
-            validation.refuse(&path.field(field), error.to_string());
+        if !(1..=KEY_COUNT_MAX).contains(&self.keys) {
+            let error = format!("{} keys: a workload has 1 to {KEY_COUNT_MAX}", self.keys);
+            validation.refuse(&path.field("keys"), error);
+        }
+        if self.mix.sum() == 0 {
+            validation.refuse(&path.field("mix"), "all operations of the mix have weight 0");
+        }
+        if self.think_max < self.think_min {
+            validation.refuse(&path.field("think_max"), "think_max is shorter than think_min");
         }
         validation.wait(&path.field("think_max"), self.think_max);
         if let Some(

@@ -66,7 +66,6 @@
 
 mod model;
 mod operations;
-mod reply_log;
 mod service;
 #[cfg(test)]
 mod tests;
@@ -78,7 +77,6 @@ use linearizability::Model;
 use vsr_core::state_machine::StateMachine;
 
 pub use self::operations::Operations;
-pub(crate) use self::reply_log::reply_log;
 use self::service::Embedded;
 use crate::cluster::service::AnyService;
 use protosim_engine::model::{Whole, sequential};

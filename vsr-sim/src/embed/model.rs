@@ -12,6 +12,12 @@ pub(super) struct Shared<O, M> {
     pub(super) model: Arc<M>,
 }
 
+impl<O, M> Clone for Shared<O, M> {
+    fn clone(&self) -> Self {
+        Self { operations: Arc::clone(&self.operations), model: Arc::clone(&self.model) }
+    }
+}
+
 impl<O, M> Model for Shared<O, M>
 where
     O: Operations,

@@ -62,12 +62,12 @@ where
 
     fn recorder(&self) -> Box<dyn HistoryRecorder> {
         let (operations, model) = (Arc::clone(&self.operations), Arc::clone(&self.model));
-        Box::new(KeptHistory::of(OperationsCodec { operations, model }))
+        Box::new(KeptHistory::of(Shared { operations, model }))
     }
 
     fn streaming_checker(&self) -> Option<Box<dyn StreamingChecker>> {
         let (operations, model) = (Arc::clone(&self.operations), Arc::clone(&self.model));
-        Some(Box::new(StreamedHistory::of(OperationsCodec { operations, model })))
+        Some(Box::new(StreamedHistory::of(Shared { operations, model })))
     }
 
     fn parse_operation(&self, words: &str) -> Result<Vec<u8>, String> {
@@ -156,23 +156,12 @@ impl<O: Operations> Script for DrawnScript<O> {
 }
 
 /// Decodes the service's bytes for the history checker.
-struct OperationsCodec<O, M> {
-    operations: Arc<O>,
-    model: Arc<M>,
-}
-
-impl<O, M> Clone for OperationsCodec<O, M> {
-    fn clone(&self) -> Self {
-        Self { operations: Arc::clone(&self.operations), model: Arc::clone(&self.model) }
-    }
-}
-
-impl<O, M> Codec for OperationsCodec<O, M>
+impl<O, M> Codec for Shared<O, M>
 where
     O: Operations,
     M: Model<Input = O::Operation, Output = O::Answer>,
 {
-    type Model = Shared<O, M>;
+    type Model = Self;
 
     fn input(&mut self, operation: &[u8]) -> Option<O::Operation> {
         self.operations.decode(operation)
@@ -182,7 +171,7 @@ where
         self.operations.decode_answer(answer)
     }
 
-    fn model(self) -> Shared<O, M> {
-        Shared { operations: self.operations, model: self.model }
+    fn model(self) -> Self {
+        self
     }
 }

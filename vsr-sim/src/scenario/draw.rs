@@ -543,7 +543,6 @@ mod tests {
             let drawn = draw(number, &Overrides::default());
             large += u32::from(drawn.cluster.replicas >= 3);
             assert_eq!(drawn.cluster.configuration().validate(), Ok(()));
-            assert_eq!(drawn.workload.unwrap().check(), Ok(()));
             assert_eq!(parse(&file::text_of(&drawn)), Ok(drawn), "seed {number}");
         }
         assert!((1_600..2_000).contains(&large), "{large}");

@@ -29,29 +29,29 @@ impl Run<'_> {
         }
         let judgement = self.judge_history();
         match (judgement, ended) {
-            (Judged::Refused(finding), _) => fail(finding),
-            (_, Err(Ended::Budget(what))) | (Judged::Unknown(what), _) => Verdict::Unknown(what),
-            (Judged::Fine, Ok(())) => {
+            (failure @ Verdict::Fail(_), _) => failure,
+            (_, Err(Ended::Budget(what))) | (Verdict::Unknown(what), _) => Verdict::Unknown(what),
+            (Verdict::Pass, Ok(())) => {
                 let wrong = self.states_differ().or_else(|| self.needless_doubt());
                 wrong.or_else(|| self.driver.unmet_end_state()).map_or(Verdict::Pass, fail)
             }
-            (Judged::Fine, Err(Ended::Violation)) => {
+            (Verdict::Pass, Err(Ended::Violation)) => {
                 unreachable!("a violation has a finding or a panic")
             }
         }
     }
 
-    fn judge_history(&mut self) -> Judged {
+    fn judge_history(&mut self) -> Verdict {
         match self.monitor_mut().finish_streaming_check() {
-            Some(true) => return Judged::Fine,
-            Some(false) => return Judged::Unknown(NEEDS_PRUNED.to_owned()),
+            Some(true) => return Verdict::Pass,
+            Some(false) => return Verdict::Unknown(NEEDS_PRUNED.to_owned()),
             None => {}
         }
         let (history, order) = self.monitor_mut().take_history();
         match history.check(order, CHECK_STEPS) {
-            HistoryVerdict::Linearizable(_) | HistoryVerdict::Holds => Judged::Fine,
-            HistoryVerdict::Unknown(exhausted) => Judged::Unknown(exhausted),
-            HistoryVerdict::NotLinearizable(_, finding) => Judged::Refused(*finding),
+            HistoryVerdict::Linearizable(_) | HistoryVerdict::Holds => Verdict::Pass,
+            HistoryVerdict::Unknown(exhausted) => Verdict::Unknown(exhausted),
+            HistoryVerdict::NotLinearizable(_, finding) => Verdict::Fail(finding),
         }
     }
 
@@ -106,12 +106,6 @@ pub(super) fn state_of(service: &Machine) -> Vec<u8> {
         }
     }
     bytes
-}
-
-enum Judged {
-    Fine,
-    Refused(Finding),
-    Unknown(String),
 }
 
 pub(super) fn fail(finding: Finding) -> Verdict {

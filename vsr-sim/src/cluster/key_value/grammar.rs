@@ -14,74 +14,27 @@
 //! Long values are shortened to their beginning and size: `c0.1;xxxxxxxxxxx…(5000 bytes)`. The
 //! parser repeats the last letter up to this size, so a scenario can request a large value.
 
-use std::fmt;
-
 use super::{KEY_SIZE_MAX, Operation};
 
 /// The maximum size of a value that is given by its beginning and its size.
 const FILLED_SIZE_MAX: usize = 1 << 20;
-
-/// Why text is not an operation.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum GrammarError {
-    /// The first word names no operation.
-    Unknown(String),
-    /// The text ends where this part is required.
-    Missing(&'static str),
-    /// The text has another word in the place of this part.
-    Unexpected(&'static str, String),
-    /// The text continues after the operation.
-    More(String),
-    /// Invalid JSON string.
-    Quoted(String),
-    /// Invalid size of a shortened value.
-    Filled(String),
-    /// The key is too long: this many bytes.
-    LongKey(usize),
-}
-
-impl fmt::Display for GrammarError {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Unknown(word) => write!(
-                formatter,
-                "unknown operation `{word}`: allowed are get, put, append, delete and swap"
-            ),
-            Self::Missing(what) => {
-                write!(formatter, "the operation ends too early: expected {what}")
-            }
-            Self::Unexpected(what, text) => {
-                write!(formatter, "expected {what}, found `{text}`")
-            }
-            Self::More(text) => write!(formatter, "unexpected text after the operation: `{text}`"),
-            Self::Quoted(why) => write!(formatter, "invalid JSON string: {why}"),
-            Self::Filled(text) => write!(
-                formatter,
-                "invalid size `{text}`: expected a value such as `x…(5000 bytes)`"
-            ),
-            Self::LongKey(size) => {
-                write!(formatter, "a key of {size} bytes exceeds the maximum of {KEY_SIZE_MAX}")
-            }
-        }
-    }
-}
-
-impl std::error::Error for GrammarError {}
 
 /// Parses an operation.
 ///
 /// # Errors
 ///
 /// Returns the first problem in `text`.
-pub fn parse(text: &str) -> Result<Vec<u8>, GrammarError> {
+pub fn parse(text: &str) -> Result<Vec<u8>, String> {
     let mut reader = Reader { rest: text };
     let name = reader.word();
     if !["get", "put", "append", "delete", "swap"].contains(&name) {
-        return Err(GrammarError::Unknown(name.to_owned()));
+        return Err(format!(
+            "unknown operation `{name}`: allowed are get, put, append, delete and swap"
+        ));
     }
     let key = reader.value("a key")?;
     if key.len() > KEY_SIZE_MAX {
-        return Err(GrammarError::LongKey(key.len()));
+        return Err(format!("a key of {} bytes exceeds the maximum of {KEY_SIZE_MAX}", key.len()));
     }
     let key = key.as_slice();
     let mut bytes = Vec::new();
@@ -105,7 +58,14 @@ pub fn parse(text: &str) -> Result<Vec<u8>, GrammarError> {
     }
     match reader.rest.trim_start_matches(' ') {
         "" => Ok(bytes),
-        more => Err(GrammarError::More(more.to_owned())),
+        more => Err(format!("unexpected text after the operation: `{more}`")),
+    }
+}
+
+fn expected(what: &str, found: &str) -> String {
+    match found {
+        "" => format!("the operation ends too early: expected {what}"),
+        _ => format!("expected {what}, found `{found}`"),
     }
 }
 
@@ -124,30 +84,27 @@ impl<'a> Reader<'a> {
         word
     }
 
-    fn exactly(&mut self, word: &'static str) -> Result<(), GrammarError> {
-        match self.word() {
-            "" => Err(GrammarError::Missing(word)),
-            other if other == word => Ok(()),
-            other => Err(GrammarError::Unexpected(word, other.to_owned())),
-        }
+    fn exactly(&mut self, word: &'static str) -> Result<(), String> {
+        let found = self.word();
+        if found == word { Ok(()) } else { Err(expected(word, found)) }
     }
 
-    fn value(&mut self, what: &'static str) -> Result<Vec<u8>, GrammarError> {
+    fn value(&mut self, what: &'static str) -> Result<Vec<u8>, String> {
         self.rest = self.rest.trim_start_matches(' ');
         if self.rest.is_empty() {
-            return Err(GrammarError::Missing(what));
+            return Err(expected(what, ""));
         }
         let mut text = String::new();
         if self.rest.starts_with('"') {
             let mut strings = serde_json::Deserializer::from_str(self.rest).into_iter::<String>();
             text = match strings.next() {
                 Some(Ok(text)) => text,
-                Some(Err(error)) => return Err(GrammarError::Quoted(error.to_string())),
-                None => return Err(GrammarError::Missing(what)),
+                Some(Err(error)) => return Err(format!("invalid JSON string: {error}")),
+                None => return Err(expected(what, "")),
             };
             self.rest = &self.rest[strings.byte_offset()..];
             if !self.rest.is_empty() && !self.rest.starts_with([' ', '…']) {
-                return Err(GrammarError::Unexpected("a space", self.word().to_owned()));
+                return Err(expected("a space", self.word()));
             }
         } else {
             let end = self.rest.find([' ', '…']).unwrap_or(self.rest.len());
@@ -163,7 +120,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Expands a shortened value such as `x…(5000 bytes)` by repeating its last byte.
-    fn fill(&mut self, bytes: &mut Vec<u8>) -> Result<(), GrammarError> {
+    fn fill(&mut self, bytes: &mut Vec<u8>) -> Result<(), String> {
         let end = self.rest.find(')').map_or(self.rest.len(), |place| place + 1);
         let (suffix, rest) = self.rest.split_at(end);
         self.rest = rest;
@@ -179,7 +136,7 @@ impl<'a> Reader<'a> {
                 bytes.resize(size, *last);
                 Ok(())
             }
-            _ => Err(GrammarError::Filled(suffix.to_owned())),
+            _ => Err(format!("invalid size `{suffix}`: expected a value such as `x…(5000 bytes)`")),
         }
     }
 }
@@ -249,10 +206,10 @@ mod tests {
             ("put k0 …(2 bytes)", "invalid size"),
             ("put k0 x…(99999999999 bytes)", "invalid size"),
         ] {
-            let error = parse(text).unwrap_err().to_string();
+            let error = parse(text).unwrap_err();
             assert!(error.contains(words), "{text}: {error}");
         }
         let long = "k".repeat(256);
-        assert_eq!(parse(&format!("get {long}")), Err(GrammarError::LongKey(256)));
+        assert!(parse(&format!("get {long}")).unwrap_err().contains("a key of 256 bytes"));
     }
 }

@@ -43,7 +43,7 @@ pub struct KeyValueScript {
     client: u8,
     body_size_max: usize,
     /// The last value that this client has seen for each key. Swaps expect it.
-    seen: BTreeMap<u8, Vec<u8>>,
+    seen: BTreeMap<Vec<u8>, Vec<u8>>,
     value: Vec<u8>,
 }
 
@@ -52,7 +52,6 @@ impl KeyValueScript {
     #[must_use]
     pub fn new(assignment: &Assignment) -> Self {
         let Assignment { workload, seed, client, body_size_max } = *assignment;
-        assert!(workload.check().is_ok());
         Self {
             workload,
             keyed: Keyed::new(seed, "workload"),
@@ -84,27 +83,19 @@ impl KeyValueScript {
         Kind::Swap
     }
 
-    fn key(&self, dice: Dice) -> u8 {
+    fn key(&self, dice: Dice) -> u64 {
         if dice.chance_ppm(lane::HOT, self.workload.hot_ppm.min(MILLION)) {
             return 0;
         }
-        let key = dice.up_to(lane::KEY, u64::from(self.workload.keys) - 1);
-        u8::try_from(key).expect("a key's number is below the number of keys")
+        dice.up_to(lane::KEY, u64::from(self.workload.keys) - 1)
     }
 
     /// Remembers the value of a key.
     fn remember(&mut self, key: &[u8], value: Option<&[u8]>) {
-        let Some(index) = key_index(key) else { return };
         match value {
-            None => {
-                self.seen.remove(&index);
-            }
-            Some(value) => {
-                let seen = self.seen.entry(index).or_default();
-                seen.clear();
-                seen.extend_from_slice(value);
-            }
-        }
+            Some(value) => self.seen.insert(key.to_vec(), value.to_vec()),
+            None => self.seen.remove(key),
+        };
     }
 
     /// Fills the buffer with a unique value. A large value always spans two sectors, and every
@@ -130,9 +121,8 @@ impl KeyValueScript {
 impl Script for KeyValueScript {
     fn operation(&mut self, number: u32, bytes: &mut Vec<u8>) {
         let dice = self.dice(number);
-        let index = self.key(dice);
-        let name = key_name(index);
-        let key = name.trim_ascii_end();
+        let name = format!("k{}", self.key(dice));
+        let key = name.as_bytes();
         let kind = self.kind(dice);
         if !matches!(kind, Kind::Get | Kind::Delete) {
             self.fill_value(dice, number);
@@ -143,7 +133,7 @@ impl Script for KeyValueScript {
             Kind::Put => Operation::Put { key, value },
             Kind::Append => Operation::Append { key, suffix: value },
             Kind::Delete => Operation::Delete { key },
-            Kind::Swap => match self.seen.get(&index) {
+            Kind::Swap => match self.seen.get(key) {
                 // Every eighth swap expects a wrong value.
                 Some(seen) if !dice.lane(lane::GUESS).is_multiple_of(8) => {
                     Operation::Swap { key, expected: seen, new: value }
@@ -173,43 +163,15 @@ impl Script for KeyValueScript {
             (Operation::Put { key, value }, Answer::Done) => self.remember(key, Some(value)),
             (Operation::Swap { key, new, .. }, Answer::Swapped) => self.remember(key, Some(new)),
             (Operation::Delete { key }, Answer::Done) => self.remember(key, None),
-            (
-                Operation::Get { .. }
-                | Operation::Put { .. }
-                | Operation::Append { .. }
-                | Operation::Delete { .. }
-                | Operation::Swap { .. },
-                Answer::Done
-                | Answer::Value(_)
-                | Answer::Swapped
-                | Answer::NotSwapped(_)
-                | Answer::Refused(_),
-            ) => {}
+            (_, _) => {}
         }
     }
-}
-
-/// The name of the key at `index`, padded with spaces.
-fn key_name(index: u8) -> [u8; 4] {
-    let mut name = *b"k   ";
-    if index < 10 {
-        name[1] = b'0' + index;
-    } else {
-        name[1] = b'0' + index / 10;
-        name[2] = b'0' + index % 10;
-    }
-    name
-}
-
-fn key_index(key: &[u8]) -> Option<u8> {
-    let digits = key.strip_prefix(b"k")?;
-    std::str::from_utf8(digits).ok()?.parse().ok()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::workload::{KEY_COUNT_MAX, Mix};
+    use crate::cluster::workload::Mix;
     use protosim_engine::engine::random::Seed;
     use std::collections::BTreeSet;
 
@@ -301,13 +263,5 @@ mod tests {
                 !matches!(Operation::decode(&bytes), Ok(Operation::Swap { expected, .. }) if expected.len() == 7_000)
             );
         }
-    }
-
-    #[test]
-    fn key_names_convert_back_to_their_index() {
-        for index in 0..KEY_COUNT_MAX {
-            assert_eq!(key_index(key_name(index).trim_ascii_end()), Some(index));
-        }
-        assert_eq!(key_index(b"kx"), None);
     }
 }

@@ -46,7 +46,7 @@ impl Service for KeyValueService {
     }
 
     fn recorder(&self) -> Box<dyn HistoryRecorder> {
-        Box::new(KeptHistory::<KeyValueCodec>::default())
+        Box::new(KeptHistory::of(KeyValueCodec::default()))
     }
 
     fn streaming_checker(&self) -> Option<Box<dyn StreamingChecker>> {
@@ -54,7 +54,7 @@ impl Service for KeyValueService {
     }
 
     fn parse_operation(&self, text: &str) -> Result<Vec<u8>, String> {
-        grammar::parse(text).map_err(|error| error.to_string())
+        grammar::parse(text)
     }
 
     fn format_operation(&self, operation: &[u8]) -> String {

@@ -1,7 +1,9 @@
-//! A service that makes a mistake on purpose, for `mutate`.
+//! A service that records its results for a report, or makes a mistake on purpose for `mutate`.
 //!
-//! The reference of the checkers makes it too, as it would with a bug in the service. So only the
-//! model can notice it.
+//! The reference of the checkers makes the mistake too, as it would with a bug in the service. So
+//! only the model can notice it.
+
+use std::sync::mpsc::Sender;
 
 use protosim_engine::engine::Mutation;
 use vsr_core::paged_map::PagedMap;
@@ -9,22 +11,23 @@ use vsr_core::state_machine::StateMachine;
 
 use super::service::Machine;
 
-/// An instance of a service, and its mistake.
+/// An instance of a service, its mistake, and the receiver of its results.
 #[derive(Debug)]
-pub(super) struct Mutated {
+pub(super) struct Instrumented {
     pub(super) machine: Machine,
-    pub(super) mutation: Mutation,
+    pub(super) mutation: Option<Mutation>,
+    pub(super) results: Option<Sender<Vec<u8>>>,
 }
 
-impl Mutated {
+impl Instrumented {
     fn alter(&self, answer: &mut [u8]) {
-        if let (Mutation::AlteredAnswer, Some(last)) = (self.mutation, answer.last_mut()) {
+        if let (Some(Mutation::AlteredAnswer), Some(last)) = (self.mutation, answer.last_mut()) {
             *last ^= 1;
         }
     }
 }
 
-impl StateMachine for Mutated {
+impl StateMachine for Instrumented {
     fn apply(&mut self, operation: &[u8], reply: &mut Vec<u8>) {
         self.apply_at(0, operation, reply);
     }
@@ -33,7 +36,11 @@ impl StateMachine for Mutated {
         let start = reply.len();
         self.machine.apply_at(time, operation, reply);
         self.alter(&mut reply[start..]);
-        if self.mutation == Mutation::ExecutedTwice {
+        if let Some(results) = &self.results {
+            // The receiver may be gone.
+            results.send(reply[start..].to_vec()).ok();
+        }
+        if self.mutation == Some(Mutation::ExecutedTwice) {
             self.machine.apply_at(time, operation, &mut Vec::new());
         }
     }
