@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, mpsc};
 
-use protosim_engine::engine::{Mutation, NodeIndex, Process as _, Seed, Span};
+use protosim_engine::engine::{Mutation, NodeIndex, Seed, Span};
 use protosim_engine::faults::TriggerContext;
 use protosim_engine::fields::Fields;
 use protosim_engine::format::numbers_in;
@@ -287,14 +287,11 @@ impl SystemUnderTest for Vsr {
     }
 
     fn emitter_of(kind: u8) -> Party {
-        if event::is_of_replica(kind.into()) { Party::Server } else { Party::Client }
+        event::EMITTERS[usize::from(kind)]
     }
 
     fn event_subject(kind: u8) -> Option<Subject> {
-        let name = Node::EVENT_KINDS[usize::from(kind)];
-        event::has_subject(kind.into()).then(|| {
-            if event::is_about_operation(name) { Subject::Operation } else { Subject::Other }
-        })
+        event::SUBJECTS[usize::from(kind)]
     }
 
     fn message_subject(kind: u8) -> Subject {

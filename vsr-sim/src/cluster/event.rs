@@ -10,7 +10,8 @@ use vsr_core::number::Session;
 use super::packet::Fold;
 use protosim_engine::engine::process;
 use protosim_engine::engine::trace::digest;
-use protosim_engine::sut::Relevance;
+use protosim_engine::names::Party;
+use protosim_engine::sut::{Relevance, Subject};
 
 /// An event of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,79 +50,58 @@ pub enum ClientEvent {
     Ignored(ClientIgnored),
 }
 
-/// The names of the event kinds, in the order of [`process::Event::describe`].
-pub const EVENT_KINDS: &[&str] = &[
-    "Started",
-    "Recovering",
-    "Normal",
-    "ViewChange",
-    "Prepared",
-    "Durable",
-    "Committed",
-    "Truncated",
-    "GapFound",
-    "GapFilled",
-    "Voted",
-    "SteppedDown",
-    "LogChosen",
-    "SessionEvicted",
-    "Halted",
-    "Ignored",
-    "Registered",
-    "Invoked",
-    "Returned",
-    "Evicted",
-    "ClientIgnored",
-    "Checkpointed",
-    "StateTransferBegun",
-    "StateRestored",
-    "SpoiledFound",
-    "SpoiledRepaired",
-    "HeadUncertain",
-    "HeadCertain",
-    "CheckpointSpoiled",
-    "CheckpointDiffers",
-    "HandedOver",
-    "Busy",
-    "Joined",
-    "Rejoining",
-];
+macro_rules! kinds {
+    ($($name:ident: $subject:expr, $emitter:ident;)*) => {
+        enum Kind { $($name),* }
 
-/// Whether replicas report events of this kind. `kind` is an index into [`EVENT_KINDS`].
-#[must_use]
-pub const fn is_of_replica(kind: usize) -> bool {
-    (kind < CLIENT_KINDS.start || kind >= CLIENT_KINDS.end) && kind != BUSY
+        /// The names of all kinds of events.
+        pub const EVENT_KINDS: &[&str] = &[$(stringify!($name)),*];
+
+        pub(crate) const SUBJECTS: &[Option<Subject>] = &[$($subject),*];
+        pub(crate) const EMITTERS: &[Party] = &[$(Party::$emitter),*];
+    };
 }
 
-/// The kinds that clients report, with [`BUSY`].
-const CLIENT_KINDS: std::ops::Range<usize> = 16..21;
-const BUSY: usize = 31;
+/// An operation, or a session, which has the number of the operation that opened it.
+const OPERATION: Option<Subject> = Some(Subject::Operation);
+const VIEW: Option<Subject> = Some(Subject::Other);
 
-/// Whether events of this kind concern an operation, a view or a session. `kind` is an index into
-/// [`EVENT_KINDS`].
-#[must_use]
-pub fn has_subject(kind: usize) -> bool {
-    const WITHOUT_SUBJECT: [&str; 8] = [
-        "Halted",
-        "Ignored",
-        "Invoked",
-        "Returned",
-        "Evicted",
-        "ClientIgnored",
-        "Busy",
-        "Rejoining",
-    ];
-    EVENT_KINDS.get(kind).is_some_and(|name| !WITHOUT_SUBJECT.contains(name))
-}
-
-/// Whether events of the kind `name` concern an operation, or a session, which is numbered by an
-/// operation.
-#[must_use]
-pub fn is_about_operation(name: &str) -> bool {
-    const WITH_VIEW: [&str; 7] =
-        ["Recovering", "Normal", "ViewChange", "Voted", "SteppedDown", "HandedOver", "LogChosen"];
-    let kind = EVENT_KINDS.iter().position(|kind| *kind == name);
-    kind.is_some_and(has_subject) && !WITH_VIEW.contains(&name)
+// The subject and the emitter of an event. Trace hashes depend on the order.
+kinds! {
+    Started: OPERATION, Server;
+    Recovering: VIEW, Server;
+    Normal: VIEW, Server;
+    ViewChange: VIEW, Server;
+    Prepared: OPERATION, Server;
+    Durable: OPERATION, Server;
+    Committed: OPERATION, Server;
+    Truncated: OPERATION, Server;
+    GapFound: OPERATION, Server;
+    GapFilled: OPERATION, Server;
+    Voted: VIEW, Server;
+    SteppedDown: VIEW, Server;
+    LogChosen: VIEW, Server;
+    SessionEvicted: OPERATION, Server;
+    Halted: None, Server;
+    Ignored: None, Server;
+    Registered: OPERATION, Client;
+    Invoked: None, Client;
+    Returned: None, Client;
+    Evicted: None, Client;
+    ClientIgnored: None, Client;
+    Checkpointed: OPERATION, Server;
+    StateTransferBegun: OPERATION, Server;
+    StateRestored: OPERATION, Server;
+    SpoiledFound: OPERATION, Server;
+    SpoiledRepaired: OPERATION, Server;
+    HeadUncertain: OPERATION, Server;
+    HeadCertain: OPERATION, Server;
+    CheckpointSpoiled: OPERATION, Server;
+    CheckpointDiffers: OPERATION, Server;
+    HandedOver: VIEW, Server;
+    Busy: None, Client;
+    Joined: OPERATION, Server;
+    Rejoining: None, Server;
 }
 
 /// How closely the event is related to a failure.
@@ -162,120 +142,103 @@ pub const fn relevance(event: &Event) -> Relevance {
     }
 }
 
-/// The operation that an event concerns, or else its view or session.
-const fn replica_identity(event: &ReplicaEvent) -> Option<u64> {
-    match event {
-        ReplicaEvent::Started { op, .. }
-        | ReplicaEvent::Prepared { op }
-        | ReplicaEvent::Durable { op }
-        | ReplicaEvent::Committed { op }
-        | ReplicaEvent::Joined { op }
-        | ReplicaEvent::Truncated { op }
-        | ReplicaEvent::GapFound { op }
-        | ReplicaEvent::GapFilled { op }
-        | ReplicaEvent::Checkpointed { op }
-        | ReplicaEvent::StateTransferBegun { op }
-        | ReplicaEvent::StateRestored { op }
-        | ReplicaEvent::CorruptionFound { op }
-        | ReplicaEvent::CorruptionRepaired { op }
-        | ReplicaEvent::HeadUncertain { op }
-        | ReplicaEvent::HeadCertain { op }
-        | ReplicaEvent::CheckpointCorrupt { op }
-        | ReplicaEvent::CheckpointDiffers { op, .. } => Some(op.get()),
-        ReplicaEvent::StatusChanged { view, .. }
-        | ReplicaEvent::Voted { view }
-        | ReplicaEvent::SteppedDown { view, .. }
-        | ReplicaEvent::HandedOver { view }
-        | ReplicaEvent::LogChosen { view, .. } => Some(view.get()),
-        ReplicaEvent::SessionEvicted { session } => Some(session.get()),
-        ReplicaEvent::Halted(_) | ReplicaEvent::Ignored { .. } | ReplicaEvent::Rejoining => None,
-        _ => panic!("Clippy demands an arm for each variant"),
+/// An event as the engine sees it.
+struct Summary {
+    kind: Kind,
+    /// The operation that the event concerns, or else its view or session.
+    identity: Option<u64>,
+    content: Fold,
+}
+
+impl Summary {
+    const fn with(self, number: u64) -> Self {
+        Self { content: self.content.with(number), ..self }
     }
 }
 
-/// The kind of a replica's event, and a fold of its content.
-fn replica_event(event: &ReplicaEvent) -> (u8, Fold) {
-    let none = Fold::new(0);
-    let about = |number: u64| none.with(number);
+const fn plain(kind: Kind) -> Summary {
+    Summary { kind, identity: None, content: Fold::new(0) }
+}
+
+const fn about(kind: Kind, identity: u64) -> Summary {
+    Summary { identity: Some(identity), ..plain(kind) }.with(identity)
+}
+
+fn replica_event(event: &ReplicaEvent) -> Summary {
     match *event {
-        ReplicaEvent::Started { incarnation, op } => (0, about(incarnation.get()).with(op.get())),
+        ReplicaEvent::Started { incarnation, op } => {
+            let started = plain(Kind::Started).with(incarnation.get()).with(op.get());
+            Summary { identity: Some(op.get()), ..started }
+        }
         ReplicaEvent::StatusChanged { status, view, log_view } => {
             let kind = match status {
-                Status::Recovering => 1,
-                Status::Normal => 2,
-                Status::ViewChange => 3,
+                Status::Recovering => Kind::Recovering,
+                Status::Normal => Kind::Normal,
+                Status::ViewChange => Kind::ViewChange,
             };
-            (kind, about(view.get()).with(log_view.get()))
+            about(kind, view.get()).with(log_view.get())
         }
-        ReplicaEvent::Prepared { op } => (4, about(op.get())),
-        ReplicaEvent::Durable { op } => (5, about(op.get())),
-        ReplicaEvent::Committed { op } => (6, about(op.get())),
-        ReplicaEvent::Truncated { op } => (7, about(op.get())),
-        ReplicaEvent::GapFound { op } => (8, about(op.get())),
-        ReplicaEvent::GapFilled { op } => (9, about(op.get())),
-        ReplicaEvent::Voted { view } => (10, about(view.get())),
-        ReplicaEvent::SteppedDown { view, .. } => (11, about(view.get())),
-        ReplicaEvent::LogChosen { view, from, op } => {
-            (12, about(view.get()).with(u64::from(from.get())).with(op.get()))
-        }
-        ReplicaEvent::SessionEvicted { session } => (13, about(session.get())),
-        ReplicaEvent::Halted(halt) => (14, about(halt as u64)),
-        ReplicaEvent::Ignored { from, reason } => {
-            (15, about(from.map_or(255, |from| u64::from(from.get()))).with(reason as u64))
-        }
-        ReplicaEvent::Checkpointed { op } => (21, about(op.get())),
-        ReplicaEvent::StateTransferBegun { op } => (22, about(op.get())),
-        ReplicaEvent::StateRestored { op } => (23, about(op.get())),
-        ReplicaEvent::CorruptionFound { op } => (24, about(op.get())),
-        ReplicaEvent::CorruptionRepaired { op } => (25, about(op.get())),
-        ReplicaEvent::HeadUncertain { op } => (26, about(op.get())),
-        ReplicaEvent::HeadCertain { op } => (27, about(op.get())),
-        ReplicaEvent::CheckpointCorrupt { op } => (28, about(op.get())),
+        ReplicaEvent::Prepared { op } => about(Kind::Prepared, op.get()),
+        ReplicaEvent::Durable { op } => about(Kind::Durable, op.get()),
+        ReplicaEvent::Committed { op } => about(Kind::Committed, op.get()),
+        ReplicaEvent::Truncated { op } => about(Kind::Truncated, op.get()),
+        ReplicaEvent::GapFound { op } => about(Kind::GapFound, op.get()),
+        ReplicaEvent::GapFilled { op } => about(Kind::GapFilled, op.get()),
+        ReplicaEvent::Checkpointed { op } => about(Kind::Checkpointed, op.get()),
+        ReplicaEvent::StateTransferBegun { op } => about(Kind::StateTransferBegun, op.get()),
+        ReplicaEvent::StateRestored { op } => about(Kind::StateRestored, op.get()),
+        ReplicaEvent::CorruptionFound { op } => about(Kind::SpoiledFound, op.get()),
+        ReplicaEvent::CorruptionRepaired { op } => about(Kind::SpoiledRepaired, op.get()),
+        ReplicaEvent::HeadUncertain { op } => about(Kind::HeadUncertain, op.get()),
+        ReplicaEvent::HeadCertain { op } => about(Kind::HeadCertain, op.get()),
+        ReplicaEvent::CheckpointCorrupt { op } => about(Kind::CheckpointSpoiled, op.get()),
+        ReplicaEvent::Joined { op } => about(Kind::Joined, op.get()),
         ReplicaEvent::CheckpointDiffers { op, from } => {
-            (29, about(op.get()).with(u64::from(from.get())))
+            about(Kind::CheckpointDiffers, op.get()).with(from.get().into())
         }
-        ReplicaEvent::HandedOver { view } => (30, about(view.get())),
-        ReplicaEvent::Joined { op } => (32, about(op.get())),
-        ReplicaEvent::Rejoining => (33, about(0)),
+        ReplicaEvent::Voted { view } => about(Kind::Voted, view.get()),
+        ReplicaEvent::SteppedDown { view, .. } => about(Kind::SteppedDown, view.get()),
+        ReplicaEvent::HandedOver { view } => about(Kind::HandedOver, view.get()),
+        ReplicaEvent::LogChosen { view, from, op } => {
+            about(Kind::LogChosen, view.get()).with(from.get().into()).with(op.get())
+        }
+        ReplicaEvent::SessionEvicted { session } => about(Kind::SessionEvicted, session.get()),
+        ReplicaEvent::Halted(halt) => plain(Kind::Halted).with(halt as u64),
+        ReplicaEvent::Ignored { from, reason } => plain(Kind::Ignored)
+            .with(from.map_or(255, |from| from.get().into()))
+            .with(reason as u64),
+        ReplicaEvent::Rejoining => plain(Kind::Rejoining).with(0),
         _ => unreachable!("Clippy demands an arm for each variant"),
     }
 }
 
-/// The kind of a client's event, and a fold of its content.
-fn client_event(event: &ClientEvent) -> (u8, Fold) {
-    let none = Fold::new(0);
+fn summary(event: &Event) -> Summary {
     match event {
-        ClientEvent::Registered { session } => (16, none.with(session.get())),
-        ClientEvent::Invoked { number, operation } => {
-            (17, none.with(u64::from(*number)).with(digest(operation)))
+        Event::Replica(event) => replica_event(event),
+        Event::Client(ClientEvent::Registered { session }) => {
+            about(Kind::Registered, session.get())
         }
-        ClientEvent::Returned { result } => (18, none.with(digest(result))),
-        ClientEvent::Evicted => (19, none),
-        ClientEvent::Ignored(reason) => (20, none.with(*reason as u64)),
-        ClientEvent::Busy => (31, none),
+        Event::Client(ClientEvent::Invoked { number, operation }) => {
+            plain(Kind::Invoked).with(u64::from(*number)).with(digest(operation))
+        }
+        Event::Client(ClientEvent::Returned { result }) => {
+            plain(Kind::Returned).with(digest(result))
+        }
+        Event::Client(ClientEvent::Evicted) => plain(Kind::Evicted),
+        Event::Client(ClientEvent::Ignored(reason)) => {
+            plain(Kind::ClientIgnored).with(*reason as u64)
+        }
+        Event::Client(ClientEvent::Busy) => plain(Kind::Busy),
     }
 }
 
 impl process::Event for Event {
     fn describe(&self) -> (u8, u64) {
-        let (kind, content) = match self {
-            Self::Replica(event) => replica_event(event),
-            Self::Client(event) => client_event(event),
-        };
-        (kind, content.end())
+        let Summary { kind, content, .. } = summary(self);
+        (kind as u8, content.end())
     }
 
     fn identity(&self) -> Option<u64> {
-        match self {
-            Self::Replica(event) => replica_identity(event),
-            Self::Client(ClientEvent::Registered { session }) => Some(session.get()),
-            Self::Client(
-                ClientEvent::Invoked { .. }
-                | ClientEvent::Returned { .. }
-                | ClientEvent::Evicted
-                | ClientEvent::Busy
-                | ClientEvent::Ignored(_),
-            ) => None,
-        }
+        summary(self).identity
     }
 }
