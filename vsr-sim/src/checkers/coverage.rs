@@ -173,7 +173,7 @@ marks! {
 
 const COUNT: usize = CoverageMark::ALL.len();
 
-/// How often each situation occurred. Runs can be merged in any order.
+/// How often each situation occurred.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Coverage([u64; COUNT]);
 
@@ -207,13 +207,6 @@ impl Coverage {
         self.0[mark as usize]
     }
 
-    /// Adds the counts of another run.
-    pub fn merge(&mut self, other: &Self) {
-        for (mine, theirs) in self.0.iter_mut().zip(other.0) {
-            *mine = mine.saturating_add(theirs);
-        }
-    }
-
     /// The counters by name, for reports.
     #[must_use]
     pub fn report(&self) -> protosim_engine::run::Coverage {
@@ -236,24 +229,6 @@ impl fmt::Debug for Coverage {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn merge_is_commutative_and_keeps_counters_apart() {
-        let mut one = Coverage::default();
-        let mut other = Coverage::default();
-        for (place, mark) in CoverageMark::ALL.iter().enumerate() {
-            assert_eq!(*mark as usize, place, "the table is in the order of the enum");
-            one.add(*mark, place as u64);
-            other.count(*mark);
-        }
-        let (mut left, mut right) = (one, other);
-        left.merge(&other);
-        right.merge(&one);
-        assert_eq!(left, right);
-        for (place, (mark, count)) in left.iter().enumerate() {
-            assert_eq!(count, place as u64 + 1, "{}", mark.name());
-        }
-    }
 
     #[test]
     fn names_are_unique() {

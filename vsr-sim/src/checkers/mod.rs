@@ -24,7 +24,6 @@ mod determinism;
 mod eviction_truthful;
 mod exactly_once;
 mod execution_order;
-mod forward_once;
 mod ground_truth;
 mod liveness;
 mod log_choice;
@@ -84,7 +83,6 @@ type All = nested![
     acked_durable::AckedDurable,
     timestamp_monotone::TimestampMonotone,
     cluster_time::ClusterTime,
-    forward_once::ForwardOnce,
     exactly_once::ExactlyOnce,
     no_fabrication::NoFabrication,
     determinism::Determinism,

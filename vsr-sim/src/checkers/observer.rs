@@ -492,10 +492,7 @@ impl<S: StateMachine> Checkers<S> {
     /// The replicas that must make progress; all replicas before the faults have stopped.
     #[must_use]
     pub fn core(&self) -> ReplicaSet {
-        let mut all = ReplicaSet::EMPTY;
-        for replica in self.facts.configuration.replicas() {
-            all.insert(replica);
-        }
+        let all = ReplicaSet::first(self.facts.configuration.replica_count);
         self.facts.phase.as_ref().map_or(all, |phase| phase.core)
     }
 

@@ -274,26 +274,11 @@ impl TestCluster {
             .frame_sent(self.now, &Frame::ClientMessage(ClientMessage::Eviction(eviction)));
     }
 
-    /// A replica forwards a request, which arrives.
-    pub(super) fn forward(&mut self, from: u8, to: u8, request: &Request) {
-        let command = Command::Forward(Arc::new(request.clone()));
-        let message = self.message(from, 0, command);
-        let frame = Frame::Message(message);
-        self.checkers.frame_sent(self.now, &frame);
-        let delivery = Delivery { to: Some(r(to)), sent: self.now, is_copy: false };
-        self.checkers.frame_delivered(self.now, &frame, &delivery);
-    }
-
     /// The primary of the view prepares the entry and states the commit number.
     pub(super) fn prepare(&mut self, view: u64, entry: &Arc<Entry>, commit: u64) {
         let primary = self.configuration.primary(v(view)).get();
         let prepare = Prepare { entry: Arc::clone(entry), commit: OpNumber::new(commit) };
         self.send(primary, view, Command::Prepare(prepare));
-    }
-
-    /// The replica completes a step. `wall` is what its wall clock shows.
-    pub(super) fn clock(&mut self, replica: u8, wall: u64) {
-        self.checkers.step_ended(Time::ZERO, ReplicaIndex::new(replica), (wall, 0), None);
     }
 
     pub(super) fn ack(&mut self, from: u8, view: u64, entry: &Entry) {

@@ -262,16 +262,17 @@ const HOLDS: [(u32, &str); 9] = [
 
 const ZONES: [(u32, &str); 3] = [(3, "Superblock"), (1, "Headers"), (4, "Prepares")];
 
+pub(super) const fn cue(
+    weight: u32,
+    moment: WorldEventName,
+    kind: &str,
+    times: u32,
+) -> TriggerTemplate<'_> {
+    TriggerTemplate { weight, moment, kind, times }
+}
+
 /// The triggers of steps: mostly work, and the moments of a view change.
 const fn cues(requests: u32, replicas: u8) -> [TriggerTemplate<'static>; 14] {
-    const fn cue(
-        weight: u32,
-        moment: WorldEventName,
-        kind: &str,
-        times: u32,
-    ) -> TriggerTemplate<'_> {
-        TriggerTemplate { weight, moment, kind, times }
-    }
     let entries = requests * replicas as u32;
     [
         cue(10, WorldEventName::Event, "Prepared", requests),
@@ -292,24 +293,14 @@ const fn cues(requests: u32, replicas: u8) -> [TriggerTemplate<'static>; 14] {
 }
 
 /// The events at the start of a new primary: from its choice of a log to its first commits.
-const TURNS: [TriggerTemplate<'static>; 6] = {
-    const fn cue(
-        weight: u32,
-        moment: WorldEventName,
-        kind: &str,
-        times: u32,
-    ) -> TriggerTemplate<'_> {
-        TriggerTemplate { weight, moment, kind, times }
-    }
-    [
-        cue(2, WorldEventName::Event, "LogChosen", 1),
-        cue(2, WorldEventName::Sent, "StartView", 6),
-        cue(2, WorldEventName::Delivered, "StartView", 4),
-        cue(4, WorldEventName::Event, "Prepared", 10),
-        cue(4, WorldEventName::Sent, "Reply", 4),
-        cue(2, WorldEventName::Event, "Committed", 10),
-    ]
-};
+const TURNS: [TriggerTemplate<'static>; 6] = [
+    cue(2, WorldEventName::Event, "LogChosen", 1),
+    cue(2, WorldEventName::Sent, "StartView", 6),
+    cue(2, WorldEventName::Delivered, "StartView", 4),
+    cue(4, WorldEventName::Event, "Prepared", 10),
+    cue(4, WorldEventName::Sent, "Reply", 4),
+    cue(2, WorldEventName::Event, "Committed", 10),
+];
 
 fn draw_swarm(
     seed: Seed,

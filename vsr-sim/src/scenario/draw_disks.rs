@@ -2,6 +2,7 @@
 
 use vsr_core::header::HEADER_SIZE;
 
+use super::draw::cue;
 use super::{Action, Clocks, Cluster, Profile, Scenario, TimeoutSpans, draw_replacement};
 use crate::cluster::budget::Budget;
 use protosim_engine::engine::DiskRates;
@@ -9,8 +10,8 @@ use protosim_engine::engine::random::Stream;
 use protosim_engine::engine::time::Span;
 use protosim_engine::engine::{Corruption, CorruptionTarget};
 use protosim_engine::faults::{
-    DiskSwarmConfig, Fault, Selector, Step, StepDuration, Trigger, TriggerTemplate, WorldEventName,
-    draw_disk_plan, draw_failing_reads, draw_rates,
+    DiskSwarmConfig, Fault, Selector, Step, StepDuration, Trigger, WorldEventName, draw_disk_plan,
+    draw_failing_reads, draw_rates,
 };
 
 /// The targets of disk faults, with their weights.
@@ -240,13 +241,12 @@ fn add_steps(
     draw: impl FnOnce(&DiskSwarmConfig<'_>) -> Vec<Step>,
 ) {
     let entries = size.requests * u32::from(size.replicas);
-    let template = |weight, moment, kind, times| TriggerTemplate { weight, moment, kind, times };
     let acknowledgements = [
-        template(6, WorldEventName::Sent, "PrepareOk", entries),
-        template(3, WorldEventName::Sent, "Reply", size.requests),
-        template(3, WorldEventName::Event, "Durable", entries),
-        template(2, WorldEventName::Sent, "DoViewChange", 6),
-        template(3, WorldEventName::Event, "Truncated", 2),
+        cue(6, WorldEventName::Sent, "PrepareOk", entries),
+        cue(3, WorldEventName::Sent, "Reply", size.requests),
+        cue(3, WorldEventName::Event, "Durable", entries),
+        cue(2, WorldEventName::Sent, "DoViewChange", 6),
+        cue(3, WorldEventName::Event, "Truncated", 2),
     ];
     let config = DiskSwarmConfig {
         servers: &SERVERS,
@@ -254,7 +254,7 @@ fn add_steps(
         timeout: scenario.cluster.timeouts.suspect_primary,
         acknowledgements: &acknowledgements,
         // A start writes the superblock as soon as it has read it.
-        starting: template(1, WorldEventName::WriteStarted, "Superblock", 1),
+        starting: cue(1, WorldEventName::WriteStarted, "Superblock", 1),
         zones: &[
             (2, ("Superblock", 24)),
             (4, ("Headers", entries)),

@@ -95,17 +95,10 @@ impl Run<'_> {
     /// keeps them down.
     fn restart_due(&mut self) {
         let now = self.driver.world.now();
-        let mut due: Vec<NodeIndex> = Vec::new();
-        self.pending_restarts.retain(|(time, node)| {
-            if *time <= now {
-                due.push(*node);
+        for (_, node) in self.pending_restarts.extract_if(.., |(time, _)| *time <= now) {
+            if !self.driver.progress.injector.is_kept_down(node) {
+                self.driver.world.restart(node);
             }
-            *time > now
-        });
-        for node in
-            due.into_iter().filter(|node| !self.driver.progress.injector.is_kept_down(*node))
-        {
-            self.driver.world.restart(node);
         }
     }
 
@@ -184,10 +177,7 @@ impl Run<'_> {
 
     pub(super) fn can_make_progress(&self, core: NodeSet) -> bool {
         let configuration = self.driver.scenario.cluster.configuration();
-        let mut replicas = ReplicaSet::EMPTY;
-        for replica in core.iter().filter_map(|node| replica_at(&configuration, node)) {
-            replicas.insert(replica);
-        }
+        let replicas = ReplicaSet::of(|replica| core.contains(node_of(replica)));
         let (disk, slots) = (self.driver.world.disk(), u64::from(configuration.slots));
         self.monitor().checkers().is_recoverable(replicas, |replica, slot| {
             let (node, zone) = (node_of(replica), zone_of(Zone::Headers));

@@ -11,7 +11,7 @@ use super::livelock::LastResult;
 use super::{Scenario, Watched};
 use crate::checkers::Environment;
 use crate::cluster::monitor::Monitor;
-use crate::cluster::node::{Node, replica_at};
+use crate::cluster::node::{Node, node_of};
 use crate::cluster::replica::ReplicaNode;
 use crate::cluster::service::AnyService;
 use protosim_engine::engine::node::{NodeIndex, NodeSet};
@@ -158,13 +158,9 @@ impl<'a> Run<'a> {
         self.core = self.core_of(&order, size, stream.chance_ppm(500_000));
     }
 
+    /// The replicas of the core.
     pub(super) fn core_replicas(&self) -> ReplicaSet {
-        let configuration = self.driver.scenario.cluster.configuration();
-        let mut set = ReplicaSet::EMPTY;
-        for replica in self.core.iter().filter_map(|node| replica_at(&configuration, node)) {
-            set.insert(replica);
-        }
-        set
+        ReplicaSet::of(|replica| self.core.contains(node_of(replica)))
     }
 
     /// The worst delays after the faults have stopped.
@@ -268,10 +264,8 @@ impl<'a> Run<'a> {
     fn joining(&mut self) -> Result<(), Ended> {
         let configuration = self.driver.scenario.cluster.configuration();
         let is_joining = |run: &Self, node: NodeIndex| {
-            let replica = replica_at(&configuration, node);
             let has_halted = |it: &ReplicaNode| it.replica().halted().is_some();
-            replica.is_some_and(|replica| run.monitor().checkers().is_joining(replica))
-                && !run.replica(node).is_some_and(has_halted)
+            run.is_joining(node) && !run.replica(node).is_some_and(has_halted)
         };
         let nodes = NodeIndex::first(configuration.replica_count);
         let joining: NodeSet = nodes.filter(|node| is_joining(self, *node)).collect();

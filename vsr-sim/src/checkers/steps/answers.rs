@@ -1,4 +1,4 @@
-//! A replica answers at once what it can answer.
+//! A replica answers at once what it can answer, and forwards a request only once.
 
 use vsr_core::io::{Event, Ignored, Input, Status};
 use vsr_core::message::{Command, Message};
@@ -13,6 +13,10 @@ pub(super) const PROMPT_ANSWER: Property = Property::cost(
     "A replica does not react to an input as the protocol demands.",
 );
 
+/// Two replicas that take each other for the primary would pass it back and forth forever.
+const FORWARD_ONCE: Property =
+    Property::safety("forward-once", "A replica forwarded a request that was forwarded to it.");
+
 #[derive(Debug, Default)]
 pub(super) struct Answers {
     /// The newest view of any message.
@@ -23,6 +27,13 @@ pub(super) struct Answers {
 
 impl Answers {
     pub(super) fn judge(&mut self, step: &Step<'_>) -> Broken {
+        if let Some(Message { command: Command::Forward(request), .. }) = step.message()
+            && step
+                .sent()
+                .any(|sent| matches!(sent, Command::Forward(it) if it.checksum == request.checksum))
+        {
+            return Some((&FORWARD_ONCE, "it forwards the request again"));
+        }
         let omitted = self.handover(step).or_else(|| match step.message() {
             Some(message) => self.newer_view(step, message).or_else(|| answer(step, message)),
             None => request(step),

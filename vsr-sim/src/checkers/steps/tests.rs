@@ -9,7 +9,7 @@ use vsr_core::number::DiskId;
 use vsr_core::timeline::Timelines;
 
 use super::*;
-use crate::checkers::test_support::{Echo, r};
+use crate::checkers::test_support::{Echo, TestCluster, r};
 
 fn root() -> Header {
     Header::root(ClusterId::new(1))
@@ -136,4 +136,14 @@ fn promise_needs_the_event_of_its_view_change() {
     let sent = Effect::Send { to: r(0), message: message(1, 2, promise(0)) };
     let found = step(&mut replica_in(Status::ViewChange, 2), &Input::Deadline, &[sent]);
     assert_eq!(found, Some("events-reported"));
+}
+
+#[test]
+fn only_a_request_from_a_client_is_forwarded() {
+    let request = Arc::new(TestCluster::of(3).request(1, b"one"));
+    let forward = |from| message(from, 0, Command::Forward(Arc::clone(&request)));
+    let sent = [Effect::Send { to: r(0), message: forward(1) }];
+    let mut rules = replica_in(Status::Normal, 0);
+    assert_eq!(step(&mut rules, &Input::Message(forward(2)), &sent), Some("forward-once"));
+    assert_eq!(step(&mut rules, &Input::Request(request), &sent), None);
 }
