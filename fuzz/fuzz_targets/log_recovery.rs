@@ -8,17 +8,17 @@
 //! both replicas must reach the complete state, unless the first one halts. If it does not know
 //! what it has acknowledged, both need the third replica.
 
-#[path = "../../vsr-core/tests/group.rs"]
+#[path = "../../vsr-core/tests/world.rs"]
 #[expect(dead_code, reason = "the tests of the crate use the rest")]
-mod group;
+mod world;
 
 use std::sync::OnceLock;
 
-use group::{Diary, Disk, Group, SECTOR};
 use libfuzzer_sys::fuzz_target;
 use vsr_core::Replica;
 use vsr_core::configuration::Configuration;
 use vsr_core::io::Zone;
+use world::{Disk, LONG, Notebook, SECTOR, World};
 
 const OPERATIONS: u8 = 41;
 
@@ -41,16 +41,17 @@ fn operation(number: u8) -> Vec<u8> {
 fn image() -> &'static (Vec<Disk>, Vec<u8>) {
     static IMAGE: OnceLock<(Vec<Disk>, Vec<u8>)> = OnceLock::new();
     IMAGE.get_or_init(|| {
-        let mut group = Group::new(configuration());
-        (0..3).for_each(|replica| group.start(replica));
+        let mut world = World::stopped(configuration());
+        world.format_together();
+        world.restart_all();
         for number in 1..=OPERATIONS {
-            assert!(group.submit(&operation(number)));
+            world.execute(&operation(number));
         }
         let all: Vec<u8> = (1..=OPERATIONS).flat_map(operation).collect();
-        assert!(group.run_until(20_000, |group| {
-            group.replicas.iter().flatten().all(|replica| replica.state_machine().0 == all)
+        assert!(world.run_until(LONG, |world| {
+            world.replicas.iter().flatten().all(|replica| replica.state_machine().text == all)
         }));
-        (group.disks, all)
+        (world.disks, all)
     })
 }
 
@@ -91,26 +92,27 @@ fuzz_target!(|input: &[u8]| {
     let (disks, all) = image();
     let mut disks = disks.clone();
     damage(&mut disks[0], input);
-    let mut group = Group::over(configuration(), disks);
-    group.start(0);
-    group.start(1);
-    let holds_all = |replica: &Replica<Diary>| replica.state_machine().0 == *all;
+    let mut world = World::stopped(configuration());
+    world.disks = disks;
+    world.start(0);
+    world.start(1);
+    let holds_all = |replica: &Replica<Notebook>| replica.state_machine().text == *all;
     let halted =
-        |group: &Group| group.replicas[0].as_ref().is_some_and(|first| first.halted().is_some());
-    let is_over = |group: &Group| halted(group) || group.replicas.iter().flatten().all(holds_all);
-    let mut came_back = group.run_until(30_000, is_over);
+        |world: &World| world.replicas[0].as_ref().is_some_and(|first| first.halted().is_some());
+    let is_over = |world: &World| halted(world) || world.replicas.iter().flatten().all(holds_all);
+    let mut came_back = world.run_until(LONG, is_over);
     if !came_back {
-        group.start(2);
-        came_back = group.run_until(30_000, is_over);
+        world.start(2);
+        came_back = world.run_until(LONG, is_over);
     }
     assert!(
         came_back,
         "neither halted nor recovered: {:?}",
-        group.replicas[0].as_ref().map(Replica::status)
+        world.replicas[0].as_ref().map(Replica::status)
     );
-    for replica in group.replicas.iter().flatten() {
+    for replica in world.replicas.iter().flatten() {
         assert!(
-            all.starts_with(&replica.state_machine().0),
+            all.starts_with(&replica.state_machine().text),
             "executed an operation that was not requested"
         );
     }

@@ -1,16 +1,9 @@
 //! These tests show the contract of `step`. The simulator tests faults and schedules.
 
-use vsr_core::Replica;
 use vsr_core::configuration::Configuration;
 use vsr_core::io::{Status, Zone};
 
-use crate::group::Group;
-
-fn started(configuration: Configuration) -> Group {
-    let mut group = Group::founding(configuration);
-    group.restart_all();
-    group
-}
+use crate::world::{LONG, World};
 
 /// A log of 32 operations, with a checkpoint after every eighth.
 fn short_logs(replica_count: u8) -> Configuration {
@@ -20,23 +13,14 @@ fn short_logs(replica_count: u8) -> Configuration {
     changed
 }
 
-fn submit(group: &mut Group, size: usize) {
-    assert!(group.submit(&vec![0; size]), "no answer");
-}
-
-fn primary(group: &Group) -> u8 {
-    let primary = group.replicas.iter().flatten().find(|replica| replica.is_primary());
-    primary.map(Replica::me).expect("it answered").get()
-}
-
 /// The number of bytes that a replica has executed.
-fn size_at(group: &Group, replica: u8) -> usize {
-    group.replicas[usize::from(replica)].as_ref().expect("it runs").state_machine().0.len()
+fn size_at(world: &World, replica: usize) -> usize {
+    world.replica(replica).state_machine().text.len()
 }
 
-fn converges(group: &mut Group) -> bool {
-    group.run_until(200_000, |group| {
-        let replicas = group.replicas.iter().flatten();
+fn converges(world: &mut World) -> bool {
+    world.run_until(LONG, |world| {
+        let replicas = world.replicas.iter().flatten();
         let mut states: Vec<_> =
             replicas.map(|it| (it.status(), it.view(), it.op(), it.commit())).collect();
         states.dedup();
@@ -47,11 +31,11 @@ fn converges(group: &mut Group) -> bool {
 #[test]
 fn clusters_of_every_size_answer_requests() {
     for replica_count in 1..=7 {
-        let mut group = started(Configuration::of(replica_count));
-        submit(&mut group, 10);
-        submit(&mut group, 5);
-        assert_eq!(group.answers, [10, 15]);
-        assert!(converges(&mut group));
+        let mut world = World::of(Configuration::of(replica_count));
+        world.execute(&[0; 10]);
+        world.execute(&[0; 5]);
+        assert_eq!(world.answers, [10, 15]);
+        assert!(converges(&mut world));
     }
     // Wrong quorum sizes stop clusters of even size first.
 }
@@ -59,18 +43,18 @@ fn clusters_of_every_size_answer_requests() {
 #[test]
 fn crashed_primary_is_replaced_and_rejoins_as_a_backup() {
     for replica_count in 3..=7 {
-        let mut group = started(Configuration::of(replica_count));
-        submit(&mut group, 10);
-        let old = primary(&group);
-        group.crash(old);
-        submit(&mut group, 5);
-        let new = primary(&group);
+        let mut world = World::of(Configuration::of(replica_count));
+        world.execute(&[0; 10]);
+        let old = world.primary().expect("it answered");
+        world.crash(old);
+        world.execute(&[0; 5]);
+        let new = world.primary().expect("it answered");
         assert_ne!(old, new);
-        group.start(old);
-        submit(&mut group, 1);
-        assert_eq!(group.answers, [10, 15, 16]);
-        assert!(converges(&mut group));
-        assert_eq!(size_at(&group, old), 16);
+        world.start(old);
+        world.execute(&[0; 1]);
+        assert_eq!(world.answers, [10, 15, 16]);
+        assert!(converges(&mut world));
+        assert_eq!(size_at(&world, old), 16);
     }
     // The sum reveals a request that a view change lost or repeated.
 }
@@ -78,14 +62,14 @@ fn crashed_primary_is_replaced_and_rejoins_as_a_backup() {
 #[test]
 fn answered_operations_survive_a_restart_of_all_replicas() {
     for replica_count in 1..=7 {
-        let mut group = started(Configuration::of(replica_count));
+        let mut world = World::of(Configuration::of(replica_count));
         for size in 1..30 {
-            submit(&mut group, size);
+            world.execute(&vec![0; size]);
         }
-        group.restart_all();
-        submit(&mut group, 0);
-        assert_eq!(group.answers.last(), Some(&435));
-        assert!(converges(&mut group));
+        world.restart_all();
+        world.execute(&[0; 0]);
+        assert_eq!(world.answers.last(), Some(&435));
+        assert!(converges(&mut world));
     }
     // No replica has the state in memory, so it must come from the disks.
 }
@@ -93,15 +77,15 @@ fn answered_operations_survive_a_restart_of_all_replicas() {
 #[test]
 fn log_slots_are_reused() {
     for replica_count in 1..=7 {
-        let mut group = started(short_logs(replica_count));
+        let mut world = World::of(short_logs(replica_count));
         for _ in 0..320 {
-            submit(&mut group, 1);
+            world.execute(&[0; 1]);
         }
-        assert_eq!(group.answers.last(), Some(&320));
-        assert!(converges(&mut group));
-        for replica in group.configuration.replicas() {
-            let zones = &group.disks[replica.index()].zones;
-            let slot = group.configuration.prepare_slot_size();
+        assert_eq!(world.answers.last(), Some(&320));
+        assert!(converges(&mut world));
+        for replica in world.configurations[0].replicas() {
+            let zones = &world.disks[replica.index()].zones;
+            let slot = world.configurations[0].prepare_slot_size();
             let largest = usize::try_from(slot * 32).expect("fits");
             assert!(zones[&Zone::Prepares].len() <= largest, "a ring does not grow");
         }
@@ -112,16 +96,16 @@ fn log_slots_are_reused() {
 #[test]
 fn restart_replays_the_log_after_the_checkpoint() {
     for replica_count in 1..=7 {
-        let mut group = started(short_logs(replica_count));
+        let mut world = World::of(short_logs(replica_count));
         for round in 0..6_u64 {
             for _ in 0..21 {
-                submit(&mut group, 1);
+                world.execute(&[0; 1]);
             }
-            group.restart_all();
-            submit(&mut group, 0);
-            assert_eq!(group.answers.last(), Some(&(21 * (round + 1))));
+            world.restart_all();
+            world.execute(&[0; 0]);
+            assert_eq!(world.answers.last(), Some(&(21 * (round + 1))));
         }
-        assert!(converges(&mut group));
+        assert!(converges(&mut world));
     }
     // Operations in both the checkpoint and the log are executed once. The sum would reveal a
     // repetition.
@@ -130,28 +114,28 @@ fn restart_replays_the_log_after_the_checkpoint() {
 #[test]
 fn long_absent_replica_fetches_a_checkpoint() {
     for replica_count in 3..=7 {
-        for absent in 0..replica_count {
-            let mut group = started(short_logs(replica_count));
+        for absent in 0..replica_count.into() {
+            let mut world = World::of(short_logs(replica_count));
             for _ in 0..20 {
-                submit(&mut group, 1);
+                world.execute(&[0; 1]);
             }
-            group.crash(absent);
+            world.crash(absent);
             for _ in 0..200 {
-                submit(&mut group, 1);
+                world.execute(&[0; 1]);
             }
-            group.start(absent);
+            world.start(absent);
             for _ in 0..3 {
-                submit(&mut group, 1);
+                world.execute(&[0; 1]);
             }
-            assert_eq!(group.answers.last(), Some(&223));
-            assert!(converges(&mut group));
-            assert_eq!(size_at(&group, absent), 223);
+            assert_eq!(world.answers.last(), Some(&223));
+            assert!(converges(&mut world));
+            assert_eq!(size_at(&world, absent), 223);
             // The next start finds the fetched checkpoint on disk.
-            group.crash(absent);
-            group.start(absent);
-            submit(&mut group, 1);
-            assert!(converges(&mut group));
-            assert_eq!(size_at(&group, absent), 224);
+            world.crash(absent);
+            world.start(absent);
+            world.execute(&[0; 1]);
+            assert!(converges(&mut world));
+            assert_eq!(size_at(&world, absent), 224);
         }
     }
     // No log has the missed operations, so only a checkpoint helps.

@@ -3,7 +3,7 @@
 
 mod contract;
 mod format;
-mod group;
 mod limits;
 mod spoiled;
 mod timed;
+mod world;

@@ -5,7 +5,7 @@ use vsr_core::configuration::Configuration;
 use vsr_core::header::HEADER_SIZE;
 use vsr_core::io::{Halt, Status, Zone};
 
-use crate::group::{Diary, Disk, Group, SECTOR};
+use crate::world::{Disk, LONG, Notebook, SECTOR, World};
 
 /// The registration comes first, so the last operation is 22. It is six after a checkpoint, and the
 /// log has not wrapped around.
@@ -13,9 +13,6 @@ const OPERATIONS: u8 = 21;
 
 /// The last operation.
 const HEAD: usize = OPERATIONS as usize + 1;
-
-/// Enough time for any number of view changes.
-const STEPS: u32 = 30_000;
 
 fn configuration(replica_count: u8) -> Configuration {
     let mut configuration = Configuration::of(replica_count);
@@ -27,28 +24,29 @@ fn configuration(replica_count: u8) -> Configuration {
 }
 
 /// The first `count` operations in order.
-fn diary(count: u8) -> Vec<u8> {
+fn text(count: u8) -> Vec<u8> {
     (1..=count).flat_map(|number| vec![number; usize::from(number)]).collect()
 }
 
 /// The disks after all replicas have executed everything and stopped.
 fn stopped(replica_count: u8) -> Vec<Disk> {
-    let mut group = Group::new(configuration(replica_count));
-    (0..replica_count).for_each(|replica| group.start(replica));
+    let mut world = World::stopped(configuration(replica_count));
+    world.format_together();
+    world.restart_all();
     for number in 1..=OPERATIONS {
-        assert!(group.submit(&vec![number; usize::from(number)]));
+        world.execute(&vec![number; usize::from(number)]);
     }
-    assert!(group.run_until(STEPS, |group| all_hold(group, OPERATIONS)));
-    group.disks
+    assert!(world.run_until(LONG, |world| all_hold(world, OPERATIONS)));
+    world.disks
 }
 
-fn is_back(replica: &Replica<Diary>, count: u8) -> bool {
-    replica.state_machine().0 == diary(count)
+fn is_back(replica: &Replica<Notebook>, count: u8) -> bool {
+    replica.state_machine().text == text(count)
 }
 
 /// Whether every started replica has executed exactly the first `count` operations.
-fn all_hold(group: &Group, count: u8) -> bool {
-    group.replicas.iter().flatten().all(|replica| is_back(replica, count))
+fn all_hold(world: &World, count: u8) -> bool {
+    world.replicas.iter().flatten().all(|replica| is_back(replica, count))
 }
 
 /// Fills a part of a zone with a byte. 0 means that it was never written.
@@ -81,14 +79,15 @@ fn erase(disk: &mut Disk, op: usize) {
 }
 
 /// Whether a replica leads a view.
-fn leads(group: &Group) -> bool {
-    group.replicas.iter().flatten().any(Replica::is_primary)
+fn leads(world: &World) -> bool {
+    world.replicas.iter().flatten().any(Replica::is_primary)
 }
 
-fn start(disks: Vec<Disk>, replicas: &[u8]) -> Group {
-    let mut group = Group::over(configuration(u8::try_from(disks.len()).expect("a few")), disks);
-    replicas.iter().for_each(|replica| group.start(*replica));
-    group
+fn start(disks: Vec<Disk>, replicas: &[usize]) -> World {
+    let mut world = World::stopped(configuration(u8::try_from(disks.len()).expect("a few")));
+    world.disks = disks;
+    replicas.iter().for_each(|replica| world.start(*replica));
+    world
 }
 
 #[test]
@@ -98,11 +97,11 @@ fn corrupt_entries_are_repaired_from_peers() {
         corrupt(&mut disks[op % 3], Zone::Prepares, op);
         corrupt(&mut disks[(op + 1) % 3], Zone::Headers, op);
     }
-    let mut group = start(disks, &[0, 1, 2]);
-    assert!(group.run_until(STEPS, |group| all_hold(group, OPERATIONS)));
-    assert!(group.run_until(STEPS, leads));
+    let mut world = start(disks, &[0, 1, 2]);
+    assert!(world.run_until(LONG, |world| all_hold(world, OPERATIONS)));
+    assert!(world.run_until(LONG, leads));
     // The repaired entries are also on the disks.
-    for (op, disk) in (17..=HEAD).flat_map(|op| group.disks.iter().map(move |disk| (op, disk))) {
+    for (op, disk) in (17..=HEAD).flat_map(|op| world.disks.iter().map(move |disk| (op, disk))) {
         for zone in [Zone::Prepares, Zone::Headers] {
             assert_ne!(disk.zones[&zone][slot(zone, op).start], 0xaa, "{zone:?} {op}");
         }
@@ -116,10 +115,10 @@ fn new_primary_waits_for_an_acknowledged_entry_that_no_peer_can_send() {
     let mut disks = stopped(3);
     corrupt(&mut disks[0], Zone::Prepares, HEAD);
     erase(&mut disks[1], HEAD);
-    let mut group = start(disks, &[0, 1]);
-    assert!(!group.run_until(STEPS, leads), "one nack is not enough to truncate the entry");
-    group.start(2);
-    assert!(group.run_until(STEPS, |group| all_hold(group, OPERATIONS)));
+    let mut world = start(disks, &[0, 1]);
+    assert!(!world.run_until(LONG, leads), "one nack is not enough to truncate the entry");
+    world.start(2);
+    assert!(world.run_until(LONG, |world| all_hold(world, OPERATIONS)));
     // Treating a corrupt entry like a torn one would lose an acknowledged operation.
 }
 
@@ -129,9 +128,9 @@ fn entry_with_a_nack_quorum_is_truncated() {
     corrupt(&mut disks[0], Zone::Prepares, HEAD);
     erase(&mut disks[1], HEAD);
     erase(&mut disks[2], HEAD);
-    let mut group = start(disks, &[0, 1, 2]);
-    assert!(group.run_until(STEPS, |group| {
-        all_hold(group, OPERATIONS - 1) && group.replicas.iter().flatten().any(Replica::is_primary)
+    let mut world = start(disks, &[0, 1, 2]);
+    assert!(world.run_until(LONG, |world| {
+        all_hold(world, OPERATIONS - 1) && world.replicas.iter().flatten().any(Replica::is_primary)
     }));
     // No replica has the entry, so waiting for it would stop the cluster forever.
 }
@@ -143,11 +142,11 @@ fn replica_with_an_unknown_log_end_sends_no_nacks() {
     corrupt(&mut disks[0], Zone::Prepares, HEAD);
     corrupt(&mut disks[0], Zone::Headers, HEAD);
     erase(&mut disks[1], HEAD);
-    let mut group = start(disks, &[0, 1]);
-    assert!(!group.run_until(STEPS, leads), "a promise with an unknown log end is not a nack");
-    group.start(2);
-    assert!(group.run_until(STEPS, |group| all_hold(group, OPERATIONS)));
-    assert!(group.run_until(STEPS, leads));
+    let mut world = start(disks, &[0, 1]);
+    assert!(!world.run_until(LONG, leads), "a promise with an unknown log end is not a nack");
+    world.start(2);
+    assert!(world.run_until(LONG, |world| all_hold(world, OPERATIONS)));
+    assert!(world.run_until(LONG, leads));
 }
 
 /// Like above, but all replicas lose power after both have promised another view. The next start
@@ -158,13 +157,13 @@ fn replica_with_an_unknown_log_end_sends_no_nacks_after_a_restart() {
     corrupt(&mut disks[0], Zone::Prepares, HEAD);
     corrupt(&mut disks[0], Zone::Headers, HEAD);
     erase(&mut disks[1], HEAD);
-    let mut group = start(disks, &[0, 1]);
-    assert!(!group.run_until(STEPS, leads));
-    let mut group = start(group.disks, &[0, 1]);
-    assert!(!group.run_until(STEPS, leads), "a promise with an unknown log end is not a nack");
-    group.start(2);
-    assert!(group.run_until(STEPS, |group| all_hold(group, OPERATIONS)));
-    assert!(group.run_until(STEPS, leads));
+    let mut world = start(disks, &[0, 1]);
+    assert!(!world.run_until(LONG, leads));
+    let mut world = start(world.disks, &[0, 1]);
+    assert!(!world.run_until(LONG, leads), "a promise with an unknown log end is not a nack");
+    world.start(2);
+    assert!(world.run_until(LONG, |world| all_hold(world, OPERATIONS)));
+    assert!(world.run_until(LONG, leads));
     // Otherwise the uncertainty would become a nack at the next start.
 }
 
@@ -176,13 +175,13 @@ fn backup_with_an_unknown_log_end_keeps_the_evidence() {
     corrupt(&mut disks[1], Zone::Prepares, HEAD);
     corrupt(&mut disks[1], Zone::Headers, HEAD);
     erase(&mut disks[0], HEAD);
-    let mut group = start(disks, &[1]);
-    let has_started = |it: &Replica<Diary>| it.status() != Status::Recovering;
-    assert!(group.run_until(STEPS, |group| group.replicas.iter().flatten().all(has_started)));
-    let mut group = start(group.disks, &[0, 1]);
-    assert!(!group.run_until(STEPS, leads), "a promise with an unknown log end is not a nack");
-    group.start(2);
-    assert!(group.run_until(STEPS, |group| all_hold(group, OPERATIONS)));
+    let mut world = start(disks, &[1]);
+    let has_started = |it: &Replica<Notebook>| it.status() != Status::Recovering;
+    assert!(world.run_until(LONG, |world| world.replicas.iter().flatten().all(has_started)));
+    let mut world = start(world.disks, &[0, 1]);
+    assert!(!world.run_until(LONG, leads), "a promise with an unknown log end is not a nack");
+    world.start(2);
+    assert!(world.run_until(LONG, |world| all_hold(world, OPERATIONS)));
 }
 
 #[test]
@@ -199,8 +198,8 @@ fn corrupt_checkpoint_is_fetched_and_the_log_is_kept() {
         }
         // No other replica has the last operation.
         erase(&mut disks[1], HEAD);
-        let mut group = start(disks, &[0, 1]);
-        assert!(group.run_until(STEPS, |group| all_hold(group, OPERATIONS)));
+        let mut world = start(disks, &[0, 1]);
+        assert!(world.run_until(LONG, |world| all_hold(world, OPERATIONS)));
     }
 }
 
@@ -215,23 +214,23 @@ fn unreadable_sectors_are_repaired_like_corrupt_ones() {
     disks[0].unreadable.extend((0..sectors).map(|sector| (Zone::Headers, sector)));
     let sectors = all(&disks[1], Zone::Prepares);
     disks[1].unreadable.extend((2 * 17..sectors).map(|sector| (Zone::Prepares, sector)));
-    let mut group = start(disks, &[0, 1, 2]);
-    assert!(group.run_until(STEPS, |group| all_hold(group, OPERATIONS)));
+    let mut world = start(disks, &[0, 1, 2]);
+    assert!(world.run_until(LONG, |world| all_hold(world, OPERATIONS)));
 }
 
 #[test]
 fn replica_with_a_wiped_disk_halts_and_does_not_vote() {
     let mut disks = stopped(3);
     disks[0] = Disk::default();
-    let mut group = start(disks, &[0, 1]);
-    assert!(!group.run_until(STEPS, leads), "with its vote there would be a quorum");
-    let halted = group.replicas[0].as_ref().and_then(Replica::halted);
+    let mut world = start(disks, &[0, 1]);
+    assert!(!world.run_until(LONG, leads), "with its vote there would be a quorum");
+    let halted = world.replicas[0].as_ref().and_then(Replica::halted);
     assert_eq!(halted, Some(Halt::DiskLost));
-    group.start(2);
-    assert!(group.run_until(STEPS, |group| {
-        group.replicas[1..].iter().flatten().all(|replica| is_back(replica, OPERATIONS))
+    world.start(2);
+    assert!(world.run_until(LONG, |world| {
+        world.replicas[1..].iter().flatten().all(|replica| is_back(replica, OPERATIONS))
     }));
-    assert!(group.run_until(STEPS, leads));
+    assert!(world.run_until(LONG, leads));
     // The replica does not know what it acknowledged. With an empty log it would send nacks for
     // everything.
 }
@@ -240,14 +239,14 @@ fn replica_with_a_wiped_disk_halts_and_does_not_vote() {
 fn replica_whose_reads_keep_failing_halts_and_keeps_its_disk() {
     let mut disks = stopped(3);
     disks[0].failing = 0..u32::MAX;
-    let mut group = start(disks, &[0, 1]);
-    let halted = |group: &Group| group.replicas[0].as_ref().and_then(Replica::halted);
-    assert!(group.run_until(10 * STEPS, |group| halted(group).is_some()));
-    assert_eq!(halted(&group), Some(Halt::DiskFailed));
-    assert!(!leads(&group), "with its vote there would be a quorum");
-    group.disks[0].failing = 0..0;
-    let mut group = start(group.disks, &[0, 1]);
-    assert!(group.run_until(STEPS, |group| all_hold(group, OPERATIONS) && leads(group)));
+    let mut world = start(disks, &[0, 1]);
+    let halted = |world: &World| world.replicas[0].as_ref().and_then(Replica::halted);
+    assert!(world.run_until(LONG, |world| halted(world).is_some()));
+    assert_eq!(halted(&world), Some(Halt::DiskFailed));
+    assert!(!leads(&world), "with its vote there would be a quorum");
+    world.disks[0].failing = 0..0;
+    let mut world = start(world.disks, &[0, 1]);
+    assert!(world.run_until(LONG, |world| all_hold(world, OPERATIONS) && leads(world)));
     // The halt must not look like a lost disk, because an operator would replace it.
 }
 
@@ -258,8 +257,8 @@ fn failed_reads_lose_nothing() {
     for (first, count) in (1..60).flat_map(|first| [1, 7, 40].map(|count| (first, count))) {
         let mut disks = disks.clone();
         disks.iter_mut().for_each(|disk| disk.failing = first..first + count);
-        let mut group = start(disks, &[0, 1, 2]);
-        let is_back = group.run_until(STEPS, |group| all_hold(group, OPERATIONS) && leads(group));
+        let mut world = start(disks, &[0, 1, 2]);
+        let is_back = world.run_until(LONG, |world| all_hold(world, OPERATIONS) && leads(world));
         assert!(is_back, "{count} reads from the {first}th on");
     }
     // If replicas took the bytes for corrupt, each would wait for the others to send them.
@@ -282,9 +281,9 @@ fn single_replica_halts_if_it_has_lost_an_entry() {
                 corrupt(&mut disks[0], *zone, *op);
             }
         }
-        let mut group = start(disks, &[0]);
-        assert!(group.run_until(STEPS, |group| {
-            group.replicas[0].as_ref().is_some_and(|only| only.halted() == Some(halt))
+        let mut world = start(disks, &[0]);
+        assert!(world.run_until(LONG, |world| {
+            world.replicas[0].as_ref().is_some_and(|only| only.halted() == Some(halt))
         }));
     }
 }

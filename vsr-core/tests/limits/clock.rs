@@ -4,7 +4,7 @@ use vsr_core::configuration::Configuration;
 use vsr_core::io::Input;
 use vsr_core::time::Duration;
 
-use super::world::World;
+use crate::world::World;
 
 #[test]
 fn wall_clock_at_its_end_does_not_stop_the_cluster() {

@@ -4,7 +4,7 @@ use vsr_core::configuration::{Configuration, PIPELINE_MAX, SNAPSHOT_SIZE_MIN};
 use vsr_core::io::Halt;
 use vsr_core::time::Duration;
 
-use super::world::World;
+use crate::world::World;
 
 fn with(replica_count: u8, change: impl FnOnce(&mut Configuration)) -> Configuration {
     let mut configuration = Configuration::of(replica_count);

@@ -4,7 +4,7 @@ use vsr_core::configuration::Configuration;
 use vsr_core::io::{Event, Halt, Zone};
 use vsr_core::time::Duration;
 
-use super::world::World;
+use crate::world::World;
 
 const DIVERGED: Option<Halt> = Some(Halt::Diverged);
 
@@ -54,7 +54,7 @@ fn replica_with_a_wrong_state_halts_and_the_others_continue() {
             assert!(is_served(&mut world));
             // Without its wrong checkpoint it takes the state of another replica.
             world.crash(wrong);
-            world.disks[wrong].remove(&Zone::Snapshots);
+            world.disks[wrong].zones.remove(&Zone::Snapshots);
             world.start(wrong);
             world.run(Duration::from_ms(1_000));
             assert!(world.halts().iter().all(Option::is_none));
@@ -111,7 +111,7 @@ fn cluster_of_two_stops_if_its_states_differ() {
     assert!(!is_served(&mut world));
     // An operator decides that r1 was wrong.
     world.crash(1);
-    world.disks[1].remove(&Zone::Snapshots);
+    world.disks[1].zones.remove(&Zone::Snapshots);
     world.crash(0);
     world.start(0);
     world.start(1);

@@ -6,7 +6,7 @@ use vsr_core::io::{Effects, Zone};
 use vsr_core::number::ReplicaIndex;
 use vsr_core::time::Duration;
 
-use super::world::World;
+use crate::world::World;
 
 #[test]
 fn disk_of_a_replica_that_was_started_is_not_formatted() {
@@ -20,7 +20,7 @@ fn disk_of_a_replica_that_was_started_is_not_formatted() {
     // Any single copy of the superblock shows that the disk is in use.
     let disk = world.disks[1].clone();
     for copy in 0..4 {
-        let zone = world.disks[1].get_mut(&Zone::Superblock).expect("it was written");
+        let zone = world.disks[1].zones.get_mut(&Zone::Superblock).expect("it was written");
         let size = zone.len().next_multiple_of(4096) / 4;
         zone[..copy * size].fill(0);
         zone.truncate((copy + 1) * size);
@@ -28,7 +28,7 @@ fn disk_of_a_replica_that_was_started_is_not_formatted() {
         world.disks[1].clone_from(&disk);
     }
     // If its superblock is lost, its log shows that it was in use.
-    world.disks[1].remove(&Zone::Superblock);
+    world.disks[1].zones.remove(&Zone::Superblock);
     assert_eq!(world.format(1, &mut effects), Err(FormatError::NotBlank));
     world.disks[1].clone_from(&disk);
     // With another pipeline the copies would be at other places.
@@ -43,7 +43,7 @@ fn disk_that_was_never_started_may_be_formatted_again() {
     let mut effects = Effects::new();
     (0..3).for_each(|replica| world.crash(replica));
     for replica in 0..3 {
-        world.disks[replica].clear();
+        world.disks[replica].zones.clear();
         assert_eq!(world.format(replica, &mut effects), Ok(()));
         world.carry_out(replica, &mut effects);
         assert_eq!(world.format(replica, &mut effects), Ok(()));

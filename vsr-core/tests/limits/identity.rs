@@ -6,9 +6,7 @@ use vsr_core::message::{Command, Message};
 use vsr_core::number::{DiskId, ReplicaIndex};
 use vsr_core::time::Duration;
 
-use super::world::{Parcel, World};
-
-const SECOND: Duration = Duration::from_ms(1_000);
+use crate::world::{Parcel, SECOND, World};
 
 /// A cluster of three with some answered operations.
 fn working() -> World {
@@ -16,14 +14,8 @@ fn working() -> World {
     configuration.checkpoint_interval = 16;
     let mut world = World::of(configuration);
     world.call();
-    grow(&mut world);
+    world.grow();
     world
-}
-
-/// Waits for more answers.
-fn grow(world: &mut World) {
-    let enough = world.answer_count() + 20;
-    assert!(world.run_until(SECOND, |world| world.answer_count() >= enough), "no answers");
 }
 
 fn is_whole(world: &World) -> bool {
@@ -42,7 +34,7 @@ fn initial_member_that_starts_after_the_others_is_named_in_the_log() {
     let mut world = World::of(Configuration::of(3));
     world.crash(2);
     world.call();
-    grow(&mut world);
+    world.grow();
     world.start(2);
     settle(&mut world);
     let clusters: Vec<_> = (0..3).map(|replica| world.replica(replica).cluster()).collect();
@@ -61,14 +53,14 @@ fn initial_member_whose_own_root_is_replaced_is_a_member() {
     world.crash(0);
     world.parcels.clear();
     world.call();
-    grow(&mut world);
+    world.grow();
     assert!(world.replica(1).cluster() != lost && world.replica(1).first_disks()[0].is_none());
     world.start(0);
     settle(&mut world);
     world.crash(1);
     world.is_load_on = true;
     world.call();
-    grow(&mut world);
+    world.grow();
 }
 
 #[test]
@@ -76,18 +68,18 @@ fn disk_that_was_formatted_for_a_new_cluster_is_refused() {
     let mut world = working();
     world.run(SECOND);
     world.crash(1);
-    world.disks[1].clear();
+    world.disks[1].zones.clear();
     let mut effects = Effects::new();
     world.format(1, &mut effects).expect("blank");
     world.carry_out(1, &mut effects);
     world.start(1);
     world.run(SECOND);
     assert_eq!(world.halts(), [None, Some(Halt::UnknownDisk), None]);
-    grow(&mut world);
+    world.grow();
 }
 
 /// Starts a replica that does not trust its disk.
-fn start_with_distrust(world: &mut World, replica: usize) {
+fn restart_with_distrust(world: &mut World, replica: usize) {
     let mut configuration = world.configurations[replica];
     configuration.distrusts_disk = true;
     world.restart_with(replica, configuration);
@@ -100,17 +92,17 @@ fn disk_that_went_back_in_time_does_not_vote() {
     let mut world = working();
     world.crash(2);
     let copy = world.disks[1].clone();
-    grow(&mut world);
+    world.grow();
     (0..2).for_each(|replica| world.crash(replica));
     world.disks[1] = copy;
-    start_with_distrust(&mut world, 1);
+    restart_with_distrust(&mut world, 1);
     world.start(2);
     let answers = world.answer_count();
     world.run(SECOND);
     assert_eq!(world.answer_count(), answers, "a lost operation was overwritten");
     assert!(!world.replica(1).votes());
     world.start(0);
-    grow(&mut world);
+    world.grow();
     settle(&mut world);
 }
 
@@ -119,11 +111,11 @@ fn majority_that_distrusts_its_disks_waits_for_an_operator() {
     let mut world = working();
     let trusting = world.configurations[0];
     // The primary goes on for a moment, and must not make the others give up their identities.
-    (1..3).for_each(|replica| start_with_distrust(&mut world, replica));
+    (1..3).for_each(|replica| restart_with_distrust(&mut world, replica));
     world.run(SECOND);
     assert!(!world.replica(1).votes() && !world.replica(2).votes());
     world.restart_with(1, trusting);
-    grow(&mut world);
+    world.grow();
     settle(&mut world);
 }
 
@@ -148,11 +140,11 @@ fn replica_keeps_what_the_others_have_lost() {
         (configuration.slots, configuration.checkpoint_interval) = (64, 16);
         let mut world = World::of(configuration);
         world.call();
-        grow(&mut world);
+        world.grow();
         world.crash(1);
         let copy = world.disks[2].clone();
         change_views(&mut world, own_views);
-        grow(&mut world);
+        world.grow();
         (0..3).for_each(|replica| world.crash(replica));
         let kept = world.disks[0].clone();
         world.disks[2] = copy;
@@ -160,7 +152,7 @@ fn replica_keeps_what_the_others_have_lost() {
         // Another client, because the first one knows of lost operations.
         world.callers.clear();
         world.call();
-        (0..rounds).for_each(|_| grow(&mut world));
+        (0..rounds).for_each(|_| world.grow());
         change_views(&mut world, other_views);
         world.is_load_on = false;
         // A supervisor starts it again.
@@ -170,15 +162,12 @@ fn replica_keeps_what_the_others_have_lost() {
             assert_eq!(world.halts(), [Some(Halt::Forked), None, None], "{case:?}");
         }
         for zone in [Zone::Prepares, Zone::Snapshots] {
-            assert!(world.disks[0][&zone].starts_with(&kept[&zone]), "{case:?}: {zone:?}");
+            assert!(
+                world.disks[0].zones[&zone].starts_with(&kept.zones[&zone]),
+                "{case:?}: {zone:?}"
+            );
         }
     }
-}
-
-fn restart_with_distrust(world: &mut World, replica: usize) {
-    let mut configuration = world.configurations[replica];
-    configuration.distrusts_disk = true;
-    world.restart_with(replica, configuration);
 }
 
 /// After a crash, the replica would have its old identity, and the cluster the new one.
@@ -201,7 +190,7 @@ fn old_copy_of_a_joining_disk_gets_a_new_identity() {
     let mut world = working();
     let (me, disk, mut effects) = (ReplicaIndex::new(2), DiskId::new(77), Effects::new());
     world.crash(2);
-    world.disks[2].clear();
+    world.disks[2].zones.clear();
     vsr_core::format_replacement(&world.configurations[2], me, disk, &[], &[], &mut effects)
         .expect("the disk is blank");
     world.carry_out(2, &mut effects);

@@ -2,12 +2,9 @@
 
 use vsr_core::configuration::Configuration;
 use vsr_core::io::{Event, Zone};
-use vsr_core::time::Duration;
 use vsr_core::token::Subject;
 
-use super::world::{Parcel, World};
-
-const SECOND: Duration = Duration::from_ms(1_000);
+use crate::world::{Parcel, SECOND, World};
 
 /// With a corrupt header, the torn entry would look like one that was acknowledged and lost.
 #[test]
@@ -20,7 +17,7 @@ fn misread_ring_of_headers_is_read_again() {
     world.run(SECOND);
     let torn = world.replica(1).op().next().get() * configuration.prepare_slot_size();
     world.crash(1);
-    let prepares = world.disks[1].get_mut(&Zone::Prepares).expect("it has entries");
+    let prepares = world.disks[1].zones.get_mut(&Zone::Prepares).expect("it has entries");
     prepares.resize(usize::try_from(torn).expect("small"), 0);
     prepares.extend([1; 100]);
     world.start(1);
@@ -29,7 +26,7 @@ fn misread_ring_of_headers_is_read_again() {
         Subject::of(*token) == Some(Subject::HeaderRing)
     };
     assert!(world.run_until(SECOND, |world| world.parcels.values().any(is_ring)));
-    if let Some(Parcel::Read(.., bytes)) = world.parcels.values_mut().find(|it| is_ring(it)) {
+    if let Some(Parcel::Read(.., Ok(bytes))) = world.parcels.values_mut().find(|it| is_ring(it)) {
         bytes[..4_096].fill(1);
     }
     world.run(SECOND);

@@ -10,4 +10,3 @@ mod misread;
 mod rescue;
 mod room;
 mod sessions;
-mod world;

@@ -3,12 +3,9 @@
 use vsr_core::configuration::Configuration;
 use vsr_core::io::{Effects, Halt, ReadError};
 use vsr_core::number::{DiskId, ReplicaIndex};
-use vsr_core::time::Duration;
 use vsr_core::{Inherited, Salvaged};
 
-use super::world::{Notebook, World};
-
-const SECOND: Duration = Duration::from_ms(1_000);
+use crate::world::{Notebook, SECOND, World};
 
 /// A cluster of three, in which r0 and r1 have operations that r2 lacks.
 fn working() -> World {
@@ -16,17 +13,11 @@ fn working() -> World {
     configuration.checkpoint_interval = 16;
     let mut world = World::of(configuration);
     world.call();
-    grow(&mut world);
+    world.grow();
     world.crash(2);
-    grow(&mut world);
+    world.grow();
     (0..2).for_each(|replica| world.crash(replica));
     world
-}
-
-/// Waits for more answers.
-fn grow(world: &mut World) {
-    let enough = world.answer_count() + 20;
-    assert!(world.run_until(SECOND, |world| world.answer_count() >= enough), "no answers");
 }
 
 /// Takes the state from the disk of `survivor`. `fails` gets the number of each read.
@@ -43,8 +34,12 @@ fn salvage(
         if fails(count) {
             return Err(ReadError::Failed);
         }
-        let zone =
-            disk.get(&zone).into_iter().flatten().skip(usize::try_from(offset).expect("fits"));
+        let zone = disk
+            .zones
+            .get(&zone)
+            .into_iter()
+            .flatten()
+            .skip(usize::try_from(offset).expect("fits"));
         bytes.iter_mut().zip(zone).for_each(|(to, from)| *to = *from);
         Ok(())
     };
@@ -63,7 +58,7 @@ fn rescue(world: &mut World, survivor: usize) -> (World, usize) {
     new.callers.append(&mut world.callers);
     for replica in 0..3 {
         new.crash(replica);
-        new.disks[replica].clear();
+        new.disks[replica].zones.clear();
         let me = ReplicaIndex::new(u8::try_from(replica).expect("small"));
         let disk = DiskId::new(1_000 + replica as u64);
         let mut effects = Effects::new();
@@ -95,9 +90,9 @@ fn every_survivor_keeps_what_it_had() {
         assert_eq!(lost > 0, survivor == 2, "r{survivor} lacks {lost} operations");
         // The others join. A client needs them to learn the name of the cluster.
         (0..3).filter(|it| *it != survivor).for_each(|replica| world.start(replica));
-        grow(&mut world);
+        world.grow();
         assert!(world.run_until(SECOND, |world| (0..3).all(|it| world.replica(it).votes())));
-        grow(&mut world);
+        world.grow();
         world.is_load_on = false;
         assert!(world.run_until(SECOND, World::is_settled));
         for replica in 0..3 {

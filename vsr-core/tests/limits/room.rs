@@ -4,7 +4,7 @@ use vsr_core::configuration::Configuration;
 use vsr_core::io::Halt;
 use vsr_core::time::Duration;
 
-use super::world::World;
+use crate::world::World;
 
 const SMALL: u32 = 1 << 17;
 

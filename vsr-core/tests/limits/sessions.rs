@@ -3,7 +3,7 @@
 use vsr_core::configuration::Configuration;
 use vsr_core::time::Duration;
 
-use super::world::World;
+use crate::world::World;
 
 fn configuration(clients_max: u32) -> Configuration {
     let mut configuration = Configuration::of(3);

@@ -3,16 +3,16 @@
 
 use vsr_core::configuration::Configuration;
 use vsr_core::message::Command;
-use vsr_core::number::ReplicaIndex;
 use vsr_core::time::Duration;
 
-use super::world::{Line, Parcel, World};
+use super::world::{R0, R1, R2, World};
+use crate::world::{Line, Parcel};
 
-const R0: ReplicaIndex = ReplicaIndex::new(0);
-const R1: ReplicaIndex = ReplicaIndex::new(1);
-const R2: ReplicaIndex = ReplicaIndex::new(2);
 const MINUTE: Duration = Duration::from_ms(60_000);
 const NO_PAUSE: Duration = Duration::ZERO;
+
+/// The largest body whose entry fits into one sector. This halves the memory for a long log.
+const ONE_SECTOR: u32 = 3_840;
 
 /// A quick disk: 100 microseconds, 2 GB/s.
 const DISK: Line = Line::new(Duration::from_us(100), 2_000);
@@ -41,8 +41,8 @@ fn quorum_needs_a_replica_that_was_away(mut world: World, missed: u64, timeout: 
     world.crash(primary);
     // Its last replies are still on their way.
     world.run(Duration::from_ms(10));
-    let answers = world.answers;
-    let is_answered = world.run_until(timeout, |world| world.answers > answers);
+    let answers = world.answers.len();
+    let is_answered = world.run_until(timeout, |world| world.answers.len() > answers);
     assert!(is_answered, "no answer in {timeout:?}: {}", world.describe());
 }
 
@@ -55,7 +55,7 @@ fn quorum_answers_once_a_member_has_fetched_a_large_state() {
         (SLOW, Duration::from_ms(6_000)),
     ];
     for (link, timeout) in links {
-        let mut world = World::new(Configuration::of(3), 40 << 20, link, DISK);
+        let mut world = World::with_lines(Configuration::of(3), 40 << 20, link, DISK);
         world.load(8, NO_PAUSE);
         quorum_needs_a_replica_that_was_away(world, 1_500, timeout);
     }
@@ -66,8 +66,9 @@ fn quorum_answers_once_a_member_has_fetched_a_long_log() {
     let mut configuration = Configuration::of(3);
     configuration.pipeline_max = 64;
     configuration.slots = 1 << 18;
+    configuration.body_size_max = ONE_SECTOR;
     configuration.checkpoint_interval = 1 << 16;
-    let mut world = World::new(configuration, 0, LOCAL, DISK);
+    let mut world = World::with_lines(configuration, 0, LOCAL, DISK);
     world.load(60, NO_PAUSE);
     quorum_needs_a_replica_that_was_away(world, 80_000, Duration::from_ms(3_000));
 }
@@ -88,9 +89,9 @@ fn view_ends_while_a_replica_fetches(
     world.crash(R0);
     world.run(Duration::from_ms(10));
     world.start(R2);
-    let answers = world.answers;
+    let answers = world.answers.len();
     world.run(first);
-    let before = world.nodes[R2.index()].view_changes;
+    let before = world.view_changes(R2);
     world.hold(|parcel| {
         matches!(parcel, Parcel::Message(R2, message) if matches!(
             message.command,
@@ -98,10 +99,10 @@ fn view_ends_while_a_replica_fetches(
         ))
     });
     world.run(Duration::from_ms(900));
-    assert!(world.nodes[R2.index()].view_changes > before, "a stalled view is abandoned");
-    assert_eq!(world.answers, answers, "nothing was left to fetch");
+    assert!(world.view_changes(R2) > before, "a stalled view is abandoned");
+    assert_eq!(world.answers.len(), answers, "nothing was left to fetch");
     world.hold(|_| false);
-    let is_answered = world.run_until(rest, |world| world.answers > answers);
+    let is_answered = world.run_until(rest, |world| world.answers.len() > answers);
     assert!(is_answered, "{}", world.describe());
 }
 
@@ -110,7 +111,7 @@ const SLOW: Line = Line::new(Duration::from_us(500), 10);
 
 #[test]
 fn fetched_pieces_of_a_checkpoint_outlive_a_view_change() {
-    let mut world = World::new(Configuration::of(3), 20 << 20, SLOW, DISK);
+    let mut world = World::with_lines(Configuration::of(3), 20 << 20, SLOW, DISK);
     world.load(8, NO_PAUSE);
     // All of it takes 2.1 s, and half a second passes before it begins.
     let times = (Duration::from_ms(2_100), Duration::from_ms(1_400));
@@ -121,8 +122,9 @@ fn fetched_pieces_of_a_checkpoint_outlive_a_view_change() {
 fn fetched_log_entries_outlive_a_view_change() {
     let mut configuration = Configuration::of(3);
     configuration.slots = 1 << 18;
+    configuration.body_size_max = ONE_SECTOR;
     configuration.checkpoint_interval = 1 << 16;
-    let mut world = World::new(configuration, 0, SLOW, DISK);
+    let mut world = World::with_lines(configuration, 0, SLOW, DISK);
     world.load(8, NO_PAUSE);
     // Headers take 1 s, and then entries 1.3 s.
     let times = (Duration::from_ms(1_900), Duration::from_ms(1_600));
@@ -132,7 +134,7 @@ fn fetched_log_entries_outlive_a_view_change() {
 /// r2 fetches from r1, which fails permanently. r0 has restarted and also has everything.
 #[test]
 fn view_is_abandoned_when_its_source_fails() {
-    let mut world = World::new(Configuration::of(3), 20 << 20, SLOW, DISK);
+    let mut world = World::with_lines(Configuration::of(3), 20 << 20, SLOW, DISK);
     world.load(8, NO_PAUSE);
     execute(&mut world, 100);
     world.crash(R2);
@@ -142,8 +144,9 @@ fn view_is_abandoned_when_its_source_fails() {
     world.run(Duration::from_ms(1_000));
     world.crash(R1);
     world.start(R0);
-    let answers = world.answers;
-    let is_answered = world.run_until(Duration::from_ms(4_000), |world| world.answers > answers);
+    let answers = world.answers.len();
+    let is_answered =
+        world.run_until(Duration::from_ms(4_000), |world| world.answers.len() > answers);
     assert!(is_answered, "{}", world.describe());
 }
 
@@ -152,25 +155,25 @@ fn replica_comes_back_under_load(mut world: World) {
     execute(&mut world, 500);
     world.crash(R2);
     execute(&mut world, 2_000);
-    let before = (world.answers, world.now);
+    let before = (world.answers.len(), world.now);
     world.run(Duration::from_ms(500));
-    let rate = world.answers - before.0;
+    let rate = world.answers.len() - before.0;
     world.start(R2);
     let is_back = world.run_until(Duration::from_ms(2_000), |world| world.has_caught_up(R2, 64));
     assert!(is_back, "{}", world.describe());
     // It stays up to date and slows the others down only a little.
-    let answers = world.answers;
+    let answers = world.answers.len();
     for _ in 0..10 {
         world.run(Duration::from_ms(50));
         assert!(world.has_caught_up(R2, 300));
     }
-    assert!(world.answers - answers > rate * 3 / 4);
+    assert!(world.answers.len() - answers > rate * 3 / 4);
 }
 
 #[test]
 fn replica_catches_up_under_full_load_by_checkpoint() {
     for ballast in [100, 1 << 20, 4 << 20] {
-        let mut world = World::new(Configuration::of(3), ballast, LOCAL, DISK);
+        let mut world = World::with_lines(Configuration::of(3), ballast, LOCAL, DISK);
         world.load(16, NO_PAUSE);
         replica_comes_back_under_load(world);
     }
@@ -182,7 +185,7 @@ fn replica_catches_up_under_full_load_by_log() {
     configuration.pipeline_max = 64;
     configuration.slots = 1 << 17;
     configuration.checkpoint_interval = 1 << 15;
-    let mut world = World::new(configuration, 100, LOCAL, DISK);
+    let mut world = World::with_lines(configuration, 100, LOCAL, DISK);
     world.load(60, NO_PAUSE);
     replica_comes_back_under_load(world);
 }
@@ -191,7 +194,7 @@ fn replica_catches_up_under_full_load_by_log() {
 #[test]
 fn replica_catches_up_where_disks_limit_the_load() {
     let disk = Line::new(Duration::from_us(100), 200);
-    let mut world = World::new(Configuration::of(3), 16 << 20, LOCAL, disk);
+    let mut world = World::with_lines(Configuration::of(3), 16 << 20, LOCAL, disk);
     world.load(16, NO_PAUSE);
     replica_comes_back_under_load(world);
 }
@@ -204,7 +207,7 @@ fn replica_that_was_away_for_minutes_can_replace_another_one() {
     configuration.slots = 1 << 14;
     configuration.checkpoint_interval = 1 << 12;
     configuration.snapshot_size_max = 65 << 20;
-    let mut world = World::new(configuration, 64 << 20, LOCAL, DISK);
+    let mut world = World::with_lines(configuration, 64 << 20, LOCAL, DISK);
     world.load(8, Duration::from_ms(100));
     world.run(Duration::from_ms(1_000));
     world.crash(R2);
@@ -213,8 +216,8 @@ fn replica_that_was_away_for_minutes_can_replace_another_one() {
     assert!(world.run_until(Duration::from_ms(5_000), |world| world.has_caught_up(R2, 8)));
     world.crash(world.primary().expect("it answers"));
     for _ in 0..10 {
-        let answers = world.answers;
+        let answers = world.answers.len();
         world.run(Duration::from_ms(1_000));
-        assert!(world.answers > answers + 60, "{}", world.describe());
+        assert!(world.answers.len() > answers + 60, "{}", world.describe());
     }
 }

@@ -3,16 +3,12 @@
 use vsr_core::checksum::Checksum;
 use vsr_core::configuration::Configuration;
 use vsr_core::message::{Command, GetCheckpoint, Message};
-use vsr_core::number::{DiskId, OpNumber, ReplicaIndex, ViewNumber};
+use vsr_core::number::{DiskId, OpNumber, ViewNumber};
 use vsr_core::time::Duration;
 use vsr_core::token::Subject;
 
-use super::world::{Line, Parcel, World};
-
-pub(super) const R0: ReplicaIndex = ReplicaIndex::new(0);
-pub(super) const R1: ReplicaIndex = ReplicaIndex::new(1);
-pub(super) const R2: ReplicaIndex = ReplicaIndex::new(2);
-pub(super) const SECOND: Duration = Duration::from_ms(1_000);
+use super::world::{R0, R1, R2, World};
+use crate::world::{Line, Parcel, SECOND, index};
 
 /// A log of 32 operations, a checkpoint after every eighth, and one client that sends requests on
 /// demand.
@@ -21,17 +17,18 @@ pub(super) fn cluster() -> World {
     configuration.slots = 32;
     configuration.checkpoint_interval = 8;
     let link = Line::new(Duration::from_us(50), 1_000);
-    let mut world = World::new(configuration, 0, link, Line::new(Duration::from_us(20), 1_000));
-    world.add_client();
+    let mut world =
+        World::with_lines(configuration, 0, link, Line::new(Duration::from_us(20), 1_000));
+    world.call();
     world
 }
 
 /// Sends requests until the log of `of` ends at `op`.
-pub(super) fn fill_log(world: &mut World, of: ReplicaIndex, op: u64) {
+pub(super) fn fill_log(world: &mut World, of: usize, op: u64) {
     while world.replica(of).op() < OpNumber::new(op) {
-        let before = world.answers;
+        let before = world.answers.len();
         world.submit(0);
-        assert!(world.run_until(SECOND, |world| world.answers > before), "no answer");
+        assert!(world.run_until(SECOND, |world| world.answers.len() > before), "no answer");
     }
     assert_eq!(world.replica(of).op(), OpNumber::new(op));
 }
@@ -52,7 +49,7 @@ fn is_superblock(parcel: &Parcel) -> bool {
 }
 
 pub(super) fn is_written(parcel: &Parcel, wanted: impl Fn(Subject) -> bool) -> bool {
-    matches!(parcel, Parcel::Written(R2, _, token) if Subject::of(*token).is_some_and(wanted))
+    matches!(parcel, Parcel::Written(R2, _, token, _) if Subject::of(*token).is_some_and(wanted))
 }
 
 fn is_checkpoint(parcel: &Parcel) -> bool {
@@ -72,15 +69,15 @@ fn crash_between_both_rings(world: &mut World) {
 }
 
 /// Delivers a delayed checkpoint request of r2 to `peer`.
-fn ask_for_checkpoint(world: &mut World, peer: ReplicaIndex) {
+fn ask_for_checkpoint(world: &mut World, peer: usize) {
     let (op, checksum) = (OpNumber::ZERO, Checksum::ZERO);
     let question = Message {
-        cluster: world.root.cluster,
-        from: R2,
+        cluster: world.cluster,
+        from: index(R2),
         disk: DiskId::NONE,
         view: ViewNumber::ZERO,
         clock: 0,
-        agreement: world.configuration.agreement(),
+        agreement: world.configurations[0].agreement(),
         command: Command::GetCheckpoint(GetCheckpoint { op, checksum, part: 0, offset: 0 }),
     };
     world.deliver(Parcel::Message(peer, question));

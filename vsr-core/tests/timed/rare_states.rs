@@ -2,24 +2,27 @@
 
 use std::cell::Cell;
 
+use vsr_core::client::ClientInput;
 use vsr_core::configuration::Configuration;
 use vsr_core::io::Status;
 use vsr_core::message::{Command, Message};
-use vsr_core::number::{OpNumber, ReplicaIndex};
+use vsr_core::number::OpNumber;
 use vsr_core::time::Duration;
 use vsr_core::token::Subject;
 
-use super::fetched_checkpoint::{R0, R1, R2, SECOND, cluster, fill_log, is_written};
-use super::world::{Line, Parcel, World};
+use super::fetched_checkpoint::{cluster, fill_log, is_written};
+use super::world::{R0, R1, R2, World};
+use crate::world::{Line, Parcel, SECOND};
 
-fn is_message(parcel: &Parcel, wanted: impl Fn(ReplicaIndex, &Message) -> bool) -> bool {
+fn is_message(parcel: &Parcel, wanted: impl Fn(usize, &Message) -> bool) -> bool {
     matches!(parcel, Parcel::Message(to, message) if wanted(*to, message))
 }
 
 #[test]
 fn new_primary_answers_no_read_before_it_has_executed_the_log_of_its_view() {
     let mut world = cluster();
-    let reader = world.add_client();
+    let reader = world.callers.len();
+    world.call();
     world.submit(reader);
     world.run(SECOND);
     fill_log(&mut world, R0, 5);
@@ -29,18 +32,18 @@ fn new_primary_answers_no_read_before_it_has_executed_the_log_of_its_view() {
         |parcel: &Parcel| is_message(parcel, |_, it| matches!(it.command, Command::PrepareOk(_)));
     world.hold(move |parcel| is_ack(parcel) || matches!(parcel, Parcel::Request(R0, _)));
     assert!(world.run_until(SECOND, |world| world.primary() == Some(R1)));
-    world.read(reader);
+    world.step_client(reader, ClientInput::Read([].into()));
     world.run(Duration::from_ms(1));
     let request = world.take_held().into_iter().find_map(|parcel| {
         if let Parcel::Request(R0, request) = parcel { Some(request) } else { None }
     });
-    let answers = world.answers;
+    let answers = world.answers.len();
     world.deliver(Parcel::Request(R1, request.expect("the reader asks the old primary")));
     world.run(Duration::from_ms(10));
-    assert_eq!(world.answers, answers, "the read is stale");
+    assert_eq!(world.answers.len(), answers, "the read is stale");
     assert_eq!(world.replica(R1).commit(), OpNumber::new(4));
     world.hold(|_| false);
-    assert!(world.run_until(SECOND, |world| world.answers > answers));
+    assert!(world.run_until(SECOND, |world| world.answers.len() > answers));
 }
 
 #[test]
@@ -61,10 +64,10 @@ fn restart_restores_a_log_that_fills_all_slots() {
 fn cluster_with_a_deposed_primary() -> World {
     let mut world = cluster();
     fill_log(&mut world, R0, 4);
-    world.hold(|parcel| is_message(parcel, |to, message| to == R0 || message.from == R0));
+    world.hold(|parcel| is_message(parcel, |to, message| to == R0 || message.from.index() == R0));
     world.submit(0);
-    let answers = world.answers;
-    assert!(world.run_until(SECOND, |world| world.answers > answers));
+    let answers = world.answers.len();
+    assert!(world.run_until(SECOND, |world| world.answers.len() > answers));
     assert_eq!((world.primary(), world.replica(R0).op()), (Some(R1), OpNumber::new(5)));
     world.take_held();
     world
@@ -74,7 +77,7 @@ fn cluster_with_a_deposed_primary() -> World {
 #[test]
 fn truncated_entry_is_not_overwritten_before_the_truncation_is_durable() {
     let subject = |parcel: &Parcel| {
-        if let Parcel::Written(R0, _, token) = parcel { Subject::of(*token) } else { None }
+        if let Parcel::Written(R0, _, token, _) = parcel { Subject::of(*token) } else { None }
     };
     let is_copy =
         move |parcel: &Parcel| matches!(subject(parcel), Some(Subject::SuperblockCopy(_)));
@@ -98,8 +101,8 @@ fn stuck_transfer_takes_a_checkpoint_from_any_replica() {
     let mut configuration = Configuration::of(5);
     (configuration.slots, configuration.checkpoint_interval) = (32, 8);
     let line = Line::new(Duration::from_us(50), 1_000);
-    let mut world = World::new(configuration, 1 << 20, line, line);
-    world.add_client();
+    let mut world = World::with_lines(configuration, 1 << 20, line, line);
+    world.call();
     world.crash(R2);
     fill_log(&mut world, R0, 44);
     // r2 gets checkpoints only from r1, and no entries.
@@ -107,7 +110,7 @@ fn stuck_transfer_takes_a_checkpoint_from_any_replica() {
         is_message(parcel, |to, message| {
             to == R2
                 && if let Command::Checkpoint(piece) = &message.command {
-                    message.from != R1 || piece.offset > offset_max
+                    message.from.index() != R1 || piece.offset > offset_max
                 } else {
                     !matches!(message.command, Command::Commit(_))
                 }
@@ -119,12 +122,12 @@ fn stuck_transfer_takes_a_checkpoint_from_any_replica() {
         world.run_until(Duration::from_ms(10_000), |world| world.replica(R2).commit().get() == 40)
     );
     // r1 forgets the log that it kept for r2.
-    world.hold(|parcel| is_message(parcel, |to, message| to == R2 || message.from == R2));
+    world.hold(|parcel| is_message(parcel, |to, message| to == R2 || message.from.index() == R2));
     fill_log(&mut world, R0, 84);
     world.crash(R1);
     world.start(R1);
     world.hold(move |parcel| is_withheld(parcel, 0));
-    assert!(world.run_until(SECOND, |world| world.nodes[R2.index()].transfers == 2));
+    assert!(world.run_until(SECOND, |world| world.transfers(R2) == 2));
     world.crash(R1);
     fill_log(&mut world, R0, 124);
     world.take_held();
