@@ -75,6 +75,9 @@ fn operation_up_to(most: usize, bytes: &[u8]) -> String {
     match Operation::decode(bytes) {
         Ok(Operation::Get { key }) => format!("get {}", value(key)),
         Ok(Operation::Put { key, value: new }) => format!("put {} {}", value(key), value(new)),
+        Ok(Operation::Lease { key, value: new, duration_ms }) => {
+            format!("lease {} {} for {duration_ms} ms", value(key), value(new))
+        }
         Ok(Operation::Append { key, suffix }) => {
             format!("append {} {}", value(key), value(suffix))
         }
@@ -104,6 +107,7 @@ fn answer_up_to(most: usize, bytes: &[u8]) -> String {
         Ok(Answer::Done) => "done".to_owned(),
         Ok(Answer::Value(None)) => "absent".to_owned(),
         Ok(Answer::Value(Some(was))) => value(was),
+        Ok(Answer::Expired) => "expired".to_owned(),
         Ok(Answer::Swapped) => "swapped".to_owned(),
         Ok(Answer::NotSwapped(None)) => "not swapped, it is absent".to_owned(),
         Ok(Answer::NotSwapped(Some(was))) => format!("not swapped, it is {}", value(was)),

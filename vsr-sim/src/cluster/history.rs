@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use linearizability::{Budget, HistoryError, Model, Recorder, Stream, check_order};
+use linearizability::{Budget, History, HistoryError, Model, Recorder, Stream, check_order};
 
 use super::service::{HistoryRecorder, RecordError, StreamingChecker};
 use protosim_engine::engine::time::Time;
@@ -23,6 +23,16 @@ pub trait Codec {
         answer: &[u8],
     ) -> Option<<Self::Model as Model>::Output>;
 
+    /// The input that replaces `input` in a kept history, if its result shows another effect.
+    fn revised(
+        &self,
+        input: &<Self::Model as Model>::Input,
+        answer: &[u8],
+    ) -> Option<<Self::Model as Model>::Input> {
+        let _ = (input, answer);
+        None
+    }
+
     /// The model, with the symbols that this codec has assigned.
     fn model(self) -> Self::Model;
 }
@@ -30,6 +40,8 @@ pub trait Codec {
 /// Keeps the whole history of a run.
 pub struct KeptHistory<C: Codec> {
     recorder: Recorder<<C::Model as Model>::Input, <C::Model as Model>::Output>,
+    /// The results of [`Codec::revised`], with the numbers of their requests.
+    revised: Vec<(usize, <C::Model as Model>::Input)>,
     codec: C,
 }
 
@@ -46,7 +58,7 @@ impl<C: Codec> KeptHistory<C> {
     /// An empty history.
     #[must_use]
     pub fn of(codec: C) -> Self {
-        Self { recorder: Recorder::new(), codec }
+        Self { recorder: Recorder::new(), revised: Vec::new(), codec }
     }
 }
 
@@ -57,16 +69,21 @@ impl<C: Codec> HistoryRecorder for KeptHistory<C> {
     }
 
     fn complete(&mut self, process: u64, now: Time, answer: &[u8]) -> Result<usize, RecordError> {
-        let Some((_, open)) = self.recorder.open(process) else {
+        let Some((request, open)) = self.recorder.open(process) else {
             let error = HistoryError::NothingOpen { process, at: time(now) };
             return Err(RecordError::Order(error));
         };
+        self.revised.extend(self.codec.revised(&open.input, answer).map(|input| (request, input)));
         let answer = self.codec.output(&open.input, answer).ok_or(RecordError::Result)?;
         self.recorder.complete(process, time(now), answer).map_err(RecordError::Order)
     }
 
     fn check(self: Box<Self>, commit_order: Vec<usize>, steps: u64) -> HistoryVerdict {
-        let history = self.recorder.finish();
+        let mut operations = self.recorder.finish().into_operations();
+        for (request, input) in self.revised {
+            operations[request].input = input;
+        }
+        let history = History::from_operations(operations).expect("only inputs have changed");
         let model = self.codec.model();
         let budget = Budget { steps, bytes: 64 << 20, stop: None };
         let verdict = check_order(&model, &history, commit_order, &budget);

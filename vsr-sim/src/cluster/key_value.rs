@@ -3,6 +3,9 @@
 //! An operation consists of a byte for its kind, the key with a length of one byte, and its values
 //! with lengths of four bytes. Results have the same format. Numbers are little-endian. Missing and
 //! surplus bytes are both errors. The result of a malformed operation is [`Answer::Refused`].
+//!
+//! A leased value expires by the time of the log. The models know no time, so they take each
+//! operation with the result [`Answer::Expired`] for a delete: the value must never return.
 
 pub mod bytes_model;
 pub mod grammar;
@@ -33,6 +36,15 @@ pub enum Operation<'a> {
         /// The new value.
         value: &'a [u8],
     },
+    /// Sets the value of a key for a limited time. A put, a delete or another lease ends the limit.
+    Lease {
+        /// The name of the register.
+        key: &'a [u8],
+        /// The new value.
+        value: &'a [u8],
+        /// The time until the key expires.
+        duration_ms: u32,
+    },
     /// Appends to the value of a key. A missing value counts as empty.
     Append {
         /// The name of the register.
@@ -59,7 +71,7 @@ pub enum Operation<'a> {
 /// A result of the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Answer<'a> {
-    /// The result of a put, an append or a delete.
+    /// The result of a put, a lease, an append or a delete.
     Done,
     /// The result of a get: the value, or `None` if there is none.
     Value(Option<&'a [u8]>),
@@ -67,6 +79,8 @@ pub enum Answer<'a> {
     Swapped,
     /// The value was not the expected one. It is unchanged and returned here.
     NotSwapped(Option<&'a [u8]>),
+    /// A get, an append or a swap had no effect, because the lease of its key has ended.
+    Expired,
     /// The operation is malformed.
     Refused(Malformed),
 }
@@ -87,6 +101,7 @@ const PUT: u8 = 2;
 const APPEND: u8 = 3;
 const DELETE: u8 = 4;
 const SWAP: u8 = 5;
+const LEASE: u8 = 6;
 
 const DONE: u8 = 1;
 const VALUE: u8 = 2;
@@ -97,6 +112,7 @@ const NOT_SWAPPED_ABSENT: u8 = 6;
 const REFUSED_KIND: u8 = 7;
 const REFUSED_SHORT: u8 = 8;
 const REFUSED_LONG: u8 = 9;
+const EXPIRED: u8 = 10;
 
 impl<'a> Operation<'a> {
     /// The key of the operation.
@@ -105,10 +121,16 @@ impl<'a> Operation<'a> {
         match self {
             Self::Get { key }
             | Self::Put { key, .. }
+            | Self::Lease { key, .. }
             | Self::Append { key, .. }
             | Self::Delete { key }
             | Self::Swap { key, .. } => key,
         }
+    }
+
+    /// Whether the result or the effect depends on the value of the key.
+    const fn needs_value(&self) -> bool {
+        matches!(self, Self::Get { .. } | Self::Append { .. } | Self::Swap { .. })
     }
 
     /// Appends the bytes of the operation.
@@ -120,6 +142,7 @@ impl<'a> Operation<'a> {
         let kind = match self {
             Self::Get { .. } => GET,
             Self::Put { .. } => PUT,
+            Self::Lease { .. } => LEASE,
             Self::Append { .. } => APPEND,
             Self::Delete { .. } => DELETE,
             Self::Swap { .. } => SWAP,
@@ -131,6 +154,10 @@ impl<'a> Operation<'a> {
         match self {
             Self::Get { .. } | Self::Delete { .. } => {}
             Self::Put { value, .. } => put_value(bytes, value),
+            Self::Lease { value, duration_ms, .. } => {
+                bytes.extend_from_slice(&duration_ms.to_le_bytes());
+                put_value(bytes, value);
+            }
             Self::Append { suffix, .. } => put_value(bytes, suffix),
             Self::Swap { expected, new, .. } => {
                 put_value(bytes, expected);
@@ -146,7 +173,7 @@ impl<'a> Operation<'a> {
     /// Returns what is wrong with malformed bytes.
     pub fn decode(bytes: &'a [u8]) -> Result<Self, Malformed> {
         let (kind, rest) = bytes.split_first().ok_or(Malformed::TooShort)?;
-        if !(GET..=SWAP).contains(kind) {
+        if !(GET..=LEASE).contains(kind) {
             return Err(Malformed::UnknownKind);
         }
         let (length, rest) = rest.split_first().ok_or(Malformed::TooShort)?;
@@ -156,6 +183,10 @@ impl<'a> Operation<'a> {
             GET => Self::Get { key },
             DELETE => Self::Delete { key },
             PUT => Self::Put { key, value: take_value(&mut rest)? },
+            LEASE => {
+                let duration_ms = take_number(&mut rest)?;
+                Self::Lease { key, value: take_value(&mut rest)?, duration_ms }
+            }
             APPEND => Self::Append { key, suffix: take_value(&mut rest)? },
             _ => Self::Swap { key, expected: take_value(&mut rest)?, new: take_value(&mut rest)? },
         };
@@ -172,6 +203,7 @@ impl<'a> Answer<'a> {
     pub fn encode(&self, bytes: &mut Vec<u8>) {
         match self {
             Self::Done => bytes.push(DONE),
+            Self::Expired => bytes.push(EXPIRED),
             Self::Value(None) => bytes.push(ABSENT),
             Self::Value(Some(value)) => {
                 bytes.push(VALUE);
@@ -198,6 +230,7 @@ impl<'a> Answer<'a> {
         let (kind, mut rest) = bytes.split_first().ok_or(Malformed::TooShort)?;
         let answer = match *kind {
             DONE => Self::Done,
+            EXPIRED => Self::Expired,
             ABSENT => Self::Value(None),
             VALUE => Self::Value(Some(take_value(&mut rest)?)),
             SWAPPED => Self::Swapped,
@@ -218,12 +251,15 @@ fn put_value(bytes: &mut Vec<u8>, value: &[u8]) {
     bytes.extend_from_slice(value);
 }
 
-fn take_value<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], Malformed> {
-    let (length, after) = rest.split_first_chunk::<4>().ok_or(Malformed::TooShort)?;
-    let length = usize::try_from(u32::from_le_bytes(*length)).map_err(|_| Malformed::TooShort)?;
-    let (value, after) = after.split_at_checked(length).ok_or(Malformed::TooShort)?;
+fn take_number(rest: &mut &[u8]) -> Result<u32, Malformed> {
+    let (number, after) = rest.split_first_chunk().ok_or(Malformed::TooShort)?;
     *rest = after;
-    Ok(value)
+    Ok(u32::from_le_bytes(*number))
+}
+
+fn take_value<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], Malformed> {
+    let length = take_number(rest)? as usize;
+    rest.split_off(..length).ok_or(Malformed::TooShort)
 }
 
 /// The state of the store.
@@ -235,6 +271,8 @@ fn take_value<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], Malformed> {
 pub struct KeyValue {
     pairs: BTreeMap<Box<[u8]>, Vec<u8>>,
     paged: PagedMap,
+    /// The times at which leased keys expire, in nanoseconds.
+    deadlines: BTreeMap<Box<[u8]>, u64>,
     digest: u128,
 }
 
@@ -247,7 +285,7 @@ const DIRECT_READ_MAX: usize = 6_000;
 impl Default for KeyValue {
     fn default() -> Self {
         let paged = PagedMap::with_page_size(PAGE_SIZE);
-        Self { pairs: BTreeMap::new(), paged, digest: 0 }
+        Self { pairs: BTreeMap::new(), paged, deadlines: BTreeMap::new(), digest: 0 }
     }
 }
 
@@ -315,11 +353,26 @@ impl KeyValue {
         }
     }
 
-    fn execute(&mut self, operation: &Operation<'_>) -> Answer<'_> {
+    fn is_expired(&self, key: &[u8], time: u64) -> bool {
+        self.deadlines.get(key).is_some_and(|deadline| *deadline <= time)
+    }
+
+    fn execute(&mut self, time: u64, operation: &Operation<'_>) -> Answer<'_> {
+        if !operation.needs_value() {
+            self.deadlines.remove(operation.key());
+        } else if self.is_expired(operation.key(), time) {
+            return Answer::Expired;
+        }
         match *operation {
             Operation::Get { key } => Answer::Value(self.get(key)),
             Operation::Put { key, value } => {
                 self.set(key, Some(value.to_vec()));
+                Answer::Done
+            }
+            Operation::Lease { key, value, duration_ms } => {
+                self.set(key, Some(value.to_vec()));
+                let deadline = time.saturating_add(u64::from(duration_ms) * 1_000_000);
+                self.deadlines.insert(key.into(), deadline);
                 Answer::Done
             }
             Operation::Append { key, suffix } => {
@@ -344,22 +397,26 @@ impl KeyValue {
 
 impl StateMachine for KeyValue {
     fn apply(&mut self, operation: &[u8], reply: &mut Vec<u8>) {
-        match Operation::decode(operation) {
-            Ok(operation) => self.execute(&operation).encode(reply),
-            Err(malformed) => Answer::Refused(malformed).encode(reply),
-        }
+        self.apply_at(0, operation, reply);
     }
 
     /// The digest includes the time of each operation, so all replicas must get that of the log.
     fn apply_at(&mut self, time: u64, operation: &[u8], reply: &mut Vec<u8>) {
         self.digest = self.digest.wrapping_add(time.into());
-        self.apply(operation, reply);
+        match Operation::decode(operation) {
+            Ok(operation) => self.execute(time, &operation).encode(reply),
+            Err(malformed) => Answer::Refused(malformed).encode(reply),
+        }
     }
 
-    fn read(&self, operation: &[u8], reply: &mut Vec<u8>) -> bool {
+    fn read_at(&self, time: u64, operation: &[u8], reply: &mut Vec<u8>) -> bool {
         let Ok(Operation::Get { key }) = Operation::decode(operation) else { return false };
         // A service may refuse any read. The client must then send it through the log.
         if self.get(key).is_some_and(|value| value.len() > DIRECT_READ_MAX) {
+            return false;
+        }
+        // The next operation may get an earlier time, so only the log can say that a lease is over.
+        if self.is_expired(key, time) {
             return false;
         }
         Answer::Value(self.get(key)).encode(reply);
@@ -369,23 +426,34 @@ impl StateMachine for KeyValue {
     fn snapshot(&self, snapshot: &mut Vec<u8>) {
         assert_consistent(&self.paged);
         // A snapshot is the digest of the whole state, and the puts that build the part without
-        // pages, in the order of the keys.
+        // pages, in the order of the keys. The deadlines follow in the same form.
         snapshot.extend_from_slice(&self.digest.to_le_bytes());
         for (key, value) in &self.pairs {
             Operation::Put { key, value }.encode(snapshot);
+        }
+        for (key, deadline) in &self.deadlines {
+            snapshot.extend_from_slice(&[LEASE, u8::try_from(key.len()).expect("a short key")]);
+            snapshot.extend_from_slice(key);
+            put_value(snapshot, &deadline.to_le_bytes());
         }
     }
 
     fn restore(&mut self, snapshot: &[u8]) {
         // The replica replaces the map, so a service need not empty it.
         self.pairs.clear();
+        self.deadlines.clear();
         self.digest = 0;
         let Some((digest, mut rest)) = snapshot.split_first_chunk() else { return };
         while let Some((head, after)) = rest.split_first_chunk::<2>() {
-            assert!(head[0] == PUT, "a snapshot contains only puts");
             let (key, mut after) = after.split_at(usize::from(head[1]));
             let value = take_value(&mut after).expect("a snapshot ends where a pair ends");
-            self.set(key, Some(value.to_vec()));
+            if head[0] == PUT {
+                self.set(key, Some(value.to_vec()));
+            } else {
+                assert!(head[0] == LEASE, "a snapshot contains only puts and deadlines");
+                let deadline = value.try_into().expect("a deadline has eight bytes");
+                self.deadlines.insert(key.into(), u64::from_le_bytes(deadline));
+            }
             rest = after;
         }
         self.digest = u128::from_le_bytes(*digest);
@@ -408,6 +476,9 @@ impl StateMachine for KeyValue {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cluster::service::Service as _;
+    use protosim_engine::engine::Time;
+    use protosim_engine::model::HistoryVerdict;
     use vsr_core::checkpoint::Checkpoint;
     use vsr_core::client_table::ClientTable;
     use vsr_core::header::Header;
@@ -446,6 +517,42 @@ mod tests {
         expect(Operation::Delete { key: K }, Answer::Done);
         expect(Operation::Get { key: K }, Answer::Value(None));
         // An empty value differs from a missing one: the swap of a missing key fails.
+    }
+
+    #[test]
+    fn only_the_log_reports_that_a_lease_has_ended() {
+        let mut store = KeyValue::new();
+        ask(&mut store, &Operation::Lease { key: K, value: b"1", duration_ms: 2 });
+        let get = grammar::parse("get k").unwrap();
+        assert!(store.read_at(1_999_999, &get, &mut Vec::new()));
+        assert!(!store.read_at(2_000_000, &get, &mut Vec::new()));
+        assert_eq!(store.execute(2_000_000, &Operation::Get { key: K }), Answer::Expired);
+        store.execute(2_000_000, &Operation::Put { key: K, value: b"2" });
+        assert!(store.read_at(u64::MAX, &get, &mut Vec::new()), "a put has no deadline");
+    }
+
+    #[test]
+    fn expired_value_must_not_return() {
+        let service = service::KeyValueService;
+        for (last, is_correct) in [(Answer::Expired, true), (Answer::Value(Some(b"1")), false)] {
+            let mut kept = service.recorder();
+            let mut streamed = service.streaming_checker().unwrap();
+            let calls =
+                [("lease k 1 for 2 ms", Answer::Done), ("get k", Answer::Expired), ("get k", last)];
+            for ((text, answer), now) in calls.into_iter().zip((0..).map(Time::from_ns)) {
+                let operation = grammar::parse(text).unwrap();
+                let mut result = Vec::new();
+                answer.encode(&mut result);
+                kept.invoke(0, now, &operation).unwrap();
+                kept.complete(0, now, &result).unwrap();
+                let request = streamed.invoke(0, now, &operation).unwrap();
+                streamed.take_effect(request);
+                streamed.complete(0, now, &result).unwrap();
+            }
+            let verdict = kept.check(Vec::new(), 1_000);
+            assert_eq!(matches!(verdict, HistoryVerdict::Linearizable(_)), is_correct);
+            assert_eq!(streamed.finish(), is_correct);
+        }
     }
 
     #[test]
@@ -499,12 +606,13 @@ mod tests {
         ask(&mut store, &Operation::Put { key: b"", value: b"of the empty key" });
         ask(&mut store, &Operation::Put { key: &[7; KEY_SIZE_MAX], value: &[9; 70_000] });
         ask(&mut store, &Operation::Put { key: &[8; KEY_SIZE_MAX], value: &[9; 70_000] });
+        ask(&mut store, &Operation::Lease { key: K, value: b"1", duration_ms: 7 });
         let (root, clients) = (Header::root(ClusterId::new(1)), ClientTable::default());
         let checkpoint = Checkpoint::take(&root, &[], &clients, &mut store);
         assert!(!checkpoint.pages().is_empty() && checkpoint.index().len() > 70_000);
 
         let mut other = KeyValue::new();
-        ask(&mut other, &Operation::Put { key: b"gone", value: b"x" });
+        ask(&mut other, &Operation::Lease { key: b"gone", value: b"x", duration_ms: 1 });
         checkpoint.restore(&mut ClientTable::default(), &mut other);
         assert_eq!(other, store);
         assert_eq!(other.get(b"gone"), None);

@@ -34,6 +34,9 @@ pub struct Workload {
     /// The probability that a client requests a read without the log, in parts per million.
     #[serde(skip_serializing_if = "is_zero")]
     pub direct_reads_ppm: u32,
+    /// The probability that a put is a lease, whose value expires, in parts per million.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub leases_ppm: u32,
     /// The probability that a new client process remembers another cluster, or none, in parts per
     /// million. The addresses of the replicas may have belonged to another cluster before.
     #[serde(skip_serializing_if = "is_zero")]
@@ -77,6 +80,7 @@ impl Default for Workload {
             mix: Mix { get: 4, put: 3, append: 1, delete: 1, swap: 2 },
             large_ppm: 50_000,
             direct_reads_ppm: 0,
+            leases_ppm: 0,
             strangers_ppm: 0,
             think_min: Span::ZERO,
             think_max: Span::from_ms(4),
@@ -123,6 +127,7 @@ impl sut::Workload for Workload {
         let is_plain = self.mix == mix(0, 1);
         let plainer = [
             Self { direct_reads_ppm: 0, ..*self },
+            Self { leases_ppm: 0, ..*self },
             Self { strangers_ppm: 0, ..*self },
             Self { large_ppm: 0, ..*self },
             Self { keys: 1, hot_ppm: 0, ..*self },

@@ -435,11 +435,8 @@ fn draw_workload(stream: &mut Stream) -> Workload {
         } else {
             0
         },
-        direct_reads_ppm: 0,
-        strangers_ppm: 0,
-        think_min: Span::ZERO,
         think_max,
-        load: None,
+        ..Workload::default()
     }
 }
 

@@ -37,10 +37,17 @@ impl Model for BytesModel {
         next: &mut Vec<Self::State>,
     ) {
         let Ok(operation) = Operation::decode(input) else { return };
+        if operation.needs_value()
+            && output.is_some_and(|it| Answer::decode(it) == Ok(Answer::Expired))
+        {
+            return next.push(None);
+        }
         let value = state.as_deref();
         let (after, answer) = match operation {
             Operation::Get { .. } => (state.clone(), Answer::Value(value)),
-            Operation::Put { value, .. } => (Some(value.into()), Answer::Done),
+            Operation::Put { value, .. } | Operation::Lease { value, .. } => {
+                (Some(value.into()), Answer::Done)
+            }
             Operation::Append { suffix, .. } => {
                 let after = [value.unwrap_or_default(), suffix].concat();
                 (Some(after.into()), Answer::Done)
@@ -67,12 +74,7 @@ impl Codec for BytesModel {
     }
 
     fn output(&mut self, _: &Box<[u8]>, answer: &[u8]) -> Option<Box<[u8]>> {
-        match Answer::decode(answer).ok()? {
-            Answer::Refused(_) => None,
-            Answer::Done | Answer::Value(_) | Answer::Swapped | Answer::NotSwapped(_) => {
-                Some(answer.into())
-            }
-        }
+        (!matches!(Answer::decode(answer).ok()?, Answer::Refused(_))).then(|| answer.into())
     }
 
     fn model(self) -> Self {

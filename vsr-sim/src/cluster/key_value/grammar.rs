@@ -4,6 +4,7 @@
 //! ```text
 //! get KEY
 //! put KEY VALUE
+//! lease KEY VALUE for NUMBER ms
 //! append KEY VALUE
 //! delete KEY
 //! swap KEY VALUE for VALUE
@@ -27,9 +28,9 @@ const FILLED_SIZE_MAX: usize = 1 << 20;
 pub fn parse(text: &str) -> Result<Vec<u8>, String> {
     let mut reader = Reader { rest: text };
     let name = reader.word();
-    if !["get", "put", "append", "delete", "swap"].contains(&name) {
+    if !["get", "put", "lease", "append", "delete", "swap"].contains(&name) {
         return Err(format!(
-            "unknown operation `{name}`: allowed are get, put, append, delete and swap"
+            "unknown operation `{name}`: allowed are get, put, lease, append, delete and swap"
         ));
     }
     let key = reader.value("a key")?;
@@ -44,6 +45,14 @@ pub fn parse(text: &str) -> Result<Vec<u8>, String> {
         "put" => {
             let value = &reader.value("a value")?;
             Operation::Put { key, value }.encode(&mut bytes);
+        }
+        "lease" => {
+            let value = &reader.value("a value")?;
+            reader.exactly("for")?;
+            let number = reader.word();
+            let duration_ms = number.parse().map_err(|_| expected("a number", number))?;
+            reader.exactly("ms")?;
+            Operation::Lease { key, value, duration_ms }.encode(&mut bytes);
         }
         "append" => {
             let suffix = &reader.value("a value")?;
@@ -158,6 +167,7 @@ mod tests {
             "put k0 7",
             "append k0 a-b,c",
             "delete k12",
+            "lease k0 7 for 20 ms",
             "swap k0 old for new",
             "swap for for for for",
             r#"put k0 """#,

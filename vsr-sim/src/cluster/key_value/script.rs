@@ -24,6 +24,8 @@ mod lane {
     pub(super) const SIZE: u64 = 4;
     pub(super) const GUESS: u64 = 6;
     pub(super) const ROOM: u64 = 7;
+    pub(super) const LEASE: u64 = 8;
+    pub(super) const DURATION: u64 = 9;
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -130,6 +132,10 @@ impl Script for KeyValueScript {
         let value = self.value.as_slice();
         let operation = match kind {
             Kind::Get => Operation::Get { key },
+            Kind::Put if dice.chance_ppm(lane::LEASE, self.workload.leases_ppm.min(MILLION)) => {
+                // From less than a round trip to longer than a view change.
+                Operation::Lease { key, value, duration_ms: 1 << dice.up_to(lane::DURATION, 11) }
+            }
             Kind::Put => Operation::Put { key, value },
             Kind::Append => Operation::Append { key, suffix: value },
             Kind::Delete => Operation::Delete { key },
@@ -160,7 +166,9 @@ impl Script for KeyValueScript {
                 Operation::Get { key } | Operation::Swap { key, .. },
                 Answer::Value(value) | Answer::NotSwapped(value),
             ) => self.remember(key, value),
-            (Operation::Put { key, value }, Answer::Done) => self.remember(key, Some(value)),
+            (Operation::Put { key, value } | Operation::Lease { key, value, .. }, Answer::Done) => {
+                self.remember(key, Some(value));
+            }
             (Operation::Swap { key, new, .. }, Answer::Swapped) => self.remember(key, Some(new)),
             (Operation::Delete { key }, Answer::Done) => self.remember(key, None),
             (_, _) => {}
@@ -213,7 +221,9 @@ mod tests {
                 assert!(bytes.len() <= 7_936);
                 let (kind, value) = match Operation::decode(&bytes).unwrap() {
                     Operation::Get { .. } => (0, None),
-                    Operation::Put { value, .. } => (1, Some(value.to_vec())),
+                    Operation::Put { value, .. } | Operation::Lease { value, .. } => {
+                        (1, Some(value.to_vec()))
+                    }
                     Operation::Append { suffix, .. } => (2, Some(suffix.to_vec())),
                     Operation::Delete { .. } => (3, None),
                     Operation::Swap { new, .. } => (4, Some(new.to_vec())),

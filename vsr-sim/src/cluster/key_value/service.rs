@@ -82,9 +82,13 @@ impl Service for KeyValueService {
         let mut fields = Map::new();
         let mut field = |name: &str, value: Value| drop(fields.insert(name.to_owned(), value));
         let Ok(operation) = Operation::decode(operation) else { return fields };
+        let is_expired = answer.is_some_and(|it| Answer::decode(it) == Ok(Answer::Expired));
         let (name, value) = match operation {
+            _ if is_expired => ("delete", None),
             Operation::Get { .. } => ("get", None),
-            Operation::Put { value, .. } => ("put", Some(scalar(value))),
+            Operation::Put { value, .. } | Operation::Lease { value, .. } => {
+                ("put", Some(scalar(value)))
+            }
             Operation::Append { suffix, .. } => ("append", Some(scalar(suffix))),
             Operation::Delete { .. } => ("delete", None),
             Operation::Swap { expected, new, .. } => {
@@ -98,7 +102,9 @@ impl Service for KeyValueService {
         }
         match answer.map(Answer::decode) {
             None | Some(Err(_)) => {}
-            Some(Ok(Answer::Done | Answer::Value(None))) => field("output", Value::Null),
+            Some(Ok(Answer::Done | Answer::Expired | Answer::Value(None))) => {
+                field("output", Value::Null);
+            }
             Some(Ok(Answer::Value(Some(value)))) => field("output", scalar(value)),
             Some(Ok(Answer::Swapped)) => field("output", true.into()),
             Some(Ok(Answer::NotSwapped(was))) => {
@@ -135,7 +141,9 @@ impl Codec for KeyValueCodec {
         let key = self.symbols.intern(operation.key());
         let call = match operation {
             Operation::Get { .. } => KeyValueCall::Get,
-            Operation::Put { value, .. } => KeyValueCall::Put(self.symbols.intern(value)),
+            Operation::Put { value, .. } | Operation::Lease { value, .. } => {
+                KeyValueCall::Put(self.symbols.intern(value))
+            }
             Operation::Append { suffix, .. } => KeyValueCall::Append(self.symbols.intern(suffix)),
             Operation::Delete { .. } => KeyValueCall::Delete,
             Operation::Swap { expected, new, .. } => KeyValueCall::Cas {
@@ -148,7 +156,7 @@ impl Codec for KeyValueCodec {
 
     fn output(&mut self, _: &KeyValueInput, answer: &[u8]) -> Option<KeyValueOutput> {
         Some(match Answer::decode(answer).ok()? {
-            Answer::Done => KeyValueOutput::Done,
+            Answer::Done | Answer::Expired => KeyValueOutput::Done,
             Answer::Value(None) => KeyValueOutput::Absent,
             Answer::Value(Some(value)) => KeyValueOutput::Value(self.symbols.intern(value)),
             Answer::Swapped => KeyValueOutput::Swapped,
@@ -157,6 +165,11 @@ impl Codec for KeyValueCodec {
             }
             Answer::Refused(_) => return None,
         })
+    }
+
+    fn revised(&self, input: &KeyValueInput, answer: &[u8]) -> Option<KeyValueInput> {
+        let delete = KeyValueInput { key: input.key, call: KeyValueCall::Delete };
+        (Answer::decode(answer) == Ok(Answer::Expired)).then_some(delete)
     }
 
     fn model(self) -> Model {
