@@ -446,7 +446,7 @@ fn draw_queue(stream: &mut Stream) -> u32 {
 }
 
 /// Half of the runs have reads without the log, with any share of all reads. In every fifth run,
-/// some clients have worked with another cluster before.
+/// some clients have worked with another cluster before. Every fourth run has values that expire.
 fn draw_habits(seed: Seed, workload: &mut Workload) {
     let share = |name, runs_ppm| {
         let stream = &mut seed.stream(name);
@@ -454,6 +454,7 @@ fn draw_habits(seed: Seed, workload: &mut Workload) {
     };
     workload.direct_reads_ppm = share("direct reads", 500_000);
     workload.strangers_ppm = share("strangers", 200_000);
+    workload.leases_ppm = share("leases", 250_000);
 }
 
 fn draw_clocks(stream: &mut Stream, uptime: Span) -> Clocks {
