@@ -53,16 +53,13 @@ pub(super) fn ordinary(seed: Seed, overrides: &Overrides) -> Scenario {
     }
     let patterns = match &large {
         Some(_) => Large::PATTERNS,
-        None if is_focused => (20, 56),
+        None if is_focused => (16, 44),
         None => (3, 40),
     };
     // Faults are drawn for the drawn cluster, whatever flags change later.
     let mut swarm = draw_swarm(seed, &cluster, &workload, duration, patterns);
     draw_disks::slow_down(&mut seed.stream("slow disks"), &mut swarm.disks, &cluster.timeouts);
-    let mut aim = seed.stream("aim");
-    let planned = swarm.plan.steps.into_iter();
-    let mut steps: Vec<Step<Action>> = planned
-        .map(|step| aimed(&mut aim, named(step, cluster.replicas)))
+    let mut steps: Vec<Step<Action>> = targeted(seed, swarm.plan.steps, cluster.replicas)
         .chain(draw_more_steps(&mut seed.stream("more steps"), workload.requests))
         .chain(draw_sleepers(&mut seed.stream("sleepers"), workload.requests, duration))
         .map(|step| step.map(Action::Fault))
@@ -274,12 +271,14 @@ pub(super) const fn cue(
 /// The triggers of steps: mostly work, and the moments of a view change.
 const fn cues(requests: u32, replicas: u8) -> [TriggerTemplate<'static>; 14] {
     let entries = requests * replicas as u32;
+    // Only backups acknowledge, and one message may cover several entries.
+    let acks = entries / 2;
     [
         cue(10, WorldEventName::Event, "Prepared", requests),
         cue(10, WorldEventName::Event, "Committed", entries),
-        cue(8, WorldEventName::Sent, "PrepareOk", entries),
+        cue(8, WorldEventName::Sent, "PrepareOk", acks),
         cue(6, WorldEventName::Sent, "Prepare", entries),
-        cue(6, WorldEventName::Delivered, "PrepareOk", entries),
+        cue(6, WorldEventName::Delivered, "PrepareOk", acks),
         cue(4, WorldEventName::Sent, "Reply", requests),
         cue(8, WorldEventName::WriteStarted, "Prepares", entries),
         cue(3, WorldEventName::WriteStarted, "Superblock", 12),
@@ -365,6 +364,16 @@ fn draw_more_steps(stream: &mut Stream, requests: u32) -> Vec<Step> {
     steps
 }
 
+/// Adapts the steps of a generic plan to the names and the roles of replicas.
+fn targeted(seed: Seed, steps: Vec<Step>, replicas: u8) -> impl Iterator<Item = Step> {
+    let mut aim = seed.stream("aim");
+    let mut waits = seed.stream("waits");
+    steps
+        .into_iter()
+        .map(move |step| aimed(&mut aim, named(step, replicas)))
+        .map(move |step| awaiting_target(&mut waits, step))
+}
+
 /// Most crashes wait for a replica that has work. Some happen anyway.
 const AIMED_PPM: u32 = 700_000;
 
@@ -375,11 +384,39 @@ fn aimed(stream: &mut Stream, mut step: Step) -> Step {
     if let Fault::Crash { node } | Fault::PowerLoss { nodes: node } = &mut step.action
         && !is_again
         && !node.word().starts_with('c')
+        && !step.on.as_ref().is_some_and(is_between_views)
         && stream.chance_ppm(AIMED_PPM)
     {
         let word = if node.word() == "busy" { "replica" } else { node.word() };
         *node = Selector::new(format!("{BUSY}{word}"));
     }
+    step
+}
+
+/// Whether the trigger mostly fires in a view change, when no replica is busy with requests.
+fn is_between_views(on: &Trigger) -> bool {
+    matches!(
+        on.kind.as_deref(),
+        Some("Superblock" | "ViewChange" | "DoViewChange" | "LogChosen" | "StartView")
+    )
+}
+
+/// Lets a step that has only a time wait for a message which shows that its target exists. Under
+/// faults, there is often no primary and no work.
+fn awaiting_target(stream: &mut Stream, mut step: Step) -> Step {
+    // A step without a gap belongs to the one before it.
+    if step.on.is_some() || step.gate == Gate::After(Span::ZERO) {
+        return step;
+    }
+    let awaited = step.action.selectors().iter().find_map(|node| match node.word() {
+        "primary" | "backup1" => Some(("Commit", 4)),
+        role => role.starts_with(BUSY).then_some(("PrepareOk", 12)),
+    });
+    // If all steps waited for the same message, the first would take the target of the others.
+    step.on = awaited.map(|(kind, most)| Trigger {
+        nth: word(stream.within(1, most)),
+        ..Trigger::first(WorldEventName::Sent, kind)
+    });
     step
 }
 
