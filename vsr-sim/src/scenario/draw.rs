@@ -26,12 +26,19 @@ pub fn scenario(seed: Seed, overrides: &Overrides) -> Scenario {
     match overrides.profile {
         Profile::Around => draw_around::scenario(seed, overrides),
         Profile::Degraded => draw_degraded::scenario(seed, overrides),
+        Profile::Swarm if is_degraded(seed) => draw_degraded::scenario(seed, overrides),
         Profile::Swarm | Profile::HarshDisk | Profile::HarshDiskBeyond => {
             let scenario = draw_foreign::apply(draw_bootstrap::apply(ordinary(seed, overrides)));
             wrong_disk::draw(fork::draw(scenario))
         }
         Profile::Calm => ordinary(seed, overrides),
     }
+}
+
+/// Whether this default seed is almost calm. Only such runs show needless view changes and retries.
+/// Their faults depend on the size of the cluster and of the load.
+pub(super) fn is_degraded(seed: Seed) -> bool {
+    seed.stream("almost calm").chance_ppm(50_000)
 }
 
 /// Draws a scenario whose faults depend on nothing but the seed and the profile.
@@ -521,7 +528,7 @@ mod tests {
 
     #[test]
     fn a_flag_moves_nothing_but_its_own_part() {
-        for number in 0..50 {
+        for number in (0..).filter(|number| !is_degraded(Seed::new(*number))).take(50) {
             let drawn = draw(number, &Overrides::default());
             let replicas = if drawn.cluster.replicas == 5 { 3 } else { 5 };
             let mut other =

@@ -291,7 +291,7 @@ mod tests {
             }));
             assert!(faults.count() > 0 && harsh.budget.is_within() && !harsh.budget.is_by_hand());
             let is_calm = swarm.seed.stream("calm").chance_ppm(CALM_PPM);
-            if is_calm || !swarm.budget.is_by_hand() {
+            if is_calm || draw::is_degraded(swarm.seed) || !swarm.budget.is_by_hand() {
                 continue;
             }
             compared += 1;
