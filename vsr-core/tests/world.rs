@@ -553,7 +553,8 @@ impl<S: StateMachine> World<S> {
                     self.post(at, Parcel::Message(to.index(), message));
                 }
                 Effect::Reply { to, message } => {
-                    self.post(self.client_arrival(), Parcel::Client(to, message)); }
+                    self.post(self.client_arrival(), Parcel::Client(to, message));
+                }
                 Effect::Write { token, zone, offset, bytes } => {
                     let at = self.disk_lines[replica].arrival(self.now, bytes.len());
                     let offset = usize::try_from(offset).expect("fits");

@@ -20,7 +20,11 @@ impl Checker for Bounds {
     fn message_sent(&mut self, facts: &GroundTruth, message: &Message) -> Judgement {
         let from = message.from;
         if let Command::Prepare(prepare) = &message.command {
-            return check_pipeline(facts, from, prepare.entry.header().op, prepare.commit);
+            let header = prepare.entry.header();
+            // The quorums change with this entry, so all earlier ones must be committed.
+            let is_alone = header.removed != header.removed_before && header.view == message.view;
+            let depth = if is_alone { 1 } else { facts.configuration.pipeline_max };
+            return check_pipeline(facts, from, header.op, prepare.commit, depth);
         }
         if let Command::PrepareOk(ack) = &message.command {
             return check_op(facts, from, ack.op, "PrepareOk");
@@ -55,13 +59,14 @@ fn check_pipeline(
     by: ReplicaIndex,
     op: OpNumber,
     commit: OpNumber,
+    depth: u32,
 ) -> Judgement {
-    let depth = facts.configuration.pipeline_max;
     if op <= commit.plus(u64::from(depth)) {
         return None;
     }
     let evidence = format!(
-        "{by} prepares {op} while {commit} is the last committed operation\nthe pipeline holds at most {depth} operations"
+        "{by} prepares {op} while {commit} is the last committed operation\n\
+         at most {depth} may be uncommitted"
     );
     Some(facts.finding(&BOUNDS, "pipeline", &evidence))
 }

@@ -45,11 +45,13 @@ pub(super) struct Forger {
     configuration: Configuration,
     /// The name of the last draw.
     name: u64,
+    /// The view and the time of an earlier heartbeat that reached the replica in normal status.
+    heartbeat: Option<(ViewNumber, Instant)>,
 }
 
 impl Forger {
     pub(super) const fn new(configuration: Configuration, seed: Seed) -> Self {
-        Self { configuration, name: seed.number() }
+        Self { configuration, name: seed.number(), heartbeat: None }
     }
 
     /// The dice for a forgery, if one is due.
@@ -87,7 +89,7 @@ impl Forger {
     }
 
     fn message<S: StateMachine>(
-        &self,
+        &mut self,
         replica: &Replica<S>,
         real: &Message,
         dice: Dice,
@@ -99,6 +101,12 @@ impl Forger {
             return None;
         }
         let mut forged = real.clone();
+        // Any reply lets a primary add a disk that the root lacks: its own, or that of the sender.
+        let is_named = |it| replica.member(it).is_some_and(|disk| !disk.is_none());
+        let are_named = is_named(real.from) && is_named(replica.me());
+        // A reply that names a longer log is a sign of a fork, which a primary always answers.
+        let is_ack = matches!(real.command, Command::PrepareOk(_))
+            || matches!(real.command, Command::CommitOk(ok) if ok.op <= replica.op());
         match dice.up_to(0, 11) {
             0 => forged.from = replica.me(),
             1 => forged.from = ReplicaIndex::checked(self.configuration.replica_count)?,
@@ -108,13 +116,17 @@ impl Forger {
                 // An initial member may vote under another root.
                 return (forged.command != Command::StartViewChange).then_some(forged);
             }
+            4 | 5 if are_named && is_bound_to_view(&real.command) => {
+                forged.view = real.view.previous()?;
+            }
+            6 if is_ack && are_named => forged.disk = DiskId::new(1),
             _ => forged.command = self.command(replica, real.command.clone(), dice)?,
         }
         Some(forged)
     }
 
     fn command<S: StateMachine>(
-        &self,
+        &mut self,
         replica: &Replica<S>,
         mut command: Command,
         dice: Dice,
@@ -134,6 +146,10 @@ impl Forger {
                 1 => ok.op = replica.op().next(),
                 _ => return as_from_primary(ok, replica.cluster(), way == 2),
             },
+            Command::Commit(commit) if replica.status() == Status::Normal => {
+                let (view, sent_at) = self.heartbeat.replace((replica.view(), commit.sent_at))?;
+                commit.sent_at = (view == replica.view()).then_some(sent_at)?;
+            }
             Command::DoViewChange(promise) if !replica.is_primary() => {
                 spoil_promise(Arc::make_mut(promise), way)?;
             }
@@ -273,6 +289,18 @@ impl Forger {
         forged.checksum = Reply::checksum_of(client, session, request, op, &forged.result);
         Some(ClientMessage::Reply(forged.into()))
     }
+}
+
+/// Whether the message means nothing once its view has ended.
+const fn is_bound_to_view(command: &Command) -> bool {
+    matches!(
+        command,
+        Command::Prepare(_)
+            | Command::PrepareOk(_)
+            | Command::Commit(_)
+            | Command::CommitOk(_)
+            | Command::NewState(_)
+    )
 }
 
 /// Gives a client an input that it must ignore, and say so unless it is an early deadline.
