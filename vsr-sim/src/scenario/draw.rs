@@ -72,8 +72,8 @@ pub(super) fn ordinary(seed: Seed, overrides: &Overrides) -> Scenario {
         .map(|step| step.map(Action::Fault))
         .chain(large.as_ref().map(Large::absence))
         .collect();
-    steps.extend(draw_newcomers::apply(&mut seed.stream("newcomers"), &mut cluster, &mut workload));
     steps.extend(upgrade::draw(&mut seed.stream("upgrade"), &mut cluster, &mut workload));
+    steps.extend(draw_newcomers::apply(&mut seed.stream("newcomers"), &mut cluster, &mut workload));
     let has_minority = cluster.replicas.min(overrides.replicas.unwrap_or(u8::MAX)) >= 3;
     let stream = (large.is_none() && has_minority).then(|| seed.stream("slow return"));
     let slow_return = stream.and_then(|mut stream| {
@@ -81,6 +81,7 @@ pub(super) fn ordinary(seed: Seed, overrides: &Overrides) -> Scenario {
         draw_slow_return::apply(&mut stream, &mut cluster, &mut workload, &swarm.links, plan)
     });
     steps.extend(draw_interruption(&mut seed.stream("interruption"), &cluster.timeouts));
+    steps.extend(draw_overload(&mut seed.stream("overload"), &cluster));
     let size = Size { requests: workload.requests, replicas: cluster.replicas };
     resize(&mut cluster, &mut workload, overrides, &mut steps);
     draw_log(&mut seed.stream("checkpoints"), &mut cluster);
@@ -88,6 +89,8 @@ pub(super) fn ordinary(seed: Seed, overrides: &Overrides) -> Scenario {
     if let Some(large) = &large {
         large.apply_to_log(&mut cluster);
         large.apply_to_links(&cluster, &mut swarm.links);
+    } else {
+        steps.extend(draw_late_checkpoints(&mut seed.stream("late checkpoints"), &mut cluster));
     }
     let mut scenario = Scenario {
         format: FORMAT,
@@ -222,6 +225,35 @@ fn draw_interruption(stream: &mut Stream, timeouts: &TimeoutSpans) -> Option<Ste
     let mut step = Step::on(on, Fault::Crash { node: Selector::new("primary") });
     step.lasts = StepDuration::For(timeouts.suspect_primary.percent(stream.magnitude(1, 400)));
     Some(because(step, "the view changes during a state transfer").map(Action::Fault))
+}
+
+/// A primary that has refused a request fails for good, so the client must turn to another replica.
+fn draw_overload(stream: &mut Stream, cluster: &Cluster) -> Option<Step<Action>> {
+    if cluster.never_refuses() || !stream.chance_ppm(300_000) {
+        return None;
+    }
+    let nth = word(stream.magnitude(1, 8));
+    let on = Trigger { nth, ..Trigger::first(WorldEventName::Sent, "Refusal") };
+    let step = Step::on(on, Fault::Crash { node: Selector::subject() });
+    Some(because(step, "an overloaded primary fails").map(Action::Fault))
+}
+
+/// Backups write their logs but no checkpoints, so the primary runs out of slots that it may reuse.
+fn draw_late_checkpoints(stream: &mut Stream, cluster: &mut Cluster) -> Vec<Step<Action>> {
+    if !stream.chance_ppm(30_000) {
+        return Vec::new();
+    }
+    cluster.pipeline = 2;
+    cluster.fit_log(2);
+    let lasts = cluster.timeouts.suspect_primary.times(stream.within(2, 16));
+    let hang = |role| {
+        let fault =
+            Fault::HangDisk { node: Selector::new(role), zone: Some("Snapshots".to_owned()) };
+        let step = Step::on(Trigger::first(WorldEventName::Event, "Prepared"), fault);
+        because(Step { lasts: StepDuration::For(lasts), ..step }, "a checkpoint takes very long")
+            .map(Action::Fault)
+    };
+    vec![hang("backup1"), hang("backup")]
 }
 
 /// Most runs reuse the log several times, and take even more checkpoints.

@@ -49,8 +49,12 @@ pub(super) fn apply(mut scenario: Scenario) -> Scenario {
 fn draw_step(stream: &mut Stream, timeout: Span) -> Step {
     let is_late = stream.chance_ppm(250_000);
     let node = if is_late { Selector::new("replica") } else { Selector::subject() };
-    let fault =
-        if stream.chance_ppm(500_000) { Fault::Crash { node } } else { Fault::Isolate { node } };
+    let fault = match stream.below(3) {
+        0 => Fault::Crash { node },
+        1 => Fault::Isolate { node },
+        // It still hears clients and peers, so it has reasons to prepare an operation.
+        _ => Fault::Cut { from: node, to: Selector::new("replicas") },
+    };
     let mut step = if is_late {
         Step::at(Time::ZERO, fault)
     } else {
