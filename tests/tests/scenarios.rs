@@ -110,6 +110,7 @@ scenarios! {
         overloaded_primary_refuses_requests
         read_needs_a_later_heartbeat
         reads_need_no_queue
+        expired_lease_stays_expired
         late_read_does_not_replace_a_newer_one
         client_that_reads_keeps_its_session
         read_without_the_log_needs_a_quorum

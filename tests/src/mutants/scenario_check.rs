@@ -76,6 +76,7 @@ const SCENARIO_MUTANTS: &[(&str, &[&str])] = &[
     ("sessions/overloaded-primary-refuses-requests", &["O-02"]),
     ("sessions/read-needs-a-later-heartbeat", &["L-13"]),
     ("sessions/reads-need-no-queue", &["L-15"]),
+    ("sessions/expired-lease-stays-expired", &["X-31", "X-32"]),
     ("sessions/late-read-does-not-replace-a-newer-one", &["L-16"]),
     ("sessions/client-that-reads-keeps-its-session", &["C-45"]),
     ("sessions/read-without-the-log-needs-a-quorum", &["L-01"]),
