@@ -67,7 +67,8 @@ scenarios! {
         new_member_has_time_to_reply
         removal_needs_members_that_can_store
         old_copy_does_not_catch_up_unnoticed
-        removed_replica_gets_no_turn;
+        removed_replica_gets_no_turn
+        first_operation_waits_for_a_quorum;
     normal:
         commits_in_log_order
         primary_without_replies_steps_down
