@@ -13,7 +13,13 @@ fn main() {
     println!("cargo::rerun-if-changed=stub");
     println!("cargo::rustc-check-cfg=cfg(native)");
     let setting = |name| var(name).expect("Cargo sets this variable");
-    if setting("CARGO_CFG_TARGET_OS") != "linux" || setting("CARGO_CFG_TARGET_ARCH") != "x86_64" {
+    // ARM64 would otherwise call a library for atomic operations.
+    let features = match &*setting("CARGO_CFG_TARGET_ARCH") {
+        "x86_64" => None,
+        "aarch64" => Some("-Ctarget-feature=+lse"),
+        _ => return,
+    };
+    if setting("CARGO_CFG_TARGET_OS") != "linux" {
         return;
     }
     println!("cargo::rustc-cfg=native");
@@ -25,6 +31,7 @@ fn main() {
             .args(["stub/main.rs", "--crate-name=stub", "--edition=2024", "-Copt-level=2", "-Clto"])
             .args(["-Cpanic=abort", "-Cstrip=symbols", "-Crelocation-model=pie", "--cfg=native"])
             .args(["--target", &setting("TARGET"), "--out-dir", &setting("OUT_DIR")])
+            .args(features)
             .args(var("RUSTC_LINKER").map(|linker| format!("-Clinker={linker}")))
             .arg(format!("-Clink-args=-nostdlib -static -no-pie -Wl,--no-relax,{option}={base:#x}"))
             .arg(format!("-Clink-arg=-Wl,--section-start=.clocks={clocks:#x}"))

@@ -1,5 +1,6 @@
 //! Runs scenarios on the workers of a cluster, each from a snapshot of its boot.
 
+use std::env::consts::ARCH;
 use std::io::{self, Write as _};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -36,9 +37,8 @@ struct Worker {
 impl Worker {
     fn new(cluster: &Cluster) -> Self {
         let host = Host::new(cluster.config.host.clone()).expect("loading has tested the host");
-        lock(&cluster.learned)
-            .environment
-            .insert("processor".to_owned(), host.processor().join(" "));
+        let facts = [("architecture", ARCH.to_owned()), ("processor", host.processor().join(" "))];
+        lock(&cluster.learned).environment.extend(facts.map(|(name, it)| (name.to_owned(), it)));
         Self { snapshots: Vec::new(), host: Rc::new(host), spin_loops: 0 }
     }
 

@@ -22,7 +22,7 @@ pub enum Error {
 fn explain(error: Errno) -> &'static str {
     match error {
         Errno::ENOENT => "no such file (it or its interpreter is missing, or not visible)",
-        Errno::ENOEXEC => "it is neither an executable for Linux on x86-64 nor a script with #!",
+        Errno::ENOEXEC => "it is neither an executable for Linux on this CPU nor a script with #!",
         _ => error.description().unwrap_or("unknown error"),
     }
 }

@@ -1,4 +1,4 @@
-//! A deterministic model of Linux on x86-64: processes, files, sockets and time.
+//! A deterministic model of Linux: processes, files, sockets and time.
 //!
 //! A [`Machine`] serves the system calls of unmodified programs. It is a function of its inputs:
 //! commands, packets, clock readings and a seed. It does no I/O of its own. A [`Platform`] executes

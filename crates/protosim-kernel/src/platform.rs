@@ -10,7 +10,7 @@ use std::ops::Range;
 pub use self::places::{Location, PlaceId, SurveyedThread, Tripwire};
 pub use self::probe::{Access, Breakpoints, Pace, Probe};
 pub use crate::abi::vdso_image;
-pub use crate::arch::Registers;
+pub use crate::arch::{ELF_MACHINE, MACHINE, Registers};
 use crate::clock::Clocks;
 use crate::random::Seed;
 pub use crate::syscalls::{Argument, arguments};
@@ -20,6 +20,10 @@ pub const ADDRESS_END: u64 = 0x6000_0000_0000;
 
 /// The address of the platform's vDSO in each address space.
 pub const VDSO: u64 = ADDRESS_END;
+
+/// Where the platform has the functions of the vDSO: `clock_gettime`, `gettimeofday`, and `time` on
+/// x86-64 or `rt_sigreturn` on ARM64.
+pub const VDSO_FUNCTIONS: [u64; 3] = [VDSO + 0x10_1e80, VDSO + 0x10_1de0, VDSO + 0x10_2030];
 
 /// The address of a private region in each address space, where the kernel keeps the vector
 /// registers of threads that are not running.
@@ -84,7 +88,7 @@ impl Turn {
 /// The reason why a thread has stopped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Trap {
-    /// It makes the system call in `rax`. `rip` points behind the instruction.
+    /// It makes a system call. The program counter points behind the instruction.
     Call,
     /// The CPU has raised an exception.
     Fault {
@@ -94,7 +98,7 @@ pub enum Trap {
         code: i32,
         /// The `si_addr` of the signal.
         address: u64,
-        /// The error code and the number of the exception, as in `sigcontext`.
+        /// Its details for `sigcontext`: the error code and its number, or the syndrome and zero.
         exception: [u64; 2],
     },
     /// It has used up its clock reads.
@@ -219,7 +223,7 @@ pub trait Platform: Debug {
     /// The size of the vector registers in memory, in bytes.
     fn vector_size(&self) -> u64;
 
-    /// Stores the vector registers of an address space at `address`, in the format of `xsave`.
+    /// Stores the vector registers of an address space at `address`, as a signal frame has them.
     fn save_vectors(&mut self, space: Space, address: u64);
 
     /// Loads the vector registers from `address`, or resets them.

@@ -114,7 +114,7 @@ pub(crate) struct Thread {
     pid: Pid,
     name: Vec<u8>,
     priority: Priority,
-    registers: Registers,
+    pub(crate) registers: Registers,
     /// Its place in [`VECTOR_AREAS`](crate::platform::VECTOR_AREAS).
     vector_area: u64,
     state: State,
@@ -173,7 +173,7 @@ impl Thread {
             pid,
             name,
             priority: Priority::default(),
-            registers: Registers::default(),
+            registers: Registers([0; _]),
             vector_area,
             state: State::Running { from: 0 },
             mask: SignalSet::EMPTY,

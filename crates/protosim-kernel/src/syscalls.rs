@@ -39,7 +39,11 @@ pub enum Argument {
 /// The arguments of the syscall with this number. A platform can prefetch the memory behind them.
 #[must_use]
 pub fn arguments(number: usize) -> &'static [Argument] {
-    Sysno::new(number).and_then(declaration).map_or(&[], |syscall| syscall.arguments)
+    syscall(number).map_or(&[], arguments_of)
+}
+
+pub(crate) fn arguments_of(number: Sysno) -> &'static [Argument] {
+    declaration(number).map_or(&[], |syscall| syscall.arguments)
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -1,4 +1,4 @@
-//! The host on all systems other than Linux on x86-64, where programs cannot run.
+//! The host on all systems other than Linux on x86-64 and ARM64, where programs cannot run.
 
 use protosim_kernel::Platform;
 

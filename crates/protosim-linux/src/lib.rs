@@ -2,7 +2,7 @@
 //!
 //! Each simulated process is one real process with one real thread. A seccomp filter turns all its
 //! system calls into signals, and a small stub passes them on to the simulator. This needs Linux
-//! 5.9 or later on x86-64, and no privileges.
+//! 5.9 or later on x86-64, or 5.13 on ARM64, and no privileges.
 //!
 //! A program cannot change the host's files or use its network by accident. This is no sandbox for
 //! hostile code, though. This crate makes no promise of stability.
@@ -86,15 +86,21 @@ impl Default for Options {
 /// The reason why this computer cannot run programs.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// It is not Linux on x86-64.
+    /// It is not Linux on x86-64 or ARM64.
     #[error(
-        "programs run only on Linux on x86-64, and this is {OS} on {ARCH}: \
-         use a virtual machine or a CI job of that kind"
+        "programs run only on Linux on x86-64 or ARM64, and this is {OS} on {ARCH}: \
+         use a container or a virtual machine"
     )]
     Unsupported,
-    /// Its kernel or its CPU is too old.
-    #[error("this kernel or CPU lacks FSGSBASE: use Linux 5.9 or later")]
-    NoFsGsBase,
+    /// It translates this process, and so cannot intercept its system calls.
+    #[error(
+        "this build for {ARCH} runs in an emulator, such as QEMU's user mode or Rosetta, which \
+         cannot intercept system calls: use a build and a container for the real CPU"
+    )]
+    Emulated,
+    /// Its kernel or its CPU lacks something.
+    #[error("this computer cannot run programs: {0}")]
+    Unsuitable(&'static str),
     /// It refuses a seccomp filter.
     #[error(
         "this kernel cannot intercept system calls: {0}. It needs CONFIG_SECCOMP_FILTER, \
@@ -135,13 +141,13 @@ pub enum Doubt {
     MissingFeatures(Vec<&'static str>),
     /// This file would notice a patch.
     #[error(
-        "{0} checks its own code for FIPS, so it is not patched. On a CPU that cannot trap \
-         `cpuid`, its runs may not repeat: use a build without FIPS"
+        "{0} checks its own code for FIPS, so it is not patched. It may see the real CPU, and \
+         its runs may not repeat: use a build without FIPS"
     )]
     ChecksItself(String),
-    /// This CPU has trapped a `cpuid` without a patch, in this code.
-    #[error("a `cpuid` in {0} is not patched, so runs may differ on a CPU that cannot trap it")]
-    Unpatched(String),
+    /// The host has trapped this instruction without a patch, in this code.
+    #[error("a {0} in {1} is not patched, so runs may differ on a computer that cannot trap it")]
+    Unpatched(&'static str, String),
     /// A timer has stopped a loop that changes memory and cannot have a breakpoint.
     #[error(
         "a loop in generated code has run for seconds without a system call. A real timer has \
@@ -162,7 +168,7 @@ impl Host {
     ///
     /// # Errors
     ///
-    /// If it is not Linux on x86-64, or refuses seccomp.
+    /// If it cannot.
     pub fn new(options: Options) -> Result<Self, Error> {
         native::Host::new(options).map(Self)
     }

@@ -1,4 +1,4 @@
-//! The host on Linux on x86-64.
+//! The host on Linux.
 
 mod affinity;
 mod arch;
@@ -20,6 +20,7 @@ mod shared_memory;
 mod spin;
 mod stub;
 mod survey;
+mod unwind;
 mod visits;
 
 use std::cell::RefCell;
@@ -27,8 +28,10 @@ use std::fs::File;
 use std::io::{self, Write as _};
 use std::rc::{Rc, Weak};
 
+use nix::libc;
 use nix::sys::memfd::{MFdFlags, memfd_create};
 use protosim_kernel::Platform;
+use protosim_kernel::platform::MACHINE;
 use xxhash_rust::xxh3::xxh3_64;
 
 use self::affinity::Affinity;
@@ -55,9 +58,10 @@ pub(crate) struct Host {
 
 impl Host {
     pub(crate) fn new(options: Options) -> Result<Self, Error> {
-        if !arch::is_supported() {
-            return Err(Error::NoFsGsBase);
+        if is_emulated() {
+            return Err(Error::Emulated);
         }
+        arch::check_host()?;
         let mut executable = memory_file("protosim-stub")?;
         executable.write_all(STUB)?;
         let files = Rc::new(RefCell::new(HostFiles::new(&options)));
@@ -107,11 +111,11 @@ impl Host {
     }
 
     pub(crate) fn processor(&self) -> Vec<&'static str> {
-        arch::cpuid::features().0
+        arch::features().0
     }
 
     pub(crate) fn doubts(&self) -> Vec<Doubt> {
-        let missing = Some(arch::cpuid::features().1).filter(|missing| !missing.is_empty());
+        let missing = Some(arch::features().1).filter(|missing| !missing.is_empty());
         let doubts = self.code.borrow().doubts.clone();
         missing.map(Doubt::MissingFeatures).into_iter().chain(doubts).collect()
     }
@@ -126,6 +130,17 @@ impl Host {
         let of_host = code.hashes().filter(|(name, _)| name.starts_with('/'));
         of_host.map(|(path, hash)| (path.to_owned(), hash)).collect()
     }
+}
+
+/// Whether the kernel runs on another kind of CPU than this process, or has filters for system calls
+/// that this process cannot ask about. Emulators of single programs hide only the obvious signs.
+fn is_emulated() -> bool {
+    let read = |path| std::fs::read_to_string(path).unwrap_or_default();
+    // SAFETY: the call has no pointers.
+    let mode = unsafe { libc::prctl(libc::PR_GET_SECCOMP) };
+    let is_hidden = nix::Error::result(mode) == Err(nix::Error::EINVAL);
+    !["", MACHINE].contains(&read("/proc/sys/kernel/arch").trim_end())
+        || is_hidden && read("/proc/self/status").contains("Seccomp:")
 }
 
 fn memory_file(name: &str) -> io::Result<File> {

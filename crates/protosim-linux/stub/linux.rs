@@ -18,18 +18,26 @@ pub(crate) const FUTEX_WAIT: u64 = 0;
 pub(crate) const FUTEX_WAKE: u64 = 1;
 pub(crate) const MAP_SHARED_FIXED: u64 = 0x11;
 pub(crate) const PROT_READ_WRITE: u64 = 3;
+pub(crate) const AT_FDCWD: u64 = -100_i64 as u64;
 pub(crate) const O_RDONLY: u64 = 0;
 pub(crate) const RLIMIT_CORE: u64 = 4;
 pub(crate) const PR_SET_PDEATHSIG: u64 = 1;
 pub(crate) const PR_SET_NAME: u64 = 15;
+pub(crate) const PR_SET_TSC: u64 = 26;
+pub(crate) const PR_TSC_SIGSEGV: u64 = 2;
 pub(crate) const PR_SET_NO_NEW_PRIVS: u64 = 38;
 pub(crate) const SECCOMP_SET_MODE_FILTER: u64 = 1;
 pub(crate) const SECCOMP_FILTER_FLAG_SPEC_ALLOW: u64 = 4;
 
+/// A bit for each ID: the plain and the coarse clock, and the raw one and that since the boot.
+pub(crate) const REALTIME_CLOCKS: u32 = 1 << 0 | 1 << 5;
+pub(crate) const MONOTONIC_CLOCKS: u32 = 1 << 1 | 1 << 6 | 1 << 4 | 1 << 7;
+
 /// The start of `siginfo_t`.
+#[derive(Clone, Copy)]
 #[repr(C)]
 pub(crate) struct SigInfo {
-    signal: i32,
+    pub(crate) signal: i32,
     errno: i32,
     pub(crate) code: i32,
     pub(crate) address: u64,

@@ -16,7 +16,7 @@ pub(crate) const STUB: u64 = 0x6000_0008_0000;
 /// trace hashes, which must not depend on the linker.
 pub(crate) const GETTIMEOFDAY: u64 = 0x6000_0010_1de0;
 pub(crate) const CLOCK_GETTIME: u64 = 0x6000_0010_1e80;
-pub(crate) const TIME: u64 = 0x6000_0010_2030;
+pub(crate) const TIME_OR_SIGRETURN: u64 = 0x6000_0010_2030;
 
 /// The address of the mailbox in the stub's process.
 pub(crate) const MAILBOX: u64 = 0x6000_0100_0000;
@@ -36,6 +36,12 @@ pub(crate) const PREEMPT: u64 = 0x7fff;
 
 /// The nanoseconds that a read of a clock takes.
 pub(crate) const CLOCK_READ: u64 = 2000;
+
+const IS_ARM: bool = cfg!(target_arch = "aarch64");
+const REGISTERS: usize = if IS_ARM { 35 } else { 20 };
+
+/// With this bit among its flags, a guest stops with `SIGTRAP` after one instruction.
+pub(crate) const STEP_FLAG: u64 = if IS_ARM { 1 << 21 } else { 1 << 8 };
 
 /// The bytes that hold any instruction.
 pub(crate) const CODE_SIZE: usize = 16;
@@ -62,6 +68,8 @@ pub(crate) mod operation {
     pub(crate) const RESUME: u64 = READ + 6;
     /// `(address)`: copies an instruction into the mailbox.
     pub(crate) const FETCH: u64 = READ + 7;
+    /// `(address, length)`: lets the CPU execute code that has just been written.
+    pub(crate) const PUBLISH: u64 = READ + 8;
 }
 
 /// The address of the [`PrefetchTable`], in the pages after the vDSO.
@@ -149,15 +157,15 @@ pub(crate) struct Clock {
 pub(crate) struct Mailbox {
     pub(crate) to_stub: Semaphore,
     pub(crate) to_simulator: Semaphore,
-    pub(crate) registers: [Word; 20],
+    pub(crate) registers: [Word; REGISTERS],
     pub(crate) clock: Clock,
     /// The stub posts its reply with this ticket. Any other one shows that the guest has written
     /// here, or to the semaphore.
     pub(crate) ticket: Word,
-    /// The signal that has stopped the guest, its `si_code` and `si_addr`, and the error code and
-    /// the number of the exception.
+    /// The signal that has stopped the guest, its `si_code` and `si_addr`, and the details of
+    /// the exception.
     pub(crate) stop: [Word; 5],
-    /// After a single step, a hash of the SSE registers and the top of the stack.
+    /// After a single step, a hash of the vector registers and the top of the stack.
     pub(crate) state_hash: Word,
     /// The result of the last request. The first one that fails ends the list, and becomes its
     /// length. The first stub finds the simulator's process ID here.

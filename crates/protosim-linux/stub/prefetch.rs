@@ -44,15 +44,15 @@ pub(crate) fn instruction(address: u64) {
     mailbox::store(&mailbox().instruction, &words::<2>(address));
 }
 
-pub(crate) fn collect(signal: i32, registers: &[u64; 18]) {
+pub(crate) fn collect(signal: i32, registers: &[u64]) {
     mailbox().prefetch_count.set(0);
     if signal != SIGSYS {
-        return instruction(registers[arch::RIP]);
+        return instruction(registers[arch::PC]);
     }
     // SAFETY: the simulator maps the table before a guest runs, and until then no number is in its
     // bounds. Any bits are valid in it, and the guest is stopped.
     let row = |number: usize| unsafe { (*(PREFETCH_TABLE as *const PrefetchTable))[number] };
-    let number = registers[arch::RAX] as usize;
+    let number = registers[arch::NUMBER] as usize;
     if number >= size_of::<PrefetchTable>() / size_of::<[[u16; 2]; 6]>() {
         return;
     }
@@ -75,7 +75,7 @@ pub(crate) fn collect(signal: i32, registers: &[u64; 18]) {
                     }
                 })
             }
-            rule::STACK => add(registers[arch::RSP], size.into()),
+            rule::STACK => add(registers[arch::SP], size.into()),
             _ => None,
         };
     }

@@ -2,10 +2,10 @@
 
 use core::sync::atomic::{AtomicU64, Ordering};
 
-use crate::arch::{self, sys, syscall};
+use crate::arch::{self, sys};
 use crate::linux::*;
 use crate::mailbox::{CODE_FD, MAILBOX, MAILBOX_SIZE, MAILBOXES_FD, STUB};
-use crate::{exit, mailbox, reply};
+use crate::{exit, mailbox, reply, syscall};
 
 /// Only its address is ever taken.
 #[repr(C, align(64))]
@@ -68,7 +68,7 @@ pub(crate) extern "C" fn start() -> ! {
         syscall(sys::MUNMAP, [end, arch::USER_SPACE_END - end]);
     }
     catch_signals();
-    require(arch::trap_instructions());
+    require(arch::prepare_cpu());
     install_filter();
     arch::enter_handler()
 }
@@ -128,7 +128,7 @@ fn install_filter() {
         allow(sys::CLOSE),
         allow(sys::GETPPID),
         allow(sys::EXIT_GROUP),
-        argument(sys::OPEN, 1),
+        argument(sys::OPENAT, 2),
         must_be(O_RDONLY),
         argument(sys::CLONE, 0),
         must_be(CLONE_PARENT_SIGCHLD),

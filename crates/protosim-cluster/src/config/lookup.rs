@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 
 use protosim_kernel::Command;
 
+use protosim_kernel::platform::{ELF_MACHINE, MACHINE};
+
 use super::error::ConfigError;
 use super::machine::Program;
 
@@ -297,21 +299,25 @@ pub(crate) fn interpreter(path: &Path) -> Option<String> {
         .map(str::to_owned)
 }
 
-/// Refuses a file that is neither a script nor an executable for Linux on x86-64.
+/// Refuses a file that is neither a script nor an executable for Linux on this CPU.
 fn check_format(path: &Path) -> Result<(), ConfigError> {
     let mut header = Vec::new();
     if File::open(path).and_then(|file| file.take(20).read_to_end(&mut header)).is_err() {
         return Ok(());
     }
     let found = match header[..] {
-        [b'#', b'!', ..] | [0x7f, b'E', b'L', b'F', 2, .., 62, 0] => return Ok(()),
+        [b'#', b'!', ..] => return Ok(()),
+        [0x7f, b'E', b'L', b'F', 2, .., machine, 0] if ELF_MACHINE == u16::from(machine) => {
+            return Ok(());
+        }
+        [0x7f, b'E', b'L', b'F', 2, .., 62, 0] => "is built for x86-64",
         [0x7f, b'E', b'L', b'F', .., 183, 0] => "is built for ARM",
         [0x7f, b'E', b'L', b'F', 1, ..] => "is a 32-bit program",
         [0x7f, b'E', b'L', b'F', ..] => "is built for another processor",
         _ => "is neither an ELF executable nor a script that starts with `#!`",
     };
     Err(ConfigError::new(format!("{} {found}", path.display()))
-        .hint("use a build for Linux on x86-64"))
+        .hint(format!("use a build for Linux on {MACHINE}")))
 }
 
 #[cfg(test)]

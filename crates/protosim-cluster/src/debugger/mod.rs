@@ -1,6 +1,7 @@
 //! Stops time in a run, and lets the user look around. All of it happens in forks, so the run itself
 //! stays as it was.
 
+mod arch;
 mod command;
 mod cursor;
 mod gdb;
@@ -8,7 +9,6 @@ mod remote;
 mod replay;
 mod shell;
 mod timeline;
-mod x86_64;
 
 use std::io::{self, Write as _};
 

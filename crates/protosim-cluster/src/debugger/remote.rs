@@ -14,8 +14,8 @@ use gdbstub::target::{Target, TargetError, TargetResult};
 use protosim_engine::format;
 use protosim_kernel::platform::Access;
 
+use super::arch::{Cpu, Packet};
 use super::replay::{Diverged, Halt, Replay};
-use super::x86_64::{Packet, X86_64};
 
 /// The most bytes of a watchpoint.
 const WATCHED_MAX: u64 = 1 << 20;
@@ -136,10 +136,10 @@ macro_rules! supports {
 }
 
 impl Target for Remote {
-    type Arch = X86_64;
+    type Arch = Cpu;
     type Error = Diverged;
 
-    fn base_ops(&mut self) -> BaseOps<'_, X86_64, Diverged> {
+    fn base_ops(&mut self) -> BaseOps<'_, Cpu, Diverged> {
         BaseOps::MultiThread(self)
     }
 

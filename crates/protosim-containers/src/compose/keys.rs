@@ -2,6 +2,7 @@
 
 use super::yaml::Node;
 use crate::error::{Error, Result};
+use crate::image::PLATFORM;
 
 pub(super) const TOP: &str = "configs include name networks secrets services version volumes";
 
@@ -82,8 +83,10 @@ pub(super) fn check_service(service: &Node) -> Result<Vec<String>> {
     }
     if let Some(platform) = service.get("platform") {
         let name = platform.text()?;
-        if !["", "linux"].contains(&name) && !name.contains("amd64") && !name.contains("x86_64") {
-            return Err(not_simulated(platform, "this platform", "use `linux/amd64`"));
+        let is_own =
+            |part| part == std::env::consts::ARCH || PLATFORM.split('/').any(|own| own == part);
+        if !name.is_empty() && !name.split('/').take(2).all(is_own) {
+            return Err(not_simulated(platform, "this platform", &format!("use `{PLATFORM}`")));
         }
     }
     Ok(unenforced)

@@ -10,7 +10,8 @@ use super::digest::{Digest, Verifier};
 use crate::error::{Error, Result};
 
 /// The only platform that can be simulated.
-pub(super) const PLATFORM: &str = "linux/amd64";
+pub(crate) const PLATFORM: &str =
+    if cfg!(target_arch = "aarch64") { "linux/arm64" } else { "linux/amd64" };
 
 /// The largest JSON document, in bytes.
 const DOCUMENT_MAX: u64 = 16 << 20;

@@ -12,6 +12,7 @@ mod store;
 mod unpacked;
 
 pub use self::engine::Build;
+pub(crate) use self::manifest::PLATFORM;
 pub use self::manifest::{HealthCheck, Settings};
 pub use self::store::Store;
 pub use self::unpacked::{Account, Attributes, Image};

@@ -1,5 +1,6 @@
 //! `replay`: runs a failure, a scenario or a regression again, and compares it with its recording.
 
+use std::env::consts::ARCH;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -79,6 +80,7 @@ fn replay(args: &ReplayArgs, system: &System) -> Result<u8, CliError> {
     // Only the full scenario has a recording.
     let names: &[&str] = if args.exact { &[SCENARIO] } else { &[SHRUNK, SCENARIO] };
     let path = resolve(system, &args.path, names)?;
+    check_architecture(&path)?;
     let mut scenario: Scenario = file::read(&path, system)?;
     scenario.seed = args.seed.unwrap_or(scenario.seed);
     if args.questions.answer(&scenario, system, args.views.output)? {
@@ -133,6 +135,16 @@ fn replay(args: &ReplayArgs, system: &System) -> Result<u8, CliError> {
         wall_ns,
     )?;
     Ok(replayed.exit_code())
+}
+
+/// Refuses the failure of programs for another kind of CPU. A pass would say nothing about it.
+fn check_architecture(scenario: &Path) -> Result<(), CliError> {
+    let facts = std::fs::read_to_string(scenario.with_file_name(ENVIRONMENT)).unwrap_or_default();
+    let theirs = facts.lines().find_map(|line| line.strip_prefix("architecture\t"));
+    let Some(theirs) = theirs.filter(|theirs| *theirs != ARCH) else { return Ok(()) };
+    let error = format!("this failure was found on {theirs}, so it cannot be replayed on {ARCH}");
+    Err(CliError::usage(error)
+        .hint("to try the same faults here, replay a copy of its scenario in another directory"))
 }
 
 /// The recording beside the scenario of a failure.

@@ -1,9 +1,7 @@
 //! The smallest shared library in which glibc, musl and Go find a platform's clock functions.
 
 use super::*;
-use crate::platform::VDSO;
-
-const NAMES: [&str; 3] = ["__vdso_clock_gettime", "__vdso_gettimeofday", "__vdso_time"];
+use crate::platform::{VDSO, VDSO_FUNCTIONS};
 
 /// The offsets of the parts within the page, and their tags in the dynamic section.
 const DYNAMIC: u64 = 0x100;
@@ -13,9 +11,9 @@ const VERSION: [u64; 2] = [0x6fff_fffc, 0x400];
 const STRINGS: [u64; 2] = [5, 0x500];
 const STRINGS_SIZE: [u64; 2] = [10, PAGE - STRINGS[1]];
 
-/// The page at [`VDSO`], for these addresses of `clock_gettime`, `gettimeofday` and `time`.
+/// The page at [`VDSO`].
 #[must_use]
-pub fn vdso_image(functions: [u64; 3]) -> Vec<u8> {
+pub fn vdso_image() -> Vec<u8> {
     const GLOBAL_FUNCTION: u8 = 0x12;
     const VER_FLG_BASE: u16 = 1;
     let header = ElfHeader::new(ET_DYN, 2);
@@ -36,7 +34,7 @@ pub fn vdso_image(functions: [u64; 3]) -> Vec<u8> {
     ];
     let mut symbols = ElfSymbol::ZERO.to_bytes();
     let mut strings = vec![0];
-    for (text, address) in NAMES.iter().zip(functions) {
+    for (text, address) in VDSO_NAMES.iter().zip(VDSO_FUNCTIONS) {
         let (name, value) = (strings.len() as u32, address - VDSO);
         ElfSymbol { name, info: GLOBAL_FUNCTION, other: 0, section: 1, value, size: 1 }
             .encode(&mut symbols);

@@ -1,54 +1,94 @@
 //! The registers, constants and layouts of Linux on x86-64.
 
-pub(crate) use syscalls::x86_64::Sysno;
+use super::{Handler, Interruption, Sysno};
+use crate::abi::{Errno, Layout as _, SigInfo, SigStack, Timespec, layout};
+use crate::call::{Call, Outcome};
+use crate::platform::ADDRESS_END;
 
-use crate::abi::{Layout as _, SigInfo, SigStack, Timespec, layout};
-
-pub(crate) const PAGE: u64 = 4096;
-pub(crate) const ELF_MACHINE: u16 = 62;
+/// The name of the CPU, as `uname -m` prints it.
+pub const MACHINE: &str = "x86_64";
+/// Its number in the header of an executable.
+pub const ELF_MACHINE: u16 = 62;
 /// The length of the instruction `syscall`.
 pub(crate) const SYSCALL_SIZE: u64 = 2;
 /// The bytes below the stack pointer that a function may use without moving it.
 pub(crate) const RED_ZONE: u64 = 128;
 
-pub(crate) const FXSAVE_SIZE: usize = 512;
+pub(crate) const VDSO_NAMES: [&str; 3] = ["__vdso_clock_gettime", "__vdso_gettimeofday", "__vdso_time"];
+/// The features in `/proc/cpuinfo` and in the auxiliary vector. Programs ask `cpuid` instead.
+pub(crate) const FEATURES: &str = "flags\t\t: fpu tsc cx8 cmov mmx fxsr sse sse2 syscall nx lm";
+pub(crate) const CAPABILITIES: &[[u64; 2]] = &[];
 
-/// `user_regs_struct`.
+/// `user_regs_struct`, and the area of `fxsave`.
 pub(crate) type UserRegisters = [u64; 27];
+pub(crate) type UserVectors = [u8; 512];
 
-pub(crate) const ARCH_SET_FS: u32 = 0x1002;
 pub(crate) const MAP_32BIT: u64 = 0x40;
 pub(crate) const MINSIGSTKSZ: u64 = 0x800;
 pub(crate) const O_DIRECT: u32 = 0x4000;
 pub(crate) const O_DIRECTORY: u32 = 0x10000;
 pub(crate) const O_LARGEFILE: u32 = 0x8000;
 pub(crate) const O_NOFOLLOW: u32 = 0x20000;
-pub(crate) const ARCH_SET_GS: u32 = 0x1001;
-pub(crate) const ARCH_GET_FS: u32 = 0x1003;
-pub(crate) const ARCH_GET_GS: u32 = 0x1004;
-pub(crate) const ARCH_GET_CPUID: u32 = 0x1011;
-pub(crate) const ARCH_SET_CPUID: u32 = 0x1012;
+
+const ARCH_SET_GS: u32 = 0x1001;
+const ARCH_SET_FS: u32 = 0x1002;
+const ARCH_GET_FS: u32 = 0x1003;
+const ARCH_GET_GS: u32 = 0x1004;
+const ARCH_GET_CPUID: u32 = 0x1011;
+const ARCH_SET_CPUID: u32 = 0x1012;
 
 layout! {
-    EpollEvent { events: u32, data: u64 }
+    EpollEvent { events: u32, pad: [u8; 0], data: u64 }
     Stat {
-        device: u64, inode: u64, links: u64, mode: u32, owners: [u32; 2], pad: u32, special: u64,
-        size: u64, block_size: u64, blocks: u64, times: [Timespec; 3], rest: [u64; 3]
+        device: u64, inode: u64, links: u32, high: u32, mode: u32, owners: [u32; 2],
+        pad: u32, special: u64, size: u64, block_size: u64, blocks: u64, times: [Timespec; 3],
+        rest: [u64; 3]
     }
-    UContext {
+    SignalContext {
         flags: u64, link: u64, stack: SigStack, registers: [u64; 18], segments: [u16; 4],
         exception: [u64; 2], old_mask: u64, fault_address: u64, vectors: u64, rest: [u64; 8],
         mask: u64
     }
-    SignalFrame { restorer: u64, context: UContext, info: SigInfo }
+    SignalFrame { restorer: u64, context: SignalContext, info: SigInfo }
 }
 
-impl UContext {
-    pub(crate) fn new(Registers([registers @ .., _, _]): &Registers, mask: u64) -> Self {
-        const XSTATE_AND_STRICT_SS: u64 = 7;
-        const CS_GS_FS_SS: [u16; 4] = [0x33, 0, 0, 0x2b];
-        let (flags, segments) = (XSTATE_AND_STRICT_SS, CS_GS_FS_SS);
-        Self { flags, registers: *registers, segments, old_mask: mask, mask, ..Self::ZERO }
+pub(crate) const fn syscall(number: usize) -> Option<Sysno> {
+    Sysno::new(number)
+}
+
+/// Sorts the last arguments of `clone`: first the address for the thread's ID, then its storage.
+pub(crate) const fn clone_arguments(arguments: [u64; 2]) -> [u64; 2] {
+    arguments
+}
+
+const fn segment_base(address: u64) -> Result<u64, Errno> {
+    if address < ADDRESS_END { Ok(address) } else { Err(Errno::EPERM) }
+}
+
+pub(crate) fn arch_prctl(call: &mut Call<'_>, command: u32, address: u64) -> Outcome {
+    let Registers(registers) = &mut call.thread().registers;
+    let (fs, gs) = (registers[Registers::FS_BASE], registers[Registers::GS_BASE]);
+    match command {
+        ARCH_SET_GS => registers[Registers::GS_BASE] = segment_base(address)?,
+        ARCH_SET_FS => registers[Registers::FS_BASE] = segment_base(address)?,
+        ARCH_GET_FS => call.write(address, &fs.to_le_bytes())?,
+        ARCH_GET_GS => call.write(address, &gs.to_le_bytes())?,
+        ARCH_GET_CPUID => return Ok(1),
+        ARCH_SET_CPUID => return Err(Errno::ENODEV.into()),
+        // The others concern features that the simulated CPU lacks.
+        _ => return Err(Errno::EINVAL.into()),
+    }
+    Ok(0)
+}
+
+pub(crate) const fn vectors_for_ptrace(saved: &UserVectors) -> UserVectors {
+    *saved
+}
+
+impl SignalContext {
+    /// The address of the vector registers of this context, if it has them.
+    pub(crate) fn vectors(&self, _address: u64) -> Option<u64> {
+        (self.vectors != 0).then_some(self.vectors)
     }
 }
 
@@ -58,13 +98,22 @@ impl SignalFrame {
         let vectors = top.wrapping_sub(vector_size) & !63;
         ((vectors.wrapping_sub(Self::SIZE as u64) & !15).wrapping_sub(8), vectors)
     }
+
+    pub(crate) fn new(old: &Registers, cause: &Interruption, handler: Handler, vectors: u64) -> Self {
+        const XSTATE_AND_STRICT_SS: u64 = 7;
+        const CS_GS_FS_SS: [u16; 4] = [0x33, 0, 0, 0x2b];
+        let Interruption { info, stack, mask, exception, fault_address } = *cause;
+        let [registers @ .., _, _] = old.0;
+        let context = SignalContext { flags: XSTATE_AND_STRICT_SS, stack, registers, segments: CS_GS_FS_SS, exception, old_mask: mask, fault_address, vectors, mask, ..SignalContext::ZERO };
+        Self { restorer: handler.restorer.unwrap_or(0), context, info }
+    }
 }
 
 /// The general registers of a thread. The first 18 have the order of Linux's `sigcontext`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Registers(pub [u64; 20]);
 
-#[expect(missing_docs, reason = "these are the processor's names")]
+#[expect(missing_docs, reason = "these are the usual names")]
 impl Registers {
     pub const R8: usize = 0;
     pub const R9: usize = 1;
@@ -72,25 +121,29 @@ impl Registers {
     pub const R11: usize = 3;
     pub const RDI: usize = 8;
     pub const RSI: usize = 9;
-    pub const RBP: usize = 10;
+    pub const FP: usize = 10;
     pub const RBX: usize = 11;
     pub const RDX: usize = 12;
     pub const RAX: usize = 13;
     pub const RCX: usize = 14;
-    pub const RSP: usize = 15;
-    pub const RIP: usize = 16;
+    pub const SP: usize = 15;
+    pub const PC: usize = 16;
     pub const FLAGS: usize = 17;
     pub const FS_BASE: usize = 18;
     pub const GS_BASE: usize = 19;
+    pub const NUMBER: usize = Self::RAX;
+    pub const ARGUMENTS: [usize; 6] = [Self::RDI, Self::RSI, Self::RDX, Self::R10, Self::R8, Self::R9];
+    pub const RESULT: usize = Self::RAX;
 
-    pub(crate) fn arguments(&self) -> [u64; 6] {
-        [Self::RDI, Self::RSI, Self::RDX, Self::R10, Self::R8, Self::R9].map(|index| self.0[index])
+    pub(crate) fn set_thread_storage(&mut self, address: u64) -> Result<(), Errno> {
+        self.0[Self::FS_BASE] = segment_base(address)?;
+        Ok(())
     }
 
     /// Enters a function that never returns, with a null pointer as its argument.
     pub(crate) const fn enter_function(&mut self, function: u64) {
-        self.0[Self::RSP] = (self.0[Self::RSP].wrapping_sub(RED_ZONE) & !15).wrapping_sub(8);
-        (self.0[Self::RIP], self.0[Self::RDI]) = (function, 0);
+        self.0[Self::SP] = (self.0[Self::SP].wrapping_sub(RED_ZONE) & !15).wrapping_sub(8);
+        (self.0[Self::PC], self.0[Self::RDI]) = (function, 0);
     }
 
     #[rustfmt::skip]
@@ -102,15 +155,14 @@ impl Registers {
          flags, rsp, ss, fs_base, gs_base, 0, 0, 0, 0]
     }
 
-    /// Calls the handler of a signal, whose [`SignalFrame`] is at `frame`.
-    pub(crate) const fn enter_handler(&mut self, handler: u64, signal: u8, frame: u64) {
+    pub(crate) const fn enter_handler(&mut self, Handler { signal, function, frame, .. }: Handler) {
         const DIRECTION_FLAG: u64 = 0x400;
         let context = frame + u64::SIZE as u64;
-        self.0[Self::RIP] = handler;
-        self.0[Self::RSP] = frame;
+        self.0[Self::PC] = function;
+        self.0[Self::SP] = frame;
         self.0[Self::RAX] = 0;
         self.0[Self::RDI] = signal as u64;
-        self.0[Self::RSI] = context + UContext::SIZE as u64;
+        self.0[Self::RSI] = context + SignalContext::SIZE as u64;
         self.0[Self::RDX] = context;
         self.0[Self::FLAGS] &= !DIRECTION_FLAG;
     }

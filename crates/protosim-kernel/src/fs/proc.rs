@@ -7,6 +7,7 @@ use std::fmt::Write as _;
 
 use super::path::Target;
 use super::{Node, Vfs};
+use crate::arch::FEATURES;
 use crate::clock::{MILLISECOND, SECOND};
 use crate::descriptors::Object;
 use crate::kernel::Kernel;
@@ -99,7 +100,7 @@ fn cpuinfo(kernel: &Kernel) -> String {
         format!(
             "processor\t: {index}\nmodel name\t: protosim\ncpu MHz\t\t: 1000.000\n\
              physical id\t: 0\nsiblings\t: {count}\ncore id\t\t: {index}\ncpu cores\t: {count}\n\
-             flags\t\t: fpu tsc cx8 cmov mmx fxsr sse sse2 syscall nx lm\n\n"
+             {FEATURES}\n\n"
         )
     };
     (0..count).map(describe).collect()

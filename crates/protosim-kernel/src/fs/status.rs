@@ -174,7 +174,7 @@ pub(crate) fn stat(call: &mut Call<'_>, at: At, address: u64) -> Outcome {
     let stat = Stat {
         device: it.device.into(),
         inode: it.number,
-        links: it.links.into(),
+        links: it.links,
         mode: it.mode,
         owners: [it.owner.user, it.owner.group],
         special: it.special.into(),

@@ -188,7 +188,8 @@ pub(crate) fn collect(
     ready.sort_by_key(|(_, interest, _)| interest.turn);
     ready.truncate(count as usize);
     let events = ready.iter().flat_map(|(_, interest, file)| {
-        EpollEvent { events: interest.pending(*file), data: interest.data }.to_bytes()
+        EpollEvent { events: interest.pending(*file), data: interest.data, ..EpollEvent::ZERO }
+            .to_bytes()
     });
     call.write(address, &Vec::from_iter(events))?;
     let epoll = instance_mut(call.kernel, id)?;

@@ -118,7 +118,7 @@ impl Call<'_> {
         let vector_size = self.platform.vector_size();
         let thread = self.thread();
         let (old, stack) = (thread.registers, thread.alternate_stack);
-        let pointer = old.0[Registers::RSP];
+        let pointer = old.0[Registers::SP];
         let switches = action.flags & SA_ONSTACK != 0 && stack.size > 0 && !stack.contains(pointer);
         let top = if switches {
             stack.start.wrapping_add(stack.size)
@@ -129,18 +129,16 @@ impl Call<'_> {
         let mask = thread.saved_mask.take().unwrap_or(thread.mask);
 
         let fault_address = if exception == [0; 2] { 0 } else { info.fields[0] };
-        let context = UContext {
+        let restorer = (action.flags & SA_RESTORER != 0).then_some(action.restorer);
+        let handler = Handler { signal: info.signal.0, function: action.handler, restorer, frame };
+        let cause = Interruption {
+            info: SigInfo::from_bytes(&info.encode()),
             stack: stack.describe(pointer),
+            mask: mask.0,
             exception,
             fault_address,
-            vectors,
-            ..UContext::new(&old, mask.0)
         };
-        let bytes = SignalFrame {
-            restorer: action.restorer,
-            context,
-            info: SigInfo::from_bytes(&info.encode()),
-        };
+        let bytes = SignalFrame::new(&old, &cause, handler, vectors);
         if self.kernel.tasks.memory(self.space).check(frame, top.wrapping_sub(frame), true).is_err()
         {
             self.die(Signal::SEGV);
@@ -155,7 +153,7 @@ impl Call<'_> {
         let own = if action.flags & SA_NODEFER == 0 { SignalSet::of(info.signal).0 } else { 0 };
         thread.mask = SignalSet::blocking(thread.mask.0 | action.mask.0 | own);
         thread.may_spin = false;
-        thread.registers.enter_handler(action.handler, info.signal.0, frame);
+        thread.registers.enter_handler(handler);
         if action.flags & SA_RESETHAND != 0 {
             self.process()
                 .actions
@@ -167,20 +165,18 @@ impl Call<'_> {
 
 pub(super) fn sigreturn(call: &mut Call<'_>) -> Outcome {
     let restore = |call: &mut Call<'_>| {
-        let address = call.thread().registers.0[Registers::RSP];
-        let context: UContext = call.read_struct(address)?;
-        let (vectors, size) = (context.vectors, call.platform.vector_size());
-        call.kernel.tasks.memory(call.space).check(
-            vectors,
-            size * u64::from(vectors != 0),
-            false,
-        )?;
+        let address = call.thread().registers.0[Registers::SP];
+        let context: SignalContext = call.read_struct(address)?;
+        let (vectors, size) = (context.vectors(address), call.platform.vector_size());
+        if let Some(vectors) = vectors {
+            call.kernel.tasks.memory(call.space).check(vectors, size, false)?;
+        }
         call.activate_vectors();
-        call.platform.load_vectors(call.space, (vectors != 0).then_some(vectors));
+        call.platform.load_vectors(call.space, vectors);
         let thread = call.thread();
         thread.registers.0[..context.registers.len()].copy_from_slice(&context.registers);
         thread.mask = SignalSet::blocking(context.mask);
-        Ok::<_, Errno>(thread.registers.0[Registers::RAX])
+        Ok::<_, Errno>(thread.registers.0[Registers::RESULT])
     };
     Ok(restore(call).inspect_err(|_| call.die(Signal::SEGV))?)
 }

@@ -197,8 +197,8 @@ fn load(
     memory::map(call, Area::anonymous(stack, PROT_READ | PROT_WRITE));
 
     let (command_line, variables) = (joined(arguments), joined(environment));
-    let text =
-        [&call.entropy(16), &b"x86_64\0\0"[..], &command_line, &variables, path, &[0; 9]].concat();
+    let machine = Record::default().bytes(MACHINE.as_bytes()).padded(8).0;
+    let text = [&call.entropy(16), &machine[..], &command_line, &variables, path, &[0; 9]].concat();
     let random = STACK_TOP - text.len() as u64;
     let mut words = vec![arguments.len() as u64];
     let mut next = random + 24;
@@ -227,9 +227,9 @@ fn load(
         [AT_RANDOM.into(), random],
         [AT_EXECFN.into(), next],
         [AT_SYSINFO_EHDR.into(), VDSO],
-        [AT_MINSIGSTKSZ.into(), call.platform.vector_size() + 1024],
-        [0; 2],
+        [AT_MINSIGSTKSZ.into(), MINSIGSTKSZ.max(call.platform.vector_size() + 1024)],
     ];
+    let auxiliary = [&auxiliary, CAPABILITIES, &[[0; 2]]].concat();
     words.extend(auxiliary.as_flattened());
     let pointer = (random - 8 * words.len() as u64) & !15;
     let words: Vec<u8> = words.into_iter().flat_map(u64::to_le_bytes).collect();
@@ -237,11 +237,11 @@ fn load(
     call.platform.write(call.space, pointer, &words);
 
     let Registers(registers) = &mut call.thread().registers;
-    (registers[Registers::RIP], registers[Registers::RSP]) = (entry, pointer);
+    (registers[Registers::PC], registers[Registers::SP]) = (entry, pointer);
     let boundary = next - variables.len() as u64;
     call.process().arguments = boundary - command_line.len() as u64..boundary;
     call.process().environment = boundary..next;
-    call.process().auxiliary = auxiliary.to_bytes();
+    call.process().auxiliary = auxiliary.into_iter().flat_map(Layout::to_bytes).collect();
 }
 
 /// Starts the first process of a job.

@@ -23,13 +23,13 @@ const PROCESSES_MAX: usize = 512;
 
 /// The arguments of `clone`. The lowest byte of the flags is the signal for the parent.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Request {
-    pub(crate) flags: u64,
-    pub(crate) stack: u64,
-    pub(crate) parent_tid: u64,
-    pub(crate) child_tid: u64,
-    pub(crate) tls: u64,
-    pub(crate) pidfd: u64,
+struct Request {
+    flags: u64,
+    stack: u64,
+    parent_tid: u64,
+    child_tid: u64,
+    tls: u64,
+    pidfd: u64,
 }
 
 pub(crate) fn fork(call: &mut Call<'_>) -> Outcome {
@@ -43,8 +43,15 @@ pub(crate) fn vfork(call: &mut Call<'_>) -> Outcome {
     )
 }
 
-pub(crate) fn clone(call: &mut Call<'_>, request: Request) -> Outcome {
-    create(call, Request { flags: (request.flags as u32).into(), ..request })
+pub(crate) fn clone(
+    call: &mut Call<'_>,
+    flags: u32,
+    stack: u64,
+    parent_tid: u64,
+    rest: [u64; 2],
+) -> Outcome {
+    let (flags, [child_tid, tls]) = (flags.into(), clone_arguments(rest));
+    create(call, Request { flags, stack, parent_tid, child_tid, tls, pidfd: parent_tid })
 }
 
 pub(crate) fn clone3(call: &mut Call<'_>, address: u64, size: u64) -> Outcome {
@@ -103,12 +110,12 @@ fn create_once(call: &mut Call<'_>, request: Request) -> Outcome<Pid> {
     call.platform.save_vectors(call.space, call.vector_address(child.vector_area));
     (child.registers, child.mask) = (call.thread().registers, call.thread().mask);
     child.priority = call.thread().priority;
-    child.registers.0[Registers::RAX] = 0;
+    child.registers.0[Registers::RESULT] = 0;
     if request.stack != 0 {
-        child.registers.0[Registers::RSP] = request.stack;
+        child.registers.0[Registers::SP] = request.stack;
     }
     if flags & CLONE_SETTLS != 0 {
-        child.registers.0[Registers::FS_BASE] = super::identity::segment_base(request.tls)?;
+        child.registers.set_thread_storage(request.tls)?;
     }
     if flags & CLONE_CHILD_CLEARTID != 0 {
         child.clear_tid = request.child_tid;

@@ -63,7 +63,7 @@ fn visit(call: &mut Call<'_>, number: Sysno) -> Option<Nanos> {
         return None;
     }
     let Registers(caller) = call.thread().registers;
-    let words = [number as u64, caller[Registers::RIP], caller[Registers::RSP] % STACK_ALIGNMENT];
+    let words = [number as u64, caller[Registers::PC], caller[Registers::SP] % STACK_ALIGNMENT];
     let site = xxh3_64(words.map(u64::to_le_bytes).as_flattened());
     let holds = &mut call.kernel.scheduler.holds;
     let span = *holds.spans.get(&(site % GROUPS))?;

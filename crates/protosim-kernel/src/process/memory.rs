@@ -102,6 +102,7 @@ fn place(call: &mut Call<'_>, hint: u64, length: u64, flags: u64) -> Result<Rang
     }
     let length = pages(0, length)?.end;
     let is_free = |start| pages(start, length).ok().filter(|range| memory.is_free(range));
+    #[cfg_attr(target_arch = "aarch64", expect(clippy::bad_bit_mask, reason = "it lacks the flag"))]
     if flags & MAP_32BIT != 0 {
         let starts = (1 << 30..(1u64 << 31).saturating_sub(length)).step_by(1 << 16);
         return starts.filter_map(is_free).next().ok_or(Errno::ENOMEM);

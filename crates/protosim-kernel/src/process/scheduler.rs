@@ -247,7 +247,7 @@ fn execute(call: &mut Call<'_>, is_resuming: bool) {
         ..Turn::new(call.kernel.clocks, call.kernel.seed)
     };
     let trap = tracing::run(call, &mut turn);
-    let made = number(call.thread()).filter(|_| trap == Trap::Call);
+    let made = call.thread().registers.syscall().filter(|_| trap == Trap::Call);
     overtaking::note_turn(call, made);
     preemption::end_turn(call, &turn.tripwires);
     let thread = call.thread();
@@ -290,18 +290,15 @@ fn execute(call: &mut Call<'_>, is_resuming: bool) {
     }
 }
 
-fn number(thread: &Thread) -> Option<Sysno> {
-    Sysno::new(thread.registers.0[Registers::RAX] as u32 as usize)
-}
-
 fn enter(call: &mut Call<'_>) {
     call.attempt.started = call.kernel.now();
-    if let Some(number) = number(call.thread()) {
+    if let Some(number) = call.thread().registers.syscall() {
         call.number = number;
         return serve(call);
     }
-    let rax = &mut call.thread().registers.0[Registers::RAX];
-    let number = std::mem::replace(rax, encode(Err(Errno::ENOSYS))) as i64;
+    let Registers(registers) = &mut call.thread().registers;
+    let number = registers[Registers::NUMBER] as i64;
+    registers[Registers::RESULT] = encode(Err(Errno::ENOSYS));
     call.kernel.unsupported(format!("system call {number}"));
 }
 
@@ -322,12 +319,12 @@ fn serve(call: &mut Call<'_>) {
             result
         }
     };
-    record(call, result, [caller[Registers::RIP], caller[Registers::RSP]]);
+    record(call, result, [caller[Registers::PC], caller[Registers::SP]]);
     let made_no_progress = !call.attempt.is_retry && table::made_no_progress(call.number, result);
     call.kernel.changes += u64::from(!made_no_progress && !table::is_local(call.number));
     let now = call.kernel.now();
     let Some(thread) = call.kernel.tasks.threads.get_mut(&call.tid) else { return };
-    thread.registers.0[Registers::RAX] = encode(result);
+    thread.registers.0[Registers::RESULT] = encode(result);
     thread.waiter = None;
     // A call that succeeds does not let a signal through that only its own mask allows.
     if let Some(mask) = thread.saved_mask.take_if(|_| result != Err(Errno::EINTR)) {
@@ -367,7 +364,7 @@ fn block(
             if action.flags & SA_RESTART != 0 =>
         {
             // The program makes the call again when the handler has returned.
-            thread.registers.0[Registers::RIP] -= SYSCALL_SIZE;
+            thread.registers.0[Registers::PC] -= SYSCALL_SIZE;
             thread.waiter = None;
             None
         }
@@ -393,12 +390,12 @@ fn block(
 }
 
 /// Adds a finished call to the hash and to the trace.
-fn record(call: &mut Call<'_>, result: Result<u64, Errno>, [rip, rsp]: [u64; 2]) {
+fn record(call: &mut Call<'_>, result: Result<u64, Errno>, [pc, sp]: [u64; 2]) {
     // The other registers hold leftovers, which may depend on the host.
-    let count = table::arguments(call.number as usize).len();
+    let count = table::arguments_of(call.number).len();
     let [a, b, c] = [0, 1, 2].map(|index| if index < count { call.args[index] } else { 0 });
     let words =
-        [call.tid.into(), call.kernel.now(), call.number as u64, a, b, c, encode(result), rip, rsp];
+        [call.tid.into(), call.kernel.now(), call.number as u64, a, b, c, encode(result), pc, sp];
     let scheduler = &mut call.kernel.scheduler;
     scheduler.hash = xxh3_64_with_seed(words.map(u64::to_le_bytes).as_flattened(), scheduler.hash);
     if matches!(call.number, Sysno::write | Sysno::pwrite64 | Sysno::sendto) {

@@ -66,7 +66,7 @@ pub(crate) fn sigprocmask(call: &mut Call<'_>, how: u32, new: u64, old: u64) -> 
 
 pub(crate) fn sigaltstack(call: &mut Call<'_>, new: u64, old: u64) -> Outcome {
     let (before, pointer) =
-        (call.thread().alternate_stack, call.thread().registers.0[Registers::RSP]);
+        (call.thread().alternate_stack, call.thread().registers.0[Registers::SP]);
     if new != 0 {
         let SigStack { start, flags, size, .. } = call.read_struct(new)?;
         let stack = AlternateStack { start, size };

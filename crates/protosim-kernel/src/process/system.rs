@@ -29,7 +29,7 @@ pub(crate) fn getrandom(call: &mut Call<'_>, result: u64, count: u64, flags: u32
 
 pub(crate) fn uname(call: &mut Call<'_>, result: u64) -> Outcome {
     let name = call.kernel.config.name.clone();
-    let fields = ["Linux", &name, RELEASE, VERSION, "x86_64", "(none)"];
+    let fields = ["Linux", &name, RELEASE, VERSION, MACHINE, "(none)"];
     let pad = |field: &str| Record::default().bytes(field.as_bytes()).padded(64).padded(65).0;
     call.write(result, &fields.map(pad).concat())?;
     Ok(0)

@@ -87,7 +87,7 @@ impl Tracee {
     /// The address of the next instruction.
     #[must_use]
     pub fn address(&self) -> u64 {
-        self.threads[&self.tid].registers.0[Registers::RIP]
+        self.threads[&self.tid].registers.0[Registers::PC]
     }
 
     /// Executes one instruction.
@@ -119,14 +119,15 @@ impl Tracee {
             && self.platform.run(self.space, &mut registers, turn) == Trap::Call
         {
             let [_, address, length, ..] = registers.arguments();
-            let result = &mut registers.0[Registers::RAX];
+            let number = registers.syscall();
             // CPython 3.14 asks for the names of threads, and can do without them.
-            if [Sysno::prctl, Sysno::openat].iter().any(|number| *number as u64 == *result) {
-                *result = u64::MAX;
+            if matches!(number, Some(Sysno::prctl | Sysno::openat)) {
+                registers.0[Registers::RESULT] = u64::MAX;
                 continue;
-            } else if std::mem::replace(result, length) != Sysno::write as u64 {
+            } else if number != Some(Sysno::write) {
                 break;
             }
+            registers.0[Registers::RESULT] = length;
             let mut bytes = vec![0; OUTPUT_MAX.min(length as usize)];
             self.read(address, &mut bytes);
             output.extend(bytes);
@@ -149,14 +150,14 @@ impl Tracee {
         self.memory.area_at(address).is_some_and(|area| area.file.is_some() && !area.is_shared)
     }
 
-    /// The registers of x87 and SSE of a thread, in the format of `fxsave`.
-    pub fn vectors(&mut self, tid: u32) -> Option<[u8; FXSAVE_SIZE]> {
-        let (address, mut bytes) = (self.threads.get(&tid)?.vectors, [0; FXSAVE_SIZE]);
+    /// The vector registers of a thread, as `ptrace` gives them for `NT_PRFPREG`.
+    pub fn vectors(&mut self, tid: u32) -> Option<UserVectors> {
+        let (address, mut bytes) = (self.threads.get(&tid)?.vectors, UserVectors::ZERO);
         if self.memory.vectors_of == Some(tid) {
             self.platform.save_vectors(self.space, address);
         }
         self.platform.read(self.space, address, &mut bytes);
-        Some(bytes)
+        Some(vectors_for_ptrace(&bytes))
     }
 
     /// Reads memory within one mapping. Returns the number of bytes, which is 0 if there is none.

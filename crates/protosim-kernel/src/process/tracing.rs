@@ -75,7 +75,7 @@ pub(super) fn run(call: &mut Call<'_>, turn: &mut Turn) -> Trap {
     let mut probe = call.kernel.tasks.memory(space).probe(own, Pace::WholeTurn);
     let registers = &mut call.kernel.tasks.thread(call.tid).registers;
     let trap = call.platform.probe(space, registers, turn, &mut probe);
-    let (pid, tid, end) = (call.pid, call.tid, registers.0[Registers::RIP]);
+    let (pid, tid, end) = (call.pid, call.tid, registers.0[Registers::PC]);
     tracer.turns.push(TurnRecord { number, space, pid, tid, program, end, crash: None });
     tracer.hits.extend(probe.is_hit.then_some(number));
     trap.expect("a whole turn ends with a trap")

@@ -55,7 +55,7 @@ types! {
     Timer: u64 = Argument::Struct(Itimerspec::SIZE as u16);
     SigAction: u64 = Argument::Struct(abi::SigAction::SIZE as u16);
     Flock: u64 = Argument::Struct(abi::Flock::SIZE as u16);
-    SigFrame: u64 = Argument::Stack(UContext::SIZE as u16);
+    SigFrame: u64 = Argument::Stack(SignalContext::SIZE as u16);
 }
 
 /// Each entry is `Support name(argument: Type, ...) [Trait, ...] => handler;`.
@@ -318,9 +318,8 @@ syscalls! { |call|
     Full set_robust_list(head: Ptr) => futex::set_robust_list(call, head);
     Full fork() => fork::fork(call);
     Full vfork() => fork::vfork(call);
-    Partial clone(flags: Bits, stack: Ptr, parent_tid: Ptr, child_tid: Ptr, tls: Ptr)
-        => fork::clone(call, fork::Request { flags, stack, parent_tid, child_tid, tls,
-                                             pidfd: parent_tid });
+    Partial clone(flags: Flags, stack: Ptr, parent_tid: Ptr, fourth: Ptr, fifth: Ptr)
+        => fork::clone(call, flags, stack, parent_tid, [fourth, fifth]);
     Partial clone3(args: Bytes, size: Long) => fork::clone3(call, args, size);
     Full execve(path: Path, argv: Ptr, envp: Ptr) => exec::execve(call, path, argv, envp);
     Full execveat(at: Fd, path: Path, argv: Ptr, envp: Ptr, flags: Flags)
@@ -368,8 +367,7 @@ syscalls! { |call|
     Full capget(header: IntPtr, to: Ptr) => capabilities::capget(call, header, to);
     Full capset(header: Ptr, sets: Ptr) => capabilities::capset(call, header, sets);
     Full set_tid_address(address: Ptr) => identity::set_tid_address(call, address);
-    Partial arch_prctl(command: Flags, address: Ptr)
-        => identity::arch_prctl(call, command, address);
+    Partial arch_prctl(command: Flags, address: Ptr) => arch_prctl(call, command, address);
     Partial prctl(option: Uint, value: Bits) => prctl::prctl(call, option, value);
     Full getrlimit(resource: Uint, old: Ptr) => limits::prlimit(call, 0, resource, 0, old);
     Partial setrlimit(resource: Uint, new: Ptr) => limits::prlimit(call, 0, resource, new, 0);

@@ -19,7 +19,7 @@ pub(crate) fn describe(call: &mut Call<'_>, result: Result<u64, Errno>) -> Strin
         call.attempt.reads.iter().find(|read| read.0 == address).map(|read| read.1.clone())
     };
     let mut arguments = Vec::new();
-    for (kind, value) in super::arguments(call.number as usize).iter().zip(call.args) {
+    for (kind, value) in super::arguments_of(call.number).iter().zip(call.args) {
         let text = match (kind, result) {
             (Argument::Decimal, _) if value >> 32 == 0 => Some((value as i32).to_string()),
             (Argument::Decimal, _) => Some((value as i64).to_string()),

@@ -16,7 +16,7 @@ use syscalls::x86_64::Sysno;
 pub(crate) const O_RDWR_CREAT: u64 = 0o102;
 pub(crate) const O_TRUNC: u64 = 0o1000;
 pub(crate) const O_APPEND: u64 = 0o2000;
-pub(crate) const O_DIRECT: u64 = 0o40_000;
+pub(crate) const O_DIRECT: u64 = linux_raw_sys::general::O_DIRECT as u64;
 pub(crate) const O_SYNC: u64 = 0o4_010_000;
 
 pub(crate) const SECOND: u64 = 1_000_000_000;
@@ -62,6 +62,21 @@ struct State {
     result: Option<u64>,
 }
 
+/// The call of this CPU. Newer ones have only the forms that take a directory.
+fn native(call: Sysno, arguments: [u64; 6]) -> (syscalls::Sysno, [u64; 6]) {
+    const HERE: u64 = -100_i64 as u64;
+    let [first, second, third, ..] = arguments;
+    let (name, arguments) = match call.name() {
+        name if name.parse::<syscalls::Sysno>().is_ok() => (name.to_owned(), arguments),
+        name @ ("rename" | "link") => (format!("{name}at"), [HERE, first, HERE, second, 0, 0]),
+        "symlink" => ("symlinkat".to_owned(), [first, HERE, second, 0, 0, 0]),
+        "rmdir" => ("unlinkat".to_owned(), [HERE, first, 0x200, 0, 0, 0]),
+        name @ ("stat" | "chmod") => (format!("f{name}at"), [HERE, first, second, 0, 0, 0]),
+        name => (format!("{name}at"), [HERE, first, second, third, 0, 0]),
+    };
+    (name.parse().unwrap(), arguments)
+}
+
 /// Between the calls of the test, the process waits for a byte on its standard input.
 #[derive(Debug)]
 struct Puppet(Rc<RefCell<State>>);
@@ -71,13 +86,14 @@ impl Platform for Puppet {
         use Registers as R;
         let state = &mut *self.0.borrow_mut();
         if state.is_calling {
-            state.result = Some(registers.0[R::RAX]);
+            state.result = Some(registers.0[R::RESULT]);
         }
         state.is_calling = state.next.is_some();
         let idle = (Sysno::read, [0, SEGMENT.end - 4096, 4096, 0, 0, 0]);
         let (number, arguments) = state.next.take().unwrap_or(idle);
-        registers.0[R::RAX] = number.id() as u64;
-        for (index, value) in [R::RDI, R::RSI, R::RDX, R::R10, R::R8, R::R9].iter().zip(arguments) {
+        let (number, arguments) = native(number, arguments);
+        registers.0[R::NUMBER] = number.id() as u64;
+        for (index, value) in R::ARGUMENTS.iter().zip(arguments) {
             registers.0[*index] = value;
         }
         Trap::Call
@@ -185,8 +201,8 @@ impl Platform for Puppet {
 /// A static ELF executable that consists of its headers.
 fn program() -> Vec<u8> {
     let (start, size) = (SEGMENT.start, SEGMENT.end - SEGMENT.start);
-    let header =
-        [0x01_0102_464c_457f, 0, 1 << 32 | 62 << 16 | 2, start, 64, 0, 56 << 48 | 64 << 32, 1];
+    let kind = 1 << 32 | u64::from(protosim_kernel::platform::ELF_MACHINE) << 16 | 2;
+    let header = [0x01_0102_464c_457f, 0, kind, start, 64, 0, 56 << 48 | 64 << 32, 1];
     let segment = [7 << 32 | 1, 0, start, start, 120, size, 4096];
     header.into_iter().chain(segment).flat_map(u64::to_le_bytes).collect()
 }

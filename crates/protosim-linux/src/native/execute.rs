@@ -26,7 +26,7 @@ pub(super) struct Stop {
     pub(super) signal: i32,
     pub(super) code: i32,
     pub(super) address: u64,
-    /// The error code and the number of the exception.
+    /// The details of the exception.
     pub(super) exception: [u64; 2],
     /// The start of the next instruction, unless the signal is `SIGSYS`.
     pub(super) instruction: [u8; CODE_SIZE],
@@ -145,7 +145,7 @@ impl<'a> Thread<'a> {
         if std::mem::take(&mut self.turn.may_spin) {
             // This search begins at the same instruction in each run, so a hint is enough for it,
             // unless that would set a breakpoint.
-            let is_generated = self.locate(self.registers.0[Registers::RIP]).is_none();
+            let is_generated = self.locate(self.registers.0[Registers::PC]).is_none();
             let repetition = if is_generated { Repetition::Any } else { Repetition::All };
             stepping = Stepping::Searching(CycleFinder::new(STEPS_AGAIN, repetition));
         }
@@ -179,7 +179,7 @@ impl<'a> Thread<'a> {
                     }
                 }
                 (SIGTRAP, _) if let Some(position) = self.last_breakpoint() => {
-                    self.registers.0[Registers::RIP] -= 1;
+                    self.registers.0[Registers::PC] = arch::last_breakpoint(self.registers);
                     breakpoint = Some(position);
                     if self.trips(position) {
                         return Ok(Some(Trap::Reached));
@@ -227,7 +227,7 @@ impl<'a> Thread<'a> {
 
     /// The position of the breakpoint that the thread has just executed.
     fn last_breakpoint(&self) -> Option<u64> {
-        let address = self.registers.0[Registers::RIP].wrapping_sub(1);
+        let address = arch::last_breakpoint(self.registers);
         let is_own =
             |it: &u64| self.code.modules.has(*it, Purpose::SpinLoop) || self.has_tripwire(*it);
         self.stub.code_map.position(address).filter(is_own)
@@ -235,7 +235,7 @@ impl<'a> Thread<'a> {
 
     /// The position of the next instruction.
     fn position(&self) -> Option<u64> {
-        self.stub.code_map.position(self.registers.0[Registers::RIP])
+        self.stub.code_map.position(self.registers.0[Registers::PC])
     }
 
     fn has_tripwire(&self, position: u64) -> bool {
@@ -257,9 +257,12 @@ impl<'a> Thread<'a> {
     }
 
     fn doubt_if_unpatched(&mut self, stop: &Stop) {
-        if arch::is_unpatched_cpuid(stop) {
-            let file = self.locate(self.registers.0[Registers::RIP]).map(|(path, _)| path);
-            self.code.doubt(Doubt::Unpatched(file.unwrap_or_else(|| "generated code".to_owned())));
+        if let Some(instruction) = arch::unpatched(stop) {
+            let file = self.locate(self.registers.0[Registers::PC]).map(|(path, _)| path);
+            self.code.doubt(Doubt::Unpatched(
+                instruction,
+                file.unwrap_or_else(|| "generated code".to_owned()),
+            ));
         }
     }
 
@@ -295,7 +298,7 @@ impl<'a> Thread<'a> {
             let has_stopped = loop {
                 stop = self.inspect(stop)?;
                 let has_stopped = is_step || !stop.is_step();
-                let has_left = !range.contains(&self.registers.0[Registers::RIP]);
+                let has_left = !range.contains(&self.registers.0[Registers::PC]);
                 if has_stopped || has_left || self.stub.code_map.is_trusted() {
                     break has_stopped;
                 }
@@ -312,7 +315,7 @@ impl<'a> Thread<'a> {
     /// Emulates the sensitive instructions at a stop, and executes the one that follows.
     fn inspect(&mut self, mut stop: Stop) -> Result<Stop, Failure> {
         while self.emulate(&stop) {
-            stop.instruction = self.stub.fetch(self.registers.0[Registers::RIP])?;
+            stop.instruction = self.stub.fetch(self.registers.0[Registers::PC])?;
         }
         self.stub.code_map.count_inspection();
         let next = self.step()?;
@@ -329,8 +332,8 @@ impl<'a> Thread<'a> {
             let mut stop = self.exchange()?;
             if stop.signal == SIGTRAP && !stop.is_step() {
                 let mut before = *self.registers;
-                before.0[Registers::RIP] = before.0[Registers::RIP].wrapping_sub(1);
-                let position = self.stub.code_map.position(before.0[Registers::RIP]);
+                before.0[Registers::PC] = arch::last_breakpoint(self.registers);
+                let position = self.stub.code_map.position(before.0[Registers::PC]);
                 if position.is_some_and(|position| self.code.visit(position, self.turn, &before)) {
                     *self.registers = before;
                     if is_step {
@@ -340,7 +343,7 @@ impl<'a> Thread<'a> {
                 }
             }
             if stop.signal != SIGSYS && self.position().is_some() {
-                stop.instruction = fetch(self.stub, self.code, self.registers.0[Registers::RIP])?;
+                stop.instruction = fetch(self.stub, self.code, self.registers.0[Registers::PC])?;
             }
             return Ok(stop);
         }

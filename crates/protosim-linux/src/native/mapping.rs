@@ -134,7 +134,9 @@ fn note_protection(
 ) -> Result<(), Failure> {
     if protection & libc::PROT_WRITE as u32 != 0 {
         for (address, positions) in stub.code_map.copies(range) {
-            stub.write(address, &code.read(positions))?;
+            let bytes = code.read(positions);
+            stub.write(address, &bytes)?;
+            stub.push(operation::PUBLISH, [address, bytes.len() as u64])?;
         }
         stub.code_map.remove(range);
     }

@@ -9,7 +9,7 @@ use memchr::memmem;
 use memmap2::{MmapMut, MmapOptions};
 use rangemap::RangeSet;
 
-use super::arch::{BREAKPOINT, sensitive};
+use super::arch::{self, BREAKPOINT, sensitive};
 use super::program::{Origin, Program};
 
 /// The FIPS builds of BoringSSL and AWS-LC have this message. They hash their code in memory, and
@@ -68,6 +68,12 @@ impl Module {
         end.min(range.start as usize)..end.min(range.end as usize)
     }
 
+    /// Widens a range to whole breakpoints.
+    fn align(&self, range: &Range<u64>) -> Range<usize> {
+        let size = BREAKPOINT.len() as u64;
+        self.clip(&(range.start - range.start % size..range.end.next_multiple_of(size)))
+    }
+
     /// Fills a part of the copy.
     pub(super) fn load(&mut self, part: Range<u64>) {
         for gap in self.copied.gaps(&part).collect::<Vec<_>>() {
@@ -84,30 +90,34 @@ impl Module {
 
     /// Takes the breakpoints out of a range until its next refresh.
     pub(super) fn lift(&mut self, range: &Range<u64>) {
-        let range = self.clip(range);
-        patch(&self.program, &self.patches, range.clone(), &mut self.copy[range]);
+        let range = self.align(range);
+        patch(&self.program, &self.patches, range.clone(), &mut self.copy[range.clone()]);
+        arch::publish(&self.copy[range]);
     }
 
     pub(super) fn refresh(&mut self, range: &Range<u64>) {
         const NONE: [u8; 1024] = [0; _];
         self.lift(range);
-        let range = self.clip(range);
+        let range = self.align(range);
         let chunks = self.copy[range.clone()].chunks_mut(NONE.len());
         let chunks = chunks.zip(self.purposes[range].chunks(NONE.len()));
         for (bytes, purposes) in chunks.filter(|(_, purposes)| !NONE.starts_with(purposes)) {
-            let set = bytes.iter_mut().zip(purposes).filter(|(_, purposes)| **purposes != 0);
-            set.for_each(|(byte, _)| *byte = BREAKPOINT);
+            let all = bytes.iter_mut().zip(BREAKPOINT.iter().cycle()).zip(purposes);
+            all.filter(|(_, purposes)| **purposes != 0).for_each(|((byte, new), _)| *byte = *new);
+            arch::publish(bytes);
         }
     }
 
     pub(super) fn set(&mut self, range: &Range<u64>, purpose: Purpose) {
-        let range = self.clip(range);
+        let range = self.align(range);
         self.purposes[range.clone()].iter_mut().for_each(|bits| *bits |= purpose as u8);
-        self.copy[range].fill(BREAKPOINT);
+        let bytes = &mut self.copy[range];
+        bytes.as_chunks_mut().0.fill(BREAKPOINT);
+        arch::publish(bytes);
     }
 
     pub(super) fn clear(&mut self, range: &Range<u64>, purpose: Purpose) {
-        let clipped = self.clip(range);
+        let clipped = self.align(range);
         self.purposes[clipped].iter_mut().for_each(|bits| *bits &= !(purpose as u8));
         self.refresh(range);
     }

@@ -18,13 +18,16 @@ use super::code::Code;
 use super::execute::{self, Thread};
 use super::files::HostFiles;
 use super::mailbox::{
-    CLOCK_GETTIME, GETTIMEOFDAY, PREFETCH_TABLE, PrefetchTable, TIME, operation,
+    CLOCK_GETTIME, GETTIMEOFDAY, PREFETCH_TABLE, PrefetchTable, TIME_OR_SIGRETURN, operation,
     prefetch_rule as rule,
 };
 use super::mapping::{self, Sources};
 use super::pool::Pool;
 use super::shared_memory::{SharedFile, SharedMemory};
 use super::stub::{Stub, refused};
+
+const _: () =
+    assert!(matches!(platform::VDSO_FUNCTIONS, [CLOCK_GETTIME, GETTIMEOFDAY, TIME_OR_SIGRETURN]));
 
 #[derive(Debug)]
 pub(super) struct Processes {
@@ -58,9 +61,7 @@ impl Processes {
         let table_end = PREFETCH_TABLE + size_of::<PrefetchTable>() as u64;
         let prepared = mapping::map_zeros(&mut empty, VECTOR_AREAS)
             .and_then(|()| mapping::map_zeros(&mut empty, VDSO..table_end))
-            .and_then(|()| {
-                empty.write(VDSO, &platform::vdso_image([CLOCK_GETTIME, GETTIMEOFDAY, TIME]))
-            })
+            .and_then(|()| empty.write(VDSO, &platform::vdso_image()))
             .and_then(|()| empty.write(PREFETCH_TABLE, &prefetch_table()));
         Self {
             pool: Rc::clone(&empty.pool),
@@ -230,7 +231,7 @@ impl Platform for Processes {
     }
 
     fn accesses(&mut self, space: Space, registers: &Registers) -> Vec<Access> {
-        let (code, address) = (Rc::clone(&self.code), registers.0[Registers::RIP]);
+        let (code, address) = (Rc::clone(&self.code), registers.0[Registers::PC]);
         let code = self.with(space, |stub| execute::fetch(stub, &code.borrow(), address));
         code.map(|code| arch::accesses(&code, registers)).unwrap_or_default()
     }
@@ -244,7 +245,7 @@ impl Platform for Processes {
                 let mut word = [0; 8];
                 stub.read(address, &mut word).ok().map(|()| u64::from_le_bytes(word))
             };
-            Ok(arch::unwind::walk(registers, &map, &code.borrow().modules, read))
+            Ok(super::unwind::walk(registers, &map, &code.borrow().modules, read))
         };
         self.with(space, walk).unwrap_or_default()
     }

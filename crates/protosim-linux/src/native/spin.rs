@@ -85,7 +85,7 @@ impl CycleFinder {
     ) -> Verdict {
         if self.remaining.is_none() {
             let (place, state) = hashes(registers, rest, clocks);
-            let frame = (Reverse(registers.0[Registers::RSP]), registers.0[Registers::RIP]);
+            let frame = (Reverse(registers.0[Registers::SP]), registers.0[Registers::PC]);
             self.remaining = self.period(state).and_then(|period| self.plan_stop(period, clocks));
             self.steps.push(Step { place, state, frame, is_dispatch: arch::is_dispatch(code) });
         }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use protosim_kernel::platform::{Registers, SurveyedThread};
 
-use super::arch::sites::{self, Effect};
+use super::arch::{Effect, sites};
 use super::code_map::CodeMap;
 use super::elf::Import;
 use super::mailbox::CODE_SIZE;

@@ -3,12 +3,11 @@
 use core::arch::{asm, global_asm};
 use core::mem::offset_of;
 
-use crate::linux::{SI_KERNEL, SIGSEGV, SIGSYS, SigInfo};
-use crate::mailbox::{CLOCK_READ, Clock, MAILBOX, Mailbox, PREEMPT};
-use crate::{mailbox, on_signal, read_guest, setup};
+use crate::linux::*;
+use crate::mailbox::{CLOCK_READ, Clock, MAILBOX, Mailbox, PREEMPT, STEP_FLAG};
+use crate::{mailbox, on_signal, read_guest, setup, syscall};
 
 pub(crate) mod sys {
-    pub(crate) const OPEN: u64 = 2;
     pub(crate) const CLOSE: u64 = 3;
     pub(crate) const MMAP: u64 = 9;
     pub(crate) const MPROTECT: u64 = 10;
@@ -27,6 +26,7 @@ pub(crate) mod sys {
     pub(crate) const FUTEX: u64 = 202;
     pub(crate) const CLOCK_GETTIME: u64 = 228;
     pub(crate) const EXIT_GROUP: u64 = 231;
+    pub(crate) const OPENAT: u64 = 257;
     pub(crate) const SECCOMP: u64 = 317;
     pub(crate) const CLOSE_RANGE: u64 = 436;
 }
@@ -36,10 +36,11 @@ pub(crate) const USER_SPACE_END: u64 = (1 << 47) - mailbox::PAGE;
 
 /// Indices in [`Context::registers`].
 const RDX: usize = 12;
-pub(crate) const RAX: usize = 13;
+const RAX: usize = 13;
+pub(crate) const NUMBER: usize = RAX;
 const RCX: usize = 14;
-pub(crate) const RSP: usize = 15;
-pub(crate) const RIP: usize = 16;
+pub(crate) const SP: usize = 15;
+pub(crate) const PC: usize = 16;
 const FLAGS: usize = 17;
 /// `rdi`, `rsi`, `rdx`, `r10`, `r8` and `r9`.
 pub(crate) const ARGUMENTS: [usize; 6] = [8, 9, RDX, 2, 0, 1];
@@ -77,8 +78,8 @@ global_asm!(
     alignment_check = const 18,
     sigreturn = const sys::SIGRETURN,
     features = const offset_of!(XsaveArea, features),
-    rsp = const 8 * RSP,
-    rip = const 8 * RIP,
+    rsp = const 8 * SP,
+    rip = const 8 * PC,
     flags = const 8 * FLAGS,
     user_cs = const 0x33,
     user_ss = const 0x2b,
@@ -124,19 +125,18 @@ global_asm!(
     preempt = const PREEMPT,
     second = const SECOND,
     reciprocal = const (1u128 << 84).div_ceil(SECOND) as u64,
-    // A bit for each ID: the plain and the coarse clock, and the raw one and that since the boot.
-    realtime_ids = const 1 << 0 | 1 << 5,
-    monotonic_ids = const 1 << 1 | 1 << 6 | 1 << 4 | 1 << 7,
+    realtime_ids = const REALTIME_CLOCKS,
+    monotonic_ids = const MONOTONIC_CLOCKS,
     sys_clock_gettime = const sys::CLOCK_GETTIME,
     clock_gettime = const mailbox::CLOCK_GETTIME - mailbox::GETTIMEOFDAY,
     other_clocks = const mailbox::CLOCK_GETTIME - mailbox::GETTIMEOFDAY + 217,
-    time = const mailbox::TIME - mailbox::GETTIMEOFDAY,
+    time = const mailbox::TIME_OR_SIGRETURN - mailbox::GETTIMEOFDAY,
 );
 
 const SECOND: u128 = 1_000_000_000;
 
 unsafe extern "C" {
-    fn host_syscall(number: u64, args: &[u64; 6]) -> i64;
+    pub(crate) fn host_syscall(number: u64, args: &[u64; 6]) -> i64;
     pub(crate) fn after_gate();
     pub(crate) fn handler();
     pub(crate) fn sigreturn();
@@ -147,22 +147,13 @@ unsafe extern "C" {
     fn after_copying();
 }
 
-/// Makes a real syscall.
-///
-/// # Safety
-///
-/// It must not change or unmap memory that the stub uses, and its pointers must be valid.
-pub(crate) unsafe fn syscall<const N: usize>(number: u64, args: [u64; N]) -> i64 {
-    // SAFETY: the caller vouches for the effect, and the assembly follows the C convention.
-    unsafe { host_syscall(number, &core::array::from_fn(|index| *args.get(index).unwrap_or(&0))) }
-}
+/// The caches of this CPU notice a change of code by themselves.
+pub(crate) const unsafe fn publish(_start: u64, _length: u64) {}
 
 /// Makes `rdtsc` raise a signal, and returns the result. Some CPUs can do the same for a `cpuid`
 /// that the patches have missed.
-pub(crate) fn trap_instructions() -> i64 {
+pub(crate) fn prepare_cpu() -> i64 {
     const ARCH_SET_CPUID: u64 = 0x1012;
-    const PR_SET_TSC: u64 = 26;
-    const PR_TSC_SIGSEGV: u64 = 2;
     // SAFETY: these have no pointers, and the stub uses neither instruction.
     unsafe {
         syscall(sys::ARCH_PRCTL, [ARCH_SET_CPUID, 0]);
@@ -197,7 +188,7 @@ pub(crate) struct Context {
     header: [u64; 5],
     pub(crate) registers: [u64; 18],
     segments: u64,
-    pub(crate) exception: [u64; 2],
+    exception: [u64; 2],
     old_mask: u64,
     cr2: u64,
     vectors: *mut XsaveArea,
@@ -211,26 +202,32 @@ impl Context {
 
     /// Makes [`copy`] return if it has caused this signal.
     pub(crate) fn skip_faulting_copy(&mut self) -> bool {
-        let is_copying = self.registers[RIP] == copying as *const () as u64;
+        let is_copying = self.registers[PC] == copying as *const () as u64;
         if is_copying {
-            self.registers[RIP] = after_copying as *const () as u64;
+            self.registers[PC] = after_copying as *const () as u64;
         }
         is_copying
     }
 
+    /// The signal to report, unless the guest simply goes on.
+    pub(crate) fn intercept(&mut self, info: SigInfo) -> Option<SigInfo> {
+        let is_stepping = self.registers[FLAGS] & STEP_FLAG != 0;
+        if self.emulate_rdtsc(&info) { is_stepping.then_some(SigInfo::STEP) } else { Some(info) }
+    }
+
     /// Executes `rdtsc` or `rdtscp` for a counter of 2 GHz. Returns false for any other cause of
     /// the signal, and when the turn has no clock reads left.
-    pub(crate) fn emulate_rdtsc(&mut self, signal: i32, info: &SigInfo) -> bool {
+    fn emulate_rdtsc(&mut self, info: &SigInfo) -> bool {
         let clock = &mailbox().clock;
-        let is_protection_fault = signal == SIGSEGV && info.code == SI_KERNEL;
+        let is_protection_fault = info.signal == SIGSEGV && info.code == SI_KERNEL;
         let Some(left) = clock.reads_left.get().checked_sub(1).filter(|_| is_protection_fault)
         else {
             return false;
         };
-        match read_guest(self.registers[RIP]) {
-            [0x0f, 0x31, _] => self.registers[RIP] += 2,
+        match read_guest(self.registers[PC]) {
+            [0x0f, 0x31, _] => self.registers[PC] += 2,
             [0x0f, 0x01, 0xf9] => {
-                self.registers[RIP] += 3;
+                self.registers[PC] += 3;
                 self.registers[RCX] = 0;
             }
             _ => return false,
@@ -242,12 +239,11 @@ impl Context {
         true
     }
 
-    pub(crate) const fn is_stepping(&self) -> bool {
-        const TRAP_FLAG: u64 = 0x100;
-        self.registers[FLAGS] & TRAP_FLAG != 0
+    pub(crate) const fn exception(&self, _: &SigInfo) -> [u64; 2] {
+        self.exception
     }
 
-    pub(crate) fn save_registers(&self, signal: i32, info: &SigInfo) {
+    pub(crate) fn save_registers(&self, info: &SigInfo) {
         let [general @ .., fs, gs] = &mailbox().registers;
         let (fs_base, gs_base);
         // SAFETY: this only reads registers, and the simulator has checked for `FSGSBASE`.
@@ -256,7 +252,7 @@ impl Context {
         fs.set(fs_base);
         gs.set(gs_base);
         // The syscalls of `int 0x80` have other numbers. None of them exists.
-        if signal == SIGSYS && info.architecture != AUDIT_ARCH {
+        if info.signal == SIGSYS && info.architecture != AUDIT_ARCH {
             general[RAX].set(u64::MAX);
         }
     }
@@ -278,7 +274,7 @@ impl Context {
         (self.vectors as u64, self.xsave_area().size.into())
     }
 
-    pub(crate) fn sse_registers(&mut self) -> [u64; 32] {
+    pub(crate) fn vector_words(&mut self) -> [u64; 32] {
         self.xsave_area().sse
     }
 

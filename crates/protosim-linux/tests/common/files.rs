@@ -9,6 +9,7 @@ pub(crate) use std::os::unix::fs::{FileExt as _, MetadataExt as _, symlink};
 pub(crate) use libc::*;
 pub(crate) use nix::errno::Errno;
 
+pub(crate) use crate::arch::*;
 pub(crate) use crate::sockets::note;
 
 pub(crate) type Result<T = ()> = std::io::Result<T>;
@@ -56,8 +57,8 @@ macro_rules! sys {
 pub(crate) use sys;
 
 pub(crate) fn raw(number: i64, arguments: &[usize]) -> nix::Result<usize> {
-    let [a, b, c, d, e, f] = std::array::from_fn(|index| *arguments.get(index).unwrap_or(&0));
-    Errno::result(unsafe { syscall(number, a, b, c, d, e, f) }).map(|result| result as usize)
+    let arguments = std::array::from_fn(|index| *arguments.get(index).unwrap_or(&0));
+    Errno::result(call(number, arguments)).map(|result| result as usize)
 }
 
 /// Keeps only whether there was an error, and its name.

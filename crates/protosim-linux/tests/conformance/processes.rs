@@ -6,7 +6,7 @@ use std::process::Command;
 
 use libc::*;
 
-use crate::files::{Result, note, sys};
+use crate::files::{SYS_poll, Result, note, sys};
 
 probes!(
     shell_runs_a_pipeline,

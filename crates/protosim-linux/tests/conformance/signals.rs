@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use libc::*;
 
+use crate::arch;
 use crate::processes::{child, outcome, status};
 
 probes!(
@@ -184,8 +185,7 @@ fn fault_runs_on_the_alternate_stack() {
     extern "C" fn repair(signal: c_int, info: *mut siginfo_t, context: *mut c_void) {
         let is_on_stack = (&raw const signal as usize).wrapping_sub(STACK.load(SeqCst)) < 1 << 16;
         unsafe {
-            let registers = (*context.cast::<ucontext_t>()).uc_mcontext.gregs;
-            let (address, exception) = ((*info).si_addr(), registers[REG_TRAPNO as usize]);
+            let (address, exception) = ((*info).si_addr(), arch::exception(context.cast()));
             println!(
                 "{signal} {} {} {exception} {is_on_stack}",
                 (*info).si_code,
@@ -214,23 +214,18 @@ fn faults_end_a_process() {
     unsafe {
         setrlimit(RLIMIT_CORE, &rlimit { rlim_cur: 0, rlim_max: 0 });
         signal(SIGILL, SIG_IGN);
-        println!("{}", status(child(|| std::arch::asm!("ud2")), 0));
-        println!("{}", status(child(|| std::arch::asm!("int3")), 0));
+        println!("{}", status(child(arch::undefined_instruction), 0));
+        println!("{}", status(child(arch::breakpoint), 0));
         println!("{}", status(child(|| abort()), 0));
     }
 }
 
 fn handler_keeps_vector_registers() {
     extern "C" fn clobber(_: c_int, _: *mut siginfo_t, _: *mut c_void) {
-        unsafe { std::arch::asm!("pcmpeqd xmm9, xmm9", out("xmm9") _) };
+        arch::clobber_vector();
     }
     handle(SIGUSR1, 0, clobber);
-    let mut value = 1.25f64;
-    unsafe {
-        std::arch::asm!("syscall", inout("rax") SYS_kill => _, in("rdi") getpid(),
-            in("rsi") SIGUSR1, inout("xmm9") value, out("rcx") _, out("r11") _);
-    }
-    println!("{value}");
+    println!("{}", arch::keep_across_call(1.25, SYS_kill, [unsafe { getpid() }, SIGUSR1]));
 }
 
 fn kill_and_stop_cannot_be_caught() {
@@ -266,7 +261,7 @@ fn posix_timer_repeats() {
     }
 }
 
-/// The vDSO, the call and `rdtsc` are three ways to one time.
+/// The vDSO, the call and the CPU's counter are three ways to one time.
 fn clocks_agree() {
     let read = |is_call| {
         let mut now = timespec { tv_sec: 0, tv_nsec: 0 };
@@ -277,11 +272,11 @@ fn clocks_agree() {
         (now.tv_sec, now.tv_nsec)
     };
     println!("{}", [false, true, false, true].map(read).is_sorted());
-    let (start, cycles) = (Instant::now(), unsafe { std::arch::x86_64::_rdtsc() });
+    let (start, cycles) = (Instant::now(), arch::cycles());
     while start.elapsed() < Duration::from_millis(5) {}
     std::thread::sleep(Duration::from_millis(5));
     println!("{}", start.elapsed() >= Duration::from_millis(10));
-    println!("{}", unsafe { std::arch::x86_64::_rdtsc() } > cycles + 1_000_000);
+    println!("{}", arch::cycles() > cycles + 1_000_000);
 }
 
 fn main_thread_handles_a_signal_unless_it_blocks_it() {

@@ -53,10 +53,7 @@ fn threads_keep_their_own_state() {
     let work = |mut value: f64| {
         unsafe { *__errno_location() = value as i32 };
         for _ in 0..20 {
-            unsafe {
-                std::arch::asm!("syscall", inout("rax") SYS_sched_yield => _, inout("xmm7") value,
-                    out("rcx") _, out("r11") _);
-            }
+            value = crate::arch::keep_across_call(value, SYS_sched_yield, [0; 2]);
         }
         (value, unsafe { *__errno_location() }, unsafe { gettid() != getpid() })
     };

@@ -175,7 +175,8 @@ fn overwritten_mailbox_gives_no_verdict() {
 /// Replies in the place of the stub: first with a `fork`, and then with another process as its child.
 fn forge(arguments: &[String]) {
     let mailbox = unsafe { &*(MAILBOX as *const Mailbox) };
-    mailbox.registers[Registers::RAX].set(SYS_fork as u64);
+    mailbox.registers[Registers::NUMBER].set(SYS_clone as u64);
+    mailbox.registers[Registers::ARGUMENTS[0]].set(SIGCHLD as u64);
     loop {
         mailbox.result.set(arguments[0].parse().unwrap());
         mailbox.to_simulator.post(mailbox.ticket.get() as u32);
@@ -209,13 +210,8 @@ fn simulator_installs_no_signal_handler() {
 }
 
 fn call_raw(_: &[String]) {
-    for number in [SYS_ptrace, SYS_io_uring_setup, SYS_unshare, 999, 0x4000_0000 | SYS_getpid] {
-        let result: i64;
-        unsafe {
-            std::arch::asm!("syscall", inlateout("rax") number => result, in("rdi") 0, in("rsi") 0,
-                out("rcx") _, out("r11") _);
-        }
-        assert_eq!(result, -i64::from(ENOSYS));
+    for number in [SYS_ptrace, SYS_io_uring_setup, SYS_unshare, 999, 0x4000_0027] {
+        assert_eq!(unsafe { (syscall(number, 0, 0), *__errno_location()) }, (-1, ENOSYS));
     }
 }
 
@@ -288,14 +284,12 @@ fn memory_and_computing_have_limits() {
 
 /// The calls of the simulator and its stubs. Docker's default seccomp profile allows each of them.
 const CALLS: &[c_long] = &[
-    SYS_arch_prctl,
     SYS_bind,
     SYS_brk,
     SYS_clock_gettime,
     SYS_clone,
     SYS_close,
     SYS_close_range,
-    SYS_dup2,
     SYS_execve,
     SYS_exit,
     SYS_exit_group,
@@ -313,7 +307,6 @@ const CALLS: &[c_long] = &[
     SYS_gettid,
     SYS_kill,
     SYS_lseek,
-    SYS_lstat,
     SYS_madvise,
     SYS_memfd_create,
     SYS_mmap,
@@ -321,7 +314,6 @@ const CALLS: &[c_long] = &[
     SYS_mremap,
     SYS_munmap,
     SYS_newfstatat,
-    SYS_open,
     SYS_openat,
     SYS_pipe2,
     SYS_prctl,
@@ -329,7 +321,6 @@ const CALLS: &[c_long] = &[
     SYS_prlimit64,
     SYS_pwrite64,
     SYS_read,
-    SYS_readlink,
     SYS_recvfrom,
     SYS_rt_sigaction,
     SYS_rt_sigprocmask,
@@ -355,7 +346,10 @@ fn filtered(arguments: &[String]) {
     let answer = |number: c_long, action| {
         [step(BPF_JMP | BPF_JEQ, 1, number as u32), step(BPF_RET, 0, action)]
     };
-    let allowed = CALLS.iter().filter(|number| !arguments.contains(&number.to_string()));
+    let allowed = CALLS
+        .iter()
+        .chain(crate::arch::OWN_CALLS)
+        .filter(|number| !arguments.contains(&number.to_string()));
     let mut filter = vec![step(BPF_LD | BPF_ABS, 0, 0)];
     filter.extend(allowed.flat_map(|number| answer(*number, SECCOMP_RET_ALLOW)));
     filter.extend(answer(SYS_clone3, SECCOMP_RET_ERRNO | ENOSYS as u32));

@@ -42,7 +42,7 @@ fn observe(_: &[String]) {
     println!("{:?} {:?} {}", SystemTime::now(), std::time::Instant::now(), std::process::id());
     println!("{:p} {:p} {:p}", &raw const local, Box::new(0), observe as fn(&[String]));
     println!("{:?}", (0..9).collect::<HashSet<_>>());
-    println!("{}", unsafe { std::arch::x86_64::_rdtsc() });
+    println!("{}", crate::arch::cycles());
     println!("{:?}", unsafe { *(libc::getauxval(libc::AT_RANDOM) as *const [u8; 16]) });
     for file in
         ["/proc/self/stat", "/proc/self/maps", "/proc/uptime", "/proc/sys/kernel/random/uuid"]
@@ -186,11 +186,7 @@ fn count_while_waiting(_: &[String]) {
         std::thread::sleep(Duration::from_millis(20));
         IS_DONE.store(true, SeqCst);
     });
-    // The counter never passes through a register, so the loop looks the same in each round.
-    unsafe {
-        std::arch::asm!("2: lock inc qword ptr [{}]", "cmp byte ptr [{}], 0", "je 2b",
-            in(reg) ROUNDS.as_ptr(), in(reg) IS_DONE.as_ptr());
-    }
+    crate::arch::count_until(ROUNDS.as_ptr(), IS_DONE.as_ptr());
     println!("{ROUNDS:?}");
 }
 

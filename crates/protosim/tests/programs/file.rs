@@ -6,9 +6,9 @@ use crate::Project;
 fn mistakes_in_the_file_have_a_place_and_a_remedy() {
     let project = Project::empty("mistakes");
     project.run("sweep").has(2, &["cannot read protosim.toml", "protosim init"]);
-    let mut arm = *b"\x7fELF\x02\x01\x01\0\0\0\0\0\0\0\0\0\x02\0\0\0";
-    arm[18] = 183;
-    project.write("arm", arm);
+    let mut foreign = *b"\x7fELF\x02\x01\x01\0\0\0\0\0\0\0\0\0\x02\0\0\0";
+    foreign[18] = if cfg!(target_arch = "aarch64") { 62 } else { 183 };
+    project.write("foreign", foreign);
     for (keys, expected) in [
         (
             "run = 'sh'\nreday = {}",
@@ -16,7 +16,7 @@ fn mistakes_in_the_file_have_a_place_and_a_remedy() {
         ),
         ("count = 2", "1:11: this machine runs nothing"),
         ("run = 'no-such-program'", "2:7: cannot find `no-such-program`"),
-        ("run = './arm'", "arm is built for ARM"),
+        ("run = './foreign'", "foreign is built for "),
         ("run = 'sh {nmae}'", "2:7: unknown placeholder `{nmae}`"),
         ("run = 'sh'\ncount = 33", "3:9: expected 1 to 32"),
         ("run = 'sh'\nleader = '('", "3:10: invalid regular expression"),

@@ -31,7 +31,7 @@ layer() {
 # Takes the members of the settings.
 commit() {
   printf '{"os": "linux", "architecture": "%s", "config": {%s}, "rootfs": {"diff_ids": [%s]}}' \
-    "${architecture-amd64}" "$1" "${digests#,}" >config
+    "${architecture-$(uname -m | sed "s/x86_64/amd64/; s/aarch64/arm64/")}" "$1" "${digests#,}" >config
   printf '{"config": %s, "layers": [%s]}' "$(blob config)" "${layers#,}" >manifest
   printf '{"manifests": [%s]}' "$(blob manifest)" >image/index.json
 }

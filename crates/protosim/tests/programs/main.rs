@@ -1,6 +1,6 @@
 //! Tests of the command `protosim`. They need `/bin/sh`, and no server.
 
-#![cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#![cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 #![expect(clippy::unwrap_used, reason = "a helper that fails should fail its test")]
 
 mod antithesis;

@@ -1,6 +1,6 @@
 //! Rust services in `cargo test`: what they find on their machines, and what their tests report.
 
-#![cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#![cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 #![expect(clippy::disallowed_methods, reason = "ordinary services have threads, and sleep")]
 
 mod counter;

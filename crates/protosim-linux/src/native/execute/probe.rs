@@ -29,7 +29,7 @@ impl<'a> Thread<'a> {
     }
 
     fn step_for_debugger(&mut self) -> Result<Option<Trap>, Failure> {
-        let instruction = super::fetch(self.stub, self.code, self.registers.0[Registers::RIP])?;
+        let instruction = super::fetch(self.stub, self.code, self.registers.0[Registers::PC])?;
         let stop = match self.position() {
             Some(position) if self.trips(position) => return Ok(Some(Trap::Reached)),
             Some(position) => self.step_over(position)?,
@@ -71,10 +71,10 @@ impl<'a> Thread<'a> {
             }
             let stop = self.resume()?;
             let Some(Probe { breakpoints, pages, pace, .. }) = &self.probe else { return Ok(stop) };
-            let (last, pace) = (self.registers.0[Registers::RIP].wrapping_sub(1), *pace);
+            let (last, pace) = (arch::last_breakpoint(self.registers), *pace);
             let is_watched = pages.contains_key(&(stop.address - stop.address % PAGE));
             if stop.signal == SIGTRAP && !stop.is_step() && breakpoints.code.contains(&last) {
-                self.registers.0[Registers::RIP] = last;
+                self.registers.0[Registers::PC] = last;
             } else if stop.signal != SIGSEGV || !is_watched {
                 return Ok(stop);
             } else if breakpoints

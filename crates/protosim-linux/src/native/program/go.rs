@@ -9,12 +9,15 @@ use object::{Object as _, ObjectSection as _};
 
 use super::function::Function;
 use super::lines::{Lines, Row};
-use crate::native::arch::BREAKPOINT;
+use crate::native::arch;
 use crate::native::elf::Elf;
 
 /// The header after its first byte, which is the version: the rest of the magic number, padding,
 /// and the sizes of an instruction and of a pointer.
-const HEADER: [u8; 7] = [0xff, 0xff, 0xff, 0, 0, 1, 8];
+const HEADER: [u8; 7] = [0xff, 0xff, 0xff, 0, 0, QUANTUM, 8];
+
+/// The size of the shortest instruction, which is the unit of distances.
+const QUANTUM: u8 = arch::BREAKPOINT.len() as u8;
 
 /// The fields of a function after its address, in units of four bytes.
 const NAME: usize = 0;
@@ -100,8 +103,7 @@ impl<'a> Table<'a> {
     /// relocation. But almost each function follows the padding of the last one.
     fn locate(self, elf: &Elf<'_>) -> Option<Self> {
         let starts: Vec<_> = (0..PROBES).map(|index| self.start(index)).collect::<Option<_>>()?;
-        let is_padding = |offset: u64| elf.0.data().get(offset as usize) == Some(&BREAKPOINT);
-        let is_start = |offset: u64| is_padding(offset.wrapping_sub(1)) && !is_padding(offset);
+        let is_start = |offset| arch::is_between_functions(elf.0.data(), offset);
         let fits = |base: &u64| {
             let mut misses = starts.iter().filter(|start| !is_start(base.wrapping_add(**start)));
             misses.nth(PROBES / 5).is_none()
@@ -135,7 +137,7 @@ impl<'a> Table<'a> {
             let mut next = || Some(gimli::leb128::read::unsigned(&mut reader).ok()? as u32);
             let zigzag = next().filter(|zigzag| *zigzag != 0 || end == 0)?;
             value = value.wrapping_add(zigzag >> 1 ^ (zigzag & 1).wrapping_neg());
-            end += u64::from(next()?);
+            end += u64::from(next()?) * u64::from(QUANTUM);
             Some((value, end))
         })
     }

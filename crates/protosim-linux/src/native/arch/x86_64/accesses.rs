@@ -6,7 +6,7 @@ use protosim_kernel::platform::{Access, Registers};
 /// The accesses of the next single step, which is one round of a repeated string instruction. Those
 /// of gathers and of `xsave` are missing.
 pub(crate) fn accesses(code: &[u8], Registers(registers): &Registers) -> Vec<Access> {
-    let address = registers[Registers::RIP];
+    let address = registers[Registers::PC];
     let instruction = Decoder::with_ip(64, code, address, DecoderOptions::NONE).decode();
     let value = |register: Register, _, _| match register {
         Register::FS => Some(registers[Registers::FS_BASE]),

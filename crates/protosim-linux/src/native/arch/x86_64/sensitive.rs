@@ -170,7 +170,7 @@ pub(crate) fn emulate(
         }
     }
     registers.0[Registers::FLAGS] = flags;
-    registers.0[Registers::RIP] += instruction.len() as u64;
+    registers.0[Registers::PC] += instruction.len() as u64;
     true
 }
 

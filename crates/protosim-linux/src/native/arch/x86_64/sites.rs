@@ -5,17 +5,7 @@ use std::ops::Range;
 use iced_x86::{Decoder, DecoderOptions, Instruction, Mnemonic, OpKind, Register};
 use protosim_kernel::platform::Registers;
 
-/// What an instruction does. Offsets outside the code assume that the file is laid out as in memory.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Effect {
-    /// It uses memory that may be outside its stack.
-    Access,
-    Atomic,
-    /// It calls the function at this offset.
-    Call(u64),
-    /// It calls the function whose address is stored at this offset.
-    CallThrough(u64),
-}
+use crate::native::arch::Effect;
 
 fn decode(bytes: &[u8], range: &Range<u64>) -> impl Iterator<Item = Instruction> {
     let code = bytes.get(range.start as usize..range.end as usize).unwrap_or_default();
@@ -76,5 +66,5 @@ pub(crate) fn goroutine(Registers(registers): &Registers) -> u64 {
 /// Whether an address is in one of the innermost frames of a thread.
 pub(crate) const fn is_on_stack(Registers(registers): &Registers, address: u64) -> bool {
     const RED_ZONE: u64 = 128;
-    address.wrapping_sub(registers[Registers::RSP]).wrapping_add(RED_ZONE) < 1024
+    address.wrapping_sub(registers[Registers::SP]).wrapping_add(RED_ZONE) < 1024
 }

@@ -1,0 +1,140 @@
+//! ARM64.
+
+mod accesses;
+#[path = "../../../stub/arch/aarch64/instruction.rs"]
+mod instruction;
+pub(crate) mod sensitive;
+pub(crate) mod sites;
+
+use gimli::AArch64;
+use nix::libc::{self, SIGILL, SIGSEGV, SIGSYS};
+use protosim_kernel::platform::{Failure, Registers, Trap};
+
+pub(crate) use self::accesses::accesses;
+use self::instruction::{Flow, Instruction};
+use crate::Error;
+use crate::native::execute::Stop;
+use crate::native::mailbox::{PAGE, PREEMPT, STEP_FLAG};
+use crate::native::stub::Stub;
+
+/// The CPU stops before it.
+pub(crate) const BREAKPOINT: [u8; 4] = Instruction::BREAKPOINT.0.to_le_bytes();
+pub(super) const BREAKPOINT_ADVANCE: u64 = 0;
+
+/// That of `fpsimd_context`.
+pub(crate) const VECTOR_SIZE: u64 = 528;
+
+/// The stack pointer, the frame pointer and the return address, as DWARF numbers them.
+pub(crate) const FRAME_REGISTERS: [gimli::Register; 3] = [AArch64::SP, AArch64::X29, AArch64::X30];
+pub(crate) const DWARF_VENDOR: gimli::Vendor = gimli::Vendor::AArch64;
+
+/// Those of the simulated CPU, with their bits in `AT_HWCAP`.
+const FEATURES: [(&str, u32); 7] =
+    [("asimd", 1), ("aes", 3), ("pmull", 4), ("sha1", 5), ("sha2", 6), ("crc32", 7), ("atomics", 8)];
+
+impl Instruction {
+    /// Missing bytes give an undefined one.
+    fn at(bytes: &[u8], offset: u64) -> Self {
+        let word = bytes.get(offset as usize..).and_then(<[u8]>::first_chunk);
+        Self(word.map_or(0, |word| u32::from_le_bytes(*word)))
+    }
+}
+
+fn auxiliary(key: u64) -> u64 {
+    // SAFETY: the function only reads the auxiliary vector.
+    unsafe { libc::getauxval(key) }
+}
+
+pub(crate) fn check_host() -> Result<(), Error> {
+    const PHYSICAL_INDEX: u64 = 3 << 14;
+    let caches: u64;
+    // SAFETY: Linux lets each process read this register.
+    unsafe { std::arch::asm!("mrs {}, ctr_el0", out(reg) caches) };
+    Err(Error::Unsuitable(if auxiliary(libc::AT_PAGESZ) != PAGE {
+        "its pages do not have 4 KiB. Use another kernel, or a virtual machine"
+    } else if auxiliary(libc::AT_RANDOM) >> 47 != 1 {
+        "its addresses do not have 48 bits. Use another kernel, or a virtual machine"
+    } else if !features().1.is_empty() {
+        "its CPU lacks the atomic instructions of ARMv8.1, or the cryptographic ones"
+    } else if caches & PHYSICAL_INDEX != PHYSICAL_INDEX {
+        // A breakpoint that is set at one address would not show at the others.
+        "its CPU caches instructions by their virtual addresses, as the Cortex-A55 does"
+    } else {
+        return Ok(());
+    }))
+}
+
+/// The features of the simulated CPU that the host has, and those that it lacks.
+pub(crate) fn features() -> (Vec<&'static str>, Vec<&'static str>) {
+    let those = |wanted| {
+        let all = FEATURES.iter().filter(|(_, bit)| auxiliary(libc::AT_HWCAP) >> bit & 1 == wanted);
+        all.map(|(name, _)| *name).collect()
+    };
+    (those(1), those(0))
+}
+
+/// Lets all processes execute code that has just been changed.
+pub(crate) fn publish(code: &[u8]) {
+    // SAFETY: the slice is mapped.
+    unsafe { instruction::publish(code.as_ptr() as u64, code.len() as u64) };
+}
+
+/// Where a function that has not saved its return address will return to.
+pub(crate) const fn link(registers: &Registers) -> u64 {
+    registers.0[Registers::LR]
+}
+
+/// Whether a function of Go may begin at an offset: after padding, a jump or a return.
+pub(crate) fn is_between_functions(bytes: &[u8], offset: u64) -> bool {
+    let [last, next] = [offset.wrapping_sub(4), offset].map(|at| Instruction::at(bytes, at));
+    let leaves = matches!(last.flow(), Flow::Jump(_) | Flow::JumpTo(_)) && !last.is_call();
+    next.0 != 0 && (last.0 == 0 || leaves)
+}
+
+pub(crate) const fn end_step(registers: &mut Registers) {
+    registers.0[Registers::FLAGS] &= !STEP_FLAG;
+}
+
+/// No instruction shows a single step to the guest.
+pub(crate) const fn can_step(_instruction: &[u8]) -> bool {
+    true
+}
+
+pub(crate) const fn hide_step(_: &mut Stub, _: &Registers) -> Result<(), Failure> {
+    Ok(())
+}
+
+/// Whether this jumps to a computed address, as an interpreter does for each of its instructions.
+/// The linker's stubs use `x16` and `x17`.
+pub(crate) fn is_dispatch(code: &[u8]) -> bool {
+    let next = Instruction::at(code, 0);
+    !next.is_call() && matches!(next.flow(), Flow::JumpTo(0..16 | 18..Registers::LR))
+}
+
+/// Whether the guest has jumped to memory that is not executable.
+pub(crate) const fn is_fetch_fault(stop: &Stop) -> bool {
+    const INSTRUCTION_ABORT: u64 = 0x20;
+    stop.signal == SIGSEGV && stop.exception[0] >> 26 & 0x3f == INSTRUCTION_ABORT
+}
+
+/// Whether the guest may have met a patch, or a read of the counter that Linux has trapped.
+pub(crate) const fn is_protection_fault(stop: &Stop) -> bool {
+    stop.signal == SIGILL || stop.signal == SIGSEGV && stop.code == libc::SI_KERNEL
+}
+
+/// The instruction of a protection fault, if only some hosts would have trapped it.
+pub(crate) fn unpatched(stop: &Stop) -> Option<&'static str> {
+    (stop.signal == SIGSEGV).then_some("read of the counter")
+}
+
+/// The trap for a stop that the guest has caused.
+pub(crate) fn trap(stop: &Stop, registers: &mut Registers) -> Trap {
+    let Stop { signal, code, address, exception, .. } = *stop;
+    match signal {
+        SIGSYS if registers.0[Registers::NUMBER] == PREEMPT => Trap::Preempted,
+        SIGSYS => Trap::Call,
+        // The counter is not emulated when the clock reads are used up.
+        _ if is_protection_fault(stop) && sensitive::is_sensitive(&stop.instruction) => Trap::Preempted,
+        _ => Trap::Fault { signal: signal as u8, code, address, exception },
+    }
+}

@@ -1,0 +1,72 @@
+//! The instructions of a function by which it may meet another thread.
+
+use std::ops::Range;
+
+use protosim_kernel::platform::Registers;
+
+use super::accesses::operand;
+use super::instruction::{EXCLUSIVE_MAX, Flow, Instruction};
+use crate::native::arch::Effect;
+use crate::native::mailbox::PAGE;
+
+const GOROUTINE: usize = 28;
+
+/// The instructions that can have a breakpoint. That leaves out the constants of the function, and
+/// what follows an exclusive load: a stop there would make its store fail for ever.
+fn decode(bytes: &[u8], function: &Range<u64>) -> impl Iterator<Item = (u64, Instruction)> {
+    let (mut constants, mut exclusive_end) = (function.end, 0);
+    function.clone().step_by(4).map(|at| (at, Instruction::at(bytes, at))).filter(move |(at, it)| {
+        let is_free = (exclusive_end..constants).contains(at);
+        match it.flow() {
+            Flow::Constant(distance @ 1..) => constants = constants.min(at + distance as u64),
+            Flow::ExclusiveLoad => exclusive_end = at + EXCLUSIVE_MAX,
+            Flow::ExclusiveStore => exclusive_end = 0,
+            _ => {}
+        }
+        is_free
+    })
+}
+
+/// The first instruction of a function from `offset` on that one single step executes unnoticed.
+pub(crate) fn next_instruction(bytes: &[u8], function: &Range<u64>, offset: u64) -> Option<u64> {
+    decode(bytes, function).map(|(at, _)| at).find(|at| *at >= offset)
+}
+
+/// The offsets of the instructions of a function that have an effect.
+pub(crate) fn find(bytes: &[u8], function: &Range<u64>) -> Vec<(u64, Effect)> {
+    let effect = |at: u64, it: Instruction| match it.flow() {
+        Flow::Jump(distance) if it.is_call() => Some(Effect::Call(at.wrapping_add_signed(distance))),
+        Flow::JumpTo(_) if it.is_call() => slot(bytes, at.checked_sub(8)?).map(Effect::CallThrough),
+        _ if it.base() == Registers::SP => None,
+        _ => operand(it).map(|it| if it.is_atomic { Effect::Atomic } else { Effect::Access }),
+    };
+    decode(bytes, function).filter_map(|(at, it)| Some((at, effect(at, it)?))).collect()
+}
+
+/// The offset from which an `adrp` and the next instruction load.
+fn slot(bytes: &[u8], offset: u64) -> Option<u64> {
+    let Flow::Page(distance) = Instruction::at(bytes, offset).flow() else { return None };
+    let within = operand(Instruction::at(bytes, offset + 4))?.offset?;
+    Some((offset - offset % PAGE).wrapping_add_signed(distance + within))
+}
+
+/// If the code at `offset` is an entry of the PLT, the offset of the address to which it jumps. It
+/// may begin with a landing pad.
+pub(crate) fn plt_slot(bytes: &[u8], offset: u64) -> Option<u64> {
+    slot(bytes, offset).or_else(|| slot(bytes, offset.checked_add(4)?))
+}
+
+/// The first argument of the function that a thread is about to call.
+pub(crate) const fn first_argument(Registers(registers): &Registers, _is_go: bool) -> u64 {
+    registers[0]
+}
+
+/// Identifies the goroutine that a thread runs.
+pub(crate) const fn goroutine(Registers(registers): &Registers) -> u64 {
+    registers[GOROUTINE]
+}
+
+/// Whether an address is in one of the innermost frames of a thread.
+pub(crate) const fn is_on_stack(Registers(registers): &Registers, address: u64) -> bool {
+    address.wrapping_sub(registers[Registers::SP]) < 1024
+}
