@@ -6,7 +6,7 @@ use std::process::Command;
 
 use libc::*;
 
-use crate::files::{SYS_poll, Result, note, sys};
+use crate::files::{Result, SYS_poll, note, sys};
 
 probes!(
     shell_runs_a_pipeline,
