@@ -42,6 +42,8 @@ pub(crate) struct Health {
     pub(crate) timeout: Span,
     /// When the engine would call the container unhealthy.
     pub(crate) limit: Span,
+    /// Whether another service starts only when this one is healthy.
+    pub(crate) is_awaited: bool,
 }
 
 /// The kinds of commands in a test template of Antithesis.

@@ -42,12 +42,16 @@ impl Test {
     }
 }
 
-/// The tests in all XML files that the programs of a machine have written.
-pub(super) fn collect(kernel: &mut protosim_kernel::Machine) -> Vec<Test> {
-    let mut tests = Vec::new();
+/// The tests in all XML files that the programs of a machine have written. `None` if none of
+/// those has results.
+pub(super) fn collect(kernel: &mut protosim_kernel::Machine) -> Option<Vec<Test>> {
+    let mut tests: Option<Vec<_>> = None;
     for (_, file) in kernel.files().iter().filter(|(path, _)| path.ends_with(".xml")) {
         let bytes = Vec::from_iter(file.parts().map(|(_, part)| part)).concat();
-        tests.extend(parse(&String::from_utf8_lossy(&bytes)));
+        let text = String::from_utf8_lossy(&bytes);
+        if text.contains("<testsuite") || text.contains("<testcase") {
+            tests.get_or_insert_default().extend(parse(&text));
+        }
     }
     tests
 }
@@ -67,10 +71,16 @@ fn attribute(element: &BytesStart<'_>, name: &str) -> String {
 fn parse(text: &str) -> Vec<Test> {
     let (mut reader, mut tests) = (Reader::from_str(text), Vec::<Test>::new());
     reader.config_mut().expand_empty_elements = true;
+    let mut is_in_test = false;
     while let Some(event) = reader.read_event().ok().filter(|event| *event != Xml::Eof) {
+        is_in_test &= !matches!(&event, Xml::End(end) if end.name().as_ref() == b"testcase");
         let Xml::Start(element) = event else { continue };
+        if !is_in_test && matches!(element.name().as_ref(), b"failure" | b"error") {
+            tests.push(Test { name: "(outside all tests)".to_owned(), status: TestStatus::Passed });
+        }
         match (element.name().as_ref(), tests.last_mut()) {
             (b"testcase", _) => {
+                is_in_test = true;
                 let [class, name] = ["classname", "name"].map(|key| attribute(&element, key));
                 let name = if name.starts_with(&class) || name.ends_with(&class) {
                     name
@@ -79,7 +89,7 @@ fn parse(text: &str) -> Vec<Test> {
                 };
                 tests.push(Test { name, status: TestStatus::Passed });
             }
-            (b"skipped", Some(test)) => test.status = TestStatus::Skipped,
+            (b"skipped", Some(test)) if is_in_test => test.status = TestStatus::Skipped,
             (b"failure" | b"error", Some(test)) if test.status != TestStatus::Skipped => {
                 let body =
                     reader.read_text(element.name()).map(|body| decode(&body)).unwrap_or_default();

@@ -65,9 +65,27 @@ impl Lifecycle {
     /// Why it is not ready, although its command runs.
     pub(super) fn missing(&self) -> &'static str {
         match self.deadline {
-            _ if self.config.is_one_shot => "its command has not ended",
+            _ if self.config.is_one_shot => {
+                "its command has not ended. If it needs more time, raise `recovery`"
+            }
             Some(_) => "its ports are not open",
-            None => "its health check does not pass",
+            None => "its health check does not pass within its timeout",
+        }
+    }
+
+    /// Whether Compose would give up if a health check failed this long after the first start.
+    pub(super) fn is_overdue(&self, age: u64) -> bool {
+        self.config.health.is_awaited && age >= self.config.health.limit.as_ns()
+    }
+
+    /// What a user should know about an exit that fails the run, if that is not the usual advice.
+    pub(super) fn exit_hint(&self, is_success: bool) -> Option<&'static str> {
+        match self.config.restart {
+            _ if is_success => {
+                Some("\n\nAnother service waits for it to be healthy, which it never was.")
+            }
+            Restart::OnFailure(_) => Some("\n\nIt has used up its restarts."),
+            Restart::Never | Restart::Always => None,
         }
     }
 
@@ -98,10 +116,11 @@ impl Lifecycle {
     }
 
     /// Its command has exited by itself. Returns whether that completes it.
-    pub(super) fn exit(&mut self, is_success: bool) -> bool {
+    pub(super) fn exit(&mut self, is_success: bool, was_healthy: bool) -> bool {
         self.failures += u32::from(!is_success);
-        self.has_completed =
-            is_success && (self.config.is_one_shot || self.config.restart != Restart::Always);
+        self.has_completed = is_success
+            && (was_healthy || !self.config.health.is_awaited)
+            && (self.config.is_one_shot || self.config.restart != Restart::Always);
         self.has_completed
     }
 }

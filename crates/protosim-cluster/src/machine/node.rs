@@ -11,7 +11,6 @@ use protosim_engine::engine::random::Keyed;
 use protosim_engine::engine::{
     Boot, Intervention, LocalTime, Mutation, NodeIndex, NodeSet, Seed, Span,
 };
-use protosim_engine::format;
 use protosim_engine::run::NOT_SIMULATED;
 use protosim_kernel::{self as kernel, Clocks, Core, Exit, Packet, SharedChange, Storage, Stream};
 use protosim_linux::Host;
@@ -331,6 +330,18 @@ impl Node {
         self.agent.as_mut().is_some_and(|agent| agent.poll(&mut self.machine)) || has_started
     }
 
+    fn on_line(&mut self, job: kernel::Job, stream: Stream, text: String) {
+        let Self { machine, agent, .. } = self;
+        let config = &machine.supervisor.config;
+        if config.is_client
+            && let Some(event) = assertions::verdict(&config.name, &text)
+        {
+            machine.emit(event);
+        } else if !agent.as_mut().is_some_and(|agent| agent.on_line(machine, job, stream, &text)) {
+            machine.supervisor.on_line(machine.uptime, job, text);
+        }
+    }
+
     /// Takes an event of the kernel. Returns it if it is a packet.
     fn on_event(&mut self, event: kernel::Event) -> Option<Packet> {
         let Self { machine, agent, execution, .. } = self;
@@ -348,17 +359,7 @@ impl Node {
                 if stream == Stream::Stdout { stdout } else { stderr }.push(text);
             }
             kernel::Event::Line { job, stream, text } => {
-                let config = &machine.supervisor.config;
-                if config.is_client
-                    && let Some(event) = assertions::verdict(&config.name, &text)
-                {
-                    machine.emit(event);
-                } else if !agent
-                    .as_mut()
-                    .is_some_and(|agent| agent.on_line(machine, job, stream, &text))
-                {
-                    machine.supervisor.on_line(machine.uptime, job, text);
-                }
+                self.on_line(job, stream, text);
             }
             kernel::Event::Exited { job, exit } => {
                 let is_script = has(job, Purpose::Script) || has(job, Purpose::Request);
@@ -394,8 +395,7 @@ impl Node {
                 machine.emit(Event::Reached(place));
             }
             kernel::Event::Held { thread, at, span } => {
-                let span = format::seconds(Span::from_ns(span));
-                machine.emit(Event::Noted(format!("holds thread {thread} for {span} {at}")));
+                machine.supervisor.on_hold(thread, at, span)
             }
             kernel::Event::Released { thread, overtaker } => {
                 let note = format!("releases thread {thread}, overtaken by {overtaker}");

@@ -1,12 +1,13 @@
 //! Starts and stops the programs of a machine, and judges how they end.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use protosim_engine::engine::disk::{HUNG, ORDINARY};
 use protosim_engine::engine::{DiskFailureMode, Intervention, Span, WriteFault};
+use protosim_engine::format;
 use protosim_engine::run::{FindingKind, NOT_SIMULATED, RunningProgram, intern};
-use protosim_kernel::{DiskFault, Exit, Hold, Job, Machine, Signal, Stall};
+use protosim_kernel::{DiskFault, Exit, HeldAt, Hold, Job, Machine, Signal, Stall};
 
 use super::assertions;
 use super::event::Event;
@@ -124,13 +125,15 @@ pub(crate) struct Supervisor {
     pub(crate) facts: Facts,
     /// `None` unless it is a server with an image.
     pub(crate) lifecycle: Option<Lifecycle>,
-    /// The results of its suite.
-    pub(crate) tests: Vec<Test>,
+    /// The results of its suite, if that has written any.
+    pub(crate) tests: Option<Vec<Test>>,
     /// Whether a program has sent the event `setup_complete` of Antithesis.
     pub(crate) is_set_up: bool,
     /// The number of the last command of a test template that it has got, and how many succeeded.
     pub(crate) last_test: u32,
     pub(crate) tests_passed: u32,
+    /// The places in the code at which a stall has held a thread.
+    pub(crate) held_at: BTreeSet<&'static str>,
     has_failed: bool,
     steps_done: usize,
     stage: Stage,
@@ -159,7 +162,7 @@ impl Supervisor {
             .collect();
         Self {
             lifecycle: config.container.clone().filter(|_| !config.is_client).map(Lifecycle::new),
-            tests: Vec::new(),
+            tests: None,
             is_set_up: false,
             last_test: 0,
             tests_passed: 0,
@@ -172,6 +175,7 @@ impl Supervisor {
             was_ready: false,
             has_decayed: false,
             facts: Facts::new(),
+            held_at: BTreeSet::new(),
             has_failed: false,
             steps_done: 0,
             stage: Stage::Stopped,
@@ -377,12 +381,13 @@ impl Supervisor {
         }
     }
 
-    /// Reads the results of the suite. Returns whether a test has failed.
-    fn report_tests(&mut self, kernel: &mut Machine) -> bool {
+    /// Reads the results of the suite. Returns whether a test has failed, and so explains the exit.
+    fn report_tests(&mut self, kernel: &mut Machine, exit: Exit) -> bool {
         self.tests = junit::collect(kernel);
-        let before = self.events.len();
-        self.events.extend(self.tests.iter().filter_map(|test| test.violation(&self.tests)));
-        self.events.len() > before
+        let (before, all) = (self.events.len(), self.tests.as_deref().unwrap_or_default());
+        self.events.extend(all.iter().filter_map(|test| test.violation(all)));
+        // Shells use the higher codes for commands that are missing or were killed.
+        self.events.len() > before && matches!(exit, Exit::Code(..126))
     }
 
     /// The run ends: reports unfinished lines, and starts the final check.
@@ -502,6 +507,14 @@ impl Supervisor {
             .extend(errors.into_iter().map(|error| Event::Damaged(format!("sees that {error}"))));
     }
 
+    pub(crate) fn on_hold(&mut self, thread: u32, at: HeldAt, nanoseconds: u64) {
+        if let HeldAt::Place(place) = at {
+            self.held_at.insert(place);
+        }
+        let span = format::seconds(Span::from_ns(nanoseconds));
+        self.events.push(Event::Noted(format!("holds thread {thread} for {span} {at}")));
+    }
+
     /// Takes a line of an SDK of Antithesis.
     pub(crate) fn on_assertion(&mut self, line: &str) {
         self.is_set_up |= line.contains("\"antithesis_setup\"");
@@ -579,7 +592,6 @@ impl Supervisor {
         }
         // As in a container, nothing outlives the first process.
         kernel.kill(job);
-        let timeout = self.timeout;
         let cause = task.tail.cause().unwrap_or_default();
         let death = Death { program: &task.program.name, how, cause, tail: &task.tail };
         match task.purpose {
@@ -590,13 +602,15 @@ impl Supervisor {
             Purpose::Probe if self.stage == Stage::Stopped => {}
             Purpose::Probe if is_success => self.stage = Stage::Probed,
             Purpose::Probe => {
-                self.probes += 1;
-                self.wait_until = Some(now + timeout.percent(10 * self.probes).as_ns());
+                self.on_failed_probe(now);
                 self.last_exit = Some((task, exit));
             }
             Purpose::Service(_)
                 if !self.config.restarts
-                    && self.lifecycle.as_mut().is_some_and(|it| it.exit(is_success)) =>
+                    && self
+                        .lifecycle
+                        .as_mut()
+                        .is_some_and(|it| it.exit(is_success, self.was_ready)) =>
             {
                 self.events.push(Event::Ready);
             }
@@ -615,7 +629,7 @@ impl Supervisor {
                 self.wait_until = Some(now + AFTER_KILL.as_ns());
             }
             Purpose::Stopping | Purpose::Script | Purpose::Request | Purpose::Exec => {}
-            Purpose::Workload if self.config.runs_suite && self.report_tests(kernel) => {}
+            Purpose::Workload if self.config.runs_suite && self.report_tests(kernel, exit) => {}
             Purpose::Test(_) if is_success => {
                 self.tests_passed += 1;
                 self.events.push(Event::Mark {
@@ -635,9 +649,21 @@ impl Supervisor {
         }
     }
 
+    fn on_failed_probe(&mut self, now: u64) {
+        self.probes += 1;
+        self.wait_until = Some(now + self.timeout.percent(10 * self.probes).as_ns());
+        let age = now.saturating_sub(self.started.0);
+        if !self.was_ready && self.lifecycle.as_ref().is_some_and(|it| it.is_overdue(age)) {
+            let name = format!("{NOT_SIMULATED}`retries`, which {} has exceeded", self.config.kind);
+            self.events.push(Event::Mark { name, is_reached: true });
+        }
+    }
+
     fn exit_hint(&self, is_success: bool) -> &'static str {
         if self.config.ready.handshake.is_some() {
             ""
+        } else if let Some(hint) = self.lifecycle.as_ref().and_then(|it| it.exit_hint(is_success)) {
+            hint
         } else if is_success {
             "\n\nA program must stay in the foreground. If it may exit, set `restart`."
         } else {

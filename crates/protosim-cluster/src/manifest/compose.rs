@@ -58,9 +58,12 @@ pub fn starter(directory: &Path) -> Option<(String, Result<()>)> {
     let services = project.as_ref().map_or(&[][..], |project| &project.services);
     let tests = services.iter().find(|(name, _)| ["test", "tests", "sut"].contains(&&**name));
     let suite = SUITES.iter().find(|(file, _)| directory.join(file).exists());
+    let mut sources = directory.join("tests").read_dir().into_iter().flatten().flatten();
+    let has_python = sources.any(|it| it.path().extension().is_some_and(|it| it == "py"));
+    let suite = suite.map(|(_, command)| *command).or_else(|| has_python.then_some(PYTEST));
     let workload = match (tests, suite) {
         (Some((name, _)), _) => format!("\n[workload]\nservice = {name:?}\n"),
-        (None, Some((_, command))) => format!("\n[workload]\nsuite = {command:?}\n"),
+        (None, Some(command)) => format!("\n[workload]\nsuite = {command:?}\n"),
         (None, None) => {
             "\n# [workload]\n# suite = \"the command that runs your tests\"\n".to_owned()
         }
@@ -68,7 +71,9 @@ pub fn starter(directory: &Path) -> Option<(String, Result<()>)> {
     for (name, service) in services.iter().filter(|_| tests.is_some() || suite.is_some()) {
         if service.build.is_none()
             && service.replicas > 0
-            && project.as_ref().is_ok_and(|project| !is_one_shot(project, name))
+            && project
+                .as_ref()
+                .is_ok_and(|project| !is_awaited(project, name, Condition::Completed))
             && tests.is_none_or(|tests| tests.0 != *name)
         {
             let name = kind_name(name);
@@ -80,12 +85,9 @@ pub fn starter(directory: &Path) -> Option<(String, Result<()>)> {
     Some((text + &workload, project.and_then(|project| check_size(&project))))
 }
 
-/// Whether another service waits for the end of this one.
-fn is_one_shot(project: &Project, name: &str) -> bool {
-    project
-        .services
-        .iter()
-        .any(|(_, other)| other.dependencies.get(name) == Some(&Condition::Completed))
+/// Whether another service waits for this one to meet a condition.
+fn is_awaited(project: &Project, name: &str, condition: Condition) -> bool {
+    project.services.iter().any(|(_, other)| other.dependencies.get(name) == Some(&condition))
 }
 
 fn check_size(project: &Project) -> Result<()> {
@@ -198,7 +200,8 @@ impl Manifest {
                     continue;
                 }
             }
-            definition.settings.is_one_shot = is_one_shot(project, name);
+            definition.settings.is_one_shot = is_awaited(project, name, Condition::Completed);
+            definition.settings.health.is_awaited = is_awaited(project, name, Condition::Healthy);
             definition.service.aliases.insert(name.clone());
             definition.prefix = Some(format!("{}-{name}", project.name));
             if service.replicas > 1 {

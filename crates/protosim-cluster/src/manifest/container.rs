@@ -59,6 +59,7 @@ impl Definition {
         let health = Health {
             delay: if period.is_zero() { interval } else { Span::from_ns(check.start_interval) },
             timeout,
+            is_awaited: false,
             limit: period.plus(interval.times(check.retries)),
         };
         let exposed = image.settings.exposed_ports.iter().flat_map(BTreeMap::keys);
@@ -105,15 +106,31 @@ impl Definition {
         Command { environment: all.into_iter().collect(), ..self.command.clone() }
     }
 
+    fn entrypoint(&self) -> &[String] {
+        let words = self.service.entrypoint.as_ref().or(self.image.settings.entrypoint.as_ref());
+        words.filter(|words| **words != [""]).map_or(&[], |words| words)
+    }
+
+    /// Whether the entrypoint is like `sh -c`, which runs only the first word of a command.
+    pub(super) fn takes_script(&self) -> bool {
+        let [before @ .., option] = self.entrypoint() else { return false };
+        option.starts_with('-')
+            && option.contains('c')
+            && before.iter().any(|it| it.ends_with("sh") && !it.ends_with(".sh"))
+    }
+
+    /// Whether the entrypoint is a whole script, which ignores a command.
+    pub(super) fn ignores_command(&self) -> bool {
+        matches!(self.entrypoint(), [.., shell, option, script] if shell.ends_with("sh") && option.starts_with('-') && option.ends_with('c') && !["$0", "$@", "$*"].iter().any(|it| script.contains(it)))
+    }
+
     /// The entrypoint with a command, or else with the usual one. `None` if both are empty.
     pub(super) fn main(&self, base: &Command, command: Option<Vec<String>>) -> Option<Program> {
         let (service, image) = (&self.service, &self.image.settings);
         let inherited = image.cmd.clone().filter(|_| service.entrypoint.is_none());
         let command = command.or_else(|| service.command.clone()).filter(|words| !words.is_empty());
         let command = command.or(inherited).unwrap_or_default();
-        let entrypoint = service.entrypoint.as_ref().or(image.entrypoint.as_ref());
-        let entrypoint = entrypoint.filter(|words| **words != [""]).cloned().unwrap_or_default();
-        let mut program = Program::like(base, [entrypoint, command.clone()].concat());
+        let mut program = Program::like(base, [self.entrypoint(), &command].concat());
         // Such a script only prepares for the command, whose name says more.
         if program.name.contains("entrypoint")
             && command.first().is_some_and(|it| !it.starts_with('-'))

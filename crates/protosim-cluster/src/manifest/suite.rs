@@ -21,16 +21,22 @@ impl Resolver<'_> {
     pub(super) fn add_suite(&mut self, table: &Workload, client: &mut MachineConfig) -> Result<()> {
         let Some(key) = table.suite_key() else { return Ok(()) };
         let given = self.program(table.suite.as_ref())?.and_then(Arc::into_inner);
-        let program: Option<Program> =
-            if let Some((definition, base)) = table.container.as_ref().zip(self.base.as_ref()) {
-                self.contain(definition, client);
-                client.aliases.extend(table.suite.is_none().then(|| key.get_ref().to_lowercase()));
-                definition.main(base, given.map(|program| program.command.arguments))
-            } else {
-                let directory = &self.values["dir"];
-                client.mounts.push(volumes::bind(directory.as_ref(), directory));
-                given
-            };
+        let program: Option<Program> = if let Some((definition, base)) =
+            table.container.as_ref().zip(self.base.as_ref())
+        {
+            self.contain(definition, client);
+            client.aliases.extend(table.suite.is_none().then(|| key.get_ref().to_lowercase()));
+            let command = match given {
+                    Some(_) if definition.ignores_command() => return key.refuse("the entrypoint of the service would ignore this command: give the service `entrypoint: []`"),
+                    Some(_) if definition.takes_script() => Some(vec![key.fill(&self.values)?]),
+                    given => given.map(|program| program.command.arguments),
+                };
+            definition.main(base, command)
+        } else {
+            let directory = &self.values["dir"];
+            client.mounts.push(volumes::bind(directory.as_ref(), directory));
+            given
+        };
         let missing = || ConfigError::new("this service has no command").hint("add `suite`");
         let mut program = key.locate(program.ok_or_else(missing))?;
         program

@@ -1,6 +1,7 @@
 //! One run of a cluster.
 
 mod boot;
+mod caveats;
 mod checks;
 mod composer;
 mod held;

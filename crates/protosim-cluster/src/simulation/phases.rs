@@ -216,6 +216,7 @@ impl Phases {
                 self.wait(Phase::Rejoining, now, config);
             }
             Phase::Comparing | Phase::Settling | Phase::Concluding | Phase::Rejoining => {
+                super::caveats::of(run, config).for_each(|what| run.waive(what));
                 if reads_back && has_silent_kind(run, config) {
                     run.waive(
                         "a kind of machine that has answered no request: is `servers` right?",
@@ -417,6 +418,9 @@ fn stuck(run: &Run<'_>, config: &Config) -> Option<Finding> {
     }
     let mut message =
         format!("Clients are not done after {} without faults.\n", drain_limit(config));
+    if config.suite().is_some() {
+        message += "If the suite needs more time, raise `within`.\n";
+    }
     for problem in running(run).filter_map(|node| node.agent.as_ref()?.problem()) {
         message += &format!("\n    {problem}");
     }

@@ -67,7 +67,7 @@ pub(super) fn results(
 
 /// The tests of a suite that have not failed.
 pub(super) fn tests(suite: &Node) -> impl Iterator<Item = PropertyResult> {
-    suite.supervisor().tests.iter().filter_map(|test| {
+    suite.supervisor().tests.iter().flatten().filter_map(|test| {
         let (text, status) = match test.status {
             TestStatus::Passed => ("It passes", PropertyStatus::Held),
             TestStatus::Skipped => ("The suite skips it", PropertyStatus::Undecided),

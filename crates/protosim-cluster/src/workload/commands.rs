@@ -36,7 +36,9 @@ fn tests(outcome: &Outcome) -> String {
         properties.filter(|it| it.name.starts_with("test `") && it.status == status).count()
     };
     match [PropertyStatus::Held, PropertyStatus::Undecided].map(count) {
-        [0, 0] => "only the exit code was checked: the suite has written no JUnit XML".to_owned(),
+        [0, 0] => {
+            "only the exit code was checked: the suite has reported no test in JUnit XML".to_owned()
+        }
         [passed, skipped] => format!("{passed} passed, {skipped} skipped"),
     }
 }

@@ -135,3 +135,17 @@ fn init_names_the_line_and_the_remedy_of_a_mistake() {
         project.run("init").has(2, &["compose.yaml:4:", line, error, hint]);
     }
 }
+
+#[test]
+fn unhealthy_dependency_is_not_overlooked() {
+    let run = |command: &str| {
+        let services = format!(
+            "
+  app: {{<<: *sh, command: [sleep 999], depends_on: {{db: {{condition: service_healthy}}}}}}
+  db: {{<<: *sh, command: ['{command}'], healthcheck: {{test: test -e /up, interval: 1s}}}}"
+        );
+        Project::compose(&services, "").run_calm()
+    };
+    run("true").has(13, &["which it never was"]);
+    run("sleep 9; : >/up; sleep 999").has(0, &["`retries`, which db has exceeded"]);
+}

@@ -123,6 +123,8 @@ fn fault_waits_for_a_function_or_a_line() {
     let line = |comment| power_loss_at(&format!("bank.c:{}", C.line(comment)), 1);
     project.run_steps(&line("inlined"), "").has(0, &["crash 1"]);
     project.run_steps(&line("never"), "").has(2, &["never fired"]);
+    let stall = r#"{"at": "0s", "do": {"stall": {"node": "bank", "at": "audit", "span": "1ms"}}}"#;
+    project.run_steps(stall, "").has(0, &["no thread has been held"]);
 }
 
 #[test]

@@ -84,3 +84,29 @@ fn suite_reaches_published_ports_and_orders_faults() {
         "expected /heal",
     ]);
 }
+
+#[test]
+fn suite_is_never_swallowed_by_an_entrypoint() {
+    let services = format!("{IDLE}\n  deaf: {{<<: *sh, entrypoint: [sh, -c, 'true']}}");
+    let run = |service: &str, suite: &str| {
+        let settings = format!("workload = {{ service = '{service}', suite = '{suite}' }}");
+        Project::compose(&services, &settings).run_calm()
+    };
+    run("app", "true; exit 4").has(10, &["exits with code 4"]);
+    run("app", "exit 5").has(10, &["exits with code 5"]);
+    run("deaf", "false").has(2, &["would ignore this command"]);
+}
+
+#[test]
+fn suite_that_tests_nothing_is_no_plain_pass() {
+    Project::compose(IDLE, "").run_calm().has(0, &["there is no `[workload]`"]);
+    let project = Project::compose(IDLE, "workload.suite = 'sh test'");
+    let run = |tests: &str, then: &str| {
+        project.write("test", format!("echo '<testsuite>{tests}</testsuite>' >junit.xml; {then}"));
+        project.run_calm()
+    };
+    run("", "").has(0, &["did not check any test"]);
+    run("<testcase><skipped/></testcase>", "").has(0, &["did not check any test"]);
+    run("<testcase><skipped/></testcase><error/>", "").has(10, &["outside all tests"]);
+    run("<testcase><failure/></testcase>", "missing-runner").has(10, &["code 127"]);
+}
