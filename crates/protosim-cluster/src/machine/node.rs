@@ -395,7 +395,7 @@ impl Node {
                 machine.emit(Event::Reached(place));
             }
             kernel::Event::Held { thread, at, span } => {
-                machine.supervisor.on_hold(thread, at, span)
+                machine.supervisor.on_hold(thread, at, span);
             }
             kernel::Event::Released { thread, overtaker } => {
                 let note = format!("releases thread {thread}, overtaken by {overtaker}");

@@ -148,6 +148,10 @@ unsafe extern "C" {
 }
 
 /// The caches of this CPU notice a change of code by themselves.
+///
+/// # Safety
+///
+/// The range must be mapped, as on other architectures.
 pub(crate) const unsafe fn publish(_start: u64, _length: u64) {}
 
 /// Makes `rdtsc` raise a signal, and returns the result. Some CPUs can do the same for a `cpuid`
