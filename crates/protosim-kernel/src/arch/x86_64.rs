@@ -14,7 +14,8 @@ pub(crate) const SYSCALL_SIZE: u64 = 2;
 /// The bytes below the stack pointer that a function may use without moving it.
 pub(crate) const RED_ZONE: u64 = 128;
 
-pub(crate) const VDSO_NAMES: [&str; 3] = ["__vdso_clock_gettime", "__vdso_gettimeofday", "__vdso_time"];
+pub(crate) const VDSO_NAMES: [&str; 3] =
+    ["__vdso_clock_gettime", "__vdso_gettimeofday", "__vdso_time"];
 /// The features in `/proc/cpuinfo` and in the auxiliary vector. Programs ask `cpuid` instead.
 pub(crate) const FEATURES: &str = "flags\t\t: fpu tsc cx8 cmov mmx fxsr sse sse2 syscall nx lm";
 pub(crate) const CAPABILITIES: &[[u64; 2]] = &[];
@@ -99,12 +100,28 @@ impl SignalFrame {
         ((vectors.wrapping_sub(Self::SIZE as u64) & !15).wrapping_sub(8), vectors)
     }
 
-    pub(crate) fn new(old: &Registers, cause: &Interruption, handler: Handler, vectors: u64) -> Self {
+    pub(crate) fn new(
+        old: &Registers,
+        cause: &Interruption,
+        handler: Handler,
+        vectors: u64,
+    ) -> Self {
         const XSTATE_AND_STRICT_SS: u64 = 7;
         const CS_GS_FS_SS: [u16; 4] = [0x33, 0, 0, 0x2b];
         let Interruption { info, stack, mask, exception, fault_address } = *cause;
         let [registers @ .., _, _] = old.0;
-        let context = SignalContext { flags: XSTATE_AND_STRICT_SS, stack, registers, segments: CS_GS_FS_SS, exception, old_mask: mask, fault_address, vectors, mask, ..SignalContext::ZERO };
+        let context = SignalContext {
+            flags: XSTATE_AND_STRICT_SS,
+            stack,
+            registers,
+            segments: CS_GS_FS_SS,
+            exception,
+            old_mask: mask,
+            fault_address,
+            vectors,
+            mask,
+            ..SignalContext::ZERO
+        };
         Self { restorer: handler.restorer.unwrap_or(0), context, info }
     }
 }
@@ -132,7 +149,8 @@ impl Registers {
     pub const FS_BASE: usize = 18;
     pub const GS_BASE: usize = 19;
     pub const NUMBER: usize = Self::RAX;
-    pub const ARGUMENTS: [usize; 6] = [Self::RDI, Self::RSI, Self::RDX, Self::R10, Self::R8, Self::R9];
+    pub const ARGUMENTS: [usize; 6] =
+        [Self::RDI, Self::RSI, Self::RDX, Self::R10, Self::R8, Self::R9];
     pub const RESULT: usize = Self::RAX;
 
     pub(crate) fn set_thread_storage(&mut self, address: u64) -> Result<(), Errno> {

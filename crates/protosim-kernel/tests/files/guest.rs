@@ -63,7 +63,7 @@ struct State {
 }
 
 /// The call of this CPU. Newer ones have only the forms that take a directory.
-#[allow(unused_qualifications, reason = "the two types differ on ARM64")]
+#[cfg_attr(target_arch = "x86_64", expect(unused_qualifications, reason = "they differ on ARM64"))]
 fn native(call: Sysno, arguments: [u64; 6]) -> (syscalls::Sysno, [u64; 6]) {
     const HERE: u64 = -100_i64 as u64;
     let [first, second, third, ..] = arguments;

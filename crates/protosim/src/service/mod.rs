@@ -30,7 +30,7 @@
 //!     .run();
 //! ```
 //!
-//! With the feature `tokio`, both functions may be async. Only Linux on x86-64 can run these tests.
+//! With the feature `tokio`, both functions may be async. Only Linux can run these tests.
 //!
 //! # How functions get to their machines
 //!

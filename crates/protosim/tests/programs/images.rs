@@ -81,7 +81,7 @@ fn unusable_image_is_an_error_and_leaves_the_cache_valid() {
         (format!("truncate -s 99999 {LAYER}"), "oci:image", "layer 1: wrong digest"),
         (format!("rm {LAYER}"), "oci:image", "it is incomplete"),
         ("sed -i s/true/echo/ $(grep -Il Cmd image/blobs/*/*)".into(), "oci:image", "wrong digest"),
-        ("architecture=arm64; commit".into(), "oci:image", "built for linux/arm64"),
+        ("architecture=s390x; commit".into(), "oci:image", "built for linux/s390x"),
         ("tar -cf tar -C image .; truncate -s 99999 tar".into(), "oci-archive:tar", "truncated"),
         (String::new(), "oci:missing", "No such file"),
         (String::new(), "oci:image:v2", "does not name exactly one image"),

@@ -37,9 +37,9 @@ docker-registry serve registry.yml >registry.log 2>&1 &
 trap "kill $! || true; rm -rf $runtime" EXIT
 until host=$(grep -om1 '127.0.0.1:[0-9]*' registry.log); do kill -0 $!; sleep 0.1; done
 buildah manifest create both >/dev/null
-buildah manifest add both $(buildah commit --quiet $(buildah from --arch arm64 scratch)) --arch arm64
+buildah manifest add both $(buildah commit --quiet $(buildah from --arch s390x scratch)) --arch s390x
 push="buildah manifest push --quiet --all --tls-verify=false --creds me:pw --digestfile digest both"
-$push docker://$host/app:arm
+$push docker://$host/app:foreign
 buildah manifest add both greeter
 $push docker://$host/app:v1
 buildah rm --all
@@ -47,7 +47,7 @@ buildah rmi --all --force
 
 expect $host/app:v1 'needs a login'
 printf '{"auths": {"%s": {"auth": "%s"}}}' $host $(printf me:pw | base64) >config.json
-expect $host/app:arm 'built for linux/arm64'
+expect $host/app:foreign 'built for linux/s390x'
 expect $host/app:v2 'does not have it (404'
 runs $host/app@$(cat digest)
 rm -rf "$XDG_CACHE_HOME"

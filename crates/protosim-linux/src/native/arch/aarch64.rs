@@ -29,8 +29,15 @@ pub(crate) const FRAME_REGISTERS: [gimli::Register; 3] = [AArch64::SP, AArch64::
 pub(crate) const DWARF_VENDOR: gimli::Vendor = gimli::Vendor::AArch64;
 
 /// Those of the simulated CPU, with their bits in `AT_HWCAP`.
-const FEATURES: [(&str, u32); 7] =
-    [("asimd", 1), ("aes", 3), ("pmull", 4), ("sha1", 5), ("sha2", 6), ("crc32", 7), ("atomics", 8)];
+const FEATURES: [(&str, u32); 7] = [
+    ("asimd", 1),
+    ("aes", 3),
+    ("pmull", 4),
+    ("sha1", 5),
+    ("sha2", 6),
+    ("crc32", 7),
+    ("atomics", 8),
+];
 
 impl Instruction {
     /// Missing bytes give an undefined one.
@@ -134,7 +141,9 @@ pub(crate) fn trap(stop: &Stop, registers: &mut Registers) -> Trap {
         SIGSYS if registers.0[Registers::NUMBER] == PREEMPT => Trap::Preempted,
         SIGSYS => Trap::Call,
         // The counter is not emulated when the clock reads are used up.
-        _ if is_protection_fault(stop) && sensitive::is_sensitive(&stop.instruction) => Trap::Preempted,
+        _ if is_protection_fault(stop) && sensitive::is_sensitive(&stop.instruction) => {
+            Trap::Preempted
+        }
         _ => Trap::Fault { signal: signal as u8, code, address, exception },
     }
 }

@@ -37,7 +37,9 @@ pub(crate) fn check_host() -> Result<(), Error> {
     const HWCAP2_FSGSBASE: u64 = 2;
     // SAFETY: the function only reads the auxiliary vector.
     if unsafe { libc::getauxval(libc::AT_HWCAP2) } & HWCAP2_FSGSBASE == 0 {
-        return Err(Error::Unsuitable("its kernel or its CPU lacks FSGSBASE. Use Linux 5.9 or later"));
+        return Err(Error::Unsuitable(
+            "its kernel or its CPU lacks FSGSBASE. Use Linux 5.9 or later",
+        ));
     }
     Ok(())
 }

@@ -34,7 +34,9 @@ older! {
 }
 
 pub(crate) fn keep_across_call(mut value: f64, number: c_long, [first, second]: [i32; 2]) -> f64 {
-    unsafe { asm!("svc 0", in("x8") number, inout("x0") first => _, in("x1") second, inout("v19") value) };
+    unsafe {
+        asm!("svc 0", in("x8") number, inout("x0") first => _, in("x1") second, inout("v19") value)
+    };
     value
 }
 

@@ -18,8 +18,15 @@ pub(super) struct Operand {
 
 pub(super) fn operand(it: Instruction) -> Option<Operand> {
     let (scale, is_vector, loads) = (it.bits(30, 2), it.bit(26), it.bit(22));
-    let plain = |offset, size, reads: bool| Operand { offset, size, reads, writes: !reads, is_atomic: false };
-    let atomic = |size, reads, writes| Operand { offset: Some(0), size, reads, writes, is_atomic: true };
+    let plain = |offset, size, reads: bool| Operand {
+        offset,
+        size,
+        reads,
+        writes: !reads,
+        is_atomic: false,
+    };
+    let atomic =
+        |size, reads, writes| Operand { offset: Some(0), size, reads, writes, is_atomic: true };
     Some(match it.bits(27, 3) {
         _ if it.bit(25) => return None,
         0b001 if is_vector => plain(Some(0), structure_size(it), loads),
@@ -27,13 +34,21 @@ pub(super) fn operand(it: Instruction) -> Option<Operand> {
         0b001 => {
             let is_pair = it.bit(21) && !it.bit(23);
             let swaps = it.bit(21) && (it.bit(23) || !it.bit(31));
-            atomic(if is_pair { 8 << (scale & 1) } else { 1 << scale }, loads || swaps, !loads || swaps)
+            atomic(
+                if is_pair { 8 << (scale & 1) } else { 1 << scale },
+                loads || swaps,
+                !loads || swaps,
+            )
         }
         // Pairs.
         0b101 => {
             let scale = 2 + if is_vector { scale } else { scale / 2 };
             let is_post_indexed = it.bits(23, 2) == 1;
-            plain(Some(if is_post_indexed { 0 } else { it.signed(15, 7) << scale }), 2 << scale, loads)
+            plain(
+                Some(if is_post_indexed { 0 } else { it.signed(15, 7) << scale }),
+                2 << scale,
+                loads,
+            )
         }
         0b111 if !it.bit(24) && it.bit(21) && it.bits(10, 2) == 0 => {
             let only_acquires = it.bits(12, 4) == 0b1100;

@@ -29,7 +29,8 @@ fn value(instruction: Instruction) -> Option<Value> {
     if !matches!(instruction.bits(24, 8) as u8, MRS | PATCH) || instruction.bits(19, 5) != 0b00111 {
         return None;
     }
-    let name = [(16, 3), (12, 4), (8, 4), (5, 3)].map(|(first, count)| instruction.bits(first, count));
+    let name =
+        [(16, 3), (12, 4), (8, 4), (5, 3)].map(|(first, count)| instruction.bits(first, count));
     Some(Value::Fixed(match name {
         [0, 0, 0, 0] => 0x413f_d0c1, // midr_el1
         [0, 0, 0, 5] => 0x8000_0000, // mpidr_el1
@@ -53,7 +54,9 @@ pub(super) fn is_sensitive(code: &[u8]) -> bool {
 pub(crate) fn find(elf: &Elf<'_>) -> Vec<u64> {
     let bytes = elf.0.data();
     let returns_soon = |start: u64| {
-        (start..start + NEARBY).step_by(4).any(|at| Instruction::at(bytes, at) == Instruction::RETURN)
+        (start..start + NEARBY)
+            .step_by(4)
+            .any(|at| Instruction::at(bytes, at) == Instruction::RETURN)
     };
     let is_real = |start: u64| {
         value(Instruction::at(bytes, start)).is_some()

@@ -15,16 +15,18 @@ const GOROUTINE: usize = 28;
 /// what follows an exclusive load: a stop there would make its store fail for ever.
 fn decode(bytes: &[u8], function: &Range<u64>) -> impl Iterator<Item = (u64, Instruction)> {
     let (mut constants, mut exclusive_end) = (function.end, 0);
-    function.clone().step_by(4).map(|at| (at, Instruction::at(bytes, at))).filter(move |(at, it)| {
-        let is_free = (exclusive_end..constants).contains(at);
-        match it.flow() {
-            Flow::Constant(distance @ 1..) => constants = constants.min(at + distance as u64),
-            Flow::ExclusiveLoad => exclusive_end = at + EXCLUSIVE_MAX,
-            Flow::ExclusiveStore => exclusive_end = 0,
-            _ => {}
-        }
-        is_free
-    })
+    function.clone().step_by(4).map(|at| (at, Instruction::at(bytes, at))).filter(
+        move |(at, it)| {
+            let is_free = (exclusive_end..constants).contains(at);
+            match it.flow() {
+                Flow::Constant(distance @ 1..) => constants = constants.min(at + distance as u64),
+                Flow::ExclusiveLoad => exclusive_end = at + EXCLUSIVE_MAX,
+                Flow::ExclusiveStore => exclusive_end = 0,
+                _ => {}
+            }
+            is_free
+        },
+    )
 }
 
 /// The first instruction of a function from `offset` on that one single step executes unnoticed.
@@ -35,7 +37,9 @@ pub(crate) fn next_instruction(bytes: &[u8], function: &Range<u64>, offset: u64)
 /// The offsets of the instructions of a function that have an effect.
 pub(crate) fn find(bytes: &[u8], function: &Range<u64>) -> Vec<(u64, Effect)> {
     let effect = |at: u64, it: Instruction| match it.flow() {
-        Flow::Jump(distance) if it.is_call() => Some(Effect::Call(at.wrapping_add_signed(distance))),
+        Flow::Jump(distance) if it.is_call() => {
+            Some(Effect::Call(at.wrapping_add_signed(distance)))
+        }
         Flow::JumpTo(_) if it.is_call() => slot(bytes, at.checked_sub(8)?).map(Effect::CallThrough),
         _ if it.base() == Registers::SP => None,
         _ => operand(it).map(|it| if it.is_atomic { Effect::Atomic } else { Effect::Access }),
