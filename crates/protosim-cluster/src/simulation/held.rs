@@ -4,6 +4,7 @@ use protosim_engine::engine::Span;
 use protosim_engine::faults::Fault;
 use protosim_engine::format;
 use protosim_kernel::{HeldAt, HeldThread, Overtaker};
+use protosim_linux::Place;
 
 use crate::machine::Node;
 use crate::scenario::Scenario;
@@ -16,10 +17,12 @@ const CALLS: usize = 6;
 const LIBRARY_SOURCES: [&str; 3] = ["(/rustc/", "/lib/rustlib/", "(/usr/include/"];
 
 /// Whether the holds of a run are recorded. Among the hundreds that a seed draws, the last ones
-/// would explain nothing.
+/// would explain nothing. Only a user names a function or a line.
 pub(super) fn are_recorded(scenario: &Scenario) -> bool {
     let repeats = |it: &Fault| {
-        matches!(it, Fault::Stall { places: Some(_), .. } | Fault::Stall { times: 2.., .. })
+        let Fault::Stall { places, times, at, .. } = it else { return false };
+        let is_named = at.as_ref().is_some_and(|at| matches!(at.parse(), Ok(Place::Named(_))));
+        places.is_some() || *times > 1 && !is_named
     };
     scenario.shrunk_from.is_some()
         || !scenario.steps.iter().filter_map(|step| step.action.fault()).any(repeats)
