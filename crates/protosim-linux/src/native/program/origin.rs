@@ -61,6 +61,8 @@ impl Origin {
         if !is_go {
             return ALLOCATORS.split(' ').any(|prefix| symbol.starts_with(prefix));
         }
+        // The arguments of a generic function name other packages.
+        let symbol = symbol.split_once('[').map_or(&**symbol, |(name, _)| name);
         let root = symbol.split_once('/').or_else(|| symbol.split_once('.'));
         let is_generated = symbol.starts_with("type.") || symbol.starts_with("type:");
         is_generated || root.is_none_or(|(root, _)| GO_PACKAGES.split(' ').any(|it| it == root))
