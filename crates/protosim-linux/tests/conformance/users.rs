@@ -149,7 +149,7 @@ fn capabilities() -> Result {
 
 fn programs() -> Result {
     sys!(SYS_chmod, c".", 0o755)?;
-    fs::copy("/usr/bin/grep", "grep")?;
+    fs::copy("/bin/grep", "grep")?;
     sys!(SYS_chown, c"grep", 8, 9)?;
     sys!(SYS_chmod, c"grep", 0o6755)?;
     as_user(7, || {
