@@ -135,7 +135,7 @@ fn summary(mut programs: Vec<ProgramCoverage>) -> String {
         let source =
             function.source.as_ref().map(|(path, line)| format!(" ({}:{line})", last(path)));
         let (size, source) = (count(function.size), source.unwrap_or_default());
-        let name = name.split_once("[go.shape").map_or(&**name, |(plain, _)| plain);
+        let name = name.split_once("[go.shape").map_or(name.as_str(), |(plain, _)| plain);
         text += &format!("  {size:>7} bytes  {}{source}\n", last(name));
     }
     if !has_lines {
