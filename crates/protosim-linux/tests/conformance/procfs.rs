@@ -11,6 +11,7 @@ probes!(
     status_shows_signals_and_a_written_name,
     command_line_follows_the_memory,
     descriptors_and_sockets,
+    child_shares_a_written_page,
 );
 
 fn read(path: &str) -> String {
@@ -83,5 +84,19 @@ fn descriptors_and_sockets() -> Result {
     let (table, port) = (read("net/tcp"), format!(":{:04X}", listener.local_addr()?.port()));
     let mut rows = table.lines().map(|line| Vec::from_iter(line.split_whitespace()));
     note("row", rows.find(|row| row[9] == inode).map(|row| row[1..4].join(" ").replace(&port, "")));
+    Ok(())
+}
+
+fn child_shares_a_written_page() -> Result {
+    let page = 4096 + sys!(SYS_mmap, 0, 3 * 4096, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)?;
+    sys!(SYS_mprotect, page, 4096, PROT_READ | PROT_WRITE)?;
+    unsafe { (page as *mut u8).write_volatile(1) };
+    let show = || {
+        let text = read("self/smaps");
+        let mut area = text.lines().skip_while(|line| !line.starts_with(&format!("{page:x}-")));
+        note("page", area.find(|line| line.starts_with("Shared_Dirty:")).unwrap());
+    };
+    show();
+    note("child", processes::status(processes::child(show), 0));
     Ok(())
 }

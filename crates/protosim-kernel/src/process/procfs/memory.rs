@@ -72,10 +72,21 @@ fn lines(names: &[&str], bytes: u64) -> String {
     names.iter().map(|name| format!("{name:<16}{:>8} kB\n", bytes >> 10)).collect()
 }
 
-fn residence(bytes: u64) -> String {
+/// The child of a fork shares one page of each writable area with its parent. Without that, Redis
+/// on ARM64 takes the kernel for a broken one, and exits.
+fn shared(task: &Task<'_>, area: &Area) -> u64 {
+    let is_fork = task.process.is_some_and(|process| !process.has_executed);
+    PAGE * u64::from(is_fork && area.protection & PROT_WRITE != 0)
+}
+
+fn residence(bytes: u64, shared: u64) -> String {
+    let bytes = bytes.max(shared);
     lines(&["Rss:", "Pss:"], bytes)
-        + &lines(&["Shared_Clean:", "Shared_Dirty:", "Private_Clean:"], 0)
-        + &lines(&["Private_Dirty:", "Referenced:", "Anonymous:"], bytes)
+        + &lines(&["Shared_Clean:"], 0)
+        + &lines(&["Shared_Dirty:"], shared)
+        + &lines(&["Private_Clean:"], 0)
+        + &lines(&["Private_Dirty:"], bytes - shared)
+        + &lines(&["Referenced:", "Anonymous:"], bytes)
         + &lines(&["AnonHugePages:", "Swap:", "SwapPss:", "Locked:"], 0)
 }
 
@@ -88,12 +99,13 @@ pub(super) fn smaps(task: &Task<'_>) -> String {
         heading(task, area)
             + &lines(&["Size:"], size(area))
             + &lines(&["KernelPageSize:", "MMUPageSize:"], PAGE)
-            + &residence(resident)
+            + &residence(resident, shared(task, area))
     };
     areas(task).map(describe).collect()
 }
 
 pub(super) fn rollup(task: &Task<'_>) -> String {
-    let resident = residence(Usage::of(task).resident);
+    let shared = areas(task).map(|area| shared(task, area)).sum();
+    let resident = residence(Usage::of(task).resident, shared);
     format!("{ADDRESS_START:08x}-{STACK_TOP:08x} ---p 00000000 00:00 0 [rollup]\n{resident}")
 }
