@@ -65,22 +65,40 @@ const LAST_RESORT_PERCENT: u32 = 40;
 /// Watches the real CPU time of a turn. It never influences what the program sees.
 #[derive(Debug, Default)]
 struct Watchdog {
-    first_tick: Option<Duration>,
-    /// The CPU time of the turn at the last interruption.
+    /// The CPU time of the process at the last look.
+    last: Option<Duration>,
+    /// The time in which the thread has run freely, and that of the searches for a loop.
+    used: Duration,
+    searched: Duration,
+    /// The value of `used` at the last interruption.
     interrupted: Duration,
 }
 
 impl Watchdog {
-    /// Interrupts the program whenever its time has doubled, to look for a spin loop.
-    fn tick(&mut self, stub: &Stub) -> Result<(), Failure> {
+    fn lap(&mut self, stub: &Stub) -> Duration {
         let now = stub.cpu_time();
-        let used = now.saturating_sub(*self.first_tick.get_or_insert(now));
-        let limit = stub.pool.options.compute_limit;
-        if used > limit {
+        now.saturating_sub(self.last.replace(now).unwrap_or(now))
+    }
+
+    /// If searches counted as computing, slow steps would cause ever longer searches.
+    fn count_step(&mut self, stub: &Stub) {
+        if self.last.is_some() {
+            let lap = self.lap(stub);
+            self.searched += lap;
+        }
+    }
+
+    /// Interrupts the program whenever its time has doubled, to look for a spin loop. It waits
+    /// longer where steps are slow, as under emulation.
+    fn tick(&mut self, stub: &Stub) -> Result<(), Failure> {
+        let (lap, limit) = (self.lap(stub), stub.pool.options.compute_limit);
+        self.used += lap;
+        if self.used > limit {
             return Err(Failure::ComputeLimit(limit));
         }
-        if used > Duration::from_millis(5).max(2 * self.interrupted) {
-            self.interrupted = used;
+        let rest = (4 * self.searched).min(limit * COUNTING_PERCENT / 100);
+        if self.used > Duration::from_millis(5).max(2 * self.interrupted).max(rest) {
+            self.interrupted = self.used;
             stub.interrupt();
         }
         stub.check_memory()
@@ -168,6 +186,7 @@ impl<'a> Thread<'a> {
                     _ => return Ok(Some(Trap::Spinning)),
                 },
                 (_, Stepping::Searching(finder)) if stop.is_step() => {
+                    self.watchdog.count_step(self.stub);
                     match finder.step(self.registers, state, &stop.instruction, clocks) {
                         Verdict::Continue if can_step(&stop.instruction) => {}
                         Verdict::Stop(cycle)
