@@ -40,6 +40,8 @@ const FEATURES: [(&str, u32); 7] = [
 ];
 
 impl Instruction {
+    const RETURN: Self = Self(0xd65f_03c0);
+
     /// Missing bytes give an undefined one.
     fn at(bytes: &[u8], offset: u64) -> Self {
         let word = bytes.get(offset as usize..).and_then(<[u8]>::first_chunk);

@@ -29,8 +29,6 @@ pub(crate) enum Flow {
 
 impl Instruction {
     pub(crate) const BREAKPOINT: Self = Self(0xd420_0000);
-    #[allow(dead_code, clippy::allow_attributes, reason = "the stub has no use for it")]
-    pub(crate) const RETURN: Self = Self(0xd65f_03c0);
 
     pub(crate) const fn bits(self, first: u32, count: u32) -> u32 {
         self.0 >> first & !(u32::MAX << count)
