@@ -222,6 +222,9 @@ impl Config {
         self.host.coverage.clone_from(&flags.coverage);
         self.host.unlisted = flags.outputs.iter().flat_map(std::path::absolute).collect();
         self.host.unlisted_tag = Some(OUTPUT_TAG);
+        // A slow computer would take long computations for spin loops.
+        let share = std::time::Duration::from_nanos(flags.run_limit.as_ns() / 15);
+        self.host.compute_limit = self.host.compute_limit.max(share);
         Host::new(self.host.clone()).map_err(|error| error.to_string())?;
         let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
         let entries = entries.filter(|entry| self.host.lists(&entry.path()));
