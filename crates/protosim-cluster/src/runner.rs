@@ -23,6 +23,9 @@ use crate::simulation::{self, Booted, Observers, Simulation};
 /// The most snapshots of a worker. The shrinker needs those of its best and its next scenario.
 const SNAPSHOTS: usize = 3;
 
+/// After this many runs that reuse nothing, a sweep has left its last failure behind.
+const FORGET_AFTER: u64 = 8;
+
 /// All that a boot depends on: whether it ends before the programs start, and the settings.
 type Start = (bool, Settings);
 
@@ -32,6 +35,8 @@ struct Worker {
     host: Rc<Host>,
     /// The number of spin loops that were known when the snapshots were taken.
     spin_loops: usize,
+    /// The runs since the last one that was memoized.
+    plain_runs: u64,
 }
 
 impl Worker {
@@ -39,7 +44,15 @@ impl Worker {
         let host = Host::new(cluster.config.host.clone()).expect("loading has tested the host");
         let facts = [("architecture", ARCH.to_owned()), ("processor", host.processor().join(" "))];
         lock(&cluster.learned).environment.extend(facts.map(|(name, it)| (name.to_owned(), it)));
-        Self { snapshots: Vec::new(), host: Rc::new(host), spin_loops: 0 }
+        Self { snapshots: Vec::new(), host: Rc::new(host), spin_loops: 0, plain_runs: 0 }
+    }
+
+    fn memoize(&mut self, is_on: bool) {
+        self.host.memoize(is_on);
+        self.plain_runs = if is_on { 0 } else { self.plain_runs + 1 };
+        if self.plain_runs == FORGET_AFTER {
+            self.host.forget();
+        }
     }
 
     /// Repeats the run until it finds no new spin loop.
@@ -62,6 +75,7 @@ impl Worker {
             if self.must_start_again(cluster, tap.is_some(), &mut tap) {
                 continue;
             }
+            self.memoize(controls.may_reuse && !cluster.config.flags.is_cold);
             let mut run =
                 Simulation::start(cluster, &self.host, booted, scenario, controls, (watch, tap));
             if let Some(inspection) = run.inspection().cloned()
@@ -72,6 +86,7 @@ impl Worker {
             }
             let outcome;
             (outcome, (watch, tap)) = run.finish_with(controls);
+            self.host.memoize(false);
             self.share_environment(cluster);
             if !self.must_start_again(cluster, tap.is_some() || !watch.is_repeatable(), &mut tap) {
                 return (outcome, watch);

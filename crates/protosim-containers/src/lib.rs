@@ -7,3 +7,11 @@ mod error;
 pub mod image;
 
 pub use error::Error;
+
+/// `protosim` in the user's cache directory.
+#[must_use]
+pub fn cache_directory() -> std::path::PathBuf {
+    let given = std::env::var_os("XDG_CACHE_HOME").filter(|path| !path.is_empty());
+    let usual = || std::env::home_dir().unwrap_or_default().join(".cache");
+    given.map_or_else(usual, Into::into).join("protosim")
+}

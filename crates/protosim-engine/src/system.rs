@@ -43,6 +43,7 @@ pub struct Names {
 pub struct System {
     interface: Arc<dyn Interface>,
     mutation: Option<Mutation>,
+    may_reuse: bool,
     names: Names,
     /// See [`Self::with_options`].
     pub options: Vec<String>,
@@ -105,6 +106,7 @@ impl System {
             Mutation::of_engine(to_servers).filter(|_| G::CAPABILITIES.has_engine_mutations);
         Self {
             mutation: None,
+            may_reuse: false,
             names: Names {
                 name: G::NAME,
                 command,
@@ -143,6 +145,12 @@ impl System {
         Self { mutation: Some(mutation), ..self.clone() }
     }
 
+    /// The same system, for many runs that begin alike: see [`Controls::may_reuse`].
+    #[must_use]
+    pub fn reusing(&self) -> Self {
+        Self { may_reuse: true, ..self.clone() }
+    }
+
     /// Whether the test has clients.
     #[must_use]
     pub fn has_clients(&self) -> bool {
@@ -154,6 +162,7 @@ impl System {
     pub fn runner(&self) -> Runner {
         let mut runner = self.interface.any_runner();
         runner.controls().mutation = self.mutation;
+        runner.controls().may_reuse = self.may_reuse;
         runner
     }
 }

@@ -10,7 +10,7 @@ pub(crate) const MILLISECOND: Nanos = 1_000_000;
 pub(crate) const SECOND: Nanos = 1_000_000_000;
 
 /// The readings of a machine's two clocks at one instant, in nanoseconds.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Clocks {
     /// The time since the machine was switched on. It never decreases until a power loss.
     pub monotonic: u64,

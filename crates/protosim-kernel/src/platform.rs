@@ -33,11 +33,11 @@ pub const VECTOR_AREAS: Range<u64> = ADDRESS_END + (1 << 32)..ADDRESS_END + (1 <
 pub const SHARED_SIZE: u64 = 1 << 62;
 
 /// Identifies an address space.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Space(pub u32);
 
 /// What a thread needs in order to run without the kernel for a while.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Hash)]
 pub struct Turn {
     /// The clocks. Each read advances both by [`Turn::CLOCK_READ`].
     pub clocks: Clocks,
@@ -123,6 +123,9 @@ pub enum Failure {
     /// A program has written to the platform's memory in its process.
     #[error("it has overwritten memory that belongs to the simulator")]
     Corrupted,
+    /// A turn was executed a second time, and has ended elsewhere.
+    #[error("it has behaved differently in an earlier run with the same inputs")]
+    Diverged,
     /// A real process has received `SIGKILL`.
     #[error("the host has killed a process, perhaps for lack of memory")]
     Killed,
@@ -140,7 +143,7 @@ pub enum Failure {
 }
 
 /// The origin of the bytes of a mapping.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Backing {
     /// Zeros.
     Anonymous,
@@ -151,7 +154,7 @@ pub enum Backing {
 }
 
 /// A change of an address space. Addresses and lengths are multiples of the page size.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Change {
     /// Replaces the range by a new mapping.
     Map {

@@ -4,6 +4,18 @@ use protosim_kernel::Platform;
 
 use crate::{Doubt, Error, Options, Pattern, ProgramCoverage, SpinLoop, Survey};
 
+pub(crate) mod counter {
+    pub(crate) const fn catch_reads() {}
+
+    pub(crate) fn without<T>(work: impl FnOnce() -> T) -> T {
+        work()
+    }
+
+    pub(crate) const fn coarse_time() -> std::time::Duration {
+        std::time::Duration::ZERO
+    }
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Visits;
 
@@ -22,6 +34,18 @@ impl Host {
     }
 
     pub(crate) fn platform(&self) -> Result<Box<dyn Platform>, Error> {
+        match *self {}
+    }
+
+    pub(crate) fn memoize(&self, _: bool) {
+        match *self {}
+    }
+
+    pub(crate) fn forget(&self) {
+        match *self {}
+    }
+
+    pub(crate) fn cached<T>(&self, _: &str, _: impl FnOnce() -> T) -> T {
         match *self {}
     }
 

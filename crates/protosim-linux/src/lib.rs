@@ -56,6 +56,17 @@ pub struct Options {
     pub compute_limit: Duration,
     /// Records the functions and lines that run.
     pub coverage: Option<Arc<Coverage>>,
+    /// See [`Host::cached`].
+    pub boot_cache: Option<BootCache>,
+}
+
+/// Where boots are kept for later commands.
+#[derive(Clone, Debug)]
+pub struct BootCache {
+    /// It belongs to the cache alone, which deletes its oldest files beyond 4 GiB.
+    pub directory: PathBuf,
+    /// A boot that takes less real time is not kept.
+    pub slow: Duration,
 }
 
 impl Options {
@@ -79,6 +90,7 @@ impl Default for Options {
             memory_limit: 4 << 30,
             compute_limit,
             coverage: None,
+            boot_cache: None,
         }
     }
 }
@@ -122,7 +134,7 @@ pub enum Error {
 }
 
 /// A loop in which a thread waits for another one without a system call.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SpinLoop {
     /// The executable or library.
     pub path: String,
@@ -156,6 +168,26 @@ pub enum Doubt {
     GeneratedLoop,
 }
 
+/// Enables [`without_counter`] for this process. That takes a handler for `SIGSEGV`, so only the
+/// function `main` of a command should ask for it.
+pub fn catch_counter_reads() {
+    native::counter::catch_reads();
+}
+
+/// Runs machines faster in a virtual machine, by giving up the CPU's counter meanwhile.
+///
+/// If `work` reads a clock other than [`coarse_time`], the rest of it is no faster. It must start
+/// no program on the host, which would inherit the restriction.
+pub fn without_counter<T>(work: impl FnOnce() -> T) -> T {
+    native::counter::without(work)
+}
+
+/// The host's monotonic clock, in steps of 1 to 10 ms.
+#[must_use]
+pub fn coarse_time() -> Duration {
+    native::counter::coarse_time()
+}
+
 /// The real computer. It and its machines belong to the thread that made it.
 ///
 /// While a machine exists, that thread stays on one CPU together with the machine's
@@ -180,6 +212,26 @@ impl Host {
     /// If the host has no room for another process.
     pub fn machine(&self, config: Config, seed: u64) -> Result<Machine, Error> {
         Ok(Machine::new(config, seed, self.0.platform()?))
+    }
+
+    /// While this is on, forks of a machine do not execute again what another one has executed
+    /// with the same inputs. That changes no run, but it hides a program that is not deterministic.
+    pub fn memoize(&self, is_on: bool) {
+        self.0.memoize(is_on);
+    }
+
+    /// Frees the memory that [`Self::memoize`] has taken.
+    pub fn forget(&self) {
+        self.0.forget();
+    }
+
+    /// Calls `boot`, which makes new machines, runs them, and finally forks each one.
+    ///
+    /// With a [`BootCache`], their programs execute nothing as long as they get the same inputs as
+    /// in the last boot with this `name`, even if that belonged to another process. A wrong name
+    /// only costs time.
+    pub fn cached<T>(&self, name: &str, boot: impl FnOnce() -> T) -> T {
+        self.0.cached(name, boot)
     }
 
     /// The spin loops that are known, in the order in which they became so.

@@ -4,6 +4,7 @@ mod affinity;
 mod arch;
 mod code;
 mod code_map;
+pub(crate) mod counter;
 mod elf;
 mod execute;
 mod files;
@@ -11,6 +12,7 @@ mod files;
 #[path = "../stub/mailbox.rs"]
 mod mailbox;
 mod mapping;
+mod memo;
 mod module;
 mod places;
 mod platform;
@@ -37,6 +39,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use self::affinity::Affinity;
 use self::code::Code;
 use self::files::HostFiles;
+use self::memo::{Archive, Key, Memo, Memoized};
 use self::platform::Processes;
 use self::pool::Pool;
 use self::shared_memory::SharedMemory;
@@ -52,6 +55,7 @@ pub(crate) struct Host {
     options: Rc<Options>,
     files: Rc<RefCell<HostFiles>>,
     code: Rc<RefCell<Code>>,
+    memo: Rc<RefCell<Memo>>,
     executable: File,
     affinity: RefCell<Weak<Affinity>>,
 }
@@ -67,7 +71,8 @@ impl Host {
         let files = Rc::new(RefCell::new(HostFiles::new(&options)));
         let (options, affinity) = (Rc::new(options), RefCell::default());
         let code = Rc::new(RefCell::new(Code::new(options.coverage.clone())?));
-        let host = Self { options, files, code, executable, affinity };
+        let memo = Rc::new(RefCell::new(Memo::new()));
+        let host = Self { options, files, code, memo, executable, affinity };
         host.first_stub()?;
         Ok(host)
     }
@@ -83,7 +88,33 @@ impl Host {
 
     pub(crate) fn platform(&self) -> Result<Box<dyn Platform>, Error> {
         let (stub, shared) = self.first_stub()?;
-        Ok(Box::new(Processes::new(stub, shared, Rc::clone(&self.files), Rc::clone(&self.code))))
+        let processes = Processes::new(stub, shared, Rc::clone(&self.files), Rc::clone(&self.code));
+        Ok(Box::new(Memoized::new(&self.memo, processes)))
+    }
+
+    pub(crate) fn memoize(&self, is_on: bool) {
+        self.memo.borrow_mut().switch(is_on);
+    }
+
+    pub(crate) fn forget(&self) {
+        self.memo.borrow_mut().clear();
+    }
+
+    pub(crate) fn cached<T>(&self, name: &str, boot: impl FnOnce() -> T) -> T {
+        let mut spin_loops = self.spin_loops();
+        spin_loops.sort();
+        let name = Key::of(&(name, spin_loops));
+        // Code that does not really run would be missing from the coverage.
+        let cache = self.options.boot_cache.as_ref().filter(|_| self.options.coverage.is_none());
+        self.memo.borrow_mut().archive = cache.and_then(|cache| Archive::open(cache, name));
+        let result = boot();
+        if let Some(mut archive) = self.memo.borrow_mut().archive.take() {
+            if !self.code.borrow().doubts.is_empty() {
+                archive.discard();
+            }
+            archive.close();
+        }
+        result
     }
 
     pub(crate) fn spin_loops(&self) -> Vec<SpinLoop> {

@@ -184,6 +184,9 @@ pub(crate) struct Mailbox {
 }
 
 impl Mailbox {
+    /// The address of the data in the stub's process.
+    pub(crate) const DATA: u64 = MAILBOX + core::mem::offset_of!(Self, data) as u64;
+
     pub(crate) fn instruction(&self) -> [u8; CODE_SIZE] {
         let [low, high] = load(&self.instruction).map(u128::from);
         (high << 64 | low).to_le_bytes()

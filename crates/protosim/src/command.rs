@@ -50,7 +50,7 @@ struct Options {
     /// since a commit (since:main).
     #[arg(long, value_name = "PATTERN,...", global = true, value_delimiter = ',')]
     focus: Vec<String>,
-    /// Boot the cluster for each run instead of resuming a snapshot. The runs are the same.
+    /// Boot the cluster for each run instead of using a snapshot or the cache. The runs are the same.
     #[arg(long, global = true, hide = true)]
     cold: bool,
     /// The wall-clock timeout of a boot or a run, after which it ends without a verdict.
@@ -262,6 +262,8 @@ fn simulate(
         coverage: recording.as_ref().map(|recording| Arc::clone(&recording.coverage)),
         outputs,
         is_cold: options.cold,
+        // Hashes are there to compare real executions.
+        caches_boots: !options.cold && name != "hashes",
         jobs: jobs.map_or_else(|| Flags::default().jobs, |jobs| usize::from(*jobs)),
         run_limit: options.run_limit,
     };

@@ -12,13 +12,14 @@ mod store;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use protosim_engine::engine::{NodeIndex, NodeSet, Span};
 use protosim_engine::names::NodeNames;
 use protosim_engine::run::intern;
 use protosim_engine::scenario::Profile;
 use protosim_harness::search::artefacts::OUTPUT_TAG;
-use protosim_linux::{Coverage, Host, Options, Pattern};
+use protosim_linux::{BootCache, Coverage, Host, Options, Pattern};
 
 pub(crate) use self::container::Health;
 pub use self::container::{Container, TestRole};
@@ -109,6 +110,8 @@ pub struct Flags {
     pub outputs: Vec<PathBuf>,
     /// Whether each run boots the cluster again.
     pub is_cold: bool,
+    /// Whether slow boots are kept in the user's cache directory.
+    pub caches_boots: bool,
     /// The most runs at a time.
     pub jobs: usize,
     /// The real time that a boot or a run may take.
@@ -124,6 +127,7 @@ impl Default for Flags {
             coverage: None,
             outputs: Vec::new(),
             is_cold: false,
+            caches_boots: false,
             jobs: std::thread::available_parallelism().map_or(1, usize::from),
             run_limit: Span::from_secs(300),
         }
@@ -222,8 +226,12 @@ impl Config {
         self.host.coverage.clone_from(&flags.coverage);
         self.host.unlisted = flags.outputs.iter().flat_map(std::path::absolute).collect();
         self.host.unlisted_tag = Some(OUTPUT_TAG);
+        self.host.boot_cache = flags.caches_boots.then(|| BootCache {
+            directory: protosim_containers::cache_directory().join("boots"),
+            slow: Duration::from_secs(1),
+        });
         // A slow computer would take long computations for spin loops.
-        let share = std::time::Duration::from_nanos(flags.run_limit.as_ns() / 15);
+        let share = Duration::from_nanos(flags.run_limit.as_ns() / 15);
         self.host.compute_limit = self.host.compute_limit.max(share);
         Host::new(self.host.clone()).map_err(|error| error.to_string())?;
         let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();

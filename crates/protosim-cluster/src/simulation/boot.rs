@@ -66,6 +66,27 @@ pub(crate) fn boot(
     section: &Section,
     tap: &mut Option<Tap>,
 ) -> Booted {
+    let (config, spin_loops) = (&cluster.config, host.spin_loops());
+    // A trace reads more memory, so it would only replace what other commands can use.
+    if config.host.boot_cache.is_none() || tap.as_ref().is_some_and(Tap::has_syscalls) {
+        return simulate(cluster, host, section, tap);
+    }
+    let settings = cluster.complete(&section.settings);
+    let programs = Vec::from_iter(config.machines.iter().map(|it| (&it.name, &it.setup, &it.run)));
+    let name = (&config.host.shared, &config.flags.parameters, settings, programs, section.boot);
+    host.cached(&format!("{name:?}"), || {
+        let mut booted = simulate(cluster, host, section, tap);
+        // After a new spin loop, nobody needs the processes.
+        if host.spin_loops() == spin_loops { booted.fork(u8::MAX) } else { booted }
+    })
+}
+
+fn simulate(
+    cluster: &Arc<Cluster>,
+    host: &Rc<Host>,
+    section: &Section,
+    tap: &mut Option<Tap>,
+) -> Booted {
     let failed = |verdict| Booted { failure: Some(verdict), ..Booted::default() };
     let mut world = match world(cluster, host, section, tap) {
         Ok(world) => world,
@@ -192,7 +213,7 @@ fn advance(world: &mut Watched<Programs>, config: &Config, span: Span) -> Result
     let end = world.now().plus(span);
     let stop = loop {
         let next = end.min(world.now().plus(LOOK));
-        let stop = world.run_until(next);
+        let stop = protosim_linux::without_counter(|| world.run_until(next));
         report_progress(world);
         if next == end || !matches!(stop, Stop::Reached | Stop::Idle) {
             break stop;

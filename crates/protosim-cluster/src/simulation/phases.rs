@@ -117,7 +117,7 @@ impl Phases {
         let cluster = Arc::clone(&run.world.observer().0.cluster);
         while self.phase != Phase::Done {
             if let Some(due) = self.due.take() {
-                run.advance(due.min(limit))?;
+                protosim_linux::without_counter(|| run.advance(due.min(limit)))?;
                 if limit < due {
                     self.due = Some(due);
                     return Ok(false);

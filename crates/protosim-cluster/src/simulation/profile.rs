@@ -1,13 +1,9 @@
 //! Where the real time of a boot or a run goes.
 
-#![expect(
-    clippy::disallowed_types,
-    clippy::disallowed_methods,
-    reason = "real time is only reported, or ends a run without a verdict"
-)]
-
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use protosim_linux::coarse_time;
 
 use crate::machine::Node;
 
@@ -16,7 +12,7 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(5);
 /// A sampling profiler of simulated threads.
 #[derive(Debug)]
 pub(super) struct Profile {
-    began: Instant,
+    began: Duration,
     sampled: Duration,
     /// The time of each thread, by what it was doing.
     threads: BTreeMap<String, BTreeMap<String, Duration>>,
@@ -24,12 +20,12 @@ pub(super) struct Profile {
 
 impl Profile {
     pub(super) fn start() -> Self {
-        Self { began: Instant::now(), sampled: Duration::ZERO, threads: BTreeMap::new() }
+        Self { began: coarse_time(), sampled: Duration::ZERO, threads: BTreeMap::new() }
     }
 
     /// Takes the machine that has just made a step. Returns the real time since the start.
     pub(super) fn sample(&mut self, node: &Node) -> Duration {
-        let now = self.began.elapsed();
+        let now = self.elapsed();
         if now >= self.sampled + SAMPLE_INTERVAL
             && let Some((thread, activity)) = node.machine.kernel.last_activity()
         {
@@ -41,7 +37,7 @@ impl Profile {
     }
 
     pub(super) fn elapsed(&self) -> Duration {
-        self.began.elapsed()
+        coarse_time() - self.began
     }
 
     /// The real time that the samples cover.

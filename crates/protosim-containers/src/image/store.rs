@@ -23,14 +23,9 @@ pub struct Store {
 }
 
 impl Default for Store {
-    /// Uses `protosim` in the user's cache directory.
+    /// Uses the [`cache_directory`](crate::cache_directory).
     fn default() -> Self {
-        let given = std::env::var_os("XDG_CACHE_HOME").filter(|path| !path.is_empty());
-        let usual = || std::env::home_dir().unwrap_or_default().join(".cache");
-        Self {
-            cache: given.map_or_else(usual, PathBuf::from).join("protosim"),
-            engines: OnceCell::new(),
-        }
+        Self { cache: crate::cache_directory(), engines: OnceCell::new() }
     }
 }
 

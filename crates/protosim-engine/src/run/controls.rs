@@ -18,6 +18,9 @@ pub struct Controls {
     pub recorded: Option<Vec<(PacketName, PacketFault)>>,
     /// The directory of a failure, to which the run may add files of its own.
     pub directory: Option<std::path::PathBuf>,
+    /// Whether the run may skip work that an earlier one has done with the same inputs. A test of
+    /// determinism must not allow that.
+    pub may_reuse: bool,
     /// A runner sets this if its last run must start again, which its listener cannot watch.
     pub needs_new_listener: bool,
 }

@@ -127,7 +127,7 @@ impl SignalFrame {
 }
 
 /// The general registers of a thread. The first 18 have the order of Linux's `sigcontext`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Registers(pub [u64; 20]);
 
 #[expect(missing_docs, reason = "these are the usual names")]

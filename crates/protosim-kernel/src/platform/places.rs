@@ -3,11 +3,11 @@
 use std::ops::Range;
 
 /// Identifies the instructions that a name stands for. The number must not influence a run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct PlaceId(pub usize);
 
 /// A breakpoint with a count, which ends a turn with [`Trap::Reached`](super::Trap::Reached).
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Hash)]
 pub struct Tripwire {
     /// Where it is.
     pub place: PlaceId,
@@ -33,7 +33,7 @@ impl Location {
 }
 
 /// Who else can see the memory of a thread whose accesses the platform samples.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Hash)]
 pub struct SurveyedThread {
     /// The number from [`Machine::join_survey`](crate::Machine::join_survey).
     pub machine: u8,

@@ -8,6 +8,7 @@ use std::ops::Range;
 
 use nix::libc;
 use rangemap::RangeMap;
+use serde::{Deserialize, Serialize};
 
 const READ: u32 = libc::PROT_READ as u32;
 const EXECUTE: u32 = libc::PROT_EXEC as u32;
@@ -15,7 +16,7 @@ const EXECUTE: u32 = libc::PROT_EXEC as u32;
 /// The generated instructions of a process that are inspected.
 const INSPECTED_MAX: u32 = 2048;
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct CodeMap {
     /// The distance from each address to its position in the host's [`Code`](super::code::Code).
     copies: RangeMap<u64, u64>,

@@ -16,9 +16,9 @@ use super::module::STRIDE;
 use super::shared_memory::SharedFile;
 use super::stub::{Stub, refused};
 
-const PRIVATE: u64 = (libc::MAP_FIXED | libc::MAP_NORESERVE | libc::MAP_PRIVATE) as u64;
-const SHARED: u64 = (libc::MAP_FIXED | libc::MAP_NORESERVE | libc::MAP_SHARED) as u64;
-const ZEROS: u64 = PRIVATE | libc::MAP_ANONYMOUS as u64;
+pub(super) const PRIVATE: u64 = (libc::MAP_FIXED | libc::MAP_NORESERVE | libc::MAP_PRIVATE) as u64;
+pub(super) const SHARED: u64 = (libc::MAP_FIXED | libc::MAP_NORESERVE | libc::MAP_SHARED) as u64;
+pub(super) const ZEROS: u64 = PRIVATE | libc::MAP_ANONYMOUS as u64;
 
 /// The largest executable on a simulated disk that is patched.
 const FILE_MAX: u64 = 4 << 30;
@@ -68,6 +68,17 @@ pub(super) fn map_zeros(stub: &mut Stub, range: Range<u64>) -> Result<(), Failur
     stub.push(libc::SYS_mmap as u64, [range.start, range.end - range.start, protection, ZEROS])
 }
 
+pub(super) fn map_file(
+    stub: &mut Stub,
+    range: &Range<u64>,
+    bits: u32,
+    path: String,
+    offset: u64,
+) -> Result<(), Failure> {
+    let args = |at| [range.start, range.end - range.start, bits.into(), PRIVATE, at, offset];
+    stub.push_with(operation::MAP_FILE, (path + "\0").as_bytes(), args)
+}
+
 pub(super) fn mprotect(stub: &mut Stub, range: &Range<u64>, bits: u32) -> Result<(), Failure> {
     stub.push(libc::SYS_mprotect as u64, [range.start, range.end - range.start, bits.into()])
 }
@@ -91,9 +102,7 @@ pub(super) fn apply(
                     stub.push(libc::SYS_mmap as u64, args(PRIVATE, CODE_FD, position))
                 }
                 (None, Backing::Host(path, offset)) => {
-                    let mut location = path.into_bytes();
-                    location.push(0);
-                    stub.push_with(operation::MAP_FILE, &location, |at| args(PRIVATE, at, offset))
+                    map_file(stub, range, protection, path, offset)
                 }
                 (None, Backing::Shared(offset)) => {
                     let flags = if is_shared { SHARED } else { PRIVATE };

@@ -1,5 +1,7 @@
 //! The real processes of one machine.
 
+mod image;
+
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
@@ -33,7 +35,7 @@ const _: () =
 pub(super) struct Processes {
     pool: Rc<Pool>,
     files: Rc<RefCell<HostFiles>>,
-    code: Rc<RefCell<Code>>,
+    pub(super) code: Rc<RefCell<Code>>,
     /// A process without a program.
     empty: Rc<RefCell<Stub>>,
     /// Equal address spaces share one process. It forks when one of them is used, so a run pays
@@ -75,6 +77,46 @@ impl Processes {
             vector_size,
             shared,
             failure: prepared.err(),
+        }
+    }
+
+    /// See [`Platform::duplicate`].
+    pub(super) fn copy(&mut self) -> Self {
+        self.flush();
+        // The memory of dropped copies should be free before the next one needs its own.
+        self.pool.reap(None);
+        let (shared, result) = self.shared.fork();
+        self.note(result);
+        Self {
+            pool: Rc::clone(&self.pool),
+            files: Rc::clone(&self.files),
+            code: Rc::clone(&self.code),
+            empty: Rc::clone(&self.empty),
+            spaces: self.spaces.clone(),
+            shared,
+            failure: self.failure.clone(),
+            ..*self
+        }
+    }
+
+    pub(super) const fn has_failed(&self) -> bool {
+        self.failure.is_some()
+    }
+
+    /// Fails, unless there is an earlier reason.
+    pub(super) fn fail(&mut self, failure: Failure) {
+        self.failure.get_or_insert(failure);
+    }
+
+    /// Whether the same requests would get the same replies again.
+    pub(super) fn is_repeatable(&self) -> bool {
+        !self.has_failed() && self.code.borrow().doubts.is_empty()
+    }
+
+    /// Counts a file among the host's programs, although no real process may ever map it.
+    pub(super) fn announce(&self, path: &str, protection: u32) {
+        if protection & nix::libc::PROT_EXEC as u32 != 0 {
+            self.code.borrow_mut().copy(path, 0..0, || self.files.borrow().map(path)).ok();
         }
     }
 
@@ -143,7 +185,7 @@ impl Processes {
 
     fn note<T: Default>(&mut self, result: io::Result<T>) -> T {
         result.unwrap_or_else(|error| {
-            self.failure.get_or_insert(refused("use shared memory")(error));
+            self.fail(refused("use shared memory")(error));
             T::default()
         })
     }
@@ -297,20 +339,6 @@ impl Platform for Processes {
     }
 
     fn duplicate(&mut self) -> Box<dyn Platform> {
-        self.flush();
-        // The memory of dropped copies should be free before the next one needs its own.
-        self.pool.reap(None);
-        let (shared, result) = self.shared.fork();
-        self.note(result);
-        Box::new(Self {
-            pool: Rc::clone(&self.pool),
-            files: Rc::clone(&self.files),
-            code: Rc::clone(&self.code),
-            empty: Rc::clone(&self.empty),
-            spaces: self.spaces.clone(),
-            shared,
-            failure: self.failure.clone(),
-            ..*self
-        })
+        Box::new(self.copy())
     }
 }

@@ -28,6 +28,9 @@ const TICK: libc::timespec = libc::timespec { tv_sec: 0, tv_nsec: 10_000_000 };
 /// Any number that a stray write is unlikely to produce.
 const FIRST_TICKET: u32 = 0x5d3a_91c7;
 
+/// More bytes than the vector registers of any CPU have.
+const VECTORS_MAX: usize = 1 << 14;
+
 type OnTick<'a> = &'a mut dyn FnMut(&Stub) -> Result<(), Failure>;
 
 /// Requests are queued until one needs a reply. Dropping a stub kills its process.
@@ -167,6 +170,22 @@ impl Stub {
         Ok(())
     }
 
+    /// The vector registers, with padding.
+    pub(super) fn vectors(&mut self) -> Result<Vec<u8>, Failure> {
+        let (mut bytes, mut start) = (vec![0; VECTORS_MAX], 0);
+        self.push_with(operation::SAVE_VECTORS, &bytes, |at| {
+            start = at;
+            [Mailbox::DATA + at]
+        })?;
+        self.flush()?;
+        self.read_data(start, &mut bytes).expect("the room is reserved");
+        Ok(bytes)
+    }
+
+    pub(super) fn set_vectors(&mut self, bytes: &[u8]) -> Result<(), Failure> {
+        self.push_with(operation::LOAD_VECTORS, bytes, |at| [Mailbox::DATA + at])
+    }
+
     /// Reads an instruction. Bytes that are not mapped are zero.
     pub(super) fn fetch(&mut self, address: u64) -> Result<[u8; CODE_SIZE], Failure> {
         self.push(operation::FETCH, [address])?;
@@ -193,6 +212,7 @@ impl Stub {
 
     /// As [`Self::flush`], and calls `on_tick` now and then until the stub replies.
     pub(super) fn exchange(&mut self, on_tick: OnTick<'_>) -> Result<(), Failure> {
+        super::counter::switch_off();
         self.data_end = DATA_HALF;
         self.ticket = (self.ticket + 1) & !Semaphore::POSTED;
         let mailbox = self.slot.mailbox();
@@ -253,10 +273,13 @@ impl Stub {
         time.map(Into::into).unwrap_or_default()
     }
 
+    pub(super) fn proc_file(&self, name: &str) -> String {
+        format!("/proc/{}/{name}", self.pid)
+    }
+
     /// Fails if the process has more memory than it may.
     pub(super) fn check_memory(&self) -> Result<(), Failure> {
-        let sizes =
-            std::fs::read_to_string(format!("/proc/{}/statm", self.pid)).unwrap_or_default();
+        let sizes = std::fs::read_to_string(self.proc_file("statm")).unwrap_or_default();
         let pages = sizes.split(' ').nth(1).and_then(|pages| pages.parse().ok()).unwrap_or(0);
         let limit = self.pool.options.memory_limit;
         if limit / PAGE < pages { Err(Failure::MemoryLimit(limit)) } else { Ok(()) }

@@ -88,11 +88,11 @@ pub fn shrink(
     jobs: usize,
     budget: Budget<'_>,
 ) -> Result<Shrunk, NotShrunk> {
+    let system = system.reusing();
     let before = system.runner().run(scenario);
     let Some(finding) = before.findings().find(|finding| is_wanted(finding)).cloned() else {
         return Err(NotShrunk::Passes(Box::new(before)));
     };
-    let system = system.clone();
     let quick = SameFailure { system, finding, check_steps: QUICK_CHECK };
     let is_quick = || quick.run(&mut quick.runner(), scenario, u64::MAX).0 == Trial::Same;
     match reduce(&quick, (scenario, before.clone()), jobs, budget) {
@@ -203,8 +203,13 @@ fn confirm(
     finding: &Finding,
     times: usize,
 ) -> Result<Outcome, NotShrunk> {
-    let outcome = system.runner().run(scenario);
-    let is_stable = (1..times).all(|_| system.runner().run(scenario).equals(&outcome));
+    let run = || {
+        let mut runner = system.runner();
+        runner.controls().may_reuse = false;
+        runner.run(scenario)
+    };
+    let outcome = run();
+    let is_stable = (1..times).all(|_| run().equals(&outcome));
     let same = outcome.led_by(|found| found.is_form_of(finding));
     same.filter(|_| is_stable).ok_or(NotShrunk::Differs)
 }

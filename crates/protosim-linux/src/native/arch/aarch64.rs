@@ -21,6 +21,9 @@ use crate::native::stub::Stub;
 pub(crate) const BREAKPOINT: [u8; 4] = Instruction::BREAKPOINT.0.to_le_bytes();
 pub(super) const BREAKPOINT_ADVANCE: u64 = 0;
 
+/// No hypervisor traps the register that hides the counter.
+pub(crate) const HAS_COSTLY_COUNTER_TRAP: bool = false;
+
 /// That of `fpsimd_context`.
 pub(crate) const VECTOR_SIZE: u64 = 528;
 

@@ -21,6 +21,9 @@ use crate::native::stub::Stub;
 pub(crate) const BREAKPOINT: [u8; 1] = [0xcc];
 pub(super) const BREAKPOINT_ADVANCE: u64 = 1;
 
+/// See [`counter`](crate::native::counter).
+pub(crate) const HAS_COSTLY_COUNTER_TRAP: bool = true;
+
 /// The size of the vector registers with AVX-512, rounded up. Smaller ones are padded, so that
 /// signal frames have the same addresses on all hosts.
 pub(crate) const VECTOR_SIZE: u64 = 3072;

@@ -1,0 +1,107 @@
+//! Remembers what programs have done, so that they need not do it again.
+//!
+//! The processes of a machine are a function of the kernel's requests so far. So a hash of these
+//! requests names their state, and a reply that is known for it needs no process. Such requests
+//! wait in a backlog. At the first new one, the processes catch up from their latest checkpoint.
+//!
+//! The kernel always runs, and nobody has to say which runs begin alike. Any difference in a
+//! scenario, a setting or a file that matters to a program shows as another request.
+
+mod archive;
+mod key;
+mod platform;
+mod request;
+
+use std::collections::{BTreeMap, VecDeque};
+
+pub(super) use self::archive::Archive;
+pub(super) use self::key::Key;
+use self::key::Table;
+pub(super) use self::platform::Memoized;
+use super::platform::Processes;
+
+/// The size of one generation of replies, in bytes.
+const GENERATION: usize = 24 << 20;
+
+/// What a table needs for an entry, apart from its reply.
+const OVERHEAD: usize = 64;
+
+/// Each keeps the pages that its machine has changed since the one before.
+const CHECKPOINTS: usize = 16;
+
+/// All that one host remembers.
+#[derive(Debug)]
+pub(super) struct Memo {
+    /// Whether replies and checkpoints are kept in memory.
+    is_on: bool,
+    /// While there is one, they go there instead.
+    pub(super) archive: Option<Archive>,
+    /// The latest generation comes first. A reply that is used moves there.
+    replies: [Table<Vec<u8>>; 2],
+    size: usize,
+    /// The one that was used last comes last.
+    checkpoints: VecDeque<(Key, Processes)>,
+    /// The versions of the host's files that programs have mapped.
+    files: BTreeMap<String, Key>,
+    /// No other host has this key, or those that follow it.
+    host: Key,
+    last: Key,
+}
+
+impl Memo {
+    pub(super) fn new() -> Self {
+        let (is_on, archive, replies, size, checkpoints, files) = Default::default();
+        let host = Key::unique();
+        Self { is_on, archive, replies, size, checkpoints, files, host, last: host }
+    }
+
+    pub(super) const fn switch(&mut self, is_on: bool) {
+        self.is_on = is_on;
+    }
+
+    /// Frees all that is in memory.
+    pub(super) fn clear(&mut self) {
+        (self.replies, self.size, self.checkpoints) = Default::default();
+    }
+
+    /// A name for a state whose history is unknown.
+    const fn new_state(&mut self) -> Key {
+        self.last.0 = self.last.0.wrapping_add(1);
+        self.last
+    }
+
+    fn get(&mut self, key: Key) -> Option<Vec<u8>> {
+        if let Some(archive) = &mut self.archive {
+            return archive.get(key).map(Vec::from);
+        }
+        if let Some(reply) = self.replies[0].get(&key) {
+            return Some(reply.clone());
+        }
+        self.replies[1].remove(&key).inspect(|reply| self.insert(key, reply))
+    }
+
+    fn insert(&mut self, key: Key, reply: &[u8]) {
+        if let Some(archive) = &mut self.archive {
+            return archive.insert(key, reply);
+        }
+        if self.size > GENERATION {
+            (self.replies[1], self.size) = (std::mem::take(&mut self.replies[0]), 0);
+        }
+        self.size += reply.len() + OVERHEAD;
+        self.replies[0].insert(key, reply.into());
+    }
+
+    /// A copy of the processes in this state.
+    fn checkpoint(&mut self, state: Key) -> Option<Processes> {
+        let position = self.checkpoints.iter().position(|(other, _)| *other == state)?;
+        self.checkpoints.make_contiguous()[position..].rotate_left(1);
+        self.checkpoints.back_mut().map(|(_, processes)| processes.copy())
+    }
+
+    fn add_checkpoint(&mut self, state: Key, processes: &mut Processes) {
+        if self.archive.is_none() {
+            self.checkpoints.drain(..self.checkpoints.len().saturating_sub(CHECKPOINTS - 1));
+            self.checkpoints.push_back((state, processes.copy()));
+        }
+    }
+}

@@ -1,0 +1,129 @@
+//! The kernel's requests to a platform as values, and their replies as bytes.
+
+use std::ops::Range;
+
+use protosim_kernel::platform::{Change, Location, Registers, Space, Trap, Turn};
+use protosim_kernel::{Clocks, Platform as _};
+use serde::{Deserialize, Serialize};
+
+use crate::native::platform::Processes;
+
+/// A call of a method of the platform that changes its processes.
+#[derive(Debug, Hash)]
+pub(super) enum Request {
+    Create,
+    Fork(Space),
+    Destroy(Space),
+    Change(Space, Box<(Range<u64>, Change)>),
+    Write(Space, u64, Box<[u8]>),
+    SaveVectors(Space, u64),
+    LoadVectors(Space, Option<u64>),
+    WriteShared(u64, Box<[u8]>),
+    ClearShared(Range<u64>),
+    Run(Space, Box<(Registers, Turn)>),
+}
+
+impl Request {
+    /// Returns how a turn has ended.
+    pub(super) fn execute(self, processes: &mut Processes) -> Option<Ending> {
+        match self {
+            Self::Create => _ = processes.create(),
+            Self::Fork(space) => _ = processes.fork(space),
+            Self::Destroy(space) => processes.destroy(space),
+            Self::Change(space, change) => processes.change(space, change.0, change.1),
+            Self::Write(space, address, bytes) => processes.write(space, address, &bytes),
+            Self::SaveVectors(space, address) => processes.save_vectors(space, address),
+            Self::LoadVectors(space, address) => processes.load_vectors(space, address),
+            Self::WriteShared(offset, bytes) => processes.write_shared(offset, &bytes),
+            Self::ClearShared(range) => processes.clear_shared(range),
+            Self::Run(space, start) => {
+                let (mut registers, mut turn) = *start;
+                processes.run(space, &mut registers, &mut turn);
+                return Some(ending(&registers, &turn));
+            }
+        }
+        None
+    }
+}
+
+/// What must repeat of a turn. The other registers hold leftovers, which may depend on the host.
+pub(super) type Ending = [u64; 3];
+
+pub(super) const fn ending(Registers(registers): &Registers, turn: &Turn) -> Ending {
+    [registers[Registers::PC], registers[Registers::SP], turn.clocks.monotonic]
+}
+
+/// All effects of a turn outside its processes.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Effects {
+    #[serde(with = "StoredTrap")]
+    trap: Trap,
+    /// The bits that have changed, which are few.
+    registers: Vec<u64>,
+    clocks: [u64; 2],
+    clock_reads: u32,
+    may_spin: bool,
+    is_resuming: bool,
+    visits: Vec<u64>,
+    /// The path and the offset of the spin loop that it has found.
+    pub(super) spin_loop: Option<(String, u64)>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Trap")]
+enum StoredTrap {
+    Call,
+    Fault {
+        signal: u8,
+        code: i32,
+        address: u64,
+        exception: [u64; 2],
+    },
+    Preempted,
+    Reached,
+    Spinning,
+    #[serde(skip)]
+    Failed(protosim_kernel::platform::Failure),
+}
+
+impl Effects {
+    pub(super) fn new(trap: Trap, [before, after]: [&Registers; 2], turn: &Turn) -> Self {
+        Self {
+            trap,
+            registers: before.0.iter().zip(after.0).map(|(old, new)| old ^ new).collect(),
+            clocks: [turn.clocks.monotonic, turn.clocks.realtime],
+            clock_reads: turn.clock_reads,
+            may_spin: turn.may_spin,
+            is_resuming: turn.is_resuming,
+            visits: turn.tripwires.iter().map(|tripwire| tripwire.visits).collect(),
+            spin_loop: None,
+        }
+    }
+
+    pub(super) fn apply(self, registers: &mut Registers, turn: &mut Turn) -> Trap {
+        registers.0.iter_mut().zip(self.registers).for_each(|(old, bits)| *old ^= bits);
+        turn.clocks = Clocks { monotonic: self.clocks[0], realtime: self.clocks[1] };
+        turn.clock_reads = self.clock_reads;
+        (turn.may_spin, turn.is_resuming) = (self.may_spin, self.is_resuming);
+        turn.tripwires.iter_mut().zip(self.visits).for_each(|(it, visits)| it.visits = visits);
+        self.trap
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Frame(#[serde(with = "StoredLocation")] pub(super) Location);
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Location")]
+enum StoredLocation {
+    File(u64),
+    Generated(u64),
+}
+
+pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {
+    postcard::to_extend(value, Vec::with_capacity(128)).expect("a vector has room")
+}
+
+pub(super) fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> T {
+    postcard::from_bytes(bytes).expect("this executable has written it")
+}
