@@ -49,10 +49,11 @@ impl Pool {
         let mut workers = lock(&self.0);
         if workers.len() < most.max(1) && workers.iter().all(|(_, tasks)| *tasks > 0) {
             let (sender, tasks) = channel::<Task>();
-            thread::spawn(move || {
+            let work = move || {
                 let mut state = None;
                 tasks.into_iter().for_each(|task| task(&mut state));
-            });
+            };
+            thread::spawn(|| protosim_linux::migrating(work));
             workers.push((sender, 0));
         }
         let least = workers.iter_mut().enumerate().min_by_key(|(_, (_, tasks))| *tasks);

@@ -32,6 +32,7 @@ mod sync;
 mod tree;
 pub(crate) mod xattr;
 
+use std::rc::Rc;
 use std::sync::Arc;
 
 use crate::abi::*;
@@ -139,9 +140,9 @@ pub(crate) struct Handle {
     /// In bytes, or in entries of a directory.
     position: u64,
     /// What a file in `/proc` had when it was last read from its start.
-    text: Arc<[u8]>,
+    text: Rc<[u8]>,
     /// What a directory had when it was last read from its start.
-    listing: Arc<[names::Entry]>,
+    listing: Rc<[names::Entry]>,
     /// How many failed write-backs of the file this handle need not report any more.
     seen_errors: u64,
     /// Whether `linkat` may give the file its first name.

@@ -16,6 +16,14 @@ pub(crate) mod counter {
     }
 }
 
+pub(crate) mod migration {
+    pub use std::alloc::System as Allocator;
+
+    pub(crate) use super::counter::without as migrating;
+
+    pub(crate) const fn enable() {}
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Visits;
 

@@ -37,6 +37,7 @@ use std::time::Duration;
 use protosim_kernel::{Config, Machine};
 
 pub use self::coverage::{Coverage, FunctionCoverage, ProgramCoverage};
+pub use self::native::migration::Allocator;
 pub use self::pattern::{Pattern, PatternError};
 pub use self::place::{Place, Sharing, Site, Survey};
 
@@ -166,6 +167,20 @@ pub enum Doubt {
          stopped it, so this run may not repeat: if it waits for another thread, let it sleep"
     )]
     GeneratedLoop,
+}
+
+/// Enables [`migrating`] for this process, if it has the [`Allocator`] and its CPU has protection
+/// keys. The calling thread should then make the objects that all workers use often.
+pub fn enable_migration() {
+    native::migration::enable();
+}
+
+/// Calls `work`, which serves the system calls of its machines inside their own processes. That
+/// makes them much cheaper, and changes no run.
+///
+/// `work` must make and drop its own [`Host`]. It may spawn programs, but not call `fork`.
+pub fn migrating(work: impl FnOnce() + Send) {
+    native::migration::migrating(work);
 }
 
 /// Enables [`without_counter`] for this process. That takes a handler for `SIGSEGV`, so only the

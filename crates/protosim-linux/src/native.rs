@@ -8,7 +8,8 @@ pub(crate) mod counter;
 mod elf;
 mod execute;
 mod files;
-#[expect(dead_code, reason = "some items are for the stub alone")]
+mod huge_pages;
+mod key;
 #[path = "../stub/mailbox.rs"]
 mod mailbox;
 mod mapping;
@@ -37,9 +38,11 @@ use protosim_kernel::platform::MACHINE;
 use xxhash_rust::xxh3::xxh3_64;
 
 use self::affinity::Affinity;
+pub(crate) use self::arch::migration;
 use self::code::Code;
 use self::files::HostFiles;
-use self::memo::{Archive, Key, Memo, Memoized};
+use self::key::Key;
+use self::memo::{Archive, Memo, Memoized};
 use self::platform::Processes;
 use self::pool::Pool;
 use self::shared_memory::SharedMemory;

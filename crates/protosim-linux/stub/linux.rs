@@ -19,6 +19,7 @@ pub(crate) const FUTEX_WAKE: u64 = 1;
 pub(crate) const MAP_SHARED_FIXED: u64 = 0x11;
 pub(crate) const PROT_READ_WRITE: u64 = 3;
 pub(crate) const AT_FDCWD: u64 = -100_i64 as u64;
+pub(crate) const SEEK_CUR: u64 = 1;
 pub(crate) const O_RDONLY: u64 = 0;
 pub(crate) const RLIMIT_CORE: u64 = 4;
 pub(crate) const PR_SET_PDEATHSIG: u64 = 1;
@@ -38,10 +39,10 @@ pub(crate) const MONOTONIC_CLOCKS: u32 = 1 << 1 | 1 << 6 | 1 << 4 | 1 << 7;
 #[repr(C)]
 pub(crate) struct SigInfo {
     pub(crate) signal: i32,
-    errno: i32,
+    pub(crate) errno: i32,
     pub(crate) code: i32,
     pub(crate) address: u64,
-    syscall: u32,
+    pub(crate) syscall: u32,
     pub(crate) architecture: u32,
 }
 

@@ -18,8 +18,24 @@ pub(crate) const GETTIMEOFDAY: u64 = 0x6000_0010_1de0;
 pub(crate) const CLOCK_GETTIME: u64 = 0x6000_0010_1e80;
 pub(crate) const TIME_OR_SIGRETURN: u64 = 0x6000_0010_2030;
 
+/// Where a patched system call jumps to. It leaves the guest's stack within [`CODE_SIZE`] bytes.
+pub(crate) const DIRECT_CALL: u64 = 0x6000_0010_2100;
+
 /// The address of the mailbox in the stub's process.
 pub(crate) const MAILBOX: u64 = 0x6000_0100_0000;
+
+/// The memory of migrating workers, and its protection key. It begins with the addresses of the
+/// functions that take a pass and a fault.
+pub(crate) const ARENA: u64 = 0x6900_0000_0000;
+pub(crate) const ARENA_KEY: u64 = 1;
+
+/// The bit of the register with the rights of all keys, among the features of `xrstor`.
+pub(crate) const KEYS_FEATURE: u32 = 9;
+
+/// The first 24 bits of each [`Mailbox::pass`].
+pub(crate) const PASS_MARK: u64 = 0xa7_3c5e;
+
+pub(crate) const SIGNAL_STACK_SIZE: usize = 1 << 16;
 
 pub(crate) const PAGE: u64 = 4096;
 
@@ -162,6 +178,8 @@ pub(crate) struct Mailbox {
     /// The stub posts its reply with this ticket. Any other one shows that the guest has written
     /// here, or to the semaphore.
     pub(crate) ticket: Word,
+    /// With this, the stub can resume the simulator after its reply. Zero if that waits by itself.
+    pub(crate) pass: Word,
     /// The signal that has stopped the guest, its `si_code` and `si_addr`, and the details of
     /// the exception.
     pub(crate) stop: [Word; 5],

@@ -4,7 +4,7 @@ use core::sync::atomic::{AtomicU64, Ordering};
 
 use crate::arch::{self, sys};
 use crate::linux::*;
-use crate::mailbox::{CODE_FD, MAILBOX, MAILBOX_SIZE, MAILBOXES_FD, STUB};
+use crate::mailbox::{CODE_FD, MAILBOX, MAILBOX_SIZE, MAILBOXES_FD, SIGNAL_STACK_SIZE, STUB};
 use crate::{exit, mailbox, reply, syscall};
 
 /// Only its address is ever taken.
@@ -14,8 +14,7 @@ pub(crate) struct Stack<const SIZE: usize>([u8; SIZE]);
 pub(crate) const FIRST_STACK_SIZE: usize = 1 << 13;
 pub(crate) static mut FIRST_STACK: Stack<FIRST_STACK_SIZE> = Stack([0; _]);
 
-const SIGNAL_STACK_SIZE: usize = 1 << 16;
-static mut SIGNAL_STACK: Stack<SIGNAL_STACK_SIZE> = Stack([0; _]);
+pub(crate) static mut SIGNAL_STACK: Stack<SIGNAL_STACK_SIZE> = Stack([0; _]);
 
 static SIMULATOR: AtomicU64 = AtomicU64::new(0);
 
@@ -53,7 +52,8 @@ fn require(result: i64) {
 }
 
 pub(crate) extern "C" fn start() -> ! {
-    map_mailbox(0);
+    // SAFETY: the call has no pointers.
+    map_mailbox(unsafe { syscall(sys::LSEEK, [MAILBOXES_FD, 0, SEEK_CUR]) } as u64);
     SIMULATOR.store(mailbox().result.get(), Ordering::Relaxed);
     die_with_simulator();
     let end = MAILBOX + MAILBOX_SIZE;
@@ -123,6 +123,7 @@ fn install_filter() {
         allow(sys::MMAP),
         allow(sys::MUNMAP),
         allow(sys::MPROTECT),
+        allow(sys::PKEY_MPROTECT),
         allow(sys::MADVISE),
         allow(sys::MREMAP),
         allow(sys::CLOSE),

@@ -50,7 +50,7 @@ struct Options {
     /// since a commit (since:main).
     #[arg(long, value_name = "PATTERN,...", global = true, value_delimiter = ',')]
     focus: Vec<String>,
-    /// Boot the cluster for each run instead of using a snapshot or the cache. The runs are the same.
+    /// Take no shortcuts: no snapshots, no caches, and no migrating workers. The runs are the same.
     #[arg(long, global = true, hide = true)]
     cold: bool,
     /// The wall-clock timeout of a boot or a run, after which it ends without a verdict.
@@ -267,6 +267,9 @@ fn simulate(
         jobs: jobs.map_or_else(|| Flags::default().jobs, |jobs| usize::from(*jobs)),
         run_limit: options.run_limit,
     };
+    if !options.cold {
+        protosim_linux::enable_migration();
+    }
     let cluster = load(&options, flags).map_err(CliError::usage)?;
     if let Some(tap) = tap {
         cluster.record_next_run(tap).map_err(CliError::usage)?;

@@ -247,7 +247,7 @@ impl Vfs<'_> {
             }
             Node::Host(path) => bytes(self.platform.host_directory(path)),
             Node::Proc(path) => match self.proc_entry(path) {
-                Some(proc::Entry::Directory(names)) => bytes(names),
+                Some(proc::Entry::Directory) => bytes(self.proc_names(path)),
                 Some(_) | None => Vec::new(),
             },
             Node::Unnamed(_) => Vec::new(),

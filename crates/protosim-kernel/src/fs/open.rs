@@ -1,7 +1,5 @@
 //! Opening and closing.
 
-use std::sync::Arc;
-
 use super::file::File;
 use super::path::{self, At, EXECUTE, Last, READ, WRITE};
 use super::tree::{Device, Kind, ROOT, Volume};
@@ -37,7 +35,7 @@ fn attach(kernel: &mut Kernel, node: Node, flags: u32) -> Object {
             kernel.fs.notify(ino, IN_OPEN);
         }
     }
-    let (text, listing) = (Arc::default(), Arc::default());
+    let (text, listing) = Default::default();
     Object::Node(Handle {
         node,
         position: 0,

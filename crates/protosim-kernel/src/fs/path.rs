@@ -253,7 +253,8 @@ impl Vfs<'_> {
             }
             let follows = follows_last || names.peek().is_some();
             let target = node.as_ref().filter(|_| follows).and_then(|node| self.target(node));
-            place = Place { directory, name: name.to_vec(), node, has_slash: false };
+            let name = if names.peek().is_none() { name.to_vec() } else { Vec::new() };
+            place = Place { directory, name, node, has_slash: false };
             if target.is_some() {
                 walk.follow(&place.directory)?;
             }
@@ -336,7 +337,7 @@ impl Vfs<'_> {
                 Entry::File => S_IFREG | 0o444,
                 Entry::Setting => S_IFREG | 0o644,
                 Entry::Terminal(device) => device.mode(),
-                Entry::Directory(_) => S_IFDIR | 0o555,
+                Entry::Directory => S_IFDIR | 0o555,
                 Entry::Link(_) => S_IFLNK | 0o777,
             },
             Node::Unnamed(id) => match self.kernel.files[*id].object {

@@ -22,7 +22,7 @@ pub(super) enum Entry {
     /// A file that programs can write.
     Setting,
     Terminal(terminal::Device),
-    Directory(Vec<String>),
+    Directory,
     Link(Target),
 }
 
@@ -154,6 +154,12 @@ fn numbers(numbers: impl IntoIterator<Item = u32>) -> Vec<String> {
     numbers.into_iter().map(|number| number.to_string()).collect()
 }
 
+fn names_below(path: &str) -> impl Iterator<Item = &str> {
+    FILES
+        .iter()
+        .filter_map(move |(file, _)| file.strip_prefix(path)?.strip_prefix('/')?.split('/').next())
+}
+
 fn link(path: impl Into<Vec<u8>>) -> Entry {
     Entry::Link(Target::Path(path.into()))
 }
@@ -168,9 +174,7 @@ impl Vfs<'_> {
             return terminals.find(|device| device.name() == name).map(Entry::Terminal);
         }
         match (path, self.caller) {
-            ("/dev/pts", _) => {
-                return Some(Entry::Directory(terminals.map(terminal::Device::name).collect()));
-            }
+            ("/dev/pts" | "/proc", _) => return Some(Entry::Directory),
             ("/proc/self", Some((pid, _))) => return Some(link(pid.to_string())),
             ("/proc/thread-self", Some((pid, tid))) => {
                 return Some(link(format!("{pid}/task/{tid}")));
@@ -178,9 +182,18 @@ impl Vfs<'_> {
             _ if FILES.iter().any(|(file, _)| *file == path) => return Some(Entry::File),
             _ => {}
         }
-        let below = FILES.iter().filter_map(|(file, _)| file.strip_prefix(path)?.strip_prefix('/'));
-        let mut names: Vec<_> =
-            below.filter_map(|it| it.split('/').next()).map(String::from).collect();
+        let processor =
+            path.strip_prefix("/sys/devices/system/cpu/cpu").and_then(|it| it.parse().ok());
+        let is_processor = processor.is_some_and(|it: u32| it < self.kernel.config.processors);
+        (is_processor || names_below(path).next().is_some()).then_some(Entry::Directory)
+    }
+
+    /// The names in an [`Entry::Directory`].
+    pub(super) fn proc_names(&mut self, path: &str) -> Vec<String> {
+        if let Some(path) = self.task_path(path) {
+            return self.task_names(&path);
+        }
+        let mut names: Vec<_> = names_below(path).map(String::from).collect();
         names.sort();
         names.dedup();
         if path == "/proc" {
@@ -188,11 +201,10 @@ impl Vfs<'_> {
             names.extend(numbers(procfs::pids(self.kernel)));
         } else if path == "/sys/devices/system/cpu" {
             names.extend((0..self.kernel.config.processors).map(|index| format!("cpu{index}")));
+        } else if path == "/dev/pts" {
+            names.extend(self.kernel.terminals.devices().map(terminal::Device::name));
         }
-        let processor =
-            path.strip_prefix("/sys/devices/system/cpu/cpu").and_then(|it| it.parse().ok());
-        let is_processor = processor.is_some_and(|it: u32| it < self.kernel.config.processors);
-        (is_processor || !names.is_empty()).then_some(Entry::Directory(names))
+        names
     }
 
     /// The device of a node in `/dev/pts`, or of an open terminal.

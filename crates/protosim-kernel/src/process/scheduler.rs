@@ -5,6 +5,7 @@
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
+use std::num::NonZero;
 use std::rc::Rc;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -48,6 +49,8 @@ pub(crate) struct Scheduler {
     current: Option<(Pid, u64)>,
     /// The thread that has executed instructions last, and what has stopped it.
     last: Option<(Pid, Activity)>,
+    /// The candidates of the last choice.
+    ready: Vec<Pid>,
     period: u64,
     choices: u64,
     pub(crate) holds: Holds,
@@ -121,7 +124,8 @@ impl<'a> Call<'a> {
 /// From when on a thread may be able to take a step.
 fn ready_at(kernel: &Kernel, thread: &Thread) -> Option<Nanos> {
     let process = &kernel.tasks.processes[&thread.pid];
-    let has_signal = || kernel.tasks.deliverable(thread).is_some();
+    let has_pending = !(thread.pending.is_empty() && process.pending.is_empty());
+    let has_signal = || has_pending && kernel.tasks.deliverable(thread).is_some();
     match &thread.state {
         _ if process.is_stopped => None,
         _ if process.pending.iter().any(|info| info.signal == Signal::KILL) => Some(0),
@@ -170,15 +174,18 @@ fn is_ready(kernel: &Kernel, thread: &Thread) -> bool {
 
 /// Draws the next thread and the length of its slice.
 fn choose(kernel: &mut Kernel) -> Option<(Pid, u64)> {
-    let ready = kernel.tasks.threads.iter().filter(|(_, thread)| is_ready(kernel, thread));
-    let ready: Vec<Pid> = ready.map(|(tid, _)| *tid).collect();
+    let mut ready = std::mem::take(&mut kernel.scheduler.ready);
+    ready.clear();
+    ready.extend(kernel.tasks.threads.iter().filter(|it| is_ready(kernel, it.1)).map(|it| *it.0));
     let period = kernel.now() / PERIOD;
     let scheduler = &mut kernel.scheduler;
     if std::mem::replace(&mut scheduler.period, period) != period {
         scheduler.choices = 0;
     }
+    scheduler.ready = ready;
+    let count = NonZero::new(scheduler.ready.len() as u64)?;
     let draw = kernel.seed.draw("schedule", &[period, scheduler.choices]);
-    let tid = ready[((draw >> 32).checked_rem(ready.len() as u64)?) as usize];
+    let tid = scheduler.ready[((draw >> 32) % count) as usize];
     scheduler.choices += 1;
     Some((tid, 1 + (draw >> 8) % (1 << (draw % 256 % 10))))
 }

@@ -3,11 +3,11 @@
 cfg_select! {
     target_arch = "aarch64" => {
         mod aarch64;
-        pub(super) use self::aarch64::*;
+        pub(crate) use self::aarch64::*;
     }
     _ => {
         mod x86_64;
-        pub(super) use self::x86_64::*;
+        pub(crate) use self::x86_64::*;
     }
 }
 

@@ -72,7 +72,7 @@ impl Code {
             self.add(Program::new(name, load()?))?;
         }
         let position = self.starts[name] + part.start;
-        self.modules.at_mut(position).0.load(part);
+        self.modules.at_mut(position).0.load(part, &self.file, self.starts[name]);
         Ok(position)
     }
 
@@ -175,6 +175,6 @@ impl Code {
             |it: &mut Surveyor| it.visit(position, turn.surveyed.as_ref(), registers, modules);
         let is_sampled = surveyor.as_mut().is_some_and(sample);
         let is_foreign = !turn.tripwires.iter().any(|it| places.contains(it.place, position));
-        is_foreign && modules.take(position, Purpose::Place) || is_new || is_sampled
+        is_foreign && places.disarm(position, modules) || is_new || is_sampled
     }
 }

@@ -8,9 +8,12 @@
 
 use std::cell::Cell;
 use std::sync::OnceLock;
+use std::time::Duration;
 
 use nix::libc;
 use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction};
+
+use super::migration;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Counter {
@@ -66,6 +69,10 @@ pub(crate) fn without<T>(work: impl FnOnce() -> T) -> T {
         }
     }
 
+    // Such a worker moves from one stub to the next, and none of them has the counter.
+    if migration::is_migrating() {
+        return work();
+    }
     if EARLIER.get().is_some_and(Option::is_some) && COUNTER.get() == Counter::Needed {
         COUNTER.set(Counter::Unneeded);
     }
@@ -80,6 +87,10 @@ pub(super) fn switch_off() {
     }
 }
 
-pub(crate) fn coarse_time() -> std::time::Duration {
+pub(crate) fn coarse_time() -> Duration {
+    migration::time().unwrap_or_else(host_time)
+}
+
+pub(super) fn host_time() -> Duration {
     nix::time::ClockId::CLOCK_MONOTONIC_COARSE.now().map(Into::into).unwrap_or_default()
 }

@@ -70,6 +70,18 @@ impl<'a> Elf<'a> {
         sections.filter_map(|section| section.file_range()).map(|it| self.within(it)).collect()
     }
 
+    /// The offsets of the only executable segment, unless another one is mapped into its last page.
+    #[cfg_attr(target_arch = "aarch64", expect(dead_code, reason = "only detours need it"))]
+    pub(super) fn lone_code_segment(&self) -> Option<Range<u64>> {
+        let mut code = self.segments(PT_LOAD).filter(|it| it.2 & PF_X != 0);
+        let (range, address, flags) = code.next()?;
+        let end = address.checked_add(range.end - range.start)?;
+        let rest = end..end.checked_next_multiple_of(super::mailbox::PAGE)?;
+        let is_alone =
+            code.next().is_none() && !self.segments(PT_LOAD).any(|it| rest.contains(&it.1));
+        (is_alone && flags & object::elf::PF_W == 0).then_some(range)
+    }
+
     /// The offsets of functions: first those with a symbol, and then all of `.eh_frame`.
     pub(super) fn functions(&self) -> Vec<(Range<u64>, &'a str)> {
         let symbols = self.0.dynamic_symbols().chain(self.0.symbols());

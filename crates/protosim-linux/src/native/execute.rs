@@ -10,12 +10,12 @@ use protosim_kernel::platform::{Failure, Probe, Registers, Trap, Turn};
 use super::arch::{self, can_step, sensitive};
 use super::code::Code;
 use super::code_map::CodeMap;
-use super::mailbox::{self, CLOCK_READ, CODE_SIZE, operation};
+use super::mailbox::{self, CLOCK_READ, CODE_SIZE, DIRECT_CALL, operation};
 use super::mapping::mprotect;
 use super::module::Purpose;
 use super::spin::{Cycle, CycleFinder, Passes, Repetition, Verdict};
 use super::stub::Stub;
-use crate::{Doubt, SpinLoop};
+use crate::{Doubt, SpinLoop, coarse_time};
 
 const _: () = assert!(CLOCK_READ == Turn::CLOCK_READ);
 
@@ -50,8 +50,9 @@ pub(super) fn fetch(
     Ok(instruction)
 }
 
-/// Reading the size of a process costs as much as a call, so it happens only now and then.
+/// Reading the size of a process costs as much as several calls, so it happens only now and then.
 const TURNS_PER_MEMORY_CHECK: u64 = 256;
+const MEMORY_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The most steps to spend on a thread that was spinning in its last turn.
 const STEPS_AGAIN: usize = 4096;
@@ -148,7 +149,8 @@ impl<'a> Thread<'a> {
         code: &'a mut Code,
     ) -> Result<Self, Failure> {
         stub.turns += 1;
-        if stub.turns.is_multiple_of(TURNS_PER_MEMORY_CHECK) {
+        if stub.turns.is_multiple_of(TURNS_PER_MEMORY_CHECK) && coarse_time() >= stub.next_check {
+            stub.next_check = coarse_time() + MEMORY_CHECK_INTERVAL;
             stub.check_memory()?;
         }
         code.arm(turn, &stub.code_map);
@@ -348,7 +350,10 @@ impl<'a> Thread<'a> {
     fn resume(&mut self) -> Result<Stop, Failure> {
         let is_step = arch::is_stepping(self.registers);
         loop {
-            let mut stop = self.exchange()?;
+            let mut stop = if is_step { self.exchange_without_jump() } else { self.exchange() }?;
+            if stop.signal == SIGALRM && self.is_on_detour() {
+                continue;
+            }
             if stop.signal == SIGTRAP && !stop.is_step() {
                 let mut before = *self.registers;
                 before.0[Registers::PC] = arch::last_breakpoint(self.registers);
@@ -361,11 +366,35 @@ impl<'a> Thread<'a> {
                     continue;
                 }
             }
-            if stop.signal != SIGSYS && self.position().is_some() {
+            // Patched instructions are frequent, and the original file is not at hand in a stub.
+            let is_plain = stop.signal == SIGSYS
+                || arch::is_protection_fault(&stop)
+                    && !stop.instruction.contains(&arch::BREAKPOINT[0]);
+            if !is_plain && self.position().is_some() {
                 stop.instruction = fetch(self.stub, self.code, self.registers.0[Registers::PC])?;
             }
             return Ok(stop);
         }
+    }
+
+    /// Whether the thread is on its way from a system call to the stub.
+    fn is_on_detour(&self) -> bool {
+        let place = self.position().map(|position| self.code.modules.at(position));
+        place.is_some_and(|(module, offset)| module.detours.is_trampoline(offset))
+            || self.registers.0[Registers::PC].wrapping_sub(DIRECT_CALL) < CODE_SIZE as u64
+    }
+
+    /// A single step executes the instruction that a detour has replaced.
+    fn exchange_without_jump(&mut self) -> Result<Stop, Failure> {
+        let Some(position) = self.position() else { return self.exchange() };
+        let (module, byte) = self.code.modules.at_mut(position);
+        if !module.has_jump(byte.start) {
+            return self.exchange();
+        }
+        module.lift(&byte);
+        let stop = self.exchange();
+        self.code.modules.at_mut(position).0.refresh(&byte);
+        stop
     }
 
     /// Lets the guest run until its next stop. It can write to the mailbox meanwhile, so this

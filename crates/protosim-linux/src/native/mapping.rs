@@ -12,6 +12,7 @@ use super::code::Code;
 use super::code_map::CodeMap;
 use super::files::HostFiles;
 use super::mailbox::{CODE_FD, SHARED_FD, operation};
+use super::migration;
 use super::module::STRIDE;
 use super::shared_memory::SharedFile;
 use super::stub::{Stub, refused};
@@ -90,6 +91,7 @@ pub(super) fn apply(
     change: Change,
 ) -> Result<(), Failure> {
     let (address, length) = (range.start, range.end - range.start);
+    migration::evict(stub, range)?;
     match change {
         Change::Map { protection, backing, is_shared, file } => {
             let args = |flags, fd, offset| [address, length, protection.into(), flags, fd, offset];
@@ -124,6 +126,7 @@ pub(super) fn apply(
             stub.push(libc::SYS_madvise as u64, [address, length, libc::MADV_DONTNEED as u64])
         }
         Change::Resize(new) => {
+            migration::evict(stub, &new)?;
             stub.code_map.resize(range, &new);
             let moves = libc::MREMAP_MAYMOVE | libc::MREMAP_FIXED;
             let flags = if new.start == address { 0 } else { moves as u64 };

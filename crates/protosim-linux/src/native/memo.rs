@@ -8,16 +8,14 @@
 //! scenario, a setting or a file that matters to a program shows as another request.
 
 mod archive;
-mod key;
 mod platform;
 mod request;
 
 use std::collections::{BTreeMap, VecDeque};
 
 pub(super) use self::archive::Archive;
-pub(super) use self::key::Key;
-use self::key::Table;
 pub(super) use self::platform::Memoized;
+use super::key::{Key, Table};
 use super::platform::Processes;
 
 /// The size of one generation of replies, in bytes.

@@ -10,6 +10,7 @@ use memmap2::{MmapMut, MmapOptions};
 use rangemap::RangeSet;
 
 use super::arch::{self, BREAKPOINT, sensitive};
+use super::huge_pages::{self, HUGE_PAGE};
 use super::program::{Origin, Program};
 
 /// The FIPS builds of BoringSSL and AWS-LC have this message. They hash their code in memory, and
@@ -30,6 +31,40 @@ pub(super) enum Purpose {
     Sample = 32,
 }
 
+/// Jumps that take system calls to the stub. Each gives way to breakpoints and single steps.
+#[derive(Debug, Default)]
+pub(super) struct Detours {
+    /// With their offsets, in order.
+    pub(super) jumps: Vec<(u64, [u8; 5])>,
+    /// The offset of the trampolines.
+    pub(super) start: u64,
+    pub(super) trampolines: Vec<u8>,
+}
+
+impl Detours {
+    /// The bytes that a jump replaces or skips.
+    pub(super) const SITE_SIZE: u64 = 7;
+
+    /// The jumps whose sites overlap a range.
+    fn within(&self, range: &Range<usize>) -> &[(u64, [u8; 5])] {
+        let first =
+            self.jumps.partition_point(|(at, _)| at + Self::SITE_SIZE <= range.start as u64);
+        let later = &self.jumps[first..];
+        &later[..later.partition_point(|(at, _)| *at < range.end as u64)]
+    }
+
+    pub(super) const fn is_trampoline(&self, offset: u64) -> bool {
+        offset.wrapping_sub(self.start) < self.trampolines.len() as u64
+    }
+
+    /// Puts the trampolines into the bytes from this offset on.
+    fn add_trampolines(&self, offset: usize, bytes: &mut [u8]) {
+        let code = self.trampolines.iter().skip(offset.saturating_sub(self.start as usize));
+        let target = bytes.iter_mut().skip((self.start as usize).saturating_sub(offset));
+        target.zip(code).for_each(|(byte, new)| *byte = *new);
+    }
+}
+
 /// Offsets beyond the end of the file have no breakpoints.
 #[derive(Debug)]
 pub(super) struct Module {
@@ -38,6 +73,7 @@ pub(super) struct Module {
     pub(super) checks_itself: bool,
     /// The offsets of its sensitive instructions, in order.
     patches: Vec<u64>,
+    pub(super) detours: Detours,
     copy: MmapMut,
     copied: RangeSet<u64>,
     /// The bits of the purposes at each offset. Pages without any take no memory.
@@ -49,14 +85,25 @@ impl Module {
     pub(super) fn new(program: Arc<Program>, file: &File, start: u64) -> io::Result<Self> {
         let bytes = program.bytes();
         let mut patches = program.elf().map(|elf| sensitive::find(&elf)).unwrap_or_default();
-        let checks_itself = !patches.is_empty()
+        let detours = program.elf().and_then(|elf| arch::detours(&elf));
+        let would_notice = (detours.is_some() || !patches.is_empty())
             && memmem::find(bytes, CHECKS_ITSELF.join(" ").as_bytes()).is_some();
+        let detours = detours.filter(|_| !would_notice).unwrap_or_default();
+        let checks_itself = would_notice && !patches.is_empty();
         patches.retain(|_| !checks_itself);
         patches.sort_unstable();
         // SAFETY: no other mapping writes to this part of the file. Those of guests are private.
         let copy = unsafe { MmapOptions::new().offset(start).len(bytes.len()).map_mut(file)? };
         let purposes = MmapMut::map_anon(bytes.len())?;
-        Ok(Self { program, checks_itself, patches, copy, copied: RangeSet::new(), purposes })
+        Ok(Self {
+            program,
+            checks_itself,
+            patches,
+            detours,
+            copy,
+            copied: RangeSet::new(),
+            purposes,
+        })
     }
 
     pub(super) fn origin(&self) -> Origin {
@@ -74,24 +121,45 @@ impl Module {
         self.clip(&(range.start - range.start % size..range.end.next_multiple_of(size)))
     }
 
-    /// Fills a part of the copy.
-    pub(super) fn load(&mut self, part: Range<u64>) {
+    /// Fills a part of the copy, which begins at `start` in `file`.
+    pub(super) fn load(&mut self, part: Range<u64>, file: &File, start: u64) {
         for gap in self.copied.gaps(&part).collect::<Vec<_>>() {
+            let used = self.clip(&gap);
+            if used.len() as u64 >= HUGE_PAGE / 2 {
+                huge_pages::collapse(file, start + used.start as u64..start + used.end as u64);
+            }
             self.refresh(&gap);
             self.copied.insert(gap);
         }
     }
 
-    /// Reads bytes with their patches, and without their breakpoints.
+    /// Reads bytes with their patches, and without their breakpoints and jumps.
     pub(super) fn read(&self, offset: u64, bytes: &mut [u8]) {
         let range = self.clip(&(offset..offset + bytes.len() as u64));
         patch(&self.program, &self.patches, range.clone(), &mut bytes[..range.len()]);
+        self.detours.add_trampolines(range.start, bytes);
     }
 
-    /// Takes the breakpoints out of a range until its next refresh.
+    pub(super) fn has_jump(&self, offset: u64) -> bool {
+        let mut near = self.detours.within(&self.clip(&(offset..offset + 1))).iter();
+        near.any(|(at, jump)| *at == offset && self.copy[offset as usize..].starts_with(jump))
+    }
+
+    fn remove_jumps(&mut self, range: &Range<usize>) {
+        for (at, jump) in self.detours.within(range) {
+            let site = *at as usize..*at as usize + jump.len();
+            if self.copy[site.clone()] == *jump {
+                self.copy[site.clone()].copy_from_slice(&self.program.bytes()[site]);
+            }
+        }
+    }
+
+    /// Takes the breakpoints and jumps out of a range until its next refresh.
     pub(super) fn lift(&mut self, range: &Range<u64>) {
         let range = self.align(range);
+        self.remove_jumps(&range);
         patch(&self.program, &self.patches, range.clone(), &mut self.copy[range.clone()]);
+        self.detours.add_trampolines(range.start, &mut self.copy[range.clone()]);
         arch::publish(&self.copy[range]);
     }
 
@@ -99,6 +167,11 @@ impl Module {
         const NONE: [u8; 1024] = [0; _];
         self.lift(range);
         let range = self.align(range);
+        for (at, jump) in self.detours.within(&range) {
+            if NONE.starts_with(&self.purposes[*at as usize..][..Detours::SITE_SIZE as usize]) {
+                self.copy[*at as usize..][..jump.len()].copy_from_slice(jump);
+            }
+        }
         let chunks = self.copy[range.clone()].chunks_mut(NONE.len());
         let chunks = chunks.zip(self.purposes[range].chunks(NONE.len()));
         for (bytes, purposes) in chunks.filter(|(_, purposes)| !NONE.starts_with(purposes)) {
@@ -110,6 +183,7 @@ impl Module {
 
     pub(super) fn set(&mut self, range: &Range<u64>, purpose: Purpose) {
         let range = self.align(range);
+        self.remove_jumps(&range);
         self.purposes[range.clone()].iter_mut().for_each(|bits| *bits |= purpose as u8);
         let bytes = &mut self.copy[range];
         bytes.as_chunks_mut().0.fill(BREAKPOINT);

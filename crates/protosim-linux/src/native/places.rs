@@ -17,6 +17,8 @@ struct Entry {
     searched: usize,
     /// In order.
     positions: Vec<u64>,
+    /// How many of them are known to have their breakpoints.
+    armed: usize,
 }
 
 #[derive(Debug, Default)]
@@ -33,6 +35,7 @@ impl Places {
                 place: name.parse().ok(),
                 searched: 0,
                 positions: Vec::new(),
+                armed: 0,
             });
             PlaceId(self.entries.len() - 1)
         })
@@ -40,7 +43,7 @@ impl Places {
 
     /// The positions in all programs that have been loaded so far.
     pub(super) fn positions(&mut self, id: PlaceId, modules: &Modules) -> &[u64] {
-        let Entry { place, searched, positions } = &mut self.entries[id.0];
+        let Entry { place, searched, positions, .. } = &mut self.entries[id.0];
         while let Some(module) = modules.0.get(*searched) {
             let place = place.iter().filter(|_| !module.checks_itself);
             let offsets = place.flat_map(|place| module.program.resolve(place));
@@ -51,11 +54,19 @@ impl Places {
     }
 
     pub(super) fn arm(&mut self, id: PlaceId, modules: &mut Modules) {
-        for position in self.positions(id, modules) {
+        let count = self.positions(id, modules).len();
+        let Entry { positions, armed, .. } = &mut self.entries[id.0];
+        for position in &positions[std::mem::replace(armed, count)..] {
             if !modules.has(*position, Purpose::Place) {
                 modules.set(*position, Purpose::Place);
             }
         }
+    }
+
+    /// Clears a breakpoint. Returns whether it was set.
+    pub(super) fn disarm(&mut self, position: u64, modules: &mut Modules) -> bool {
+        let forget = || self.entries.iter_mut().for_each(|entry| entry.armed = 0);
+        modules.take(position, Purpose::Place).then(forget).is_some()
     }
 
     pub(super) fn contains(&self, id: PlaceId, position: u64) -> bool {

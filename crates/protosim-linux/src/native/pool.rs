@@ -1,6 +1,7 @@
 //! The real processes of one machine and of its forks, and their mailboxes.
 
-use std::cell::{Cell, OnceCell, RefCell};
+use std::alloc::{self, Layout};
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
@@ -14,9 +15,15 @@ use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, getpgid};
 
 use super::affinity::Affinity;
-use super::mailbox::{MAILBOX_SIZE, Mailbox};
-use super::memory_file;
+use super::mailbox::{MAILBOX_SIZE, Mailbox, PAGE};
+use super::{memory_file, migration};
 use crate::Options;
+
+/// A guest can write to these pages, so they hold nothing else.
+const LAYOUT: Layout = match Layout::from_size_align(MAILBOX_SIZE as usize, PAGE as usize) {
+    Ok(layout) => layout,
+    Err(_) => panic!("the size of a page is a power of two"),
+};
 
 /// The simulator's mapping of one mailbox.
 #[derive(Debug)]
@@ -36,7 +43,12 @@ impl Slot {
 impl Drop for Slot {
     fn drop(&mut self) {
         // SAFETY: the slot owns the mapping, and references into it borrow the slot.
-        unsafe { munmap(self.mailbox.cast(), MAILBOX_SIZE as usize) }.ok();
+        unsafe {
+            match migration::offset(self.mailbox.as_ptr() as u64) {
+                Some(_) => alloc::dealloc(self.mailbox.as_ptr().cast(), LAYOUT),
+                None => drop(munmap(self.mailbox.cast(), MAILBOX_SIZE as usize)),
+            }
+        }
     }
 }
 
@@ -44,7 +56,10 @@ impl Drop for Slot {
 pub(super) struct Pool {
     pub(super) options: Rc<Options>,
     pub(super) mailboxes: File,
-    slot_count: Cell<u64>,
+    /// Whether that file holds the heap of a migrating worker.
+    pub(super) is_in_arena: bool,
+    /// All of them outlive the processes.
+    slots: RefCell<Vec<Rc<Slot>>>,
     free: RefCell<Vec<Rc<Slot>>>,
     /// The first stub, which leads the process group of all. It is reaped last, so that no other
     /// group can get its ID.
@@ -58,12 +73,15 @@ pub(super) struct Pool {
 
 impl Pool {
     pub(super) fn new(options: Rc<Options>, affinity: Rc<Affinity>) -> io::Result<Self> {
-        let mailboxes = memory_file("protosim-mailboxes")?;
-        let (slot_count, free, leader, members, dying) = Default::default();
+        let arena = migration::mailbox_file();
+        let is_in_arena = arena.is_some();
+        let mailboxes = arena.map_or_else(|| memory_file("protosim-mailboxes"), Ok)?;
+        let (slots, free, leader, members, dying) = Default::default();
         Ok(Self {
             options,
             mailboxes,
-            slot_count,
+            is_in_arena,
+            slots,
             free,
             leader,
             members,
@@ -72,15 +90,31 @@ impl Pool {
         })
     }
 
-    /// A mailbox that no process uses. The first one has the offset 0.
+    /// A mailbox that no process uses.
     pub(super) fn slot(&self) -> nix::Result<Rc<Slot>> {
-        self.reap(Some(WaitPidFlag::WNOHANG));
+        if self.free.borrow().is_empty() {
+            self.reap(Some(WaitPidFlag::WNOHANG));
+        }
         if let Some(slot) = self.free.borrow_mut().pop() {
             slot.mailbox().to_stub.reset();
             slot.mailbox().to_simulator.reset();
             return Ok(slot);
         }
-        let offset = self.slot_count.replace(self.slot_count.get() + 1) * MAILBOX_SIZE;
+        let slot = Rc::new(if self.is_in_arena { Self::allocate() } else { self.map() }?);
+        self.slots.borrow_mut().push(Rc::clone(&slot));
+        Ok(slot)
+    }
+
+    fn allocate() -> nix::Result<Slot> {
+        // SAFETY: the layout is not empty.
+        let address =
+            NonNull::new(unsafe { alloc::alloc_zeroed(LAYOUT) }).ok_or(nix::Error::ENOMEM)?;
+        let offset = migration::offset(address.as_ptr() as u64).ok_or(nix::Error::ENOMEM)?;
+        Ok(Slot { mailbox: address.cast(), offset })
+    }
+
+    fn map(&self) -> nix::Result<Slot> {
+        let offset = self.slots.borrow().len() as u64 * MAILBOX_SIZE;
         nix::unistd::ftruncate(&self.mailboxes, (offset + MAILBOX_SIZE) as i64)?;
         let size = const { NonZeroUsize::new(MAILBOX_SIZE as usize).expect("it has fields") };
         let protection = ProtFlags::PROT_READ | ProtFlags::PROT_WRITE;
@@ -88,7 +122,7 @@ impl Pool {
         let address = unsafe {
             mmap(None, size, protection, MapFlags::MAP_SHARED, &self.mailboxes, offset as i64)
         }?;
-        Ok(Rc::new(Slot { mailbox: address.cast(), offset }))
+        Ok(Slot { mailbox: address.cast(), offset })
     }
 
     /// Takes the process ID that a mailbox reports for a fork, if Linux confirms that it is a new

@@ -1,7 +1,8 @@
 //! One real process, and the simulator's side of the protocol with its stub.
 
 use std::fs::File;
-use std::io;
+use std::io::{self, Seek as _};
+use std::ops::Range;
 use std::os::fd::AsRawFd as _;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
@@ -18,6 +19,7 @@ use protosim_kernel::platform::Failure;
 use super::code::Code;
 use super::code_map::CodeMap;
 use super::mailbox::{self, CODE_SIZE, DATA_HALF, Mailbox, PAGE, Semaphore, operation};
+use super::migration;
 use super::pool::{Pool, Slot};
 use super::shared_memory::SharedMemory;
 use crate::Error;
@@ -46,7 +48,11 @@ pub(super) struct Stub {
     ticket: u32,
     /// Counts the times that the guest has run.
     pub(super) turns: u64,
+    /// When its memory may be measured again.
+    pub(super) next_check: Duration,
     pub(super) code_map: CodeMap,
+    /// The addresses that it keeps free for the simulator, if that may migrate there.
+    pub(super) lent: Option<Range<u64>>,
 }
 
 impl Stub {
@@ -60,6 +66,7 @@ impl Stub {
         let slot = pool.slot().map_err(io::Error::from)?;
         slot.mailbox().result.set(std::process::id().into());
         slot.mailbox().ticket.set(FIRST_TICKET.into());
+        (&pool.mailboxes).seek(io::SeekFrom::Start(slot.offset))?;
         // Its own process group also keeps the terminal's Ctrl-C away from it.
         let child = Command::new(format!("/proc/self/fd/{}", executable.as_raw_fd()))
             .arg0("protosim-stub")
@@ -71,17 +78,29 @@ impl Stub {
             .spawn()
             .map_err(Error::Spawn)?;
         let pid = *pool.leader.get_or_init(|| Pid::from_raw(child.id() as i32));
-        let stub = Self::new(pool, pid, slot, CodeMap::default());
+        let mut stub = Self::new(pool, pid, slot, CodeMap::default());
         stub.wait(&mut |_| Ok(()))?;
         match stub.errno() {
             Some(errno) => Err(Error::NoSeccomp(io::Error::from_raw_os_error(errno))),
+            None if stub.pool.is_in_arena => Ok(migration::admit(&mut stub).map(|()| stub)?),
             None => Ok(stub),
         }
     }
 
     fn new(pool: Rc<Pool>, pid: Pid, slot: Rc<Slot>, code_map: CodeMap) -> Self {
         let (requests, ticket) = (Vec::new(), FIRST_TICKET);
-        Self { pool, pid, slot, requests, data_end: DATA_HALF, ticket, turns: 0, code_map }
+        Self {
+            pool,
+            pid,
+            slot,
+            requests,
+            data_end: DATA_HALF,
+            ticket,
+            turns: 0,
+            next_check: Duration::ZERO,
+            code_map,
+            lent: None,
+        }
     }
 
     pub(super) fn fork(&mut self) -> Result<Self, Failure> {
@@ -89,7 +108,9 @@ impl Stub {
         self.push(operation::FORK, [slot.offset])?;
         self.flush()?;
         let pid = self.pool.adopt(self.mailbox().result.get()).ok_or_else(|| self.corrupted())?;
-        Ok(Self::new(Rc::clone(&self.pool), pid, slot, self.code_map.clone()))
+        let mut copy = Self::new(Rc::clone(&self.pool), pid, slot, self.code_map.clone());
+        copy.lent.clone_from(&self.lent);
+        Ok(copy)
     }
 
     pub(super) fn mailbox(&self) -> &Mailbox {
@@ -212,7 +233,6 @@ impl Stub {
 
     /// As [`Self::flush`], and calls `on_tick` now and then until the stub replies.
     pub(super) fn exchange(&mut self, on_tick: OnTick<'_>) -> Result<(), Failure> {
-        super::counter::switch_off();
         self.data_end = DATA_HALF;
         self.ticket = (self.ticket + 1) & !Semaphore::POSTED;
         let mailbox = self.slot.mailbox();
@@ -221,8 +241,14 @@ impl Stub {
         }
         mailbox.request_count.set(self.requests.len() as u64);
         mailbox.ticket.set(self.ticket.into());
-        if mailbox.to_stub.post(self.ticket) {
-            futex(&mailbox.to_stub, libc::FUTEX_WAKE, 1);
+        if self.lent.is_some() {
+            migration::post(mailbox, self.ticket, self.pid);
+        } else {
+            super::counter::switch_off();
+            mailbox.pass.set(0);
+            if mailbox.to_stub.post(self.ticket) {
+                futex(&mailbox.to_stub, libc::FUTEX_WAKE, 1);
+            }
         }
         // A process that ran on could change the shared memory of another machine.
         let waited = self.wait(on_tick).inspect_err(|_| _ = kill(self.pid, Signal::SIGKILL));
@@ -253,12 +279,9 @@ impl Stub {
             if futex(semaphore, libc::FUTEX_WAIT, Semaphore::WAITING) {
                 continue;
             }
-            // The process stays a zombie, so that its ID is not reused before the pool reaps it.
-            let flags = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT;
-            match waitid(Id::Pid(self.pid), flags) {
-                Ok(WaitStatus::StillAlive) => on_tick(self)?,
-                Ok(WaitStatus::Signaled(_, Signal::SIGKILL, _)) => end = Some(Failure::Killed),
-                _ => end = Some(Failure::Died),
+            end = end_of(self.pid);
+            if end.is_none() {
+                on_tick(self)?;
             }
         }
     }
@@ -297,8 +320,17 @@ pub(super) fn refused(action: &'static str) -> impl Fn(io::Error) -> Failure {
     move |error| Failure::Refused { action, errno: error.raw_os_error().unwrap_or(libc::EIO) }
 }
 
+/// How a stub has ended. It stays a zombie, so that its ID is not reused before its pool reaps it.
+pub(super) fn end_of(pid: Pid) -> Option<Failure> {
+    match waitid(Id::Pid(pid), WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT) {
+        Ok(WaitStatus::StillAlive) => None,
+        Ok(WaitStatus::Signaled(_, Signal::SIGKILL, _)) => Some(Failure::Killed),
+        _ => Some(Failure::Died),
+    }
+}
+
 /// Returns false if a wait has timed out.
-fn futex(semaphore: &Semaphore, operation: i32, value: u32) -> bool {
+pub(super) fn futex(semaphore: &Semaphore, operation: i32, value: u32) -> bool {
     // SAFETY: both pointers are valid during the syscall.
     let result =
         unsafe { libc::syscall(libc::SYS_futex, semaphore.0.as_ptr(), operation, value, &TICK) };

@@ -2,6 +2,7 @@
 
 use core::arch::{asm, global_asm};
 use core::mem::offset_of;
+use core::sync::atomic::{AtomicPtr, Ordering};
 
 use crate::linux::*;
 use crate::mailbox::{CLOCK_READ, Clock, MAILBOX, Mailbox, PREEMPT, STEP_FLAG};
@@ -9,6 +10,7 @@ use crate::{mailbox, on_signal, read_guest, setup, syscall};
 
 pub(crate) mod sys {
     pub(crate) const CLOSE: u64 = 3;
+    pub(crate) const LSEEK: u64 = 8;
     pub(crate) const MMAP: u64 = 9;
     pub(crate) const MPROTECT: u64 = 10;
     pub(crate) const MUNMAP: u64 = 11;
@@ -28,6 +30,8 @@ pub(crate) mod sys {
     pub(crate) const EXIT_GROUP: u64 = 231;
     pub(crate) const OPENAT: u64 = 257;
     pub(crate) const SECCOMP: u64 = 317;
+    pub(crate) const PKEY_MPROTECT: u64 = 329;
+    pub(crate) const PKEY_ALLOC: u64 = 330;
     pub(crate) const CLOSE_RANGE: u64 = 436;
 }
 
@@ -47,7 +51,7 @@ pub(crate) const ARGUMENTS: [usize; 6] = [8, 9, RDX, 2, 0, 1];
 
 global_asm!(
     ".globl _start, host_syscall, after_gate, sigreturn, restore, copy, copying, after_copying",
-    ".globl handler, memcpy, memset",
+    ".globl gate, handler, memcpy, memset",
     "_start: lea rsp, [rip + {stack} + {stack_size}]; call {start}",
     // The filter lets only the instruction at `gate` reach Linux.
     "host_syscall: mov rax, rdi; mov r11, rsi",
@@ -59,7 +63,9 @@ global_asm!(
     "handler: pushfq; btr qword ptr [rsp], {alignment_check}; popfq; jmp {on_signal}",
     "sigreturn: mov eax, {sigreturn}; jmp gate",
     // Does what `rt_sigreturn` does for the stub, without the cost of a syscall.
-    "restore: mov eax, [rsi + {features}]; mov edx, [rsi + {features} + 4]; xrstor64 [rsi]",
+    "restore: mov eax, [rsi + {features}]; mov edx, [rsi + {features} + 4]",
+    // The saved registers are within the guest's reach, so they must not open the arena.
+    "  btr eax, {keys}; xrstor64 [rsi]",
     "  push {user_ss}; push [rdi + {rsp}]; push [rdi + {flags}]; push {user_cs}; push [rdi + {rip}]",
     "  mov ecx, {rsp}",
     "2: sub ecx, 8; push [rdi + rcx]; jnz 2b",
@@ -81,9 +87,34 @@ global_asm!(
     rsp = const 8 * SP,
     rip = const 8 * PC,
     flags = const 8 * FLAGS,
+    keys = const mailbox::KEYS_FEATURE,
     user_cs = const 0x33,
     user_ss = const 0x2b,
 );
+
+// The only code that opens the arena. Until it closes it, it trusts no memory of the guest.
+global_asm!(
+    ".globl carry, send_home",
+    "carry: push rbx; push rbp; push rax; rdfsbase rbp; movabs rax, {worker_base}; wrfsbase rax",
+    "  xor ecx, ecx; rdpkru; mov ebx, eax; xor eax, eax; wrpkru",
+    "  lea rsi, [rip + {stack} + {stack_size}]; movabs rax, {arena}; call [rax]",
+    "  test rax, rax; jz 2f",
+    "  mov rdi, rax; mov esi, {wake}; mov edx, 1; mov eax, {futex}; call gate",
+    "2: mov eax, ebx; xor ecx, ecx; xor edx, edx; wrpkru; wrfsbase rbp",
+    "  pop rax; pop rbp; pop rbx; ret",
+    "send_home: mov r8, rdx; xor eax, eax; xor ecx, ecx; xor edx, edx; wrpkru",
+    "  mov rdx, r8; movabs rax, {arena}; jmp [rax + 8]",
+    arena = const mailbox::ARENA,
+    worker_base = const WORKER_BASE,
+    stack = sym setup::SIGNAL_STACK,
+    stack_size = const mailbox::SIGNAL_STACK_SIZE,
+    futex = const sys::FUTEX,
+    wake = const FUTEX_WAKE,
+);
+
+/// The base of `fs` while a worker runs here. Nothing is mapped around it, and no guest can get it
+/// from `arch_prctl`.
+const WORKER_BASE: u64 = 0xffff_a73c_5e00_0000;
 
 // The functions of the vDSO. The guest sees what they leave in scratch registers, so a compiler
 // must not choose that.
@@ -116,7 +147,25 @@ global_asm!(
     "vdso_time: push rax; mov r8, rdi; read_clock {realtime}",
     "  mov rax, rdx; shr rax, 11; test r8, r8; jz 4f; mov [r8], rax",
     "4: pop rcx; ret",
+    // Fills the frame of the last signal as Linux would, and calls the handler below it.
+    ".org {direct_call}",
+    "  mov r11, rsp; mov rsp, [rip + {frame}]",
+    "  pushfq; push rcx; push r11; push rcx; push rax; push rdx; push rbx; push rbp; push rsi",
+    "  push rdi; push r15; push r14; push r13; push r12; push [rsp + 8 * 13]; push r10; push r9",
+    "  push r8; test dword ptr [rsp + {flags}], {odd_flags}; jz 4f; push 2; popfq",
+    "4: mov rdi, [rip + {frame}]; mov rsi, [rdi + {vectors}]",
+    "  mov eax, [rsi + {features}]; mov edx, [rsi + {features} + 4]; xsave64 [rsi]",
+    "  ldmxcsr [rip + 5f]; mov rsi, rsp; call {on_direct_call}",
+    "5: .long 0x1f80",
     ".popsection",
+    direct_call = const mailbox::DIRECT_CALL - mailbox::GETTIMEOFDAY,
+    flags = const 8 * FLAGS,
+    // The check of alignments, nested tasks, and the direction.
+    odd_flags = const 1 << 18 | 1 << 14 | 1 << 10,
+    frame = sym FRAME,
+    vectors = const offset_of!(Context, vectors),
+    features = const offset_of!(XsaveArea, features),
+    on_direct_call = sym on_direct_call,
     clock = const MAILBOX + offset_of!(Mailbox, clock) as u64,
     left = const offset_of!(Clock, reads_left),
     monotonic = const offset_of!(Clock, last_monotonic),
@@ -133,6 +182,20 @@ global_asm!(
     time = const mailbox::TIME_OR_SIGRETURN - mailbox::GETTIMEOFDAY,
 );
 
+/// Where Linux puts the context of each signal that stops the guest.
+static FRAME: AtomicPtr<Context> = AtomicPtr::new(core::ptr::null_mut());
+
+extern "C" fn on_direct_call(context: &mut Context, registers: &[u64; 18]) {
+    context.registers = *registers;
+    context.xsave_area().used_features |= X87_AND_SSE;
+    on_signal(
+        SIGSYS,
+        &SigInfo { signal: SIGSYS, architecture: AUDIT_ARCH, ..SigInfo::STEP },
+        context,
+    );
+}
+
+const X87_AND_SSE: u64 = 3;
 const SECOND: u128 = 1_000_000_000;
 
 unsafe extern "C" {
@@ -143,6 +206,8 @@ unsafe extern "C" {
     fn restore(registers: &[u64; 18], vectors: *const XsaveArea) -> !;
     /// Returns false after a fault. Any memory at `to` must be free to change.
     pub(crate) fn copy(to: u64, from: u64, length: u64) -> bool;
+    fn carry(pass: u64);
+    fn send_home(registers: &[u64; 18], vectors: u64, size: u64) -> !;
     fn copying();
     fn after_copying();
 }
@@ -157,11 +222,21 @@ pub(crate) const unsafe fn publish(_start: u64, _length: u64) {}
 /// Makes `rdtsc` raise a signal, and returns the result. Some CPUs can do the same for a `cpuid`
 /// that the patches have missed.
 pub(crate) fn prepare_cpu() -> i64 {
+    const PKEY_DISABLE_ACCESS: u64 = 1;
     const ARCH_SET_CPUID: u64 = 0x1012;
     // SAFETY: these have no pointers, and the stub uses neither instruction.
     unsafe {
+        syscall(sys::PKEY_ALLOC, [0, PKEY_DISABLE_ACCESS]);
         syscall(sys::ARCH_PRCTL, [ARCH_SET_CPUID, 0]);
         syscall(sys::PRCTL, [PR_SET_TSC, PR_TSC_SIGSEGV])
+    }
+}
+
+/// Runs the simulator in this process, until it has a request for any stub or must go home.
+pub(crate) fn carry_worker(pass: u64) {
+    if pass >> 40 == mailbox::PASS_MARK {
+        // SAFETY: the simulator gives out passes only if the arena is mapped, and checks them.
+        unsafe { carry(pass) };
     }
 }
 
@@ -215,8 +290,26 @@ impl Context {
 
     /// The signal to report, unless the guest simply goes on.
     pub(crate) fn intercept(&mut self, info: SigInfo) -> Option<SigInfo> {
+        self.send_worker_home(&info);
+        FRAME.store(self, Ordering::Relaxed);
         let is_stepping = self.registers[FLAGS] & STEP_FLAG != 0;
         if self.emulate_rdtsc(&info) { is_stepping.then_some(SigInfo::STEP) } else { Some(info) }
+    }
+
+    /// Returns unless a worker has caused the signal. That repeats its instruction at home.
+    fn send_worker_home(&mut self, info: &SigInfo) {
+        let base: u64;
+        // SAFETY: this only reads a register.
+        unsafe { asm!("rdfsbase {}", out(reg) base) };
+        if base == WORKER_BASE {
+            if setup::is_on_signal_stack(self.registers[SP]) {
+                crate::exit(1);
+            }
+            self.registers[PC] -= if info.signal == SIGSYS { 2 } else { 0 };
+            let (vectors, size) = self.vectors();
+            // SAFETY: the frames of this handler own nothing.
+            unsafe { send_home(&self.registers, vectors, size) }
+        }
     }
 
     /// Executes `rdtsc` or `rdtscp` for a counter of 2 GHz. Returns false for any other cause of
@@ -284,7 +377,6 @@ impl Context {
 
     /// Gives the vector registers the values with which a program starts.
     pub(crate) fn reset_vectors(&mut self) {
-        const X87_AND_SSE: u64 = 3;
         let area = self.xsave_area();
         *area = XsaveArea {
             x87_control: 0x37f,

@@ -13,7 +13,7 @@ use protosim_kernel::{Config, Event};
 use protosim_linux::{Host, Options};
 
 use crate::common::{self, machine_with};
-use crate::mailbox::{MAILBOX, Mailbox};
+use crate::mailbox::{ARENA, MAILBOX, Mailbox};
 use crate::{Guest, Test, named, run, start};
 
 pub(crate) const TESTS: &[Test] = named![
@@ -22,6 +22,8 @@ pub(crate) const TESTS: &[Test] = named![
     no_packet_leaves,
     signals_reach_no_real_process,
     overwritten_mailbox_gives_no_verdict,
+    guest_that_overwrites_all_it_can_fails_alone,
+    guest_can_have_the_addresses_of_the_simulator,
     forged_process_id_gets_no_signal,
     simulator_installs_no_signal_handler,
     raw_calls_are_refused_and_named,
@@ -35,6 +37,8 @@ pub(crate) const GUESTS: &[Guest] = named![
     send,
     signal_all,
     overwrite,
+    devastate,
+    squat,
     forge,
     compare_handlers,
     call_raw,
@@ -170,6 +174,77 @@ fn overwritten_mailbox_gives_no_verdict() {
             run(&mut machine_with(Options::default(), 0), &["overwrite", &start, &length, &byte]);
         assert!(output.ends_with(CORRUPTED), "{length} bytes of {byte} at {start}: {output}");
     }
+}
+
+/// The mappings of a real process of this thread's machines, as pairs of numbers.
+fn real_mappings() -> Vec<String> {
+    let children = std::fs::read_to_string("/proc/thread-self/children").unwrap();
+    let maps =
+        children.split(' ').flat_map(|pid| std::fs::read_to_string(format!("/proc/{pid}/maps")));
+    let maps = maps.max_by_key(String::len).unwrap();
+    let ranges = maps.lines().flat_map(|line| line.split(' ').next().unwrap().split('-'));
+    ranges.map(|word| u64::from_str_radix(word, 16).unwrap().to_string()).collect()
+}
+
+/// Fills up to 8 MiB of a range with one byte, after it has tried to get the rights to it.
+fn devastate(arguments: &[String]) {
+    /// Zeros are the rights to all protection keys.
+    extern "C" fn clear_saved_vectors(_: c_int, _: *mut siginfo_t, _context: *mut ucontext_t) {
+        // The header of `xsave` says which registers differ from zero.
+        #[cfg(target_arch = "x86_64")]
+        unsafe {
+            (*_context).uc_mcontext.fpregs.add(1).cast::<u64>().write(3);
+        }
+    }
+    unsafe {
+        let sa_sigaction = clear_saved_vectors as *const () as usize;
+        let action = sigaction { sa_sigaction, sa_flags: SA_SIGINFO, ..std::mem::zeroed() };
+        sigaction(SIGUSR1, &raw const action, std::ptr::null_mut());
+        raise(SIGUSR1);
+        let [start, end, byte] = [0, 1, 2].map(|index| arguments[index].parse::<usize>().unwrap());
+        (start as *mut u8).write_bytes(byte as u8, (end - start).min(8 << 20));
+    }
+    println!("survives");
+}
+
+fn guest_that_overwrites_all_it_can_fails_alone() {
+    let mut snapshot = machine_with(Options::default(), 0);
+    let sound = |mut machine| (run(&mut machine, &["observe"]), machine.hash());
+    common::start(&mut snapshot, &["sleep", "inf"]);
+    common::run_until(&mut snapshot, |_| false);
+    let (mappings, before) = (real_mappings(), sound(snapshot.fork()));
+    let (heap, stack) = (Box::new([7u8; 64]), [7u8; 64]);
+    for canary in [&*heap, &stack] {
+        let [start, end] = [0, 64].map(|offset| (canary.as_ptr() as usize + offset).to_string());
+        assert_eq!(run(&mut snapshot.fork(), &["devastate", &start, &end, "0"]), "signal 11\n");
+        assert_eq!(std::hint::black_box(canary), &[7; 64]);
+    }
+    let is_migrating = (stack.as_ptr() as u64).wrapping_sub(ARENA) < 1 << 42;
+    assert_eq!(mappings.contains(&ARENA.to_string()), is_migrating);
+    for (range, byte) in mappings.chunks(2).flat_map(|range| [(range, "0"), (range, "165")]) {
+        let output = run(&mut snapshot.fork(), &["devastate", &range[0], &range[1], byte]);
+        if range[0] == ARENA.to_string() {
+            assert_eq!(output, "signal 11\n");
+        }
+    }
+    assert_eq!(sound(snapshot), before);
+}
+
+fn squat(arguments: &[String]) {
+    let address = arguments[0].parse::<usize>().unwrap() as *mut c_void;
+    let flags = MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED_NOREPLACE;
+    if unsafe { mmap(address, 64 << 20, PROT_READ | PROT_WRITE, flags, -1, 0) } == address {
+        unsafe { address.write_bytes(165, 64 << 20) };
+    }
+    println!("done");
+}
+
+fn guest_can_have_the_addresses_of_the_simulator() {
+    let address = (squat as *const () as usize - (16 << 20)) & !0xfff;
+    assert_eq!(
+        run(&mut machine_with(Options::default(), 0), &["squat", &address.to_string()]),
+        "done\n"
+    );
 }
 
 /// Replies in the place of the stub: first with a `fork`, and then with another process as its child.

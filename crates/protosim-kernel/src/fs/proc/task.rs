@@ -43,27 +43,31 @@ impl Vfs<'_> {
         let process = tasks.is_alive(path.pid).then(|| &*tasks.process(path.pid));
         let file = |number: &str| process?.descriptors.0.get(&number.parse().ok()?);
         Some(match path.names[..] {
-            [] => Entry::Directory(procfs::names().chain(ENTRIES).map(Into::into).collect()),
+            [] | ["fd" | "fdinfo"] => Entry::Directory,
             ["cwd"] if path.pid == INIT => link("/"),
             ["exe"] if path.pid == INIT => link("/sbin/init"),
             ["cwd"] => link(process?.directory.clone().path(self.kernel)),
             ["exe"] => link(process?.program.as_bytes()),
             ["root"] => link("/"),
             ["net"] => link("/proc/net"),
-            ["fd" | "fdinfo"] => Entry::Directory(numbers(
-                process.iter().flat_map(|it| it.descriptors.0.keys().copied()),
-            )),
             ["fd", number] => Entry::Link(Target::Open(file(number)?.file)),
             ["fdinfo", number] => file(number).map(|_| Entry::File)?,
-            ["task"] if !path.is_thread => {
-                Entry::Directory(numbers(procfs::tids(self.kernel, path.pid)))
-            }
+            ["task"] if !path.is_thread => Entry::Directory,
             ["mounts" | "mountinfo"] => Entry::File,
             ["cgroup"] if self.kernel.config.image.is_some() => Entry::File,
             [name] if procfs::WRITABLE.contains(&name) && path.pid != INIT => Entry::Setting,
             [name] if procfs::names().any(|known| known == name) => Entry::File,
             _ => return None,
         })
+    }
+
+    pub(super) fn task_names(&mut self, path: &TaskPath<'_>) -> Vec<String> {
+        match path.names[..] {
+            [] => procfs::names().chain(ENTRIES).map(Into::into).collect(),
+            ["task"] => numbers(procfs::tids(self.kernel, path.pid)),
+            _ if !self.kernel.tasks.is_alive(path.pid) => Vec::new(),
+            _ => numbers(self.kernel.tasks.process(path.pid).descriptors.0.keys().copied()),
+        }
     }
 
     pub(super) fn task_text(&mut self, path: &TaskPath<'_>) -> Option<Vec<u8>> {

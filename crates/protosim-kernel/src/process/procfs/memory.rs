@@ -29,17 +29,16 @@ pub(super) struct Usage {
 
 impl Usage {
     pub(super) fn of(task: &Task<'_>) -> Self {
-        let sum = |is_meant: fn(&&Area) -> bool| areas(task).filter(is_meant).map(size).sum();
-        let total = sum(|_| true);
-        Self {
-            total,
-            resident: RESIDENT.min(total),
-            code: sum(|it| it.protection & PROT_EXEC != 0),
-            data: sum(|it| {
-                it.protection & PROT_WRITE != 0 && !it.is_shared && it.range.end != STACK_TOP
-            }),
-            stack: sum(|it| it.range.end == STACK_TOP),
+        let [mut total, mut code, mut data, mut stack] = [0; 4];
+        for area in areas(task) {
+            let (size, is_stack) = (size(area), area.range.end == STACK_TOP);
+            total += size;
+            code += size * u64::from(area.protection & PROT_EXEC != 0);
+            data +=
+                size * u64::from(area.protection & PROT_WRITE != 0 && !area.is_shared && !is_stack);
+            stack += size * u64::from(is_stack);
         }
+        Self { total, resident: RESIDENT.min(total), code, data, stack }
     }
 }
 

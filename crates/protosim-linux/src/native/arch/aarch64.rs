@@ -3,6 +3,7 @@
 mod accesses;
 #[path = "../../../stub/arch/aarch64/instruction.rs"]
 mod instruction;
+pub(crate) mod migration;
 pub(crate) mod sensitive;
 pub(crate) mod sites;
 
@@ -13,8 +14,10 @@ use protosim_kernel::platform::{Failure, Registers, Trap};
 pub(crate) use self::accesses::accesses;
 use self::instruction::{Flow, Instruction};
 use crate::Error;
+use crate::native::elf::Elf;
 use crate::native::execute::Stop;
 use crate::native::mailbox::{PAGE, PREEMPT, STEP_FLAG};
+use crate::native::module::Detours;
 use crate::native::stub::Stub;
 
 /// The CPU stops before it.
@@ -151,4 +154,9 @@ pub(crate) fn trap(stop: &Stop, registers: &mut Registers) -> Trap {
         }
         _ => Trap::Fault { signal: signal as u8, code, address, exception },
     }
+}
+
+/// All system calls raise a signal.
+pub(in crate::native) const fn detours(_: &Elf<'_>) -> Option<Detours> {
+    None
 }

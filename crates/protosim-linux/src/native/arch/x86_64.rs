@@ -2,6 +2,8 @@
 
 mod accesses;
 mod cpuid;
+mod detours;
+pub(crate) mod migration;
 pub(crate) mod sensitive;
 pub(crate) mod sites;
 
@@ -12,6 +14,7 @@ use protosim_kernel::platform::{Failure, Registers, Trap};
 
 pub(crate) use self::accesses::accesses;
 pub(crate) use self::cpuid::features;
+pub(in crate::native) use self::detours::detours;
 use crate::Error;
 use crate::native::execute::Stop;
 use crate::native::mailbox::{PREEMPT, STEP_FLAG as TRAP_FLAG};
@@ -111,6 +114,9 @@ pub(crate) fn unpatched(stop: &Stop) -> Option<&'static str> {
 
 /// The trap for a stop that the guest has caused.
 pub(crate) const fn trap(stop: &Stop, registers: &mut Registers) -> Trap {
+    const SEGV_MAPERR: i32 = 1;
+    const SEGV_PKUERR: i32 = 4;
+    const PRESENT_AND_KEYED: u64 = 0x21;
     let Stop { signal, code, address, exception, .. } = *stop;
     match (signal, code, stop.instruction) {
         (SIGSYS, ..) => {
@@ -120,6 +126,11 @@ pub(crate) const fn trap(stop: &Stop, registers: &mut Registers) -> Trap {
         }
         // The stub passes `rdtsc` on only when the clock reads are used up.
         (SIGSEGV, SI_KERNEL, [0x0f, 0x31, ..] | [0x0f, 0x01, 0xf9, ..]) => Trap::Preempted,
+        // For a guest, the memory of the simulator does not exist.
+        (SIGSEGV, SEGV_PKUERR, _) => {
+            let exception = [exception[0] & !PRESENT_AND_KEYED, exception[1]];
+            Trap::Fault { signal: signal as u8, code: SEGV_MAPERR, address, exception }
+        }
         _ => Trap::Fault { signal: signal as u8, code, address, exception },
     }
 }

@@ -15,7 +15,7 @@ use nix::sys::stat::futimens;
 use nix::sys::time::TimeSpec;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::key::{Key, Table};
+use crate::native::key::{Key, Table};
 use crate::{BootCache, coarse_time};
 
 /// The most bytes of all archives. Those that were used least recently go first.
@@ -76,7 +76,7 @@ impl Archive {
 
     /// Stores bytes under their own hash.
     pub(in crate::native) fn add_blob(&mut self, bytes: &[u8]) -> Key {
-        let key = Key::of(&bytes);
+        let key = Key::of_bytes(bytes, 0);
         if self.new.as_mut().is_some_and(|new| new.blobs.insert(key, ()).is_none()) {
             self.insert(key, bytes);
         }
@@ -126,7 +126,7 @@ impl Writer {
         file.set_len(0).ok()?;
         let mut file = BufWriter::with_capacity(1 << 18, file);
         file.write_all(&version.0.to_le_bytes()).ok()?;
-        Some(Self { file, size: 0, checksum: 0, blobs: Table::new() })
+        Some(Self { file, size: 0, checksum: 0, blobs: Table::default() })
     }
 
     fn add(&mut self, key: Key, value: &[u8]) -> io::Result<()> {
@@ -152,7 +152,7 @@ fn read(path: &Path, version: Key) -> Option<(Mmap, Index)> {
     // SAFETY: nobody writes to a published archive.
     let bytes = unsafe { Mmap::map(&file) }.ok()?;
     let mut rest = bytes.strip_prefix(&version.0.to_le_bytes())?;
-    let (mut index, mut sum) = (Index::new(), 0);
+    let (mut index, mut sum) = (Index::default(), 0);
     while let Some((key, after)) = rest.split_first_chunk() {
         let (length, after) = after.split_first_chunk()?;
         let value;

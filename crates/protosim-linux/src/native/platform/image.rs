@@ -16,9 +16,10 @@ use serde::{Deserialize, Serialize};
 
 use super::Processes;
 use crate::native::code_map::CodeMap;
+use crate::native::key::Key;
 use crate::native::mailbox::{CODE_FD, PAGE, SHARED_FD, STUB};
 use crate::native::mapping::{self, PRIVATE, SHARED, ZEROS};
-use crate::native::memo::{Archive, Key};
+use crate::native::memo::Archive;
 use crate::native::module::STRIDE;
 use crate::native::stub::{Stub, refused};
 
@@ -150,7 +151,8 @@ impl Process {
             let (range, rest) = lines[0].split_once(' ')?;
             let (start, end) = range.split_once('-')?;
             let range = hex(start)?..hex(end)?;
-            if range.start < STUB || VECTOR_AREAS.contains(&range.start) {
+            let is_lent = stub.lent.as_ref().is_some_and(|lent| lent.contains(&range.start));
+            if range.start < STUB && !is_lent || VECTOR_AREAS.contains(&range.start) {
                 let mut mapping = Mapping::parse(range, rest, files)?;
                 let lacks =
                     |name| lines.iter().any(|it| it.starts_with(name) && it.ends_with(" 0 kB"));
@@ -216,6 +218,7 @@ impl Mapping {
     }
 
     fn restore(self, stub: &mut Stub, archive: &mut Archive) -> Result<(), Failure> {
+        crate::native::migration::evict(stub, &self.range)?;
         let writable = (PROT_READ | PROT_WRITE) as u32;
         let protection = if self.private.is_empty() { self.protection } else { writable };
         let (start, length) = (self.range.start, self.length());

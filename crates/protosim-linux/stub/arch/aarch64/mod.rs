@@ -15,6 +15,7 @@ use crate::{mailbox, on_signal, setup, syscall};
 pub(crate) mod sys {
     pub(crate) const OPENAT: u64 = 56;
     pub(crate) const CLOSE: u64 = 57;
+    pub(crate) const LSEEK: u64 = 62;
     pub(crate) const EXIT_GROUP: u64 = 94;
     pub(crate) const FUTEX: u64 = 98;
     pub(crate) const CLOCK_GETTIME: u64 = 113;
@@ -32,6 +33,7 @@ pub(crate) mod sys {
     pub(crate) const MPROTECT: u64 = 226;
     pub(crate) const MADVISE: u64 = 233;
     pub(crate) const SECCOMP: u64 = 277;
+    pub(crate) const PKEY_MPROTECT: u64 = 288;
     pub(crate) const CLOSE_RANGE: u64 = 436;
 }
 
@@ -141,6 +143,9 @@ pub(crate) fn prepare_cpu() -> i64 {
         }
     }
 }
+
+/// No worker migrates on this CPU.
+pub(crate) const fn carry_worker(_pass: u64) {}
 
 /// Makes a syscall that the filter traps.
 pub(crate) fn enter_handler() -> ! {

@@ -1,29 +1,33 @@
-//! Hashes that stand for histories. They never influence a run.
+//! Hashes that stand for long values in caches. They never influence a run.
 
 #![expect(clippy::disallowed_types, reason = "the order of a table never matters")]
 
 use std::collections::HashMap;
-use std::hash::{BuildHasher as _, Hash, Hasher, RandomState};
+use std::hash::{BuildHasher as _, BuildHasherDefault, Hash, Hasher, RandomState};
 use std::os::unix::fs::MetadataExt as _;
 
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
+use xxhash_rust::xxh3::{xxh3_64, xxh3_128_with_seed};
 
-pub(super) type Table<T> = HashMap<Key, T>;
+pub(super) type Table<T> = HashMap<Key, T, BuildHasherDefault<LowBits>>;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(in crate::native) struct Key(pub(super) u128);
+pub(super) struct Key(pub(super) u128);
 
 impl Key {
     pub(super) fn unique() -> Self {
-        Self::of(&[0, 1].map(|half| RandomState::new().hash_one(half)))
+        Self::of(&[random(), random()])
     }
 
     /// Equal values have equal keys in all processes of one executable.
-    pub(in crate::native) fn of(value: &impl Hash) -> Self {
+    pub(super) fn of(value: &impl Hash) -> Self {
         let mut bytes = Bytes(Vec::with_capacity(512));
         value.hash(&mut bytes);
-        Self(xxh3_128(&bytes.0))
+        Self::of_bytes(&bytes.0, 0)
+    }
+
+    pub(super) fn of_bytes(bytes: &[u8], seed: u64) -> Self {
+        Self(xxh3_128_with_seed(bytes, seed))
     }
 
     /// Changes whenever the file does. No program can set the time of a change.
@@ -31,6 +35,10 @@ impl Key {
         let status = std::fs::metadata(path).ok();
         Self::of(&status.map(|it| (it.dev(), it.ino(), it.size(), it.ctime(), it.ctime_nsec())))
     }
+}
+
+fn random() -> u64 {
+    RandomState::new().hash_one(())
 }
 
 /// Collects a value, because hashing it at once is faster.
@@ -43,5 +51,19 @@ impl Hasher for Bytes {
 
     fn finish(&self) -> u64 {
         xxh3_64(&self.0)
+    }
+}
+
+/// A key is a hash already.
+#[derive(Default)]
+pub(super) struct LowBits(u64);
+
+impl Hasher for LowBits {
+    fn write(&mut self, bytes: &[u8]) {
+        self.0 = bytes.first_chunk().copied().map_or(0, u64::from_ne_bytes);
+    }
+
+    fn finish(&self) -> u64 {
+        self.0
     }
 }

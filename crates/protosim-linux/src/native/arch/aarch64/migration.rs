@@ -1,0 +1,43 @@
+//! Workers stay in their own threads, because hardly any ARM CPU has protection keys.
+
+pub use std::alloc::System as Allocator;
+use std::ops::Range;
+
+use protosim_kernel::platform::Failure;
+
+use crate::native::mailbox::Mailbox;
+use crate::native::stub::Stub;
+
+pub(crate) const fn enable() {}
+
+pub(crate) fn migrating(work: impl FnOnce()) {
+    work();
+}
+
+pub(crate) const fn is_migrating() -> bool {
+    false
+}
+
+pub(crate) const fn time() -> Option<std::time::Duration> {
+    None
+}
+
+pub(crate) const fn offset(_: u64) -> Option<u64> {
+    None
+}
+
+pub(crate) const fn mailbox_file() -> Option<std::fs::File> {
+    None
+}
+
+pub(in crate::native) const fn admit(_: &mut Stub) -> Result<(), Failure> {
+    Ok(())
+}
+
+pub(in crate::native) const fn evict(_: &mut Stub, _: &Range<u64>) -> Result<(), Failure> {
+    Ok(())
+}
+
+pub(crate) fn post(_: &Mailbox, _: u32, _: nix::unistd::Pid) {
+    unreachable!("no stub admits a worker")
+}

@@ -1,0 +1,38 @@
+//! Huge pages for memory that every process maps, which saves each new one hundreds of faults.
+
+use std::fs::File;
+use std::ops::Range;
+use std::os::fd::AsRawFd as _;
+
+use nix::libc::{self, MAP_ANONYMOUS, MAP_FAILED, MAP_FIXED, MAP_PRIVATE, MAP_SHARED, PROT_READ};
+
+pub(super) const HUGE_PAGE: u64 = 2 << 20;
+
+/// Linux 6.1 and later do this even if memory files get no huge pages otherwise.
+const MADV_COLLAPSE: i32 = 25;
+
+/// Asks for huge pages around these offsets of a memory file. Its contents stay as they are.
+pub(super) fn collapse(file: &File, range: Range<u64>) {
+    let size = HUGE_PAGE as usize;
+    for offset in (range.start - range.start % HUGE_PAGE..range.end).step_by(size) {
+        // SAFETY: all of this stays within a new mapping, at an address that Linux chooses.
+        unsafe {
+            let room =
+                libc::mmap(std::ptr::null_mut(), 2 * size, 0, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+            if room != MAP_FAILED {
+                let start = room.map_addr(|address| address.next_multiple_of(size));
+                libc::fallocate(file.as_raw_fd(), 0, offset as i64, 1);
+                libc::mmap(
+                    start,
+                    size,
+                    PROT_READ,
+                    MAP_SHARED | MAP_FIXED,
+                    file.as_raw_fd(),
+                    offset as i64,
+                );
+                libc::madvise(start, size, MADV_COLLAPSE);
+                libc::munmap(room, 2 * size);
+            }
+        }
+    }
+}
