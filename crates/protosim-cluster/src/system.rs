@@ -301,6 +301,11 @@ impl SystemUnderTest for Programs {
         (finding.kind != FindingKind::NotLinearizable).then_some(0).into_iter().collect()
     }
 
+    fn unconditional(operation: &str) -> Option<String> {
+        let (key, rest) = operation.strip_prefix("cas ")?.split_once(' ')?;
+        Some(format!("write {key} {}", rest.split_once(" to ")?.1))
+    }
+
     fn emitter_of(kind: u8) -> Party {
         match EVENT_KINDS[usize::from(kind)] {
             "Invoked" | "Returned" | "GaveUp" | "Commanded" => Party::Client,

@@ -321,6 +321,13 @@ pub trait SystemUnderTest: Copy + Debug + Default + Eq + Send + Sync + 'static {
         Vec::new()
     }
 
+    /// The text of an operation that has the effect of this one without its condition. With that,
+    /// the shrinker can remove the requests that only meet the condition.
+    #[must_use]
+    fn unconditional(_operation: &str) -> Option<String> {
+        None
+    }
+
     /// The operations that a finding mentions.
     fn operations_in(finding: &Finding, message: &str) -> BTreeSet<u64> {
         BTreeSet::new()

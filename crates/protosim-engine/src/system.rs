@@ -63,6 +63,8 @@ pub struct System {
     pub words_for: fn(&Finding, &str) -> Vec<String>,
     /// [`SystemUnderTest::operations_in`].
     pub operations_in: fn(&Finding, &str) -> BTreeSet<u64>,
+    /// [`SystemUnderTest::unconditional`].
+    pub unconditional: fn(&str) -> Option<String>,
     /// [`SystemUnderTest::ends_of`].
     pub ends_of: fn(u8) -> (Party, Party),
     /// [`SystemUnderTest::emitter_of`].
@@ -124,6 +126,7 @@ impl System {
             has_fault: G::has_fault,
             words_for: G::words_for,
             operations_in: G::operations_in,
+            unconditional: G::unconditional,
             ends_of: G::ends_of,
             emitter_of: G::emitter_of,
             event_subject: G::event_subject,

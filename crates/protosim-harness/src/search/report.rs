@@ -119,7 +119,7 @@ impl<'a> Report<'a> {
         scenario: Scenario,
         outcome: Outcome,
     ) -> Self {
-        let explanation = Explanation::of(system, &scenario, &outcome);
+        let explanation = Explanation::of(&system.reusing(), &scenario, &outcome);
         let context = FailureContext { explanation, next_steps: Vec::new() };
         Self { system, launcher, scenario, outcome, context, note: String::new() }
     }
@@ -138,10 +138,9 @@ impl<'a> Report<'a> {
         for (name, times) in &shrunk.others {
             note += &text::row("also seen", &format!("{name}, {}", counted(*times, "time")));
         }
-        Self {
-            note,
-            ..Self::new(system, launcher, shrunk.scenario.clone(), shrunk.outcome.clone())
-        }
+        let Shrunk { scenario, outcome, explanation, .. } = shrunk.clone();
+        let context = FailureContext { explanation, next_steps: Vec::new() };
+        Self { system, launcher, scenario, outcome, context, note }
     }
 
     /// Adds the command that draws the scenario again, with these overrides.
@@ -160,7 +159,8 @@ impl<'a> Report<'a> {
     /// Adds the moment of decision, with at most `runs` runs, and until `is_over` says so.
     pub fn add_decision(&mut self, runs: u64, is_over: &dyn Fn() -> bool) {
         let (run, explanation) = ((&self.scenario, &self.outcome), &mut self.context.explanation);
-        explanation.decision = Decision::of(self.system, run, &explanation.causes, runs, is_over);
+        explanation.decision =
+            Decision::of(&self.system.reusing(), run, &explanation.causes, runs, is_over);
     }
 
     /// The report for people. A wall time of zero is left out.
@@ -184,7 +184,7 @@ impl<'a> Report<'a> {
     pub fn write_page(&self, path: &Path) -> io::Result<()> {
         let diagram = Diagram::new(self.scenario.names(), self.outcome.counters.events);
         let (_, mut diagram, history) =
-            self.system.runner().run_with_history(&self.scenario, diagram);
+            self.system.reusing().runner().run_with_history(&self.scenario, diagram);
         write_atomically(path, self.page(&mut diagram, &*history).as_bytes())
     }
 

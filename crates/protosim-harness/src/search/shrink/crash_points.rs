@@ -5,11 +5,12 @@
 
 use std::cell::LazyCell;
 
-use protosim_engine::engine::{Seed, Span};
-use protosim_engine::faults::{Fault, Gate};
+use protosim_engine::engine::{Seed, Span, Time};
+use protosim_engine::faults::{Fault, Gate, Trigger};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
 
+use super::search::Candidates;
 use crate::search::moments::{Moments, Places};
 
 /// A failure is narrow if its stop must come within this time after a crash point.
@@ -18,12 +19,11 @@ const WINDOW: Span = Span::from_ms(1);
 /// The most stops that are tried, the last one first. Each costs up to three runs.
 const STOPS_MAX: usize = 3;
 
-/// Replaces the times of stops with their crash points, where the failure is narrow and the scenario
-/// still `fails`. It has no budget: slow programs use theirs up, and need this as much as others.
-pub(super) fn anchor(system: &System, scenario: &mut Scenario, fails: impl Fn(&Scenario) -> bool) {
-    let timed = scenario.clone();
+/// The stops that strike just after a crash point, the last one first: their places, their times,
+/// and triggers for those points.
+fn stops(system: &System, timed: &Scenario) -> Vec<(usize, Time, Trigger)> {
     let moments = LazyCell::new(|| {
-        system.runner().run_watched(&timed, || Moments::new(&timed, Places::default())).1
+        system.runner().run_watched(timed, || Moments::new(timed, Places::default())).1
     });
     let stops = timed.steps.iter().enumerate().rev().filter_map(|(place, step)| {
         let (Gate::At(at), None, Some(Fault::Crash { node } | Fault::Kill { node })) =
@@ -35,9 +35,31 @@ pub(super) fn anchor(system: &System, scenario: &mut Scenario, fails: impl Fn(&S
         let point = points.rfind(|it| it.at <= at && timed.names().name(it.node) == *node)?;
         (at.since(point.at) <= WINDOW).then(|| (place, at, point.trigger(node.clone())))
     });
+    stops.take(STOPS_MAX).collect()
+}
+
+/// The scenario whose stops wait for their crash points from shortly before on. They still find
+/// these when earlier requests are gone.
+pub(super) fn loosened<'a>(system: &System, timed: &'a Scenario) -> Candidates<'a, Scenario> {
+    let stops = stops(system, timed);
+    Box::new([WINDOW.times(10), WINDOW].into_iter().map(move |lead| {
+        let mut scenario = timed.clone();
+        for (place, at, trigger) in &stops {
+            let step = &mut scenario.steps[*place];
+            step.gate = Gate::At(Time::from_ns(at.as_ns().saturating_sub(lead.as_ns())));
+            step.on = Some(Trigger { nth: 1, ..trigger.clone() });
+        }
+        scenario
+    }))
+}
+
+/// Replaces the times of stops with their crash points, where the failure is narrow and the scenario
+/// still `fails`. It has no budget: slow programs use theirs up, and need this as much as others.
+pub(super) fn anchor(system: &System, scenario: &mut Scenario, fails: impl Fn(&Scenario) -> bool) {
+    let timed = scenario.clone();
     // The crash point comes later in a program that has become slower.
     let duration = timed.duration.plus(system.suspicion(&timed));
-    for (place, at, trigger) in stops.take(STOPS_MAX) {
+    for (place, at, trigger) in stops(system, &timed) {
         let with = |gate, on| {
             let mut changed = Scenario { duration, ..scenario.clone() };
             (changed.steps[place].gate, changed.steps[place].on) = (gate, on);

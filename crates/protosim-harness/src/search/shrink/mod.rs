@@ -5,6 +5,7 @@
 //! happened. It thins out the lists, and finally writes the steps as plainly as possible.
 
 mod crash_points;
+mod fragile;
 mod recorded;
 mod remove;
 mod renumber;
@@ -51,6 +52,8 @@ pub struct Shrunk {
     pub scenario: Scenario,
     /// How it fails.
     pub outcome: Outcome,
+    /// What has led to that.
+    pub explanation: Explanation,
     /// How the original scenario failed.
     pub before: Outcome,
     /// The size of the run.
@@ -117,20 +120,20 @@ fn reduce(
     budget: Budget<'_>,
 ) -> Result<Shrunk, NotShrunk> {
     let SameFailure { system, finding, .. } = subject;
-    let events = before.counters.events;
+    let (events, size_before) = (before.counters.events, Size::of(system, scenario));
     let events_max = events.saturating_mul(EVENTS_FACTOR).max(EVENTS_LEAST / system.run_cost);
     let budget = Budget { cost_max: budget.cost_max.min(events_max), ..budget };
     let mut search = Search::new(subject, (scenario.clone(), events), jobs, budget);
     let is_fragile = system.capabilities.has_fragile_timing;
     if is_fragile {
-        reduce_fragile(system, &mut search);
+        fragile::reduce(system, &mut search);
     } else {
         search.reduce(&while_by_chance(system));
         search.reduce_once(&chance_to_lists(system));
         search.reduce(&while_by_lists(system));
+        search.reduce_once(&[simplify(simplify::plain_triggers)]);
+        search.reduce(&last_passes());
     }
-    search.reduce_once(&[simplify(simplify::plain_triggers)]);
-    search.reduce(&last_passes());
     let Search { mut best, runs, end, others, .. } = search;
     if is_fragile {
         let fails = |case: &_| subject.run(&mut subject.runner(), case, u64::MAX).0 == Trial::Same;
@@ -143,12 +146,13 @@ fn reduce(
     let outcome = confirm(system, &best, finding, confirmations)?;
     let explanation = Explanation::of(system, &best, &outcome);
     best.description = explanation.sentences();
-    best.title = explanation.title;
+    best.title.clone_from(&explanation.title);
     Ok(Shrunk {
         size: Size::of(system, &best),
-        size_before: Size::of(system, scenario),
+        size_before,
         scenario: best,
         outcome,
+        explanation,
         runs,
         end,
         others,
@@ -302,70 +306,6 @@ fn while_by_lists(system: &System) -> Vec<Pass<'_>> {
         simplify(remove::steps_reseeded),
         simplify(remove::clients_reseeded).unless_fixed(system.fixed.clients),
     ]
-}
-
-/// The order of passes where timing is fragile. Such a failure depends on the moment of a request,
-/// which other seeds rarely hit again. So lists come first, and other seeds last.
-fn reduce_fragile(system: &System, search: &mut Search<'_, SameFailure>) {
-    search.reduce_once(&[
-        simplify(|scenario| recorded::fired(system, scenario)),
-        simplify(simplify::calm),
-    ]);
-    // Fewer commands end earlier, so they go while the faults still wait for events.
-    if search.best.cluster.with_fewer_commands().next().is_some() {
-        search.reduce(&[
-            simplify(shortcuts::plain_power_losses),
-            simplify(simplify::fewer_commands),
-            simplify(shortcuts::one_fault),
-            simplify(simplify::earlier),
-        ]);
-    }
-    // While requests wait for each other, a race survives the loss of the holds before it.
-    if stalls::repeat(&search.best) {
-        search.reduce_once(&[steps(), simplify(stalls::alone)]);
-    }
-    search.reduce_once(&chance_to_lists(system));
-    // Most failures need one fault and the requests in their evidence. A few runs test that guess,
-    // and make all later ones short.
-    search.reduce_once(&[
-        simplify(|scenario| Box::new(shortcuts::times_alone(scenario).take(1))),
-        simplify(|scenario| recorded::evidence(system, scenario)),
-        simplify(shortcuts::plain_power_losses),
-        simplify(shortcuts::one_fault),
-    ]);
-    let cheap = [
-        simplify(shortcuts::times_alone),
-        simplify(shortcuts::without_end),
-        simplify(simplify::shorter_run),
-        thin(|scenario| remove::fault_places(scenario).len(), remove::faults),
-        // Before requests go: faults that fill a log would have to stay in their place.
-        simplify(shortcuts::request_after_fault),
-        simplify(stalls::fewer_holds),
-        requests(system),
-        packet_faults(),
-        simplify(simplify::even),
-        simplify(simplify::calm),
-        simplify(shortcuts::other_servers),
-        clients(system),
-        simplify(simplify::plain_workload),
-        simplify(simplify::named_sides),
-        simplify(simplify::smaller_cluster),
-        simplify(simplify::fewer_commands),
-    ];
-    let run_cost = system.run_cost;
-    let costly = [
-        servers(system),
-        simplify(simplify::fewer_requests),
-        simplify(simplify::without_late_requests),
-        simplify(shortcuts::without_pairs),
-        simplify(simplify::slow_disk_by_name),
-        simplify(simplify::single_nodes),
-        simplify(|scenario| shortcuts::other_seeds(scenario, run_cost)),
-    ];
-    search.reduce(&cheap);
-    while costly.chunks(1).any(|pass| search.reduce_once(pass)) {
-        search.reduce(&cheap);
-    }
 }
 
 /// Passes for a scenario from which nothing can be removed.

@@ -13,7 +13,7 @@ use protosim_engine::system::System;
 
 use super::remove::keeping;
 use super::search::Candidates;
-use super::simplify::{last_time, round_up};
+use super::simplify::{last_time, round_up, unconditional};
 use crate::search::moments::StepTimes;
 
 /// The steps that the checker may take for each key, to find the evidence again.
@@ -194,21 +194,36 @@ pub(super) fn requests<'a>(system: &System, scenario: &'a Scenario) -> Candidate
     Box::new([all, early].into_iter())
 }
 
-/// The scenario with only those of its listed requests that the evidence of its history names.
+/// The scenario with only those of its listed requests that the evidence of its history names. Then
+/// the same without their conditions, and with the requests between them, which affect their timing.
 pub(super) fn evidence<'a>(system: &System, scenario: &'a Scenario) -> Candidates<'a, Scenario> {
     let (_, _, history) = system.runner().run_with_history(scenario, Requests::default());
     let HistoryVerdict::NotLinearizable(evidence, _) = history.judge(EVIDENCE_STEPS) else {
         return Box::new(std::iter::empty());
     };
     // Each client sends its requests in the order of the steps.
-    let (operations, names, mut fewer) = (history.operations(), scenario.names(), scenario.clone());
-    let mut unmatched: Vec<_> = operations.iter().map(|it| Some(names.name(it.node))).collect();
-    fewer.steps.retain(|step| {
-        let Action::Request(Request { from, .. }) = &step.action else { return true };
-        let place = unmatched.iter_mut().position(|it| it.take_if(|it| it == from).is_some());
-        place.is_some_and(|place| evidence.operations.contains(&place))
-    });
-    Box::new(std::iter::once(fewer))
+    let (operations, names) = (history.operations(), scenario.names());
+    let only = |is_kept: &dyn Fn(&usize) -> bool| {
+        let mut unmatched: Vec<_> = operations.iter().map(|it| Some(names.name(it.node))).collect();
+        let mut fewer = scenario.clone();
+        fewer.steps.retain(|step| {
+            let Action::Request(Request { from, .. }) = &step.action else { return true };
+            let place = unmatched.iter_mut().position(|it| it.take_if(|it| it == from).is_some());
+            place.as_ref().is_some_and(is_kept)
+        });
+        fewer
+    };
+    let plain = |mut fewer: Scenario| {
+        fewer.steps.iter_mut().for_each(|step| *step = unconditional(system, step));
+        fewer
+    };
+    let (first, last) = (evidence.operations.iter().min(), evidence.operations.iter().max());
+    let named = only(&|place| evidence.operations.contains(place));
+    let between = only(&|place| (first..=last).contains(&Some(place)));
+    let before = only(&|place| Some(place) <= last);
+    Box::new(
+        [named.clone(), plain(named), plain(between), plain(before.clone()), before].into_iter(),
+    )
 }
 
 fn with_requests(scenario: &Scenario, requests: &[(Time, NodeIndex, String)]) -> Scenario {

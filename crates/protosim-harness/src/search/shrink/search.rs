@@ -55,12 +55,18 @@ type Simplify<'a, C> = Box<dyn for<'c> Fn(&'c C) -> Candidates<'c, C> + 'a>;
 /// Removes a part of a list. Returns `None` if such a case makes no sense.
 type Without<'a, C> = Box<dyn Fn(&C, Range<usize>) -> Option<C> + 'a>;
 
+/// Produces the cases in which one item of a list is simpler, or gone.
+type Change<'a, C> = Box<dyn Fn(&C, usize) -> Vec<C> + 'a>;
+
 /// One way to shrink cases.
 pub(super) enum Pass<'a, C> {
     /// Removes parts of a list, whose length the first function returns.
     Thin(fn(&C) -> usize, Without<'a, C>),
     /// Takes the first candidate that still fails, and repeats.
     Simplify(Simplify<'a, C>),
+    /// Goes through a list once, from its end, and takes the first candidate of each item that still
+    /// fails. It never returns to an item, and so needs few runs.
+    Each(fn(&C) -> usize, Change<'a, C>),
     /// Changes nothing.
     Skip,
 }
@@ -166,6 +172,7 @@ impl<'a, S: Reducible> Search<'a, S> {
             taken |= match pass {
                 Pass::Thin(length, without) => self.thin(*length, without),
                 Pass::Simplify(candidates) => self.simplify(candidates),
+                Pass::Each(length, change) => self.each(length(&self.best), change),
                 Pass::Skip => false,
             };
         }
@@ -202,6 +209,20 @@ impl<'a, S: Reducible> Search<'a, S> {
                 return taken;
             }
             taken = true;
+        }
+    }
+
+    fn each(&mut self, length: usize, change: &Change<'_, S::Case>) -> bool {
+        let mut left = length;
+        loop {
+            let (case, mut items) = (self.best.clone(), Vec::new());
+            let mut candidates = (0..left).rev().flat_map(|item| {
+                let changed = change(&case, item);
+                items.extend(changed.iter().map(|_| item));
+                changed.into_iter().map(Some)
+            });
+            let Some(place) = self.first_good(&mut candidates) else { return left < length };
+            left = items[place];
         }
     }
 

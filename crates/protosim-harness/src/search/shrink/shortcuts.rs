@@ -12,7 +12,7 @@ use super::search::Candidates;
 const LAST_FAULTS: usize = 4;
 
 /// Pairs are removed from scenarios with at most this many steps.
-const PAIRS_AMONG: usize = 16;
+const PAIRS_AMONG: usize = 8;
 
 /// How many other seeds to try for each step.
 const SEEDS: u64 = 12;

@@ -4,6 +4,7 @@ use protosim_engine::engine::random::MILLION;
 use protosim_engine::engine::{DiskRates, LinkRates, NodeIndex, Span, Time};
 use protosim_engine::faults::{Fault, Gate, Selector, Step, StepDuration, Trigger};
 use protosim_engine::scenario::{Action, Clocks, Scenario, UntypedStep};
+use protosim_engine::system::System;
 
 use super::remove::{numbered, reseeded, with};
 use super::search::Candidates;
@@ -117,6 +118,17 @@ pub(super) fn fewer_requests(scenario: &Scenario) -> Candidates<'_, Scenario> {
         let workload = Some(workload.with_requests(fewer));
         reseeded(with(scenario, |scenario| scenario.workload = workload), SEEDS)
     }))
+}
+
+/// The same step, except that its request has no condition.
+pub(super) fn unconditional(system: &System, step: &UntypedStep) -> UntypedStep {
+    let mut step = step.clone();
+    if let Action::Request(request) = &mut step.action
+        && let Some(operation) = (system.unconditional)(&request.operation)
+    {
+        request.operation = operation;
+    }
+    step
 }
 
 /// Simpler workloads.
@@ -254,12 +266,7 @@ fn narrower_sides(sides: &[Vec<Selector>]) -> Vec<Fault> {
 /// Steps that wait for a time or for an event, but not for both, and round times.
 pub(super) fn plain_triggers(scenario: &Scenario) -> Candidates<'_, Scenario> {
     each_step(scenario, |step| {
-        let mut gates: Vec<(Gate, Option<Trigger>)> = Vec::new();
-        if let (Gate::At(time), Some(on)) = (step.gate, &step.on) {
-            let waits = [1, 2, 3].map(|nth| Some(Trigger { nth, ..on.clone() }));
-            gates.extend(waits.map(|on| (Gate::Start, on)));
-            gates.push((Gate::At(Time::from_ns(time.as_ns() + 1)), None));
-        }
+        let mut steps = single_conditions(step);
         if let Gate::At(time) = step.gate {
             let grains = [100_000_000, 10_000_000, 1_000_000, 100_000, 1_000];
             let rounded = grains.map(|grain| Time::from_ns(time.as_ns() / grain * grain));
@@ -267,10 +274,18 @@ pub(super) fn plain_triggers(scenario: &Scenario) -> Candidates<'_, Scenario> {
             let both = rounded.into_iter().zip(up).flat_map(|(down, up)| [down, up]);
             // Only rounder times, so that the search ends.
             let rounder = both.filter(|other| zeros(*other) > zeros(time));
-            gates.extend(rounder.map(|time| (Gate::At(time), step.on.clone())));
+            steps.extend(rounder.map(|time| Step { gate: Gate::At(time), ..step.clone() }));
         }
-        gates.into_iter().map(|(gate, on)| Step { gate, on, ..step.clone() })
+        steps
     })
+}
+
+/// A step that waits for a time and then for an event, with only one of the two.
+pub(super) fn single_conditions(step: &UntypedStep) -> Vec<UntypedStep> {
+    let (Gate::At(time), Some(on)) = (step.gate, &step.on) else { return Vec::new() };
+    let events = [1, 2, 3].map(|nth| (Gate::Start, Some(Trigger { nth, ..on.clone() })));
+    let all = events.into_iter().chain([(Gate::At(Time::from_ns(time.as_ns() + 1)), None)]);
+    all.map(|(gate, on)| Step { gate, on, ..step.clone() }).collect()
 }
 
 /// The number of zeros at the end of a time in nanoseconds.
