@@ -208,7 +208,9 @@ fn devastate(arguments: &[String]) {
 }
 
 fn guest_that_overwrites_all_it_can_fails_alone() {
-    let mut snapshot = machine_with(Options::default(), 0);
+    // A stub without its own memory may loop.
+    let options = Options { compute_limit: Duration::from_secs(1), ..Options::default() };
+    let mut snapshot = machine_with(options, 0);
     let sound = |mut machine| (run(&mut machine, &["observe"]), machine.hash());
     common::start(&mut snapshot, &["sleep", "inf"]);
     common::run_until(&mut snapshot, |_| false);

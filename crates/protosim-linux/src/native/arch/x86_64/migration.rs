@@ -148,8 +148,10 @@ fn abandon() -> ! {
 /// A stub calls this after its reply. The guest could have forged the pass, but not guessed one.
 extern "C" fn on_reply(pass: u64, stack_end: u64) -> Option<&'static Semaphore> {
     let worker = &Region::get(pass as u8).worker;
+    // A guest can move the stack of a direct call, and the backup would then overflow.
+    let fits = stack_end.wrapping_sub(context::stack_pointer()) < SIGNAL_STACK_SIZE as u64 / 2;
     // SAFETY: the pass is taken.
-    if worker.take(pass) { unsafe { worker.carry(stack_end) } } else { None }
+    if fits && worker.take(pass) { unsafe { worker.carry(stack_end) } } else { None }
 }
 
 /// Runs on the stack of a worker that has had a fault in a stub.
