@@ -28,6 +28,9 @@ IDLE = {
 }
 PR_SET_CHILD_SUBREAPER = 36
 
+# How often a sweep runs each regression, to test that it repeats.
+REPEATS = 2
+
 
 def cpu_so_far():
     """Waits for all descendants. A counter of `perf` would slow down each context switch."""
@@ -61,7 +64,6 @@ class Build:
         return cpu_so_far() - before, json.loads(output.splitlines()[-1])
 
     def replay_all(self, example, directory):
-        """Runs each file twice."""
         return self.run(example, "sweep", "--jobs", 1, "--seeds", "0..1", "--profile", "calm",
                         "--shrink", "0s", "--regressions", directory)
 
@@ -101,7 +103,8 @@ def sweeps(old, new, args):
             for build, (cpu, _) in {} if unmet else results.items():
                 times[build].append(cpu - build.replay_all(example, empty)[0])
         count = len(os.listdir(files))
-        before, after = (statistics.mean(it) * 1000 / (2 * count) for it in times.values())
+        before = statistics.mean(times[old]) * 1000 / (args.old_repeats * count)
+        after = statistics.mean(times[new]) * 1000 / (REPEATS * count)
         ratios.append(before / after)
         row(example, count, round(before), round(after), before / after)
     row("geometric mean without Node", "", "", "", statistics.geometric_mean(ratios[:-1]))
@@ -224,6 +227,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("parts", nargs="*", help=f"some of: {' '.join(parts)}")
     parser.add_argument("--old", default="eeaed839", help="a commit or an executable")
+    parser.add_argument("--old-repeats", type=int, default=1, help="its runs of each regression")
     parser.add_argument("--new", default="HEAD", help="the same")
     parser.add_argument("--seeds", type=int, default=12, help="the files of each sweep")
     parser.add_argument("--rounds", type=int, default=2)

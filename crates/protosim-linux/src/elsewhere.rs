@@ -53,7 +53,11 @@ impl Host {
         match *self {}
     }
 
-    pub(crate) fn cached<T>(&self, _: &str, _: impl FnOnce() -> T) -> T {
+    pub(crate) fn cached<T>(&self, _: &str, _: impl FnMut() -> T) -> T {
+        match *self {}
+    }
+
+    pub(crate) fn is_stale(&self) -> bool {
         match *self {}
     }
 

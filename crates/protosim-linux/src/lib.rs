@@ -19,6 +19,11 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+#![cfg_attr(
+    native,
+    expect(clippy::disallowed_macros, reason = "counters and heaps belong to threads")
+)]
+
 mod coverage;
 #[cfg(native)]
 mod native;
@@ -240,13 +245,19 @@ impl Host {
         self.0.forget();
     }
 
-    /// Calls `boot`, which makes new machines, runs them, and finally forks each one.
+    /// Calls `boot`, which makes new machines, runs them, and finally forks each one that it keeps.
     ///
     /// With a [`BootCache`], their programs execute nothing as long as they get the same inputs as
-    /// in the last boot with this `name`, even if that belonged to another process. A wrong name
-    /// only costs time.
-    pub fn cached<T>(&self, name: &str, boot: impl FnOnce() -> T) -> T {
+    /// in the last boot with this `name`, even if that belonged to another process. At the first
+    /// difference, the machines fail, and `boot` is called again. So a wrong name only costs time.
+    pub fn cached<T>(&self, name: &str, boot: impl FnMut() -> T) -> T {
         self.0.cached(name, boot)
+    }
+
+    /// Whether [`Self::cached`] will repeat the current boot.
+    #[must_use]
+    pub fn is_stale(&self) -> bool {
+        self.0.is_stale()
     }
 
     /// The spin loops that are known, in the order in which they became so.

@@ -103,21 +103,36 @@ impl Host {
         self.memo.borrow_mut().clear();
     }
 
-    pub(crate) fn cached<T>(&self, name: &str, boot: impl FnOnce() -> T) -> T {
+    pub(crate) fn cached<T>(&self, name: &str, mut boot: impl FnMut() -> T) -> T {
+        // Code that does not really run would be missing from the coverage.
+        let (Some(cache), None) = (&self.options.boot_cache, &self.options.coverage) else {
+            return boot();
+        };
         let mut spin_loops = self.spin_loops();
         spin_loops.sort();
-        let name = Key::of(&(name, spin_loops));
-        // Code that does not really run would be missing from the coverage.
-        let cache = self.options.boot_cache.as_ref().filter(|_| self.options.coverage.is_none());
-        self.memo.borrow_mut().archive = cache.and_then(|cache| Archive::open(cache, name));
-        let result = boot();
-        if let Some(mut archive) = self.memo.borrow_mut().archive.take() {
-            if !self.code.borrow().doubts.is_empty() {
-                archive.discard();
-            }
-            archive.close();
+        let name = Key::of(&(name, &spin_loops));
+        let mut with = |archive| {
+            self.memo.borrow_mut().archive = archive;
+            (boot(), self.memo.borrow_mut().archive.take())
+        };
+        if let archive @ Some(_) = Archive::play(cache, name)
+            && let (result, Some(archive)) = with(archive)
+            && !archive.is_stale()
+        {
+            return result;
         }
+        let (result, archive) = with(Archive::record(cache, name));
+        let code = self.code.borrow();
+        let is_useful = |it: &Archive| it.has_images() || code.spin_loops.len() > spin_loops.len();
+        archive
+            .into_iter()
+            .filter(|it| code.doubts.is_empty() && is_useful(it))
+            .for_each(Archive::publish);
         result
+    }
+
+    pub(crate) fn is_stale(&self) -> bool {
+        self.memo.borrow().archive.as_ref().is_some_and(Archive::is_stale)
     }
 
     pub(crate) fn spin_loops(&self) -> Vec<SpinLoop> {

@@ -169,9 +169,10 @@ impl Surroundings {
         }
     }
 
-    /// Whether this world would repeat. It would not after a new spin loop, which a timer finds.
+    /// Whether this world would repeat. It would not after a new spin loop, which a timer finds,
+    /// or after a boot from a stale cache.
     pub(crate) fn is_exact(&self) -> bool {
-        self.host.spin_loops().len() == self.spin_loops
+        self.host.spin_loops().len() == self.spin_loops && !self.host.is_stale()
     }
 
     /// A kernel with the first files of the machine at `node`.

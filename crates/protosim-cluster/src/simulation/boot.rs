@@ -67,7 +67,7 @@ pub(crate) fn boot(
     tap: &mut Option<Tap>,
 ) -> Booted {
     let (config, spin_loops) = (&cluster.config, host.spin_loops());
-    // A trace reads more memory, so it would only replace what other commands can use.
+    // A trace reads more memory than the cache has.
     if config.host.boot_cache.is_none() || tap.as_ref().is_some_and(Tap::has_syscalls) {
         return simulate(cluster, host, section, tap);
     }
@@ -77,7 +77,18 @@ pub(crate) fn boot(
     host.cached(&format!("{name:?}"), || {
         let mut booted = simulate(cluster, host, section, tap);
         // After a new spin loop, nobody needs the processes.
-        if host.spin_loops() == spin_loops { booted.fork(u8::MAX) } else { booted }
+        if host.spin_loops() == spin_loops {
+            booted = booted.fork(u8::MAX);
+        }
+        if let Some(tap) = tap.as_mut().filter(|_| host.is_stale()) {
+            writeln!(
+                io::stderr(),
+                "note: the boot differs from the cached one, so it starts again"
+            )
+            .ok();
+            tap.begin();
+        }
+        booted
     })
 }
 

@@ -4,8 +4,6 @@
 //! `rdtsc` and one that may not. A hypervisor traps that write, which makes up a quarter of the
 //! cost of a guest's system call.
 
-#![expect(clippy::disallowed_macros, reason = "Linux keeps this setting for each thread")]
-
 use std::cell::Cell;
 use std::sync::OnceLock;
 use std::time::Duration;

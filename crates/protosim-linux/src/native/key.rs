@@ -7,7 +7,7 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, Hash, Hasher, RandomState}
 use std::os::unix::fs::MetadataExt as _;
 
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::{xxh3_64, xxh3_128_with_seed};
+use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 pub(super) type Table<T> = HashMap<Key, T, BuildHasherDefault<LowBits>>;
 
@@ -23,11 +23,11 @@ impl Key {
     pub(super) fn of(value: &impl Hash) -> Self {
         let mut bytes = Bytes(Vec::with_capacity(512));
         value.hash(&mut bytes);
-        Self::of_bytes(&bytes.0, 0)
+        Self::of_bytes(&bytes.0)
     }
 
-    pub(super) fn of_bytes(bytes: &[u8], seed: u64) -> Self {
-        Self(xxh3_128_with_seed(bytes, seed))
+    pub(super) fn of_bytes(bytes: &[u8]) -> Self {
+        Self(xxh3_128(bytes))
     }
 
     /// Changes whenever the file does. No program can set the time of a change.

@@ -6,6 +6,8 @@
 //!
 //! The kernel always runs, and nobody has to say which runs begin alike. Any difference in a
 //! scenario, a setting or a file that matters to a program shows as another request.
+//!
+//! The backlog of a whole boot would be too large. So a boot that leaves its [`Archive`] starts again.
 
 mod archive;
 mod platform;
@@ -13,7 +15,7 @@ mod request;
 
 use std::collections::{BTreeMap, VecDeque};
 
-pub(super) use self::archive::Archive;
+pub(super) use self::archive::{Archive, Blob};
 pub(super) use self::platform::Memoized;
 use super::key::{Key, Table};
 use super::platform::Processes;
@@ -70,7 +72,7 @@ impl Memo {
 
     fn get(&mut self, key: Key) -> Option<Vec<u8>> {
         if let Some(archive) = &mut self.archive {
-            return archive.get(key).map(Vec::from);
+            return archive.get(key);
         }
         if let Some(reply) = self.replies[0].get(&key) {
             return Some(reply.clone());
@@ -97,9 +99,7 @@ impl Memo {
     }
 
     fn add_checkpoint(&mut self, state: Key, processes: &mut Processes) {
-        if self.archive.is_none() {
-            self.checkpoints.drain(..self.checkpoints.len().saturating_sub(CHECKPOINTS - 1));
-            self.checkpoints.push_back((state, processes.copy()));
-        }
+        self.checkpoints.drain(..self.checkpoints.len().saturating_sub(CHECKPOINTS - 1));
+        self.checkpoints.push_back((state, processes.copy()));
     }
 }

@@ -9,6 +9,7 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::rc::Rc;
 
+use nix::libc;
 use protosim_kernel::Platform;
 use protosim_kernel::platform::{
     self, Access, Argument, Change, Failure, HostFile, Location, PlaceId, Probe, Registers, Space,
@@ -115,7 +116,7 @@ impl Processes {
 
     /// Counts a file among the host's programs, although no real process may ever map it.
     pub(super) fn announce(&self, path: &str, protection: u32) {
-        if protection & nix::libc::PROT_EXEC as u32 != 0 {
+        if protection & libc::PROT_EXEC as u32 != 0 {
             self.code.borrow_mut().copy(path, 0..0, || self.files.borrow().map(path)).ok();
         }
     }

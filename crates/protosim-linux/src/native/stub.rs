@@ -305,7 +305,17 @@ impl Stub {
         let sizes = std::fs::read_to_string(self.proc_file("statm")).unwrap_or_default();
         let pages = sizes.split(' ').nth(1).and_then(|pages| pages.parse().ok()).unwrap_or(0);
         let limit = self.pool.options.memory_limit;
-        if limit / PAGE < pages { Err(Failure::MemoryLimit(limit)) } else { Ok(()) }
+        let is_over =
+            limit / PAGE < pages && limit.saturating_add(self.lent_memory()) / PAGE < pages;
+        if is_over { Err(Failure::MemoryLimit(limit)) } else { Ok(()) }
+    }
+
+    /// The resident bytes that belong to a migrating worker.
+    fn lent_memory(&self) -> u64 {
+        let text = std::fs::read_to_string(self.proc_file("smaps")).unwrap_or_default();
+        let size =
+            |it: &str| it.split_once("Rss:")?.1.split_whitespace().next()?.parse::<u64>().ok();
+        text.split("memfd:protosim-arena").skip(1).filter_map(size).sum::<u64>() << 10
     }
 }
 

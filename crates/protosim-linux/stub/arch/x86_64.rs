@@ -366,9 +366,17 @@ impl Context {
         unsafe { restore(&self.registers, self.vectors) }
     }
 
-    /// The address and the size of the vector registers. Loading them overwrites the size.
+    /// The address and the size of the vector registers.
     pub(crate) fn vectors(&mut self) -> (u64, u64) {
         (self.vectors as u64, self.xsave_area().size.into())
+    }
+
+    /// Lets `load` overwrite them, except for their layout, on which direct calls rely.
+    pub(crate) fn replace_vectors(&mut self, load: impl FnOnce() -> i64) -> i64 {
+        let XsaveArea { size, features, .. } = *self.xsave_area();
+        let (result, area) = (load(), self.xsave_area());
+        (area.size, area.features) = (size, features);
+        result
     }
 
     pub(crate) fn vector_words(&mut self) -> [u64; 32] {

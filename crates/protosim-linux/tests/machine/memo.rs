@@ -73,10 +73,13 @@ fn boot(directory: &Path) -> (Host, Machine, Job, bool) {
     let visible = vec![common::directory(), path.to_owned()];
     let (machine, job, has_executed) = host.cached("name", || {
         let mut machine = host
-            .machine(Config { visible, ..Config::new("one", [10, 0, 0, 1].into()) }, 0)
+            .machine(
+                Config { visible: visible.clone(), ..Config::new("one", [10, 0, 0, 1].into()) },
+                0,
+            )
             .unwrap();
         let (before, job) = (processes(), start(&mut machine, &["accumulate", path]));
-        answer(&mut machine, job, "");
+        common::run_until(&mut machine, |_| false);
         let has_executed = processes() > before;
         (machine.fork(), job, has_executed)
     });

@@ -41,7 +41,8 @@ fn stops(system: &System, timed: &Scenario) -> Vec<(usize, Time, Trigger)> {
 /// The scenario whose stops wait for their crash points from shortly before on. They still find
 /// these when earlier requests are gone.
 pub(super) fn loosened<'a>(system: &System, timed: &'a Scenario) -> Candidates<'a, Scenario> {
-    let stops = stops(system, timed);
+    let has_requests = super::renumber::request_count(timed) > 2;
+    let stops = if has_requests { stops(system, timed) } else { Vec::new() };
     Box::new([WINDOW.times(10), WINDOW].into_iter().map(move |lead| {
         let mut scenario = timed.clone();
         for (place, at, trigger) in &stops {

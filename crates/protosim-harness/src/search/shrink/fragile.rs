@@ -70,6 +70,8 @@ pub(super) fn reduce(system: &System, search: &mut Search<'_, SameFailure>) {
         search.reduce(&singles);
     }
     if search.best.steps.iter().any(|step| step.on.is_some()) {
+        // This may undo the loosening of stops.
+        search.forget();
         search.reduce_once(&[
             once(|scenario| recorded::times(system, scenario)),
             simplify(shortcuts::times_alone),
@@ -155,7 +157,7 @@ fn rounded(gate: Gate, grain: u64) -> Gate {
 fn all_rounded(scenario: &Scenario) -> Candidates<'_, Scenario> {
     Box::new(GRAINS.into_iter().map(|grain| {
         with(scenario, |it| {
-            it.steps.iter_mut().for_each(|step| step.gate = rounded(step.gate, grain))
+            it.steps.iter_mut().for_each(|step| step.gate = rounded(step.gate, grain));
         })
     }))
 }
@@ -176,8 +178,8 @@ fn plainer_gate(scenario: &Scenario, step: &UntypedStep) -> Vec<UntypedStep> {
 /// A fault that lasts for a shorter and round time.
 fn shorter(_: &Scenario, step: &UntypedStep) -> Vec<UntypedStep> {
     let span = step.lasts.span().unwrap_or_default();
-    let parts =
-        [Span::from_ms(1), span.percent(25), span.percent(50), span].map(simplify::round_up);
-    let parts = parts.into_iter().filter(|_| span > Span::from_ms(1));
+    let parts = [Span::from_ms(1), span.percent(25), span.percent(50)].map(simplify::round_up);
+    let parts = parts.into_iter().chain([Span::from_ms(span.as_ns() / GRAINS[1])]);
+    let parts = parts.filter(|part| (Span::from_ms(1)..span).contains(part));
     parts.map(|part| Step { lasts: StepDuration::For(part), ..step.clone() }).collect()
 }

@@ -149,6 +149,11 @@ impl<'a, S: Reducible> Search<'a, S> {
         }
     }
 
+    /// Lets earlier cases be candidates again.
+    pub(super) fn forget(&mut self) {
+        self.seen = [self.subject.key(&self.best)].into();
+    }
+
     fn has_ended(&self) -> bool {
         self.end != End::Shortest
     }

@@ -12,6 +12,9 @@ use protosim_kernel::platform::{
     Turn,
 };
 
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
 use super::request::{Effects, Ending, Frame, Request, decode, encode, ending};
 use super::{Archive, Key, Memo};
 use crate::native::platform::Processes;
@@ -23,12 +26,22 @@ const CHECKPOINT_WORK: Duration = Duration::from_millis(24);
 /// The same for its last turn, where other runs are likely to part too.
 const LAST_CHECKPOINT_WORK: Duration = Duration::from_millis(8);
 
+/// A spin loop that takes longer to find may be a computation, so later commands judge it again.
+const SURE_SPIN: Duration = Duration::from_secs(1);
+
+/// The most bytes of a backlog.
+const BACKLOG_MAX: usize = 64 << 20;
+
+/// The state after a turn, and how the turn has ended.
+type Outcome = (Key, Ending);
+
 #[derive(Debug)]
 pub(in crate::native) struct Memoized {
     memo: Rc<RefCell<Memo>>,
     processes: Processes,
-    /// What the processes have not done yet. A turn has the state that follows it.
-    backlog: Vec<(Request, Option<Box<(Key, Ending)>>)>,
+    /// What the processes have not done yet.
+    backlog: Vec<(Request, Option<Outcome>)>,
+    backlog_size: usize,
     /// Their state after the backlog.
     state: Key,
     last_space: Space,
@@ -38,12 +51,34 @@ impl Memoized {
     pub(in crate::native) fn new(memo: &Rc<RefCell<Memo>>, processes: Processes) -> Self {
         let state = memo.borrow_mut().archive.as_mut().map(Archive::new_machine);
         let state = state.unwrap_or_else(|| memo.borrow_mut().new_state());
-        Self { memo: Rc::clone(memo), processes, backlog: Vec::new(), state, last_space: Space(0) }
+        Self {
+            memo: Rc::clone(memo),
+            processes,
+            backlog: Vec::new(),
+            backlog_size: 0,
+            state,
+            last_space: Space(0),
+        }
+    }
+
+    fn is_playback(&self) -> bool {
+        self.memo.borrow().archive.as_ref().is_some_and(Archive::is_playback)
     }
 
     fn remembers(&self) -> bool {
         let memo = self.memo.borrow();
-        (memo.is_on || memo.archive.is_some()) && self.processes.is_repeatable()
+        (memo.is_on || memo.archive.is_some())
+            && (self.is_playback() || self.processes.is_repeatable())
+    }
+
+    fn defer(&mut self, request: Request, outcome: Option<Outcome>) {
+        if !self.is_playback() {
+            self.backlog_size += request.size();
+            self.backlog.push((request, outcome));
+        }
+        if self.backlog_size > BACKLOG_MAX {
+            self.catch_up();
+        }
     }
 
     /// The processes, for a change that is not remembered.
@@ -57,7 +92,7 @@ impl Memoized {
     fn send(&mut self, request: Request) {
         if self.remembers() {
             self.state = Key::of(&(self.state, &request));
-            self.backlog.push((request, None));
+            self.defer(request, None);
         } else {
             request.execute(self.directly());
         }
@@ -69,21 +104,34 @@ impl Memoized {
         self.last_space
     }
 
-    /// Answers a question that changes nothing.
+    /// Answers a question that changes nothing. `None` if the archive is stale.
     fn ask(
         &mut self,
         question: impl Hash,
         answer: impl FnOnce(&mut Processes) -> Vec<u8>,
-    ) -> Vec<u8> {
+    ) -> Option<Vec<u8>> {
         let key = self.remembers().then(|| Key::of(&(self.state, "question", question)));
-        key.and_then(|key| self.memo.borrow_mut().get(key)).unwrap_or_else(|| {
+        key.and_then(|key| self.memo.borrow_mut().get(key)).or_else(|| {
+            if self.is_playback() {
+                return None;
+            }
             self.catch_up();
             let reply = answer(&mut self.processes);
             if let Some(key) = key.filter(|_| self.remembers()) {
                 self.memo.borrow_mut().insert(key, &reply);
             }
-            reply
+            Some(reply)
         })
+    }
+
+    /// As [`Self::ask`], for a value.
+    fn query<T: Serialize + DeserializeOwned + Default>(
+        &mut self,
+        question: impl Hash,
+        answer: impl FnOnce(&mut Processes) -> T,
+    ) -> T {
+        let reply = self.ask(question, |processes| encode(&answer(processes)));
+        reply.map(|reply| decode(&reply)).unwrap_or_default()
     }
 
     /// As [`Self::ask`], for the contents of memory.
@@ -101,7 +149,7 @@ impl Memoized {
             read(processes, bytes);
             bytes.to_vec()
         });
-        bytes.copy_from_slice(&reply);
+        reply.iter().for_each(|reply| bytes.copy_from_slice(reply));
     }
 
     /// Works off the backlog.
@@ -109,6 +157,7 @@ impl Memoized {
         if self.backlog.is_empty() {
             return;
         }
+        self.backlog_size = 0;
         let (memo, processes) = (&mut *self.memo.borrow_mut(), &mut self.processes);
         let mut latest_first = self.backlog.iter().enumerate().rev();
         if let Some((done, checkpoint)) = latest_first
@@ -120,12 +169,12 @@ impl Memoized {
         let last = self.backlog.iter().rposition(|(_, turn)| turn.is_some());
         let (mut since, mut work) = (coarse_time(), CHECKPOINT_WORK);
         for (index, (request, turn)) in std::mem::take(&mut self.backlog).into_iter().enumerate() {
-            let Some((ending, turn)) = request.execute(processes).zip(turn) else { continue };
-            let (state, expected) = *turn;
+            let Some((ending, (state, expected))) = request.execute(processes).zip(turn) else {
+                continue;
+            };
             let enough = if last == Some(index) { LAST_CHECKPOINT_WORK } else { work };
             if ending != expected || processes.has_failed() {
                 processes.fail(Failure::Diverged);
-                memo.archive.iter_mut().for_each(Archive::discard);
                 memo.clear();
             } else if coarse_time() - since >= enough {
                 memo.add_checkpoint(state, processes);
@@ -134,30 +183,20 @@ impl Memoized {
         }
     }
 
-    /// Takes the processes from the archive, or else puts them there.
-    fn use_archive(&mut self) -> Option<()> {
-        let (key, memo) = (Key::of(&(self.state, "image")), Rc::clone(&self.memo));
-        let image = memo.borrow_mut().archive.as_mut()?.get(key).map(decode);
-        if image.is_none() {
-            self.catch_up();
-        }
-        let Memo { archive: Some(archive), files, .. } = &mut *memo.borrow_mut() else {
-            return None;
+    /// Takes the processes from the archive, or puts them there.
+    fn use_archive(&mut self) {
+        let Memo { archive: Some(archive), files, .. } = &mut *self.memo.borrow_mut() else {
+            return;
         };
-        match image {
-            Some(image) => {
-                self.backlog = Vec::new();
-                self.processes.restore(image, archive);
-            }
-            None if archive.is_worth_keeping() => {
-                match self.processes.save(archive, files.keys()) {
-                    Some(image) => archive.insert(key, &encode(&image)),
-                    None => archive.discard(),
-                }
-            }
-            None => archive.discard(),
+        let (key, processes) = (Key::of(&(self.state, "image")), &mut self.processes);
+        let done = if archive.is_worth_keeping() {
+            processes.save(archive, files.keys()).map(|image| archive.insert(key, &encode(&image)))
+        } else {
+            archive.get(key).and_then(|image| processes.restore(decode(&image), archive))
+        };
+        if done.is_none() {
+            archive.give_up();
         }
-        self.processes.has_failed().then(|| archive.discard())
     }
 }
 
@@ -218,20 +257,26 @@ impl Platform for Memoized {
         let (before, spin_loops) = (*registers, self.processes.code.borrow().spin_loops.len());
         let request = Request::Run(space, Box::new((before, turn.clone())));
         self.state = Key::of(&(self.state, &request, host, spin_loops));
-        if let Some(reply) = self.memo.borrow_mut().get(self.state) {
+        let known = self.memo.borrow_mut().get(self.state);
+        if let Some(reply) = known {
             let mut effects: Effects = decode(&reply);
             if let Some((path, offset)) = effects.spin_loop.take() {
                 self.processes.code.borrow_mut().add_spin_loop(SpinLoop { path, offset });
             }
             let trap = effects.apply(registers, turn);
-            self.backlog.push((request, Some(Box::new((self.state, ending(registers, turn))))));
+            self.defer(request, Some((self.state, ending(registers, turn))));
             return trap;
+        } else if self.is_playback() {
+            return Trap::Failed(Failure::Diverged);
         }
         self.catch_up();
-        let trap = self.processes.run(space, registers, turn);
+        let (began, trap) = (coarse_time(), self.processes.run(space, registers, turn));
         if self.remembers() {
             let mut effects = Effects::new(trap.clone(), [&before, registers], turn);
             let found = self.processes.code.borrow().spin_loops.get(spin_loops).cloned();
+            if found.is_some() && coarse_time() - began > SURE_SPIN {
+                self.memo.borrow_mut().archive.iter_mut().for_each(Archive::give_up);
+            }
             effects.spin_loop = found.map(|found| (found.path, found.offset));
             self.memo.borrow_mut().insert(self.state, &encode(&effects));
         }
@@ -249,20 +294,19 @@ impl Platform for Memoized {
     }
 
     fn accesses(&mut self, space: Space, registers: &Registers) -> Vec<Access> {
-        let reply = self.ask(("accesses", space, registers), |processes| {
+        let all = self.query(("accesses", space, registers), |processes| {
             let all = processes.accesses(space, registers).into_iter();
-            encode(&Vec::from_iter(all.map(|it| (it.range, it.reads, it.writes))))
+            Vec::from_iter(all.map(|it| (it.range, it.reads, it.writes)))
         });
-        let all = decode::<Vec<_>>(&reply).into_iter();
-        all.map(|(range, reads, writes)| Access { range, reads, writes }).collect()
+        all.into_iter().map(|(range, reads, writes)| Access { range, reads, writes }).collect()
     }
 
     fn stack(&mut self, space: Space, registers: &Registers) -> Vec<Location> {
         let host = self.memo.borrow().host;
-        let reply = self.ask(("stack", space, registers, host), |processes| {
-            encode(&Vec::from_iter(processes.stack(space, registers).into_iter().map(Frame)))
+        let frames = self.query(("stack", space, registers, host), |processes| {
+            Vec::from_iter(processes.stack(space, registers).into_iter().map(Frame))
         });
-        decode::<Vec<Frame>>(&reply).into_iter().map(|frame| frame.0).collect()
+        frames.into_iter().map(|frame| frame.0).collect()
     }
 
     fn describe(&self, stack: &[Location]) -> Vec<String> {
@@ -270,7 +314,7 @@ impl Platform for Memoized {
     }
 
     fn export(&mut self, space: Space, name: &str) -> Option<u64> {
-        decode(&self.ask(("export", space, name), |it| encode(&it.export(space, name))))
+        self.query(("export", space, name), |it| it.export(space, name))
     }
 
     fn place(&mut self, name: &str) -> PlaceId {
@@ -290,7 +334,7 @@ impl Platform for Memoized {
     }
 
     fn used_shared(&mut self, range: Range<u64>) -> Vec<Range<u64>> {
-        decode(&self.ask(("used", range.clone()), |it| encode(&it.used_shared(range))))
+        self.query(("used", range.clone()), |it| it.used_shared(range))
     }
 
     fn host_file(&mut self, path: &str) -> Option<HostFile> {
@@ -306,8 +350,8 @@ impl Platform for Memoized {
     }
 
     fn duplicate(&mut self) -> Box<dyn Platform> {
-        self.use_archive();
         self.catch_up();
+        self.use_archive();
         let (memo, processes) = (Rc::clone(&self.memo), self.processes.copy());
         Box::new(Self { memo, processes, backlog: Vec::new(), ..*self })
     }

@@ -24,6 +24,15 @@ pub(super) enum Request {
 }
 
 impl Request {
+    /// About the bytes that it takes in a backlog.
+    pub(super) fn size(&self) -> usize {
+        256 + if let Self::Write(_, _, bytes) | Self::WriteShared(_, bytes) = self {
+            bytes.len()
+        } else {
+            0
+        }
+    }
+
     /// Returns how a turn has ended.
     pub(super) fn execute(self, processes: &mut Processes) -> Option<Ending> {
         match self {

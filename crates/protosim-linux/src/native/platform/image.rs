@@ -16,10 +16,9 @@ use serde::{Deserialize, Serialize};
 
 use super::Processes;
 use crate::native::code_map::CodeMap;
-use crate::native::key::Key;
 use crate::native::mailbox::{CODE_FD, PAGE, SHARED_FD, STUB};
 use crate::native::mapping::{self, PRIVATE, SHARED, ZEROS};
-use crate::native::memo::Archive;
+use crate::native::memo::{Archive, Blob};
 use crate::native::module::STRIDE;
 use crate::native::stub::{Stub, refused};
 
@@ -29,13 +28,13 @@ const CHUNK: u64 = 16 * PAGE;
 /// Finding the used pages of a larger mapping would take too long.
 const MAPPING_MAX: u64 = 64 << 30;
 
-/// Addresses or offsets, each with the key of its bytes.
-type Chunks = Vec<(u64, Key)>;
+/// Addresses or offsets, each with its bytes.
+type Chunks = Vec<(u64, Blob)>;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(in crate::native) struct Image {
     /// The name of each module, and its contents if it is from a simulated disk.
-    modules: Vec<(String, Option<Key>)>,
+    modules: Vec<(String, Option<Blob>)>,
     shared: Chunks,
     spaces: Vec<(u32, Process)>,
     last_space: u32,
@@ -45,7 +44,7 @@ pub(in crate::native) struct Image {
 struct Process {
     mappings: Vec<Mapping>,
     code_map: CodeMap,
-    vectors: Key,
+    vectors: Blob,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -80,7 +79,7 @@ impl Processes {
             for start in part.clone().step_by(CHUNK as usize) {
                 let mut bytes = vec![0; CHUNK.min(part.end - start) as usize];
                 self.read_shared(start, &mut bytes);
-                shared.push((start, archive.add_blob(&bytes)));
+                shared.push((start, archive.add_blob(&bytes)?));
             }
         }
         let spaces = self.spaces.iter().map(|(space, stub)| {
@@ -88,61 +87,67 @@ impl Processes {
         });
         let (spaces, code) = (spaces.collect::<Option<_>>()?, self.code.borrow());
         let modules = code.modules.0.iter().map(|module| &module.program).map(|it| {
-            (it.name.clone(), (!it.name.starts_with('/')).then(|| archive.add_blob(it.bytes())))
+            let bytes =
+                if it.name.starts_with('/') { None } else { Some(archive.add_blob(it.bytes())?) };
+            Some((it.name.clone(), bytes))
         });
-        let image =
-            Image { modules: modules.collect(), shared, spaces, last_space: self.last_space };
+        let image = Image {
+            modules: modules.collect::<Option<_>>()?,
+            shared,
+            spaces,
+            last_space: self.last_space,
+        };
         self.is_repeatable().then_some(image)
     }
 
-    /// Replaces all processes and the shared memory.
-    pub(in crate::native) fn restore(&mut self, image: Image, archive: &mut Archive) {
-        self.clear_shared(0..SHARED_SIZE);
-        self.spaces.clear();
+    /// Makes the processes and the shared memory of a new machine.
+    pub(in crate::native) fn restore(&mut self, image: Image, archive: &Archive) -> Option<()> {
         self.last_space = image.last_space;
-        for (offset, key) in image.shared {
-            self.write_shared(offset, blob(archive, key));
+        for (offset, blob) in image.shared {
+            self.write_shared(offset, &archive.blob(blob)?);
         }
         let (code, files) = (Rc::clone(&self.code), Rc::clone(&self.files));
+        for (name, blob) in image.modules.iter().filter_map(|(name, blob)| Some((name, (*blob)?))) {
+            let bytes = archive.blob(blob)?;
+            code.borrow_mut().copy(name, 0..0, || Ok(bytes)).ok()?;
+        }
         // Modules have other positions here.
-        let locate = |archive: &mut Archive, position: u64, length: u64| {
-            let ((name, bytes), offset) =
-                (&image.modules[(position / STRIDE) as usize], position % STRIDE);
-            let part = offset..offset + length;
-            let position = match bytes.map(|key| blob(archive, key)) {
-                Some(bytes) => code.borrow_mut().copy(name, part, || Ok(bytes.to_vec())),
-                None => code.borrow_mut().copy(name, part, || files.borrow().map(name)),
-            };
-            position.map_err(refused("copy the code of a program"))
+        let locate = |position: u64, length: u64| {
+            let (name, offset) =
+                (&image.modules[(position / STRIDE) as usize].0, position % STRIDE);
+            let copy =
+                code.borrow_mut().copy(name, offset..offset + length, || files.borrow().map(name));
+            copy.map_err(refused("copy the code of a program"))
         };
         for (space, Process { mappings, code_map, vectors }) in image.spaces {
             self.spaces.insert(Space(space), Rc::clone(&self.empty));
             self.modify(Space(space), |stub| {
                 for mut mapping in mappings {
                     if mapping.source == Source::Code {
-                        mapping.offset = locate(archive, mapping.offset, mapping.length())?;
+                        mapping.offset = locate(mapping.offset, mapping.length())?;
                     }
                     mapping.restore(stub, archive)?;
                 }
                 stub.code_map = code_map;
                 for (address, old) in stub.code_map.copies(&(0..u64::MAX)) {
                     let range = address..address + (old.end - old.start);
-                    stub.code_map.add_copy(&range, locate(archive, old.start, 0)?);
+                    stub.code_map.add_copy(&range, locate(old.start, 0)?);
                 }
-                stub.set_vectors(blob(archive, vectors))
+                stub.set_vectors(&read(archive, vectors)?)
             });
         }
         self.flush();
+        (!self.has_failed()).then_some(())
     }
 }
 
-fn blob(archive: &mut Archive, key: Key) -> &[u8] {
-    archive.get(key).expect("an image is stored with its bytes")
+fn read(archive: &Archive, blob: Blob) -> Result<Vec<u8>, Failure> {
+    archive.blob(blob).ok_or(Failure::Refused { action: "read a stored boot", errno: libc::EIO })
 }
 
 impl Process {
     fn save(stub: &mut Stub, archive: &mut Archive, files: &BTreeSet<PathBuf>) -> Option<Self> {
-        let vectors = archive.add_blob(&stub.vectors().ok()?);
+        let vectors = archive.add_blob(&stub.vectors().ok()?)?;
         let [pages, memory] = ["pagemap", "mem"].map(|name| File::open(stub.proc_file(name)));
         let (pages, memory) = (pages.ok()?, memory.ok()?);
         let text = fs::read_to_string(stub.proc_file("smaps")).ok()?;
@@ -211,13 +216,13 @@ impl Mapping {
             let mut bytes = vec![0; run.len() * PAGE as usize];
             memory.read_exact_at(&mut bytes, run[0]).ok()?;
             if self.source != Source::Zeros || bytes.iter().any(|byte| *byte != 0) {
-                self.private.push((run[0], archive.add_blob(&bytes)));
+                self.private.push((run[0], archive.add_blob(&bytes)?));
             }
         }
         Some(())
     }
 
-    fn restore(self, stub: &mut Stub, archive: &mut Archive) -> Result<(), Failure> {
+    fn restore(self, stub: &mut Stub, archive: &Archive) -> Result<(), Failure> {
         crate::native::migration::evict(stub, &self.range)?;
         let writable = (PROT_READ | PROT_WRITE) as u32;
         let protection = if self.private.is_empty() { self.protection } else { writable };
@@ -236,8 +241,8 @@ impl Mapping {
                 mapping::map_file(stub, &self.range, protection, path, self.offset)
             }
         }?;
-        for (address, key) in self.private {
-            stub.write(address, blob(archive, key))?;
+        for (address, blob) in self.private {
+            stub.write(address, &read(archive, blob)?)?;
         }
         mapping::mprotect(stub, &self.range, self.protection)
     }

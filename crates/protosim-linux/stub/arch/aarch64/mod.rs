@@ -247,6 +247,11 @@ impl Context {
         (&raw mut self.vectors as u64, size_of::<Vectors>() as u64)
     }
 
+    /// Lets `load` overwrite them.
+    pub(crate) fn replace_vectors(&mut self, load: impl FnOnce() -> i64) -> i64 {
+        load()
+    }
+
     pub(crate) const fn vector_words(&self) -> [u64; 64] {
         self.vectors.registers
     }

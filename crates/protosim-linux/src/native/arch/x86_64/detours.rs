@@ -28,6 +28,14 @@ const MOV_EAX: u8 = 0xb8;
 const SYSCALL: [u8; 2] = [0x0f, 0x05];
 const TRAMPOLINE_SIZE: u64 = 17;
 
+/// Decoding finds the boundaries of the real instructions within these bytes.
+const LEAD_IN: usize = 48;
+
+fn begins_instruction(text: &[u8], at: usize) -> bool {
+    let last = super::sensitive::decode(text, at.saturating_sub(LEAD_IN), at).last();
+    last.is_some_and(|it| it.ip() == at as u64)
+}
+
 /// The distance from the end of an instruction to its target.
 fn relative(end: u64, target: u64) -> [u8; 4] {
     (target.wrapping_sub(end) as u32).to_le_bytes()
@@ -45,9 +53,8 @@ pub(in crate::native) fn detours(elf: &Elf<'_>) -> Option<Detours> {
     for code in elf.code().into_iter().filter(|code| segment.contains(&code.start)) {
         let text = &bytes[code.start as usize..code.end as usize];
         for at in memmem::find_iter(text, &SYSCALL) {
-            // After a prefix, the instruction would be another one.
-            if let [.., before, MOV_EAX, low, high, 0, 0] = text[..at]
-                && !matches!(before, 0x40..0x50 | 0x66)
+            if let [.., MOV_EAX, low, high, 0, 0] = text[..at]
+                && begins_instruction(text, at - 5)
                 && let Some(rank) =
                     CALLS.iter().position(|it| *it == u16::from_le_bytes([low, high]).into())
             {
@@ -76,4 +83,16 @@ pub(in crate::native) fn detours(elf: &Elf<'_>) -> Option<Detours> {
     }
     jumps.sort_unstable();
     (!jumps.is_empty()).then_some(Detours { jumps, start: segment.end, trampolines })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn operand_that_looks_like_a_call_is_left_alone() {
+        // `mov rdi, [r8 + 0xe8]`, and then `xor edi, edi; mov eax, 0xe8`.
+        assert!(!begins_instruction(&[0x49, 0x8b, MOV_EAX, 0xe8, 0, 0, 0, 0x0f, 0x05], 2));
+        assert!(begins_instruction(&[0x31, 0xff, MOV_EAX, 0xe8, 0, 0, 0, 0x0f, 0x05], 2));
+    }
 }

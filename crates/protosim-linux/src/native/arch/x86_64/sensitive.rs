@@ -44,7 +44,7 @@ fn is_sensitive(instruction: &Instruction) -> bool {
 }
 
 /// The instructions from `start` on, up to the one that contains `last`.
-fn decode(bytes: &[u8], start: usize, last: usize) -> impl Iterator<Item = Instruction> {
+pub(super) fn decode(bytes: &[u8], start: usize, last: usize) -> impl Iterator<Item = Instruction> {
     let decoder = Decoder::with_ip(64, &bytes[start..], start as u64, DecoderOptions::NONE);
     decoder.into_iter().take_while(move |instruction| instruction.ip() <= last as u64)
 }

@@ -1,7 +1,5 @@
 //! The allocator that keeps the objects of a worker in its region.
 
-#![expect(clippy::disallowed_macros, reason = "an allocator has no other context")]
-
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::{Cell, UnsafeCell};
 use std::mem::MaybeUninit;
