@@ -10,6 +10,7 @@ mod execute;
 mod files;
 mod huge_pages;
 mod key;
+#[cfg_attr(target_arch = "aarch64", expect(dead_code, reason = "its workers do not migrate"))]
 #[path = "../stub/mailbox.rs"]
 mod mailbox;
 mod mapping;
