@@ -219,7 +219,8 @@ def protosim(arguments, budget=math.inf):
     end = cpu() + budget
     with tempfile.TemporaryFile("w+") as output:
         process = subprocess.Popen([options.protosim, *map(str, arguments)], stdout=output,
-                                   stderr=output, cwd=options.out)
+                                   stderr=output, cwd=options.out,
+                                   env=os.environ | {"XDG_CACHE_HOME": str(options.out)})
         while process.poll() is None:
             if cpu() > end:
                 process.send_signal(signal.SIGINT)
@@ -280,6 +281,7 @@ def search(number, subject, first, budget):
     The time includes all boots and all other failures, but no shrinking."""
     row, seconds, seed, unknown, others = ROWS[number], 0, first, 0, set()
     flags = flags_of(row, subject)
+    shutil.rmtree(options.out / "protosim/boots", ignore_errors=True)
     while seconds < budget:
         sweep = ["sweep", "--seeds", f"{seed}..{first + RANGE}", "--jobs", 1, "--count-failures"]
         began = cpu()

@@ -200,13 +200,13 @@ def memory(old, new, _):
     row("sentinel", *(max(sizes[len(sizes) * n // 4:len(sizes) * (n + 1) // 4]) for n in range(4)))
 
 
-def boot(_, new, args):
-    table("start of a replay", "first, s", "second", "speedup")
+def boot(old, new, args):
+    table("start of a replay", "old, s", "new, at first", "again", "speedup")
     for example in args.boot or ["systems/postgres"]:
-        path = draw(new, example, 0, ".")
+        words = ["run", "--scenario", draw(old, example, 0, "."), "--events-max", 1]
         shutil.rmtree(Path(os.environ["XDG_CACHE_HOME"]) / "protosim/boots", ignore_errors=True)
-        first, second = (new.run(example, "run", "--scenario", path, "--events-max", 1)[0] for _ in range(2))
-        row(example, first, second, first / second)
+        before, first, second = (build.run(example, *words)[0] for build in (old, new, new))
+        row(example, before, first, second, before / second)
 
 
 def executable(name):
