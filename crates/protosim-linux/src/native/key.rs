@@ -3,11 +3,13 @@
 #![expect(clippy::disallowed_types, reason = "the order of a table never matters")]
 
 use std::collections::HashMap;
+use std::fs::File;
 use std::hash::{BuildHasher as _, BuildHasherDefault, Hash, Hasher, RandomState};
+use std::io::{BufRead as _, BufReader};
 use std::os::unix::fs::MetadataExt as _;
 
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
+use xxhash_rust::xxh3::{Xxh3, xxh3_64, xxh3_128};
 
 pub(super) type Table<T> = HashMap<Key, T, BuildHasherDefault<LowBits>>;
 
@@ -30,8 +32,22 @@ impl Key {
         Self(xxh3_128(bytes))
     }
 
-    /// Changes whenever the file does. No program can set the time of a change.
+    /// Reads the whole file, because a write through a mapping may change none of its times.
     pub(super) fn of_file(path: &str) -> Self {
+        let read = |file| {
+            let (mut file, mut hash) = (BufReader::with_capacity(1 << 17, file), Xxh3::new());
+            while let bytes @ [_, ..] = file.fill_buf()? {
+                let count = bytes.len();
+                hash.update(bytes);
+                file.consume(count);
+            }
+            Ok(Self::of(&(Self::of_status(path), hash.digest128())))
+        };
+        File::open(path).and_then(read).unwrap_or_else(|_| Self::unique())
+    }
+
+    /// Enough for a running executable, which nobody can have mapped for writing.
+    pub(super) fn of_status(path: &str) -> Self {
         let status = std::fs::metadata(path).ok();
         Self::of(&status.map(|it| (it.dev(), it.ino(), it.size(), it.ctime(), it.ctime_nsec())))
     }

@@ -136,4 +136,11 @@ fn cached_boot_notices_each_change() {
     expect("[27, 7, 14]");
     open().set_len(middle).unwrap();
     expect("[27, 7, 14]");
+    // Only the first write to a page sets the times of its file.
+    let file = std::fs::File::options().read(true).write(true).open(path.join("mapped")).unwrap();
+    let mut page = unsafe { memmap2::MmapMut::map_mut(&file) }.unwrap();
+    for byte in [30, 40] {
+        page[0] = byte;
+        expect(&format!("[{}, 7, 14]", byte + 7));
+    }
 }

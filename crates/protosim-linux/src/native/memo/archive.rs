@@ -69,7 +69,7 @@ impl Archive {
     ) -> Option<Self> {
         // The CPU and Linux can change only when the computer starts again.
         let computer = fs::read("/proc/sys/kernel/random/boot_id").ok()?;
-        let machine = Key::of(&(name, computer, Key::of_file("/proc/self/exe")));
+        let machine = Key::of(&(name, computer, Key::of_status("/proc/self/exe")));
         let path = cache.directory.join(format!("{:032x}", name.0));
         Some(Self { state: open(&path)?, path, machine })
     }
