@@ -15,11 +15,11 @@ use super::code_map::CodeMap;
 use super::memory_file;
 use super::module::{Module, Modules, Purpose, STRIDE};
 use super::places::Places;
-use super::program::Program;
+use super::program::{Contents, Program};
 use super::survey::Surveyor;
 use crate::{Coverage, Doubt, SpinLoop};
 
-const SIZE: u64 = 1 << 60;
+pub(super) const SIZE: u64 = 1 << 60;
 
 /// The code of one host, and all that has breakpoints in it.
 #[derive(Debug)]
@@ -62,7 +62,7 @@ impl Code {
 
     /// The position of a part of a file. `load` gives the whole file if it is new. The part must
     /// end within [`STRIDE`].
-    pub(super) fn copy<B: AsRef<[u8]> + Send + Sync + 'static>(
+    pub(super) fn copy<B: Contents>(
         &mut self,
         name: &str,
         part: Range<u64>,
@@ -83,6 +83,7 @@ impl Code {
             self.doubt(Doubt::ChecksItself(name.clone()));
         }
         self.coverage.iter().for_each(|coverage| coverage.0.watch(&mut module));
+        module.program.release();
         self.modules.0.push(module);
         self.starts.insert(name, start);
         self.armed = 0;

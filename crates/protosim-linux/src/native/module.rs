@@ -130,6 +130,7 @@ impl Module {
             }
             self.refresh(&gap);
             self.copied.insert(gap);
+            self.program.release();
         }
     }
 

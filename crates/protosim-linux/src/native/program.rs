@@ -11,6 +11,7 @@ mod origin;
 use std::fmt;
 use std::sync::OnceLock;
 
+use memmap2::{Mmap, UncheckedAdvice};
 use xxhash_rust::xxh3::xxh3_64;
 
 pub(super) use self::function::Function;
@@ -20,16 +21,31 @@ use super::arch::sites;
 use super::elf::Elf;
 use crate::{Pattern, Place};
 
+/// The bytes of a file of the host, or of a simulated disk.
+pub(super) trait Contents: AsRef<[u8]> + Send + Sync + 'static {
+    /// Gives up those pages that Linux can read again.
+    fn release(&self) {}
+}
+
+impl Contents for Vec<u8> {}
+
+impl Contents for Mmap {
+    fn release(&self) {
+        // SAFETY: it is a shared mapping of a file, so its bytes stay the same.
+        unsafe { self.unchecked_advise(UncheckedAdvice::DontNeed).ok() };
+    }
+}
+
 pub(super) struct Program {
     pub(super) name: String,
     pub(super) hash: u64,
-    bytes: Box<dyn AsRef<[u8]> + Send + Sync>,
+    bytes: Box<dyn Contents>,
     functions: OnceLock<Vec<Function>>,
     lines: OnceLock<Lines>,
 }
 
 impl Program {
-    pub(super) fn new(name: &str, bytes: impl AsRef<[u8]> + Send + Sync + 'static) -> Self {
+    pub(super) fn new(name: &str, bytes: impl Contents) -> Self {
         let (name, hash) = (name.to_owned(), xxh3_64(bytes.as_ref()));
         let (functions, lines) = Default::default();
         Self { name, hash, bytes: Box::new(bytes), functions, lines }
@@ -37,6 +53,11 @@ impl Program {
 
     pub(super) fn bytes(&self) -> &[u8] {
         (*self.bytes).as_ref()
+    }
+
+    /// Call this after a pass over much of the file.
+    pub(super) fn release(&self) {
+        self.bytes.release();
     }
 
     pub(super) fn elf(&self) -> Option<Elf<'_>> {

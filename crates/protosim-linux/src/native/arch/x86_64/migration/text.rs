@@ -1,7 +1,9 @@
 //! A copy of the read-only parts of the simulator's executable, for stubs.
 
 use std::alloc::Layout;
+use std::fs::File;
 use std::ops::Range;
+use std::os::unix::fs::FileExt as _;
 
 use protosim_kernel::platform::{ADDRESS_END, VECTOR_AREAS};
 
@@ -26,7 +28,8 @@ impl Text {
     pub(super) fn copy() -> Option<Self> {
         let maps = std::fs::read_to_string("/proc/self/maps").ok()?;
         let parse = |line| {
-            let [range, mode, _, _, inode, ..] = Vec::from_iter(str::split(line, ' '))[..] else {
+            let [range, mode, offset, _, inode, ..] = Vec::from_iter(str::split(line, ' '))[..]
+            else {
                 return None;
             };
             let (start, end) = range.split_once('-')?;
@@ -34,6 +37,7 @@ impl Text {
                 u64::from_str_radix(start, 16).ok()?..u64::from_str_radix(end, 16).ok()?,
                 mode,
                 inode,
+                u64::from_str_radix(offset, 16).ok()?,
             ))
         };
         let all: Vec<_> = maps.lines().map(parse).collect::<Option<_>>()?;
@@ -45,25 +49,32 @@ impl Text {
         if meets_stub || low.iter().any(|it| ![own, "0"].contains(&it.2)) {
             return None;
         }
-        let constant =
-            low.iter().take_while(|(_, mode, inode)| *inode == own && mode.starts_with("r-"));
-        let constant: Vec<_> = constant.map(|(range, ..)| range).collect();
-        let (start, last) = (constant.first()?.start, constant.last()?);
+        let constant = low.iter().take_while(|it| it.2 == own && it.1.starts_with("r-"));
+        let constant: Vec<_> = constant.map(|(range, .., offset)| (range, *offset)).collect();
+        // The loader changes only the last part.
+        let ((last, _), unchanged) = constant.split_last()?;
+        let start = unchanged.first()?.0.start;
         // The copy is aligned like the original, so that stubs can map its huge pages.
         let base = start - start % HUGE_PAGE;
         let layout =
             Layout::from_size_align((last.end - base) as usize, HUGE_PAGE as usize).ok()?;
         let copy = Region::get(0).heap.allocate(layout) as u64;
         let offset = arena::offset(copy)? + (start - base);
-        let mut words = &mut [][..];
-        for range in &constant {
-            let (to, size) = (copy + (range.start - base), range.end - range.start);
-            // SAFETY: the executable stays mapped, and nobody else has the copy yet.
-            unsafe {
-                context::copy(to, range.start, size);
-                words = std::slice::from_raw_parts_mut(to as *mut u64, size as usize / 8);
-            }
+        let target = |range: &Range<u64>| (copy + (range.start - base), range.end - range.start);
+        // Reading the mappings would keep all their pages resident, although few are ever used.
+        let file = File::open("/proc/self/exe").ok()?;
+        for (range, offset) in unchanged {
+            let (to, size) = target(range);
+            // SAFETY: the memory is a part of a file, and nobody else has the copy yet.
+            let bytes = unsafe { std::slice::from_raw_parts_mut(to as *mut u8, size as usize) };
+            file.read_exact_at(bytes, *offset).ok()?;
         }
+        let (to, size) = target(last);
+        // SAFETY: as above, and the executable stays mapped.
+        let words = unsafe {
+            context::copy(to, last.start, size);
+            std::slice::from_raw_parts_mut(to as *mut u64, size as usize / 8)
+        };
         patch(words).then_some(Self { extent, range: start..last.end, offset })
     }
 }
