@@ -70,6 +70,11 @@ impl Host {
             return Err(Error::Emulated);
         }
         arch::check_host()?;
+        if limits_file_size() {
+            return Err(Error::Unsuitable(
+                "their memory is in sparse files of many terabytes, which need `ulimit -f unlimited`",
+            ));
+        }
         let mut executable = memory_file("protosim-stub")?;
         executable.write_all(STUB)?;
         let files = Rc::new(RefCell::new(HostFiles::new(&options)));
@@ -191,6 +196,14 @@ fn is_emulated() -> bool {
     let is_hidden = nix::Error::result(mode) == Err(nix::Error::EINVAL);
     !["", MACHINE].contains(&read("/proc/sys/kernel/arch").trim_end())
         || is_hidden && read("/proc/self/status").contains("Seccomp:")
+}
+
+/// Linux ends a process whose file exceeds this limit, even if that file is sparse and in memory.
+fn limits_file_size() -> bool {
+    let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
+    // SAFETY: the pointer is valid.
+    let result = unsafe { libc::getrlimit(libc::RLIMIT_FSIZE, &raw mut limit) };
+    result == 0 && limit.rlim_cur < code::SIZE
 }
 
 fn memory_file(name: &str) -> io::Result<File> {

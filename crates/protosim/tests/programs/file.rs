@@ -130,3 +130,14 @@ fn late_directory_of_the_path_of_the_host_shadows_no_program_of_the_system() {
     let path = format!("/usr/bin:/bin:{}", project.0.display());
     project.run_with(&[("PATH", path.as_ref())], "run --seed 0 --profile calm").has(0, &[]);
 }
+
+#[test]
+fn limit_on_the_size_of_files_is_refused_with_its_remedy() {
+    let project = Project::new("limit", "machines.db.run = 'sleep 1000'");
+    let script = "ulimit -f 1000000 && exec \"$0\" run --seed 0";
+    let mut shell = std::process::Command::new("sh");
+    shell.args(["-c", script, env!("CARGO_BIN_EXE_protosim")]).current_dir(&project.0);
+    let output = shell.output().unwrap();
+    assert_eq!(output.status.code(), Some(2), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("`ulimit -f unlimited`"));
+}

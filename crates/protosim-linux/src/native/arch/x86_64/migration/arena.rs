@@ -15,8 +15,8 @@ use super::{Worker, context};
 use crate::native::huge_pages::{self, HUGE_PAGE};
 use crate::native::mailbox::{ARENA, ARENA_KEY, MAILBOXES_FD, PAGE};
 use crate::native::mapping::SHARED;
-use crate::native::memory_file;
 use crate::native::stub::Stub;
+use crate::native::{limits_file_size, memory_file};
 
 /// Each region has a stack, its [`Region`], and a heap. The first one has no worker, and the
 /// addresses of two functions for the stub in the place of its stack.
@@ -77,14 +77,14 @@ impl Arena {
         INSTANCE.get()?.as_ref()
     }
 
-    /// `None` if this computer has no protection keys.
+    /// `None` if this computer has no protection keys, or no room for the arena.
     pub(super) fn create() -> Option<&'static Self> {
         let create = || {
             // SAFETY: the call has no pointers.
             let key = unsafe { libc::syscall(libc::SYS_pkey_alloc, 0, 0) };
             let file = memory_file("protosim-arena")
                 .ok()
-                .filter(|_| key > 0 && is_x86_feature_detected!("avx"))?;
+                .filter(|_| key > 0 && is_x86_feature_detected!("avx") && !limits_file_size())?;
             file.set_len(SIZE).ok()?;
             let (start, flags) =
                 (ARENA as *mut _, MAP_SHARED | MAP_NORESERVE | MAP_FIXED_NOREPLACE);
