@@ -69,7 +69,8 @@ pub(super) fn reduce(system: &System, search: &mut Search<'_, SameFailure>) {
     while costly.chunks(1).any(|pass| search.reduce_once(pass)) {
         search.reduce(&singles);
     }
-    if search.best.steps.iter().any(|step| step.on.is_some()) {
+    let triggers = trigger_count(&search.best);
+    if triggers > 0 {
         // This may undo the loosening of stops.
         search.forget();
         search.reduce_once(&[
@@ -77,7 +78,16 @@ pub(super) fn reduce(system: &System, search: &mut Search<'_, SameFailure>) {
             simplify(shortcuts::times_alone),
         ]);
     }
-    search.reduce_once(&[each_step(plainer_gate), simplify(simplify::shorter_run)]);
+    search.reduce_once(&[each_step(plainer_gate)]);
+    // A request may have stayed only because it triggered a fault.
+    if trigger_count(&search.best) < triggers {
+        search.reduce(&singles);
+    }
+    search.reduce_once(&[simplify(simplify::shorter_run)]);
+}
+
+fn trigger_count(scenario: &Scenario) -> usize {
+    scenario.steps.iter().filter(|step| step.on.is_some()).count()
 }
 
 /// Replaces chance by lists, and tries the shapes that most failures have.
