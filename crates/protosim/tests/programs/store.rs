@@ -112,6 +112,23 @@ fn sweep_finds_a_missing_sync_and_its_regression_passes_with_the_fix() {
 }
 
 #[test]
+fn shrinker_removes_a_request_that_only_triggers_a_fault() {
+    // Any restart fails, because `ls` then lists a file.
+    let project = store("trigger");
+    let file = project.read("protosim.toml").replace("::server'", "::server\"'");
+    let run = "forbid = ['^started']\nrun = 'sh -c \"ls; exec ";
+    project.write("protosim.toml", file.replace("run = '", run));
+    let write =
+        |at| json!({"at": at, "do": {"request": {"from": "c0", "operation": "write k0 7"}}});
+    let on = json!({"moment": "event", "kind": "CrashPoint"});
+    let kill = json!({"at": "3s", "on": on, "do": {"kill": {"node": "store"}}, "for": "1ms"});
+    let steps = [write("1s"), write("2s"), write("3s"), kill];
+    project.write("steps.json", json!({"format": 1, "steps": steps}).to_string());
+    let shrunk = project.run("shrink steps.json --to kept.json --format json").record();
+    assert!(shrunk["faults"] == 1 && shrunk["requests"] == 0, "{shrunk}");
+}
+
+#[test]
 fn report_shows_the_request_that_a_stop_interrupts() {
     // The failure itself names no request, and later requests follow the interrupted one.
     let project = store("interrupted");
