@@ -20,7 +20,7 @@ jobs:
       - if: steps.cache.outputs.cache-hit != 'true'
         run: |
           rustup update --no-self-update stable
-          cargo install protosim --locked --git "${{ vars.PROTOSIM_GIT }}" --rev "${{ vars.PROTOSIM_REV }}"
+          cargo install protosim-cli --locked --git "${{ vars.PROTOSIM_GIT }}" --rev "${{ vars.PROTOSIM_REV }}"
       - name: Build or install the programs that protosim.toml names
         run: sudo apt-get update && sudo apt-get install --yes postgresql python3-psycopg2
       - run: protosim sweep --duration 5m --out "$RUNNER_TEMP/results"

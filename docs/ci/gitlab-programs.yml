@@ -11,7 +11,7 @@ simulate:
     paths: [target/tools]
   script:
     # This does nothing if the cache has that commit.
-    - cargo install protosim --locked --git "$PROTOSIM_GIT" --rev "$PROTOSIM_REV" --root target/tools
+    - cargo install protosim-cli --locked --git "$PROTOSIM_GIT" --rev "$PROTOSIM_REV" --root target/tools
     - apt-get update && apt-get install --yes postgresql python3-psycopg2
     - target/tools/bin/protosim sweep --duration 5m --out target/results
   artifacts:

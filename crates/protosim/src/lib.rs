@@ -74,15 +74,7 @@
 //! shrunk by delta debugging (Zeller and Hildebrandt, TSE 2002).
 
 #[cfg(feature = "programs")]
-mod command;
-#[cfg(feature = "programs")]
-mod coverage;
-#[cfg(feature = "programs")]
 pub mod service;
-
-#[cfg(feature = "programs")]
-#[doc(hidden)]
-pub use command::main;
 
 // The trait.
 pub use protosim_engine::engine::{Boot, DiskError, Incarnation, NodeIndex, Token};

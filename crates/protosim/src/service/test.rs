@@ -20,7 +20,7 @@ use super::guest::{self, Role, Turn};
 use super::machine::Machine;
 use super::program::Version;
 use super::property::{Always, Eventually};
-use crate::{Failed, Profile, Review, Span, Summary, command};
+use crate::{Failed, Profile, Review, Span, Summary};
 
 /// The program of a client. It gets the number of servers, and the time for a request.
 type Client = Box<dyn FnOnce(u8, Duration)>;
@@ -215,7 +215,7 @@ impl Test {
             let (service, executables) = parts?;
             service.cluster(&executables, flags)
         };
-        command::service_main(cluster, &variables)
+        protosim_cli::service_main(cluster, &variables)
     }
 
     fn sweep(self, turn: Turn) -> Result<Sweep, Failed> {

@@ -142,7 +142,7 @@ fn words() -> Vec<OsString> {
 }
 
 /// The same for a test in Rust, whose programs depend on these variables.
-pub(crate) fn service_main(
+pub fn service_main(
     cluster: impl FnOnce(Flags) -> Result<Arc<Cluster>, ConfigError>,
     variables: &[&str],
 ) -> ExitCode {

@@ -5,5 +5,5 @@ static ALLOCATOR: protosim_linux::Allocator = protosim_linux::Allocator;
 
 fn main() -> std::process::ExitCode {
     protosim_linux::catch_counter_reads();
-    protosim::main()
+    protosim_cli::main()
 }

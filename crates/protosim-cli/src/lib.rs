@@ -1,0 +1,9 @@
+//! The `protosim` command, which simulates a cluster of unmodified Linux programs.
+//!
+//! It is also a library, so that a test written with `protosim::service` gets the same commands.
+//! This interface is not stable.
+
+mod command;
+mod coverage;
+
+pub use self::command::{main, service_main};
