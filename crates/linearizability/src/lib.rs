@@ -59,8 +59,6 @@
 //! ```
 
 mod check;
-#[cfg(feature = "cli")]
-pub mod command;
 mod engine;
 mod explain;
 mod hash;
@@ -91,6 +89,6 @@ pub use models::{
     SetOutput, Stack, StackInput, Total,
 };
 pub use stream::Stream;
-pub use symbols::{Symbol, Symbols};
+pub use symbols::{Symbol, Symbols, contrast};
 pub use verdict::{Attempt, Budget, Evidence, Exhausted, Resource, Verdict, Violation, Witness};
 pub use witness::{Refusal, verify};

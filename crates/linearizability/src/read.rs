@@ -27,6 +27,7 @@ mod content;
 mod custom;
 mod events;
 mod fields;
+mod file_model;
 mod functions;
 mod initial;
 mod logs;
@@ -51,10 +52,10 @@ mod verb;
 mod workloads;
 
 pub use custom::read_as;
+pub use file_model::FileModel;
 pub use object::{Action, Object, ObjectKey, ObjectOperation, ObjectOutput, ObjectState};
 pub use objects::Objects;
-#[cfg(feature = "cli")]
-pub(crate) use source::lines;
+pub use source::lines;
 pub use store_reader::FailedWrite;
 pub use text::Text;
 pub use transactions::FileNames;
@@ -68,7 +69,6 @@ use std::io::{self, Read};
 
 /// The operations of a file with their model.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum Content {
     /// Registers, or a key-value store.
     Store(KeyValue, History<KeyValueInput, KeyValueOutput>),

@@ -110,8 +110,8 @@ fn quote(text: &str) -> String {
     }
 }
 
-/// Two different texts. Long ones are reduced to their first difference.
-pub(crate) fn contrast(left: &[u8], right: &[u8]) -> [String; 2] {
+/// Quotes two different values for a message. Long ones are reduced to their first difference.
+pub fn contrast(left: &[u8], right: &[u8]) -> [String; 2] {
     let texts = [left, right].map(String::from_utf8_lossy);
     if texts.iter().all(|text| text.chars().count() <= TEXT_MAX) {
         return texts.map(|text| quote(&text));

@@ -20,6 +20,7 @@ mod levels;
 mod order;
 mod proof;
 mod prover;
+pub mod registers;
 mod replay;
 mod search;
 mod solver;

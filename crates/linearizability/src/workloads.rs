@@ -72,8 +72,8 @@ impl Workload {
         self.operations
     }
 
-    #[cfg(feature = "cli")]
-    pub(crate) fn has_counters(&self) -> bool {
+    /// Whether any of its objects is a counter.
+    pub fn has_counters(&self) -> bool {
         self.parts.iter().any(|part| matches!(part.1, Part::Counter(..)))
     }
 

@@ -20,7 +20,7 @@ pub(super) fn no_operations() -> ReadError {
 }
 
 /// The number of lines of a text.
-pub(crate) fn lines(text: &[u8]) -> u64 {
+pub fn lines(text: &[u8]) -> u64 {
     let is_open = text.last().is_some_and(|byte| *byte != b'\n');
     memchr::memchr_iter(b'\n', text).count() as u64 + u64::from(is_open)
 }

@@ -276,7 +276,6 @@ impl History {
     }
 
     /// States the value that one register had before the history.
-    #[cfg(feature = "cli")]
     pub(crate) fn set_initial_of(&mut self, key: u64, value: u64) {
         if let Some(&key) = self.numbers.get(&key) {
             self.keys[key as usize].initial = vec![value];

@@ -2,9 +2,9 @@
 
 use std::io;
 
-use linearizability::command::{self, CommandError, Host};
+use linearizability_cli::{CommandError, Host};
 
-pub(super) use linearizability::command::CheckArgs;
+pub(super) use linearizability_cli::CheckArgs;
 
 use super::interrupt::{self, is_interrupted};
 use super::{CliError, print};
@@ -16,7 +16,7 @@ pub(super) fn run(args: &CheckArgs) -> Result<u8, CliError> {
     let stopwatch = Stopwatch::start();
     let print = |text: &str| print(text).map_err(|error| io::Error::other(error.to_string()));
     let host = Host { now: &|| stopwatch.ns(), is_interrupted: &is_interrupted, print: &print };
-    command::run(args, host).map_err(|error| match error {
+    linearizability_cli::run(args, host).map_err(|error| match error {
         CommandError::Usage(words) => CliError::usage(words),
         CommandError::Internal(error) => error.into(),
     })

@@ -1,6 +1,6 @@
 //! The JSON Schema of all records.
 
-use linearizability::command::CheckRecord;
+use linearizability_cli::CheckRecord;
 use protosim_engine::report::json::{RunRecord, SweepRecord};
 use protosim_engine::report::moment::MomentRecord;
 use schemars::{JsonSchema, schema_for};

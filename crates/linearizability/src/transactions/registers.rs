@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 const WEAKER_STEPS_MAX: u64 = 1_000_000;
 
 /// `None` if values are appended or deleted. `versions` are by the id of the operation.
-pub(super) fn transactions(
+pub fn transactions(
     model: &KeyValue,
     history: &History<KeyValueInput, KeyValueOutput>,
     versions: &BTreeMap<u64, i64>,
@@ -42,7 +42,7 @@ pub(super) fn transactions(
 
 /// Whether [`transactions`] demand all that the operations do. They don't know why a swap failed,
 /// or what a pending one needs.
-pub(super) fn is_exact(history: &History<KeyValueInput, KeyValueOutput>) -> bool {
+pub fn is_exact(history: &History<KeyValueInput, KeyValueOutput>) -> bool {
     history.operations().iter().all(|operation| {
         let is_open = matches!(operation.output(), None | Some(KeyValueOutput::NotSwapped));
         !is_open || !matches!(operation.input.call, KeyValueCall::Cas { .. })
@@ -50,7 +50,8 @@ pub(super) fn is_exact(history: &History<KeyValueInput, KeyValueOutput>) -> bool
 }
 
 /// The names in the result of [`transactions`].
-pub(super) struct SymbolNames<'a>(pub(super) &'a Symbols);
+#[derive(Debug)]
+pub struct SymbolNames<'a>(pub &'a Symbols);
 
 impl Names for SymbolNames<'_> {
     fn key(&self, key: u64) -> String {
@@ -63,7 +64,7 @@ impl Names for SymbolNames<'_> {
 }
 
 /// Whether registers are sequentially and causally consistent, as far as a short search shows.
-pub(super) fn weaker_levels(
+pub fn weaker_levels(
     model: &KeyValue,
     history: &History<KeyValueInput, KeyValueOutput>,
     budget: Budget<'_>,

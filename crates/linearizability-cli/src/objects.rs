@@ -7,14 +7,13 @@ use super::record::{
     ViolationRecord,
 };
 use super::story::Story;
-use super::{CommandError, Context, PASS, VIOLATION, counted, end_text, registers, transactions};
-use crate::read::{Content, Recording};
-use crate::transactions::{Checker, Level};
-use crate::{
+use super::{CommandError, Context, PASS, VIOLATION, counted, end_text, transactions};
+use linearizability::read::{Content, FileModel, Recording};
+use linearizability::transactions::{Checker, Level, registers};
+use linearizability::{
     Evidence, Exhausted, History, KeyValue, KeyValueInput, KeyValueOutput, Model, Options, Others,
-    Verdict, Violation, check_others, check_with, explain, symptoms,
+    Verdict, Violation,
 };
-use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 /// The time in nanoseconds for an explanation, and for each search that was not asked for: this
@@ -48,7 +47,7 @@ pub(super) fn store(
         let Some(Content::Store(model, history)) = recording.if_nil_is_absent.as_deref() else {
             return None;
         };
-        matches!(check_with(model, history, options), Verdict::NotLinearizable(_)).then_some(
+        matches!(model.check(history, options), Verdict::NotLinearizable(_)).then_some(
             "If nil means a missing value, the history is not linearizable: see --nil absent",
         )
     };
@@ -106,18 +105,12 @@ struct Further<'a> {
 }
 
 /// Checks any other object.
-pub(super) fn judge<M>(
+pub(super) fn judge<M: FileModel>(
     context: &Context<'_>,
     recording: &Recording,
     model: &M,
     history: &History<M::Input, M::Output>,
-) -> Result<u8, CommandError>
-where
-    M: Model + Sync,
-    M::Input: Sync,
-    M::Output: Sync,
-    M::Key: Send + Sync,
-{
+) -> Result<u8, CommandError> {
     let story = |evidence: &Evidence| Story {
         reason: evidence.reasons(model, history, "line"),
         operations: evidence.operations.clone(),
@@ -136,21 +129,15 @@ fn briefly<T>(context: &Context<'_>, least: u64, search: impl FnOnce(&Options<'_
 }
 
 /// Checks a history. Prints the verdict at once, and then the explanation.
-fn judge_with<M>(
+fn judge_with<M: FileModel>(
     context: &Context<'_>,
     recording: &Recording,
     (model, history): (&M, &History<M::Input, M::Output>),
     further: Further<'_>,
-) -> Result<u8, CommandError>
-where
-    M: Model + Sync,
-    M::Input: Sync,
-    M::Output: Sync,
-    M::Key: Send + Sync,
-{
+) -> Result<u8, CommandError> {
     let stop = || context.must_stop();
     let options = Options { budget: context.budget(&stop), threads: context.limits.threads };
-    let verdict = check_with(model, history, &options);
+    let verdict = model.check(history, &options);
     let mut case = Case { context, recording, model, history, others: None };
     let exit_code = match &verdict {
         Verdict::Linearizable(_) => PASS,
@@ -163,10 +150,10 @@ where
     let mut found = None;
     if let Verdict::NotLinearizable(violation) = &verdict {
         let evidence = briefly(context, EXPLANATION_NS, |options| {
-            explain(model, history, violation, &options.budget)
+            model.evidence(history, violation, &options.budget)
         });
         let Story { reason, operations } = (further.story)(&evidence);
-        let symptoms = symptoms(model, history, violation, "line");
+        let symptoms = model.symptoms_of(history, violation);
         // What is wrong as a whole says more than all orders that fail.
         let count = if symptoms.is_empty() { usize::MAX } else { 1 };
         let reasons = reason.lines().take(count).map(str::to_owned);
@@ -178,7 +165,7 @@ where
         }
         found = Some(shown);
         let mut others = briefly(context, EXPLANATION_NS, |options| {
-            check_others(model, history, violation, options)
+            model.check_others(history, violation, options)
         });
         others.undecided += violation.undecided;
         case.others = Some(others);
@@ -221,14 +208,7 @@ const fn line(id: u64) -> u64 {
     id & ((1 << 40) - 1)
 }
 
-impl<M: Model> Case<'_, M> {
-    fn partitions(&self) -> usize {
-        let operations = self.history.operations().iter();
-        let keys: BTreeSet<_> =
-            operations.map(|operation| self.model.key(&operation.input)).collect();
-        keys.len()
-    }
-
+impl<M: FileModel> Case<'_, M> {
     fn describe(&self, index: usize) -> OperationRecord {
         let operation = &self.history.operations()[index];
         OperationRecord {
@@ -267,7 +247,7 @@ impl<M: Model> Case<'_, M> {
             input: self.recording.format.clone(),
             assumed: self.recording.notes.clone(),
             operations: self.history.len(),
-            partitions: self.partitions(),
+            partitions: self.model.count_keys(self.history),
             evidence,
             others: others.iter().map(other).collect(),
             exhausted,
@@ -400,7 +380,7 @@ impl<M: Model> Case<'_, M> {
         let size = format!(
             "{} on {}",
             counted(self.history.len(), "operation"),
-            counted(self.partitions(), "key")
+            counted(self.model.count_keys(self.history), "key")
         );
         text + &end_text(self.context, self.recording, &size)
     }

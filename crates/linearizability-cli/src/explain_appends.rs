@@ -1,7 +1,7 @@
 //! Explains a wrong read of a text that grows by appends.
 
 use super::story::{Access, Story, read, written};
-use crate::{KeyValue, KeyValueCall, Symbol, Symbols};
+use linearizability::{KeyValue, KeyValueCall, Symbol, Symbols};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -65,7 +65,7 @@ pub(super) fn explain(
             continue;
         }
         let contrast = |value: Option<Symbol>| value.map_or(&b""[..], |it| symbols.bytes(it));
-        let [old, new] = crate::symbols::contrast(contrast(value), contrast(found));
+        let [old, new] = linearizability::contrast(contrast(value), contrast(found));
         if parts.len() > shared {
             let other_line = line(other);
             let reason =

@@ -200,7 +200,7 @@ fn push_and_pop_need_a_model() {
 
 #[test]
 fn the_history_in_the_readme_passes() {
-    let readme = include_str!("../../README.md");
+    let readme = include_str!("../../../linearizability/README.md");
     let history = readme.split("```json\n").nth(1).unwrap().split("```").next().unwrap();
     expect(history, &[], 0, &["PASS  strict serializable"]);
 }

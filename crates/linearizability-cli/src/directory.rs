@@ -3,9 +3,9 @@
 
 use super::CommandError;
 use super::args::{CheckArgs, LevelArg};
-use crate::read::{Initial, ModelName, Nil, ReadOptions};
-use crate::transactions::Level;
 use clap::ValueEnum as _;
+use linearizability::read::{Initial, ModelName, Nil, ReadOptions};
+use linearizability::transactions::Level;
 use std::fs::{self, File};
 use std::io::Read as _;
 use std::path::Path;

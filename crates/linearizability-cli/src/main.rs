@@ -1,7 +1,7 @@
 //! Checks recorded histories.
 
 use clap::Parser;
-use linearizability::command::{CheckArgs, CommandError, Host, INTERRUPTED, USAGE, run};
+use linearizability_cli::{CheckArgs, CommandError, Host, INTERRUPTED, USAGE, run};
 use std::io::{self, Write as _};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};

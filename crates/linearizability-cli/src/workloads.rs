@@ -3,8 +3,8 @@
 use super::page::Page;
 use super::record::{CheckRecord, CountRecord};
 use super::{CommandError, Context, PASS, VIOLATION, counted, end_text, give_up};
-use crate::read::Recording;
-use crate::workloads::Workload;
+use linearizability::read::Recording;
+use linearizability::workloads::Workload;
 use std::fmt::Write as _;
 
 /// The number of findings of each kind that are shown.

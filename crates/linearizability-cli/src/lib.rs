@@ -8,7 +8,6 @@ mod input;
 mod objects;
 mod page;
 mod record;
-mod registers;
 mod story;
 mod transactions;
 mod workloads;
@@ -16,11 +15,13 @@ mod workloads;
 pub use args::CheckArgs;
 pub use record::CheckRecord;
 
-use crate::Budget;
-use crate::read::{Content, Object, ReadError, ReadErrorKind, Recording, Stop, lines, read_texts};
-use crate::transactions::Level;
 use args::{Amount, Output};
 use directory::Test;
+use linearizability::Budget;
+use linearizability::read::{
+    Content, Object, ReadError, ReadErrorKind, Recording, Stop, lines, read_texts,
+};
+use linearizability::transactions::Level;
 use record::ExhaustedRecord;
 use std::fmt::Write as _;
 use std::{fs, io};
@@ -235,7 +236,8 @@ fn check(context: &Context<'_>, mut recording: Recording) -> Result<u8, CommandE
         return Err(CommandError::Usage(words.to_owned()));
     }
     // The other parts of the recording stay available for texts.
-    let empty = Content::Transactions(crate::transactions::History::new(), Default::default());
+    let empty =
+        Content::Transactions(linearizability::transactions::History::new(), Default::default());
     match std::mem::replace(&mut recording.content, empty) {
         Content::Store(model, history) => objects::store(context, recording, &model, &history),
         Content::Transactions(history, names) => {

@@ -2,8 +2,8 @@
 
 use super::explain_appends;
 use super::story::{Access, Story, Value, read, written};
-use crate::read::{FailedWrite, Recording};
-use crate::{
+use linearizability::read::{FailedWrite, Recording};
+use linearizability::{
     History, KeyValue, KeyValueCall, KeyValueInput, KeyValueOutput, KeyValueState, Model as _,
 };
 use std::collections::BTreeMap;
@@ -83,7 +83,7 @@ impl Register<'_> {
         let symbols = self.model.symbols();
         match (one, two) {
             (Some(one), Some(two)) => {
-                crate::symbols::contrast(symbols.bytes(one), symbols.bytes(two))
+                linearizability::contrast(symbols.bytes(one), symbols.bytes(two))
             }
             _ => [one, two].map(|value| self.text(value)),
         }

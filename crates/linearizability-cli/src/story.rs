@@ -1,6 +1,6 @@
 //! The explanation of a wrong read, and the values that operations of a store read and write.
 
-use crate::{KeyValueCall, KeyValueInput, KeyValueOutput, Operation, Symbol};
+use linearizability::{KeyValueCall, KeyValueInput, KeyValueOutput, Operation, Symbol};
 
 pub(super) type Access = Operation<KeyValueInput, KeyValueOutput>;
 

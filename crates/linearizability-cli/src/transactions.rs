@@ -3,8 +3,8 @@
 use super::page::{Page, PageOperation};
 use super::record::{AnomalyRecord, CheckRecord, CountRecord, LevelRecord, OperationRecord};
 use super::{CommandError, Context, PASS, VIOLATION, counted, end_text};
-use crate::read::Recording;
-use crate::transactions::{Anomaly, Checker, History, Level, Names, Survey, Verdict};
+use linearizability::read::Recording;
+use linearizability::transactions::{Anomaly, Checker, History, Level, Names, Survey, Verdict};
 use std::fmt::Write as _;
 
 /// Checks the history for one level, and says which weaker ones it has.

@@ -1,6 +1,6 @@
 //! Reads files, compressed or not.
 
-use crate::read::{ReadErrorKind, Stop};
+use linearizability::read::{ReadErrorKind, Stop};
 use std::fs::File;
 use std::io::{self, BufReader, Cursor, Read};
 use std::path::Path;

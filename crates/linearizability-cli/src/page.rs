@@ -1,10 +1,10 @@
 //! The report of a checked history: one HTML file that needs no other.
 
-use crate::read::Recording;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use linearizability::read::Recording;
 use serde::Serialize;
 use std::io::Write as _;
 
@@ -56,7 +56,7 @@ pub(super) struct PageOperation {
 
 impl Page {
     pub(super) fn new(name: &str, recording: &Recording, operations: Vec<PageOperation>) -> Self {
-        let fault = |fault: &crate::read::Fault| (fault.at, fault.words.clone());
+        let fault = |fault: &linearizability::read::Fault| (fault.at, fault.words.clone());
         Self {
             name: name.to_owned(),
             start: String::new(),

@@ -1,8 +1,8 @@
 //! The options of the command.
 
-use crate::read::{Compare, Ending, Initial, ModelName, Nil, Order, ReadOptions};
-use crate::transactions::Level;
 use clap::{Args, ValueEnum};
+use linearizability::read::{Compare, Ending, Initial, ModelName, Nil, Order, ReadOptions};
+use linearizability::transactions::Level;
 use std::path::PathBuf;
 
 /// The history and what is known about it.
