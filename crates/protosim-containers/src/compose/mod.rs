@@ -7,6 +7,8 @@ mod model;
 mod network;
 mod project;
 mod service;
+#[cfg(test)]
+mod tests;
 mod variables;
 mod volumes;
 mod yaml;

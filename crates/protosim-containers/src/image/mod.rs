@@ -4,6 +4,7 @@ mod archive;
 mod cache;
 mod digest;
 mod engine;
+mod http;
 mod layer;
 mod manifest;
 mod registry;

@@ -1,14 +1,14 @@
 //! Compares the reading of a project with that of Docker Compose.
 //!
-//! `config.yaml` has no short forms, variables or other files. Compose 5.5 has written it:
+//! `tests/config.yaml` has no short forms, variables or other files. Compose 5.5 has written it:
 //!
 //! ```sh
-//! cd project && docker compose config | sed "s|${PWD%/*}|.|" >../config.yaml
+//! cd tests/project && docker compose config | sed "s|${PWD%/*}|.|" >../config.yaml
 //! ```
 
 use std::path::Path;
 
-use protosim_containers::compose::{Project, Variables, find_files};
+use super::{Project, Variables, find_files};
 
 #[test]
 fn project_means_what_compose_says() {
