@@ -5,7 +5,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use protosim_engine::report::sentences;
+use protosim_harness::report::sentences;
 use protosim_harness::scenario::file;
 use vsr_sim::cluster::service::AnyService;
 

@@ -10,9 +10,9 @@ use std::fs;
 use std::path::PathBuf;
 
 use protosim_engine::engine::Time;
-use protosim_engine::report::transcript::Transcript;
 use protosim_engine::run::{Listener, Notice};
 use protosim_engine::sut::Runner as _;
+use protosim_harness::report::transcript::Transcript;
 use vsr_core::io::{Event as ReplicaEvent, Ignored};
 use vsr_sim::cluster::event::Event;
 use vsr_sim::scenario;

@@ -10,7 +10,7 @@ use clap::Args;
 use protosim_engine::engine::clock::EPOCH;
 use protosim_engine::engine::{Span, Time};
 use protosim_engine::format;
-use protosim_engine::report::event_at::SharedText;
+use protosim_harness::report::event_at::SharedText;
 use protosim_kernel::Packet;
 
 use crate::config::ConfigError;

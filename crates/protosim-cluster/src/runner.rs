@@ -6,10 +6,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use protosim_engine::engine::Seed;
-use protosim_engine::report::event_at::SharedText;
 use protosim_engine::run::{Controls, Outcome, Watch};
 use protosim_engine::scenario::Overrides;
 use protosim_engine::sut::{self, Cluster as _};
+use protosim_harness::report::event_at::SharedText;
 use protosim_linux::{Host, Survey};
 
 use crate::capture::Tap;

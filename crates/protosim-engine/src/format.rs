@@ -44,7 +44,8 @@ pub const fn incident(kind: DiskIncidentKind) -> &'static str {
 }
 
 /// What a crash did to a write to `zone`, after the name of the node.
-pub(crate) fn resolution(how: Resolution, zone: &str) -> String {
+#[must_use]
+pub fn resolution(how: Resolution, zone: &str) -> String {
     match how {
         Resolution::Kept => format!("kept its write to {zone}"),
         Resolution::Lost => format!("lost its write to {zone}"),

@@ -1,4 +1,4 @@
-//! The engine of `protosim`: it runs a scenario with its faults, and reports what happened.
+//! The engine of `protosim`: it runs a scenario with its faults, and returns a verdict.
 //!
 //! This crate makes no promise of stability. Tests import the crate `protosim` instead.
 
@@ -10,13 +10,11 @@
 pub mod capabilities;
 pub mod command;
 pub mod engine;
-pub mod explain;
 pub mod faults;
 pub mod fields;
 pub mod format;
 pub mod model;
 pub mod names;
-pub mod report;
 pub mod run;
 pub mod scenario;
 pub mod sut;

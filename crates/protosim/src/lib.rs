@@ -92,8 +92,8 @@ pub use protosim_harness::testing::Unmodelled;
 
 // The results.
 pub use protosim_engine::engine::Mutation;
-pub use protosim_engine::report::summary::Summary;
 pub use protosim_engine::run::{Finding, FindingKind, Outcome, Verdict};
+pub use protosim_harness::report::summary::Summary;
 pub use protosim_harness::search::review::{Detection, Review, Tried};
 pub use protosim_harness::search::shrink::Shrunk;
 pub use protosim_harness::testing::Failed;

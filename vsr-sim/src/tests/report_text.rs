@@ -2,14 +2,14 @@
 
 use protosim_engine::engine::world::Counters;
 use protosim_engine::engine::{Seed, Span, Time};
-use protosim_engine::explain::decision::Decision;
-use protosim_engine::explain::{Cause, Explanation, Passing};
 use protosim_engine::faults::Skipped;
-use protosim_engine::report::summary::{Regressions, Summary, Unmet};
-use protosim_engine::report::text::{self, FailureContext, NextStep, SweepContext};
 use protosim_engine::run::{
     Coverage, FaultCounts, Finding, FindingKind, Outcome, Unfired, Verdict,
 };
+use protosim_harness::explain::decision::Decision;
+use protosim_harness::explain::{Cause, Explanation, Passing};
+use protosim_harness::report::summary::{Regressions, Summary, Unmet};
+use protosim_harness::report::text::{self, FailureContext, NextStep, SweepContext};
 use protosim_harness::search::report::Launcher as _;
 
 use crate::cluster::service::AnyService;

@@ -1,6 +1,6 @@
 //! Scenarios in sentences.
 
-use protosim_engine::report::sentences;
+use protosim_harness::report::sentences;
 
 use crate::scenario::parse;
 

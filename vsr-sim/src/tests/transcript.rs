@@ -1,7 +1,7 @@
 //! The trace of a hand-written scenario.
 
-use protosim_engine::report::transcript::Transcript;
 use protosim_engine::sut::Runner as _;
+use protosim_harness::report::transcript::Transcript;
 
 use crate::scenario::parse;
 use crate::scenario::run::Runner;

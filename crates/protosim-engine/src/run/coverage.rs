@@ -29,6 +29,12 @@ impl<'de> Deserialize<'de> for Coverage {
 }
 
 impl Coverage {
+    /// The same marks, each counted at most once. A sweep adds these up to count seeds.
+    #[must_use]
+    pub fn at_most_once(&self) -> Self {
+        Self::new(self.iter().map(|(mark, times)| (mark, times.min(1))))
+    }
+
     /// Counters with these names and values.
     pub fn new(counters: impl IntoIterator<Item = (&'static str, u64)>) -> Self {
         Self(counters.into_iter().collect())

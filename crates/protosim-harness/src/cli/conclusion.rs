@@ -6,12 +6,7 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 use protosim_engine::engine::Span;
-use protosim_engine::explain::Explanation;
 use protosim_engine::format::{counted, signature};
-use protosim_engine::report::html;
-use protosim_engine::report::json::{FindingRecord, SweepRecord};
-use protosim_engine::report::summary::{Failure, Known, Summary, Unmet};
-use protosim_engine::report::text::{self, SweepContext};
 use protosim_engine::run::{Finding, Outcome, Verdict};
 use protosim_engine::system::System;
 
@@ -19,6 +14,11 @@ use super::directory::Directory;
 use super::interrupt::is_interrupted;
 use super::known::KnownArgs;
 use super::{CliError, Output, github, junit, say};
+use crate::explain::Explanation;
+use crate::report::html;
+use crate::report::json::{FindingRecord, SweepRecord};
+use crate::report::summary::{Failure, Known, Summary, Unmet};
+use crate::report::text::{self, SweepContext};
 use crate::scenario::file;
 use crate::search::artefacts::{self, REPORT, SCENARIO, SHRUNK, SUMMARY};
 use crate::search::clock::Stopwatch;

@@ -3,9 +3,8 @@
 use std::fs::File;
 use std::io::Write as _;
 
-use protosim_engine::report::json::FindingRecord;
-
 use super::say;
+use crate::report::json::FindingRecord;
 
 /// GitHub shows at most this many errors of a step.
 const ANNOTATIONS_MAX: usize = 10;

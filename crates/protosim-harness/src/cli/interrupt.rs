@@ -2,9 +2,8 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use protosim_engine::report::text::INTERRUPTED;
-
 use super::{CliError, say};
+use crate::report::text::INTERRUPTED;
 
 static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 

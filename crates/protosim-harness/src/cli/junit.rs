@@ -3,11 +3,12 @@
 use std::io;
 use std::time::Duration;
 
-use protosim_engine::report::json::FindingRecord;
-use protosim_engine::report::summary::Summary;
-use protosim_engine::report::text::SweepContext;
 use quick_xml::Writer;
 use quick_xml::events::{BytesDecl, BytesText, Event};
+
+use crate::report::json::FindingRecord;
+use crate::report::summary::Summary;
+use crate::report::text::SweepContext;
 
 /// A test and its result.
 struct Test {

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use protosim_engine::report::summary::Known;
 
 use super::CliError;
+use crate::report::summary::Known;
 
 /// The file of known failures.
 #[derive(Debug, Args)]

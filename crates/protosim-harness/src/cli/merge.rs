@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use protosim_engine::command::argument;
-use protosim_engine::report::text::SweepContext;
 use protosim_engine::system::System;
 
 use super::conclusion::{Conclusion, ConclusionArgs};
 use super::directory::Directory;
 use super::{CliError, interrupt};
+use crate::report::text::SweepContext;
 use crate::search::artefacts::{self, README, SCENARIO};
 use crate::search::parallel::cores;
 use crate::search::shards::{RESULTS, Results};

@@ -1,13 +1,13 @@
 //! `mutate`: which mistakes does the test not notice?
 
 use clap::Args;
-use protosim_engine::report::json::FORMAT;
 use protosim_engine::system::System;
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::seeds::{Seeds, parse_seeds};
 use super::{CliError, Jobs, Output, OverrideArgs, ProfileName};
+use crate::report::json::FORMAT;
 use crate::search::mutate::mutate;
 use crate::search::review::{Detection, Tried};
 

@@ -4,8 +4,6 @@
 use clap::Args;
 use protosim_engine::engine::{Span, Time};
 use protosim_engine::format::time;
-use protosim_engine::report::json::FORMAT;
-use protosim_engine::report::moment::Moment;
 use protosim_engine::run::{Listener, Notice, Verdict};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
@@ -14,6 +12,8 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::{CliError, Output};
+use crate::report::json::FORMAT;
+use crate::report::moment::Moment;
 use crate::search::shrink::without::{self, Part};
 
 /// Questions about the run. They replace its report.

@@ -1,8 +1,6 @@
 //! The JSON Schema of all records.
 
 use linearizability_cli::CheckRecord;
-use protosim_engine::report::json::{RunRecord, SweepRecord};
-use protosim_engine::report::moment::MomentRecord;
 use schemars::{JsonSchema, schema_for};
 use serde_json::Value;
 
@@ -10,6 +8,8 @@ use super::explore::ExploreRecord;
 use super::mutate::MutateRecord;
 use super::questions::VariantRecord;
 use super::shrink::ShrinkRecord;
+use crate::report::json::{RunRecord, SweepRecord};
+use crate::report::moment::MomentRecord;
 
 /// A record that a command prints or writes. Its `kind` decides which fields it has. Later versions
 /// may add fields.

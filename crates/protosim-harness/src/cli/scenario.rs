@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use protosim_engine::report::sentences;
 use protosim_engine::system::System;
 
 use super::{CliError, print, records};
+use crate::report::sentences;
 use crate::scenario::file::{self, FileError};
 use crate::scenario::{readable, schema};
 use crate::search::artefacts::{SCENARIO, SHRUNK};

@@ -4,9 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use protosim_engine::engine::Span;
-use protosim_engine::explain::decision;
 use protosim_engine::format::signature;
-use protosim_engine::report::json::{Explained, FORMAT};
 use protosim_engine::run::{Finding, Verdict};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
@@ -16,6 +14,8 @@ use serde::Serialize;
 use super::interrupt::is_interrupted;
 use super::known::KnownArgs;
 use super::{CliError, Jobs, Output, resolve, say};
+use crate::explain::decision;
+use crate::report::json::{Explained, FORMAT};
 use crate::scenario::file;
 use crate::search::artefacts::{SCENARIO, SHRUNK};
 use crate::search::clock::Stopwatch;

@@ -6,12 +6,12 @@ use std::sync::OnceLock;
 
 use protosim_engine::engine::{Boot, Span};
 use protosim_engine::model::HistoryVerdict;
-use protosim_engine::report::summary::Summary;
 use protosim_engine::scenario::{Overrides, Profile};
 use protosim_engine::system::System;
 
 use super::spec::{BootServer, DrawOperation, Eventual, Invariant, Rules};
 use super::{Draw, Protocol, Servers, Simple, Spec};
+use crate::report::summary::Summary;
 use crate::search::review::Review;
 use crate::testing::{Failed, Judge, Options, Sweep, Unmodelled};
 

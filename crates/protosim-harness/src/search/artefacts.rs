@@ -4,10 +4,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use protosim_engine::engine::Seed;
-use protosim_engine::report::summary::Failure;
 use protosim_engine::run::Finding;
 use protosim_engine::scenario::Overrides;
 use protosim_engine::system::System;
+
+use crate::report::summary::Failure;
 
 /// The name that stands for the newest directory of a system.
 pub const LATEST: &str = "latest";

@@ -7,16 +7,16 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
 use protosim_engine::engine::Seed;
-use protosim_engine::explain::Explanation;
 use protosim_engine::format::signature;
-use protosim_engine::report::summary::{Regressions, Unmet};
-use protosim_engine::report::text;
 use protosim_engine::run::{Outcome, Verdict};
 use protosim_engine::scenario::{Action, Expect, Scenario};
 use protosim_engine::system::{Runner, System};
 
 use super::parallel::in_order;
 use super::sweep::{Judge, run_twice};
+use crate::explain::Explanation;
+use crate::report::summary::{Regressions, Unmet};
+use crate::report::text;
 use crate::scenario::file::{self, FileError};
 
 /// The exit code of a run that passes but should fail.

@@ -5,14 +5,7 @@ use std::path::Path;
 
 use protosim_engine::command::argument;
 use protosim_engine::engine::Seed;
-use protosim_engine::explain::Explanation;
-use protosim_engine::explain::decision::Decision;
 use protosim_engine::format::{counted, wall};
-use protosim_engine::report::event_at::SharedText;
-use protosim_engine::report::grid::{Detail, Grid};
-use protosim_engine::report::html::{self, Diagram};
-use protosim_engine::report::json::Explained;
-use protosim_engine::report::text::{self, FailureContext, NextStep};
 use protosim_engine::run::Outcome;
 use protosim_engine::run::history::ClientHistory;
 use protosim_engine::scenario::{Overrides, Scenario};
@@ -21,6 +14,13 @@ use protosim_engine::system::{Names, System};
 use super::artefacts::{ENVIRONMENT, EVENTS, PROGRAM, README, REPORT, SCENARIO, SHRUNK};
 use super::recording::Recorder;
 use super::shrink::{End, Shrunk};
+use crate::explain::Explanation;
+use crate::explain::decision::Decision;
+use crate::report::event_at::SharedText;
+use crate::report::grid::{Detail, Grid};
+use crate::report::html::{self, Diagram};
+use crate::report::json::Explained;
+use crate::report::text::{self, FailureContext, NextStep};
 use crate::scenario::file::{text_of, write_atomically};
 
 /// Runs with more events leave no event hashes.

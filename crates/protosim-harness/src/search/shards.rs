@@ -6,12 +6,12 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use protosim_engine::engine::Seed;
-use protosim_engine::report::summary::{Regressions, Summary};
 use protosim_engine::scenario::Overrides;
 use protosim_engine::system::System;
 use serde::{Deserialize, Serialize};
 
 use super::settings::Settings;
+use crate::report::summary::{Regressions, Summary};
 
 /// The file with the results, in the directory of a sweep.
 pub const RESULTS: &str = "results.json";

@@ -7,8 +7,6 @@ use std::thread;
 
 use protosim_engine::engine::{Seed, Time};
 use protosim_engine::format::count;
-use protosim_engine::report::event_at::event_at;
-use protosim_engine::report::summary::Known;
 use protosim_engine::run::{Finding, FindingKind, Outcome, Verdict};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::{Runner, System};
@@ -17,6 +15,8 @@ use super::clock::Stopwatch;
 use super::parallel::in_order;
 use super::recording::{Divergence, Recorder};
 use super::settings::Settings;
+use crate::report::event_at::event_at;
+use crate::report::summary::Known;
 
 /// Checks an outcome beyond the properties of its system, and may replace its verdict.
 pub type Judge<'a> = &'a (dyn Fn(Outcome) -> Outcome + Sync);

@@ -7,10 +7,10 @@ use std::thread;
 
 use protosim_engine::engine::Seed;
 use protosim_engine::engine::random::NoSeed;
-use protosim_engine::report::text::NextStep;
 use protosim_engine::run::Outcome;
 use protosim_engine::scenario::Overrides;
 
+use crate::report::text::NextStep;
 use crate::search::report::Launcher;
 
 /// The settings from the environment.

@@ -3,15 +3,15 @@
 use std::fmt;
 use std::path::Path;
 
-use protosim_engine::explain::decision;
-use protosim_engine::report::event_at::SharedText;
-use protosim_engine::report::grid::{Detail, Grid};
-use protosim_engine::report::text::{self, NextStep};
 use protosim_engine::run::{Finding, Outcome, Verdict};
 use protosim_engine::scenario::Scenario;
 
 use super::environment::Environment;
 use super::{Sweep, say};
+use crate::explain::decision;
+use crate::report::event_at::SharedText;
+use crate::report::grid::{Detail, Grid};
+use crate::report::text::{self, NextStep};
 use crate::scenario::file;
 use crate::search::artefacts::{SCENARIO, SHRUNK, failure_directory};
 use crate::search::clock::Stopwatch;

@@ -23,8 +23,6 @@ use std::thread;
 
 use protosim_engine::engine::Seed;
 use protosim_engine::format::{count, counted};
-use protosim_engine::report::summary::{Known, Summary};
-use protosim_engine::report::text;
 use protosim_engine::run::{NOT_SIMULATED, Outcome, Verdict, panics};
 use protosim_engine::scenario::{Overrides, Profile, Scenario};
 use protosim_engine::system::System;
@@ -34,6 +32,8 @@ pub use self::failure::Failed;
 use self::failure::Reporter;
 pub use self::options::Options;
 pub use self::unmodelled::{Judge, Unmodelled};
+use crate::report::summary::{Known, Summary};
+use crate::report::text;
 use crate::scenario::file;
 use crate::search::clock::{PROGRESS, Stopwatch};
 use crate::search::explore::{ExplorePlan, Explored, drawn_bases, explore};

@@ -18,16 +18,16 @@ pub mod without;
 
 use std::collections::BTreeMap;
 
+use protosim_engine::run::{Finding, Outcome};
+use protosim_engine::scenario::Scenario;
+use protosim_engine::system::{Runner, System};
 use xxhash_rust::xxh3::xxh3_128;
 
 pub use self::search::{Budget, End};
 use self::search::{Candidates, Reducible, Search, Trial};
 pub use self::size::Size;
+use crate::explain::Explanation;
 use crate::scenario::file;
-use protosim_engine::explain::Explanation;
-use protosim_engine::run::{Finding, Outcome};
-use protosim_engine::scenario::Scenario;
-use protosim_engine::system::{Runner, System};
 
 /// How often the shrunk scenario must fail in the same way.
 const CONFIRMATIONS: usize = 3;

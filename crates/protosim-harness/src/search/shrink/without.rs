@@ -1,10 +1,10 @@
 //! The parts of a scenario, and the scenario without each of them.
 
-use protosim_engine::report::sentences;
 use protosim_engine::scenario::Scenario;
 use serde_json::{Value, json};
 
 use super::remove;
+use crate::report::sentences;
 
 /// A part of a scenario.
 #[derive(Clone, Debug)]

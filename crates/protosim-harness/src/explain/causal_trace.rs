@@ -3,17 +3,17 @@
 
 use std::collections::BTreeMap;
 
-use crate::engine::disk::{DiskIncident, Resolution, Write};
-use crate::engine::{Dropped, NodeIndex, NodeSet, PacketName, Span, Time, Token};
-use crate::faults::Fault;
-use crate::fields::Fields;
-use crate::format;
-use crate::names::NodeNames;
-use crate::run::{
+use protosim_engine::engine::disk::{DiskIncident, Resolution, Write};
+use protosim_engine::engine::{Dropped, NodeIndex, NodeSet, PacketName, Span, Time, Token};
+use protosim_engine::faults::Fault;
+use protosim_engine::fields::Fields;
+use protosim_engine::format;
+use protosim_engine::names::NodeNames;
+use protosim_engine::run::{
     ClientEvent, EventView, Listener, NodeView, Notice, PacketView, Relevance, Stimulus,
 };
-use crate::scenario::Scenario;
-use crate::system::System;
+use protosim_engine::scenario::Scenario;
+use protosim_engine::system::System;
 
 /// The most events that are recorded. Of a longer run, the end is.
 const EVENTS_MAX: u64 = 1 << 17;

@@ -2,18 +2,20 @@
 
 use std::collections::BTreeMap;
 
+use protosim_engine::engine::disk::{Resolution, Write};
+use protosim_engine::engine::{Dropped, Incarnation, NodeIndex, PacketName, Time, Zone};
+use protosim_engine::fields::Fields;
+use protosim_engine::format;
+use protosim_engine::names::NodeNames;
+use protosim_engine::run::{
+    ClientEvent, EventView, Listener, NodeView, Notice, PacketView, Relevance,
+};
 use serde::Serialize;
 
 use super::programs::Programs;
 use super::states::{Role, States};
 use super::texts::Texts;
-use crate::engine::disk::{Resolution, Write};
-use crate::engine::{Dropped, Incarnation, NodeIndex, PacketName, Time, Zone};
-use crate::fields::Fields;
-use crate::format;
-use crate::names::NodeNames;
 use crate::report::moment::state_of;
-use crate::run::{ClientEvent, EventView, Listener, NodeView, Notice, PacketView, Relevance};
 
 /// The most events that a diagram shows. Of a longer run, it shows the end.
 const EVENTS_MAX: u64 = 1 << 17;

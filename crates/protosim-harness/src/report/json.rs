@@ -2,19 +2,19 @@
 
 use std::collections::BTreeMap;
 
+use protosim_engine::engine::random::Seed;
+use protosim_engine::faults::Fault;
+use protosim_engine::format::signature;
+use protosim_engine::run::{Finding, Outcome, Verdict};
+use protosim_engine::scenario::Overrides;
+use protosim_engine::system::System;
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::summary::Summary;
 use super::text::{FailureContext, SweepContext};
-use crate::engine::random::Seed;
 use crate::explain::Cause;
 use crate::explain::decision::Decision;
-use crate::faults::Fault;
-use crate::format::signature;
-use crate::run::{Finding, Outcome, Verdict};
-use crate::scenario::Overrides;
-use crate::system::System;
 
 /// The version of the records. Fields are added within a version, never changed.
 pub const FORMAT: u32 = 1;

@@ -13,14 +13,15 @@ mod wording;
 
 use std::collections::BTreeSet;
 
+use protosim_engine::run::{FindingKind, Outcome};
+use protosim_engine::scenario::Scenario;
+use protosim_engine::system::System;
+
 use self::causal_trace::CausalTrace;
 pub use self::cause::{Cause, Passing};
 use self::decision::Decision;
 use self::nearest::Nearest;
 use self::select::Subject;
-use crate::run::{FindingKind, Outcome};
-use crate::scenario::Scenario;
-use crate::system::System;
 
 /// Why a run failed. It is empty for a run that did not.
 #[derive(Clone, Debug, Default)]

@@ -1,9 +1,11 @@
 //! A scenario in sentences, for readers who don't want to run it.
 
-use crate::engine::PacketFault;
-use crate::faults::{Fault, Gate, Selector, Settled, Step, StepDuration, Trigger, WorldEventName};
-use crate::format::counted;
-use crate::scenario::{Action, NamedPacketFault, Scenario};
+use protosim_engine::engine::PacketFault;
+use protosim_engine::faults::{
+    Fault, Gate, Selector, Settled, Step, StepDuration, Trigger, WorldEventName,
+};
+use protosim_engine::format::counted;
+use protosim_engine::scenario::{Action, NamedPacketFault, Scenario};
 
 /// The title of a scenario, or its origin if it has none.
 #[must_use]

@@ -6,11 +6,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::engine::{Dropped, Incarnation, NodeIndex, Time};
-use crate::format;
-use crate::names::NodeNames;
-use crate::run::{EventView, Listener, Notice, PacketView};
-use crate::scenario::Scenario;
+use protosim_engine::engine::{Dropped, Incarnation, NodeIndex, Time};
+use protosim_engine::format;
+use protosim_engine::names::NodeNames;
+use protosim_engine::run::{EventView, Listener, Notice, PacketView};
+use protosim_engine::scenario::Scenario;
 
 /// The widths of the event and of each column, in letters.
 const EVENT_WIDTH: usize = 60;

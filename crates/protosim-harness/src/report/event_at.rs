@@ -3,11 +3,12 @@
 use std::io::{self, Write};
 use std::sync::{Arc, MutexGuard, PoisonError};
 
+use protosim_engine::engine::Time;
+use protosim_engine::run::{Listener, Notice};
+use protosim_engine::scenario::Scenario;
+use protosim_engine::system::System;
+
 use super::grid::{Detail, Grid};
-use crate::engine::Time;
-use crate::run::{Listener, Notice};
-use crate::scenario::Scenario;
-use crate::system::System;
 
 /// Keeps the trace of a single event.
 #[derive(Debug, Default)]

@@ -4,12 +4,12 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use linearizability::Evidence;
+use protosim_engine::engine::Time;
+use protosim_engine::model::HistoryVerdict;
+use protosim_engine::run::history::ClientHistory;
 use serde::Serialize;
 
 use super::texts::Texts;
-use crate::engine::Time;
-use crate::model::HistoryVerdict;
-use crate::run::history::ClientHistory;
 
 /// The largest number of steps to judge a history again.
 const STEPS_MAX: u64 = 1_000_000;

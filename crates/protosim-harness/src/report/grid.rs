@@ -3,10 +3,10 @@
 use std::fmt;
 use std::io::Write;
 
-use crate::engine::{Dropped, Incarnation, NodeIndex, Time};
-use crate::format;
-use crate::names::NodeNames;
-use crate::run::{Listener, Notice, PacketView};
+use protosim_engine::engine::{Dropped, Incarnation, NodeIndex, Time};
+use protosim_engine::format;
+use protosim_engine::names::NodeNames;
+use protosim_engine::run::{Listener, Notice, PacketView};
 
 /// How much a trace shows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -3,14 +3,17 @@
 
 use std::collections::BTreeMap;
 
+use protosim_engine::engine::{Seed, Time};
+use protosim_engine::faults::Fault;
+use protosim_engine::format::{count, counted, seconds, signature, time, wall};
+use protosim_engine::run::{
+    ERROR, FaultCounts, Finding, FindingKind, NOT_SIMULATED, Outcome, Verdict,
+};
+use protosim_engine::system::System;
+
 use super::json::worse;
 use super::summary::{Known, Regressions, Summary, Unmet};
-use crate::engine::{Seed, Time};
 use crate::explain::{Cause, Explanation};
-use crate::faults::Fault;
-use crate::format::{count, counted, seconds, signature, time, wall};
-use crate::run::{ERROR, FaultCounts, Finding, FindingKind, NOT_SIMULATED, Outcome, Verdict};
-use crate::system::System;
 
 /// The exit code of an interrupted command.
 pub const INTERRUPTED: u8 = 130;

@@ -2,14 +2,14 @@
 
 use std::cmp::Reverse;
 
+use protosim_engine::engine::Seed;
+use protosim_engine::faults::Fault;
+use protosim_engine::format::signature;
+use protosim_engine::system::System;
 use serde_json::{Value, json};
 
-use crate::engine::Seed;
-use crate::faults::Fault;
-use crate::format::signature;
 use crate::report::summary::{Failure, Regressions, Summary};
 use crate::report::text::SweepContext;
-use crate::system::System;
 
 /// The page of a sweep. Its file belongs in the directory of the sweep.
 ///

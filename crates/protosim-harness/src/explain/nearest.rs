@@ -3,13 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use protosim_engine::engine::Time;
+use protosim_engine::run::Verdict;
+use protosim_engine::scenario::Scenario;
+use protosim_engine::system::System;
+
 use super::causal_trace::{CausalTrace, Entry, Part, Sort};
 use super::cause::Passing;
 use super::wording::{self, reaction, shape};
-use crate::engine::Time;
-use crate::run::Verdict;
-use crate::scenario::Scenario;
-use crate::system::System;
 
 /// With more steps and packet faults, a run without one of them differs almost everywhere.
 const PARTS_MAX: usize = 40;

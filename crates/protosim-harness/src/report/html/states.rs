@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use protosim_engine::engine::{NodeIndex, Time};
+use protosim_engine::fields::Fields;
 use serde::Serialize;
 
 use super::texts::Texts;
-use crate::engine::{NodeIndex, Time};
-use crate::fields::Fields;
 
 /// The role of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

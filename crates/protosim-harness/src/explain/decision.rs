@@ -3,15 +3,15 @@
 //! A run is replayed up to a moment, and the rest is drawn again: see [`Redraw`]. The share of
 //! these runs that still violate the property rises with the moment.
 
+use protosim_engine::engine::{Seed, Time};
+use protosim_engine::format;
+use protosim_engine::run::{Finding, Outcome};
+use protosim_engine::scenario::{Redraw, Scenario};
+use protosim_engine::system::System;
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::cause::Cause;
-use crate::engine::{Seed, Time};
-use crate::format;
-use crate::run::{Finding, Outcome};
-use crate::scenario::{Redraw, Scenario};
-use crate::system::System;
 
 /// The runs of a whole curve.
 pub const RUNS: u64 = 480;

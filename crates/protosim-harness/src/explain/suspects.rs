@@ -2,14 +2,15 @@
 
 use std::collections::BTreeSet;
 
+use protosim_engine::engine::NodeIndex;
+use protosim_engine::format;
+use protosim_engine::run::ProgramDetails;
+
 use super::causal_trace::{CausalTrace, Entry, Sort};
 use super::cause::Cause;
 use super::nearest::Nearest;
 use super::select::Subject;
 use super::wording;
-use crate::engine::NodeIndex;
-use crate::format;
-use crate::run::ProgramDetails;
 
 /// How many statements before a fault may belong to the work that it interrupts.
 const RECENT: usize = 24;

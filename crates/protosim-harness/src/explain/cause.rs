@@ -1,7 +1,7 @@
 //! The parts of an explanation: events with their consequences, and a run without one of them.
 
-use crate::engine::{NodeIndex, Time};
-use crate::format;
+use protosim_engine::engine::{NodeIndex, Time};
+use protosim_engine::format;
 
 /// An event of a run, with its consequences.
 #[derive(Clone, Debug, PartialEq, Eq)]

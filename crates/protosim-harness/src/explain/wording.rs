@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use protosim_engine::engine::{Dropped, Time};
+use protosim_engine::format;
+use protosim_engine::run::Relevance;
+
 use super::causal_trace::{CausalTrace, Entry, Sent, Sort};
 use super::cause::Cause;
-use crate::engine::{Dropped, Time};
-use crate::format;
-use crate::run::Relevance;
 
 /// The most events, and the most different messages, that a step shows.
 const EVENTS: usize = 4;

@@ -4,13 +4,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use protosim_engine::engine::{NodeIndex, NodeSet};
+use protosim_engine::format::{self, numbers_in};
+use protosim_engine::run::{Finding, FindingKind, Relevance};
+use protosim_engine::system::System;
+
 use super::causal_trace::{CausalTrace, Entry, Sort};
 use super::nearest::Nearest;
 use super::wording::shape;
-use crate::engine::{NodeIndex, NodeSet};
-use crate::format::{self, numbers_in};
-use crate::run::{Finding, FindingKind, Relevance};
-use crate::system::System;
 
 /// The most entries of an explanation.
 const ENTRIES: usize = 24;

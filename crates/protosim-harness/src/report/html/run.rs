@@ -1,16 +1,16 @@
 //! The page of a run: the finding, its causes, the diagram and the clients.
 
+use protosim_engine::engine::NodeIndex;
+use protosim_engine::engine::clock::EPOCH;
+use protosim_engine::run::history::ClientHistory;
+use protosim_engine::run::{Outcome, Verdict};
+use protosim_engine::system::System;
 use serde_json::{Value, json};
 
 use super::clients::Clients;
 use super::diagram::Diagram;
-use crate::engine::NodeIndex;
-use crate::engine::clock::EPOCH;
 use crate::explain::{Cause, Explanation};
 use crate::report::text::FailureContext;
-use crate::run::history::ClientHistory;
-use crate::run::{Outcome, Verdict};
-use crate::system::System;
 
 /// A cause of the finding, as the page shows it.
 fn line(Cause { at, node, what, effects }: &Cause) -> Value {

@@ -3,15 +3,14 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use protosim_engine::engine::{NodeIndex, NodeSet, PacketName, Time, Write};
+use protosim_engine::faults::Fault;
+use protosim_engine::fields::Fields;
+use protosim_engine::format;
+use protosim_engine::names::NodeNames;
+use protosim_engine::run::{ClientEvent, Listener, NodeView, Notice, PacketView};
 use schemars::JsonSchema;
 use serde::Serialize;
-
-use crate::engine::{NodeIndex, NodeSet, PacketName, Time, Write};
-use crate::faults::Fault;
-use crate::fields::Fields;
-use crate::format;
-use crate::names::NodeNames;
-use crate::run::{ClientEvent, Listener, NodeView, Notice, PacketView};
 
 /// Follows a run, which stops at the moment.
 #[derive(Debug)]

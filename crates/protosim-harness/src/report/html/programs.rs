@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use protosim_engine::engine::{NodeIndex, Time};
+use protosim_engine::run::RunningProgram;
 use serde::Serialize;
-
-use crate::engine::{NodeIndex, Time};
-use crate::run::RunningProgram;
 
 /// A program from its start to its end.
 #[derive(Debug, Serialize)]

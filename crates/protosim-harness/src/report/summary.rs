@@ -2,13 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use protosim_engine::engine::Seed;
+use protosim_engine::faults::Fault;
+use protosim_engine::format::count;
+use protosim_engine::run::{Coverage, FaultCounts, Finding, Outcome, Verdict};
+use protosim_engine::scenario::Overrides;
 use serde::{Deserialize, Serialize};
-
-use crate::engine::Seed;
-use crate::faults::Fault;
-use crate::format::count;
-use crate::run::{Coverage, FaultCounts, Finding, Outcome, Verdict};
-use crate::scenario::Overrides;
 
 /// How many seeds of each signature are kept. The shortest runs are kept.
 pub const SEEDS_PER_SIGNATURE: usize = 4;
@@ -166,8 +165,7 @@ impl Summary {
         self.trace_hash = self.trace_hash.wrapping_add(outcome.trace_hash);
         self.add_faults(&outcome.faults);
         self.coverage.merge(&outcome.coverage);
-        let reached = outcome.coverage.iter().map(|(mark, times)| (mark, times.min(1)));
-        self.seeds_by_mark.merge(&Coverage::new(reached));
+        self.seeds_by_mark.merge(&outcome.coverage.at_most_once());
         let doublings = (wall_ns / 1_000).max(1).ilog2().min(31);
         self.durations[doublings as usize] += 1;
         self.slowest.insert((wall_ns, outcome.seed));
@@ -244,7 +242,7 @@ impl Summary {
     #[must_use]
     pub fn rarest(&self, count: usize) -> Vec<(&'static str, u64)> {
         let mut marks: Vec<_> = self.seeds_by_mark.iter().collect();
-        marks.retain(|(mark, seeds)| *seeds > 0 && !mark.starts_with(crate::run::ERROR));
+        marks.retain(|(mark, seeds)| *seeds > 0 && !mark.starts_with(protosim_engine::run::ERROR));
         marks.sort_by_key(|(mark, seeds)| (*seeds, *mark));
         marks.truncate(count);
         marks
