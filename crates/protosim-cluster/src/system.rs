@@ -15,7 +15,7 @@ use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
 use protosim_engine::scenario::{Overrides, Profile};
 use protosim_engine::sut::{ClientEvent, Relevance, Seen, Subject, SystemUnderTest};
-use protosim_harness::protocol::{Expectation, Workload};
+use protosim_harness::scenario::{Expectation, Workload};
 use serde_json::{Map, Value};
 
 use crate::cluster::Cluster;

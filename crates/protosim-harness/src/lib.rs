@@ -5,11 +5,7 @@
 #[cfg(feature = "cli")]
 pub mod cli;
 pub mod explain;
-pub mod protocol;
 pub mod report;
 pub mod scenario;
 pub mod search;
 pub mod testing;
-
-pub use protocol::{Draw, Fields, Input, Output, Protocol, Request, Servers, Test, same, test};
-pub use protosim_engine::engine::{Boot, LocalTime, Span, Stream, Token};

@@ -78,17 +78,15 @@ pub mod service;
 
 // The trait.
 pub use protosim_engine::engine::{Boot, DiskError, Incarnation, NodeIndex, Token};
-pub use protosim_harness::protocol::{Fields, Input, Output, Protocol, Request, Value};
+pub use protosim_protocol::{Fields, Input, Output, Protocol, Request, Value};
 
 // Time and randomness.
 pub use protosim_engine::engine::{LocalTime, Seed, Span, Stream, Time, WallTime};
 
 // The builder.
 pub use protosim_engine::scenario::Profile;
-pub use protosim_harness::protocol::{
-    Access, Accesses, Draw, Level, Servers, Test, Untested, same, test,
-};
 pub use protosim_harness::testing::Unmodelled;
+pub use protosim_protocol::{Access, Accesses, Draw, Level, Servers, Test, Untested, same, test};
 
 // The results.
 pub use protosim_engine::engine::Mutation;

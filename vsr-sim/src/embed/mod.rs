@@ -80,7 +80,7 @@ pub use self::operations::Operations;
 use self::service::Embedded;
 use crate::cluster::service::AnyService;
 use protosim_engine::model::{Whole, sequential};
-pub use protosim_harness::Draw;
+pub use protosim_harness::testing::Draw;
 
 /// A sweep over clusters of `vsr-core`.
 pub type Sweep = protosim_harness::testing::Sweep;

@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 use std::hash::Hash;
 
-use protosim_harness::Draw;
+use protosim_harness::testing::Draw;
 
 /// Draws the operations of a service, and encodes them.
 pub trait Operations: Send + Sync + 'static {

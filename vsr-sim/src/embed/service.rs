@@ -14,7 +14,7 @@ use crate::cluster::service::{
     Assignment, HistoryRecorder, Machine, Script, Service, StreamingChecker,
 };
 use protosim_engine::engine::random::Seed;
-use protosim_harness::Draw;
+use protosim_harness::testing::Draw;
 
 /// The separator between the text of an operation and its bytes.
 const BYTES: &str = "0x";

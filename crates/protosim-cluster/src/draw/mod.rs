@@ -15,7 +15,7 @@ use protosim_engine::faults::{self, Fault, Gate, Selector, Step, StepDuration, S
 use protosim_engine::faults::{Trigger, TriggerTemplate, WorldEventName};
 use protosim_engine::names::NodeNames;
 use protosim_engine::scenario::{Action, Overrides, Profile};
-use protosim_harness::protocol::Workload;
+use protosim_harness::scenario::Workload;
 
 use self::patterns::Theme;
 use crate::config::{Config, FaultKind, Origin};

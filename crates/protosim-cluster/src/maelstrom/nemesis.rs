@@ -6,7 +6,7 @@
 use protosim_engine::engine::{LinkRates, RateChange, Seed, Span, Stream, Time};
 use protosim_engine::faults::{Fault, Selector, Step, StepDuration, Trigger, WorldEventName};
 use protosim_engine::scenario::{Action, Overrides, Profile};
-use protosim_harness::protocol::Workload;
+use protosim_harness::scenario::Workload;
 
 use super::options::{Distribution, Nemesis, Test};
 use crate::config::{Config, NODES};

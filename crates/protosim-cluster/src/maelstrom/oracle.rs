@@ -6,7 +6,7 @@ use linearizability::read::ModelName;
 use linearizability::transactions::{Access, Level};
 use protosim_engine::format::count;
 use protosim_engine::model::HistoryVerdict;
-use protosim_harness::protocol::transactions::{self, Accesses};
+use protosim_harness::testing::transactions::{self, Accesses};
 use serde_json::{Value, json};
 
 use super::call::{self, Body, Entries, Verb, result};

@@ -4,6 +4,7 @@
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::panic::{self, AssertUnwindSafe, PanicHookInfo};
 use std::sync::Once;
+
 #[expect(
     clippy::disallowed_types,
     reason = "the panic hook is global, and sweeps have threads"
@@ -148,7 +149,8 @@ fn with_active_run<T>(change: impl FnOnce(&mut ActiveRun) -> T) -> Option<T> {
 fn file_under_test(file: &str) -> Option<&str> {
     let package = file.rfind("/src/").and_then(|end| file[..end].rfind('/'));
     let file = package.map_or(file, |start| &file[start + 1..]);
-    let is_own = file.starts_with("protosim-engine") || file.starts_with("protosim-harness");
+    let own_crates = ["protosim-engine", "protosim-harness", "protosim-protocol"];
+    let is_own = own_crates.iter().any(|name| file.starts_with(name));
     (!is_own).then_some(file)
 }
 

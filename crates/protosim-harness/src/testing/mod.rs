@@ -11,9 +11,11 @@
 //! | `..._SCENARIO=FILE` | runs this scenario alone, under its own seed or that of `..._SEED` |
 //! | `..._TRACE=grid` | with a single seed or scenario: prints the run, with a column for each replica |
 
+mod draw;
 mod environment;
 mod failure;
 mod options;
+pub mod transactions;
 mod unmodelled;
 
 use std::io::{Write as _, stderr};
@@ -27,6 +29,7 @@ use protosim_engine::run::{NOT_SIMULATED, Outcome, Verdict, panics};
 use protosim_engine::scenario::{Overrides, Profile, Scenario};
 use protosim_engine::system::System;
 
+pub use self::draw::{Draw, DrawId};
 use self::environment::{Environment, Selection};
 pub use self::failure::Failed;
 use self::failure::Reporter;

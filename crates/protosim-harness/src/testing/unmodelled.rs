@@ -7,7 +7,7 @@ use linearizability::History;
 use linearizability::transactions::Level;
 use protosim_engine::model::{HistoryVerdict, judge, nondeterministic, sequential};
 
-use crate::protocol::transactions::{self, Accesses};
+use super::transactions::{self, Accesses};
 
 /// Judges a history of operations `O` and answers `A`, with a limit on the steps of the checker.
 pub type Judge<O, A> = Box<dyn Fn(&History<O, A>, u64) -> HistoryVerdict + Send + Sync>;
@@ -70,7 +70,7 @@ where
     /// `accesses` returns the keys that a transaction reads and writes. Without an answer, the
     /// reads don't matter. An error has the accesses of a transaction that aborted. Appended
     /// elements and written values must be unique for their key, such as
-    /// [`Draw::unique`](crate::Draw::unique).
+    /// [`Draw::unique`](super::Draw::unique).
     pub fn transactions(
         self,
         level: Level,

@@ -16,7 +16,7 @@ use std::thread::ThreadId;
 use std::time::Duration;
 use std::{env, thread};
 
-use protosim_harness::protocol::{Draw, DrawId};
+use protosim_harness::testing::{Draw, DrawId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;

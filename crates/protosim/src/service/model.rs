@@ -12,8 +12,8 @@ use protosim_cluster::oracle::{Oracle, Property};
 use protosim_cluster::workload::{Model, Turn};
 use protosim_engine::engine::Seed;
 use protosim_engine::model::HistoryVerdict;
-use protosim_harness::protocol::{Draw, DrawId};
 use protosim_harness::testing::Judge;
+use protosim_harness::testing::{Draw, DrawId};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 

@@ -6,7 +6,7 @@ use linearizability::transactions::{Access, Level, Names};
 use protosim_engine::engine::Time;
 use protosim_engine::format;
 use protosim_engine::model::HistoryVerdict;
-use protosim_harness::protocol::transactions::{self, Accesses};
+use protosim_harness::testing::transactions::{self, Accesses};
 use serde_json::{Value, json};
 
 use super::register::in_order;

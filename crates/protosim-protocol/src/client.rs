@@ -1,0 +1,177 @@
+//! Clients: they send requests one at a time, and repeat them until they have an answer.
+
+use std::sync::Arc;
+
+use protosim_engine::engine::process::{Context, Input};
+use protosim_engine::engine::{Boot, LocalTime, Mutation, NodeIndex};
+
+use crate::node::{Config, Drawn, Event, Node, Packet};
+use crate::{Draw, Protocol, Request};
+
+/// An order of the driver to a client: its operations from number `next` up to `until`.
+#[derive(Debug)]
+pub struct Work<P: Protocol> {
+    pub(crate) next: u32,
+    pub(crate) until: u32,
+    /// The number of the first operation that is not drawn, and these operations.
+    pub(crate) requests: (u32, Vec<Drawn<P>>),
+}
+
+impl<P: Protocol> Work<P> {
+    /// The operation with this number, if a step requests it.
+    fn listed(&self, number: u32) -> Option<&Drawn<P>> {
+        let (first, requests) = &self.requests;
+        requests.get(number.checked_sub(*first)? as usize)
+    }
+}
+
+/// A client process. After a crash, the next process has a new name and new request numbers.
+#[derive(Debug)]
+pub struct Client<P: Protocol> {
+    config: Arc<Config<P>>,
+    /// The number of the client, starting at 0.
+    index: u8,
+    name: u64,
+    /// The number of the last request.
+    number: u32,
+    work: Work<P>,
+    open: Option<P::Operation>,
+    /// When the last request was sent for the first time.
+    since: LocalTime,
+    /// The server that receives the next request.
+    server: u8,
+    deadline: Option<LocalTime>,
+    /// The last answer, for [`Mutation::EarlierAnswer`].
+    earlier: Option<P::Answer>,
+}
+
+/// The node of the client that sent a request.
+pub(crate) fn node_of(request: Request) -> NodeIndex {
+    let [node, ..] = request.client.to_le_bytes();
+    NodeIndex::new(node)
+}
+
+impl<P: Protocol> Client<P> {
+    pub(crate) fn new(config: Arc<Config<P>>, boot: &Boot) -> Self {
+        let node = boot.node.number();
+        let index = node - config.servers;
+        let name = (u64::from(boot.incarnation.number()) + 1) << 8 | u64::from(node);
+        let server = index % config.servers;
+        let work = Work { next: 0, until: 0, requests: (0, Vec::new()) };
+        Self {
+            config,
+            index,
+            name,
+            number: 0,
+            work,
+            open: None,
+            since: boot.now,
+            server,
+            deadline: None,
+            earlier: None,
+        }
+    }
+
+    /// Whether all requests are answered.
+    pub(crate) const fn is_done(&self) -> bool {
+        self.open.is_none() && self.work.next >= self.work.until
+    }
+
+    /// The open request.
+    pub(crate) const fn open(&self) -> Option<&P::Operation> {
+        self.open.as_ref()
+    }
+
+    pub(crate) const fn deadline(&self) -> Option<LocalTime> {
+        self.deadline
+    }
+
+    pub(crate) fn step(
+        &mut self,
+        now: LocalTime,
+        input: Input<'_, Node<P>>,
+        context: &mut Context<'_, Node<P>>,
+    ) {
+        match input {
+            Input::Command(work) => {
+                let next = self.work.next.max(work.next);
+                self.work = Work { next, ..work };
+                self.think(now);
+            }
+            Input::Deadline if self.gives_up(now) => {
+                self.open = None;
+                context.event(Event::GaveUp);
+                self.think(now);
+            }
+            Input::Deadline if self.open.is_some() => {
+                // This server may be down, cut off, or no leader.
+                self.server = (self.server + 1) % self.config.servers;
+                self.send(now, context);
+            }
+            Input::Deadline => self.invoke(now, context),
+            Input::Message { message: Packet::Answer { request, answer, .. }, .. }
+                if request == self.request() && self.open.is_some() =>
+            {
+                self.open = None;
+                let answer = self.answered(answer);
+                context.event(Event::Returned(answer));
+                self.think(now);
+            }
+            Input::Message { .. }
+            | Input::Start
+            | Input::Written { .. }
+            | Input::Read { .. }
+            | Input::Drain => {}
+        }
+    }
+
+    /// The answer that the client sees: the one before, if it makes this mistake on purpose.
+    fn answered(&mut self, answer: P::Answer) -> P::Answer {
+        if self.config.mutation != Some(Mutation::EarlierAnswer) {
+            return answer;
+        }
+        self.earlier.replace(answer.clone()).unwrap_or(answer)
+    }
+
+    /// Whether the client has waited for too long.
+    fn gives_up(&self, now: LocalTime) -> bool {
+        let most = self.config.spec.rules().give_up;
+        self.open.is_some() && most.is_some_and(|most| now.since(self.since) >= most)
+    }
+
+    const fn request(&self) -> Request {
+        Request { client: self.name, number: self.number }
+    }
+
+    /// Plans the next request.
+    fn think(&mut self, now: LocalTime) {
+        if self.open.is_some() {
+            return;
+        }
+        let draw = Draw::new(self.config.seed, self.index, self.work.next);
+        let pause = draw.pause(self.config.think_max);
+        self.deadline = (self.work.next < self.work.until).then(|| now.plus(pause));
+    }
+
+    fn invoke(&mut self, now: LocalTime, context: &mut Context<'_, Node<P>>) {
+        let number = self.work.next;
+        self.work.next += 1;
+        self.number += 1;
+        let listed = self.work.listed(number).cloned();
+        let draw = Draw::new(self.config.seed, self.index, number).among(self.config.servers);
+        let other = draw.other_server();
+        let drawn = listed.unwrap_or_else(|| self.config.spec.drawn(draw));
+        self.server = drawn.server.or(other).unwrap_or(self.server);
+        self.open = Some(drawn.operation.clone());
+        self.since = now;
+        context.event(Event::Invoked { number, drawn: Drawn { server: None, ..drawn } });
+        self.send(now, context);
+    }
+
+    fn send(&mut self, now: LocalTime, context: &mut Context<'_, Node<P>>) {
+        let Some(operation) = self.open.clone() else { return };
+        let packet = Packet::Request { request: self.request(), operation };
+        context.send(NodeIndex::new(self.server), packet);
+        self.deadline = Some(now.plus(self.config.spec.rules().retry));
+    }
+}

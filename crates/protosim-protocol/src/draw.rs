@@ -1,0 +1,192 @@
+//! Draws the scenario of a seed.
+
+use protosim_engine::engine::{DiskRates, NodeIndex, Seed, Span};
+use protosim_engine::faults::{
+    Fault, Selector, Step, SwarmConfig, TriggerTemplate, WorldEventName, draw as draw_swarm,
+};
+use protosim_engine::format;
+use protosim_engine::scenario::around::{few, situation};
+use protosim_engine::scenario::{Action, Clocks, Overrides, Profile, Scenario};
+
+use crate::{Cluster, Protocol, Simple, Spec, Workload};
+
+const LEADER: &str = "leader";
+const SERVERS: [(u32, &str); 3] = [(5, LEADER), (3, "replica"), (2, "follower")];
+const EQUAL_SERVERS: [(u32, &str); 1] = [(1, "replica")];
+const HANDOVERS: [TriggerTemplate<'_>; 1] = [trigger(1, WorldEventName::Event, "Leads", 2)];
+const CLIENTS: [(u32, &str); 1] = [(1, "client")];
+
+/// Draws a run around a kept scenario: its faults, under the load and a few faults of a drawn run.
+pub(crate) fn around<P: Protocol>(
+    seed: Seed,
+    overrides: &Overrides,
+    spec: &Spec<P>,
+) -> Scenario<Simple<P>> {
+    let fits = |kept: &&Scenario<Simple<P>>| {
+        let Cluster { replicas, clients } = kept.cluster;
+        overrides.replicas.is_none_or(|count| count == replicas)
+            && overrides.clients.is_none_or(|count| count >= clients)
+    };
+    let kept: Vec<_> = spec.regressions().iter().filter(fits).collect();
+    if kept.is_empty() {
+        return scenario(seed, overrides, spec);
+    }
+    let stream = &mut seed.stream("around");
+    let kept = *stream.pick(&kept);
+    let usual = scenario(seed, overrides, spec).cluster;
+    let clients = Some(usual.clients.max(kept.cluster.clients));
+    let replicas = Some(kept.cluster.replicas);
+    let drawn = scenario(seed, &Overrides { replicas, clients, ..*overrides }, spec);
+    let mut steps = situation(stream, &kept.steps, false, P::TIMEOUT);
+    steps.extend(few(stream, drawn.steps, 1));
+    let duration = drawn.duration.max(kept.duration);
+    Scenario { duration, steps, packet_faults: kept.packet_faults.clone(), ..drawn }
+}
+
+/// Draws the scenario of `seed`.
+pub(crate) fn scenario<P: Protocol>(
+    seed: Seed,
+    overrides: &Overrides,
+    spec: &Spec<P>,
+) -> Scenario<Simple<P>> {
+    let stream = &mut seed.stream("cluster");
+    let replicas = *stream.pick_weighted(&[(66, 3_u8), (4, 4), (26, 5), (4, 7)]);
+    let clients = u8::try_from(stream.within(2, 8)).expect("a small number");
+    let requests = u32::try_from(stream.within(30, 70)).expect("a small number");
+    let think_max = Span::from_us(stream.magnitude(100, 50_000));
+    let duration = P::TIMEOUT.times(stream.within(20, 60));
+    let (has_leader, has_clients) = (P::IS_LEADER.is_some(), overrides.clients != Some(0));
+    let swarm = draw_swarm(
+        seed,
+        &SwarmConfig {
+            nodes: replicas + clients,
+            servers: if has_leader { &SERVERS } else { &EQUAL_SERVERS },
+            clients: if has_clients { &CLIENTS } else { &[] },
+            all_servers: "replicas",
+            patterns: (3, 40),
+            span: duration,
+            timeout: P::TIMEOUT,
+            triggers: &triggers::<P>(if has_clients { requests } else { 0 }, replicas),
+            handovers: if has_leader { &HANDOVERS } else { &[] },
+            leader: if has_leader { LEADER } else { "replica" },
+            new_leader: if has_leader { "Leads" } else { "" },
+            server_count: replicas,
+            has_leases: true,
+            holds: &P::MESSAGES.iter().map(|kind| (1, *kind)).collect::<Vec<_>>(),
+            zones: &[(1, "disk")],
+        },
+    );
+    let mut workload = Workload { requests, think_max };
+    if swarm.has_late_leader {
+        workload = longer(&workload, duration, clients);
+    }
+    let steps = swarm.plan.steps.into_iter().map(|step| named(step, replicas));
+    let mut scenario = Scenario {
+        cluster: Cluster {
+            replicas: overrides.replicas.unwrap_or(replicas),
+            clients: overrides.clients.unwrap_or(clients),
+        },
+        network: swarm.links,
+        disk: swarm.disks,
+        clock: Clocks { uptime: swarm.uptime, ..Clocks::default() },
+        workload: has_clients.then(|| Workload {
+            requests: overrides.requests.unwrap_or(workload.requests),
+            ..workload
+        }),
+        duration,
+        steps: steps.map(|step| step.map(Action::Fault)).collect(),
+        ..Scenario::empty(seed)
+    };
+    restrict(&mut scenario, overrides, spec);
+    scenario
+}
+
+/// Removes what the test or the command line rules out.
+fn restrict<P: Protocol>(
+    scenario: &mut Scenario<Simple<P>>,
+    overrides: &Overrides,
+    spec: &Spec<P>,
+) {
+    if overrides.profile == Profile::Calm {
+        calm_down(scenario);
+    }
+    if let Some(most) = spec.rules().latency_max {
+        limit_latency(scenario, most);
+    }
+    let names = scenario.names();
+    for step in &mut scenario.steps {
+        if let Some(Fault::Partition { sides }) = step.action.fault_mut() {
+            for side in sides {
+                side.retain(|node| names.possible(node).is_some_and(|nodes| !nodes.is_empty()));
+            }
+        }
+    }
+}
+
+fn calm_down<P: Protocol>(scenario: &mut Scenario<Simple<P>>) {
+    scenario.steps.clear();
+    scenario.network = scenario.network.without_faults();
+    scenario.disk = DiskRates { tail_ppm: 0, ..scenario.disk };
+    scenario.clock = Clocks::default();
+}
+
+/// More requests, which keep clients at work for about half of the time.
+fn longer(workload: &Workload, duration: Span, clients: u8) -> Workload {
+    let requests = workload.requests * 2;
+    let pause = duration.as_ns() / u64::from((requests / u32::from(clients)).max(1));
+    Workload { requests, think_max: Span::from_ns(pause) }
+}
+
+/// Shortens all delays, and removes the faults that only delay packets.
+fn limit_latency<P: Protocol>(scenario: &mut Scenario<Simple<P>>, most: Span) {
+    let links = &mut scenario.network;
+    links.latency = links.latency.min(most.percent(50));
+    links.jitter = links.jitter.min(most.percent(50));
+    links.tail_ppm = 0;
+    scenario.steps.retain(|step| {
+        !matches!(step.action.fault(), Some(Fault::Hold { .. } | Fault::Delay { .. }))
+    });
+    for step in &mut scenario.steps {
+        if let Some(Fault::Rates { change, .. }) = step.action.fault_mut() {
+            (change.tail_ppm, change.latency_percent) = (None, None);
+        }
+    }
+}
+
+const fn trigger(
+    weight: u32,
+    moment: WorldEventName,
+    kind: &'static str,
+    times: u32,
+) -> TriggerTemplate<'static> {
+    TriggerTemplate { weight, moment, kind, times }
+}
+
+/// The events that faults wait for: messages of each kind, writes, replies to clients and
+/// elections.
+fn triggers<P: Protocol>(requests: u32, servers: u8) -> Vec<TriggerTemplate<'static>> {
+    let messages = requests * u32::from(servers);
+    let mut triggers = vec![trigger(4, WorldEventName::WriteStarted, "disk", messages)];
+    if P::IS_LEADER.is_some() {
+        triggers.push(trigger(4, WorldEventName::Event, "Leads", 3));
+    }
+    if requests > 0 {
+        triggers.push(trigger(3, WorldEventName::Sent, "Answer", requests));
+    }
+    for kind in P::MESSAGES {
+        triggers.push(trigger(2, WorldEventName::Sent, kind, messages));
+        triggers.push(trigger(1, WorldEventName::Delivered, kind, messages));
+    }
+    triggers
+}
+
+/// Replaces names such as `n3` by `r3` or `c0`.
+fn named(mut step: Step, servers: u8) -> Step {
+    for selector in step.action.selectors_mut() {
+        let number = selector.word().strip_prefix('n').and_then(|digits| digits.parse().ok());
+        if let Some(number) = number {
+            *selector = Selector::new(format::node(NodeIndex::new(number), servers));
+        }
+    }
+    step
+}

@@ -1,0 +1,64 @@
+//! Expectations of a step: the state of servers, as [`Protocol::inspect`] names it, and the
+//! progress of clients.
+
+use protosim_engine::engine::{NodeIndex, NodeState};
+use protosim_engine::faults::TriggerContext;
+use protosim_engine::run::Watched;
+
+use crate::sut::{Roles, Simple};
+use crate::{Expectation, Fields, Protocol, leads};
+
+/// The first difference between the expectation and the world.
+pub(crate) fn unmet<P: Protocol>(
+    expectation: &Expectation,
+    world: &Watched<Simple<P>>,
+    roles: Roles,
+    context: &TriggerContext,
+) -> Option<String> {
+    let nodes = expectation.nodes.resolve(world, context, &mut { roles });
+    if nodes.is_empty() {
+        return Some(format!("`{}` matches no node", expectation.nodes));
+    }
+    nodes.iter().find_map(|node| {
+        let unmet = unmet_by(expectation, world, roles, node)?;
+        Some(format!("{} {unmet}", roles.0.name(node)))
+    })
+}
+
+fn unmet_by<P: Protocol>(
+    expectation: &Expectation,
+    world: &Watched<Simple<P>>,
+    roles: Roles,
+    node: NodeIndex,
+) -> Option<String> {
+    let is_up = world.state(node) == NodeState::Up;
+    if expectation.up.is_some_and(|up| up != is_up) {
+        return Some(format!("is {}", if is_up { "up" } else { "down" }));
+    }
+    if let Some(client) = node.number().checked_sub(roles.0.servers) {
+        let (answered, answer) = world.observer().0.answers(client);
+        if expectation.answered.is_some_and(|expected| expected != answered) {
+            return Some(format!("has {answered} answers"));
+        }
+        let expected = expectation.answer.as_ref()?;
+        let answer = answer.map(|answer| format!("{answer:?}"));
+        return (answer.as_ref() != Some(expected))
+            .then(|| format!("has the answer {}", answer.as_deref().unwrap_or("none")));
+    }
+    if expectation.leader.is_none() && expectation.fields.is_empty() {
+        return None;
+    }
+    let Some(server) = world.process(node).and_then(super::Node::server) else {
+        return Some("is down".to_owned());
+    };
+    if expectation.leader.is_some_and(|leader| leader != leads(server)) {
+        return Some(format!("leads: {}", leads(server)));
+    }
+    let mut fields = Fields::default();
+    server.inspect(&mut fields);
+    expectation.fields.iter().find_map(|(name, expected)| match fields.get(name) {
+        Some(value) if value == expected => None,
+        Some(value) => Some(format!("has {name}={value}")),
+        None => Some(format!("has no field `{name}`, only {fields}")),
+    })
+}

@@ -1,0 +1,299 @@
+//! Protocols: the simplest way into the simulator.
+//!
+//! A protocol is a state machine without input and output of its own. It implements [`Protocol`],
+//! and gets clients, a linearizability check, faults that aim at its leader, invariants, coverage,
+//! shrinking, replay and a command line.
+//!
+//! This crate makes no promise of stability. Tests import the crate `protosim` instead.
+
+#![expect(
+    unnameable_types,
+    reason = "the types that connect a protocol to the engine are no concern of its author"
+)]
+
+mod client;
+mod connection;
+mod draw;
+mod expectation;
+mod monitor;
+mod node;
+mod runner;
+mod sections;
+mod servers;
+mod shell;
+mod spec;
+mod step_kind;
+mod sut;
+mod test;
+
+use std::fmt::Debug;
+use std::hash::Hash;
+
+pub use linearizability::transactions::{Access, Level};
+use protosim_engine::engine::process::{Context, Effect};
+pub use protosim_engine::engine::{Boot, LocalTime, Span, Token};
+use protosim_engine::engine::{DiskError, NodeIndex, WallTime, Zone};
+pub use protosim_engine::fields::{Fields, Value};
+use protosim_harness::scenario::{Expectation, Workload};
+pub use protosim_harness::testing::transactions::Accesses;
+pub use protosim_harness::testing::{Draw, DrawId};
+use serde::{Deserialize, Serialize};
+
+pub use self::node::Node;
+pub use self::sections::Cluster;
+pub use self::servers::Servers;
+use self::shell::Shell;
+pub use self::spec::Spec;
+use self::step_kind::StepKind;
+pub use self::sut::Simple;
+pub use self::test::{Test, Untested, same, test};
+
+/// A replicated protocol: what one server does.
+///
+/// A server knows only what [`step`](Self::step) is given. It must not use a clock, random numbers
+/// or hash maps of its own.
+#[expect(unused_variables, reason = "the defaults ignore their arguments")]
+pub trait Protocol: Debug + Sized + 'static {
+    /// A message between servers.
+    type Message: Clone + Debug + Hash + 'static;
+    /// A client's request.
+    type Operation: Clone + Debug + Eq + Hash + Send + Sync + 'static;
+    /// The answer to a request.
+    type Answer: Clone + Debug + Eq + Hash + Send + Sync + 'static;
+
+    /// The name of the command, of the directory below `target/`, and, in capital letters, of the
+    /// environment variables.
+    const NAME: &'static str = "protosim";
+
+    /// The command that starts the test's command line. Reports print it, with the profile.
+    const COMMAND: &'static str = "cargo run --";
+
+    /// The environment variables that decide how the program behaves. Reports repeat them before
+    /// the command.
+    const VARIABLES: &'static [&'static str] = &[];
+
+    /// The names of the message kinds, for triggers and traces. At most 60.
+    const MESSAGES: &'static [&'static str] = &["Message"];
+
+    /// How long a server waits before it suspects another one. It is the measure for the length of
+    /// faults and runs.
+    const TIMEOUT: Span = Span::from_ms(150);
+
+    /// Whether servers talk over connections instead of single packets.
+    ///
+    /// A connection delivers messages in order and loses none, until it breaks. Both ends learn
+    /// when it begins and when it is over: [`Input::Connected`], [`Input::Disconnected`]. Without
+    /// one, messages go nowhere. The framework opens connections by itself.
+    const CONNECTIONS: bool = false;
+
+    /// Whether a server leads, if the protocol has leaders. Then faults aim at them.
+    const IS_LEADER: Option<fn(&Self) -> bool> = None;
+
+    /// Starts server `me` of `servers`. After a crash, only the disk remains.
+    fn boot(me: u8, servers: u8, boot: &Boot) -> Self;
+
+    /// Handles one input. `now` never decreases.
+    fn step(&mut self, now: LocalTime, input: Input<'_, Self>, out: &mut Output<'_, '_, Self>);
+
+    /// When the server wants an [`Input::Deadline`]. It is asked after each step.
+    fn deadline(&self) -> Option<LocalTime> {
+        None
+    }
+
+    /// The place of a message's kind in [`Self::MESSAGES`].
+    fn message_kind(message: &Self::Message) -> u8 {
+        0
+    }
+
+    /// Names a message without regard to its content. The outcome of a packet depends on this
+    /// number, so it should not change when other messages are lost. By default, it is a hash of
+    /// the message.
+    fn message_identity(message: &Self::Message) -> Option<u64> {
+        None
+    }
+
+    /// Whether the message changes the course of the run, such as a vote. The explanation of a
+    /// failure shows it before other messages, if there is room.
+    fn is_important(message: &Self::Message) -> bool {
+        false
+    }
+
+    /// Names the interesting parts of the state, for traces, reports and scenario files.
+    fn inspect(&self, fields: &mut Fields) {}
+}
+
+/// Whether a server leads.
+fn leads<P: Protocol>(server: &P) -> bool {
+    P::IS_LEADER.is_some_and(|is_leader| is_leader(server))
+}
+
+/// Names a request. A client repeats a request with the same name until it has an answer, so a
+/// server must not execute it twice.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Request {
+    /// The client process. A restarted client is a new process.
+    pub client: u64,
+    /// The number of the request, starting at 1. A client has one open request at a time.
+    pub number: u32,
+}
+
+/// The input of a step.
+#[derive(Debug)]
+pub enum Input<'a, P: Protocol> {
+    /// The server has started. It is the first input.
+    Start,
+    /// A message has arrived. It may be old, duplicated or out of order.
+    Message {
+        /// The server that sent it.
+        from: u8,
+        /// The payload, exactly as it was passed to [`Output::send`].
+        message: P::Message,
+    },
+    /// A client requests an operation.
+    Request {
+        /// The name of the request.
+        request: Request,
+        /// What the workload has drawn. A repeated request has the same operation.
+        operation: P::Operation,
+    },
+    /// A write is done. It is durable if the result is `Ok`.
+    Written {
+        /// The token of the write.
+        token: Token,
+        /// Whether the disk accepted it.
+        result: Result<(), DiskError>,
+    },
+    /// A read is done. Bytes that were never written are zero.
+    Read {
+        /// The token of the read.
+        token: Token,
+        /// As many bytes as were requested, or why the disk refused.
+        result: Result<&'a [u8], DiskError>,
+    },
+    /// The time of [`Protocol::deadline`] has come.
+    Deadline,
+    /// The time of [`Output::set_timer`] has come.
+    Timer {
+        /// The token of the timer.
+        token: Token,
+    },
+    /// A connection begins, if there are any: [`Protocol::CONNECTIONS`].
+    Connected {
+        /// The other server.
+        peer: u8,
+        /// The number of the connection. Later ones have larger numbers.
+        connection: u32,
+    },
+    /// A connection is over. Messages to this peer may be lost. The next connection may have begun
+    /// already.
+    Disconnected {
+        /// The other server.
+        peer: u8,
+        /// The number of the connection.
+        connection: u32,
+    },
+    /// The server will stop soon. A leader can hand over its role.
+    Drain,
+}
+
+/// The effects of a step, in order.
+#[derive(Debug)]
+pub struct Output<'a, 'b, P: Protocol> {
+    context: &'a mut Context<'b, Node<P>>,
+    shell: &'a mut Shell<P>,
+    servers: u8,
+    step: StepKind,
+}
+
+impl<P: Protocol> Output<'_, '_, P> {
+    /// Sends a message to another server. It may get lost, late or duplicated.
+    ///
+    /// # Panics
+    ///
+    /// When the cluster has no such server.
+    #[track_caller]
+    pub fn send(&mut self, to: u8, message: P::Message) {
+        let last = self.servers - 1;
+        assert!(to <= last, "sent to server {to}, but the servers are 0 to {last}");
+        let packet = match &mut self.shell.connections {
+            Some(connections) => connections.send(to, message),
+            None => Some(node::Packet::Server(message)),
+        };
+        if let Some(message) = packet {
+            self.carry_out(Effect::Send { to: NodeIndex::new(to), message });
+        }
+    }
+
+    /// Sends a message to all other servers.
+    pub fn send_all(&mut self, message: &P::Message) {
+        let me = self.context.node().number();
+        for to in (0..self.servers).filter(|to| *to != me) {
+            self.send(to, message.clone());
+        }
+    }
+
+    /// Answers a request.
+    pub fn answer(&mut self, request: Request, answer: P::Answer) {
+        if request.client & node::TWIN != 0 {
+            return;
+        }
+        let message = node::Packet::Answer { request, answer, step: self.step };
+        self.carry_out(Effect::Send { to: client::node_of(request), message });
+    }
+
+    /// Reports something in the words of the protocol. Traces and the explanation of a failure show
+    /// it after the name of the node.
+    pub fn event(&mut self, text: impl Into<String>) {
+        self.carry_out(Effect::Event(node::Event::Reported(text.into())));
+    }
+
+    /// Adds a line to the log of this node. Traces show it. The explanation of a failure shows only
+    /// lines with `WARN` or `ERROR`, if it has room: [`Self::event`] is for what changes the course
+    /// of a run.
+    pub fn log(&mut self, text: impl Into<String>) {
+        self.carry_out(Effect::Event(node::Event::Logged(text.into())));
+    }
+
+    /// The wall clock of this node. Unlike `now` it may be wrong and may jump.
+    #[must_use]
+    pub const fn wall(&self) -> WallTime {
+        self.context.wall()
+    }
+
+    /// Makes the step take `span`. Its effects leave at the start, and later inputs wait.
+    pub const fn charge(&mut self, span: Span) {
+        self.context.charge(span);
+    }
+
+    /// Starts a write at `offset`, in bytes. It is durable when [`Input::Written`] arrives. A crash
+    /// before that keeps, loses or tears it.
+    pub fn write(&mut self, token: Token, offset: u64, bytes: &[u8]) {
+        self.carry_out(Effect::Write { token, zone: Zone(0), offset, bytes: bytes.to_vec() });
+    }
+
+    /// Writes, and waits until the bytes are durable, as code does that calls `fsync`. The effects
+    /// after this one and all later inputs wait too. If the disk refuses, the process starts again.
+    pub fn write_and_wait(&mut self, offset: u64, bytes: &[u8]) {
+        self.shell.write_and_wait(offset, bytes, self.context);
+    }
+
+    /// Starts a read of `size` bytes at `offset`. [`Input::Read`] delivers them, with `token`.
+    pub fn read(&mut self, token: Token, offset: u64, size: u32) {
+        self.carry_out(Effect::Read { token, zone: Zone(0), offset, size });
+    }
+
+    /// Sets a timer: [`Input::Timer`] arrives `at` this time, or never. It replaces the last timer
+    /// with this token.
+    pub fn set_timer(&mut self, token: Token, at: impl Into<Option<LocalTime>>) {
+        self.shell.set_timer(token, at.into());
+    }
+
+    /// Ends this process, as `exit` does. A new one boots `restart_after` later.
+    pub fn exit(&mut self, restart_after: Span) {
+        self.carry_out(Effect::Stop { restart_after });
+    }
+
+    fn carry_out(&mut self, effect: Effect<Node<P>>) {
+        self.shell.carry_out(effect, self.context);
+    }
+}

@@ -1,0 +1,460 @@
+//! The nodes of a protocol's cluster: servers, followed by clients.
+
+use std::fmt::Debug;
+use std::hash::{Hash, Hasher};
+use std::sync::Arc;
+
+use protosim_engine::engine::process::{self, Context, MessageInfo, Process};
+use protosim_engine::engine::{Boot, LocalTime, Mutation, Seed, Span};
+use protosim_engine::faults::plan::REPORTED;
+use smallvec::SmallVec;
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::DrawId;
+use crate::client::{Client, Work};
+use crate::connection::Segment;
+use crate::shell::Shell;
+use crate::step_kind::StepKind;
+use crate::{Input, Output, Protocol, Request, Spec, leads};
+
+/// A packet between nodes.
+#[derive(Debug)]
+pub enum Packet<P: Protocol> {
+    /// From a client to a server.
+    Request {
+        /// The name of the request.
+        request: Request,
+        /// What the workload has drawn for this request.
+        operation: P::Operation,
+    },
+    /// From a server to a client.
+    Answer {
+        /// The name of the request.
+        request: Request,
+        /// The result that the client adds to its history.
+        answer: P::Answer,
+        /// The step that sent it. It is no part of the message.
+        step: StepKind,
+    },
+    /// Between servers.
+    Server(P::Message),
+    /// Between servers with connections.
+    Segment(Segment<P::Message>),
+}
+
+// A derived `Clone` would demand that the protocol itself can be cloned.
+impl<P: Protocol> Clone for Packet<P> {
+    fn clone(&self) -> Self {
+        match self {
+            Self::Request { request, operation } => {
+                Self::Request { request: *request, operation: operation.clone() }
+            }
+            Self::Answer { request, answer, step } => {
+                Self::Answer { request: *request, answer: answer.clone(), step: *step }
+            }
+            Self::Server(message) => Self::Server(message.clone()),
+            Self::Segment(segment) => Self::Segment(segment.clone()),
+        }
+    }
+}
+
+/// An event that a node reports about itself.
+#[derive(Debug)]
+pub enum Event<P: Protocol> {
+    /// A client requests an operation.
+    Invoked {
+        /// Its number among the operations of the client.
+        number: u32,
+        /// The operation.
+        drawn: Drawn<P>,
+    },
+    /// A client has an answer.
+    Returned(P::Answer),
+    /// A server has become leader.
+    Leads,
+    /// A client gives up its request.
+    GaveUp,
+    /// A node reports something in the words of its protocol.
+    Reported(String),
+    /// A line in the log of a node.
+    Logged(String),
+}
+
+impl<P: Protocol> process::Event for Event<P> {
+    fn describe(&self) -> (u8, u64) {
+        match self {
+            Self::Invoked { number, drawn } => (0, stable_hash(&(number, &drawn.operation))),
+            Self::Returned(answer) => (1, stable_hash(answer)),
+            Self::Leads => (2, 0),
+            Self::GaveUp => (3, 0),
+            Self::Reported(text) => (4, stable_hash(text)),
+            // Log lines may contain numbers of threads or tasks, which depend on earlier runs.
+            Self::Logged(_) => (5, 0),
+        }
+    }
+
+    fn identity(&self) -> Option<u64> {
+        match self {
+            Self::Reported(text) => Some(process::identity_of_text(text)),
+            Self::Invoked { .. }
+            | Self::Returned(_)
+            | Self::Leads
+            | Self::GaveUp
+            | Self::Logged(_) => None,
+        }
+    }
+}
+
+/// An operation, and the draw that repeats it.
+#[derive(Debug)]
+pub struct Drawn<P: Protocol> {
+    pub(crate) id: DrawId,
+    pub(crate) operation: P::Operation,
+    /// The server that the client asks first, if a scenario names it.
+    pub(crate) server: Option<u8>,
+}
+
+impl<P: Protocol> Clone for Drawn<P> {
+    fn clone(&self) -> Self {
+        Self { id: self.id, operation: self.operation.clone(), server: self.server }
+    }
+}
+
+/// The data that every node of a run shares.
+#[derive(Debug)]
+pub struct Config<P: Protocol> {
+    pub(crate) servers: u8,
+    pub(crate) seed: Seed,
+    pub(crate) think_max: Span,
+    pub(crate) mutation: Option<Mutation>,
+    pub(crate) spec: Spec<P>,
+}
+
+/// A server or a client.
+#[derive(Debug)]
+pub enum Node<P: Protocol> {
+    /// Runs the protocol.
+    Server(Server<P>),
+    /// Runs the workload, and repeats requests until they are answered.
+    Client(Box<Client<P>>),
+}
+
+/// A server, and the bookkeeping of the framework.
+#[derive(Debug)]
+pub struct Server<P: Protocol> {
+    pub(crate) protocol: P,
+    shell: Box<Shell<P>>,
+    servers: u8,
+    leads: bool,
+    /// The last step.
+    step: StepKind,
+    /// How many deadlines in a row left the next one in the past.
+    stuck: u32,
+}
+
+/// After this many deadlines at one moment, the protocol is stuck.
+const STUCK_MAX: u32 = 1_000;
+
+/// The number of message kinds that the framework adds to those of the protocol.
+const OWN_KINDS: usize = 2;
+
+impl<P: Protocol> Node<P> {
+    const ALL_KINDS: &'static [&'static str; 64] = &{
+        let mut kinds = ["Request"; 64];
+        kinds[1] = "Answer";
+        let mut place = 0;
+        while place < P::MESSAGES.len() {
+            kinds[place + OWN_KINDS] = P::MESSAGES[place];
+            place += 1;
+        }
+        kinds[place + OWN_KINDS] = "Connection";
+        kinds
+    };
+
+    /// The number of a message's kind.
+    fn kind_of(message: &P::Message) -> u8 {
+        let kind = usize::from(P::message_kind(message)) + OWN_KINDS;
+        u8::try_from(kind).expect("at most 60 kinds")
+    }
+
+    /// Whether the server makes this mistake, and not the engine. A message that the engine ignores
+    /// would also block all later ones of its connection.
+    pub(crate) fn makes(mutation: Mutation) -> bool {
+        let kinds = OWN_KINDS..OWN_KINDS + P::MESSAGES.len();
+        matches!(mutation, Mutation::MessageIgnored(kind) if kinds.contains(&kind.into()))
+    }
+
+    /// The protocol, if the node is a server.
+    #[must_use]
+    pub const fn server(&self) -> Option<&P> {
+        match self {
+            Self::Server(server) => Some(&server.protocol),
+            Self::Client(_) => None,
+        }
+    }
+
+    /// The last step, if the node is a server.
+    pub(crate) const fn last_step(&self) -> Option<StepKind> {
+        match self {
+            Self::Server(server) => Some(server.step),
+            Self::Client(_) => None,
+        }
+    }
+
+    pub(crate) const fn client(&self) -> Option<&Client<P>> {
+        match self {
+            Self::Server(_) => None,
+            Self::Client(client) => Some(client),
+        }
+    }
+}
+
+impl<P: Protocol> Process for Node<P> {
+    type Message = Packet<P>;
+    type Event = Event<P>;
+    type Command = Work<P>;
+    type Blueprint = Arc<Config<P>>;
+
+    const MESSAGE_KINDS: &'static [&'static str] =
+        Self::ALL_KINDS.split_at(P::MESSAGES.len() + OWN_KINDS + P::CONNECTIONS as usize).0;
+    const EVENT_KINDS: &'static [&'static str] =
+        &["Invoked", "Returned", "Leads", "GaveUp", REPORTED, "Logged"];
+    const ZONES: &'static [&'static str] = &["disk"];
+
+    fn describe(packet: &Packet<P>) -> MessageInfo {
+        let (kind, digest) = match packet {
+            Packet::Request { request, operation } => (0, stable_hash(&(request, operation))),
+            Packet::Answer { request, answer, step: _ } => (1, stable_hash(&(request, answer))),
+            Packet::Server(message) => (Self::kind_of(message), stable_hash(message)),
+            Packet::Segment(segment) => {
+                let kind = match segment {
+                    Segment::Message { message, .. } => Self::kind_of(message),
+                    Segment::Open { .. }
+                    | Segment::Accept { .. }
+                    | Segment::Reset { .. }
+                    | Segment::Alive { .. } => {
+                        u8::try_from(P::MESSAGES.len() + OWN_KINDS).expect("at most 60 kinds")
+                    }
+                };
+                (kind, stable_hash(segment))
+            }
+        };
+        // The numbers of a connection depend on what was sent before, so they name no packet.
+        let named = match packet {
+            Packet::Server(message) => P::message_identity(message),
+            Packet::Segment(Segment::Message { message, .. }) => {
+                Some(P::message_identity(message).unwrap_or_else(|| stable_hash(message)))
+            }
+            Packet::Segment(segment) => Some(segment.name()),
+            Packet::Request { .. } | Packet::Answer { .. } => None,
+        };
+        let is_resent = matches!(packet, Packet::Segment(_));
+        let resent_after = if is_resent { P::TIMEOUT.percent(20) } else { Span::ZERO };
+        // Equal messages share an identity, so that a lost message does not change the outcome of
+        // others.
+        MessageInfo { kind, identity: named.unwrap_or(digest), digest, size: 0, resent_after }
+    }
+
+    fn boot(config: &Arc<Config<P>>, boot: &Boot) -> Self {
+        let me = boot.node.number();
+        if me < config.servers {
+            let protocol = (config.spec.rules().boot)(me, config.servers, boot);
+            let (servers, step) = (config.servers, StepKind::START);
+            return Self::Server(Server {
+                protocol,
+                shell: Box::new(Shell::new(servers, config.mutation, boot)),
+                servers,
+                leads: false,
+                step,
+                stuck: 0,
+            });
+        }
+        Self::Client(Box::new(Client::new(Arc::clone(config), boot)))
+    }
+
+    fn step(
+        &mut self,
+        now: LocalTime,
+        input: process::Input<'_, Self>,
+        context: &mut Context<'_, Self>,
+    ) {
+        match self {
+            Self::Server(server) => server.step(now, input, context),
+            Self::Client(client) => client.step(now, input, context),
+        }
+    }
+
+    fn deadline(&self) -> Option<LocalTime> {
+        match self {
+            Self::Server(server) => server.deadline(),
+            Self::Client(client) => client.deadline(),
+        }
+    }
+}
+
+impl<P: Protocol> Server<P> {
+    fn step(
+        &mut self,
+        now: LocalTime,
+        input: process::Input<'_, Node<P>>,
+        context: &mut Context<'_, Node<P>>,
+    ) {
+        let is_deadline = matches!(input, process::Input::Deadline);
+        if let Some(input) = self.shell.take(now, input, context) {
+            self.run(now, input, context);
+        }
+        while let Some(waiting) = self.shell.next() {
+            waiting.give(|input| self.run(now, input, context));
+        }
+        let is_past = self.deadline().is_some_and(|deadline| deadline <= now);
+        self.stuck = if is_deadline && is_past { self.stuck + 1 } else { 0 };
+        assert!(
+            self.stuck < STUCK_MAX,
+            "the deadline never advances: `step` must move it on when it handles `Input::Deadline`"
+        );
+        let leads = leads(&self.protocol);
+        if leads && !self.leads {
+            context.event(Event::Leads);
+        }
+        self.leads = leads;
+    }
+
+    /// Gives an input to the protocol.
+    fn run(&mut self, now: LocalTime, input: Input<'_, P>, context: &mut Context<'_, Node<P>>) {
+        self.step = StepKind { input: name_of(&input), leads: self.leads };
+        let (servers, step, shell) = (self.servers, self.step, &mut self.shell);
+        let again = match (shell.mutation, &input) {
+            (Some(Mutation::ExecutedTwice), Input::Request { request, operation }) => {
+                shell.twin.replace((twin_of(*request), operation.clone()))
+            }
+            (Some(Mutation::MessageIgnored(kind)), Input::Message { message, .. })
+                if Node::<P>::kind_of(message) == kind =>
+            {
+                return;
+            }
+            _ => None,
+        };
+        let mut out = Output { context, shell, servers, step };
+        self.protocol.step(now, input, &mut out);
+        if let Some((request, operation)) = again {
+            self.protocol.step(now, Input::Request { request, operation }, &mut out);
+        }
+    }
+
+    fn deadline(&self) -> Option<LocalTime> {
+        self.shell.deadline(self.protocol.deadline())
+    }
+}
+
+/// The same request from a client that does not exist, so that a server executes it again. The
+/// answer is dropped.
+///
+/// It follows the next request, as a late copy would. A second write of the same value does harm
+/// only after another write.
+const fn twin_of(request: Request) -> Request {
+    Request { client: request.client | TWIN, ..request }
+}
+
+/// The bit in the name of a client that does not exist.
+pub(crate) const TWIN: u64 = 1 << 63;
+
+/// The input as the protocol sees it, if it is one for the protocol.
+pub(crate) fn for_protocol<P: Protocol>(
+    input: process::Input<'_, Node<P>>,
+) -> Option<Input<'_, P>> {
+    Some(match input {
+        process::Input::Start => Input::Start,
+        process::Input::Message { from, message: Packet::Server(message) } => {
+            Input::Message { from: from.number(), message }
+        }
+        process::Input::Message { message: Packet::Request { request, operation }, .. } => {
+            Input::Request { request, operation }
+        }
+        process::Input::Written { token, result } => Input::Written { token, result },
+        process::Input::Read { token, result } => Input::Read { token, result },
+        process::Input::Deadline => Input::Deadline,
+        process::Input::Drain => Input::Drain,
+        process::Input::Message { message: Packet::Answer { .. } | Packet::Segment(_), .. }
+        | process::Input::Command(_) => return None,
+    })
+}
+
+/// A word for an input that does not vary with the seed.
+fn name_of<P: Protocol>(input: &Input<'_, P>) -> &'static str {
+    match input {
+        Input::Start => "a start",
+        Input::Message { message, .. } => {
+            Node::<P>::ALL_KINDS[usize::from(P::message_kind(message)) + OWN_KINDS]
+        }
+        Input::Request { .. } => "Request",
+        Input::Written { .. } => "a write",
+        Input::Read { .. } => "a read",
+        Input::Deadline => "a deadline",
+        Input::Timer { .. } => "a timer",
+        Input::Connected { .. } => "a connection",
+        Input::Disconnected { .. } => "the end of a connection",
+        Input::Drain => "a drain",
+    }
+}
+
+/// A hash that is the same on every machine and in every build.
+pub(crate) fn stable_hash<T: Hash + ?Sized>(value: &T) -> u64 {
+    let mut hasher = StableHasher(SmallVec::new());
+    value.hash(&mut hasher);
+    hasher.finish()
+}
+
+/// Values up to this number of bytes are hashed without an allocation.
+const SHORT: usize = 256;
+
+/// Feeds integers in one byte order and one size to the hash.
+struct StableHasher(SmallVec<[u8; SHORT]>);
+
+impl Hasher for StableHasher {
+    fn finish(&self) -> u64 {
+        xxh3_64(&self.0)
+    }
+
+    #[inline]
+    fn write(&mut self, bytes: &[u8]) {
+        self.0.extend_from_slice(bytes);
+    }
+
+    fn write_u16(&mut self, number: u16) {
+        self.write(&number.to_le_bytes());
+    }
+
+    fn write_u32(&mut self, number: u32) {
+        self.write(&number.to_le_bytes());
+    }
+
+    fn write_u64(&mut self, number: u64) {
+        self.write(&number.to_le_bytes());
+    }
+
+    fn write_u128(&mut self, number: u128) {
+        self.write(&number.to_le_bytes());
+    }
+
+    fn write_usize(&mut self, number: usize) {
+        self.write_u64(number as u64);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Trace hashes depend on it, and so do the outcomes of packets.
+    #[test]
+    fn hash_does_not_depend_on_how_a_value_is_buffered() {
+        let bytes: Vec<u8> = (0..=255).cycle().take(1_000).collect();
+        for size in [0, 1, SHORT - 1, SHORT, SHORT + 1, 999] {
+            let words = (1_u64, &bytes[..size], 2_u16);
+            let mut expected = [1_u64.to_le_bytes(), (size as u64).to_le_bytes()].concat();
+            expected.extend(&bytes[..size]);
+            expected.extend(2_u16.to_le_bytes());
+            assert_eq!(stable_hash(&words), xxh3_64(&expected));
+        }
+    }
+}

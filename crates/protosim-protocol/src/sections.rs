@@ -1,0 +1,47 @@
+//! The sections of a protocol's scenario file.
+
+use protosim_engine::scenario::source_location::Path;
+use protosim_engine::scenario::validate::Validation;
+use protosim_engine::sut;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// The section `cluster`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct Cluster {
+    /// The number of servers: 1 to 7.
+    pub replicas: u8,
+    /// The number of clients: 1 to 100, or 0 if the test has none.
+    pub clients: u8,
+}
+
+impl Default for Cluster {
+    fn default() -> Self {
+        Self { replicas: 3, clients: 3 }
+    }
+}
+
+impl sut::Cluster for Cluster {
+    const ROLES: &'static [&'static str] = &["leader", "follower"];
+
+    fn servers(&self) -> u8 {
+        self.replicas
+    }
+
+    fn clients(&self) -> u8 {
+        self.clients
+    }
+
+    fn set_servers(&mut self, count: u8) {
+        self.replicas = count;
+    }
+
+    fn set_clients(&mut self, count: u8) {
+        self.clients = count;
+    }
+
+    fn validate(&self, validation: &mut Validation<'_>, path: &Path) {
+        validation.counts(path, self.replicas, self.clients);
+    }
+}

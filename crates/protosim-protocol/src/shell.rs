@@ -1,0 +1,208 @@
+//! What the framework keeps for each server besides the protocol: timers, connections, and the
+//! effects and inputs that wait for a write.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::fmt::Debug;
+
+use protosim_engine::engine::process::{self, Context, Effect};
+use protosim_engine::engine::{Boot, DiskError, LocalTime, Mutation, Token, Zone};
+
+use crate::connection::Connections;
+use crate::{Input, Node, Protocol, Request};
+
+/// The token of writes that a server waits for.
+const AWAITED: Token = Token(u64::MAX);
+
+/// An input that waits. Its bytes are its own.
+#[derive(Debug)]
+pub(crate) enum Waiting<P: Protocol> {
+    Message { from: u8, message: P::Message },
+    Request { request: Request, operation: P::Operation },
+    Written { token: Token, result: Result<(), DiskError> },
+    Read { token: Token, result: Result<Vec<u8>, DiskError> },
+    Connected { peer: u8, connection: u32 },
+    Disconnected { peer: u8, connection: u32 },
+    Drain,
+}
+
+/// The framework's part of a server.
+#[derive(Debug)]
+pub(crate) struct Shell<P: Protocol> {
+    timers: BTreeMap<Token, LocalTime>,
+    pub(crate) connections: Option<Connections<P::Message>>,
+    /// The mistake that the run makes on purpose.
+    pub(crate) mutation: Option<Mutation>,
+    /// The request that is executed again after the next one, for [`Mutation::ExecutedTwice`].
+    pub(crate) twin: Option<(Request, P::Operation)>,
+    is_writing: bool,
+    /// The effects after the write that the server waits for.
+    held: VecDeque<Effect<Node<P>>>,
+    waiting: VecDeque<Waiting<P>>,
+}
+
+impl<P: Protocol> Shell<P> {
+    pub(crate) fn new(servers: u8, mutation: Option<Mutation>, boot: &Boot) -> Self {
+        Self {
+            timers: BTreeMap::new(),
+            connections: P::CONNECTIONS.then(|| Connections::new(servers, P::TIMEOUT, boot)),
+            mutation,
+            twin: None,
+            is_writing: false,
+            held: VecDeque::new(),
+            waiting: VecDeque::new(),
+        }
+    }
+
+    pub(crate) fn set_timer(&mut self, token: Token, at: Option<LocalTime>) {
+        match at {
+            Some(at) => self.timers.insert(token, at),
+            None => self.timers.remove(&token),
+        };
+    }
+
+    /// Carries out an effect, or keeps it until the write before it is durable.
+    pub(crate) fn carry_out(
+        &mut self,
+        effect: Effect<Node<P>>,
+        context: &mut Context<'_, Node<P>>,
+    ) {
+        if self.is_writing {
+            self.held.push_back(effect);
+        } else {
+            context.carry_out(effect);
+        }
+    }
+
+    pub(crate) fn write_and_wait(
+        &mut self,
+        offset: u64,
+        bytes: &[u8],
+        context: &mut Context<'_, Node<P>>,
+    ) {
+        let bytes = bytes.to_vec();
+        self.carry_out(Effect::Write { token: AWAITED, zone: Zone(0), offset, bytes }, context);
+        self.is_writing = true;
+    }
+
+    /// The write that the server waits for has ended. Carries out the effects up to the next one.
+    fn go_on(&mut self, result: Result<(), DiskError>, context: &mut Context<'_, Node<P>>) {
+        self.is_writing = false;
+        if result.is_err() {
+            // Nothing is known about the bytes, so the program cannot go on.
+            self.held.clear();
+            self.waiting.clear();
+            return context.carry_out(Effect::Stop { restart_after: P::TIMEOUT });
+        }
+        while let Some(effect) = self.held.pop_front() {
+            self.is_writing = matches!(effect, Effect::Write { token: AWAITED, .. });
+            context.carry_out(effect);
+            if self.is_writing {
+                return;
+            }
+        }
+    }
+
+    /// The input for the protocol, unless it has to wait or is none for it.
+    pub(crate) fn take<'a>(
+        &mut self,
+        now: LocalTime,
+        input: process::Input<'a, Node<P>>,
+        context: &mut Context<'_, Node<P>>,
+    ) -> Option<Input<'a, P>> {
+        let input = match input {
+            process::Input::Written { token: AWAITED, result } => {
+                self.go_on(result, context);
+                return None;
+            }
+            process::Input::Deadline => return self.deadline_passed(now, context),
+            process::Input::Message { from, message: super::node::Packet::Segment(segment) } => {
+                let connections = self.connections.as_mut()?;
+                connections.take(now, from.number(), segment, context, &mut self.waiting);
+                return None;
+            }
+            process::Input::Start => {
+                if let Some(connections) = &mut self.connections {
+                    connections.work(now, context, &mut self.waiting);
+                }
+                Input::Start
+            }
+            input @ (process::Input::Message { .. }
+            | process::Input::Command(_)
+            | process::Input::Written { .. }
+            | process::Input::Read { .. }
+            | process::Input::Drain) => super::node::for_protocol(input)?,
+        };
+        if !self.is_writing && self.waiting.is_empty() {
+            return Some(input);
+        }
+        self.waiting.extend(kept(input));
+        None
+    }
+
+    fn deadline_passed(
+        &mut self,
+        now: LocalTime,
+        context: &mut Context<'_, Node<P>>,
+    ) -> Option<Input<'static, P>> {
+        if let Some((&token, _)) = self.timers.iter().find(|(_, at)| **at <= now) {
+            self.timers.remove(&token);
+            return Some(Input::Timer { token });
+        }
+        if let Some(connections) = self.connections.as_mut().filter(|it| it.deadline() <= now) {
+            connections.work(now, context, &mut self.waiting);
+            return None;
+        }
+        Some(Input::Deadline)
+    }
+
+    /// The next input that has waited, if the server can take one.
+    pub(crate) fn next(&mut self) -> Option<Waiting<P>> {
+        if self.is_writing { None } else { self.waiting.pop_front() }
+    }
+
+    /// When the server needs an [`process::Input::Deadline`]. `of_protocol` is
+    /// [`Protocol::deadline`].
+    pub(crate) fn deadline(&self, of_protocol: Option<LocalTime>) -> Option<LocalTime> {
+        if self.is_writing {
+            return None;
+        }
+        let of_connections = self.connections.as_ref().map(Connections::deadline);
+        let timers = self.timers.values().copied();
+        timers.chain(of_connections).chain(of_protocol).min()
+    }
+}
+
+/// An input as it waits. Deadlines come again by themselves.
+fn kept<P: Protocol>(input: Input<'_, P>) -> Option<Waiting<P>> {
+    Some(match input {
+        Input::Message { from, message } => Waiting::Message { from, message },
+        Input::Request { request, operation } => Waiting::Request { request, operation },
+        Input::Written { token, result } => Waiting::Written { token, result },
+        Input::Read { token, result } => {
+            Waiting::Read { token, result: result.map(<[u8]>::to_vec) }
+        }
+        Input::Connected { peer, connection } => Waiting::Connected { peer, connection },
+        Input::Disconnected { peer, connection } => Waiting::Disconnected { peer, connection },
+        Input::Drain => Waiting::Drain,
+        Input::Start | Input::Deadline | Input::Timer { .. } => return None,
+    })
+}
+
+impl<P: Protocol> Waiting<P> {
+    /// Calls `step` with the input.
+    pub(crate) fn give(self, step: impl FnOnce(Input<'_, P>)) {
+        let input = match self {
+            Self::Message { from, message } => Input::Message { from, message },
+            Self::Request { request, operation } => Input::Request { request, operation },
+            Self::Written { token, result } => Input::Written { token, result },
+            Self::Read { token, result } => {
+                let result = result.as_deref().map_err(|error| *error);
+                return step(Input::Read { token, result });
+            }
+            Self::Connected { peer, connection } => Input::Connected { peer, connection },
+            Self::Disconnected { peer, connection } => Input::Disconnected { peer, connection },
+            Self::Drain => Input::Drain,
+        };
+        step(input);
+    }
+}

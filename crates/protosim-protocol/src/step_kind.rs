@@ -1,0 +1,62 @@
+//! Names the kind of step in which a server violates a property. Bugs with a property in common
+//! usually differ in it, like two crashes in their stack traces.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use linearizability::Evidence;
+use protosim_engine::engine::{NodeIndex, Time};
+use protosim_engine::run::STEP;
+
+/// The input of a step, and whether the server led before it.
+#[derive(Clone, Copy, Debug)]
+pub struct StepKind {
+    /// The kind of message, or a word for another input.
+    pub(crate) input: &'static str,
+    pub(crate) leads: bool,
+}
+
+impl StepKind {
+    /// The first step of a server.
+    pub(crate) const START: Self = Self { input: "a start", leads: false };
+}
+
+impl fmt::Display for StepKind {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{STEP}{}", self.input)
+    }
+}
+
+/// The step that answered a request.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct AnswerStep {
+    pub(crate) server: NodeIndex,
+    pub(crate) at: Time,
+    pub(crate) kind: StepKind,
+}
+
+/// The steps that answered the requests of a run, and when servers became leaders.
+#[derive(Debug, Default)]
+pub(crate) struct AnswerSteps {
+    /// By the place of the operation in the history.
+    pub(crate) answers: BTreeMap<usize, AnswerStep>,
+    pub(crate) leaders: Vec<(Time, NodeIndex)>,
+}
+
+impl AnswerSteps {
+    /// The kind of step that gave the wrong answer, and the role of its server.
+    pub(crate) fn place_of(&self, evidence: &Evidence) -> String {
+        let Some(wrong) = self.answers.get(&evidence.unplaced) else { return String::new() };
+        let newest = self.leaders.iter().rfind(|(at, _)| *at <= wrong.at);
+        let answers = evidence.operations.iter().filter_map(|place| self.answers.get(place));
+        let first = answers.map(|step| step.at).min();
+        let role = match newest {
+            _ if !wrong.kind.leads => "",
+            Some((_, server)) if *server != wrong.server => " by a deposed leader",
+            // The answers that contradict it are those of an earlier leader.
+            Some((since, _)) if first.is_some_and(|first| first < *since) => " by a new leader",
+            Some(_) | None => " by the leader",
+        };
+        format!("answered {}{role}", wrong.kind)
+    }
+}

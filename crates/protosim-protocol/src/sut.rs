@@ -1,0 +1,318 @@
+//! Makes every protocol a system under test.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::marker::PhantomData;
+
+use protosim_engine::engine::{Mutation, NodeIndex, NodeSet, Seed, Span};
+use protosim_engine::faults::selector::any_of;
+use protosim_engine::faults::{Resolver, Selector, TriggerContext};
+use protosim_engine::model::HistoryVerdict;
+use protosim_engine::names::{BUSY, NodeNames, Party, split_server, with_server};
+use protosim_engine::run::{Driven, Finding, FindingKind, Watch, Watched, Work};
+use protosim_engine::scenario::{Overrides, Profile, Scenario};
+use protosim_engine::sut::{ClientEvent, Relevance, Seen, SystemUnderTest};
+
+use crate::client::{self, Client};
+use crate::connection::Segment;
+use crate::monitor::Monitor;
+use crate::node::{Drawn, Event, Packet};
+use crate::runner::Runner;
+use crate::{Cluster, Draw, Expectation, Fields, Node, Protocol, Spec, Workload, leads};
+use crate::{DrawId, draw};
+
+/// A protocol as a system under test.
+pub struct Simple<P>(PhantomData<fn() -> P>);
+
+impl<P> Clone for Simple<P> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<P> Copy for Simple<P> {}
+
+impl<P> Default for Simple<P> {
+    fn default() -> Self {
+        Self(PhantomData)
+    }
+}
+
+impl<P> PartialEq for Simple<P> {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl<P> Eq for Simple<P> {}
+
+impl<P> fmt::Debug for Simple<P> {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "Simple({})", std::any::type_name::<P>())
+    }
+}
+
+/// How many drawn operations [`SystemUnderTest::parse_operation`] compares with a text.
+const SEARCH: u32 = 20_000;
+
+impl<P: Protocol> SystemUnderTest for Simple<P> {
+    const NAME: &'static str = P::NAME;
+    const COMMAND: &'static str = P::COMMAND;
+    const VARIABLES: &'static [&'static str] = P::VARIABLES;
+    const REGRESSIONS: &'static str = "regressions";
+    const MUTATIONS: &'static [Mutation] = &[Mutation::ExecutedTwice, Mutation::EarlierAnswer];
+
+    type Node = Node<P>;
+    type Service = Spec<P>;
+    type Cluster = Cluster;
+    type Workload = Workload;
+    type Budget = ();
+    type Expectation = Expectation;
+    type Operation = Drawn<P>;
+    type Answer = P::Answer;
+    type Runner = Runner<P>;
+
+    fn draw(spec: &Spec<P>, seed: Seed, overrides: &Overrides) -> Scenario<Self> {
+        let overrides = spec.rules().overrides(overrides);
+        if overrides.profile == Profile::Around {
+            draw::around(seed, &overrides, spec)
+        } else {
+            draw::scenario(seed, &overrides, spec)
+        }
+    }
+
+    /// Accepts the `Debug` text of an operation that the test can draw. The suffix ` = 0x.../c/n`,
+    /// which the shrinker writes, names the draw and saves the search. A last suffix ` from r1`
+    /// names the server to ask.
+    fn parse_operation(spec: &Spec<P>, cluster: &Cluster, text: &str) -> Result<Drawn<P>, String> {
+        if let Some((operation, server)) = split_server(text) {
+            if server >= cluster.replicas {
+                let last = cluster.replicas - 1;
+                return Err(format!("`{text}` asks r{server}, but the servers are r0 to r{last}"));
+            }
+            let drawn = Self::parse_operation(spec, cluster, operation)?;
+            return Ok(Drawn { server: Some(server), ..drawn });
+        }
+        if let Some(id) = text.rsplit_once(" = ").and_then(|(_, id)| DrawId::parse(id)) {
+            return Ok(spec.drawn(Draw::of(id).among(cluster.replicas)));
+        }
+        let clients = u32::from(cluster.clients.max(1));
+        let drawn = (0..SEARCH).map(|number| {
+            let client = u8::try_from(number % clients).expect("a small number");
+            spec.drawn(Draw::new(Seed::new(0), client, number / clients).among(cluster.replicas))
+        });
+        let mut drawn = drawn.filter(|drawn| format!("{:?}", drawn.operation) == text);
+        drawn.next().ok_or_else(|| format!("`{text}` is not an operation of this test"))
+    }
+
+    fn operation_text(_: &Spec<P>, drawn: &Drawn<P>) -> String {
+        format!("{:?}", drawn.operation)
+    }
+
+    fn operation_source(_: &Spec<P>, drawn: &Drawn<P>) -> Option<String> {
+        Some(with_server(format!("{:?} = {}", drawn.operation, drawn.id), drawn.server))
+    }
+
+    fn answer_text(_: &Spec<P>, answer: &P::Answer) -> String {
+        format!("{answer:?}")
+    }
+
+    fn message_relevance(packet: &Packet<P>) -> Relevance {
+        let message = match packet {
+            Packet::Server(message) | Packet::Segment(Segment::Message { message, .. }) => message,
+            Packet::Segment(_) => return Relevance::Transport,
+            Packet::Request { .. } | Packet::Answer { .. } => return Relevance::Routine,
+        };
+        if P::is_important(message) { Relevance::Turn } else { Relevance::Routine }
+    }
+
+    fn message_text(_: &Spec<P>, packet: &Packet<P>) -> String {
+        match packet {
+            Packet::Request { operation, .. } => format!("Request {operation:?}"),
+            Packet::Answer { answer, .. } => format!("Answer {answer:?}"),
+            Packet::Server(message) | Packet::Segment(Segment::Message { message, .. }) => {
+                format!("{message:?}")
+            }
+            Packet::Segment(segment) => segment.text(),
+        }
+    }
+
+    fn event_text(_: &Spec<P>, event: &Event<P>) -> String {
+        match event {
+            Event::Invoked { drawn, .. } => {
+                with_server(format!("requests {:?}", drawn.operation), drawn.server)
+            }
+            Event::Returned(answer) => format!("receives {answer:?}"),
+            Event::Leads => "becomes leader".to_owned(),
+            Event::GaveUp => "gives up its request".to_owned(),
+            Event::Reported(text) => text.clone(),
+            Event::Logged(text) => format!("logs {text}"),
+        }
+    }
+
+    fn log_line(event: &Event<P>) -> Option<&str> {
+        if let Event::Logged(line) = event { Some(line) } else { None }
+    }
+
+    fn state_text(node: &Node<P>) -> Option<String> {
+        let server = node.server()?;
+        let mut fields = Fields::default();
+        server.inspect(&mut fields);
+        Some(format!("{} {fields}", if leads(server) { "*" } else { " " }))
+    }
+
+    fn inspect(node: &Node<P>, fields: &mut Fields) {
+        if let Some(server) = node.server() {
+            server.inspect(fields);
+        }
+    }
+
+    fn is_leader(node: &Node<P>) -> bool {
+        node.server().is_some_and(leads)
+    }
+
+    fn role_text(node: &Node<P>) -> String {
+        if Self::is_leader(node) { " (the leader)".to_owned() } else { String::new() }
+    }
+
+    fn client_event(event: &Event<P>) -> Option<ClientEvent<Drawn<P>, P::Answer>> {
+        match event {
+            Event::Invoked { drawn, .. } => Some(ClientEvent::Invoked(drawn.clone())),
+            Event::Returned(answer) => Some(ClientEvent::Returned(answer.clone())),
+            Event::GaveUp => Some(ClientEvent::Restarted),
+            Event::Leads | Event::Reported(_) | Event::Logged(_) => None,
+        }
+    }
+
+    fn judge(spec: &Spec<P>, history: &[Seen<Drawn<P>, P::Answer>], steps: u64) -> HistoryVerdict {
+        let mut recorder = linearizability::Recorder::new();
+        for Seen { process, at, event } in history {
+            let at = i64::try_from(at.as_ns()).unwrap_or(i64::MAX);
+            let recorded = match event {
+                ClientEvent::Invoked(drawn) => {
+                    recorder.invoke(*process, at, drawn.operation.clone()).map(drop)
+                }
+                ClientEvent::Returned(answer) => {
+                    recorder.complete(*process, at, answer.clone()).map(drop)
+                }
+                ClientEvent::Restarted => Ok(()),
+            };
+            recorded.expect("a client has one open request at a time");
+        }
+        (spec.rules().judge)(&recorder.finish(), steps)
+    }
+
+    /// All requests, unless the finding itself lists the relevant ones.
+    fn operations_in(finding: &Finding, _: &str) -> BTreeSet<u64> {
+        let is_listed = finding.kind == FindingKind::NotLinearizable;
+        (!is_listed).then_some(0).into_iter().collect()
+    }
+
+    fn event_relevance(event: &Event<P>) -> Relevance {
+        match event {
+            Event::Leads | Event::Reported(_) => Relevance::Turn,
+            Event::Logged(line) if ["ERROR", "WARN"].iter().any(|level| line.contains(level)) => {
+                Relevance::Hint
+            }
+            Event::Logged(_) => Relevance::Routine,
+            Event::Invoked { .. } | Event::Returned(_) | Event::GaveUp => {
+                Relevance::Step { operation: 0 }
+            }
+        }
+    }
+
+    fn ends_of(kind: u8) -> (Party, Party) {
+        match kind {
+            0 => (Party::Client, Party::Server),
+            1 => (Party::Server, Party::Client),
+            _ => (Party::Server, Party::Server),
+        }
+    }
+
+    fn emitter_of(kind: u8) -> Party {
+        match kind {
+            0 | 1 | 3 => Party::Client,
+            2 => Party::Server,
+            _ => Party::Any,
+        }
+    }
+
+    fn event_subject(_: u8) -> Option<protosim_engine::sut::Subject> {
+        None
+    }
+
+    fn required_marks(spec: &Spec<P>) -> Vec<&'static str> {
+        spec.rules().sometimes.iter().map(|(name, _)| *name).collect()
+    }
+
+    fn fixed(spec: &Spec<P>) -> Overrides {
+        spec.rules().fixed
+    }
+
+    fn suspicion(_: &Cluster) -> Span {
+        P::TIMEOUT
+    }
+}
+
+impl<P: Protocol> Driven for Simple<P> {
+    type Monitor = Monitor<P>;
+    type Roles = Roles;
+
+    fn roles(names: NodeNames) -> Roles {
+        Roles(names)
+    }
+
+    fn assign(world: &mut Watched<Self>, node: NodeIndex, work: Work<'_, Drawn<P>>) {
+        let Work { next, until, listed: (first, operations) } = work;
+        let requests = (first, operations.to_vec());
+        world.command(node, client::Work { next, until, requests });
+    }
+
+    fn is_busy(node: &Node<P>) -> bool {
+        node.client().is_some_and(|client| !Client::is_done(client))
+    }
+
+    fn unmet(
+        expectation: &Expectation,
+        world: &Watched<Self>,
+        roles: Roles,
+        context: &TriggerContext,
+    ) -> Option<String> {
+        crate::expectation::unmet(expectation, world, roles, context)
+    }
+}
+
+/// Finds leaders and followers.
+#[derive(Clone, Copy, Debug)]
+pub struct Roles(pub(crate) NodeNames);
+
+impl<P: Protocol> Resolver<Node<P>, (Monitor<P>, Watch<Simple<P>>)> for Roles {
+    fn knows(&self, word: &str) -> bool {
+        self.0.is_word(&Selector::new(word))
+    }
+
+    fn resolve(
+        &mut self,
+        world: &Watched<Simple<P>>,
+        word: &str,
+        context: &TriggerContext,
+    ) -> Option<NodeSet> {
+        let word = word.strip_prefix(BUSY).unwrap_or(word);
+        let servers = || NodeIndex::first(self.0.servers);
+        let with_role = |is_leader: bool| -> NodeSet {
+            let has_role = |node: &NodeIndex| {
+                let server = world.process(*node).and_then(Node::server);
+                server.is_some_and(|server| leads(server) == is_leader)
+            };
+            servers().filter(has_role).collect()
+        };
+        let set = match word {
+            "leader" => with_role(true),
+            "follower" => with_role(false),
+            "replica" => self.0.party(Party::Server),
+            "client" => self.0.party(Party::Client),
+            _ => return self.0.fixed(word),
+        };
+        Some(any_of(set, context.dice, 0))
+    }
+}
