@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use protosim_engine::engine::Seed;
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::scenario::{Overrides, Profile};
-use protosim_linux::{Doubt, SpinLoop, Survey};
+use protosim_linux::{DeterminismWarning, SpinLoop, Survey};
 
 use crate::capture::Tap;
 use crate::config::{Config, ConfigError};
@@ -59,7 +59,7 @@ pub(crate) struct Learned {
     /// The loops that spin without a system call. A run that finds a new one may not repeat.
     pub(crate) spin_loops: Vec<SpinLoop>,
     /// The reasons why runs might not repeat. The user has been warned of each.
-    pub(crate) doubts: Vec<Doubt>,
+    pub(crate) doubts: Vec<DeterminismWarning>,
     pub(crate) tap: Option<Tap>,
     pub(crate) inspection_error: Option<ConfigError>,
     configs: BTreeMap<Settings, Arc<Config>>,

@@ -138,7 +138,7 @@ impl Worker {
         let learned = &mut *lock(&cluster.learned);
         let programs = self.host.programs().into_iter();
         learned.environment.extend(programs.map(|(path, hash)| (path, format!("{hash:016x}"))));
-        for doubt in self.host.doubts() {
+        for doubt in self.host.warnings() {
             if !learned.doubts.contains(&doubt) {
                 writeln!(io::stderr(), "warning: {doubt}").ok();
                 learned

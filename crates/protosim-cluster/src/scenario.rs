@@ -11,7 +11,7 @@ use protosim_engine::scenario::Action;
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
 use protosim_engine::sut;
-use protosim_linux::Place;
+use protosim_linux::CodeLocation;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -57,7 +57,9 @@ pub(crate) fn mistake_in_places<E>(step: &Step<Action<E>>) -> Option<String> {
         _ if failpoints(step).any(str::is_empty) => {
             "`Reached` needs a function or a line in `text`"
         }
-        _ => return places(step).find_map(|it| Some(it.parse::<Place>().err()?.to_string())),
+        _ => {
+            return places(step).find_map(|it| Some(it.parse::<CodeLocation>().err()?.to_string()));
+        }
     };
     Some(message.to_owned())
 }

@@ -25,13 +25,13 @@
 )]
 
 mod coverage;
+mod location;
 #[cfg(native)]
 mod native;
 #[cfg(not(native))]
-#[path = "elsewhere.rs"]
+#[path = "unsupported.rs"]
 mod native;
 mod pattern;
-mod place;
 
 use std::env::consts::{ARCH, OS};
 use std::io;
@@ -42,9 +42,9 @@ use std::time::Duration;
 use protosim_kernel::{Config, Machine};
 
 pub use self::coverage::{Coverage, FunctionCoverage, ProgramCoverage};
+pub use self::location::{CodeLocation, Sharing, Site, Survey};
 pub use self::native::migration::Allocator;
 pub use self::pattern::{Pattern, PatternError};
-pub use self::place::{Place, Sharing, Site, Survey};
 
 /// The settings of a [`Host`].
 #[derive(Clone, Debug)]
@@ -150,7 +150,7 @@ pub struct SpinLoop {
 
 /// A reason why a run might not repeat.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Doubt {
+pub enum DeterminismWarning {
     /// The host lacks these features of the simulated CPU.
     #[error(
         "this CPU lacks {}, so runs repeat only on computers that lack the same features",
@@ -289,16 +289,16 @@ impl Host {
         self.0.end_survey()
     }
 
-    /// Whether any program that has been loaded so far has the [`Place`] with this name.
+    /// Whether any program that has been loaded so far has the [`CodeLocation`] with this name.
     #[must_use]
-    pub fn has_place(&self, name: &str) -> bool {
-        self.0.has_place(name)
+    pub fn has_location(&self, name: &str) -> bool {
+        self.0.has_location(name)
     }
 
     /// The reasons why the runs so far might not repeat.
     #[must_use]
-    pub fn doubts(&self) -> Vec<Doubt> {
-        self.0.doubts()
+    pub fn warnings(&self) -> Vec<DeterminismWarning> {
+        self.0.warnings()
     }
 
     /// The features of the CPU that programs see. A run repeats where they are equal.

@@ -10,13 +10,13 @@ mod execute;
 mod files;
 mod huge_pages;
 mod key;
+mod locations;
 #[cfg_attr(target_arch = "aarch64", expect(dead_code, reason = "its workers do not migrate"))]
 #[path = "../stub/mailbox.rs"]
 mod mailbox;
 mod mapping;
 mod memo;
 mod module;
-mod places;
 mod platform;
 mod pool;
 mod program;
@@ -50,7 +50,7 @@ use self::shared_memory::SharedMemory;
 use self::stub::Stub;
 use self::survey::Surveyor;
 pub(crate) use self::visits::Visits;
-use crate::{Doubt, Error, Options, Pattern, SpinLoop, Survey};
+use crate::{DeterminismWarning, Error, Options, Pattern, SpinLoop, Survey};
 
 const STUB: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/stub"));
 
@@ -132,7 +132,7 @@ impl Host {
         let is_useful = |it: &Archive| it.has_images() || code.spin_loops.len() > spin_loops.len();
         archive
             .into_iter()
-            .filter(|it| code.doubts.is_empty() && is_useful(it))
+            .filter(|it| code.warnings.is_empty() && is_useful(it))
             .for_each(Archive::publish);
         result
     }
@@ -159,20 +159,20 @@ impl Host {
         surveyor.take().map(|surveyor| surveyor.finish(modules)).unwrap_or_default()
     }
 
-    pub(crate) fn has_place(&self, name: &str) -> bool {
-        let Code { places, modules, .. } = &mut *self.code.borrow_mut();
-        let id = places.id(name);
-        !places.positions(id, modules).is_empty()
+    pub(crate) fn has_location(&self, name: &str) -> bool {
+        let Code { locations, modules, .. } = &mut *self.code.borrow_mut();
+        let id = locations.id(name);
+        !locations.positions(id, modules).is_empty()
     }
 
     pub(crate) fn processor(&self) -> Vec<&'static str> {
         arch::features().0
     }
 
-    pub(crate) fn doubts(&self) -> Vec<Doubt> {
+    pub(crate) fn warnings(&self) -> Vec<DeterminismWarning> {
         let missing = Some(arch::features().1).filter(|missing| !missing.is_empty());
-        let doubts = self.code.borrow().doubts.clone();
-        missing.map(Doubt::MissingFeatures).into_iter().chain(doubts).collect()
+        let warnings = self.code.borrow().warnings.clone();
+        missing.map(DeterminismWarning::MissingFeatures).into_iter().chain(warnings).collect()
     }
 
     pub(crate) fn hash(&self, path: &str) -> u64 {

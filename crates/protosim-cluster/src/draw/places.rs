@@ -161,7 +161,7 @@ impl Plan<'_> {
             let span = Span::from_ns(self.stream.magnitude(shortest, timeout / 3)).max(least);
             let is_eager = self.stream.chance_ppm(EVEN_PPM) || site.visits <= 2 * VISITS.0;
             let after = if is_eager { 0 } else { small(self.stream.magnitude(1, 31)) };
-            let at = Some(site.place.to_string());
+            let at = Some(site.location.to_string());
             let fault = Fault::Stall {
                 node: node.clone(),
                 after,
@@ -181,7 +181,7 @@ impl Plan<'_> {
         let sites: Vec<_> = sites.iter().collect();
         let Some((node, sites)) = self.server_with(&FaultKind::STOPS, &sites) else { return };
         for _ in 0..self.stream.within(1, 4) {
-            let text = Some(self.stream.pick(&sites).place.to_string());
+            let text = Some(self.stream.pick(&sites).location.to_string());
             let nth =
                 if self.stream.chance_ppm(EVEN_PPM) { 1 } else { self.stream.magnitude(2, 15) };
             let on = Trigger { text, ..event(REACHED, nth, Some(node.clone())) };

@@ -2,7 +2,7 @@
 
 use protosim_engine::faults::Fault;
 use protosim_engine::run::Driver;
-use protosim_linux::Place;
+use protosim_linux::CodeLocation;
 
 use crate::config::Config;
 use crate::machine::TestStatus;
@@ -29,7 +29,7 @@ pub(super) fn of(
     // Seeds draw exact places, and many of those in vain.
     let is_missed = |fault: &Fault| {
         let Fault::Stall { at: Some(place), .. } = fault else { return false };
-        matches!(place.parse(), Ok(Place::Named(_)))
+        matches!(place.parse(), Ok(CodeLocation::Named(_)))
             && !all().any(|it| it.held_at.contains(&**place))
     };
     let caveats = [

@@ -4,7 +4,7 @@ use protosim_engine::engine::Span;
 use protosim_engine::faults::Fault;
 use protosim_engine::format;
 use protosim_kernel::{HeldAt, HeldThread, Overtaker};
-use protosim_linux::Place;
+use protosim_linux::CodeLocation;
 
 use crate::machine::Node;
 use crate::scenario::Scenario;
@@ -21,7 +21,8 @@ const LIBRARY_SOURCES: [&str; 3] = ["(/rustc/", "/lib/rustlib/", "(/usr/include/
 pub(super) fn are_recorded(scenario: &Scenario) -> bool {
     let repeats = |it: &Fault| {
         let Fault::Stall { places, times, at, .. } = it else { return false };
-        let is_named = at.as_ref().is_some_and(|at| matches!(at.parse(), Ok(Place::Named(_))));
+        let is_named =
+            at.as_ref().is_some_and(|at| matches!(at.parse(), Ok(CodeLocation::Named(_))));
         places.is_some() || *times > 1 && !is_named
     };
     scenario.shrunk_from.is_some()

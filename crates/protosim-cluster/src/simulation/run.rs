@@ -16,7 +16,7 @@ use protosim_engine::run::{
 };
 use protosim_engine::sut::{Cluster as _, SystemUnderTest as _};
 use protosim_kernel::{Command, DiskFault, Machine};
-use protosim_linux::{Host, Place};
+use protosim_linux::{CodeLocation, Host};
 
 use super::boot::{self, Booted};
 use super::monitor::{Monitor, Record};
@@ -502,8 +502,8 @@ fn judge(
 /// may belong to the program of another setting.
 fn missing_place(scenario: &Scenario, host: &Host) -> Option<String> {
     let mut places = scenario.steps.iter().flat_map(scenario::places);
-    let name =
-        places.find(|it| matches!(it.parse(), Ok(Place::Named(_))) && !host.has_place(it))?;
+    let name = places
+        .find(|it| matches!(it.parse(), Ok(CodeLocation::Named(_))) && !host.has_location(it))?;
     Some(format!(
         "no program has code for `{name}`. A function needs a symbol, and a line needs debug \
          information. For an inlined function, name one of its lines"

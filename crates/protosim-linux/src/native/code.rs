@@ -12,12 +12,12 @@ use std::sync::Arc;
 use protosim_kernel::platform::{Location, Registers, Turn};
 
 use super::code_map::CodeMap;
+use super::locations::Locations;
 use super::memory_file;
 use super::module::{Module, Modules, Purpose, STRIDE};
-use super::places::Places;
 use super::program::{Contents, Program};
 use super::survey::Surveyor;
-use crate::{Coverage, Doubt, SpinLoop};
+use crate::{Coverage, DeterminismWarning, SpinLoop};
 
 pub(super) const SIZE: u64 = 1 << 60;
 
@@ -33,12 +33,12 @@ pub(super) struct Code {
     /// Each has a breakpoint from the next [`Self::arm`] on, once its program is loaded.
     pub(super) spin_loops: Vec<SpinLoop>,
     armed: usize,
-    pub(super) places: Places,
+    pub(super) locations: Locations,
     pub(super) surveyor: Option<Surveyor>,
     coverage: Option<Arc<Coverage>>,
     /// The shrinker meets the same few stacks again and again.
     stacks: BTreeMap<Vec<Location>, Vec<String>>,
-    pub(super) doubts: Vec<Doubt>,
+    pub(super) warnings: Vec<DeterminismWarning>,
 }
 
 impl Code {
@@ -52,11 +52,11 @@ impl Code {
             temporary: Vec::new(),
             spin_loops: Vec::new(),
             armed: 0,
-            places: Places::default(),
+            locations: Locations::default(),
             surveyor: None,
             coverage,
             stacks: BTreeMap::new(),
-            doubts: Vec::new(),
+            warnings: Vec::new(),
         })
     }
 
@@ -80,7 +80,7 @@ impl Code {
         let (name, start) = (program.name.clone(), self.modules.0.len() as u64 * STRIDE);
         let mut module = Module::new(Arc::new(program), &self.file, start)?;
         if module.checks_itself {
-            self.doubt(Doubt::ChecksItself(name.clone()));
+            self.warn(DeterminismWarning::ChecksItself(name.clone()));
         }
         self.coverage.iter().for_each(|coverage| coverage.0.watch(&mut module));
         module.program.release();
@@ -90,9 +90,9 @@ impl Code {
         Ok(())
     }
 
-    pub(super) fn doubt(&mut self, doubt: Doubt) {
-        if !self.doubts.contains(&doubt) {
-            self.doubts.push(doubt);
+    pub(super) fn warn(&mut self, warning: DeterminismWarning) {
+        if !self.warnings.contains(&warning) {
+            self.warnings.push(warning);
         }
     }
 
@@ -148,7 +148,7 @@ impl Code {
             }
         }
         for tripwire in &turn.tripwires {
-            self.places.arm(tripwire.place, &mut self.modules);
+            self.locations.arm(tripwire.place, &mut self.modules);
         }
         if let Some((surveyor, thread)) = self.surveyor.as_mut().zip(turn.surveyed.as_ref()) {
             surveyor.arm(thread, map, &mut self.modules);
@@ -166,7 +166,7 @@ impl Code {
     /// Serves and clears the breakpoints at a position that must not affect the turn. Returns
     /// whether there were any.
     pub(super) fn visit(&mut self, position: u64, turn: &Turn, registers: &Registers) -> bool {
-        let Self { modules, coverage, surveyor, places, .. } = self;
+        let Self { modules, coverage, surveyor, locations, .. } = self;
         let is_new = modules.take(position, Purpose::Coverage);
         if is_new && let Some(coverage) = coverage {
             let (module, offset) = modules.at(position);
@@ -175,7 +175,7 @@ impl Code {
         let sample =
             |it: &mut Surveyor| it.visit(position, turn.surveyed.as_ref(), registers, modules);
         let is_sampled = surveyor.as_mut().is_some_and(sample);
-        let is_foreign = !turn.tripwires.iter().any(|it| places.contains(it.place, position));
-        is_foreign && places.disarm(position, modules) || is_new || is_sampled
+        let is_foreign = !turn.tripwires.iter().any(|it| locations.contains(it.place, position));
+        is_foreign && locations.disarm(position, modules) || is_new || is_sampled
     }
 }

@@ -15,7 +15,7 @@ use super::mapping::mprotect;
 use super::module::Purpose;
 use super::spin::{Cycle, CycleFinder, Passes, Repetition, Verdict};
 use super::stub::Stub;
-use crate::{Doubt, SpinLoop, coarse_time};
+use crate::{DeterminismWarning, SpinLoop, coarse_time};
 
 const _: () = assert!(CLOCK_READ == Turn::CLOCK_READ);
 
@@ -214,7 +214,7 @@ impl<'a> Thread<'a> {
                     }
                 }
                 _ if arch::is_protection_fault(&stop) && self.emulate(&stop) => {
-                    self.doubt_if_unpatched(&stop);
+                    self.warn_if_unpatched(&stop);
                 }
                 _ => return Ok(Some(arch::trap(&stop, self.registers))),
             }
@@ -237,7 +237,7 @@ impl<'a> Thread<'a> {
                 self.code.add_spin_loop(SpinLoop { path, offset });
             }
             None if is_last_resort => {
-                self.code.doubt(Doubt::GeneratedLoop);
+                self.code.warn(DeterminismWarning::GeneratedLoop);
                 self.turn.may_spin = true;
             }
             _ if may_count => return false,
@@ -260,7 +260,7 @@ impl<'a> Thread<'a> {
     }
 
     fn has_tripwire(&self, position: u64) -> bool {
-        self.turn.tripwires.iter().any(|it| self.code.places.contains(it.place, position))
+        self.turn.tripwires.iter().any(|it| self.code.locations.contains(it.place, position))
     }
 
     /// Counts a visit. Returns whether it ends the turn.
@@ -268,7 +268,7 @@ impl<'a> Thread<'a> {
         let is_new = !std::mem::take(&mut self.turn.is_resuming);
         for tripwire in &mut self.turn.tripwires {
             tripwire.visits -=
-                u64::from(is_new && self.code.places.contains(tripwire.place, position));
+                u64::from(is_new && self.code.locations.contains(tripwire.place, position));
         }
         self.turn.tripwires.iter().any(|tripwire| tripwire.visits == 0)
     }
@@ -277,10 +277,10 @@ impl<'a> Thread<'a> {
         sensitive::emulate(stop.instruction, self.registers, self.turn)
     }
 
-    fn doubt_if_unpatched(&mut self, stop: &Stop) {
+    fn warn_if_unpatched(&mut self, stop: &Stop) {
         if let Some(instruction) = arch::unpatched(stop) {
             let file = self.locate(self.registers.0[Registers::PC]).map(|(path, _)| path);
-            self.code.doubt(Doubt::Unpatched(
+            self.code.warn(DeterminismWarning::Unpatched(
                 instruction,
                 file.unwrap_or_else(|| "generated code".to_owned()),
             ));

@@ -24,7 +24,7 @@ pub(super) enum Purpose {
     SpinLoop = 1,
     Debugger = 2,
     /// A stall or a failpoint.
-    Place = 4,
+    Tripwire = 4,
     Coverage = 8,
     /// Each byte of a function has one until a survey sees that function run.
     Discovery = 16,

@@ -111,7 +111,7 @@ impl Processes {
 
     /// Whether the same requests would get the same replies again.
     pub(super) fn is_repeatable(&self) -> bool {
-        !self.has_failed() && self.code.borrow().doubts.is_empty()
+        !self.has_failed() && self.code.borrow().warnings.is_empty()
     }
 
     /// Counts a file among the host's programs, although no real process may ever map it.
@@ -308,7 +308,7 @@ impl Platform for Processes {
     }
 
     fn place(&mut self, name: &str) -> PlaceId {
-        self.code.borrow_mut().places.id(name)
+        self.code.borrow_mut().locations.id(name)
     }
 
     fn read_shared(&mut self, offset: u64, bytes: &mut [u8]) {

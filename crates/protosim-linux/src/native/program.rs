@@ -19,7 +19,7 @@ pub(super) use self::lines::Lines;
 pub(super) use self::origin::Origin;
 use super::arch::sites;
 use super::elf::Elf;
-use crate::{Pattern, Place};
+use crate::{CodeLocation, Pattern};
 
 /// The bytes of a file of the host, or of a simulated disk.
 pub(super) trait Contents: AsRef<[u8]> + Send + Sync + 'static {
@@ -127,14 +127,14 @@ impl Program {
     }
 
     /// The instructions of a place.
-    pub(super) fn resolve(&self, place: &Place) -> Vec<u64> {
+    pub(super) fn resolve(&self, place: &CodeLocation) -> Vec<u64> {
         let offsets = match place {
-            Place::Named(pattern) => self.find(pattern).iter().map(|it| it.1).collect(),
-            Place::Exact { program, .. } if program != self.file_name() => Vec::new(),
-            Place::Exact { function: None, offset, .. } => {
+            CodeLocation::Named(pattern) => self.find(pattern).iter().map(|it| it.1).collect(),
+            CodeLocation::Exact { program, .. } if program != self.file_name() => Vec::new(),
+            CodeLocation::Exact { function: None, offset, .. } => {
                 Vec::from_iter(self.elf().and_then(|elf| elf.offset_of(*offset)))
             }
-            Place::Exact { function: Some(name), offset, .. } => {
+            CodeLocation::Exact { function: Some(name), offset, .. } => {
                 let hint = function::hint(name);
                 let named =
                     self.functions().iter().filter(|it| it.mentions(hint) && it.name() == name);

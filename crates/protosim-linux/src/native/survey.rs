@@ -16,7 +16,7 @@ use super::elf::Import;
 use super::mailbox::CODE_SIZE;
 use super::module::{Modules, Purpose, STRIDE};
 use super::program::{Function, Origin, Program};
-use crate::{Pattern, Place, Sharing, Site, Survey};
+use crate::{CodeLocation, Pattern, Sharing, Site, Survey};
 
 /// The most visits that one place records.
 const VISITS_MAX: u8 = 8;
@@ -267,7 +267,11 @@ impl Surveyor {
             Some(Site {
                 crowd: nearby.filter(|(_, other)| other.sharing >= candidate.sharing).count()
                     as u32,
-                place: Place::Exact { program: program.file_name().into(), function: name, offset },
+                location: CodeLocation::Exact {
+                    program: program.file_name().into(),
+                    function: name,
+                    offset,
+                },
                 machines: candidate.machines.clone(),
                 sharing: candidate.sharing,
                 is_own: Origin::of_function(function) == Origin::Own,

@@ -6,7 +6,7 @@
 mod guests;
 
 use protosim_kernel::Config;
-use protosim_linux::{Doubt, Host, Options};
+use protosim_linux::{DeterminismWarning, Host, Options};
 
 use self::guests::*;
 use crate::common::{self, machine_with};
@@ -37,10 +37,10 @@ fn shell(host: &Host, command: &str) -> String {
 }
 
 fn cpu_is_the_same_on_every_host() {
-    let doubts = Host::new(Options::default()).unwrap().doubts();
+    let warnings = Host::new(Options::default()).unwrap().warnings();
     let seen = output("examine", 0);
     // A host that lacks a feature must say so.
-    assert_eq!(seen == EXAMINED, doubts.is_empty(), "{doubts:?}\n{seen}");
+    assert_eq!(seen == EXAMINED, warnings.is_empty(), "{warnings:?}\n{seen}");
 }
 
 fn random_instructions_follow_the_seed() {
@@ -65,7 +65,9 @@ fn equal_bytes_in_constants_and_tables_stay() {
 
 fn file_that_checks_itself_is_named() {
     let host = Host::new(Options::default()).unwrap();
-    let is_named = || host.doubts().iter().any(|doubt| matches!(doubt, Doubt::ChecksItself(_)));
+    let is_named = || {
+        host.warnings().iter().any(|warning| matches!(warning, DeterminismWarning::ChecksItself(_)))
+    };
     shell(&host, "$0 guest look_alikes");
     assert!(!is_named());
     shell(&host, "cp $0 copy; echo FIPS 'integrity' test >> copy; ./copy guest look_alikes");

@@ -1,18 +1,18 @@
-//! The positions of the places that stalls and failpoints name.
+//! The positions of the locations that stalls and failpoints name.
 //!
-//! A turn sets the breakpoints of its own places. They stay until a turn that does not want them
-//! meets them. So machines and forks with different places can take turns on the same code.
+//! A turn sets the breakpoints of its own locations. They stay until a turn that does not want them
+//! meets them. So machines and forks with different locations can take turns on the same code.
 
 use std::collections::BTreeMap;
 
 use protosim_kernel::platform::PlaceId;
 
 use super::module::{Modules, Purpose, STRIDE};
-use crate::Place;
+use crate::CodeLocation;
 
 #[derive(Debug)]
 struct Entry {
-    place: Option<Place>,
+    location: Option<CodeLocation>,
     /// The number of modules that have been searched.
     searched: usize,
     /// In order.
@@ -22,17 +22,17 @@ struct Entry {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Places {
+pub(super) struct Locations {
     ids: BTreeMap<String, PlaceId>,
     entries: Vec<Entry>,
 }
 
-impl Places {
+impl Locations {
     /// An invalid name has no positions.
     pub(super) fn id(&mut self, name: &str) -> PlaceId {
         *self.ids.entry(name.to_owned()).or_insert_with(|| {
             self.entries.push(Entry {
-                place: name.parse().ok(),
+                location: name.parse().ok(),
                 searched: 0,
                 positions: Vec::new(),
                 armed: 0,
@@ -43,10 +43,10 @@ impl Places {
 
     /// The positions in all programs that have been loaded so far.
     pub(super) fn positions(&mut self, id: PlaceId, modules: &Modules) -> &[u64] {
-        let Entry { place, searched, positions, .. } = &mut self.entries[id.0];
+        let Entry { location, searched, positions, .. } = &mut self.entries[id.0];
         while let Some(module) = modules.0.get(*searched) {
-            let place = place.iter().filter(|_| !module.checks_itself);
-            let offsets = place.flat_map(|place| module.program.resolve(place));
+            let location = location.iter().filter(|_| !module.checks_itself);
+            let offsets = location.flat_map(|location| module.program.resolve(location));
             positions.extend(offsets.map(|offset| *searched as u64 * STRIDE + offset));
             *searched += 1;
         }
@@ -57,8 +57,8 @@ impl Places {
         let count = self.positions(id, modules).len();
         let Entry { positions, armed, .. } = &mut self.entries[id.0];
         for position in &positions[std::mem::replace(armed, count)..] {
-            if !modules.has(*position, Purpose::Place) {
-                modules.set(*position, Purpose::Place);
+            if !modules.has(*position, Purpose::Tripwire) {
+                modules.set(*position, Purpose::Tripwire);
             }
         }
     }
@@ -66,7 +66,7 @@ impl Places {
     /// Clears a breakpoint. Returns whether it was set.
     pub(super) fn disarm(&mut self, position: u64, modules: &mut Modules) -> bool {
         let forget = || self.entries.iter_mut().for_each(|entry| entry.armed = 0);
-        modules.take(position, Purpose::Place).then(forget).is_some()
+        modules.take(position, Purpose::Tripwire).then(forget).is_some()
     }
 
     pub(super) fn contains(&self, id: PlaceId, position: u64) -> bool {

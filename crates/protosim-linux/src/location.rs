@@ -7,7 +7,7 @@ use crate::{Pattern, PatternError};
 
 /// Instructions at which a thread can be stopped.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum CodeLocation {
     /// The start of these functions or lines, in any program.
     Named(Pattern),
     /// One instruction: `server!append+0x1f`, or `server+0x4a01f` if its function has no name.
@@ -22,7 +22,7 @@ pub enum Place {
     },
 }
 
-impl FromStr for Place {
+impl FromStr for CodeLocation {
     type Err = PatternError;
 
     fn from_str(text: &str) -> Result<Self, PatternError> {
@@ -40,7 +40,7 @@ impl FromStr for Place {
     }
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for CodeLocation {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Named(pattern) => pattern.fmt(formatter),
@@ -66,8 +66,8 @@ pub struct Survey {
 /// A place that a thread has visited.
 #[derive(Clone, Debug)]
 pub struct Site {
-    /// Always [`Place::Exact`].
-    pub place: Place,
+    /// Always [`CodeLocation::Exact`].
+    pub location: CodeLocation,
     /// The machines that have visited it, by the numbers that they got for the survey.
     pub machines: Vec<u8>,
     /// Why a thread that stands still here may show a race.

@@ -2,7 +2,7 @@
 
 use protosim_kernel::Platform;
 
-use crate::{Doubt, Error, Options, Pattern, ProgramCoverage, SpinLoop, Survey};
+use crate::{DeterminismWarning, Error, Options, Pattern, ProgramCoverage, SpinLoop, Survey};
 
 pub(crate) mod counter {
     pub(crate) const fn catch_reads() {}
@@ -77,11 +77,11 @@ impl Host {
         match *self {}
     }
 
-    pub(crate) fn has_place(&self, _: &str) -> bool {
+    pub(crate) fn has_location(&self, _: &str) -> bool {
         match *self {}
     }
 
-    pub(crate) fn doubts(&self) -> Vec<Doubt> {
+    pub(crate) fn warnings(&self) -> Vec<DeterminismWarning> {
         match *self {}
     }
 
