@@ -11,7 +11,10 @@ use protosim_engine::model::HistoryVerdict;
 use protosim_engine::names::{NodeNames, Party};
 use protosim_engine::run::{self as driven, Driven, Finding, Watched};
 use protosim_engine::scenario::validate::Validation;
-use protosim_engine::sut::{ClientEvent, Relevance, Runner as _, Seen, Subject, SystemUnderTest};
+use protosim_engine::sut::{
+    ClientEvent, Describe, NodeView, Operations, Relevance, Reporting, Runner as _, ScenarioRules,
+    Search, Seen, Subject, SystemUnderTest,
+};
 use protosim_engine::system::System;
 use serde_json::{Map, Value};
 use vsr_core::checksum::Checksum;
@@ -47,17 +50,19 @@ impl SystemUnderTest for Vsr {
     const NAME: &'static str = "vsr-sim";
     const COMMAND: &'static str = "cargo run --release -p vsr-sim --";
     const SCENARIOS: &'static str = "scenarios";
-    const MUTATIONS: &'static [Mutation] =
-        &[Mutation::ExecutedTwice, Mutation::EarlierAnswer, Mutation::AlteredAnswer];
-
     type Node = Node;
     type Service = AnyService;
     type Cluster = Cluster;
     type Workload = Workload;
     type Budget = Budget;
     type Expectation = Expectation;
-    type Operation = Arc<[u8]>;
-    type Answer = Arc<[u8]>;
+
+    fn suspicion(cluster: &Cluster) -> Span {
+        cluster.timeouts.suspect_primary
+    }
+}
+
+impl Search for Vsr {
     type Runner = Runner;
 
     fn draw(service: &AnyService, seed: Seed, overrides: &Overrides) -> Scenario {
@@ -71,9 +76,44 @@ impl SystemUnderTest for Vsr {
         scenario
     }
 
+    fn mutations() -> Vec<Mutation> {
+        let mut mutations = Mutation::of_engine(Self::kinds_to_servers());
+        mutations.extend([
+            Mutation::ExecutedTwice,
+            Mutation::EarlierAnswer,
+            Mutation::AlteredAnswer,
+        ]);
+        mutations
+    }
+}
+
+impl ScenarioRules for Vsr {
     fn validate(_: &Self::Service, scenario: &Scenario, validation: &mut Validation<'_>) {
         survivable::validate(scenario, validation);
     }
+
+    fn ends_of(kind: u8) -> (Party, Party) {
+        let party = |is_replica| if is_replica { Party::Server } else { Party::Client };
+        let (from, to) = packet::ends_of(kind);
+        (party(from), party(to))
+    }
+
+    fn emitter_of(kind: u8) -> Party {
+        event::EMITTERS[usize::from(kind)]
+    }
+
+    fn event_subject(kind: u8) -> Option<Subject> {
+        event::SUBJECTS[usize::from(kind)]
+    }
+
+    fn message_subject(kind: u8) -> Subject {
+        packet::subject(kind)
+    }
+}
+
+impl Operations for Vsr {
+    type Operation = Arc<[u8]>;
+    type Answer = Arc<[u8]>;
 
     fn parse_operation(
         service: &AnyService,
@@ -113,74 +153,6 @@ impl SystemUnderTest for Vsr {
         service.exported_fields(operation, answer.map(|answer| &**answer))
     }
 
-    fn message_text(service: &AnyService, message: &Frame) -> String {
-        format::frame(&**service, message)
-    }
-
-    fn message_evidence(service: &AnyService, message: &Frame, servers: u8) -> String {
-        format::evidence(&**service, message, servers)
-    }
-
-    fn event_text(service: &AnyService, event: &Event) -> String {
-        format::event(&**service, event)
-    }
-
-    fn state_text(node: &Node) -> Option<String> {
-        let replica = node.replica()?.replica();
-        let status = match replica.status() {
-            Status::Recovering => "R",
-            Status::Normal => "N",
-            Status::ViewChange => "V",
-        };
-        let role = if replica.is_primary() { "*" } else { " " };
-        let (view, op, commit) = (replica.view(), replica.op().get(), replica.commit().get());
-        Some(format!("{status}{role} {view} {op}/{commit}"))
-    }
-
-    fn inspect(node: &Node, fields: &mut Fields) {
-        let Some(replica) = node.replica().map(ReplicaNode::replica) else { return };
-        fields.add("view", replica.view().get());
-        fields.add("op", replica.op().get());
-        fields.add("commit", replica.commit().get());
-        fields.add("status", format!("{:?}", replica.status()));
-        fields.add("log view", replica.log_view().get());
-        fields.add("durable", replica.durable().get());
-        fields.add("checkpoint", replica.checkpoint().get());
-        fields.add("sessions", u64::from(replica.sessions()));
-        let timers: Vec<String> = replica.timers().map(|timer| format!("{timer:?}")).collect();
-        fields.add("timers", timers.join(" "));
-    }
-
-    fn is_leader(node: &Node) -> bool {
-        node.replica().is_some_and(|node| node.replica().is_primary())
-    }
-
-    fn role_text(node: &Node) -> String {
-        let Some(replica) = node.replica() else { return String::new() };
-        let replica = replica.replica();
-        let role = if replica.is_primary() { "primary of" } else { "in" };
-        format!(" ({role} {}, {} committed)", replica.view(), replica.commit())
-    }
-
-    fn readable(text: &str, servers: u8) -> String {
-        format::with_client_names(text, servers)
-    }
-
-    /// Findings name results by their checksums. A second run recovers the text of each.
-    fn glossary(service: &AnyService, scenario: &Scenario, finding: &Finding) -> String {
-        let (sender, results) = mpsc::channel();
-        let mut recording = service.clone();
-        recording.results = Some(sender);
-        Runner::new(&recording).run(scenario);
-        let mut results: BTreeMap<String, Vec<u8>> =
-            results.try_iter().map(|result| (Checksum::of(&result).to_string(), result)).collect();
-        let line = |word: &str| {
-            let (checksum, result) = results.remove_entry(word.trim_end_matches([',', ';']))?;
-            Some(format!("\nanswer {checksum} is {}", service.format_result(&result)))
-        };
-        finding.message.split_whitespace().filter_map(line).collect()
-    }
-
     fn client_event(event: &Event) -> Option<ClientEvent<Arc<[u8]>, Arc<[u8]>>> {
         match event {
             Event::Client(ClientNodeEvent::Invoked { operation, .. }) => {
@@ -217,41 +189,15 @@ impl SystemUnderTest for Vsr {
         }
         recorder.check(Vec::new(), steps)
     }
+}
 
-    fn is_minor(event: &Event) -> bool {
-        matches!(
-            event,
-            Event::Replica(ReplicaEvent::Ignored { .. } | ReplicaEvent::Durable { .. })
-                | Event::Client(ClientNodeEvent::Ignored(_))
-        )
+impl Describe for Vsr {
+    fn message_text(service: &AnyService, message: &Frame) -> String {
+        format::frame(&**service, message)
     }
 
-    fn repeat_key(event: &Event) -> Option<u64> {
-        match event {
-            Event::Replica(ReplicaEvent::Ignored { reason, .. }) => Some(*reason as u64),
-            Event::Replica(_) | Event::Client(_) => None,
-        }
-    }
-
-    fn is_series(event: &Event) -> bool {
-        matches!(event, Event::Replica(ReplicaEvent::Committed { .. }))
-    }
-
-    fn words_for(finding: &Finding, message: &str) -> Vec<String> {
-        Self::operations_in(finding, message).iter().map(|number| format!("op{number}")).collect()
-    }
-
-    fn operations_in(finding: &Finding, message: &str) -> BTreeSet<u64> {
-        let mut operations: BTreeSet<u64> = numbers_in(message, "op").collect();
-        if finding.property == "eviction-truthful" {
-            // A session has the number of the operation that opened it.
-            operations.extend(numbers_in(message, "s"));
-        }
-        operations
-    }
-
-    fn event_relevance(event: &Event) -> Relevance {
-        event::relevance(event)
+    fn message_evidence(service: &AnyService, message: &Frame, servers: u8) -> String {
+        format::evidence(&**service, message, servers)
     }
 
     fn message_relevance(message: &Frame) -> Relevance {
@@ -280,26 +226,104 @@ impl SystemUnderTest for Vsr {
         }
     }
 
-    fn ends_of(kind: u8) -> (Party, Party) {
-        let party = |is_replica| if is_replica { Party::Server } else { Party::Client };
-        let (from, to) = packet::ends_of(kind);
-        (party(from), party(to))
+    fn event_text(service: &AnyService, event: &Event) -> String {
+        format::event(&**service, event)
     }
 
-    fn emitter_of(kind: u8) -> Party {
-        event::EMITTERS[usize::from(kind)]
+    fn event_relevance(event: &Event) -> Relevance {
+        event::relevance(event)
     }
 
-    fn event_subject(kind: u8) -> Option<Subject> {
-        event::SUBJECTS[usize::from(kind)]
+    fn is_minor(event: &Event) -> bool {
+        matches!(
+            event,
+            Event::Replica(ReplicaEvent::Ignored { .. } | ReplicaEvent::Durable { .. })
+                | Event::Client(ClientNodeEvent::Ignored(_))
+        )
     }
 
-    fn message_subject(kind: u8) -> Subject {
-        packet::subject(kind)
+    fn repeat_key(event: &Event) -> Option<u64> {
+        match event {
+            Event::Replica(ReplicaEvent::Ignored { reason, .. }) => Some(*reason as u64),
+            Event::Replica(_) | Event::Client(_) => None,
+        }
     }
 
-    fn suspicion(cluster: &Cluster) -> Span {
-        cluster.timeouts.suspect_primary
+    fn is_series(event: &Event) -> bool {
+        matches!(event, Event::Replica(ReplicaEvent::Committed { .. }))
+    }
+}
+
+impl Reporting for Vsr {
+    fn readable(text: &str, servers: u8) -> String {
+        format::with_client_names(text, servers)
+    }
+
+    /// Findings name results by their checksums. A second run recovers the text of each.
+    fn glossary(service: &AnyService, scenario: &Scenario, finding: &Finding) -> String {
+        let (sender, results) = mpsc::channel();
+        let mut recording = service.clone();
+        recording.results = Some(sender);
+        Runner::new(&recording).run(scenario);
+        let mut results: BTreeMap<String, Vec<u8>> =
+            results.try_iter().map(|result| (Checksum::of(&result).to_string(), result)).collect();
+        let line = |word: &str| {
+            let (checksum, result) = results.remove_entry(word.trim_end_matches([',', ';']))?;
+            Some(format!("\nanswer {checksum} is {}", service.format_result(&result)))
+        };
+        finding.message.split_whitespace().filter_map(line).collect()
+    }
+
+    fn words_for(finding: &Finding, message: &str) -> Vec<String> {
+        Self::operations_in(finding, message).iter().map(|number| format!("op{number}")).collect()
+    }
+
+    fn operations_in(finding: &Finding, message: &str) -> BTreeSet<u64> {
+        let mut operations: BTreeSet<u64> = numbers_in(message, "op").collect();
+        if finding.property == "eviction-truthful" {
+            // A session has the number of the operation that opened it.
+            operations.extend(numbers_in(message, "s"));
+        }
+        operations
+    }
+}
+
+impl NodeView for Node {
+    fn state_text(&self) -> Option<String> {
+        let replica = self.replica()?.replica();
+        let status = match replica.status() {
+            Status::Recovering => "R",
+            Status::Normal => "N",
+            Status::ViewChange => "V",
+        };
+        let role = if replica.is_primary() { "*" } else { " " };
+        let (view, op, commit) = (replica.view(), replica.op().get(), replica.commit().get());
+        Some(format!("{status}{role} {view} {op}/{commit}"))
+    }
+
+    fn inspect(&self, fields: &mut Fields) {
+        let Some(replica) = self.replica().map(ReplicaNode::replica) else { return };
+        fields.add("view", replica.view().get());
+        fields.add("op", replica.op().get());
+        fields.add("commit", replica.commit().get());
+        fields.add("status", format!("{:?}", replica.status()));
+        fields.add("log view", replica.log_view().get());
+        fields.add("durable", replica.durable().get());
+        fields.add("checkpoint", replica.checkpoint().get());
+        fields.add("sessions", u64::from(replica.sessions()));
+        let timers: Vec<String> = replica.timers().map(|timer| format!("{timer:?}")).collect();
+        fields.add("timers", timers.join(" "));
+    }
+
+    fn is_leader(&self) -> bool {
+        self.replica().is_some_and(|node| node.replica().is_primary())
+    }
+
+    fn role_text(&self) -> String {
+        let Some(replica) = self.replica() else { return String::new() };
+        let replica = replica.replica();
+        let role = if replica.is_primary() { "primary of" } else { "in" };
+        format!(" ({role} {}, {} committed)", replica.view(), replica.commit())
     }
 }
 
@@ -312,7 +336,7 @@ impl Driven for Vsr {
     }
 
     fn assign(world: &mut Watched<Self>, node: NodeIndex, work: driven::Work<'_, Arc<[u8]>>) {
-        let (first, operations) = work.listed;
+        let driven::Work { first_listed: first, listed: operations, .. } = work;
         if !operations.is_empty() {
             world.command(node, Work::Requests { first, operations: operations.to_vec() });
         }

@@ -13,7 +13,7 @@ use protosim_engine::engine::{Seed, Time};
 use protosim_engine::format::time;
 use protosim_engine::run::Watch;
 use protosim_engine::scenario::Overrides;
-use protosim_engine::sut::{Runner as _, SystemUnderTest as _};
+use protosim_engine::sut::{Runner as _, Search as _};
 
 fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use protosim_engine::engine::Seed;
-use protosim_engine::run::{Controls, Outcome, Watch};
+use protosim_engine::run::{Controls, Outcome, Verdict, Watch};
 use protosim_engine::scenario::Overrides;
 use protosim_engine::sut::{self, Cluster as _};
 use protosim_harness::report::event_at::SharedText;
@@ -84,8 +84,10 @@ impl Worker {
                 run.end_inspection();
                 lock(&cluster.learned).inspection_error = result.err();
             }
-            let outcome;
+            let mut outcome;
             (outcome, (watch, tap)) = run.finish_with(controls);
+            // `--run-limit` and failures of the host both leave a run without a verdict.
+            outcome.is_cut_short = matches!(outcome.verdict, Verdict::Unknown(_));
             self.host.memoize(false);
             self.share_environment(cluster);
             if !self.must_start_again(cluster, tap.is_some() || !watch.is_repeatable(), &mut tap) {

@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use protosim_engine::capabilities::{Capabilities, ReplayOption};
 use protosim_engine::engine::world::UPTIME;
-use protosim_engine::engine::{Mutation, NodeIndex, NodeSet, Seed, Span};
+use protosim_engine::engine::{Mutation, NodeIndex, NodeSet, Process as _, Seed, Span};
 use protosim_engine::faults::{Fault, TriggerContext};
 use protosim_engine::fields::Fields;
 use protosim_engine::model::HistoryVerdict;
@@ -14,7 +13,10 @@ use protosim_engine::run::{self, Driven, Finding, FindingKind, Outcome, RunningP
 use protosim_engine::scenario::source_location::Path;
 use protosim_engine::scenario::validate::Validation;
 use protosim_engine::scenario::{Overrides, Profile};
-use protosim_engine::sut::{ClientEvent, Relevance, Seen, Subject, SystemUnderTest};
+use protosim_engine::sut::{
+    ClientEvent, Describe, ExplanationStyle, NodeView, Operations, Relevance, ReplayOption,
+    Reporting, ScenarioRules, Search, Seen, ShrinkStrategy, Subject, SystemUnderTest, Tuning,
+};
 use protosim_harness::scenario::{Expectation, Workload};
 use serde_json::{Map, Value};
 
@@ -31,45 +33,29 @@ impl SystemUnderTest for Programs {
     const NAME: &'static str = "protosim";
     const COMMAND: &'static str = "protosim";
     const REGRESSIONS: &'static str = "regressions";
-    const MUTATIONS: &'static [Mutation] = &[
-        Mutation::FileSyncIgnored,
-        Mutation::DirectorySyncIgnored,
-        Mutation::DiskLost,
-        Mutation::NoRecovery,
-        Mutation::ExecutedTwice,
-        Mutation::EarlierAnswer,
-    ];
-    const CAPABILITIES: Capabilities = Capabilities {
-        has_fragile_timing: true,
-        has_real_time_limit: true,
-        defers_work: true,
-        has_engine_mutations: false,
-        certain_mutations: &[Mutation::EarlierAnswer],
-        replay_options: &[
-            ReplayOption {
-                label: "logs",
-                arguments: "--logs -",
-                purpose: "read the output of the programs",
-            },
-            ReplayOption {
-                label: "stop",
-                arguments: "--at violation",
-                purpose: "stop time, and then `--exec MACHINE` for a shell or `--gdb MACHINE`",
-            },
-        ],
-    };
-    const RUN_COST: u64 = 50;
-    const STEP_TEXTS: [&'static str; 2] = ["runs", "runs"];
-
     type Node = Node;
     type Service = Arc<Cluster>;
     type Cluster = Section;
     type Workload = Workload;
     type Budget = ();
     type Expectation = Expectation;
-    type Operation = Operation;
-    type Answer = Answer;
+
+    fn suspicion(section: &Section) -> Span {
+        section.fixed.1
+    }
+}
+
+impl Search for Programs {
     type Runner = Runner;
+
+    const TUNING: Tuning = Tuning {
+        run_cost: 50,
+        // These almost always hit a window that one seed in six hits.
+        regression_seeds: 24,
+        shrink: ShrinkStrategy::PreserveTiming,
+    };
+
+    const CERTAIN_MUTATIONS: &'static [Mutation] = &[Mutation::EarlierAnswer];
 
     fn draw(cluster: &Arc<Cluster>, seed: Seed, overrides: &Overrides) -> Scenario {
         cluster.draw(seed, overrides)
@@ -97,22 +83,14 @@ impl SystemUnderTest for Programs {
         }
     }
 
-    fn overview(cluster: &Arc<Cluster>, outcome: &Outcome) -> Vec<(&'static str, String)> {
-        let names: Vec<&str> = cluster.config.servers().iter().map(|it| &*it.name).collect();
-        [vec![("machines", names.join(", "))], cluster.workload.summary(outcome)].concat()
+    fn fixed(cluster: &Arc<Cluster>) -> Overrides {
+        let NodeNames { servers, clients, .. } = cluster.config.names;
+        let clients = Some(clients).filter(|_| !cluster.config.load.has_requests);
+        Overrides { replicas: Some(servers), clients, ..Overrides::default() }
     }
 
-    fn has_fault(fault: &Fault) -> bool {
-        FaultKind::of(fault).is_some() || matches!(fault, Fault::Restart { .. } | Fault::Heal {})
-    }
-
-    fn environment(cluster: &Arc<Cluster>) -> Vec<(String, String)> {
-        let learned = lock(&cluster.learned).environment.clone();
-        learned.into_iter().chain(cluster.config.sources.clone()).collect()
-    }
-
-    fn complete(cluster: &Arc<Cluster>, section: &mut Section) {
-        section.complete(&cluster.config);
+    fn required_marks(cluster: &Arc<Cluster>) -> Vec<&'static str> {
+        cluster.marks.iter().map(|(name, _)| *name).collect()
     }
 
     fn record(cluster: &Arc<Cluster>, section: &mut Section) {
@@ -123,6 +101,23 @@ impl SystemUnderTest for Programs {
         });
         section.spin_loops = loops.collect();
         section.spin_loops.sort();
+    }
+
+    fn mutations() -> Vec<Mutation> {
+        vec![
+            Mutation::FileSyncIgnored,
+            Mutation::DirectorySyncIgnored,
+            Mutation::DiskLost,
+            Mutation::NoRecovery,
+            Mutation::ExecutedTwice,
+            Mutation::EarlierAnswer,
+        ]
+    }
+}
+
+impl ScenarioRules for Programs {
+    fn complete(cluster: &Arc<Cluster>, section: &mut Section) {
+        section.complete(&cluster.config);
     }
 
     fn validate(cluster: &Arc<Cluster>, scenario: &Scenario, validation: &mut Validation<'_>) {
@@ -187,6 +182,26 @@ impl SystemUnderTest for Programs {
         }
     }
 
+    fn has_fault(fault: &Fault) -> bool {
+        FaultKind::of(fault).is_some() || matches!(fault, Fault::Restart { .. } | Fault::Heal {})
+    }
+
+    fn emitter_of(kind: u8) -> Party {
+        match EVENT_KINDS[usize::from(kind)] {
+            "Invoked" | "Returned" | "GaveUp" | "Commanded" => Party::Client,
+            _ => Party::Any,
+        }
+    }
+
+    fn event_subject(_: u8) -> Option<Subject> {
+        None
+    }
+}
+
+impl Operations for Programs {
+    type Operation = Operation;
+    type Answer = Answer;
+
     fn parse_operation(
         cluster: &Arc<Cluster>,
         _: &Section,
@@ -222,6 +237,28 @@ impl SystemUnderTest for Programs {
         operation.line(answer)
     }
 
+    fn unconditional(operation: &str) -> Option<String> {
+        let (key, rest) = operation.strip_prefix("cas ")?.split_once(' ')?;
+        Some(format!("write {key} {}", rest.split_once(" to ")?.1))
+    }
+
+    fn client_event(event: &Event) -> Option<ClientEvent<Operation, Answer>> {
+        event.of_client()
+    }
+
+    fn judge(
+        cluster: &Arc<Cluster>,
+        seen: &[Seen<Operation, Answer>],
+        steps: u64,
+    ) -> HistoryVerdict {
+        let mut verdicts =
+            cluster.judge(&History::new(seen, None, cluster.config.names), true, steps);
+        verdicts.sort_by_key(|verdict| !matches!(verdict, HistoryVerdict::NotLinearizable(..)));
+        verdicts.into_iter().next().unwrap_or(HistoryVerdict::Holds)
+    }
+}
+
+impl Describe for Programs {
     fn message_text(cluster: &Arc<Cluster>, message: &Message) -> String {
         cluster.workload.describe(&message.packet).unwrap_or_else(|| message.packet.to_string())
     }
@@ -264,71 +301,62 @@ impl SystemUnderTest for Programs {
                 | Event::Responded(_)
         )
     }
+}
 
-    fn state_text(node: &Node) -> Option<String> {
-        let supervisor = node.supervisor();
-        let facts = supervisor.facts.iter().map(|(name, value)| format!(" {name}={value}"));
-        (!supervisor.config.is_client)
-            .then(|| supervisor.state().to_owned() + &facts.collect::<String>())
+impl Reporting for Programs {
+    const EXPLANATION_STYLE: ExplanationStyle = ExplanationStyle {
+        deadline: "runs",
+        command: "runs",
+        no_effect: None,
+        // The kind of a packet is only `Data` or the like.
+        opaque_kinds: Node::MESSAGE_KINDS,
+        interrupted_steps: 3,
+    };
+
+    const REPLAY_OPTIONS: &'static [ReplayOption] = &[
+        ReplayOption {
+            label: "logs",
+            arguments: "--logs -",
+            purpose: "read the output of the programs",
+        },
+        ReplayOption {
+            label: "stop",
+            arguments: "--at violation",
+            purpose: "stop time, and then `--exec MACHINE` for a shell or `--gdb MACHINE`",
+        },
+    ];
+
+    fn overview(cluster: &Arc<Cluster>, outcome: &Outcome) -> Vec<(&'static str, String)> {
+        let names: Vec<&str> = cluster.config.servers().iter().map(|it| &*it.name).collect();
+        [vec![("machines", names.join(", "))], cluster.workload.summary(outcome)].concat()
     }
 
-    fn programs(node: &Node) -> Vec<RunningProgram<'_>> {
-        node.supervisor().programs().collect()
-    }
-
-    fn role_text(node: &Node) -> String {
-        let moment = node.crash_point.as_ref().map(|words| format!(" {words}"));
-        format!(" (power loss{})", moment.unwrap_or_default())
-    }
-
-    fn client_event(event: &Event) -> Option<ClientEvent<Operation, Answer>> {
-        event.of_client()
-    }
-
-    fn judge(
-        cluster: &Arc<Cluster>,
-        seen: &[Seen<Operation, Answer>],
-        steps: u64,
-    ) -> HistoryVerdict {
-        let mut verdicts =
-            cluster.judge(&History::new(seen, None, cluster.config.names), true, steps);
-        verdicts.sort_by_key(|verdict| !matches!(verdict, HistoryVerdict::NotLinearizable(..)));
-        verdicts.into_iter().next().unwrap_or(HistoryVerdict::Holds)
+    fn environment(cluster: &Arc<Cluster>) -> Vec<(String, String)> {
+        let learned = lock(&cluster.learned).environment.clone();
+        learned.into_iter().chain(cluster.config.sources.clone()).collect()
     }
 
     /// All requests, unless the finding itself lists the relevant ones.
     fn operations_in(finding: &Finding, _: &str) -> BTreeSet<u64> {
         (finding.kind != FindingKind::NotLinearizable).then_some(0).into_iter().collect()
     }
+}
 
-    fn unconditional(operation: &str) -> Option<String> {
-        let (key, rest) = operation.strip_prefix("cas ")?.split_once(' ')?;
-        Some(format!("write {key} {}", rest.split_once(" to ")?.1))
+impl NodeView for Node {
+    fn state_text(&self) -> Option<String> {
+        let supervisor = self.supervisor();
+        let facts = supervisor.facts.iter().map(|(name, value)| format!(" {name}={value}"));
+        (!supervisor.config.is_client)
+            .then(|| supervisor.state().to_owned() + &facts.collect::<String>())
     }
 
-    fn emitter_of(kind: u8) -> Party {
-        match EVENT_KINDS[usize::from(kind)] {
-            "Invoked" | "Returned" | "GaveUp" | "Commanded" => Party::Client,
-            _ => Party::Any,
-        }
+    fn programs(&self) -> Vec<RunningProgram<'_>> {
+        self.supervisor().programs().collect()
     }
 
-    fn event_subject(_: u8) -> Option<Subject> {
-        None
-    }
-
-    fn required_marks(cluster: &Arc<Cluster>) -> Vec<&'static str> {
-        cluster.marks.iter().map(|(name, _)| *name).collect()
-    }
-
-    fn fixed(cluster: &Arc<Cluster>) -> Overrides {
-        let NodeNames { servers, clients, .. } = cluster.config.names;
-        let clients = Some(clients).filter(|_| !cluster.config.load.has_requests);
-        Overrides { replicas: Some(servers), clients, ..Overrides::default() }
-    }
-
-    fn suspicion(section: &Section) -> Span {
-        section.fixed.1
+    fn role_text(&self) -> String {
+        let moment = self.crash_point.as_ref().map(|words| format!(" {words}"));
+        format!(" (power loss{})", moment.unwrap_or_default())
     }
 }
 
@@ -341,8 +369,11 @@ impl Driven for Programs {
     }
 
     fn assign(world: &mut Watched<Self>, node: NodeIndex, work: run::Work<'_, Operation>) {
-        let run::Work { next, until, listed: (first, requests) } = work;
-        world.command(node, Order::Work(Work { next, until, listed: (first, requests.to_vec()) }));
+        let run::Work { next, until, first_listed, listed } = work;
+        world.command(
+            node,
+            Order::Work(Work { next, until, listed: (first_listed, listed.to_vec()) }),
+        );
     }
 
     fn is_busy(node: &Node) -> bool {
@@ -369,7 +400,7 @@ impl Driven for Programs {
 
 /// The actual values of all that `expectation` mentions.
 fn observe(expectation: &Expectation, world: &Watched<Programs>, node: NodeIndex) -> Expectation {
-    let (monitor, mut fields) = (&world.observer().0, Fields::default());
+    let (monitor, mut fields) = (world.monitor(), Fields::default());
     fields.add("state", world.process(node).map_or("off", |it| it.supervisor().state()));
     let fields = fields.iter().filter(|(name, _)| expectation.fields.contains_key(*name));
     let client = node.number().checked_sub(monitor.cluster.config.names.servers);

@@ -7,7 +7,6 @@
     reason = "serde passes no context on to the types it reads, so `scenario::untyped` has one"
 )]
 
-pub mod capabilities;
 pub mod command;
 pub mod engine;
 pub mod faults;

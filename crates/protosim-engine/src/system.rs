@@ -8,7 +8,6 @@ use std::fmt::Debug;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use crate::capabilities::Capabilities;
 use crate::command;
 use crate::engine::process::Kinds;
 use crate::engine::{Mutation, PacketFault, PacketName, Seed, Span};
@@ -19,7 +18,10 @@ use crate::run::{Controls, Finding, Listener, Outcome, Watch, downcast};
 use crate::scenario::untyped::SectionTypes;
 use crate::scenario::validate::Validation;
 use crate::scenario::{Overrides, Scenario};
-use crate::sut::{self, Runner as _, Subject, SystemUnderTest};
+use crate::sut::{
+    self, ExplanationStyle, ReplayOption, Reporting, Runner as _, ScenarioRules, Search,
+    ShrinkStrategy, Subject, SystemUnderTest,
+};
 
 /// The names that a system uses.
 #[derive(Clone, Copy, Debug)]
@@ -34,8 +36,6 @@ pub struct Names {
     pub scenarios: &'static str,
     /// The kinds of messages, events and disk zones.
     pub kinds: Kinds,
-    /// [`SystemUnderTest::STEP_TEXTS`].
-    pub steps: [&'static str; 2],
 }
 
 /// A system under test and its service. Copies share them.
@@ -47,31 +47,39 @@ pub struct System {
     names: Names,
     /// See [`Self::with_options`].
     pub options: Vec<String>,
-    /// [`SystemUnderTest::CAPABILITIES`].
-    pub capabilities: Capabilities,
-    /// [`SystemUnderTest::RUN_COST`].
+    /// How explanations present the steps of a node.
+    pub explanation_style: ExplanationStyle,
+    /// The system's own options of `replay` that a failure report recommends.
+    pub replay_options: &'static [ReplayOption],
+    /// The relative cost of a run, which divides budgets that count runs.
     pub run_cost: u64,
+    /// The number of additional seeds under which a shrunk regression runs.
+    pub regression_seeds: u64,
+    /// The order of the shrinker's passes.
+    pub shrink_strategy: ShrinkStrategy,
+    /// The mutations that take effect in every run with requests.
+    pub certain_mutations: &'static [Mutation],
     /// The mistakes that the servers can make on purpose.
     pub mutations: Vec<Mutation>,
-    /// See [`SystemUnderTest::required_marks`].
+    /// See [`Search::required_marks`].
     pub required_marks: Vec<&'static str>,
-    /// See [`SystemUnderTest::fixed`].
+    /// See [`Search::fixed`].
     pub fixed: Overrides,
-    /// [`SystemUnderTest::has_fault`].
+    /// [`ScenarioRules::has_fault`].
     pub has_fault: fn(&Fault) -> bool,
-    /// [`SystemUnderTest::words_for`].
+    /// [`Reporting::words_for`].
     pub words_for: fn(&Finding, &str) -> Vec<String>,
-    /// [`SystemUnderTest::operations_in`].
+    /// [`Reporting::operations_in`].
     pub operations_in: fn(&Finding, &str) -> BTreeSet<u64>,
-    /// [`SystemUnderTest::unconditional`].
+    /// [`sut::Operations::unconditional`].
     pub unconditional: fn(&str) -> Option<String>,
-    /// [`SystemUnderTest::ends_of`].
+    /// [`ScenarioRules::ends_of`].
     pub ends_of: fn(u8) -> (Party, Party),
-    /// [`SystemUnderTest::emitter_of`].
+    /// [`ScenarioRules::emitter_of`].
     pub emitter_of: fn(u8) -> Party,
-    /// [`SystemUnderTest::event_subject`].
+    /// [`ScenarioRules::event_subject`].
     pub event_subject: fn(u8) -> Option<Subject>,
-    /// [`SystemUnderTest::message_subject`].
+    /// [`ScenarioRules::message_subject`].
     pub message_subject: fn(u8) -> Subject,
     /// The types of the system's sections of a scenario.
     pub section_types: Arc<SectionTypes>,
@@ -80,20 +88,23 @@ pub struct System {
 impl System {
     /// Clusters of `G` that run `service`.
     #[must_use]
-    pub fn new<G: SystemUnderTest>(service: G::Service) -> Self {
+    pub fn new<G: Search + ScenarioRules + Reporting>(service: G::Service) -> Self {
         Self::with_options::<G>(service, Vec::new())
     }
 
     /// As [`Self::new`], for a program whose `options` before the subcommand have decided what the
     /// system is. Commands in reports repeat them.
     #[must_use]
-    pub fn with_options<G: SystemUnderTest>(service: G::Service, options: Vec<String>) -> Self {
+    pub fn with_options<G: Search + ScenarioRules + Reporting>(
+        service: G::Service,
+        options: Vec<String>,
+    ) -> Self {
         Self::with_command::<G>(service, command::complete(G::COMMAND, G::VARIABLES), options)
     }
 
     /// As [`Self::with_options`], for a program that `command` starts.
     #[must_use]
-    pub fn with_command<G: SystemUnderTest>(
+    pub fn with_command<G: Search + ScenarioRules + Reporting>(
         service: G::Service,
         command: String,
         options: Vec<String>,
@@ -102,10 +113,7 @@ impl System {
         // Names live as long as the program, which has a few systems.
         let command = words.fold(command, |command, word| command + " " + &word).leak();
         let kinds = Kinds::of::<G::Node>();
-        let to_servers =
-            (0..).take(kinds.messages.len()).filter(|it| G::ends_of(*it).1 != Party::Client);
-        let of_engine =
-            Mutation::of_engine(to_servers).filter(|_| G::CAPABILITIES.has_engine_mutations);
+
         Self {
             mutation: None,
             may_reuse: false,
@@ -115,12 +123,15 @@ impl System {
                 regressions: G::REGRESSIONS,
                 scenarios: G::SCENARIOS,
                 kinds,
-                steps: G::STEP_TEXTS,
             },
             options,
-            capabilities: G::CAPABILITIES,
-            run_cost: G::RUN_COST,
-            mutations: of_engine.chain(G::MUTATIONS.iter().copied()).collect(),
+            explanation_style: G::EXPLANATION_STYLE,
+            replay_options: G::REPLAY_OPTIONS,
+            run_cost: G::TUNING.run_cost,
+            regression_seeds: G::TUNING.regression_seeds,
+            shrink_strategy: G::TUNING.shrink,
+            certain_mutations: G::CERTAIN_MUTATIONS,
+            mutations: G::mutations(),
             required_marks: G::required_marks(&service),
             fixed: G::fixed(&service),
             has_fault: G::has_fault,
@@ -178,47 +189,47 @@ impl Deref for System {
     }
 }
 
-/// What the framework asks of a system. Most methods are those of [`SystemUnderTest`].
+/// What the framework asks of a system. The methods are those of the traits in [`sut`].
 pub trait Interface: Debug + Send + Sync {
-    /// See [`SystemUnderTest::draw`].
+    /// See [`Search::draw`].
     fn draw(&self, seed: Seed, overrides: &Overrides) -> Scenario;
 
-    /// See [`SystemUnderTest::complete`].
+    /// See [`ScenarioRules::complete`].
     fn complete(&self, scenario: &mut Scenario);
 
-    /// See [`SystemUnderTest::record`].
+    /// See [`Search::record`].
     fn record(&self, scenario: &mut Scenario);
 
-    /// See [`SystemUnderTest::validate`].
+    /// See [`ScenarioRules::validate`].
     fn validate(&self, scenario: &Scenario, validation: &mut Validation<'_>);
 
-    /// See [`SystemUnderTest::check_overrides`].
+    /// See [`Search::check_overrides`].
     ///
     /// # Errors
     ///
     /// When a setting cannot apply.
     fn check_overrides(&self, overrides: &Overrides) -> Result<(), String>;
 
-    /// See [`SystemUnderTest::overview`].
+    /// See [`Reporting::overview`].
     fn overview(&self, outcome: &Outcome) -> Vec<(&'static str, String)>;
 
-    /// See [`SystemUnderTest::environment`].
+    /// See [`Reporting::environment`].
     fn environment(&self) -> Vec<(String, String)>;
 
     /// Memory for runs.
     fn any_runner(&self) -> Box<dyn AnyRunner>;
 
-    /// Checks the text of an operation: see [`SystemUnderTest::parse_operation`].
+    /// Checks the text of an operation: see [`sut::Operations::parse_operation`].
     ///
     /// # Errors
     ///
     /// When the clients of this scenario can request no such operation.
     fn check_operation(&self, scenario: &Scenario, text: &str) -> Result<(), String>;
 
-    /// See [`SystemUnderTest::readable`].
+    /// See [`Reporting::readable`].
     fn readable(&self, text: &str, servers: u8) -> String;
 
-    /// See [`SystemUnderTest::glossary`].
+    /// See [`Reporting::glossary`].
     fn glossary(&self, scenario: &Scenario, finding: &Finding) -> String;
 
     /// See [`SystemUnderTest::suspicion`].
@@ -291,7 +302,7 @@ struct Typed<G: SystemUnderTest> {
     service: G::Service,
 }
 
-impl<G: SystemUnderTest> Interface for Typed<G> {
+impl<G: Search + ScenarioRules + Reporting> Interface for Typed<G> {
     fn draw(&self, seed: Seed, overrides: &Overrides) -> Scenario {
         G::draw(&self.service, seed, overrides).untyped()
     }
@@ -341,9 +352,9 @@ impl<G: SystemUnderTest> Interface for Typed<G> {
     }
 }
 
-struct TypedRunner<G: SystemUnderTest>(G::Runner);
+struct TypedRunner<G: Search>(G::Runner);
 
-impl<G: SystemUnderTest> AnyRunner for TypedRunner<G> {
+impl<G: Search> AnyRunner for TypedRunner<G> {
     fn run(&mut self, scenario: &Scenario) -> Outcome {
         sut::Runner::run(&mut self.0, &scenario.typed())
     }

@@ -36,7 +36,7 @@ fn unmet_by<P: Protocol>(
         return Some(format!("is {}", if is_up { "up" } else { "down" }));
     }
     if let Some(client) = node.number().checked_sub(roles.0.servers) {
-        let (answered, answer) = world.observer().0.answers(client);
+        let (answered, answer) = world.monitor().answers(client);
         if expectation.answered.is_some_and(|expected| expected != answered) {
             return Some(format!("has {answered} answers"));
         }

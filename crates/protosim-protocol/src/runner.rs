@@ -14,7 +14,8 @@ use protosim_engine::model::HistoryVerdict;
 use protosim_engine::run::panics::{self, RunGuard};
 use protosim_engine::run::watchdog::Watchdog;
 use protosim_engine::run::{
-    self, Controls, Driver, Ended, FindingKind, Notice, Outcome, Verdict, Watch, Watched,
+    self, Controls, Driver, Ended, FindingKind, Notice, Outcome, RunObserver, Verdict, Watch,
+    Watched,
 };
 use protosim_engine::scenario::Scenario as AnyScenario;
 use protosim_engine::sut;
@@ -73,7 +74,7 @@ impl<P: Protocol> sut::Runner<Simple<P>> for Runner<P> {
             verdict(&mut driver, ended, check_steps)
         });
         let verdict = verdict.unwrap_or_else(|panic| panic.verdict(driver.world.now()));
-        let mut further = driver.world.observer().0.findings.clone();
+        let mut further = driver.world.monitor().findings.clone();
         let (outcome, watch) = driver.finish(verdict, &mut self.controls);
         drop(guard);
         further.retain(|other| outcome.finding().is_some_and(|first| first != other));
@@ -92,7 +93,8 @@ impl<P: Protocol> Runner<P> {
         let mut setup = run::setup(scenario, &self.controls, events_max);
         setup.mutation.take_if(|(mutation, _)| Node::<P>::makes(*mutation));
         let monitor = Monitor::new(&self.spec, servers, clients);
-        let mut world = World::new(Arc::new(config), setup, scenario.seed, (monitor, watch));
+        let mut world =
+            World::new(Arc::new(config), setup, scenario.seed, RunObserver { monitor, watch });
         run::prepare(scenario, &mut world, &self.controls);
         world
     }
@@ -108,7 +110,7 @@ fn phases<P: Protocol>(driver: &mut SimpleDriver<'_, P>, heals_all: bool) -> Res
     driver.refuse_unfired()?;
     let cut_off = heal(driver, heals_all);
     let healed = driver.world.now();
-    driver.world.observer_mut().0.healed = Some(healed);
+    driver.world.monitor_mut().healed = Some(healed);
     progress(driver, cut_off)?;
     convergence(driver, healed)
 }
@@ -120,7 +122,7 @@ fn convergence<P: Protocol>(driver: &mut SimpleDriver<'_, P>, healed: Time) -> R
     properties.sort_by_key(|property| property.within);
     for property in properties {
         driver.run_until(healed.plus(property.within))?;
-        let servers = driver.world.observer().0.servers(driver.world.now(), driver.world.view());
+        let servers = driver.world.monitor().servers(driver.world.now(), driver.world.view());
         if let Err(error) = (property.check)(&servers) {
             let message = format!("{} after the faults stopped: {error}", property.within);
             return driver.fail(FindingKind::NoProgress, property.name, String::new(), message);
@@ -166,7 +168,7 @@ fn progress<P: Protocol>(driver: &mut SimpleDriver<'_, P>, cut_off: NodeSet) -> 
                 return driver.fail(kind, "requests-answered", place, message);
             }
         }
-        if !has_workload || driver.world.observer().0.gave_up().next().is_none() {
+        if !has_workload || driver.world.monitor().gave_up().next().is_none() {
             return Ok(());
         }
         // An answer proves progress. A request that a client gave up does not.
@@ -198,7 +200,7 @@ fn stuck<P: Protocol>(driver: &SimpleDriver<'_, P>, cut_off: NodeSet) -> String 
             write!(text, "\n{} waits for {operation:?}", driver.roles.0.name(node)).ok();
         }
     }
-    for client in driver.world.observer().0.gave_up() {
+    for client in driver.world.monitor().gave_up() {
         write!(text, "\nc{client} gave up its last request").ok();
     }
     for node in NodeIndex::first(driver.scenario.cluster.replicas) {
@@ -225,11 +227,10 @@ fn verdict<P: Protocol>(
 ) -> Verdict {
     let fail = |finding| Verdict::Fail(Box::new(finding));
     let panicked = driver.panic_finding();
-    if let Some(finding) = panicked.or_else(|| driver.world.observer().0.findings.first().cloned())
-    {
+    if let Some(finding) = panicked.or_else(|| driver.world.monitor().findings.first().cloned()) {
         return fail(finding);
     }
-    match (driver.world.observer_mut().0.judge(check_steps), ended) {
+    match (driver.world.monitor_mut().judge(check_steps), ended) {
         (HistoryVerdict::NotLinearizable(_, finding), _) => Verdict::Fail(finding),
         (HistoryVerdict::Unknown(budget), _) | (_, Err(Ended::Budget(budget))) => {
             Verdict::Unknown(budget)

@@ -9,9 +9,12 @@ use protosim_engine::faults::selector::any_of;
 use protosim_engine::faults::{Resolver, Selector, TriggerContext};
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::names::{BUSY, NodeNames, Party, split_server, with_server};
-use protosim_engine::run::{Driven, Finding, FindingKind, Watch, Watched, Work};
+use protosim_engine::run::{Driven, Finding, FindingKind, RunObserver, Watched, Work};
 use protosim_engine::scenario::{Overrides, Profile, Scenario};
-use protosim_engine::sut::{ClientEvent, Relevance, Seen, SystemUnderTest};
+use protosim_engine::sut::{
+    ClientEvent, Describe, NodeView, Operations, Relevance, Reporting, ScenarioRules, Search, Seen,
+    SystemUnderTest,
+};
 
 use crate::client::{self, Client};
 use crate::connection::Segment;
@@ -52,7 +55,7 @@ impl<P> fmt::Debug for Simple<P> {
     }
 }
 
-/// How many drawn operations [`SystemUnderTest::parse_operation`] compares with a text.
+/// How many drawn operations [`Operations::parse_operation`] compares with a text.
 const SEARCH: u32 = 20_000;
 
 impl<P: Protocol> SystemUnderTest for Simple<P> {
@@ -60,16 +63,19 @@ impl<P: Protocol> SystemUnderTest for Simple<P> {
     const COMMAND: &'static str = P::COMMAND;
     const VARIABLES: &'static [&'static str] = P::VARIABLES;
     const REGRESSIONS: &'static str = "regressions";
-    const MUTATIONS: &'static [Mutation] = &[Mutation::ExecutedTwice, Mutation::EarlierAnswer];
-
     type Node = Node<P>;
     type Service = Spec<P>;
     type Cluster = Cluster;
     type Workload = Workload;
     type Budget = ();
     type Expectation = Expectation;
-    type Operation = Drawn<P>;
-    type Answer = P::Answer;
+
+    fn suspicion(_: &Cluster) -> Span {
+        P::TIMEOUT
+    }
+}
+
+impl<P: Protocol> Search for Simple<P> {
     type Runner = Runner<P>;
 
     fn draw(spec: &Spec<P>, seed: Seed, overrides: &Overrides) -> Scenario<Self> {
@@ -80,6 +86,47 @@ impl<P: Protocol> SystemUnderTest for Simple<P> {
             draw::scenario(seed, &overrides, spec)
         }
     }
+
+    fn fixed(spec: &Spec<P>) -> Overrides {
+        spec.rules().fixed
+    }
+
+    fn required_marks(spec: &Spec<P>) -> Vec<&'static str> {
+        spec.rules().sometimes.iter().map(|(name, _)| *name).collect()
+    }
+
+    fn mutations() -> Vec<Mutation> {
+        let mut mutations = Mutation::of_engine(Self::kinds_to_servers());
+        mutations.extend([Mutation::ExecutedTwice, Mutation::EarlierAnswer]);
+        mutations
+    }
+}
+
+impl<P: Protocol> ScenarioRules for Simple<P> {
+    fn ends_of(kind: u8) -> (Party, Party) {
+        match kind {
+            0 => (Party::Client, Party::Server),
+            1 => (Party::Server, Party::Client),
+            _ => (Party::Server, Party::Server),
+        }
+    }
+
+    fn emitter_of(kind: u8) -> Party {
+        match kind {
+            0 | 1 | 3 => Party::Client,
+            2 => Party::Server,
+            _ => Party::Any,
+        }
+    }
+
+    fn event_subject(_: u8) -> Option<protosim_engine::sut::Subject> {
+        None
+    }
+}
+
+impl<P: Protocol> Operations for Simple<P> {
+    type Operation = Drawn<P>;
+    type Answer = P::Answer;
 
     /// Accepts the `Debug` text of an operation that the test can draw. The suffix ` = 0x.../c/n`,
     /// which the shrinker writes, names the draw and saves the search. A last suffix ` from r1`
@@ -117,64 +164,6 @@ impl<P: Protocol> SystemUnderTest for Simple<P> {
         format!("{answer:?}")
     }
 
-    fn message_relevance(packet: &Packet<P>) -> Relevance {
-        let message = match packet {
-            Packet::Server(message) | Packet::Segment(Segment::Message { message, .. }) => message,
-            Packet::Segment(_) => return Relevance::Transport,
-            Packet::Request { .. } | Packet::Answer { .. } => return Relevance::Routine,
-        };
-        if P::is_important(message) { Relevance::Turn } else { Relevance::Routine }
-    }
-
-    fn message_text(_: &Spec<P>, packet: &Packet<P>) -> String {
-        match packet {
-            Packet::Request { operation, .. } => format!("Request {operation:?}"),
-            Packet::Answer { answer, .. } => format!("Answer {answer:?}"),
-            Packet::Server(message) | Packet::Segment(Segment::Message { message, .. }) => {
-                format!("{message:?}")
-            }
-            Packet::Segment(segment) => segment.text(),
-        }
-    }
-
-    fn event_text(_: &Spec<P>, event: &Event<P>) -> String {
-        match event {
-            Event::Invoked { drawn, .. } => {
-                with_server(format!("requests {:?}", drawn.operation), drawn.server)
-            }
-            Event::Returned(answer) => format!("receives {answer:?}"),
-            Event::Leads => "becomes leader".to_owned(),
-            Event::GaveUp => "gives up its request".to_owned(),
-            Event::Reported(text) => text.clone(),
-            Event::Logged(text) => format!("logs {text}"),
-        }
-    }
-
-    fn log_line(event: &Event<P>) -> Option<&str> {
-        if let Event::Logged(line) = event { Some(line) } else { None }
-    }
-
-    fn state_text(node: &Node<P>) -> Option<String> {
-        let server = node.server()?;
-        let mut fields = Fields::default();
-        server.inspect(&mut fields);
-        Some(format!("{} {fields}", if leads(server) { "*" } else { " " }))
-    }
-
-    fn inspect(node: &Node<P>, fields: &mut Fields) {
-        if let Some(server) = node.server() {
-            server.inspect(fields);
-        }
-    }
-
-    fn is_leader(node: &Node<P>) -> bool {
-        node.server().is_some_and(leads)
-    }
-
-    fn role_text(node: &Node<P>) -> String {
-        if Self::is_leader(node) { " (the leader)".to_owned() } else { String::new() }
-    }
-
     fn client_event(event: &Event<P>) -> Option<ClientEvent<Drawn<P>, P::Answer>> {
         match event {
             Event::Invoked { drawn, .. } => Some(ClientEvent::Invoked(drawn.clone())),
@@ -201,11 +190,40 @@ impl<P: Protocol> SystemUnderTest for Simple<P> {
         }
         (spec.rules().judge)(&recorder.finish(), steps)
     }
+}
 
-    /// All requests, unless the finding itself lists the relevant ones.
-    fn operations_in(finding: &Finding, _: &str) -> BTreeSet<u64> {
-        let is_listed = finding.kind == FindingKind::NotLinearizable;
-        (!is_listed).then_some(0).into_iter().collect()
+impl<P: Protocol> Describe for Simple<P> {
+    fn message_text(_: &Spec<P>, packet: &Packet<P>) -> String {
+        match packet {
+            Packet::Request { operation, .. } => format!("Request {operation:?}"),
+            Packet::Answer { answer, .. } => format!("Answer {answer:?}"),
+            Packet::Server(message) | Packet::Segment(Segment::Message { message, .. }) => {
+                format!("{message:?}")
+            }
+            Packet::Segment(segment) => segment.text(),
+        }
+    }
+
+    fn message_relevance(packet: &Packet<P>) -> Relevance {
+        let message = match packet {
+            Packet::Server(message) | Packet::Segment(Segment::Message { message, .. }) => message,
+            Packet::Segment(_) => return Relevance::Transport,
+            Packet::Request { .. } | Packet::Answer { .. } => return Relevance::Routine,
+        };
+        if P::is_important(message) { Relevance::Turn } else { Relevance::Routine }
+    }
+
+    fn event_text(_: &Spec<P>, event: &Event<P>) -> String {
+        match event {
+            Event::Invoked { drawn, .. } => {
+                with_server(format!("requests {:?}", drawn.operation), drawn.server)
+            }
+            Event::Returned(answer) => format!("receives {answer:?}"),
+            Event::Leads => "becomes leader".to_owned(),
+            Event::GaveUp => "gives up its request".to_owned(),
+            Event::Reported(text) => text.clone(),
+            Event::Logged(text) => format!("logs {text}"),
+        }
     }
 
     fn event_relevance(event: &Event<P>) -> Relevance {
@@ -221,36 +239,39 @@ impl<P: Protocol> SystemUnderTest for Simple<P> {
         }
     }
 
-    fn ends_of(kind: u8) -> (Party, Party) {
-        match kind {
-            0 => (Party::Client, Party::Server),
-            1 => (Party::Server, Party::Client),
-            _ => (Party::Server, Party::Server),
+    fn log_line(event: &Event<P>) -> Option<&str> {
+        if let Event::Logged(line) = event { Some(line) } else { None }
+    }
+}
+
+impl<P: Protocol> Reporting for Simple<P> {
+    /// All requests, unless the finding itself lists the relevant ones.
+    fn operations_in(finding: &Finding, _: &str) -> BTreeSet<u64> {
+        let is_listed = finding.kind == FindingKind::NotLinearizable;
+        (!is_listed).then_some(0).into_iter().collect()
+    }
+}
+
+impl<P: Protocol> NodeView for Node<P> {
+    fn state_text(&self) -> Option<String> {
+        let server = self.server()?;
+        let mut fields = Fields::default();
+        server.inspect(&mut fields);
+        Some(format!("{} {fields}", if leads(server) { "*" } else { " " }))
+    }
+
+    fn inspect(&self, fields: &mut Fields) {
+        if let Some(server) = self.server() {
+            server.inspect(fields);
         }
     }
 
-    fn emitter_of(kind: u8) -> Party {
-        match kind {
-            0 | 1 | 3 => Party::Client,
-            2 => Party::Server,
-            _ => Party::Any,
-        }
+    fn is_leader(&self) -> bool {
+        self.server().is_some_and(leads)
     }
 
-    fn event_subject(_: u8) -> Option<protosim_engine::sut::Subject> {
-        None
-    }
-
-    fn required_marks(spec: &Spec<P>) -> Vec<&'static str> {
-        spec.rules().sometimes.iter().map(|(name, _)| *name).collect()
-    }
-
-    fn fixed(spec: &Spec<P>) -> Overrides {
-        spec.rules().fixed
-    }
-
-    fn suspicion(_: &Cluster) -> Span {
-        P::TIMEOUT
+    fn role_text(&self) -> String {
+        if self.is_leader() { " (the leader)".to_owned() } else { String::new() }
     }
 }
 
@@ -263,8 +284,8 @@ impl<P: Protocol> Driven for Simple<P> {
     }
 
     fn assign(world: &mut Watched<Self>, node: NodeIndex, work: Work<'_, Drawn<P>>) {
-        let Work { next, until, listed: (first, operations) } = work;
-        let requests = (first, operations.to_vec());
+        let Work { next, until, first_listed, listed } = work;
+        let requests = (first_listed, listed.to_vec());
         world.command(node, client::Work { next, until, requests });
     }
 
@@ -286,7 +307,7 @@ impl<P: Protocol> Driven for Simple<P> {
 #[derive(Clone, Copy, Debug)]
 pub struct Roles(pub(crate) NodeNames);
 
-impl<P: Protocol> Resolver<Node<P>, (Monitor<P>, Watch<Simple<P>>)> for Roles {
+impl<P: Protocol> Resolver<Node<P>, RunObserver<Simple<P>>> for Roles {
     fn knows(&self, word: &str) -> bool {
         self.0.is_word(&Selector::new(word))
     }

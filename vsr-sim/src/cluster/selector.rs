@@ -2,7 +2,6 @@
 
 use vsr_core::number::{OpNumber, ReplicaIndex};
 
-use super::monitor::Monitor;
 use super::node::Node;
 use super::replica::ReplicaNode;
 use crate::Vsr;
@@ -10,7 +9,7 @@ use protosim_engine::engine::{NodeIndex, NodeSet, Span};
 use protosim_engine::faults::selector::any_of;
 use protosim_engine::faults::{Resolver, Selector, TriggerContext};
 use protosim_engine::names::{BUSY, NodeNames, Party};
-use protosim_engine::run::Watch;
+use protosim_engine::run::RunObserver;
 
 /// A simulated cluster with its monitor.
 type Watched = protosim_engine::run::Watched<Vsr>;
@@ -37,7 +36,7 @@ impl Roles {
     }
 
     fn primary(self, world: &Watched) -> NodeSet {
-        let checkers = world.observer().0.checkers();
+        let checkers = world.monitor().checkers();
         let leading = self.each_replica(world).filter_map(|(node, replica)| {
             let replica = replica.replica();
             let claimed = replica.is_primary().then(|| replica.view());
@@ -62,14 +61,14 @@ impl Roles {
     /// The replicas that have uncommitted operations or pending writes, if the last commit was
     /// recent.
     fn busy(self, world: &Watched) -> NodeSet {
-        let (committed, at) = world.observer().0.committed();
+        let (committed, at) = world.monitor().committed();
         let timeout = world.blueprint().configuration.timeouts.suspect_primary;
         let is_soon = committed > OpNumber::ZERO
             && world.now().since(at) <= Span::from_ns(timeout.as_ns()).times(2);
         if !is_soon {
             return NodeSet::EMPTY;
         }
-        let checkers = world.observer().0.checkers();
+        let checkers = world.monitor().checkers();
         self.each_replica(world)
             .filter(|(node, replica)| {
                 replica.replica().op() > committed
@@ -100,7 +99,7 @@ impl Roles {
     }
 }
 
-impl Resolver<Node, (Monitor, Watch<Vsr>)> for Roles {
+impl Resolver<Node, RunObserver<Vsr>> for Roles {
     fn knows(&self, word: &str) -> bool {
         self.0.is_word(&Selector::new(word))
     }

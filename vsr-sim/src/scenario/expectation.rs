@@ -268,7 +268,7 @@ impl Look<'_> {
         if expected.is_about_replicas() {
             return Some("is not a replica".to_owned());
         }
-        let (answered, answer) = self.world.observer().0.answers(client);
+        let (answered, answer) = self.world.monitor().answers(client);
         if expected.answered.is_some_and(|expected| expected != answered) {
             return Some(format!("has {}", counted(answered, "answered request")));
         }

@@ -89,11 +89,11 @@ impl<'a> Run<'a> {
     }
 
     pub(super) const fn monitor(&self) -> &Monitor {
-        &self.driver.world.observer().0
+        self.driver.world.monitor()
     }
 
     pub(super) const fn monitor_mut(&mut self) -> &mut Monitor {
-        &mut self.driver.world.observer_mut().0
+        self.driver.world.monitor_mut()
     }
 
     pub(super) fn replica(&self, node: NodeIndex) -> Option<&ReplicaNode> {

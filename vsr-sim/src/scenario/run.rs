@@ -18,7 +18,7 @@ use crate::cluster::service::AnyService;
 use protosim_engine::engine::{Incarnation, World};
 use protosim_engine::run::panics::{self, RunGuard};
 use protosim_engine::run::watchdog::Watchdog;
-use protosim_engine::run::{Controls, Outcome, Verdict, Watch, prepare, setup};
+use protosim_engine::run::{Controls, Outcome, RunObserver, Verdict, Watch, prepare, setup};
 use protosim_engine::sut;
 
 /// The event budget of a run. A run with many requests has a budget per request instead.
@@ -84,7 +84,7 @@ impl sut::Runner<Vsr> for Runner {
         let world = self.world.as_ref().expect("a run leaves its world behind");
         let is_final = match outcome.verdict {
             Verdict::Pass => true,
-            Verdict::Unknown(_) => !world.observer().0.misses_pruned(),
+            Verdict::Unknown(_) => !world.monitor().misses_pruned(),
             // The report of a failure needs the whole history.
             Verdict::Fail(_) => false,
         };
@@ -185,24 +185,24 @@ impl Runner {
         let mut world = match self.world.take() {
             Some(mut world) => {
                 *world.blueprint_mut() = blueprint;
-                *world.observer_mut() = (monitor, watch);
+                *world.observer_mut() = RunObserver { monitor, watch };
                 world.reset(setup, scenario.seed);
                 world
             }
-            None => World::new(blueprint, setup, scenario.seed, (monitor, watch)),
+            None => World::new(blueprint, setup, scenario.seed, RunObserver { monitor, watch }),
         };
         prepare(scenario, &mut world, &self.controls);
         if let Some(kept) = operations_kept {
-            world.observer_mut().0.prune(kept);
+            world.monitor_mut().prune(kept);
         }
         self.format_disks(&mut world, &scenario.cluster);
         budget::mark(world.disk_mut(), scenario.budget, &configuration, scenario.seed);
-        world.observer_mut().0.checkers_mut().distrust(scenario.cluster.distrusted());
+        world.monitor_mut().checkers_mut().distrust(scenario.cluster.distrusted());
         if !scenario.budget.is_within() {
-            world.observer_mut().0.checkers_mut().allow_losses();
+            world.monitor_mut().checkers_mut().allow_losses();
         }
         if efficiency::is_undisturbed(scenario) {
-            world.observer_mut().0.checkers_mut().expect_no_repetition();
+            world.monitor_mut().checkers_mut().expect_no_repetition();
         }
         world
     }
@@ -214,7 +214,7 @@ impl Runner {
             let is_foreign = cluster.foreign == Some(replica.get());
             let is_restored = cluster.restored == Some(replica.get());
             if is_foreign {
-                world.observer_mut().0.ignore(node_of(replica));
+                world.monitor_mut().ignore(node_of(replica));
             }
             let formatted = if is_foreign || is_restored {
                 let (service, last) = (&mut self.service.machine(), bootstrap::root());
@@ -236,10 +236,10 @@ impl Runner {
                     world.disk_mut().overwrite(node_of(replica), zone_of(zone), offset, bytes);
                     if is_restored && (zone, offset) == (Zone::Superblock, 0) {
                         let first = Superblock::decode(0, bytes).expect("it was just formatted");
-                        world.observer_mut().0.checkers_mut().begin_restored(&first);
+                        world.monitor_mut().checkers_mut().begin_restored(&first);
                     }
                     if !is_foreign {
-                        world.observer_mut().0.formatted(replica, zone, offset, bytes);
+                        world.monitor_mut().formatted(replica, zone, offset, bytes);
                     }
                 }
             }
@@ -303,7 +303,7 @@ mod tests {
                 let (one, other) = (complete_runner.run(&scenario), pruning_runner.run(&scenario));
                 assert_eq!(format!("{one:?}"), format!("{other:?}"), "seed {number}, {profile:?}");
                 let world = pruning_runner.world.as_ref().unwrap();
-                let checkers = world.observer().0.checkers();
+                let checkers = world.monitor().checkers();
                 pruned += u64::from(checkers.first_op() > OpNumber::ZERO);
             }
         }

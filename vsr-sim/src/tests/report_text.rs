@@ -17,6 +17,7 @@ use crate::cluster::service::AnyService;
 fn outcome(verdict: Verdict) -> Outcome {
     Outcome {
         programs: None,
+        is_cut_short: false,
         seed: Seed::new(42),
         verdict,
         further: Vec::new(),

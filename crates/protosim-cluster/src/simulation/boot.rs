@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use protosim_engine::engine::{NodeIndex, Seed, Setup, Span, Stop, Time, World};
 use protosim_engine::format;
-use protosim_engine::run::{Finding, FindingKind, Verdict, Watch, Watched};
+use protosim_engine::run::{Finding, FindingKind, RunObserver, Verdict, Watch, Watched};
 use protosim_linux::{Host, SpinLoop};
 
 use super::composer;
@@ -108,7 +108,7 @@ fn simulate(
     let age = world.now().since(Time::ZERO);
     let mut in_flight: Vec<_> = world.network().in_flight().cloned().collect();
     in_flight.sort_by_key(|packet| (packet.sent, packet.name));
-    let monitor = &mut world.observer_mut().0;
+    let monitor = world.monitor_mut();
     let mut notes = std::mem::take(&mut monitor.notes);
     notes.end_boot();
     *tap = monitor.tap.take();
@@ -146,7 +146,7 @@ fn world(
     let mut monitor = Monitor::new(cluster, &surroundings, Notes::default(), Record::default());
     monitor.tap = tap.take();
     let (blueprint, setup) = (Blueprint(RefCell::new(nodes)), Setup::of(surroundings.nodes));
-    Ok(World::new(blueprint, setup, SEED, (monitor, Watch::default())))
+    Ok(World::new(blueprint, setup, SEED, RunObserver { monitor, watch: Watch::default() }))
 }
 
 fn run(world: &mut Watched<Programs>, config: &Config, goal: Goal) -> Result<(), Verdict> {
@@ -230,7 +230,7 @@ fn advance(world: &mut Watched<Programs>, config: &Config, span: Span) -> Result
             break stop;
         }
     };
-    let record = &world.observer().0.record;
+    let record = &world.monitor().record;
     match (stop, &record.aborted, record.findings.first()) {
         (Stop::Reached | Stop::Idle, ..) => Ok(()),
         (_, Some(reason), _) => Err(Verdict::Unknown(format!("in the boot, {reason}"))),
@@ -240,7 +240,7 @@ fn advance(world: &mut Watched<Programs>, config: &Config, span: Span) -> Result
 }
 
 fn report_progress(world: &mut Watched<Programs>) {
-    let profile = &world.observer().0.profile;
+    let profile = &world.monitor().profile;
     let Some(busiest) = (profile.covered() >= PROGRESS).then(|| profile.busiest()).flatten() else {
         return;
     };
@@ -254,7 +254,7 @@ fn report_progress(world: &mut Watched<Programs>) {
         }
     }
     writeln!(io::stderr(), "{text}  {busiest}").ok();
-    world.observer_mut().0.profile.clear();
+    world.monitor_mut().profile.clear();
 }
 
 fn failed(config: &Config, finding: Finding) -> Verdict {

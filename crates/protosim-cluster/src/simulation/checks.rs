@@ -41,7 +41,7 @@ impl Simulation {
                 match self.fork().examine(node, &check) {
                     Ok(None) => {}
                     Ok(Some(finding)) => {
-                        self.world.observer_mut().0.report(Finding { at, ..finding });
+                        self.world.monitor_mut().report(Finding { at, ..finding });
                         self.ended = Some(Err(Ended::Violation));
                     }
                     Err(Ended::Violation) => {
@@ -57,8 +57,8 @@ impl Simulation {
     /// Repeats a check until it passes, or until that is too late.
     fn examine(mut self, node: NodeIndex, check: &Check) -> Result<Option<Finding>, Ended> {
         let (config, began) = (Arc::clone(&self.cluster.config), self.now());
-        let history = self.world.observer().0.history().to_json_lines();
-        self.world.observer_mut().0.is_executing = true;
+        let history = self.world.monitor().history().to_json_lines();
+        self.world.monitor_mut().is_executing = true;
         self.drive(|run| run.stop_faults(NodeSet::first(run.world.setup().nodes)));
         let within = if let Holds::Within(span) = check.holds { span } else { Span::ZERO };
         loop {

@@ -26,16 +26,16 @@ impl Simulation {
 
     /// What the user still wants to look at.
     pub(crate) fn inspection(&self) -> Option<&Inspection> {
-        self.world.observer().0.tap.as_ref()?.inspection.as_ref()
+        self.world.monitor().tap.as_ref()?.inspection.as_ref()
     }
 
     pub(crate) fn end_inspection(&mut self) {
-        self.world.observer_mut().0.tap.iter_mut().for_each(|tap| tap.inspection = None);
+        self.world.monitor_mut().tap.iter_mut().for_each(|tap| tap.inspection = None);
     }
 
     /// Whether the run would repeat. It would not after it or a fork has found a spin loop.
     pub(crate) fn is_exact(&self) -> bool {
-        self.world.observer().0.surroundings.is_exact()
+        self.world.monitor().surroundings.is_exact()
     }
 
     /// Runs to a moment or to the end, and lets `action` work in a fork, which continues the
@@ -48,9 +48,9 @@ impl Simulation {
     ) -> Option<T> {
         self.run_until(moment.unwrap_or(Time::MAX));
         let mut fork = self.is_exact().then(|| self.fork_with(machine, Machine::add_host_tools))?;
-        fork.world.observer_mut().0.tap = self.world.observer_mut().0.tap.take();
+        fork.world.monitor_mut().tap = self.world.monitor_mut().tap.take();
         let result = action(&mut fork);
-        self.world.observer_mut().0.tap = fork.world.observer_mut().0.tap.take();
+        self.world.monitor_mut().tap = fork.world.monitor_mut().tap.take();
         Some(result)
     }
 
@@ -62,9 +62,9 @@ impl Simulation {
 
     /// Runs to the end. Returns the time of each step of a machine, by the number of its first turn.
     pub(crate) fn time_turns(mut self, machine: &str) -> BTreeMap<u64, Time> {
-        self.world.observer_mut().0.turns = self.node(machine).ok().map(|it| (it, BTreeMap::new()));
+        self.world.monitor_mut().turns = self.node(machine).ok().map(|it| (it, BTreeMap::new()));
         self.run_until(Time::MAX);
-        self.world.observer_mut().0.turns.take().map(|(_, times)| times).unwrap_or_default()
+        self.world.monitor_mut().turns.take().map(|(_, times)| times).unwrap_or_default()
     }
 
     /// Starts a shell command in the user's terminal, which has this many rows and columns.
@@ -76,7 +76,7 @@ impl Simulation {
     ) -> Result<NodeIndex, SimulationError> {
         let node = self.node(machine)?;
         self.world.process(node).ok_or_else(|| SimulationError::Off(machine.to_owned()))?;
-        self.world.observer_mut().0.is_executing = true;
+        self.world.monitor_mut().is_executing = true;
         self.world.command(node, Order::Exec(self.shell(node, command, Some(size))));
         Ok(node)
     }
@@ -89,12 +89,12 @@ impl Simulation {
         span: Span,
     ) -> Result<Screen, String> {
         if !keys.is_empty() {
-            self.world.observer_mut().0.restart_run_limit();
+            self.world.monitor_mut().restart_run_limit();
             self.world.command(node, Order::Type(keys));
         }
         let next = self.now().plus(span);
         if self.drive(|run| run.advance(next)).is_err() {
-            let reason = self.world.observer().0.record.aborted.clone();
+            let reason = self.world.monitor().record.aborted.clone();
             return Err(reason.unwrap_or_else(|| "the run has too many events".to_owned()));
         }
         let process = self.world.process(node).ok_or("the machine has lost its power")?;

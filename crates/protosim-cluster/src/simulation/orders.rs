@@ -72,7 +72,7 @@ impl Orders {
         for (id, fault, _) in self.active.extract_if(.., |(.., end)| *end <= time) {
             run.progress.injector.end(run.world, id);
             let now = run.world.now();
-            run.world.observer_mut().0.fault_ends(now, id);
+            run.world.monitor_mut().fault_ends(now, id);
             run.notify(Notice::FaultEnds(&fault));
         }
     }

@@ -114,7 +114,7 @@ impl Phases {
 
     /// Runs until `limit`, or until [`Self::is_retiring`] changes. Returns whether all phases are over.
     pub(super) fn run_until(&mut self, run: &mut Run<'_>, limit: Time) -> Result<bool, Ended> {
-        let cluster = Arc::clone(&run.world.observer().0.cluster);
+        let cluster = Arc::clone(&run.world.monitor().cluster);
         while self.phase != Phase::Done {
             if let Some(due) = self.due.take() {
                 protosim_linux::without_counter(|| run.advance(due.min(limit)))?;
@@ -123,7 +123,7 @@ impl Phases {
                     return Ok(false);
                 }
             }
-            if !self.is_retiring && run.world.observer().0.record.served.is_some() {
+            if !self.is_retiring && run.world.monitor().record.served.is_some() {
                 self.is_retiring = true;
                 return Ok(false);
             }
@@ -176,7 +176,7 @@ impl Phases {
         let has_finals =
             config.load.has_requests && run.scenario.workload.is_some() || config.load.has_jobs();
         let has_checks = config.machines.iter().any(|it| it.check.is_some());
-        let retired = run.world.observer().0.record.trail.retired;
+        let retired = run.world.monitor().record.trail.retired;
         let reads_back = has_finals && cluster.workload.reads_back();
         match self.phase {
             Phase::Starting | Phase::Faults => self.wait(Phase::Recovering, now, config),
@@ -199,7 +199,7 @@ impl Phases {
                 self.due = Some(now.plus(config.load.settle)).filter(|due| *due > now);
             }
             Phase::Settling if has_finals => {
-                let entries = run.world.observer().0.history().entries;
+                let entries = run.world.monitor().history().entries;
                 run.world.command(NodeIndex::new(config.names.servers), Order::Conclude(entries));
                 self.wait(Phase::Concluding, now, config);
                 // All servers but one may hold a read until the client gives up.
@@ -267,7 +267,7 @@ impl Phases {
         }
         run.refuse_unfired()?;
         run.stop_faults(NodeSet::first(run.world.setup().nodes));
-        run.world.observer_mut().0.faults_end(now, None);
+        run.world.monitor_mut().faults_end(now, None);
         place_clients(run, config);
         let mut faults = run.scenario.steps.iter().filter_map(|step| step.action.fault());
         if faults.any(|fault| matches!(fault, Fault::Stall { .. }))
@@ -287,7 +287,7 @@ impl Phases {
 
     /// Ends a run whose history is wrong already.
     fn judge_early(&mut self, run: &Run<'_>, cluster: &Cluster) -> Result<(), Ended> {
-        let (now, monitor) = (run.world.now(), &run.world.observer().0);
+        let (now, monitor) = (run.world.now(), run.world.monitor());
         let ((then, before), length) = (self.judged, monitor.record.seen.len());
         // The history must grow by a part of itself, so that all checks cost no more than a few.
         if length > before + before / 8 && now.since(then) >= cluster.config.timeout.percent(20) {
@@ -318,7 +318,7 @@ impl Phases {
                 self.due = Some(self.healed.plus(*within));
             }
             Some((_, oracle)) => {
-                if let Some(finding) = oracle.converged(run.world.observer().0.servers(now)) {
+                if let Some(finding) = oracle.converged(run.world.monitor().servers(now)) {
                     return fail(run, finding);
                 }
                 self.phase = Phase::Converging(checked + 1);
@@ -334,7 +334,7 @@ fn drain_limit(config: &Config) -> Span {
 }
 
 fn fail(run: &mut Run<'_>, finding: Finding) -> Result<(), Ended> {
-    run.world.observer_mut().0.report(finding);
+    run.world.monitor_mut().report(finding);
     Err(Ended::Violation)
 }
 
@@ -352,7 +352,7 @@ fn place_clients(run: &mut Run<'_>, config: &Config) {
 /// Whether all requests to one kind of machine have failed, the final ones too.
 fn has_silent_kind(run: &Run<'_>, config: &Config) -> bool {
     let mut has_answered = BTreeMap::new();
-    for entry in &run.world.observer().0.history().entries {
+    for entry in &run.world.monitor().history().entries {
         let kind = entry.input.server.map(|server| &config.machines[usize::from(server)].kind);
         *has_answered.entry(kind).or_insert(false) |= output(entry).is_some();
     }
@@ -361,7 +361,7 @@ fn has_silent_kind(run: &Run<'_>, config: &Config) -> bool {
 
 /// Whether a fault waits for a time that is still to come. It then meets an idle cluster.
 fn awaits_fault(run: &Run<'_>) -> bool {
-    let (now, seen) = (run.world.now(), &run.world.observer().0.record.seen);
+    let (now, seen) = (run.world.now(), &run.world.monitor().record.seen);
     let idle = now.since(seen.last().map_or(now, |seen| seen.at));
     run.scenario.steps.iter().filter(|step| step.on.is_none()).any(|step| match step.gate {
         Gate::At(time) => now < time,
@@ -372,13 +372,13 @@ fn awaits_fault(run: &Run<'_>) -> bool {
 
 /// Whether a fault still lasts, or the work of the last request may still meet one.
 fn is_operating(run: &Run<'_>, config: &Config) -> bool {
-    let last = run.world.observer().0.record.seen.last().map_or(Time::ZERO, |seen| seen.at);
+    let last = run.world.monitor().record.seen.last().map_or(Time::ZERO, |seen| seen.at);
     run.awaits_end_of_fault() || run.world.now().since(last) < config.timeout.times(3)
 }
 
 /// Stops the worker that has done the last probe, so that another one must do the next.
 fn retire_worker(run: &mut Run<'_>, config: &Config) {
-    let monitor = &mut run.world.observer_mut().0;
+    let monitor = run.world.monitor_mut();
     let Some(job) = monitor.record.served.take() else { return };
     let trail = &mut monitor.record.trail;
     let left = config.workers().difference(trail.retired);

@@ -4,9 +4,8 @@ use protosim_engine::engine::{NodeIndex, NodeSet, NodeState};
 use protosim_engine::faults::selector::any_of;
 use protosim_engine::faults::{Resolver, Selector, TriggerContext};
 use protosim_engine::names::{NodeNames, Party};
-use protosim_engine::run::{Watch, Watched};
+use protosim_engine::run::{RunObserver, Watched};
 
-use super::monitor::Monitor;
 use crate::config::{KIND, NODES};
 use crate::machine::Node;
 use crate::scenario::Programs;
@@ -15,7 +14,7 @@ use crate::scenario::Programs;
 #[derive(Clone, Copy, Debug)]
 pub struct Roles(pub(crate) NodeNames);
 
-impl Resolver<Node, (Monitor, Watch<Programs>)> for Roles {
+impl Resolver<Node, RunObserver<Programs>> for Roles {
     fn knows(&self, word: &str) -> bool {
         self.0.is_word(&Selector::new(word))
     }
@@ -26,7 +25,7 @@ impl Resolver<Node, (Monitor, Watch<Programs>)> for Roles {
         word: &str,
         context: &TriggerContext,
     ) -> Option<NodeSet> {
-        let (servers, monitor) = (self.0.party(Party::Server), &world.observer().0);
+        let (servers, monitor) = (self.0.party(Party::Server), world.monitor());
         let (config, leader) = (&monitor.cluster.config, monitor.notes.leader);
         let is_up = |node: &NodeIndex| world.state(*node) == NodeState::Up;
         let set = match (word, word.strip_prefix(KIND)) {

@@ -12,9 +12,9 @@ use protosim_engine::faults::{Fault, Selector, Skipped, TriggerContext};
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::run::{
     self, Controls, Driver, Ended, Finding, Monitor as _, Outcome, ProgramDetails, Progress,
-    Verdict, Watch, Watched,
+    RunObserver, Verdict, Watch, Watched,
 };
-use protosim_engine::sut::{Cluster as _, SystemUnderTest as _};
+use protosim_engine::sut::{Cluster as _, ScenarioRules as _};
 use protosim_kernel::{Command, DiskFault, Machine};
 use protosim_linux::{CodeLocation, Host};
 
@@ -143,7 +143,7 @@ impl Simulation {
             controls.until.filter(|_| tap.as_ref().is_none_or(|it| it.inspection.is_none()));
         monitor.tap = tap;
         let blueprint = Blueprint(RefCell::new(nodes.into_iter().map(Some).collect()));
-        let mut world = World::new(blueprint, setup, scenario.seed, (monitor, watch));
+        let mut world = World::new(blueprint, setup, scenario.seed, RunObserver { monitor, watch });
         run::prepare(scenario, &mut world, controls);
         let mut driver = Driver::new(scenario, cluster, &mut world, u32::MAX, until);
         let phases = Phases::begin(&mut driver, &cluster.config);
@@ -177,7 +177,7 @@ impl Simulation {
 
     /// Runs until `time`, unless the run ends before that.
     pub fn run_until(&mut self, time: Time) {
-        self.world.observer_mut().0.restart_run_limit();
+        self.world.monitor_mut().restart_run_limit();
         while !self.has_ended() {
             let (mut phases, due) =
                 (self.phases.clone(), self.check_due.filter(|due| *due <= time));
@@ -211,11 +211,13 @@ impl Simulation {
 
     /// A fork in which `change` has been applied to the kernel of one machine.
     pub(crate) fn fork_with(&mut self, machine: &str, change: impl Fn(&mut Machine)) -> Self {
-        let monitor = &self.world.observer().0;
+        let monitor = self.world.monitor();
         let surroundings = Rc::new((*monitor.surroundings).clone());
         let (notes, record) = (monitor.notes.clone(), monitor.record.clone());
-        let observers =
-            (Monitor::new(&self.cluster, &surroundings, notes, record), Watch::default());
+        let observers = RunObserver {
+            monitor: Monitor::new(&self.cluster, &surroundings, notes, record),
+            watch: Watch::default(),
+        };
         let fork = |node: &mut Node| {
             let mut copy = node.fork(&surroundings);
             if copy.supervisor().config.name == machine {
@@ -284,9 +286,9 @@ impl Simulation {
             return Err(SimulationError::Off(machine.to_owned()));
         }
         self.run_until(self.now());
-        self.world.observer_mut().0.is_executing = true;
+        self.world.monitor_mut().is_executing = true;
         let result = self.execute(node, self.shell(node, command, None));
-        self.world.observer_mut().0.is_executing = false;
+        self.world.monitor_mut().is_executing = false;
         self.keep_origin();
         match result {
             Ok(Some(execution)) if execution.exit.is_some() => Ok(execution),
@@ -375,7 +377,7 @@ impl Simulation {
         };
         let mut suspects = Vec::new();
         if let Verdict::Fail(finding) = &mut verdict {
-            let notes = &run.world.observer().0.notes;
+            let notes = &run.world.monitor().notes;
             suspects = notes.transcript.suspects(&cluster.config, finding);
             let nodes = run.world.nodes().filter(|_| extent.has_booted);
             let nodes = nodes.map(|node| run.world.view().latest(node));
@@ -385,7 +387,7 @@ impl Simulation {
         }
         let (outcome, watch) = run.finish(verdict, controls);
         // The engine's own marks are about its disks and clocks, which machines do not use.
-        let monitor = &world.observer().0;
+        let monitor = world.monitor();
         let mut outcome = Outcome { coverage: monitor.totals().coverage, further, ..outcome };
         let mut properties = properties::results(&cluster, &outcome, &extent);
         let suite = cluster
@@ -412,7 +414,7 @@ impl Simulation {
             written.err().iter().for_each(capture::warn);
         }
         let is_exact = monitor.surroundings.is_exact();
-        let mut tap = world.observer_mut().0.tap.take();
+        let mut tap = world.monitor_mut().tap.take();
         if let Some(tap) = tap.take_if(|_| is_exact) {
             tap.finish(&mut world.into_processes().collect::<Vec<_>>());
         }
@@ -464,7 +466,7 @@ fn judge(
     if let Some(panic) = run.panic_finding() {
         return (Verdict::Unknown(format!("the simulator failed: {}", panic.message)), Vec::new());
     }
-    let monitor = &run.world.observer().0;
+    let monitor = run.world.monitor();
     if let Some(reason) = &monitor.record.aborted {
         return (Verdict::Unknown(reason.clone()), Vec::new());
     }

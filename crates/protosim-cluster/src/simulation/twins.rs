@@ -46,7 +46,7 @@ impl Simulation {
         run.run_until(Time::MAX);
         let settled = run.phases.loader.as_ref().and_then(|it| it.journal.settled.clone());
         settled.map(|(_, dump)| dump).ok_or_else(|| {
-            let record = &run.world.observer().0.record;
+            let record = &run.world.monitor().record;
             let finding = record.findings.first().map(|finding| finding.message.as_str());
             let reason = record.aborted.as_deref().or(finding).unwrap_or("it has too many events");
             format!("a twin of the run has no dump: {}", reason.lines().next().unwrap_or_default())

@@ -37,7 +37,8 @@ pub enum Mutation {
 
 impl Mutation {
     /// The mistakes that the engine makes, for a system with these kinds of messages to servers.
-    pub fn of_engine(kinds: impl Iterator<Item = u8>) -> impl Iterator<Item = Self> {
+    #[must_use]
+    pub fn of_engine(kinds: Vec<u8>) -> Vec<Self> {
         let others = [
             Self::DeadlinesIgnored,
             Self::NoRecovery,
@@ -46,7 +47,7 @@ impl Mutation {
             Self::DiskLost,
             Self::SlowClock,
         ];
-        kinds.map(Self::MessageIgnored).chain(others)
+        kinds.into_iter().map(Self::MessageIgnored).chain(others).collect()
     }
 
     /// Whether a server ignores this input.

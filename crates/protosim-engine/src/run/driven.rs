@@ -1,21 +1,34 @@
 //! The parts of a system that the driver of a run needs.
 
-use super::{Coverage, Finding, Watch};
+use super::{Coverage, Finding, RunObserver};
 use crate::engine::{NodeIndex, NodeSet, Observer, Time, World};
 use crate::faults::{Fault, FaultId, Resolver, TriggerContext};
 use crate::names::NodeNames;
-use crate::sut::SystemUnderTest;
+use crate::sut::{Describe, Operations, SystemUnderTest};
 
-/// The world of a run, with its monitor and the place of a listener.
-pub type Watched<G> = World<<G as SystemUnderTest>::Node, (<G as Driven>::Monitor, Watch<G>)>;
+/// The world of a run, with its monitor and its optional listener.
+pub type Watched<G> = World<<G as SystemUnderTest>::Node, RunObserver<G>>;
+
+impl<G: Driven> Watched<G> {
+    /// The system's monitor, which records and checks the run.
+    #[must_use]
+    pub const fn monitor(&self) -> &G::Monitor {
+        &self.observer().monitor
+    }
+
+    /// As [`Self::monitor`], to change it between two events.
+    pub const fn monitor_mut(&mut self) -> &mut G::Monitor {
+        &mut self.observer_mut().monitor
+    }
+}
 
 /// A system whose runs a [`Driver`](super::Driver) can drive.
-pub trait Driven: SystemUnderTest {
+pub trait Driven: Operations + Describe {
     /// Observes each run.
     type Monitor: Monitor<Self>;
 
     /// Finds nodes by role.
-    type Roles: Copy + Resolver<Self::Node, (Self::Monitor, Watch<Self>)>;
+    type Roles: Copy + Resolver<Self::Node, RunObserver<Self>>;
 
     /// A resolver for nodes with these names.
     fn roles(names: NodeNames) -> Self::Roles;
@@ -78,6 +91,8 @@ pub struct Work<'a, O> {
     pub next: u32,
     /// The number after its last operation.
     pub until: u32,
-    /// The operations that steps request, and the number of the first one.
-    pub listed: (u32, &'a [O]),
+    /// The operations that steps request.
+    pub listed: &'a [O],
+    /// The number of the first listed operation.
+    pub first_listed: u32,
 }

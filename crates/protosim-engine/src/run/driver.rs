@@ -225,7 +225,7 @@ impl<'a, G: Driven> Driver<'a, G> {
     /// Tells the listener what the world does not know.
     pub fn notify(&mut self, notice: Notice<'_>) {
         let now = self.world.now();
-        self.world.observer_mut().1.notify(now, notice);
+        self.world.observer_mut().watch.notify(now, notice);
     }
 
     /// Runs until the next check after the faults have stopped.
@@ -279,8 +279,12 @@ impl<'a, G: Driven> Driver<'a, G> {
             let until = assignment.until;
             if assignment.told != Some((until, incarnation)) {
                 assignment.told = Some((until, incarnation));
-                let listed = (share(self.scenario, client), &*assignment.listed);
-                G::assign(self.world, node, Work { next, until, listed });
+                let first_listed = share(self.scenario, client);
+                G::assign(
+                    self.world,
+                    node,
+                    Work { next, until, first_listed, listed: &assignment.listed },
+                );
             }
         }
     }
@@ -305,7 +309,7 @@ impl<'a, G: Driven> Driver<'a, G> {
     }
 
     fn next_operation(&self, client: u8) -> u32 {
-        self.world.observer().0.next_operation(client)
+        self.world.monitor().next_operation(client)
     }
 
     /// Runs the world until `limit`, with the steps of the scenario.
@@ -401,7 +405,7 @@ impl<'a, G: Driven> Driver<'a, G> {
         }
         self.notify(Notice::FaultBegins(fault, nodes));
         let now = self.world.now();
-        self.world.observer_mut().0.fault_begins(now, fault, nodes, id);
+        self.world.monitor_mut().fault_begins(now, fault, nodes, id);
         Ok(id)
     }
 
@@ -409,7 +413,7 @@ impl<'a, G: Driven> Driver<'a, G> {
         let Some(id) = self.progress.active[step].take() else { return };
         self.progress.injector.end(self.world, id);
         let now = self.world.now();
-        self.world.observer_mut().0.fault_ends(now, id);
+        self.world.monitor_mut().fault_ends(now, id);
         self.notify(Notice::StepEnds(step));
         if let Action::Fault(fault) = &self.scenario.steps[step].action {
             self.notify(Notice::FaultEnds(fault));
@@ -517,7 +521,7 @@ impl<'a, G: Driven> Driver<'a, G> {
         message: String,
     ) -> Result<(), Ended> {
         let at = self.world.now();
-        let monitor = &mut self.world.observer_mut().0;
+        let monitor = self.world.monitor_mut();
         monitor.report(Finding { kind, property, place, message, at });
         Err(Ended::Violation)
     }
@@ -554,12 +558,13 @@ impl<'a, G: Driven> Driver<'a, G> {
         if let Some(recorded) = &mut controls.recorded {
             *recorded = self.world.network_mut().take_recorded();
         }
-        let Totals { requests, view_changes, coverage } = self.world.observer().0.totals();
+        let Totals { requests, view_changes, coverage } = self.world.monitor().totals();
         let outcome = Outcome {
             seed: self.scenario.reported_seed(),
             verdict,
             further: Vec::new(),
             programs: None,
+            is_cut_short: false,
             trace_hash: self.world.trace_hash(),
             counters: *self.world.counters(),
             requests,
@@ -572,7 +577,7 @@ impl<'a, G: Driven> Driver<'a, G> {
             replicas: self.scenario.cluster.servers(),
             clients: self.scenario.cluster.clients(),
         };
-        (outcome, std::mem::take(&mut self.world.observer_mut().1))
+        (outcome, std::mem::take(&mut self.world.observer_mut().watch))
     }
 
     /// The steps that had no effect, with the reasons.
@@ -607,7 +612,7 @@ impl<'a, G: Driven> Driver<'a, G> {
             let has_settled = match wait.settled {
                 Settled::Answered => self.all_is_answered(),
                 Settled::Quiet => {
-                    let since = self.world.observer().0.changed().max(wait.since);
+                    let since = self.world.monitor().changed().max(wait.since);
                     now.since(since) >= self.progress.suspicion.times(QUIET_TIMEOUTS)
                 }
             };

@@ -7,14 +7,14 @@ use serde_json::{Map, Value};
 
 use crate::engine::{NodeIndex, Process, Time};
 use crate::model::HistoryVerdict;
-use crate::sut::{ClientEvent, Seen, SystemUnderTest};
+use crate::sut::{ClientEvent, Operations, Seen};
 
 /// Records each operation with its answer.
 ///
 /// A client that restarts, or loses its session, continues as another process. Its open operation
 /// stays open.
 #[derive(Debug)]
-pub struct History<G: SystemUnderTest> {
+pub struct History<G: Operations> {
     pub(super) service: G::Service,
     processes: u64,
     /// For each client: its process, and its open operation.
@@ -25,7 +25,7 @@ pub struct History<G: SystemUnderTest> {
 }
 
 #[derive(Debug)]
-struct Entry<G: SystemUnderTest> {
+struct Entry<G: Operations> {
     node: NodeIndex,
     process: u64,
     call: Time,
@@ -60,7 +60,7 @@ pub trait ClientHistory: Debug {
     fn judge(&self, steps: u64) -> HistoryVerdict;
 }
 
-impl<G: SystemUnderTest> History<G> {
+impl<G: Operations> History<G> {
     /// An empty history of clients of `service`.
     pub(super) fn new(service: &G::Service) -> Self {
         let (clients, operations, seen) = Default::default();
@@ -117,7 +117,7 @@ impl<G: SystemUnderTest> History<G> {
     }
 }
 
-impl<G: SystemUnderTest> ClientHistory for History<G> {
+impl<G: Operations> ClientHistory for History<G> {
     fn lines(&self) -> String {
         let mut text = String::new();
         for entry in &self.operations {

@@ -41,13 +41,13 @@ pub trait EventView {
     /// The line, if the event is a line in the log of a service.
     fn log_line(&self) -> Option<&str>;
 
-    /// See [`SystemUnderTest::crash_point`](crate::sut::SystemUnderTest::crash_point).
+    /// See [`Describe::crash_point`](crate::sut::Describe::crash_point).
     fn crash_point(&self) -> Option<&str>;
 
     /// Whether a trace leaves the event out unless it shows everything.
     fn is_minor(&self) -> bool;
 
-    /// See [`SystemUnderTest::repeat_key`](crate::sut::SystemUnderTest::repeat_key).
+    /// See [`Describe::repeat_key`](crate::sut::Describe::repeat_key).
     fn repeat_key(&self) -> Option<u64>;
 
     /// Whether a trace joins consecutive events of this kind into one line.
@@ -71,14 +71,25 @@ pub trait NodeView {
     /// The state of a server in a few letters.
     fn state_text(&self) -> Option<String>;
 
-    /// The interesting parts of a server's state.
-    fn fields(&self) -> Fields;
+    /// Adds the interesting parts of a server's state, the most important ones first.
+    fn inspect(&self, _fields: &mut Fields) {}
+
+    /// The fields that [`Self::inspect`] adds.
+    fn fields(&self) -> Fields {
+        let mut fields = Fields::default();
+        self.inspect(&mut fields);
+        fields
+    }
 
     /// The programs that run on a machine.
-    fn programs(&self) -> Vec<RunningProgram<'_>>;
+    fn programs(&self) -> Vec<RunningProgram<'_>> {
+        Vec::new()
+    }
 
     /// Whether the node is a server that leads.
-    fn is_leader(&self) -> bool;
+    fn is_leader(&self) -> bool {
+        false
+    }
 
     /// The role of a server when it crashed, such as ` (primary of v3)`.
     fn role_text(&self) -> String;

@@ -29,4 +29,4 @@ pub use name::{Name, intern};
 pub use outcome::{FaultCounts, Outcome, Unfired, Verdict};
 pub use prepare::{prepare, setup};
 pub use programs::{ProgramDetails, PropertyResult, PropertyStatus, RunningProgram};
-pub use watch::Watch;
+pub use watch::{RunObserver, Watch};

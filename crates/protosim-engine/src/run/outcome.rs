@@ -98,6 +98,9 @@ pub struct Outcome {
     pub verdict: Verdict,
     /// The other properties that a failed run violated, beside the one in the verdict.
     pub further: Vec<Finding>,
+    /// Whether something outside the simulation, such as a real-time limit, may have ended the run.
+    /// Such a run has no verdict, and need not repeat.
+    pub is_cut_short: bool,
     /// The hash of everything that happened.
     pub trace_hash: u128,
     /// Counters of the engine.

@@ -4,21 +4,18 @@ use std::any::Any;
 use std::fmt;
 
 use super::history::History;
-use super::listener::{EventView, MessageView, NodeView, Notice, PacketView, Stimulus};
-use super::{ClientEvent, Listener, Relevance, RunningProgram};
+use super::listener::{EventView, MessageView, Notice, PacketView, Stimulus};
+use super::{ClientEvent, Driven, Listener, Relevance};
 use crate::engine::disk::{Disk, DiskContent, DiskIncident, Resolution, Write};
 use crate::engine::{
-    Dropped, Incarnation, Input, NodeIndex, Nodes, Observer, Packet, Process, Time, Trace, Zone,
+    Dropped, Incarnation, Input, NodeIndex, Nodes, Observer, Packet, Process as _, Time, Trace,
+    Zone,
 };
-use crate::fields::Fields;
-use crate::sut::SystemUnderTest;
-
-type Message<G> = <<G as SystemUnderTest>::Node as Process>::Message;
-type Event<G> = <<G as SystemUnderTest>::Node as Process>::Event;
+use crate::sut::{Describe, EventOf, MessageOf, Operations};
 
 /// The place of a listener in a run. A run without a listener pays almost nothing for it.
 #[derive(Default)]
-pub struct Watch<G: SystemUnderTest> {
+pub struct Watch<G: Operations> {
     listener: Option<Box<dyn Listener>>,
     /// Whether the history is recorded.
     has_history: bool,
@@ -26,13 +23,13 @@ pub struct Watch<G: SystemUnderTest> {
     history: Option<History<G>>,
 }
 
-impl<G: SystemUnderTest> fmt::Debug for Watch<G> {
+impl<G: Operations> fmt::Debug for Watch<G> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.debug_struct("Watch").field("is_on", &self.listener.is_some()).finish()
     }
 }
 
-impl<G: SystemUnderTest> Watch<G> {
+impl<G: Operations> Watch<G> {
     /// Lets `listener` watch a run. Records the clients' history too if `has_history` is set.
     #[must_use]
     pub fn new(listener: Box<dyn Listener>, has_history: bool) -> Self {
@@ -77,16 +74,18 @@ impl<G: SystemUnderTest> Watch<G> {
         notice: impl for<'a> FnOnce(&'a View<'a, G, T>) -> Notice<'a>,
     ) {
         if let (Some(listener), Some(history)) = (&mut self.listener, &self.history) {
-            listener.notify(now, notice(&View(&history.service, value)));
+            listener.notify(now, notice(&View { service: &history.service, value }));
         }
     }
 
     fn notify_of_packet(
         &mut self,
         now: Time,
-        &Packet { name, copy, ref message, .. }: &Packet<Message<G>>,
+        &Packet { name, copy, ref message, .. }: &Packet<MessageOf<G>>,
         notice: impl FnOnce(PacketView<'_>) -> Notice<'_>,
-    ) {
+    ) where
+        G: Describe,
+    {
         self.notify_of(now, message, |message| notice(PacketView { name, copy, message }));
     }
 
@@ -96,58 +95,61 @@ impl<G: SystemUnderTest> Watch<G> {
     }
 }
 
-fn zone_name<G: SystemUnderTest>(zone: Zone) -> &'static str {
+fn zone_name<G: Operations>(zone: Zone) -> &'static str {
     G::Node::ZONES[zone.index()]
 }
 
 /// A value of the system, and the service that gives it a text.
-struct View<'a, G: SystemUnderTest, T>(&'a G::Service, &'a T);
+struct View<'a, G: Operations, T> {
+    service: &'a G::Service,
+    value: &'a T,
+}
 
-impl<G: SystemUnderTest> MessageView for View<'_, G, Message<G>> {
+impl<G: Operations + Describe> MessageView for View<'_, G, MessageOf<G>> {
     fn text(&self) -> String {
-        G::message_text(self.0, self.1)
+        G::message_text(self.service, self.value)
     }
 
     fn evidence(&self, servers: u8) -> String {
-        G::message_evidence(self.0, self.1, servers)
+        G::message_evidence(self.service, self.value, servers)
     }
 
     fn relevance(&self) -> Relevance {
-        G::message_relevance(self.1)
+        G::message_relevance(self.value)
     }
 }
 
-impl<G: SystemUnderTest> EventView for View<'_, G, Event<G>> {
+impl<G: Operations + Describe> EventView for View<'_, G, EventOf<G>> {
     fn text(&self) -> String {
-        G::event_text(self.0, self.1)
+        G::event_text(self.service, self.value)
     }
 
     fn log_line(&self) -> Option<&str> {
-        G::log_line(self.1)
+        G::log_line(self.value)
     }
 
     fn crash_point(&self) -> Option<&str> {
-        G::crash_point(self.1)
+        G::crash_point(self.value)
     }
 
     fn is_minor(&self) -> bool {
-        G::is_minor(self.1)
+        G::is_minor(self.value)
     }
 
     fn repeat_key(&self) -> Option<u64> {
-        G::repeat_key(self.1)
+        G::repeat_key(self.value)
     }
 
     fn is_series(&self) -> bool {
-        G::is_series(self.1)
+        G::is_series(self.value)
     }
 
     fn relevance(&self) -> Relevance {
-        G::event_relevance(self.1)
+        G::event_relevance(self.value)
     }
 
     fn client_event(&self) -> Option<ClientEvent<(), ()>> {
-        G::client_event(self.1).map(|event| match event {
+        G::client_event(self.value).map(|event| match event {
             ClientEvent::Invoked(_) => ClientEvent::Invoked(()),
             ClientEvent::Returned(_) => ClientEvent::Returned(()),
             ClientEvent::Restarted => ClientEvent::Restarted,
@@ -155,117 +157,108 @@ impl<G: SystemUnderTest> EventView for View<'_, G, Event<G>> {
     }
 
     fn operation_source(&self) -> Option<String> {
-        match G::client_event(self.1)? {
-            ClientEvent::Invoked(operation) => G::operation_source(self.0, &operation),
+        match G::client_event(self.value)? {
+            ClientEvent::Invoked(operation) => G::operation_source(self.service, &operation),
             ClientEvent::Returned(_) | ClientEvent::Restarted => None,
         }
     }
 
     fn event(&self) -> &dyn Any {
-        self.1
+        self.value
     }
 }
 
-impl<G: SystemUnderTest> NodeView for View<'_, G, G::Node> {
-    fn state_text(&self) -> Option<String> {
-        G::state_text(self.1)
-    }
+/// The observer of a run.
+pub struct RunObserver<G: Driven> {
+    /// Checks the run.
+    pub monitor: G::Monitor,
+    /// Passes everything on to a listener, if there is one.
+    pub watch: Watch<G>,
+}
 
-    fn fields(&self) -> Fields {
-        let mut fields = Fields::default();
-        G::inspect(self.1, &mut fields);
-        fields
-    }
-
-    fn programs(&self) -> Vec<RunningProgram<'_>> {
-        G::programs(self.1)
-    }
-
-    fn is_leader(&self) -> bool {
-        G::is_leader(self.1)
-    }
-
-    fn role_text(&self) -> String {
-        G::role_text(self.1)
+impl<G: Driven> fmt::Debug for RunObserver<G> {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("RunObserver").field("watch", &self.watch).finish_non_exhaustive()
     }
 }
 
 /// The monitor of a system observes everything first, and then the listener.
 #[expect(clippy::redundant_closure, reason = "a variant is not generic over its lifetime")]
-impl<G: SystemUnderTest, M: Observer<G::Node>> Observer<G::Node> for (M, Watch<G>) {
+impl<G: Driven> Observer<G::Node> for RunObserver<G> {
     fn event_begins(&mut self, now: Time, number: u64, trace: &Trace) {
-        self.0.event_begins(now, number, trace);
-        self.1.notify(now, Notice::EventBegins(number, trace));
+        self.monitor.event_begins(now, number, trace);
+        self.watch.notify(now, Notice::EventBegins(number, trace));
     }
 
-    fn packet_sent(&mut self, now: Time, packet: &Packet<Message<G>>) {
-        self.0.packet_sent(now, packet);
-        self.1.notify_of_packet(now, packet, |packet| Notice::PacketSent(packet));
+    fn packet_sent(&mut self, now: Time, packet: &Packet<MessageOf<G>>) {
+        self.monitor.packet_sent(now, packet);
+        self.watch.notify_of_packet(now, packet, |packet| Notice::PacketSent(packet));
     }
 
-    fn packet_dropped(&mut self, now: Time, packet: &Packet<Message<G>>, reason: Dropped) {
-        self.0.packet_dropped(now, packet, reason);
-        self.1.notify_of_packet(now, packet, |packet| Notice::PacketDropped(packet, reason));
+    fn packet_dropped(&mut self, now: Time, packet: &Packet<MessageOf<G>>, reason: Dropped) {
+        self.monitor.packet_dropped(now, packet, reason);
+        self.watch.notify_of_packet(now, packet, |packet| Notice::PacketDropped(packet, reason));
     }
 
-    fn packet_late(&mut self, now: Time, packet: &Packet<Message<G>>, arrives: Time) {
-        self.0.packet_late(now, packet, arrives);
-        self.1.notify_of_packet(now, packet, |packet| Notice::PacketLate(packet, arrives));
+    fn packet_late(&mut self, now: Time, packet: &Packet<MessageOf<G>>, arrives: Time) {
+        self.monitor.packet_late(now, packet, arrives);
+        self.watch.notify_of_packet(now, packet, |packet| Notice::PacketLate(packet, arrives));
     }
 
-    fn packet_duplicated(&mut self, now: Time, packet: &Packet<Message<G>>, arrives: Time) {
-        self.0.packet_duplicated(now, packet, arrives);
-        self.1.notify_of_packet(now, packet, |packet| Notice::PacketDuplicated(packet, arrives));
+    fn packet_duplicated(&mut self, now: Time, packet: &Packet<MessageOf<G>>, arrives: Time) {
+        self.monitor.packet_duplicated(now, packet, arrives);
+        self.watch
+            .notify_of_packet(now, packet, |packet| Notice::PacketDuplicated(packet, arrives));
     }
 
-    fn packet_delivered(&mut self, now: Time, packet: &Packet<Message<G>>) {
-        self.0.packet_delivered(now, packet);
-        self.1.notify_of_packet(now, packet, |packet| Notice::PacketDelivered(packet));
+    fn packet_delivered(&mut self, now: Time, packet: &Packet<MessageOf<G>>) {
+        self.monitor.packet_delivered(now, packet);
+        self.watch.notify_of_packet(now, packet, |packet| Notice::PacketDelivered(packet));
     }
 
     fn write_started(&mut self, now: Time, write: &Write, disk: &Disk) {
-        self.0.write_started(now, write, disk);
-        self.1.notify(now, Notice::WriteStarted(write, zone_name::<G>(write.zone)));
+        self.monitor.write_started(now, write, disk);
+        self.watch.notify(now, Notice::WriteStarted(write, zone_name::<G>(write.zone)));
     }
 
     fn write_completed(&mut self, now: Time, write: &Write, disk: &Disk) {
-        self.0.write_completed(now, write, disk);
-        self.1.notify(now, Notice::WriteCompleted(write, zone_name::<G>(write.zone)));
+        self.monitor.write_completed(now, write, disk);
+        self.watch.notify(now, Notice::WriteCompleted(write, zone_name::<G>(write.zone)));
     }
 
     fn write_resolved(&mut self, now: Time, write: &Write, how: Resolution, disk: &Disk) {
-        self.0.write_resolved(now, write, how, disk);
-        self.1.notify(now, Notice::WriteResolved(write, zone_name::<G>(write.zone), how));
+        self.monitor.write_resolved(now, write, how, disk);
+        self.watch.notify(now, Notice::WriteResolved(write, zone_name::<G>(write.zone), how));
     }
 
     fn disk_incident(&mut self, now: Time, incident: &DiskIncident, disk: &Disk) {
-        self.0.disk_incident(now, incident, disk);
-        self.1.notify(now, Notice::DiskIncident(incident, zone_name::<G>(incident.zone)));
+        self.monitor.disk_incident(now, incident, disk);
+        self.watch.notify(now, Notice::DiskIncident(incident, zone_name::<G>(incident.zone)));
     }
 
     fn disk_replaced(&mut self, now: Time, node: NodeIndex, content: &DiskContent, disk: &Disk) {
-        self.0.disk_replaced(now, node, content, disk);
+        self.monitor.disk_replaced(now, node, content, disk);
     }
 
     fn node_crashed(&mut self, now: Time, node: NodeIndex, process: &G::Node) {
-        self.0.node_crashed(now, node, process);
-        self.1.notify_of(now, process, |process| Notice::NodeCrashed(node, process));
+        self.monitor.node_crashed(now, node, process);
+        self.watch.notify(now, Notice::NodeCrashed(node, process));
     }
 
     fn node_booted(&mut self, now: Time, node: NodeIndex, incarnation: Incarnation) {
-        self.0.node_booted(now, node, incarnation);
-        if let Some(history) = self.1.recorded() {
+        self.monitor.node_booted(now, node, incarnation);
+        if let Some(history) = self.watch.recorded() {
             history.node_booted(node);
         }
-        self.1.notify(now, Notice::NodeBooted(node, incarnation));
+        self.watch.notify(now, Notice::NodeBooted(node, incarnation));
     }
 
-    fn event(&mut self, now: Time, node: NodeIndex, event: &Event<G>) {
-        self.0.event(now, node, event);
-        if let Some(history) = self.1.recorded() {
+    fn event(&mut self, now: Time, node: NodeIndex, event: &EventOf<G>) {
+        self.monitor.event(now, node, event);
+        if let Some(history) = self.watch.recorded() {
             history.event(now, node, event);
         }
-        self.1.notify_of(now, event, |event| Notice::Event(node, event));
+        self.watch.notify_of(now, event, |event| Notice::Event(node, event));
     }
 
     fn before_step(
@@ -275,7 +268,7 @@ impl<G: SystemUnderTest, M: Observer<G::Node>> Observer<G::Node> for (M, Watch<G
         process: &G::Node,
         input: &Input<'_, G::Node>,
     ) {
-        self.0.before_step(now, node, process, input);
+        self.monitor.before_step(now, node, process, input);
         let stimulus = match input {
             Input::Message { .. } => return,
             Input::Start => Stimulus::Start,
@@ -287,20 +280,20 @@ impl<G: SystemUnderTest, M: Observer<G::Node>> Observer<G::Node> for (M, Watch<G
             Input::Read { .. } => Stimulus::Read,
             Input::Deadline => Stimulus::Deadline,
         };
-        self.1.notify(now, Notice::Stimulus(node, stimulus));
+        self.watch.notify(now, Notice::Stimulus(node, stimulus));
     }
 
     fn after_step(&mut self, now: Time, node: NodeIndex, nodes: Nodes<'_, G::Node>) {
-        self.0.after_step(now, node, nodes);
-        self.1.notify_of(now, nodes.latest(node), |process| Notice::AfterStep(node, process));
+        self.monitor.after_step(now, node, nodes);
+        self.watch.notify(now, Notice::AfterStep(node, nodes.latest(node)));
     }
 
     fn panicked(&mut self, now: Time, node: NodeIndex, message: &str) {
-        self.0.panicked(now, node, message);
-        self.1.notify(now, Notice::Panicked(node, message));
+        self.monitor.panicked(now, node, message);
+        self.watch.notify(now, Notice::Panicked(node, message));
     }
 
     fn stops(&self) -> bool {
-        self.0.stops()
+        self.monitor.stops()
     }
 }

@@ -16,10 +16,13 @@ use super::interrupt::is_interrupted;
 use super::seeds::{Seeds, parse_seeds};
 use super::{CliError, OverrideArgs, ProfileName, print, say};
 use crate::search::settings::Settings;
-use crate::search::sweep::{is_cut_short, nondeterministic};
+use crate::search::sweep::nondeterministic;
 
 /// How many seeds of a sweep also run in another process, if runs are cheap.
 const COMPARED: u64 = 8;
+
+/// Ends the line of a run that need not repeat.
+const CUT_SHORT: &str = " (cut short)";
 
 /// The seeds to run.
 ///
@@ -48,9 +51,10 @@ pub(super) fn run(args: &HashesArgs, system: &System) -> Result<u8, CliError> {
 
 /// The trace hash and the verdict.
 fn text_of(outcome: &Outcome) -> String {
+    let suffix = if outcome.is_cut_short { CUT_SHORT } else { "" };
     let signatures = outcome.signatures().into_iter().map(|each| format!(" {}", signature(each)));
     format!(
-        "{:032x} {}{}",
+        "{:032x} {}{}{suffix}",
         outcome.trace_hash,
         outcome.verdict.name(),
         signatures.collect::<String>()
@@ -96,12 +100,11 @@ impl<'a> OtherProcess<'a> {
         // A run that differs within this process has a better report already.
         let is_reported = outcome.findings().any(|found| found.kind == FindingKind::Nondeterminism);
         let seed = outcome.seed.number();
-        if is_reported || !self.seeds.contains(&seed) || is_cut_short(self.system, &outcome) {
+        if is_reported || !self.seeds.contains(&seed) || outcome.is_cut_short {
             return outcome;
         }
         let lines = self.lines.get_or_init(|| self.run().unwrap_or_default());
-        let has_limit = self.system.capabilities.has_real_time_limit;
-        let other = lines.get(&seed).filter(|line| !(has_limit && line.ends_with(" unknown")));
+        let other = lines.get(&seed).filter(|line| !line.ends_with(CUT_SHORT));
         if other.is_none() && seed == self.seeds.start && !is_interrupted() {
             say("warning: another process could not check that the runs of this sweep repeat");
         }

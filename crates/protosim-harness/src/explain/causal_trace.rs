@@ -13,6 +13,7 @@ use protosim_engine::run::{
     ClientEvent, EventView, Listener, NodeView, Notice, PacketView, Relevance, Stimulus,
 };
 use protosim_engine::scenario::Scenario;
+use protosim_engine::sut::ExplanationStyle;
 use protosim_engine::system::System;
 
 /// The most events that are recorded. Of a longer run, the end is.
@@ -116,14 +117,13 @@ struct OpenWrite {
 #[derive(Debug)]
 pub(super) struct CausalTrace {
     pub(super) names: NodeNames,
-    pub(super) defers_work: bool,
+    pub(super) style: ExplanationStyle,
     pub(super) entries: Vec<Entry>,
     /// The entry at which the faults stop.
     pub(super) healed: Option<usize>,
     /// The last fault that stopped servers: its time, and these servers.
     pub(super) last_stop: Option<(Time, NodeSet)>,
     kinds: &'static [&'static str],
-    steps: [&'static str; 2],
     /// The number of events that are not recorded.
     skipped: u64,
     /// The end of the recording.
@@ -162,12 +162,11 @@ impl CausalTrace {
         let (servers, clients) = (scenario.cluster.servers(), scenario.cluster.clients());
         Self {
             names: scenario.names(),
-            defers_work: system.capabilities.defers_work,
+            style: system.explanation_style,
             entries: Vec::new(),
             healed: None,
             last_stop: None,
             kinds: system.names().kinds.messages,
-            steps: system.names().steps,
             skipped: events.saturating_sub(EVENTS_MAX),
             until,
             is_on: false,
@@ -409,8 +408,8 @@ impl CausalTrace {
                 let how = if is_durable { "completes" } else { "fails" };
                 (format!("{how} a write to {zone}"), began)
             }
-            Stimulus::Deadline => (self.steps[0].to_owned(), None),
-            Stimulus::Command => (self.steps[1].to_owned(), None),
+            Stimulus::Deadline => (self.style.deadline.to_owned(), None),
+            Stimulus::Command => (self.style.command.to_owned(), None),
             Stimulus::Drain => ("is told to stop".to_owned(), None),
         };
         self.begin(now, node, Sort::Input, &what, trigger);

@@ -117,7 +117,7 @@ pub(super) fn causes(
     if let Some(nearest) = nearest {
         selection.differences(nearest);
     }
-    if trace.defers_work {
+    if trace.style.interrupted_steps > 0 {
         selection.interrupted_work();
     }
     selection.turns();
@@ -241,7 +241,7 @@ impl Selection<'_> {
         };
         if let Some(request) = request {
             self.add(request);
-            work.iter().take(3).for_each(|place| self.add(*place));
+            work.iter().take(self.trace.style.interrupted_steps).for_each(|place| self.add(*place));
         }
     }
 

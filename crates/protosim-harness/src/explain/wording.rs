@@ -25,8 +25,14 @@ pub(super) fn cause(trace: &CausalTrace, place: usize, shown: &BTreeSet<usize>) 
         what += &format!(" (sent at {})", format::time(trace.entries[sender].at));
     }
     let is_client = matches!(entry.sort, Sort::Request | Sort::Answer);
-    let is_silent = trace.defers_work && !entry.acts();
-    let effects = if is_client || is_silent { Vec::new() } else { effects(trace, entry, shown) };
+    let is_idle = entry.is_step() && !entry.acts() && entry.writes.is_empty();
+    let effects = if is_client {
+        Vec::new()
+    } else if is_idle {
+        Vec::from_iter(trace.style.no_effect.map(str::to_owned))
+    } else {
+        effects(trace, entry, shown)
+    };
     Cause { at: entry.at, node: entry.node, what, effects }
 }
 
@@ -82,8 +88,7 @@ fn messages(trace: &CausalTrace, entry: &Entry, shown: &BTreeSet<usize>) -> Vec<
     };
     let text = |group: &Vec<&Sent>| {
         let is_shown = group.iter().any(|it| it.arrival.is_some_and(|it| shown.contains(&it)));
-        // The kind of a program's packet is only `Data`.
-        let message = if is_shown && !trace.defers_work {
+        let message = if is_shown && !trace.style.opaque_kinds.contains(&group[0].kind) {
             group[0].kind.to_owned()
         } else {
             shorten(&group[0].text)

@@ -104,7 +104,7 @@ const fn is_clearly_more(broken: u64, repaired: u64) -> bool {
 
 /// Whether each run with requests makes this mistake. If no run changes, the operations are weak.
 fn is_always_made(mutation: Mutation, system: &System) -> bool {
-    system.has_clients() && system.capabilities.certain_mutations.contains(&mutation)
+    system.has_clients() && system.certain_mutations.contains(&mutation)
 }
 
 #[cfg(test)]

@@ -25,9 +25,6 @@ const UNEXPECTED: u8 = 10;
 /// The remedy for [`skipped_steps`].
 pub const SKIPPED_HINT: &str = "a written step must be executed: change or remove it";
 
-/// The number of [`variants`]. They almost always hit a window that one seed in six hits.
-const VARIANTS: u64 = 24;
-
 /// All scenario files in a directory and below it, sorted by name.
 ///
 /// # Errors
@@ -66,9 +63,8 @@ pub fn read_all(directory: &Path, system: &System) -> Result<Vec<(PathBuf, Scena
 pub fn variants(scenario: &Scenario, system: &System) -> impl Iterator<Item = Scenario> {
     let expects_more = scenario.expect != Expect::default()
         || scenario.steps.iter().any(|step| matches!(step.action, Action::Expect(_)));
-    let is_fragile = system.capabilities.has_fragile_timing;
-    let varies = is_fragile && scenario.shrunk_from.is_some() && !expects_more;
-    (1..=if varies { VARIANTS } else { 0 }).map(|offset| {
+    let varies = scenario.shrunk_from.is_some() && !expects_more;
+    (1..=if varies { system.regression_seeds } else { 0 }).map(|offset| {
         let seed = Seed::new(scenario.seed.number().wrapping_add(offset));
         Scenario { seed, ..scenario.clone() }
     })
@@ -84,7 +80,7 @@ pub fn replay(
     judge: Judge<'_>,
 ) -> Regressions {
     let replay_one = |runner: &mut Runner, (path, kept): &(PathBuf, Scenario)| {
-        let mut is_stale = system.capabilities.has_fragile_timing;
+        let mut is_stale = system.regression_seeds > 0;
         for scenario in std::iter::once(kept.clone()).chain(variants(kept, system)) {
             let seed = Some(scenario.seed).filter(|seed| *seed != kept.seed);
             let outcome = judge(match seed {

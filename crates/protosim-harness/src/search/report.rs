@@ -71,7 +71,7 @@ impl Launcher for System {
             let command = format!("{} {arguments}", self.by_file(path, None));
             NextStep::advised(label, command, format!("add `{arguments}` to {purpose}"))
         };
-        let own = self.capabilities.replay_options.iter();
+        let own = self.replay_options.iter();
         let mut steps: Vec<_> =
             own.map(|own| option(own.label, own.arguments, own.purpose)).collect();
         steps.push(option("look", "--trace grid", "watch the run"));

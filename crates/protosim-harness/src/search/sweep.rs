@@ -86,11 +86,11 @@ const HEAP_BLOCKS: usize = 1_024;
 /// code under test depends on any of these.
 pub fn run_twice(system: &System, runner: &mut Runner, scenario: &Scenario) -> Outcome {
     let outcome = runner.run(scenario);
-    if is_cut_short(system, &outcome) {
+    if outcome.is_cut_short {
         return outcome;
     }
     let again = run_elsewhere(system, scenario);
-    if is_cut_short(system, &again) {
+    if again.is_cut_short {
         return if outcome.verdict == Verdict::Pass { again } else { outcome };
     }
     if outcome.equals(&again) {
@@ -114,12 +114,6 @@ pub fn run_twice(system: &System, runner: &mut Runner, scenario: &Scenario) -> O
         )
     };
     nondeterministic(outcome, "", message)
-}
-
-/// Whether real time may have ended the run, so that it cannot be compared with another one.
-#[must_use]
-pub const fn is_cut_short(system: &System, outcome: &Outcome) -> bool {
-    system.capabilities.has_real_time_limit && matches!(outcome.verdict, Verdict::Unknown(_))
 }
 
 /// The failure of a run that differs from another one. Its own findings are unreliable.

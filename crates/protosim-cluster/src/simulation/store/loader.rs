@@ -254,7 +254,7 @@ impl Loader {
 
     /// After a stop of the store, no batch is sent until its state has been dumped.
     fn notice_stops(&mut self, run: &Run<'_>) {
-        let stops = &run.world.observer().0.record.stops;
+        let stops = &run.world.monitor().record.stops;
         for &(at, mut cause) in &stops[std::mem::replace(&mut self.stops, stops.len())..] {
             if self.command.take().is_some() {
                 self.backup = None;
@@ -339,7 +339,7 @@ impl Loader {
             } else {
                 (None, Vec::new())
             };
-            let record = &mut run.world.observer_mut().0.record.clients[usize::from(client)];
+            let record = &mut run.world.monitor_mut().record.clients[usize::from(client)];
             record.responses = commands.is_empty().then(Arc::default);
             if !commands.is_empty() {
                 run.world.command(node, Order::Send(CommandList { server, batch, commands }));
@@ -351,7 +351,7 @@ impl Loader {
     /// The outcomes in the order of the commands, if all clients have reported theirs.
     fn collect(&self, run: &mut Run<'_>, task: Task) -> Option<Arc<[Response]>> {
         let count = run.clients().count();
-        let clients = &mut run.world.observer_mut().0.record.clients[..count];
+        let clients = &mut run.world.monitor_mut().record.clients[..count];
         if clients.iter().any(|client| client.responses.is_none()) {
             return None;
         }
@@ -409,9 +409,9 @@ impl Loader {
             self.journal.points.push(Point { at: began, batch: None });
             return Ok(());
         };
-        run.world.observer_mut().0.mark(Store::COMPARISON);
+        run.world.monitor_mut().mark(Store::COMPARISON);
         let (pause, stopped) = (self.config.pause(), self.journal.points[last].at);
-        let starts = &run.world.observer().0.record.starts;
+        let starts = &run.world.monitor().record.starts;
         let restarted = starts.iter().copied().find(|start| *start > stopped);
         self.journal.comparisons.push(Comparison { cause, last, restarted, at: began, dump });
         // In whole pauses, so that the faults of a seed still meet their batches.
@@ -421,7 +421,7 @@ impl Loader {
     }
 
     fn end_batch(&mut self, run: &mut Run<'_>, responses: Arc<[Response]>) {
-        let monitor = &mut run.world.observer_mut().0;
+        let monitor = run.world.monitor_mut();
         for response in &*responses {
             monitor.record.commands += u64::from(!matches!(response.outcome, Reply::Unknown(_)));
             if let Reply::Error(error) = &response.outcome {

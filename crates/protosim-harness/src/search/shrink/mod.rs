@@ -20,6 +20,7 @@ use std::collections::BTreeMap;
 
 use protosim_engine::run::{Finding, Outcome};
 use protosim_engine::scenario::Scenario;
+use protosim_engine::sut::ShrinkStrategy;
 use protosim_engine::system::{Runner, System};
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -124,7 +125,7 @@ fn reduce(
     let events_max = events.saturating_mul(EVENTS_FACTOR).max(EVENTS_LEAST / system.run_cost);
     let budget = Budget { cost_max: budget.cost_max.min(events_max), ..budget };
     let mut search = Search::new(subject, (scenario.clone(), events), jobs, budget);
-    let is_fragile = system.capabilities.has_fragile_timing;
+    let is_fragile = system.shrink_strategy == ShrinkStrategy::PreserveTiming;
     if is_fragile {
         fragile::reduce(system, &mut search);
     } else {

@@ -1,0 +1,119 @@
+//! How sweeps and the shrinker draw and run the scenarios of a system.
+
+use super::Operations;
+use crate::engine::{Mutation, PacketFault, PacketName, Seed};
+use crate::run::{Controls, Listener, Outcome, Watch, downcast};
+use crate::scenario::{Overrides, Scenario};
+
+/// A system whose scenarios can be drawn from seeds and run.
+#[expect(unused_variables, reason = "the defaults ignore their arguments")]
+pub trait Search: Operations {
+    /// Runs scenarios.
+    type Runner: Runner<Self>;
+
+    /// How the search spends its runs.
+    const TUNING: Tuning = Tuning::DEFAULT;
+
+    /// The mutations that take effect in every run with requests, even if its trace stays the same.
+    const CERTAIN_MUTATIONS: &'static [Mutation] =
+        &[Mutation::ExecutedTwice, Mutation::EarlierAnswer];
+
+    /// Draws the scenario of `seed`.
+    fn draw(service: &Self::Service, seed: Seed, overrides: &Overrides) -> Scenario<Self>;
+
+    /// Checks the settings of the command line.
+    ///
+    /// # Errors
+    ///
+    /// When one of them cannot apply to this system, with a remedy.
+    fn check_overrides(service: &Self::Service, overrides: &Overrides) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// What the test fixes in every cluster, because its operations or its model depend on it. The
+    /// shrinker keeps it.
+    fn fixed(service: &Self::Service) -> Overrides {
+        Overrides::default()
+    }
+
+    /// The coverage marks that a sweep must reach. A test that misses one proves less than it
+    /// claims.
+    fn required_marks(service: &Self::Service) -> Vec<&'static str> {
+        Vec::new()
+    }
+
+    /// Adds what the runs so far have found out, and what another process needs to repeat them.
+    /// The scenario of a failure has it.
+    fn record(service: &Self::Service, cluster: &mut Self::Cluster) {}
+
+    /// The deliberate bugs that `mutate` tries, in order.
+    fn mutations() -> Vec<Mutation>;
+}
+
+/// How the search spends its runs on a system.
+#[derive(Clone, Copy, Debug)]
+pub struct Tuning {
+    /// The rough cost of a run, as a multiple of the default. Budgets that count runs, such as
+    /// those of determinism checks, are divided by it.
+    pub run_cost: u64,
+    /// The number of additional seeds under which a shrunk regression runs. Use this if any edit of
+    /// the code shifts the timing, so that a fault at a fixed time can miss its window.
+    pub regression_seeds: u64,
+    /// The order of the shrinker's passes.
+    pub shrink: ShrinkStrategy,
+}
+
+impl Tuning {
+    /// Suits runs that take milliseconds, and whose timing survives small edits.
+    pub const DEFAULT: Self =
+        Self { run_cost: 1, regression_seeds: 0, shrink: ShrinkStrategy::ReseedFirst };
+}
+
+/// When the shrinker tries a smaller scenario under other seeds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ShrinkStrategy {
+    /// Shrink with other seeds first, and then replace random choices by explicit lists.
+    ReseedFirst,
+    /// Replace random choices by explicit lists first, and try other seeds last. Use this if other
+    /// seeds rarely hit the same timing again.
+    PreserveTiming,
+}
+
+/// Runs the scenarios of a system, one after the other in the same memory.
+pub trait Runner<G: Operations>: Sized {
+    /// A runner of clusters that run `service`.
+    fn new(service: &G::Service) -> Self;
+
+    /// The settings for all later runs.
+    fn controls(&mut self) -> &mut Controls;
+
+    /// Runs `scenario` and reports everything that happens to `watch`.
+    fn run_with(&mut self, scenario: &Scenario<G>, watch: Watch<G>) -> (Outcome, Watch<G>);
+
+    /// Runs `scenario`.
+    fn run(&mut self, scenario: &Scenario<G>) -> Outcome {
+        self.run_with(scenario, Watch::default()).0
+    }
+
+    /// Runs `scenario` and lets `listener` watch it.
+    fn run_watched<L: Listener>(&mut self, scenario: &Scenario<G>, listener: L) -> (Outcome, L) {
+        let (outcome, watch) = self.run_with(scenario, Watch::new(Box::new(listener), false));
+        (outcome, downcast(watch.into_parts().0))
+    }
+
+    /// Runs `scenario`, and returns each packet that was lost, duplicated or delayed by chance.
+    fn run_recorded(
+        &mut self,
+        scenario: &Scenario<G>,
+    ) -> (Outcome, Vec<(PacketName, PacketFault)>) {
+        self.controls().recorded = Some(Vec::new());
+        let outcome = self.run(scenario);
+        (outcome, self.controls().recorded.take().unwrap_or_default())
+    }
+
+    /// Says why two runs of `scenario` differ, if the system can find out.
+    fn explain_difference(&mut self, scenario: &Scenario<G>) -> Option<String> {
+        let _ = scenario;
+        None
+    }
+}
