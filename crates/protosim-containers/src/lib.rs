@@ -3,10 +3,15 @@
 //! This crate knows nothing about simulation, and makes no promise of stability.
 
 pub mod compose;
-mod error;
 pub mod image;
 
-pub use error::Error;
+use protosim_diagnostic::Diagnostic;
+
+type Result<T> = std::result::Result<T, Diagnostic>;
+
+fn parse_json<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T> {
+    serde_json::from_slice(bytes).map_err(|error| Diagnostic::new(error).within("invalid JSON"))
+}
 
 /// `protosim` in the user's cache directory.
 #[must_use]

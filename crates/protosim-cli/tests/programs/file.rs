@@ -12,7 +12,7 @@ fn mistakes_in_the_file_have_a_place_and_a_remedy() {
     for (keys, expected) in [
         (
             "run = 'sh'\nreday = {}",
-            "3:1: unknown key `reday`\n\n    reday = {}\n    ^^^^^\nhint: did you mean `ready`?",
+            "3:1: unknown key `reday`\n  |\n3 | reday = {}\n  | ^^^^^\nhint: did you mean `ready`?",
         ),
         ("count = 2", "1:11: this machine runs nothing"),
         ("run = 'no-such-program'", "2:7: cannot find `no-such-program`"),

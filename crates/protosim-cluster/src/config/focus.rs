@@ -5,7 +5,7 @@ use std::process::Command;
 
 use protosim_linux::Pattern;
 
-use super::error::ConfigError;
+use super::ConfigError;
 
 const SINCE: &str = "since:";
 

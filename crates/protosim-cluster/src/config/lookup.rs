@@ -9,7 +9,7 @@ use protosim_kernel::Command;
 
 use protosim_kernel::platform::{ELF_MACHINE, MACHINE};
 
-use super::error::ConfigError;
+use super::ConfigError;
 use super::machine::Program;
 
 /// The environment of all programs, unless the test replaces a variable.

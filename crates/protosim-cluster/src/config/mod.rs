@@ -2,7 +2,6 @@
 
 mod container;
 mod dns;
-mod error;
 mod fault_kind;
 mod focus;
 mod lookup;
@@ -24,7 +23,6 @@ use protosim_linux::{BootCache, Coverage, Host, Options, Pattern};
 pub(crate) use self::container::Health;
 pub use self::container::{Container, TestRole};
 pub use self::dns::Dns;
-pub use self::error::ConfigError;
 pub use self::fault_kind::FaultKind;
 pub use self::focus::patterns;
 pub(crate) use self::lookup::interpreter;
@@ -33,6 +31,7 @@ pub use self::machine::{Check, Holds, MachineConfig, Program, Readiness, address
 pub(crate) use self::machine::{HISTORY_FILE, JOB_ID};
 pub use self::store::Store;
 pub(crate) use self::store::{Durability, SERVER, SHELL, Transport};
+pub use protosim_diagnostic::Diagnostic as ConfigError;
 
 /// The most machines of a cluster, including those of clients.
 pub const MACHINES_MAX: u8 = protosim_engine::names::MACHINE_COUNT_MAX;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use protosim_containers::Error;
 use protosim_containers::compose::{Condition, Project, Service, Variables, find_files};
 use protosim_containers::image::{Image, Store};
+use protosim_diagnostic::Diagnostic as Error;
 use protosim_engine::engine::{NodeIndex, Span};
 
 use super::container::Definition;
@@ -54,7 +54,7 @@ pub fn starter(directory: &Path) -> Option<(String, Result<()>)> {
         _ => format!("compose = {files:?}\n"),
     };
     let paths: Vec<_> = files.iter().map(|file| directory.join(file)).collect();
-    let project = Project::load(&paths, &variables(), &[], None).map_err(ConfigError::of_container);
+    let project = Project::load(&paths, &variables(), &[], None);
     let services = project.as_ref().map_or(&[][..], |project| &project.services);
     let tests = services.iter().find(|(name, _)| ["test", "tests", "sut"].contains(&&**name));
     let suite = SUITES.iter().find(|(file, _)| directory.join(file).exists());
@@ -120,8 +120,8 @@ impl Images<'_> {
         let place = service.place.clone().unwrap_or_default();
         let result = self.get(&service).and_then(|image| Definition::new(service, image));
         result.map_err(|error| match image {
-            Some(image) => (self.locate)(ConfigError::of_container(error).at(image.span())),
-            None => ConfigError::of_container(place.locate(error)),
+            Some(image) => (self.locate)(error.at(image.span())),
+            None => place.locate(error),
         })
     }
 
@@ -159,7 +159,7 @@ impl Manifest {
                 self.profiles.iter().map(|text| text.get_ref().clone()).collect();
             let wanted = runner.as_ref().map(|name| &**name.get_ref());
             let project = Project::load(&paths, &variables(), &profiles, wanted);
-            self.add_services(&project.map_err(ConfigError::of_container)?, images)?;
+            self.add_services(&project?, images)?;
         } else {
             without_effect("profiles", self.profiles.first(), "there is no `compose`")
                 .map_err(locate)?;

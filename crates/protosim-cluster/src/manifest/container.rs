@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use protosim_containers::Error;
 use protosim_containers::compose::{Port, Service};
 use protosim_containers::image::Image;
+use protosim_diagnostic::Diagnostic as Error;
 use protosim_engine::engine::{NodeSet, Span};
 use protosim_kernel::{Attributes, Command, Owner, Signal, Source, User};
 

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use super::yaml::Node;
 use super::{keys, volumes};
-use crate::error::Result;
+use crate::Result;
 use crate::image::Build;
 
 /// Caches, labels and further tags do not change what an image does, so they are left out.

@@ -1,8 +1,8 @@
 //! The keys of the Compose specification, and what becomes of each.
 
 use super::yaml::Node;
-use crate::error::{Error, Result};
 use crate::image::PLATFORM;
+use crate::{Diagnostic, Result};
 
 pub(super) const TOP: &str = "configs include name networks secrets services version volumes";
 
@@ -34,7 +34,7 @@ fn lists(list: &str, key: &str) -> bool {
 }
 
 /// The error for a feature whose absence would change what a service does.
-pub(super) fn not_simulated(node: &Node, what: &str, remedy: &str) -> Error {
+pub(super) fn not_simulated(node: &Node, what: &str, remedy: &str) -> Diagnostic {
     let hint = format!(
         "{remedy}. To leave this file as it is, use `!reset` or `!override` in a second one, and \
          add that to `compose` in protosim.toml"

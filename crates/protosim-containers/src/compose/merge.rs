@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use super::variables::{self, Variables};
 use super::yaml::{self, Map, Node, Value};
-use crate::error::Result;
+use crate::Result;
 
 /// A longer chain of `extends` or `include` is taken for a cycle.
 const DEPTH_MAX: u32 = 16;

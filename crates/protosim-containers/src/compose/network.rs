@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use super::model::{Port, Service};
 use super::yaml::{Node, Value};
 use super::{keys, volumes};
-use crate::error::Result;
+use crate::Result;
 
 const DEFAULT_NETWORK: &str = "default";
 

@@ -7,7 +7,7 @@ use super::model::{Condition, MountSource, Service};
 use super::variables::{self, Variables};
 use super::yaml::{self, Node};
 use super::{keys, merge, service};
-use crate::error::{Error, Result};
+use crate::{Diagnostic, Result};
 
 /// In the order of preference.
 const FILES: [&str; 4] =
@@ -47,7 +47,7 @@ impl Project {
         wanted: Option<&str>,
     ) -> Result<Self> {
         let first =
-            yaml::clean(files.first().ok_or_else(|| Error::new("expected a Compose file"))?);
+            yaml::clean(files.first().ok_or_else(|| Diagnostic::new("expected a Compose file"))?);
         let directory = merge::parent(&first);
         let mut variables = merge::with_files(environment, &[], directory)?;
         let name = name(files, directory, &variables)?;
@@ -75,7 +75,7 @@ impl Project {
         if reader.project.services.is_empty() {
             let hint =
                 "if its services have profiles, choose some with `profiles` in protosim.toml";
-            return Err(Error::new("no service is active").within(first.display()).hint(hint));
+            return Err(Diagnostic::new("no service is active").within(first.display()).hint(hint));
         }
         Ok(reader.project)
     }

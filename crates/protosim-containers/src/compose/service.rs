@@ -6,7 +6,7 @@ use super::model::{Restart, Service};
 use super::variables::{self, Variables};
 use super::yaml::{Node, Value};
 use super::{build, keys, network, volumes};
-use crate::error::Result;
+use crate::Result;
 use crate::image::HealthCheck;
 
 /// `built_name` is that of its image if it has only `build`.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::yaml::{Node, Value};
-use crate::error::{Error, Result};
+use crate::{Diagnostic, Result};
 
 /// Environment variables by name.
 pub type Variables = BTreeMap<String, String>;
@@ -28,8 +28,8 @@ fn split_name(text: &str) -> (&str, &str) {
     text.split_at(if text.starts_with(|it: char| it.is_ascii_digit()) { 0 } else { end })
 }
 
-fn invalid() -> Error {
-    Error::new("invalid interpolation").hint("write `$$` for a dollar sign")
+fn invalid() -> Diagnostic {
+    Diagnostic::new("invalid interpolation").hint("write `$$` for a dollar sign")
 }
 
 fn expand(mut text: &str, variables: &Variables) -> Result<String> {
@@ -69,7 +69,7 @@ fn substitute(expression: &str, variables: &Variables) -> Result<String> {
         (Some(("+", _)), None) => Ok(String::new()),
         (Some(("?", reason)), None) => {
             let message = format!("the variable {name} needs a value: {reason}");
-            Err(Error::new(message.trim_end_matches([':', ' ']))
+            Err(Diagnostic::new(message.trim_end_matches([':', ' ']))
                 .hint("export it, or add it to `.env`"))
         }
         _ => Err(invalid()),
@@ -118,7 +118,7 @@ pub(super) fn read_raw_file(path: &Path, own: &mut Variables) -> Result<()> {
 
 fn read_text(path: &Path) -> Result<String> {
     let bytes = std::fs::read(path).map_err(|error| {
-        Error::new(format!("cannot read {}: {error}", path.display())).hint("create it")
+        Diagnostic::new(format!("cannot read {}: {error}", path.display())).hint("create it")
     })?;
     Ok(String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').to_owned())
 }
@@ -133,7 +133,7 @@ fn read_value<'a>(text: &'a str, variables: &Variables) -> Result<(String, &'a s
     };
     let mut value = String::new();
     loop {
-        let mut next = || letters.next().ok_or_else(|| Error::new("a quote is not closed"));
+        let mut next = || letters.next().ok_or_else(|| Diagnostic::new("a quote is not closed"));
         match next()? {
             '"' if quote == '"' => return Ok((expand(&value, variables)?, letters.as_str())),
             '\'' if quote == '\'' => return Ok((value, letters.as_str())),

@@ -7,7 +7,7 @@ use super::keys;
 use super::model::{Mount, MountSource};
 use super::variables::Variables;
 use super::yaml::{Node, Value, clean};
-use crate::error::Result;
+use crate::Result;
 
 /// What these have on the host is not a part of any simulation.
 const SPECIAL: [&str; 3] = ["/dev", "/proc", "/sys"];

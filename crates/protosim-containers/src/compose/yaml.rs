@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use libyaml_safer::{Event, EventData, Mark, Parser, ScalarStyle};
 
-use crate::error::{Error, Result};
+use crate::{Diagnostic, Result};
 
 /// The limits of a file, with its aliases expanded.
 const DEPTH_MAX: usize = 64;
@@ -37,18 +37,11 @@ pub struct Place {
 impl Place {
     /// Adds this position and its line to an error.
     #[must_use]
-    pub fn locate(&self, error: Error) -> Error {
-        let [number, indent] = [self.mark.line + 1, self.mark.column]
-            .map(|it| usize::try_from(it).unwrap_or(usize::MAX));
-        let line = self.file.text.lines().nth(number - 1).unwrap_or_default();
-        let path = self.file.path.strip_prefix(std::env::current_dir().unwrap_or_default());
-        let path = path.unwrap_or(&self.file.path).display();
-        let message = format!(
-            "{path}:{number}:{}: {error}\n\n    {line}\n    {}^",
-            indent + 1,
-            " ".repeat(indent)
-        );
-        Error { message, ..error }
+    pub fn locate(&self, error: Diagnostic) -> Diagnostic {
+        let current_directory = std::env::current_dir().unwrap_or_default();
+        let path = self.file.path.strip_prefix(current_directory).unwrap_or(&self.file.path);
+        let offset = usize::try_from(self.mark.index).unwrap_or(usize::MAX);
+        error.at(offset..offset).in_file(path, &self.file.text)
     }
 }
 
@@ -83,15 +76,17 @@ pub(super) type Map = BTreeMap<String, Node>;
 pub(super) fn read(path: &Path, directory: &Path) -> Result<Vec<Node>> {
     let text = std::fs::read_to_string(path);
     let text =
-        text.map_err(|error| Error::new(format!("cannot read {}: {error}", path.display())))?;
+        text.map_err(|error| Diagnostic::new(format!("cannot read {}: {error}", path.display())))?;
+    // Without a byte order mark, the parser's offsets are offsets into this string.
+    let text = text.trim_start_matches('\u{feff}').to_owned();
     let file = Arc::new(File { path: path.to_owned(), text, directory: directory.to_owned() });
     let place = |mark| Place { file: Arc::clone(&file), mark };
     // For each open collection: the node, its anchor, and the items before it.
     let (mut open, mut items) = (Vec::<(Node, Option<String>, Vec<Node>)>::new(), Vec::new());
     let (mut anchors, mut count) = (BTreeMap::<String, Node>::new(), 0);
-    for event in events(&file.text)
-        .map_err(|(mark, problem)| place(mark).locate(Error::new(problem).within("invalid YAML")))?
-    {
+    for event in events(&file.text).map_err(|(mark, problem)| {
+        place(mark).locate(Diagnostic::new(problem).within("invalid YAML"))
+    })? {
         let mut node = Node { place: place(event.start_mark), ..Node::default() };
         let anchor = match event.data {
             _ if open.len() > DEPTH_MAX || count > NODES_MAX => {
@@ -212,8 +207,8 @@ impl Node {
         Self { value, place: self.place.clone(), tag: self.tag.clone() }
     }
 
-    pub(super) fn error(&self, message: impl Display) -> Error {
-        self.place.locate(Error::new(message))
+    pub(super) fn error(&self, message: impl Display) -> Diagnostic {
+        self.place.locate(Diagnostic::new(message))
     }
 
     pub(super) const fn is_null(&self) -> bool {

@@ -11,7 +11,7 @@ use serde::Deserialize;
 use super::digest::{Digest, Verifier};
 use super::layer::normalize;
 use super::manifest::{Blob, Descriptor, Manifest, Parts, Source};
-use crate::error::{Error, Result};
+use crate::{Diagnostic, Result};
 
 const NAME_ANNOTATION: &str = "org.opencontainers.image.ref.name";
 
@@ -32,11 +32,12 @@ struct Saved {
 
 impl Archive {
     pub(super) fn new(path: &Path) -> Result<Self> {
-        let unreadable = |error| Error::new(error).within(path.display()).hint("correct the path");
+        let unreadable =
+            |error| Diagnostic::new(error).within(path.display()).hint("correct the path");
         let metadata = path.metadata().map_err(unreadable)?;
         let members = (!metadata.is_dir()).then(|| members(path, metadata.len())).transpose();
         let members = members.map_err(|_| {
-            Error::new("the archive is truncated, damaged or compressed")
+            Diagnostic::new("the archive is truncated, damaged or compressed")
                 .hint("save the image again, as a plain tar file")
         })?;
         Ok(Self { path: path.to_owned(), members })
@@ -58,7 +59,7 @@ impl Archive {
             index.manifests.retain(|descriptor| is_wanted(&name(descriptor)));
             return index.resolve(self);
         };
-        let mut all: Vec<Saved> = serde_json::from_slice(&list)?;
+        let mut all: Vec<Saved> = crate::parse_json(&list)?;
         let names = all.iter().flat_map(|saved| saved.repo_tags.clone()).flatten().collect();
         all.retain(|saved| wanted.is_none() || saved.repo_tags.iter().flatten().any(is_wanted));
         let [saved] = &*all else { return Err(ambiguous(names)) };
@@ -72,9 +73,9 @@ impl Archive {
     }
 }
 
-fn ambiguous(names: BTreeSet<String>) -> Error {
+fn ambiguous(names: BTreeSet<String>) -> Diagnostic {
     let names = Vec::from_iter(names).join(", ");
-    Error::new("this does not name exactly one image")
+    Diagnostic::new("this does not name exactly one image")
         .hint(format!("after the path, write `:` and one of: {names}"))
 }
 
@@ -86,7 +87,7 @@ fn members(path: &Path, size: u64) -> Result<BTreeMap<String, Range<u64>>> {
         let range =
             entry.raw_file_position()..entry.raw_file_position().saturating_add(entry.size());
         if range.end > size {
-            return Err(Error::new("a member is incomplete"));
+            return Err(Diagnostic::new("a member is incomplete"));
         } else if let Some(target) = entry.link_name()? {
             links.push((normalize(&Path::new(&name).with_file_name(&*target)), name));
         } else {
@@ -106,7 +107,7 @@ impl Source for Archive {
             Blob::Manifest(digest) | Blob::Data(digest) => format!("blobs/sha256/{}", digest.hex()),
             Blob::Named(name) => normalize(name.as_ref()),
         };
-        let missing = || Error::new(format!("it is incomplete: {name} is missing"));
+        let missing = || Diagnostic::new(format!("it is incomplete: {name} is missing"));
         let Some(members) = &self.members else {
             return Ok(Box::new(File::open(self.path.join(&name)).map_err(|_| missing())?));
         };

@@ -11,7 +11,7 @@ use super::layer;
 use super::manifest::{Blob, Config, Parts, Source};
 use super::root::Tree;
 use super::unpacked::Image;
-use crate::error::{Error, Result};
+use crate::{Diagnostic, Result};
 
 const CONFIG: &str = "config.json";
 const ATTRIBUTES: &str = "attributes.json";
@@ -62,7 +62,7 @@ impl Cache {
             id: id.to_string(),
             root: directory.join(ROOT).display().to_string(),
             settings: Config::parse(&fs::read(directory.join(CONFIG))?)?.config.unwrap_or_default(),
-            attributes: serde_json::from_slice(&fs::read(directory.join(ATTRIBUTES))?)?,
+            attributes: crate::parse_json(&fs::read(directory.join(ATTRIBUTES))?)?,
         })
     }
 
@@ -71,7 +71,9 @@ impl Cache {
         let id = Digest::of(&parts.config);
         let digests = Config::parse(&parts.config)?.rootfs.diff_ids;
         if digests.len() != parts.layers.len() {
-            return Err(Error::new("its manifest and its configuration have different layers"));
+            return Err(Diagnostic::new(
+                "its manifest and its configuration have different layers",
+            ));
         }
         self.provide("images", &id, &|directory| {
             let mut tree = Tree::default();
@@ -82,11 +84,15 @@ impl Cache {
                     .map_err(|error| error.within(format!("layer {number}")))?;
             }
             let attributes = tree.write(&directory.join(ROOT))?;
-            fs::write(directory.join(ATTRIBUTES), serde_json::to_vec(&attributes)?)?;
+            fs::write(
+                directory.join(ATTRIBUTES),
+                serde_json::to_vec(&attributes).map_err(Diagnostic::new)?,
+            )?;
             Ok(fs::write(directory.join(CONFIG), &parts.config)?)
         })?;
-        self.load(&id)
-            .map_err(|error| error.hint(format!("remove the cache {}", self.directory.display())))
+        self.load(&id).map_err(|error| {
+            error.or_hint(format!("remove the cache {}", self.directory.display()))
+        })
     }
 
     fn provide(

@@ -6,7 +6,7 @@ use std::io::{self, Read};
 use serde::Deserialize;
 use sha2::{Digest as _, Sha256};
 
-use crate::error::{Error, Result};
+use crate::{Diagnostic, Result};
 
 /// Has only hexadecimal digits, so it is safe as the name of a file.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -28,14 +28,14 @@ impl Digest {
 }
 
 impl TryFrom<String> for Digest {
-    type Error = Error;
+    type Error = Diagnostic;
 
     fn try_from(text: String) -> Result<Self> {
         match text.strip_prefix("sha256:") {
             Some(hex) if hex.len() == 64 && hex.bytes().all(|it| it.is_ascii_hexdigit()) => {
                 Ok(Self(hex.to_ascii_lowercase()))
             }
-            _ => Err(Error::new(format!("`{text}` is not a SHA-256 digest"))),
+            _ => Err(Diagnostic::new(format!("`{text}` is not a SHA-256 digest"))),
         }
     }
 }
@@ -64,7 +64,7 @@ impl<'a> Verifier<'a> {
         if found == *expected {
             return Ok(());
         }
-        Err(Error::new(format!("wrong digest: expected {expected}, found {found}")))
+        Err(Diagnostic::new(format!("wrong digest: expected {expected}, found {found}")))
     }
 }
 

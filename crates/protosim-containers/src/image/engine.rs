@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use super::manifest::PLATFORM;
-use crate::error::{Error, Result};
+use crate::{Diagnostic, Result};
 
 /// How many lines of a failed command an error shows.
 const LAST_LINES: usize = 20;
@@ -50,7 +50,7 @@ impl Engine {
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         let last = text.lines().skip(text.lines().count().saturating_sub(LAST_LINES));
         let last: String = last.map(|line| format!("\n    {line}")).collect();
-        Err(Error::new(format!("`{} {}` failed:\n{last}", self.name(), arguments[0])))
+        Err(Diagnostic::new(format!("`{} {}` failed:\n{last}", self.name(), arguments[0])))
     }
 
     /// Whether it is installed, and its daemon answers.

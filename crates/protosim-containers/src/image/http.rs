@@ -9,7 +9,7 @@ use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use crate::error::{Error, Result};
+use crate::{Diagnostic, Result};
 
 /// A request fails after this many seconds without progress.
 const TIMEOUT_SECONDS: &str = "30";
@@ -53,7 +53,7 @@ impl Client {
         while let Some(target) = &response.redirect {
             redirects += 1;
             if redirects > MAX_REDIRECTS {
-                return Err(Error::new(format!("more than {MAX_REDIRECTS} redirects")));
+                return Err(Diagnostic::new(format!("more than {MAX_REDIRECTS} redirects")));
             }
             // This also holds if a later redirect leads back: another server has chosen that URL.
             if !is_same_origin(url, target) {
@@ -94,8 +94,9 @@ impl Client {
         // Credentials go through standard input, because other users can read the arguments.
         curl.args(["--header", "@-"]);
         curl.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child =
-            curl.spawn().map_err(|error| Error::new(error).within("curl").hint("install curl"))?;
+        let mut child = curl
+            .spawn()
+            .map_err(|error| Diagnostic::new(error).within("curl").hint("install curl"))?;
         if let Some(authorization) = authorization {
             let input = child.stdin.as_mut().expect("standard input is piped");
             writeln!(input, "Authorization: {authorization}")?;
@@ -103,7 +104,7 @@ impl Client {
 
         let output = child.wait_with_output()?;
         if !output.status.success() {
-            return Err(Error::new(String::from_utf8_lossy(&output.stderr).trim()));
+            return Err(Diagnostic::new(String::from_utf8_lossy(&output.stderr).trim()));
         }
         parse_output(&output.stdout)
     }
@@ -115,7 +116,7 @@ fn parse_output(mut output: &[u8]) -> Result<Response> {
         let mut headers = [httparse::EMPTY_HEADER; MAX_HEADERS];
         let mut head = httparse::Response::new(&mut headers);
         let Ok(httparse::Status::Complete(length)) = head.parse(output) else {
-            return Err(Error::new("the response has invalid HTTP headers"));
+            return Err(Diagnostic::new("the response has invalid HTTP headers"));
         };
         output = &output[length..];
         let status = head.code.expect("a complete response has a status");

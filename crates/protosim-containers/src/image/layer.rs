@@ -11,7 +11,7 @@ use tar::EntryType;
 
 use super::digest::{Digest, Verifier};
 use super::unpacked::Attributes;
-use crate::error::{Error, Result};
+use crate::{Diagnostic, Result};
 
 const ENTRIES: &str = "entries.json";
 const GZIP_MAGIC: &[u8] = b"\x1f\x8b";
@@ -55,7 +55,7 @@ pub(super) fn unpack(blob: &mut dyn Read, digest: &Digest, directory: &Path) -> 
     let mut plain: Box<dyn Read> = if start.starts_with(GZIP_MAGIC) {
         Box::new(flate2::bufread::MultiGzDecoder::new(blob))
     } else if start.starts_with(ZSTD_MAGIC) {
-        Box::new(ruzstd::decoding::StreamingDecoder::new(blob).map_err(Error::new)?)
+        Box::new(ruzstd::decoding::StreamingDecoder::new(blob).map_err(Diagnostic::new)?)
     } else {
         Box::new(blob)
     };
@@ -63,7 +63,7 @@ pub(super) fn unpack(blob: &mut dyn Read, digest: &Digest, directory: &Path) -> 
     let entries = extract(&mut verifier, directory);
     // A wrong digest explains more than the error that it causes.
     verifier.verify(digest)?;
-    Ok(fs::write(directory.join(ENTRIES), serde_json::to_vec(&entries?)?)?)
+    Ok(fs::write(directory.join(ENTRIES), serde_json::to_vec(&entries?).map_err(Diagnostic::new)?)?)
 }
 
 fn extract(archive: &mut dyn Read, directory: &Path) -> Result<Vec<Entry>> {
@@ -75,7 +75,7 @@ fn extract(archive: &mut dyn Read, directory: &Path) -> Result<Vec<Entry>> {
         if format == EntryType::XGlobalHeader {
             continue;
         }
-        let id = |id: io::Result<u64>| u32::try_from(id.unwrap_or(0)).map_err(Error::new);
+        let id = |id: io::Result<u64>| u32::try_from(id.unwrap_or(0)).map_err(Diagnostic::new);
         let attributes = Attributes {
             user: id(header.uid())?,
             group: id(header.gid())?,
@@ -97,5 +97,5 @@ fn extract(archive: &mut dyn Read, directory: &Path) -> Result<Vec<Entry>> {
 }
 
 pub(super) fn entries(directory: &Path) -> Result<Vec<Entry>> {
-    Ok(serde_json::from_slice(&fs::read(directory.join(ENTRIES))?)?)
+    crate::parse_json(&fs::read(directory.join(ENTRIES))?)
 }

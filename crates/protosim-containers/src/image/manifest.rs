@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use super::digest::{Digest, Verifier};
-use crate::error::{Error, Result};
+use crate::{Diagnostic, Result};
 
 /// The only platform that can be simulated.
 pub(crate) const PLATFORM: &str =
@@ -74,14 +74,14 @@ impl Platform {
     }
 }
 
-fn wrong_platform(found: &str) -> Error {
-    Error::new(format!("it is built for {found}, not for {PLATFORM}"))
+fn wrong_platform(found: &str) -> Diagnostic {
+    Diagnostic::new(format!("it is built for {found}, not for {PLATFORM}"))
         .hint(format!("build or pull it with `--platform {PLATFORM}`"))
 }
 
 impl Manifest {
     pub(super) fn read(source: &dyn Source, blob: &Blob) -> Result<Self> {
-        Ok(serde_json::from_slice(&source.read(blob)?)?)
+        crate::parse_json(&source.read(blob)?)
     }
 
     /// Follows indexes to the image for [`PLATFORM`].
@@ -101,7 +101,7 @@ impl Manifest {
             }
         }
         Err(if others.is_empty() {
-            Error::new("its manifest lists no image")
+            Diagnostic::new("its manifest lists no image")
         } else {
             wrong_platform(&others.join(", "))
         })
@@ -122,11 +122,11 @@ pub(super) struct RootFs {
 
 impl Config {
     pub(super) fn parse(bytes: &[u8]) -> Result<Self> {
-        let platform = serde_json::from_slice::<Platform>(bytes)?.name();
+        let platform = crate::parse_json::<Platform>(bytes)?.name();
         if platform != PLATFORM {
             return Err(wrong_platform(&platform));
         }
-        Ok(serde_json::from_slice(bytes)?)
+        crate::parse_json(bytes)
     }
 }
 

@@ -16,7 +16,7 @@ use serde_json::Value;
 
 use super::http::{self, Client, Response};
 use super::manifest::{Blob, Source};
-use crate::error::{Error, Result};
+use crate::{Diagnostic, Result};
 
 const DOCKER_HUB: &str = "registry-1.docker.io";
 
@@ -77,7 +77,7 @@ impl Registry {
         self.client.get(url, query, authorization).map_err(|error| {
             error
                 .within(format!("the pull from {} failed", self.host))
-                .hint("check the connection, and try again: complete layers are kept")
+                .or_hint("check the connection, and try again: complete layers are kept")
         })
     }
 
@@ -117,7 +117,7 @@ fn stored_login(host: &str) -> Option<String> {
         None => std::env::home_dir()?.join(".docker"),
     };
     let config = fs::read(directory.join("config.json")).ok()?;
-    let config: Value = serde_json::from_slice(&config).ok()?;
+    let config: Value = crate::parse_json(&config).ok()?;
     let name = if host == DOCKER_HUB { DOCKER_HUB_LOGIN } else { host };
     Some(format!("Basic {}", config["auths"][name]["auth"].as_str()?))
 }
@@ -151,6 +151,6 @@ impl Source for Registry {
             _ => ("refuses the pull", "try again later"),
         };
         let status = format!("{} {}", response.status, response.reason);
-        Err(Error::new(format!("{} {problem} ({})", self.host, status.trim_end())).hint(hint))
+        Err(Diagnostic::new(format!("{} {problem} ({})", self.host, status.trim_end())).hint(hint))
     }
 }

@@ -9,7 +9,7 @@ use std::{fs, io};
 
 use super::layer::{self, Entry, Kind};
 use super::unpacked::{Attributes, follow_links};
-use crate::error::{Error, Result};
+use crate::{Diagnostic, Result};
 
 /// A layer removes a name with this prefix, and empties a directory with that name.
 const WHITEOUT: &str = ".wh.";
@@ -51,7 +51,7 @@ impl Tree {
                     let (parent, name) = self.split(&target)?;
                     let node = self.0.get(&format!("{parent}/{name}")).cloned();
                     node.ok_or_else(|| {
-                        Error::new(format!("/{path} links to the missing /{target}"))
+                        Diagnostic::new(format!("/{path} links to the missing /{target}"))
                     })?
                 }
             };
@@ -73,7 +73,7 @@ impl Tree {
             _ => None,
         };
         let parent = follow_links(parent, &target);
-        Ok((parent.ok_or_else(|| Error::new(format!("/{path} has too many links")))?, name))
+        Ok((parent.ok_or_else(|| Diagnostic::new(format!("/{path} has too many links")))?, name))
     }
 
     fn provide(&mut self, mut directory: &str) {
@@ -108,7 +108,7 @@ impl Tree {
                 Node::Symlink(_) => attributes.mode,
             };
             create(&root.join(&path[1..]), node, mode)
-                .map_err(|error| Error::new(error).within(path))?;
+                .map_err(|error| Diagnostic::new(error).within(path))?;
             let parent = path.rsplit_once('/').and_then(|(parent, _)| self.0.get(parent));
             if *attributes != (Attributes { mode, ..parent.map_or(Attributes::ROOT, |it| it.1) }) {
                 unusual.insert(&**path, *attributes);

@@ -10,7 +10,7 @@ use super::engine::{Build, Engine};
 use super::manifest::Manifest;
 use super::registry::Registry;
 use super::unpacked::Image;
-use crate::error::{Error, Result};
+use crate::{Diagnostic, Result};
 
 /// The prefixes of images in files, as Podman and Skopeo write them.
 const TRANSPORTS: [&str; 3] = ["oci:", "oci-archive:", "docker-archive:"];
@@ -49,7 +49,7 @@ impl Store {
         image.map_err(|error| {
             error
                 .within(format!("cannot use the image `{name}`"))
-                .hint("build, save or push it again")
+                .or_hint("build, save or push it again")
         })
     }
 
@@ -58,7 +58,7 @@ impl Store {
         if !name.starts_with(is_plain)
             || !name.chars().all(|it| is_plain(it) || "._-/:@".contains(it))
         {
-            return Err(Error::new("this is not a valid name")
+            return Err(Diagnostic::new("this is not a valid name")
                 .hint("write NAME:TAG, `oci:DIRECTORY` or `docker-archive:FILE`"));
         }
         let engines = self
@@ -66,7 +66,7 @@ impl Store {
             .get_or_init(|| Engine::ALL.into_iter().filter(|it| it.is_usable()).collect());
         if let Some(build) = build {
             let engine = engines.first().ok_or_else(|| {
-                Error::new("`build` needs Docker, Podman or Buildah").hint(
+                Diagnostic::new("`build` needs Docker, Podman or Buildah").hint(
                     "start one, or name a built image in `machines.NAME.image` of protosim.toml",
                 )
             })?;

@@ -6,7 +6,7 @@ use std::fs;
 use serde::{Deserialize, Serialize};
 
 use super::manifest::Settings;
-use crate::error::{Error, Result};
+use crate::{Diagnostic, Result};
 
 const LINKS_MAX: usize = 40;
 
@@ -87,7 +87,8 @@ impl Image {
         let number = |table: &[Vec<String>], name: &str| {
             let id = table.iter().find(|row| row[NAME] == name).map_or(name, |row| &row[ID]);
             id.parse::<u32>().map_err(|_| {
-                Error::new(format!("the image has no user or group `{name}`")).hint("use a number")
+                Diagnostic::new(format!("the image has no user or group `{name}`"))
+                    .hint("use a number")
             })
         };
         let row = users.iter().find(|row| row[NAME] == user || row[ID] == user);
