@@ -5,6 +5,8 @@
 pub mod compose;
 pub mod image;
 
+use std::path::PathBuf;
+
 use protosim_diagnostic::Diagnostic;
 
 type Result<T> = std::result::Result<T, Diagnostic>;
@@ -15,8 +17,9 @@ fn parse_json<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T> {
 
 /// `protosim` in the user's cache directory.
 #[must_use]
-pub fn cache_directory() -> std::path::PathBuf {
-    let given = std::env::var_os("XDG_CACHE_HOME").filter(|path| !path.is_empty());
-    let usual = || std::env::home_dir().unwrap_or_default().join(".cache");
-    given.map_or_else(usual, Into::into).join("protosim")
+pub fn cache_directory() -> PathBuf {
+    match std::env::var_os("XDG_CACHE_HOME") {
+        Some(cache) if !cache.is_empty() => PathBuf::from(cache).join("protosim"),
+        _ => std::env::home_dir().unwrap_or_default().join(".cache/protosim"),
+    }
 }

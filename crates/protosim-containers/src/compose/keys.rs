@@ -1,4 +1,7 @@
-//! The keys of the Compose specification, and what becomes of each.
+//! Classifies the keys of the Compose specification, so that none is ignored by accident.
+//!
+//! A service key is simulated, irrelevant, accepted but not enforced, or refused. Any other key is
+//! an error. All key lists in this crate are strings with spaces between the keys.
 
 use super::yaml::Node;
 use crate::image::PLATFORM;
@@ -21,6 +24,7 @@ const UNENFORCED: &str = "blkio_config cpu_count cpu_percent cpu_period cpu_quot
     cpu_rt_runtime cpu_shares cpus cpuset mem_limit mem_reservation mem_swappiness memswap_limit \
     oom_kill_disable oom_score_adj pids_limit shm_size storage_opt tty";
 
+/// These are not simulated, and ignoring them would change what the service does.
 const REFUSED: &str = "cgroup credential_spec device_cgroup_rules devices external_links gpus ipc \
     isolation mac_address models pid post_start pre_start pre_stop provider runtime use_api_socket \
     userns_mode uts";
@@ -29,7 +33,7 @@ const REFUSED: &str = "cgroup credential_spec device_cgroup_rules devices extern
 const HARMLESS_SYSCTLS: &str = "net.core.somaxconn net.ipv4.ip_unprivileged_port_start \
     net.ipv4.tcp_max_syn_backlog vm.max_map_count vm.overcommit_memory";
 
-fn lists(list: &str, key: &str) -> bool {
+fn is_listed(list: &str, key: &str) -> bool {
     list.split(' ').any(|other| other == key)
 }
 
@@ -43,35 +47,41 @@ pub(super) fn not_simulated(node: &Node, what: &str, remedy: &str) -> Diagnostic
 }
 
 /// Refuses the keys of a mapping that are neither `known` nor extensions.
-pub(super) fn check(node: &Node, known: &str) -> Result<()> {
-    match node.map()?.iter().find(|(key, _)| !key.starts_with("x-") && !lists(known, key)) {
-        Some((key, value)) => Err(value
-            .error(format!("unknown key `{key}`"))
-            .hint("check its spelling and indentation")),
-        None => Ok(()),
+pub(super) fn allow_only(node: &Node, known: &str) -> Result<()> {
+    for (key, value) in node.map()? {
+        if !key.starts_with("x-") && !is_listed(known, key) {
+            let error = value.error(format!("unknown key `{key}`"));
+            return Err(error.hint("check its spelling and indentation"));
+        }
     }
+    Ok(())
 }
 
 /// Refuses all keys of a list.
 pub(super) fn refuse(node: &Node, keys: &str, remedy: &str) -> Result<()> {
-    let found = keys.split(' ').find_map(|key| Some((key, node.get(key)?)));
-    found.map_or(Ok(()), |(key, value)| Err(not_simulated(value, &format!("`{key}`"), remedy)))
+    for key in keys.split(' ') {
+        if let Some(value) = node.get(key) {
+            return Err(not_simulated(value, &format!("`{key}`"), remedy));
+        }
+    }
+    Ok(())
 }
 
 /// Checks the keys of a service, and returns those that are not enforced.
 pub(super) fn check_service(service: &Node) -> Result<Vec<String>> {
-    check(service, &[SIMULATED, IRRELEVANT, UNENFORCED, REFUSED, "sysctls"].join(" "))?;
+    allow_only(service, &[SIMULATED, IRRELEVANT, UNENFORCED, REFUSED, "sysctls"].join(" "))?;
     refuse(service, REFUSED, "remove it")?;
+
     let mut unenforced: Vec<_> =
-        service.map()?.keys().filter(|key| lists(UNENFORCED, key)).cloned().collect();
+        service.map()?.keys().filter(|key| is_listed(UNENFORCED, key)).cloned().collect();
     for (name, value) in service.table("sysctls")? {
-        if !lists(HARMLESS_SYSCTLS, name) {
+        if !is_listed(HARMLESS_SYSCTLS, name) {
             return Err(not_simulated(value, &format!("`{name}`"), "remove it"));
         }
         unenforced.push(name.clone());
     }
     if let Some(deploy) = service.get("deploy") {
-        check(
+        allow_only(
             deploy,
             "endpoint_mode labels mode placement replicas resources restart_policy \
              rollback_config update_config",
@@ -81,8 +91,10 @@ pub(super) fn check_service(service: &Node) -> Result<Vec<String>> {
             unenforced.push(format!("deploy.resources.{name}"));
         }
     }
+
     if let Some(platform) = service.get("platform") {
         let name = platform.text()?;
+        // Both `amd64` and `x86_64` name the architecture. A variant such as `/v8` is ignored.
         let is_own =
             |part| part == std::env::consts::ARCH || PLATFORM.split('/').any(|own| own == part);
         if !name.is_empty() && !name.split('/').take(2).all(is_own) {

@@ -1,4 +1,7 @@
-//! Joins files into one tree: overrides, `extends` and `include`.
+//! Joins the files of a Compose project into one YAML tree: overrides, `extends` and `include`.
+//!
+//! All three use the rules of [`merge`]. Many keys can be written as a string, a list or a mapping,
+//! so each service is first converted to a *canonical* form with one representation for each key.
 
 use std::path::{Path, PathBuf};
 
@@ -25,6 +28,7 @@ pub(super) fn load(
             for item in document.list("include") {
                 merge(&mut all, include(item, variables, depth + 1)?);
             }
+
             let mut services = document.table("services")?.clone();
             for service in services.values_mut() {
                 *service = extend(service, &document, variables, 0)?;
@@ -43,6 +47,7 @@ pub(super) fn load(
 fn read(file: &Path, directory: &Path, variables: &Variables) -> Result<Vec<Node>> {
     let mut documents = yaml::read(file, directory)?;
     for document in &mut documents {
+        // Fails unless the document is a mapping.
         document.map()?;
         variables::interpolate(document, variables)?;
     }
@@ -59,9 +64,12 @@ pub(super) fn with_files(
     files: &[PathBuf],
     directory: &Path,
 ) -> Result<Variables> {
-    let usual = Some(directory.join(".env")).filter(|file| files.is_empty() && file.is_file());
     let mut all = Variables::new();
-    for file in files.iter().chain(&usual) {
+    let default_file = directory.join(".env");
+    if files.is_empty() && default_file.is_file() {
+        variables::read_file(&default_file, outer, &mut all)?;
+    }
+    for file in files {
         variables::read_file(file, outer, &mut all)?;
     }
     all.extend(outer.clone());
@@ -69,15 +77,19 @@ pub(super) fn with_files(
 }
 
 fn existing_file(node: &Node) -> Result<PathBuf> {
-    Some(node.path()?)
-        .filter(|path| path.is_file())
-        .ok_or_else(|| node.error("there is no such local file"))
+    let path = node.path()?;
+    if !path.is_file() {
+        return Err(node.error("there is no such local file"));
+    }
+    Ok(path)
 }
 
+/// Loads an item of `include`, which is a project with its own directory and `.env`.
 fn include(item: &Node, variables: &Variables, depth: u32) -> Result<Node> {
     if depth > DEPTH_MAX {
         return Err(item.error("this file includes itself"));
     }
+
     let paths = |nodes: &[Node]| nodes.iter().map(existing_file).collect::<Result<Vec<_>>>();
     let files = paths(item.get("path").unwrap_or(item).items())?;
     let first = files.first().ok_or_else(|| item.error("expected a path"))?;
@@ -94,6 +106,7 @@ fn extend(service: &Node, document: &Node, variables: &Variables, depth: u32) ->
     if depth > DEPTH_MAX {
         return Err(extends.error("this service extends itself"));
     }
+
     let other = match extends.read("file", existing_file)? {
         Some(file) => read(&file, parent(&file), variables)?,
         None => Vec::new(),
@@ -102,9 +115,10 @@ fn extend(service: &Node, document: &Node, variables: &Variables, depth: u32) ->
     let name = extends.get("service").unwrap_or(extends).text()?;
     let base = document.table("services")?.get(name);
     let base = base.ok_or_else(|| extends.error(format!("there is no service `{name}`")))?;
+
     let mut all = extend(base, document, variables, depth + 1)?;
     merge(&mut all, own);
-    Ok(service.with(all.value))
+    Ok(service.with_value(all.value))
 }
 
 /// Gives keys with several forms the one in which they can be merged.
@@ -114,6 +128,7 @@ fn canonical(service: &Node, variables: &Variables) -> Result<Node> {
         node.value = match (&**key, &node.value) {
             ("environment" | "args", _) => {
                 let mut map = as_map(node, &['='])?;
+                // A name without a value takes that of the variable with this name.
                 for (name, node) in map.iter_mut().filter(|(_, node)| node.is_null()) {
                     node.value = variables.get(name).cloned().map_or(Value::Null, Value::Text);
                 }
@@ -123,7 +138,7 @@ fn canonical(service: &Node, variables: &Variables) -> Result<Node> {
                 // The short form has a condition too, which replaces that of an earlier file.
                 let mut map = as_map(node, &[])?;
                 for item in map.values_mut() {
-                    let condition = item.with(Value::Text("service_started".to_owned()));
+                    let condition = item.with_value(Value::Text("service_started".to_owned()));
                     item.value = Value::Map([("condition".to_owned(), condition)].into());
                 }
                 Value::Map(map)
@@ -138,7 +153,7 @@ fn canonical(service: &Node, variables: &Variables) -> Result<Node> {
             _ => continue,
         };
     }
-    Ok(service.with(Value::Map(map)))
+    Ok(service.with_value(Value::Map(map)))
 }
 
 /// A mapping, or a list with items such as `NAME` and `NAME=VALUE`.
@@ -146,20 +161,26 @@ fn as_map(node: &Node, separators: &[char]) -> Result<Map> {
     let Value::List(items) = &node.value else { return node.map().cloned() };
     let entry = |item: &Node| {
         Ok(match item.text()?.split_once(separators) {
-            Some((name, value)) => (name.to_owned(), item.with(Value::Text(value.to_owned()))),
-            None => (item.string()?, item.with(Value::Null)),
+            Some((name, value)) => {
+                (name.to_owned(), item.with_value(Value::Text(value.to_owned())))
+            }
+            None => (item.string()?, item.with_value(Value::Null)),
         })
     };
     items.iter().map(entry).collect()
 }
 
-fn merge(base: &mut Node, over: Node) {
-    match (&mut base.value, over.value) {
-        (Value::Map(base), Value::Map(over)) => {
-            for (key, node) in over {
-                if ["!reset", "!override"].contains(&&*node.tag)
-                    || REPLACED.contains(&&*key) && !matches!(node.value, Value::Map(_))
-                {
+/// Merges mappings key by key, appends lists, and replaces other values. The tag `!override`
+/// replaces any value, and `!reset` removes its key.
+fn merge(base: &mut Node, overlay: Node) {
+    match (&mut base.value, overlay.value) {
+        (Value::Map(base), Value::Map(overlay)) => {
+            for (key, node) in overlay {
+                let is_tagged = node.tag == "!reset" || node.tag == "!override";
+                // A mapping under such a key is something else, such as a service called `test`.
+                let is_command =
+                    REPLACED.contains(&key.as_str()) && !matches!(node.value, Value::Map(_));
+                if is_tagged || is_command {
                     base.remove(&key);
                 }
                 if node.tag != "!reset" {
@@ -167,12 +188,17 @@ fn merge(base: &mut Node, over: Node) {
                 }
             }
         }
-        (Value::List(base), Value::List(over)) => base.extend(over),
+        (Value::List(base), Value::List(overlay)) => base.extend(overlay),
         (Value::Map(_) | Value::List(_), Value::Null) => {}
         (_, value @ Value::Map(_)) => {
-            *base = Node { value: Value::Map(Map::new()), place: over.place, tag: String::new() };
-            merge(base, base.with(value));
+            // Merging into an empty mapping applies the tags inside the new one.
+            *base = Node {
+                value: Value::Map(Map::new()),
+                location: overlay.location,
+                tag: String::new(),
+            };
+            merge(base, base.with_value(value));
         }
-        (_, value) => *base = Node { value, place: over.place, tag: String::new() },
+        (_, value) => *base = Node { value, location: overlay.location, tag: String::new() },
     }
 }

@@ -1,4 +1,8 @@
 //! Reads Compose files. `docker compose config` is the reference for what they mean.
+//!
+//! [`Project::load`] works in three stages. `yaml` parses each file into a tree, and `variables`
+//! interpolates it. `merge` joins the trees into one *document*. Finally, `service` and its helpers
+//! convert each service of that document to a [`Service`].
 
 mod build;
 mod keys;
@@ -16,4 +20,4 @@ mod yaml;
 pub use self::model::{Condition, Mount, MountSource, Port, Restart, Service};
 pub use self::project::{Project, find_files};
 pub use self::variables::Variables;
-pub use self::yaml::Place;
+pub use self::yaml::SourceLocation;

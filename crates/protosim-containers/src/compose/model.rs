@@ -1,9 +1,11 @@
 //! A service of a Compose file, with all short forms and variables resolved.
+//!
+//! These types are the result of loading a project. The simulator builds its machines from them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use super::yaml::Place;
+use super::yaml::SourceLocation;
 use crate::image::{Build, HealthCheck};
 
 /// What the file says about one service. Its image supplies the fields that are `None`.
@@ -11,16 +13,16 @@ use crate::image::{Build, HealthCheck};
 #[expect(clippy::struct_excessive_bools, reason = "independent keys of a file")]
 pub struct Service {
     /// Where the file defines it.
-    pub place: Option<Place>,
+    pub place: Option<SourceLocation>,
     /// The name of its image.
     pub image: String,
-    /// How to build that.
+    /// How to build the image.
     pub build: Option<Build>,
     /// The number of containers. It is zero if no active profile has the service.
     pub replicas: u8,
     /// The start of its command line.
     pub entrypoint: Option<Vec<String>>,
-    /// The rest of it.
+    /// The arguments that follow the entrypoint.
     pub command: Option<Vec<String>>,
     /// Its variables. One without a value is removed from those of the image.
     pub environment: BTreeMap<String, Option<String>>,
@@ -28,17 +30,17 @@ pub struct Service {
     pub directory: Option<String>,
     /// `USER` or `USER:GROUP`.
     pub user: Option<String>,
-    /// Further groups.
+    /// Its supplementary groups.
     pub groups: Vec<String>,
     /// The capabilities that it gets in addition to the usual ones, by name.
     pub added_capabilities: Vec<String>,
-    /// Those that it does not get.
+    /// The default capabilities that it loses, by name.
     pub dropped_capabilities: Vec<String>,
     /// Whether set-user-ID programs gain nothing.
     pub no_new_privileges: bool,
     /// Soft and hard resource limits, by name.
     pub limits: BTreeMap<String, [u64; 2]>,
-    /// What `uname` says.
+    /// Its host name.
     pub hostname: Option<String>,
     /// Its other names in DNS.
     pub aliases: BTreeSet<String>,
@@ -56,7 +58,7 @@ pub struct Service {
     pub dependencies: BTreeMap<String, Condition>,
     /// What it changes in the health check of its image.
     pub health_check: HealthCheck,
-    /// What happens when it exits.
+    /// Its restart policy.
     pub restart: Restart,
     /// The name or the number of the signal that stops it.
     pub stop_signal: Option<String>,
@@ -104,7 +106,7 @@ pub struct Port {
     pub is_udp: bool,
 }
 
-/// What covers a path of a container.
+/// A directory or a file that is mounted in a container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mount {
     /// Where its files come from.

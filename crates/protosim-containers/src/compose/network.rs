@@ -1,4 +1,4 @@
-//! The names, networks and ports of a service.
+//! Reads the network settings of a Compose service: host names, networks and ports.
 
 use std::ops::RangeInclusive;
 
@@ -9,31 +9,39 @@ use crate::Result;
 
 const DEFAULT_NETWORK: &str = "default";
 
-pub(super) fn read(node: &Node, top: &Node, service: &mut Service) -> Result<()> {
+/// Fills in `service` from its definition `node`. `document` is the whole merged file.
+pub(super) fn read(node: &Node, document: &Node, service: &mut Service) -> Result<()> {
     if let Some(mode) = node.get("network_mode")
         && !["", "bridge", "default"].contains(&mode.text()?)
     {
         let remedy = "remove it, publish `ports`, and reach other services by their names";
         return Err(keys::not_simulated(mode, "this `network_mode`", remedy));
     }
+
     service.hostname = node.read("hostname", Node::string)?.filter(|name| !name.is_empty());
-    let domain = service.hostname.as_ref().zip(node.read("domainname", Node::text)?);
-    service.aliases.extend(domain.map(|(host, domain)| format!("{host}.{domain}")));
-    service.aliases.extend(service.hostname.clone());
+    let domain = node.read("domainname", Node::text)?;
+    if let Some(host) = &service.hostname {
+        service.aliases.insert(host.clone());
+        if let Some(domain) = domain {
+            service.aliases.insert(format!("{host}.{domain}"));
+        }
+    }
     service.aliases.extend(node.read("container_name", Node::string)?);
+
     for (name, network) in node.table("networks")? {
         if name != DEFAULT_NETWORK {
-            volumes::definition(top, "networks", name, network)?;
+            volumes::definition(document, "networks", name, network)?;
         }
         let fixed = "ipv4_address ipv6_address link_local_ips mac_address interface_name";
         keys::refuse(network, fixed, "remove it, and reach the service by its name")?;
-        keys::check(network, "aliases driver_opts gw_priority priority")?;
+        keys::allow_only(network, "aliases driver_opts gw_priority priority")?;
         service.aliases.extend(network.strings("aliases")?);
         service.networks.insert(name.clone());
     }
     if service.networks.is_empty() {
         service.networks.insert(DEFAULT_NETWORK.to_owned());
     }
+
     for (name, address) in node.table("extra_hosts")? {
         service.hosts.insert(name.clone(), address.items().first().unwrap_or(address).string()?);
     }
@@ -46,8 +54,9 @@ pub(super) fn read(node: &Node, top: &Node, service: &mut Service) -> Result<()>
     Ok(())
 }
 
+/// Converts a port that is written as a mapping to the string that [`ports`] parses.
 fn short_form(port: &Node) -> Result<String> {
-    keys::check(port, "app_protocol host_ip mode name protocol published target")?;
+    keys::allow_only(port, "app_protocol host_ip mode name protocol published target")?;
     let published = port.read("published", Node::text)?.unwrap_or_default();
     let protocol = port.read("protocol", Node::text)?.unwrap_or("tcp");
     Ok(format!("{published}:{}/{protocol}", port.require("target")?.text()?))
@@ -57,25 +66,31 @@ fn short_form(port: &Node) -> Result<String> {
 fn ports(text: &str) -> Option<Vec<Port>> {
     let (numbers, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
     let is_udp = protocol.eq_ignore_ascii_case("udp");
+    if !is_udp && !protocol.eq_ignore_ascii_case("tcp") {
+        return None;
+    }
+
     let mut parts = numbers.rsplit(':');
-    let targets =
-        range(parts.next()?).filter(|_| is_udp || protocol.eq_ignore_ascii_case("tcp"))?;
-    let mut published = match parts.next() {
-        None | Some("" | "0") => None,
-        Some(text) => Some(range(text).filter(|range| [1, range.len()].contains(&targets.len()))?),
+    let targets = range(parts.next()?)?;
+    let mut ports: Vec<_> =
+        targets.map(|target| Port { target, published: None, is_udp }).collect();
+    let published = match parts.next() {
+        None | Some("" | "0") => return Some(ports),
+        Some(text) => range(text)?,
     };
-    Some(
-        targets
-            .map(|target| Port {
-                target,
-                published: published.as_mut().and_then(Iterator::next),
-                is_udp,
-            })
-            .collect(),
-    )
+
+    // Two ranges are paired up. A single target gets the first port of the published range.
+    if ports.len() != 1 && ports.len() != published.len() {
+        return None;
+    }
+    for (port, number) in ports.iter_mut().zip(published) {
+        port.published = Some(number);
+    }
+    Some(ports)
 }
 
 fn range(text: &str) -> Option<RangeInclusive<u16>> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
-    Some(first.parse().ok()?..=last.parse().ok()?).filter(|range| !range.is_empty())
+    let range = first.parse().ok()?..=last.parse().ok()?;
+    if range.is_empty() { None } else { Some(range) }
 }

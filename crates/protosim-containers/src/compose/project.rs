@@ -1,4 +1,5 @@
-//! A whole project: its files, its active services, and what these need of each other.
+//! Loads a Compose project: merges its files, selects the services of the active profiles, and
+//! sorts them so that each follows its dependencies.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -9,7 +10,7 @@ use super::yaml::{self, Node};
 use super::{keys, merge, service};
 use crate::{Diagnostic, Result};
 
-/// In the order of preference.
+/// The default file names, in order of preference.
 const FILES: [&str; 4] =
     ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
 
@@ -19,9 +20,11 @@ const PROJECT_NAME: &str = "COMPOSE_PROJECT_NAME";
 #[must_use]
 pub fn find_files(directory: &Path) -> Vec<String> {
     let exists = |name: &String| directory.join(name).is_file();
-    let main = FILES.map(str::to_owned).into_iter().find(exists);
-    let other = FILES.map(|name| name.replace(".y", ".override.y")).into_iter().find(exists);
-    [main, other].into_iter().map_while(|name| name).collect()
+    let Some(main) = FILES.map(str::to_owned).into_iter().find(exists) else { return Vec::new() };
+    let overrides = FILES.map(|name| name.replace(".y", ".override.y"));
+    let mut files = vec![main];
+    files.extend(overrides.into_iter().find(exists));
+    files
 }
 
 /// What `docker compose up` would start.
@@ -50,28 +53,35 @@ impl Project {
             yaml::clean(files.first().ok_or_else(|| Diagnostic::new("expected a Compose file"))?);
         let directory = merge::parent(&first);
         let mut variables = merge::with_files(environment, &[], directory)?;
-        let name = name(files, directory, &variables)?;
+        let name = project_name(files, directory, &variables)?;
         variables.insert(PROJECT_NAME.to_owned(), name.clone());
-        let top = merge::load(files, directory, &variables, 0)?;
-        keys::check(&top, keys::TOP)?;
+        let document = merge::load(files, directory, &variables, 0)?;
+        keys::allow_only(&document, keys::TOP)?;
+
         let mut profiles = profiles.to_vec();
-        if let (true, Some(list)) = (profiles.is_empty(), variables.get("COMPOSE_PROFILES")) {
+        if profiles.is_empty()
+            && let Some(list) = variables.get("COMPOSE_PROFILES")
+        {
             profiles.extend(list.split(',').map(|profile| profile.trim().to_owned()));
         }
+
         let project = Self { name, services: Vec::new() };
-        let mut reader = Reader { top: &top, variables, profiles, project, open: Vec::new() };
-        for (name, node) in top.table("services")? {
+        let mut reader =
+            Reader { document: &document, variables, profiles, project, visited: Vec::new() };
+        for (name, node) in document.table("services")? {
             if reader.is_active(node)? {
                 reader.add(name, node)?;
             }
         }
         if let Some(name) = wanted
-            && let Some(node) = top.table("services")?.get(name)
+            && let Some(node) = document.table("services")?.get(name)
             && !reader.is_active(node)?
         {
+            // Its dependencies may be in the same profiles. They start, but it does not.
             reader.profiles.extend(node.strings("profiles")?);
             reader.add(name, node)?.replicas = 0;
         }
+
         if reader.project.services.is_empty() {
             let hint =
                 "if its services have profiles, choose some with `profiles` in protosim.toml";
@@ -81,29 +91,37 @@ impl Project {
     }
 }
 
-fn name(files: &[PathBuf], directory: &Path, variables: &Variables) -> Result<String> {
+/// The name from `COMPOSE_PROJECT_NAME`, from the last `name` key, or from the directory.
+fn project_name(files: &[PathBuf], directory: &Path, variables: &Variables) -> Result<String> {
     let mut name = directory.file_name().unwrap_or_default().display().to_string();
     for file in files {
-        for mut node in
-            yaml::read(file, directory)?.iter().filter_map(|top| top.get("name").cloned())
-        {
+        for document in yaml::read(file, directory)? {
+            let Some(mut node) = document.get("name").cloned() else { continue };
             variables::interpolate(&mut node, variables)?;
-            name = Some(node.string()?).filter(|name| !name.is_empty()).unwrap_or(name);
+            if !node.text()?.is_empty() {
+                name = node.string()?;
+            }
         }
     }
-    let mut name =
-        variables.get(PROJECT_NAME).filter(|it| !it.is_empty()).unwrap_or(&name).to_lowercase();
-    name.retain(|letter| letter.is_ascii_alphanumeric() || "-_".contains(letter));
+    if let Some(variable) = variables.get(PROJECT_NAME)
+        && !variable.is_empty()
+    {
+        name.clone_from(variable);
+    }
+
+    let mut name = name.to_lowercase();
+    name.retain(|character| character.is_ascii_alphanumeric() || "-_".contains(character));
     Ok(name.trim_start_matches(['-', '_']).to_owned())
 }
 
+/// Adds services to a project in a depth-first traversal of their dependencies.
 struct Reader<'a> {
-    top: &'a Node,
+    document: &'a Node,
     variables: Variables,
     profiles: Vec<String>,
     project: Project,
-    /// The services that have been begun. One that is needed before its end is in a cycle.
-    open: Vec<&'a str>,
+    /// A service that is reached again before it has been added to `project` is part of a cycle.
+    visited: Vec<&'a str>,
 }
 
 impl<'a> Reader<'a> {
@@ -113,28 +131,36 @@ impl<'a> Reader<'a> {
             || self.profiles.iter().any(|profile| profile == "*" || own.contains(profile)))
     }
 
-    fn find(&self, name: &str, user: &Node) -> Result<&'a Node> {
-        match self.top.table("services")?.get(name) {
+    /// The definition of an active service. An error points at `reference`, which names it.
+    fn find(&self, name: &str, reference: &Node) -> Result<&'a Node> {
+        match self.document.table("services")?.get(name) {
             Some(node) if self.is_active(node)? => Ok(node),
-            Some(_) => Err(user
+            Some(_) => Err(reference
                 .error(format!("`{name}` is not active"))
                 .hint("add one of its profiles to `profiles` in protosim.toml")),
-            None => Err(user.error(format!("there is no service `{name}`"))),
+            None => Err(reference.error(format!("there is no service `{name}`"))),
         }
     }
 
-    /// Adds the service that `user` names, after those that it depends on.
-    fn add(&mut self, name: &'a str, user: &Node) -> Result<&mut Service> {
+    /// Adds the service that `reference` names, after those that it depends on.
+    fn add(&mut self, name: &'a str, reference: &Node) -> Result<&mut Service> {
         if let Some(known) = self.project.services.iter().position(|(other, _)| other == name) {
-            return Ok(&mut self.project.services[known].1);
-        } else if self.open.contains(&name) {
-            return Err(user.error(format!("`{name}` depends on itself")).hint("remove the cycle"));
+            let (_, service) = &mut self.project.services[known];
+            return Ok(service);
         }
-        self.open.push(name);
-        let node = self.find(name, user)?;
+        if self.visited.contains(&name) {
+            return Err(reference
+                .error(format!("`{name}` depends on itself"))
+                .hint("remove the cycle"));
+        }
+        self.visited.push(name);
+
+        let node = self.find(name, reference)?;
         let built_name = format!("{}-{}", self.project.name, name.to_lowercase());
-        let mut service = service::read(node, self.top, &self.variables, built_name)?;
+        let mut service = service::read(node, self.document, &self.variables, built_name)?;
         service.dependencies = self.dependencies(node)?;
+
+        // `links` and `volumes_from` imply a dependency.
         for link in node.list("links") {
             let text = link.text()?;
             let (other, alias) = text.split_once(':').unwrap_or((text, text));
@@ -146,6 +172,7 @@ impl<'a> Reader<'a> {
             let (other, mode) = text.split_once(':').unwrap_or((text, ""));
             for (target, mount) in &mut self.add(other, item)?.mounts {
                 if let MountSource::Volume { name, .. } = &mut mount.source {
+                    // An anonymous volume needs a name to be shared.
                     name.get_or_insert_with(|| format!("{other}{target}").replace('/', ":"));
                 }
                 let mut mount = mount.clone();
@@ -154,21 +181,24 @@ impl<'a> Reader<'a> {
             }
             service.dependencies.entry(other.to_owned()).or_insert(Condition::Started);
         }
-        self.project.services.push((name.to_owned(), service));
-        self.add(name, user)
+
+        let (_, service) = self.project.services.push_mut((name.to_owned(), service));
+        Ok(service)
     }
 
+    /// Adds the services in `depends_on`, and returns the condition to wait for in each.
     fn dependencies(&mut self, service: &'a Node) -> Result<BTreeMap<String, Condition>> {
         let mut dependencies = BTreeMap::new();
         for (name, node) in service.table("depends_on")? {
-            keys::check(node, "condition required restart")?;
+            keys::allow_only(node, "condition required restart")?;
             let condition = match node.read("condition", Node::text)? {
                 None | Some("service_started") => Condition::Started,
                 Some("service_healthy") => Condition::Healthy,
                 Some("service_completed_successfully") => Condition::Completed,
                 Some(other) => return Err(node.error(format!("unknown condition `{other}`"))),
             };
-            if node.read("required", Node::flag)? != Some(false) || self.find(name, node).is_ok() {
+            let is_required = node.read("required", Node::flag)?.unwrap_or(true);
+            if is_required || self.find(name, node).is_ok() {
                 self.add(name, node)?;
                 dependencies.insert(name.clone(), condition);
             }

@@ -1,4 +1,5 @@
-//! Reads the keys of one service that concern no other.
+//! Converts the merged YAML of one service to a [`Service`]. Keys that refer to other services,
+//! such as `depends_on`, are left to the caller in `project`.
 
 use std::collections::BTreeMap;
 
@@ -9,24 +10,30 @@ use super::{build, keys, network, volumes};
 use crate::Result;
 use crate::image::HealthCheck;
 
-/// `built_name` is that of its image if it has only `build`.
+/// Reads the service `node` of the merged file `document`. A service with `build` but without
+/// `image` gets the image name `built_name`.
 pub(super) fn read(
     node: &Node,
-    top: &Node,
+    document: &Node,
     variables: &Variables,
     built_name: String,
 ) -> Result<Service> {
     let unenforced = keys::check_service(node)?;
-    let build = node.get("build").map(|build| build::read(build, top)).transpose()?;
+    let build = node.get("build").map(|build| build::read(build, document)).transpose()?;
     let string =
         |key| node.read(key, Node::string).map(|text| text.filter(|text| !text.is_empty()));
-    let image = string("image")?.or_else(|| build.as_ref().map(|_| built_name));
+    let image = match string("image")? {
+        Some(image) => image,
+        None if build.is_some() => built_name,
+        None => return Err(node.error("this service has neither `image` nor `build`")),
+    };
     let replicas = node.get("scale").or_else(|| node.get("deploy")?.get("replicas"));
     let is_restriction =
         |option: &String| option.starts_with("no-new-privileges") && !option.ends_with("false");
+
     let mut service = Service {
-        place: Some(node.place.clone()),
-        image: image.ok_or_else(|| node.error("this service has neither `image` nor `build`"))?,
+        place: Some(node.location.clone()),
+        image,
         build,
         replicas: replicas.map_or(Ok(1), Node::number)?,
         entrypoint: node.read("entrypoint", command)?,
@@ -38,18 +45,19 @@ pub(super) fn read(
         added_capabilities: node.strings("cap_add")?,
         dropped_capabilities: node.strings("cap_drop")?,
         no_new_privileges: node.strings("security_opt")?.iter().any(is_restriction),
-        mounts: volumes::read(node, top, variables)?,
-        is_read_only: node.has("read_only")?,
+        mounts: volumes::read(node, document, variables)?,
+        is_read_only: node.is_true("read_only")?,
         health_check: node.read("healthcheck", health_check)?.unwrap_or_default(),
         restart: restart(node)?,
         stop_signal: string("stop_signal")?,
         stop_grace_period: node.read("stop_grace_period", Node::duration)?,
-        has_init: node.has("init")?,
-        keeps_input: node.has("stdin_open")? || node.has("tty")?,
+        has_init: node.is_true("init")?,
+        keeps_input: node.is_true("stdin_open")? || node.is_true("tty")?,
         unenforced,
         ..Service::default()
     };
-    if node.has("privileged")? {
+
+    if node.is_true("privileged")? {
         service.added_capabilities = vec!["ALL".to_owned()];
         service.dropped_capabilities.clear();
     }
@@ -58,7 +66,7 @@ pub(super) fn read(
         let value = |key| limit.get(key).unwrap_or(limit).number().map(i64::cast_unsigned);
         service.limits.insert(name.clone(), [value("soft")?, value("hard")?]);
     }
-    network::read(node, top, &mut service)?;
+    network::read(node, document, &mut service)?;
     Ok(service)
 }
 
@@ -72,58 +80,75 @@ fn command(node: &Node) -> Result<Vec<String>> {
 /// Splits a command as Compose does. Unlike a shell, it knows no comments, takes each backslash
 /// outside single quotes for an escape, and drops all from the first operator on.
 fn split(text: &str) -> Option<Vec<String>> {
-    let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
-    let mut letters = text.chars();
-    while let Some(letter) = letters.next() {
-        match (quote, letter) {
-            (Some(open), _) if letter == open => quote = None,
-            (None | Some('"'), '\\') => word.get_or_insert_default().push(letters.next()?),
+    let mut words = Vec::new();
+    let mut word = None::<String>;
+    let mut quote = None;
+    let mut characters = text.chars();
+    while let Some(character) = characters.next() {
+        match (quote, character) {
+            (Some(open), _) if character == open => quote = None,
+            (None | Some('"'), '\\') => word.get_or_insert_default().push(characters.next()?),
             (None, '"' | '\'') => {
-                quote = Some(letter);
+                quote = Some(character);
+                // An empty pair of quotes is a word too.
                 word.get_or_insert_default();
             }
             (None, ';' | '&' | '|' | '<' | '>') => {
-                word.take_if(|word| letter == '>' && word.parse::<u8>().is_ok());
+                // In `2>file`, the number belongs to the operator.
+                if character == '>' && word.as_ref().is_some_and(|word| word.parse::<u8>().is_ok())
+                {
+                    word = None;
+                }
                 break;
             }
             (None, ' ' | '\t' | '\r' | '\n') => words.extend(word.take()),
-            _ => word.get_or_insert_default().push(letter),
+            _ => word.get_or_insert_default().push(character),
         }
     }
     words.extend(word);
-    quote.is_none().then_some(words)
+    if quote.is_some() { None } else { Some(words) }
 }
 
+/// The variables of `env_file`, overridden by those of `environment`.
 fn environment(node: &Node, variables: &Variables) -> Result<BTreeMap<String, Option<String>>> {
     let mut own = BTreeMap::new();
     for (name, value) in node.table("environment")? {
-        own.insert(name.clone(), (!value.is_null()).then(|| value.string()).transpose()?);
+        let value = if value.is_null() { None } else { Some(value.string()?) };
+        own.insert(name.clone(), value);
     }
+
+    // The files can refer to the project's variables, and to those of `environment`.
     let given = own.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?)));
     let outer = given.chain(variables.clone()).collect();
-    let mut of_files = Variables::new();
+    let mut from_files = Variables::new();
     for item in node.list("env_file") {
         let path = item.get("path").unwrap_or(item).path()?;
-        let result = match item.read("format", Node::text)? {
-            _ if item.read("required", Node::flag)? == Some(false) && !path.exists() => Ok(()),
-            Some("raw") => variables::read_raw_file(&path, &mut of_files),
-            _ => variables::read_file(&path, &outer, &mut of_files),
+        let format = item.read("format", Node::text)?;
+        let is_required = item.read("required", Node::flag)?.unwrap_or(true);
+        if !is_required && !path.exists() {
+            continue;
+        }
+        let result = match format {
+            Some("raw") => variables::read_raw_file(&path, &mut from_files),
+            _ => variables::read_file(&path, &outer, &mut from_files),
         };
-        result.map_err(|error| item.place.locate(error))?;
+        result.map_err(|error| item.location.locate(error))?;
     }
-    Ok(of_files.into_iter().map(|(name, value)| (name, Some(value))).chain(own).collect())
+    Ok(from_files.into_iter().map(|(name, value)| (name, Some(value))).chain(own).collect())
 }
 
 fn health_check(node: &Node) -> Result<HealthCheck> {
-    keys::check(node, "disable interval retries start_interval start_period test timeout")?;
+    keys::allow_only(node, "disable interval retries start_interval start_period test timeout")?;
     let test = match node.get("test").map(|test| &test.value) {
-        _ if node.has("disable")? => vec!["NONE".to_owned()],
+        _ if node.is_true("disable")? => vec!["NONE".to_owned()],
         Some(Value::Text(text)) => vec!["CMD-SHELL".to_owned(), text.clone()],
         _ => node.strings("test")?,
     };
     if test.first().is_some_and(|kind| !["NONE", "CMD", "CMD-SHELL"].contains(&&**kind)) {
         return Err(node.require("test")?.error("expected `CMD`, `CMD-SHELL` or `NONE` first"));
     }
+
+    // Zero stands for the image's value, as in Docker's API.
     let duration = |key| node.get(key).map_or(Ok(0), Node::duration);
     Ok(HealthCheck {
         test,
@@ -135,13 +160,15 @@ fn health_check(node: &Node) -> Result<HealthCheck> {
     })
 }
 
+/// Reads `deploy.restart_policy`, or else `restart`. Zero attempts mean no limit.
 fn restart(service: &Node) -> Result<Restart> {
     let policy = service.get("deploy").and_then(|deploy| deploy.get("restart_policy"));
-    let Some(node) =
-        policy.map_or_else(|| service.get("restart"), |policy| policy.get("condition"))
-    else {
-        return Ok(Restart::Never);
+    let condition = match policy {
+        Some(policy) => policy.get("condition"),
+        None => service.get("restart"),
     };
+    let Some(node) = condition else { return Ok(Restart::Never) };
+
     let attempts =
         policy.and_then(|policy| policy.get("max_attempts")).map_or(Ok("0"), Node::text)?;
     let text = node.text()?;

@@ -1,4 +1,7 @@
 //! Interpolation such as `${NAME:-default}`, and the files that define variables.
+//!
+//! Each Compose file is interpolated before it is merged with others. `.env` supplies variables for
+//! that, and a service's `env_file`, which has the same syntax, supplies them to its container.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -14,7 +17,7 @@ pub(super) fn interpolate(node: &mut Node, variables: &Variables) -> Result<()> 
     match &mut node.value {
         Value::Null => {}
         Value::Text(text) => {
-            *text = expand(text, variables).map_err(|error| node.place.locate(error))?;
+            *text = expand(text, variables).map_err(|error| node.location.locate(error))?;
         }
         Value::List(items) => items.iter_mut().try_for_each(|item| interpolate(item, variables))?,
         Value::Map(map) => map.values_mut().try_for_each(|item| interpolate(item, variables))?,
@@ -24,26 +27,39 @@ pub(super) fn interpolate(node: &mut Node, variables: &Variables) -> Result<()> 
 
 /// Splits off the name at the start of a string. It may be empty.
 fn split_name(text: &str) -> (&str, &str) {
-    let end = text.find(|it: char| !it.is_ascii_alphanumeric() && it != '_').unwrap_or(text.len());
-    text.split_at(if text.starts_with(|it: char| it.is_ascii_digit()) { 0 } else { end })
+    if text.starts_with(|first: char| first.is_ascii_digit()) {
+        return ("", text);
+    }
+    let end = text.find(|character: char| !character.is_ascii_alphanumeric() && character != '_');
+    text.split_at(end.unwrap_or(text.len()))
 }
 
 fn invalid() -> Diagnostic {
     Diagnostic::new("invalid interpolation").hint("write `$$` for a dollar sign")
 }
 
+/// The offset of the brace that closes the one at the start of `text`. Defaults can be nested.
+fn closing_brace(text: &str) -> Option<usize> {
+    let mut depth = 0;
+    for (offset, character) in text.char_indices() {
+        match character {
+            '{' => depth += 1,
+            '}' if depth == 1 => return Some(offset),
+            '}' => depth -= 1,
+            _ => {}
+        }
+    }
+    None
+}
+
+/// Replaces `$NAME`, `${...}` and `$$`. An unset variable is empty.
 fn expand(mut text: &str, variables: &Variables) -> Result<String> {
     let mut expanded = String::new();
     while let Some((before, after)) = text.split_once('$') {
         expanded += before;
         let (name, rest) = split_name(after);
         text = if after.starts_with('{') {
-            let mut depth = 0;
-            let end = after.find(|letter| {
-                depth += i32::from(letter == '{') - i32::from(letter == '}');
-                depth == 0
-            });
-            let end = end.ok_or_else(invalid)?;
+            let end = closing_brace(after).ok_or_else(invalid)?;
             expanded += &substitute(&after[1..end], variables)?;
             &after[end + 1..]
         } else if name.is_empty() {
@@ -60,15 +76,26 @@ fn expand(mut text: &str, variables: &Variables) -> Result<String> {
 /// The value of what stands between `${` and `}`.
 fn substitute(expression: &str, variables: &Variables) -> Result<String> {
     let (name, rest) = split_name(expression);
-    let value = variables.get(name).filter(|value| !value.is_empty() || !rest.starts_with(':'));
-    match (rest.strip_prefix(':').unwrap_or(rest).split_at_checked(1), value) {
-        _ if name.is_empty() => Err(invalid()),
-        _ if rest.is_empty() => Ok(value.cloned().unwrap_or_default()),
-        (Some(("-" | "?", _)), Some(value)) => Ok(value.clone()),
-        (Some(("-", other)), None) | (Some(("+", other)), Some(_)) => expand(other, variables),
-        (Some(("+", _)), None) => Ok(String::new()),
-        (Some(("?", reason)), None) => {
-            let message = format!("the variable {name} needs a value: {reason}");
+    if name.is_empty() {
+        return Err(invalid());
+    }
+    let mut value = variables.get(name);
+    if rest.is_empty() {
+        return Ok(value.cloned().unwrap_or_default());
+    }
+
+    // With a colon before the operator, an empty variable counts as unset.
+    if rest.starts_with(':') && value.is_some_and(String::is_empty) {
+        value = None;
+    }
+    let rest = rest.strip_prefix(':').unwrap_or(rest);
+    let (operator, argument) = rest.split_at_checked(1).ok_or_else(invalid)?;
+    match (operator, value) {
+        ("-" | "?", Some(value)) => Ok(value.clone()),
+        ("-", None) | ("+", Some(_)) => expand(argument, variables),
+        ("+", None) => Ok(String::new()),
+        ("?", None) => {
+            let message = format!("the variable {name} needs a value: {argument}");
             Err(Diagnostic::new(message.trim_end_matches([':', ' ']))
                 .hint("export it, or add it to `.env`"))
         }
@@ -76,7 +103,8 @@ fn substitute(expression: &str, variables: &Variables) -> Result<String> {
     }
 }
 
-/// Adds the variables of a file such as `.env`. Its values can use `outer`, and else earlier ones.
+/// Adds the variables of a file such as `.env` to `own`. Its values can refer to earlier
+/// variables, and to those in `outer`, which take precedence.
 pub(super) fn read_file(path: &Path, outer: &Variables, own: &mut Variables) -> Result<()> {
     let whole = read_text(path)?;
     let mut known: Variables = own.clone().into_iter().chain(outer.clone()).collect();
@@ -85,19 +113,24 @@ pub(super) fn read_file(path: &Path, outer: &Variables, own: &mut Variables) -> 
         let (line, mut rest) = text.split_once('\n').unwrap_or((text, ""));
         let end = line.find(['=', ':']);
         let name = line[..end.unwrap_or(line.len())].trim_start_matches("export ").trim();
-        match end {
-            _ if name.starts_with('#') => {}
-            None => own.extend(outer.get(name).map(|value| (name.to_owned(), value.clone()))),
-            Some(end) => {
-                let value;
-                (value, rest) = read_value(text[end + 1..].trim_start_matches([' ', '\t']), &known)
-                    .map_err(|error| {
-                        let number = whole[..whole.len() - text.len()].split('\n').count();
-                        error.within(format!("{}:{number}", path.display()))
-                    })?;
-                known.insert(name.to_owned(), outer.get(name).unwrap_or(&value).clone());
-                own.insert(name.to_owned(), value);
-            }
+        if name.starts_with('#') {
+            text = rest.trim_start();
+            continue;
+        }
+
+        if let Some(end) = end {
+            let at_this_line = |error: Diagnostic| {
+                let line_number = whole[..whole.len() - text.len()].split('\n').count();
+                error.within(format!("{}:{line_number}", path.display()))
+            };
+            // A quoted value can span several lines.
+            let after_name = text[end + 1..].trim_start_matches([' ', '\t']);
+            let (value, after_value) = read_value(after_name, &known).map_err(at_this_line)?;
+            rest = after_value;
+            known.insert(name.to_owned(), outer.get(name).unwrap_or(&value).clone());
+            own.insert(name.to_owned(), value);
+        } else if let Some(inherited) = outer.get(name) {
+            own.insert(name.to_owned(), inherited.clone());
         }
         text = rest.trim_start();
     }
@@ -106,13 +139,13 @@ pub(super) fn read_file(path: &Path, outer: &Variables, own: &mut Variables) -> 
 
 /// Adds the variables of a file without quotes and interpolation.
 pub(super) fn read_raw_file(path: &Path, own: &mut Variables) -> Result<()> {
-    let text = read_text(path)?;
-    let lines = text.lines().map(str::trim_start).filter(|line| !line.starts_with('#'));
-    own.extend(
-        lines
-            .filter_map(|line| line.split_once('='))
-            .map(|(name, value)| (name.into(), value.into())),
-    );
+    for line in read_text(path)?.lines().map(str::trim_start) {
+        if !line.starts_with('#')
+            && let Some((name, value)) = line.split_once('=')
+        {
+            own.insert(name.to_owned(), value.to_owned());
+        }
+    }
     Ok(())
 }
 
@@ -125,27 +158,29 @@ fn read_text(path: &Path) -> Result<String> {
 
 /// The value at the start of `text`, and what follows it.
 fn read_value<'a>(text: &'a str, variables: &Variables) -> Result<(String, &'a str)> {
-    let mut letters = text.chars();
-    let Some(quote @ ('"' | '\'')) = letters.next() else {
+    let mut characters = text.chars();
+    let Some(quote @ ('"' | '\'')) = characters.next() else {
         let (line, rest) = text.split_once('\n').unwrap_or((text, ""));
         let value = line.split_once(" #").map_or(line, |(value, _)| value);
         return Ok((expand(value.trim_end(), variables)?, rest));
     };
+
     let mut value = String::new();
     loop {
-        let mut next = || letters.next().ok_or_else(|| Diagnostic::new("a quote is not closed"));
+        let mut next = || characters.next().ok_or_else(|| Diagnostic::new("a quote is not closed"));
         match next()? {
-            '"' if quote == '"' => return Ok((expand(&value, variables)?, letters.as_str())),
-            '\'' if quote == '\'' => return Ok((value, letters.as_str())),
+            '"' if quote == '"' => return Ok((expand(&value, variables)?, characters.as_str())),
+            '\'' if quote == '\'' => return Ok((value, characters.as_str())),
             '\\' => match (quote, next()?) {
                 ('"', 'n') => value.push('\n'),
                 ('"', 'r') => value.push('\r'),
                 ('"', 't') => value.push('\t'),
+                // `expand` turns this into one literal dollar sign.
                 ('"', '$') => value.push_str("$$"),
-                ('"', letter @ ('"' | '\\')) | ('\'', letter @ '\'') => value.push(letter),
-                (_, letter) => value.extend(['\\', letter]),
+                ('"', character @ ('"' | '\\')) | ('\'', character @ '\'') => value.push(character),
+                (_, character) => value.extend(['\\', character]),
             },
-            letter => value.push(letter),
+            character => value.push(character),
         }
     }
 }

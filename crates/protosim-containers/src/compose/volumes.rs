@@ -1,4 +1,6 @@
-//! All that a service mounts: volumes, paths of the host, `tmpfs`, secrets and configs.
+//! Reads the mounts of a Compose service: volumes, bind mounts, `tmpfs`, secrets and configs.
+//!
+//! `document` is the whole merged file. Its top-level sections define the names that services use.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -9,21 +11,26 @@ use super::variables::Variables;
 use super::yaml::{Node, Value, clean};
 use crate::Result;
 
-/// What these have on the host is not a part of any simulation.
-const SPECIAL: [&str; 3] = ["/dev", "/proc", "/sys"];
+/// These cannot be bind-mounted, because they would expose the host's kernel to the simulation.
+const KERNEL_DIRECTORIES: [&str; 3] = ["/dev", "/proc", "/sys"];
 
+/// The mounts by their absolute paths in the container. Of two with the same path, the last wins.
 pub(super) fn read(
     service: &Node,
-    top: &Node,
+    document: &Node,
     variables: &Variables,
 ) -> Result<BTreeMap<String, Mount>> {
     let mut mounts = BTreeMap::new();
     let mut add = |directory: &str, target: &str, mount| {
         mounts.insert(clean(&Path::new(directory).join(target)).display().to_string(), mount);
     };
+
     for item in service.list("volumes") {
-        let (target, mount) =
-            if let Value::Text(_) = item.value { short(item, top) } else { long(item, top) }?;
+        let (target, mount) = if let Value::Text(_) = item.value {
+            short_syntax(item, document)
+        } else {
+            long_syntax(item, document)
+        }?;
         add("/", target, mount);
     }
     for text in service.strings("tmpfs")? {
@@ -33,77 +40,87 @@ pub(super) fn read(
     for (section, directory) in [("secrets", "/run/secrets"), ("configs", "/")] {
         for item in service.list(section) {
             let name = item.get("source").unwrap_or(item).text()?;
-            let source = contents(definition(top, section, name, item)?, variables)?;
-            add(
-                directory,
-                item.read("target", Node::text)?.unwrap_or(name),
-                Mount { source, is_read_only: true },
-            );
+            let source = contents(definition(document, section, name, item)?, variables)?;
+            let target = item.read("target", Node::text)?.unwrap_or(name);
+            add(directory, target, Mount { source, is_read_only: true });
         }
     }
     Ok(mounts)
 }
 
-/// The entry of a top-level section that `user` refers to.
+/// The entry of a top-level section that `reference` refers to.
 pub(super) fn definition<'a>(
-    top: &'a Node,
+    document: &'a Node,
     section: &str,
     name: &str,
-    user: &Node,
+    reference: &Node,
 ) -> Result<&'a Node> {
-    top.table(section)?.get(name).ok_or_else(|| {
-        user.error(format!("`{name}` is not defined"))
+    document.table(section)?.get(name).ok_or_else(|| {
+        reference
+            .error(format!("`{name}` is not defined"))
             .hint(format!("add it to the top-level `{section}`"))
     })
 }
 
-/// `[SOURCE:]TARGET[:OPTIONS]`.
-fn short<'a>(item: &'a Node, top: &Node) -> Result<(&'a str, Mount)> {
+/// Parses `[SOURCE:]TARGET[:OPTIONS]`. Returns the target and its mount.
+fn short_syntax<'a>(item: &'a Node, document: &Node) -> Result<(&'a str, Mount)> {
     let parts: Vec<_> = item.text()?.split(':').collect();
-    let has = |option| parts.get(2).is_some_and(|all| all.split(',').any(|it| it == option));
+    if parts.contains(&"") || parts.len() > 3 {
+        let error = item.error("invalid volume");
+        return Err(error.hint("write SOURCE:TARGET, and set its variables"));
+    }
+
+    let options = parts.get(2).copied().unwrap_or_default();
+    let has_option = |wanted| options.split(',').any(|option| option == wanted);
     let (target, source) = match *parts {
-        _ if parts.contains(&"") || parts.len() > 3 => {
-            return Err(item
-                .error("invalid volume")
-                .hint("write SOURCE:TARGET, and set its variables"));
-        }
         [path, target, ..] if path.starts_with(['.', '/', '~']) => {
             (target, bind(item, item.absolute(path))?)
         }
-        [name, target, ..] => (target, volume(item, top, name, "", !has("nocopy"))?),
+        [name, target, ..] => (target, volume(item, document, name, "", !has_option("nocopy"))?),
         _ => (parts[0], MountSource::Volume { name: None, copies: true }),
     };
-    Ok((target, Mount { source, is_read_only: has("ro") }))
+    Ok((target, Mount { source, is_read_only: has_option("ro") }))
 }
 
-fn long<'a>(item: &'a Node, top: &Node) -> Result<(&'a str, Mount)> {
-    keys::check(item, "bind consistency image read_only source target tmpfs type volume")?;
-    let (kind, options) = (item.require("type")?, item.get("volume").cloned().unwrap_or_default());
-    let copies = !options.has("nocopy")?;
+/// Reads a volume that is written as a mapping. Returns the target and its mount.
+fn long_syntax<'a>(item: &'a Node, document: &Node) -> Result<(&'a str, Mount)> {
+    keys::allow_only(item, "bind consistency image read_only source target tmpfs type volume")?;
+    let kind = item.require("type")?;
+    let options = item.get("volume").cloned().unwrap_or_default();
+    let copies = !options.is_true("nocopy")?;
     let source = match (kind.text()?, item.read("source", Node::text)?) {
         ("bind", _) => bind(item, item.require("source")?.path()?)?,
         ("volume", None) => MountSource::Volume { name: None, copies },
-        ("volume", Some(name)) => volume(
-            item,
-            top,
-            name,
-            options.read("subpath", Node::text)?.unwrap_or_default(),
-            copies,
-        )?,
+        ("volume", Some(name)) => {
+            let subpath = options.read("subpath", Node::text)?.unwrap_or_default();
+            volume(item, document, name, subpath, copies)?
+        }
         ("tmpfs", _) => MountSource::Memory,
         _ => return Err(keys::not_simulated(kind, "this type", "use `volume`, `bind` or `tmpfs`")),
     };
-    Ok((item.require("target")?.text()?, Mount { source, is_read_only: item.has("read_only")? }))
+    Ok((
+        item.require("target")?.text()?,
+        Mount { source, is_read_only: item.is_true("read_only")? },
+    ))
 }
 
-fn volume(item: &Node, top: &Node, name: &str, subpath: &str, copies: bool) -> Result<MountSource> {
-    let volume = definition(top, "volumes", name, item)?;
+/// Resolves a named volume. `copies` says whether it starts with the image's files.
+fn volume(
+    item: &Node,
+    document: &Node,
+    name: &str,
+    subpath: &str,
+    copies: bool,
+) -> Result<MountSource> {
+    let volume = definition(document, "volumes", name, item)?;
     let remedy = "use a plain volume, or bind a directory";
     if let Some(driver) = volume.get("driver")
         && driver.text()? != "local"
     {
         return Err(keys::not_simulated(driver, "this driver", remedy));
     }
+
+    // The local driver passes its options to `mount`, so a named volume can be a bind mount.
     match volume.get("driver_opts") {
         Some(options) if options.strings("o")?.concat().contains("bind") => {
             bind(item, options.require("device")?.path()?.join(subpath))
@@ -118,9 +135,10 @@ fn volume(item: &Node, top: &Node, name: &str, subpath: &str, copies: bool) -> R
     }
 }
 
+/// A bind mount of an ordinary file or directory. Sockets and devices lead out of the simulation.
 fn bind(item: &Node, path: PathBuf) -> Result<MountSource> {
     let is_special = path.extension().is_some_and(|extension| extension == "sock")
-        || SPECIAL.iter().any(|special| path.starts_with(special))
+        || KERNEL_DIRECTORIES.iter().any(|special| path.starts_with(special))
         || path.metadata().is_ok_and(|metadata| !metadata.is_file() && !metadata.is_dir());
     if is_special {
         let what = format!("access to {} of the host", path.display());
@@ -132,8 +150,11 @@ fn bind(item: &Node, path: PathBuf) -> Result<MountSource> {
 /// The file of a secret or a config.
 fn contents(definition: &Node, variables: &Variables) -> Result<MountSource> {
     if let Some(file) = definition.get("file") {
-        let path = Some(file.path()?).filter(|path| path.exists());
-        bind(file, path.ok_or_else(|| file.error("there is no such file").hint("create it"))?)
+        let path = file.path()?;
+        if !path.exists() {
+            return Err(file.error("there is no such file").hint("create it"));
+        }
+        bind(file, path)
     } else if let Some(name) = definition.get("environment") {
         let value = variables.get(name.text()?).cloned().map(MountSource::Text);
         value.ok_or_else(|| {

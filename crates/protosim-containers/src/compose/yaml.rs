@@ -1,4 +1,8 @@
-//! YAML as a tree in which each value knows its place. Aliases and merge keys are resolved.
+//! Parses YAML into a tree of [`Node`]s, with aliases and merge keys (`<<`) resolved.
+//!
+//! Each node remembers its file and offset, even after several files have been merged. So an error
+//! points at the right line, and a relative path starts at the right directory. The other modules
+//! read the tree through the accessors of `Node`, whose errors already have a location.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
@@ -29,12 +33,12 @@ struct File {
 
 /// A position in a Compose file.
 #[derive(Clone, Default)]
-pub struct Place {
+pub struct SourceLocation {
     file: Arc<File>,
     mark: Mark,
 }
 
-impl Place {
+impl SourceLocation {
     /// Adds this position and its line to an error.
     #[must_use]
     pub fn locate(&self, error: Diagnostic) -> Diagnostic {
@@ -45,18 +49,18 @@ impl Place {
     }
 }
 
-impl fmt::Debug for Place {
+impl fmt::Debug for SourceLocation {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("Place").finish_non_exhaustive()
+        formatter.debug_struct("SourceLocation").finish_non_exhaustive()
     }
 }
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Node {
     pub(super) value: Value,
-    /// For the value of a key, this is the place of the key.
-    pub(super) place: Place,
-    /// Such as `!reset`.
+    /// For the value of a key, this is the location of the key.
+    pub(super) location: SourceLocation,
+    /// The YAML tag, such as `!reset`, or an empty string.
     pub(super) tag: String,
 }
 
@@ -72,120 +76,145 @@ pub(super) enum Value {
 
 pub(super) type Map = BTreeMap<String, Node>;
 
-/// The documents of a file.
+/// A list or a mapping whose end the parser has not reached yet.
+struct OpenCollection {
+    node: Node,
+    anchor: Option<String>,
+    /// The items of the enclosing collection that precede this one.
+    siblings: Vec<Node>,
+}
+
+/// Parses the documents of a file. Relative paths in them start at `directory`.
 pub(super) fn read(path: &Path, directory: &Path) -> Result<Vec<Node>> {
-    let text = std::fs::read_to_string(path);
-    let text =
-        text.map_err(|error| Diagnostic::new(format!("cannot read {}: {error}", path.display())))?;
+    let text = std::fs::read_to_string(path)
+        .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
     // Without a byte order mark, the parser's offsets are offsets into this string.
     let text = text.trim_start_matches('\u{feff}').to_owned();
     let file = Arc::new(File { path: path.to_owned(), text, directory: directory.to_owned() });
-    let place = |mark| Place { file: Arc::clone(&file), mark };
-    // For each open collection: the node, its anchor, and the items before it.
-    let (mut open, mut items) = (Vec::<(Node, Option<String>, Vec<Node>)>::new(), Vec::new());
-    let (mut anchors, mut count) = (BTreeMap::<String, Node>::new(), 0);
-    for event in events(&file.text).map_err(|(mark, problem)| {
-        place(mark).locate(Diagnostic::new(problem).within("invalid YAML"))
-    })? {
-        let mut node = Node { place: place(event.start_mark), ..Node::default() };
+
+    let mut open = Vec::new();
+    // The items of the innermost open collection, or the documents if none is open.
+    let mut items = Vec::new();
+    let mut anchors = BTreeMap::<String, Node>::new();
+    let mut copied_nodes = 0;
+    for event in parse_events(&file)? {
+        let location = SourceLocation { file: Arc::clone(&file), mark: event.start_mark };
+        let mut node = Node { location, ..Node::default() };
+        if open.len() > DEPTH_MAX || copied_nodes > NODES_MAX {
+            return Err(node.error("the file is too complex"));
+        }
+
         let anchor = match event.data {
-            _ if open.len() > DEPTH_MAX || count > NODES_MAX => {
-                return Err(node.error("the file is too complex"));
-            }
             EventData::Scalar { anchor, tag, value, style, .. } => {
-                node.tag.extend(tag);
-                let is_plain = style == ScalarStyle::Plain && !node.tag.ends_with(":str");
-                node.value = if is_plain { plain(&value) } else { Value::Text(value) };
+                node.tag = tag.unwrap_or_default();
+                let is_string = style != ScalarStyle::Plain || node.tag.ends_with(":str");
+                node.value = if is_string { Value::Text(value) } else { unquoted_scalar(&value) };
                 anchor
             }
             EventData::Alias { anchor } => {
-                node = anchors
-                    .get(&anchor)
-                    .ok_or_else(|| node.error("no earlier value has this anchor"))?
-                    .clone();
-                count += node.size();
+                let Some(original) = anchors.get(&anchor) else {
+                    return Err(node.error("no earlier value has this anchor"));
+                };
+                node = original.clone();
+                copied_nodes += node.size();
                 None
             }
             EventData::SequenceStart { anchor, tag, .. }
             | EventData::MappingStart { anchor, tag, .. } => {
-                node.tag.extend(tag);
-                open.push((node, anchor, std::mem::take(&mut items)));
+                node.tag = tag.unwrap_or_default();
+                open.push(OpenCollection { node, anchor, siblings: std::mem::take(&mut items) });
                 continue;
             }
             end @ (EventData::SequenceEnd | EventData::MappingEnd) => {
-                let (start, anchor, outer) = open.pop().expect("the parser balances its events");
-                let inner = std::mem::replace(&mut items, outer);
-                let value = if end == EventData::SequenceEnd {
-                    Value::List(inner)
+                let collection = open.pop().expect("the parser balances its events");
+                let children = std::mem::replace(&mut items, collection.siblings);
+                node = collection.node;
+                node.value = if end == EventData::SequenceEnd {
+                    Value::List(children)
                 } else {
-                    Value::Map(pair(inner)?)
+                    Value::Map(build_map(children)?)
                 };
-                node = Node { value, ..start };
-                anchor
+                collection.anchor
             }
             EventData::StreamStart { .. }
             | EventData::StreamEnd
             | EventData::DocumentStart { .. }
             | EventData::DocumentEnd { .. } => continue,
         };
-        anchors.extend(anchor.map(|anchor| (anchor, node.clone())));
+        if let Some(anchor) = anchor {
+            anchors.insert(anchor, node.clone());
+        }
         items.push(node);
     }
     Ok(items)
 }
 
-/// All events, or the first mistake.
-fn events(text: &str) -> std::result::Result<Vec<Event>, (Mark, &'static str)> {
+/// Runs the YAML parser over a whole file.
+fn parse_events(file: &Arc<File>) -> Result<Vec<Event>> {
+    let invalid = |mark: Option<Mark>, problem: &str| {
+        let location = SourceLocation { file: Arc::clone(file), mark: mark.unwrap_or_default() };
+        location.locate(Diagnostic::new(problem).within("invalid YAML"))
+    };
+
+    let text = &file.text;
     let mut parser = Parser::new();
     let last_newline = if text.ends_with('\n') { "" } else { "\n" };
     parser.set_input(text.as_bytes().chain(last_newline.as_bytes()));
+
     let mut events = Vec::new();
     let parse = || parser.try_for_each(|event| event.map(|event| events.push(event)));
     match catch_unwind(AssertUnwindSafe(parse)) {
         Ok(Ok(())) => Ok(events),
-        Ok(Err(error)) => Err((error.problem_mark().unwrap_or_default(), error.problem())),
-        Err(_) => Err((
-            events.last().map(|event| event.end_mark).unwrap_or_default(),
-            "cannot read what follows",
-        )),
+        Ok(Err(error)) => Err(invalid(error.problem_mark(), error.problem())),
+        Err(_) => {
+            Err(invalid(events.last().map(|event| event.end_mark), "cannot read what follows"))
+        }
     }
 }
 
 /// A scalar without quotes. Compose parses numbers and prints them again, so `1.10` becomes `1.1`.
-fn plain(text: &str) -> Value {
+fn unquoted_scalar(text: &str) -> Value {
+    match text {
+        "" | "~" | "null" | "Null" | "NULL" => Value::Null,
+        "True" | "TRUE" | "False" | "FALSE" => Value::Text(text.to_ascii_lowercase()),
+        _ => Value::Text(canonical_number(text).unwrap_or_else(|| text.to_owned())),
+    }
+}
+
+/// The shortest decimal form of `text`, if it is a number.
+fn canonical_number(text: &str) -> Option<String> {
+    if !text.starts_with(|first: char| first.is_ascii_digit() || "+-.".contains(first)) {
+        return None;
+    }
+
     let digits = text.replace('_', "");
-    let radixes = [("0x", 16), ("0o", 8), ("0b", 2), ("0", 8), ("", 10)];
-    let integer = |(prefix, radix)| {
-        let rest =
-            digits.strip_prefix(prefix).filter(|rest| radix == 10 || !rest.contains(['-', '+']))?;
-        i128::from_str_radix(rest, radix).ok()
-    };
-    Value::Text(match text {
-        "" | "~" | "null" | "Null" | "NULL" => return Value::Null,
-        "True" | "TRUE" | "False" | "FALSE" => text.to_ascii_lowercase(),
-        _ if !text.starts_with(|it: char| it.is_ascii_digit() || "+-.".contains(it)) => {
-            text.to_owned()
+    for (prefix, radix) in [("0x", 16), ("0o", 8), ("0b", 2), ("0", 8), ("", 10)] {
+        let Some(rest) = digits.strip_prefix(prefix) else { continue };
+        // `from_str_radix` accepts a sign, but `0-3` is not a number.
+        if !prefix.is_empty() && rest.contains(['-', '+']) {
+            continue;
         }
-        _ if let Some(number) = radixes.into_iter().find_map(integer) => number.to_string(),
-        _ if let Ok(number) = digits.parse::<f64>()
-            && number.is_finite() =>
-        {
-            number.to_string()
+        if let Ok(integer) = i128::from_str_radix(rest, radix) {
+            return Some(integer.to_string());
         }
-        _ => text.to_owned(),
-    })
+    }
+    let float: f64 = digits.parse().ok()?;
+    float.is_finite().then(|| float.to_string())
 }
 
 /// Turns alternating keys and values into a mapping.
-fn pair(items: Vec<Node>) -> Result<Map> {
-    let (mut items, mut own, mut inherited) = (items.into_iter(), Map::new(), Map::new());
+fn build_map(items: Vec<Node>) -> Result<Map> {
+    let mut items = items.into_iter();
+    let mut own = Map::new();
+    let mut inherited = Map::new();
     while let (Some(key), Some(value)) = (items.next(), items.next()) {
         let name = key.text()?.to_owned();
         if name == "<<" {
+            // Earlier bases override later ones, and the mapping's own keys override all of them.
             for base in value.items().iter().rev() {
                 inherited.extend(base.map()?.clone());
             }
-        } else if own.insert(name, Node { place: key.place.clone(), ..value }).is_some() {
+        } else if own.insert(name, Node { location: key.location.clone(), ..value }).is_some() {
             return Err(key.error("this key appears twice").hint("remove one"));
         }
     }
@@ -194,6 +223,7 @@ fn pair(items: Vec<Node>) -> Result<Map> {
 }
 
 impl Node {
+    /// The number of nodes in this tree.
     fn size(&self) -> usize {
         1 + match &self.value {
             Value::Null | Value::Text(_) => 0,
@@ -202,13 +232,13 @@ impl Node {
         }
     }
 
-    /// Another value at the same place.
-    pub(super) fn with(&self, value: Value) -> Self {
-        Self { value, place: self.place.clone(), tag: self.tag.clone() }
+    /// Another value at the same location.
+    pub(super) fn with_value(&self, value: Value) -> Self {
+        Self { value, location: self.location.clone(), tag: self.tag.clone() }
     }
 
     pub(super) fn error(&self, message: impl Display) -> Diagnostic {
-        self.place.locate(Diagnostic::new(message))
+        self.location.locate(Diagnostic::new(message))
     }
 
     pub(super) const fn is_null(&self) -> bool {
@@ -248,7 +278,7 @@ impl Node {
     }
 
     /// Whether a key is true.
-    pub(super) fn has(&self, key: &str) -> Result<bool> {
+    pub(super) fn is_true(&self, key: &str) -> Result<bool> {
         Ok(self.read(key, Self::flag)? == Some(true))
     }
 
@@ -291,8 +321,9 @@ impl Node {
 
     /// A duration in nanoseconds.
     pub(super) fn duration(&self) -> Result<u64> {
-        let duration =
-            humantime::parse_duration(self.text()?).ok().filter(|it| *it <= DURATION_MAX);
+        let duration = humantime::parse_duration(self.text()?)
+            .ok()
+            .filter(|duration| *duration <= DURATION_MAX);
         let nanos = duration.and_then(|duration| duration.as_nanos().try_into().ok());
         nanos.ok_or_else(|| self.error("expected a duration such as `1m30s`"))
     }
@@ -301,11 +332,11 @@ impl Node {
         self.text().map(|path| self.absolute(path))
     }
 
-    /// Resolves a path of the host that is written at this place.
+    /// Resolves a path of the host that is written at this location.
     pub(super) fn absolute(&self, path: &str) -> PathBuf {
         match path.strip_prefix('~').zip(std::env::home_dir()) {
             Some((rest, home)) => clean(&home.join(rest.trim_start_matches('/'))),
-            None => clean(&self.place.file.directory.join(path)),
+            None => clean(&self.location.file.directory.join(path)),
         }
     }
 }

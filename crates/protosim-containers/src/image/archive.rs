@@ -1,4 +1,7 @@
 //! Images in files: an OCI layout or the output of `docker save`, as a directory or a tar file.
+//!
+//! An archive can hold several images. Docker lists them in `manifest.json`, and an OCI layout in
+//! `index.json`. A tar file is never extracted: its members are read at their offsets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -24,7 +27,7 @@ pub(super) struct Archive {
 /// An item of Docker's `manifest.json`.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Saved {
+struct SavedImage {
     config: String,
     repo_tags: Option<Vec<String>>,
     layers: Vec<String>,
@@ -35,34 +38,55 @@ impl Archive {
         let unreadable =
             |error| Diagnostic::new(error).within(path.display()).hint("correct the path");
         let metadata = path.metadata().map_err(unreadable)?;
-        let members = (!metadata.is_dir()).then(|| members(path, metadata.len())).transpose();
-        let members = members.map_err(|_| {
+        if metadata.is_dir() {
+            return Ok(Self { path: path.to_owned(), members: None });
+        }
+
+        let members = index_members(path, metadata.len()).map_err(|_| {
             Diagnostic::new("the archive is truncated, damaged or compressed")
                 .hint("save the image again, as a plain tar file")
         })?;
-        Ok(Self { path: path.to_owned(), members })
+        Ok(Self { path: path.to_owned(), members: Some(members) })
     }
 
     /// The image with this name, or the only one.
     pub(super) fn select(&self, wanted: Option<&str>) -> Result<Parts> {
-        let is_wanted = |name: &String| {
-            wanted.is_none_or(|wanted| format!("/{name}").ends_with(&format!("/{wanted}")))
-        };
-        let Ok(list) = self.read(&Blob::Named("manifest.json".to_owned())) else {
-            let mut index = Manifest::read(self, &Blob::Named("index.json".to_owned()))?;
-            let name =
-                |it: &Descriptor| it.annotations.get(NAME_ANNOTATION).cloned().unwrap_or_default();
-            let names: BTreeSet<_> = index.manifests.iter().map(name).collect();
-            if names.iter().filter(|name| is_wanted(name)).count() != 1 {
-                return Err(ambiguous(names));
+        match self.read(&Blob::Named("manifest.json".to_owned())) {
+            Ok(list) => self.select_from_docker(crate::parse_json(&list)?, wanted),
+            Err(error) => {
+                tracing::debug!(%error, "not a Docker archive: reading it as an OCI layout");
+                self.select_from_oci(wanted)
             }
-            index.manifests.retain(|descriptor| is_wanted(&name(descriptor)));
-            return index.resolve(self);
+        }
+    }
+
+    fn select_from_oci(&self, wanted: Option<&str>) -> Result<Parts> {
+        let mut index = Manifest::read(self, &Blob::Named("index.json".to_owned()))?;
+        let name = |image: &Descriptor| {
+            image.annotations.get(NAME_ANNOTATION).cloned().unwrap_or_default()
         };
-        let mut all: Vec<Saved> = crate::parse_json(&list)?;
-        let names = all.iter().flat_map(|saved| saved.repo_tags.clone()).flatten().collect();
-        all.retain(|saved| wanted.is_none() || saved.repo_tags.iter().flatten().any(is_wanted));
-        let [saved] = &*all else { return Err(ambiguous(names)) };
+        // One name can have several entries, one for each platform.
+        let names: BTreeSet<_> = index.manifests.iter().map(name).collect();
+        if names.iter().filter(|name| is_wanted(name, wanted)).count() != 1 {
+            return Err(ambiguous(names));
+        }
+
+        index.manifests.retain(|image| is_wanted(&name(image), wanted));
+        index.resolve(self)
+    }
+
+    fn select_from_docker(
+        &self,
+        mut images: Vec<SavedImage>,
+        wanted: Option<&str>,
+    ) -> Result<Parts> {
+        let names = images.iter().flat_map(|image| image.repo_tags.clone()).flatten().collect();
+        if wanted.is_some() {
+            images
+                .retain(|image| image.repo_tags.iter().flatten().any(|tag| is_wanted(tag, wanted)));
+        }
+        let [saved] = &*images else { return Err(ambiguous(names)) };
+
         let config = self.read(&Blob::Named(saved.config.clone()))?;
         // Only the name of the file has the digest of the configuration.
         let stem = saved.config.trim_end_matches(".json").rsplit(['/', ':']).next();
@@ -73,14 +97,21 @@ impl Archive {
     }
 }
 
+/// The user may leave out leading components: `app:v1` selects `localhost/app:v1`.
+fn is_wanted(name: &str, wanted: Option<&str>) -> bool {
+    wanted.is_none_or(|wanted| name == wanted || name.ends_with(&format!("/{wanted}")))
+}
+
 fn ambiguous(names: BTreeSet<String>) -> Diagnostic {
     let names = Vec::from_iter(names).join(", ");
     Diagnostic::new("this does not name exactly one image")
         .hint(format!("after the path, write `:` and one of: {names}"))
 }
 
-fn members(path: &Path, size: u64) -> Result<BTreeMap<String, Range<u64>>> {
-    let (mut members, mut links) = (BTreeMap::new(), Vec::new());
+/// The byte range of each member of a tar file with `size` bytes.
+fn index_members(path: &Path, size: u64) -> Result<BTreeMap<String, Range<u64>>> {
+    let mut members = BTreeMap::new();
+    let mut links = Vec::new();
     for entry in tar::Archive::new(File::open(path)?).entries_with_seek()? {
         let entry = entry?;
         let name = normalize(&entry.path()?);
@@ -88,15 +119,19 @@ fn members(path: &Path, size: u64) -> Result<BTreeMap<String, Range<u64>>> {
             entry.raw_file_position()..entry.raw_file_position().saturating_add(entry.size());
         if range.end > size {
             return Err(Diagnostic::new("a member is incomplete"));
-        } else if let Some(target) = entry.link_name()? {
+        }
+        if let Some(target) = entry.link_name()? {
             links.push((normalize(&Path::new(&name).with_file_name(&*target)), name));
         } else {
             members.insert(name, range);
         }
     }
+
     // Docker stores a repeated layer as a link.
     for (target, name) in links {
-        members.extend(members.get(&target).cloned().map(|range| (name, range)));
+        if let Some(range) = members.get(&target) {
+            members.insert(name, range.clone());
+        }
     }
     Ok(members)
 }

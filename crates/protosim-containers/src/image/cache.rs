@@ -2,6 +2,11 @@
 //!
 //! Each entry is prepared in a scratch directory, verified, and then renamed. So an entry is
 //! complete or absent, wherever a process is interrupted.
+//!
+//! - `layers/DIGEST` is an unpacked layer, which images share.
+//! - `images/DIGEST` has the root directory of an image, its configuration and its file attributes.
+//! - `names/HASH` has the digest of the image that was fetched under a name.
+//! - `partial` is the scratch directory.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -29,9 +34,11 @@ impl Cache {
         let lock = File::create(directory.join("lock"))?;
         lock.lock()?;
         let cache = Self { directory: directory.canonicalize()?, _lock: lock };
+
+        // An interrupted process may have left files here.
         fs::remove_dir_all(cache.scratch("")).ok();
-        for part in ["images", "layers", "names", "partial"] {
-            fs::create_dir_all(directory.join(part))?;
+        for section in ["images", "layers", "names", "partial"] {
+            fs::create_dir_all(directory.join(section))?;
         }
         Ok(cache)
     }
@@ -41,19 +48,26 @@ impl Cache {
         self.directory.join("partial").join(name)
     }
 
-    fn entry(&self, part: &str, digest: &Digest) -> PathBuf {
-        self.directory.join(part).join(digest.hex())
+    fn entry(&self, section: &str, digest: &Digest) -> PathBuf {
+        self.directory.join(section).join(digest.hex())
     }
 
     /// The image that is known under a name, or else the one from `fetch`.
-    pub(super) fn named(&self, name: &str, fetch: &dyn Fn() -> Result<Image>) -> Result<Image> {
+    pub(super) fn get_or_fetch(
+        &self,
+        name: &str,
+        fetch: &dyn Fn() -> Result<Image>,
+    ) -> Result<Image> {
         let path = self.entry("names", &Digest::of(name.as_bytes()));
-        let known = || self.load(&fs::read_to_string(&path)?.try_into()?);
-        known().or_else(|_| {
-            let image = fetch()?;
-            fs::write(&path, &image.id)?;
-            Ok(image)
-        })
+        let load_cached = || self.load(&fs::read_to_string(&path)?.try_into()?);
+        match load_cached() {
+            Ok(image) => return Ok(image),
+            Err(error) => tracing::debug!(name, %error, "the image is not cached: fetching it"),
+        }
+
+        let image = fetch()?;
+        fs::write(&path, &image.id)?;
+        Ok(image)
     }
 
     fn load(&self, id: &Digest) -> Result<Image> {
@@ -75,10 +89,12 @@ impl Cache {
                 "its manifest and its configuration have different layers",
             ));
         }
-        self.provide("images", &id, &|directory| {
+
+        self.get_or_create("images", &id, &|directory| {
             let mut tree = Tree::default();
             for (number, (blob, digest)) in (1..).zip(parts.layers.iter().zip(&digests)) {
-                let layer = self.provide("layers", digest, &|to| unpack(source, blob, digest, to));
+                let layer =
+                    self.get_or_create("layers", digest, &|to| unpack(source, blob, digest, to));
                 layer
                     .and_then(|layer| tree.add(&layer))
                     .map_err(|error| error.within(format!("layer {number}")))?;
@@ -95,13 +111,15 @@ impl Cache {
         })
     }
 
-    fn provide(
+    /// The directory of an entry. If it is missing, `fill` first writes its contents.
+    fn get_or_create(
         &self,
-        part: &str,
+        section: &str,
         digest: &Digest,
         fill: &dyn Fn(&Path) -> Result<()>,
     ) -> Result<PathBuf> {
-        let (entry, scratch) = (self.entry(part, digest), self.scratch(part));
+        let entry = self.entry(section, digest);
+        let scratch = self.scratch(section);
         if !entry.exists() {
             fs::create_dir(&scratch)?;
             fill(&scratch)?;
@@ -117,10 +135,12 @@ impl Drop for Cache {
     }
 }
 
+/// Unpacks a layer. `digest` covers the uncompressed bytes, and the blob's own the stored ones.
 fn unpack(source: &dyn Source, blob: &Blob, digest: &Digest, directory: &Path) -> Result<()> {
     let mut reader = source.open(blob)?;
     let Blob::Data(stored) = blob else { return layer::unpack(&mut reader, digest, directory) };
     let mut verifier = Verifier::new(&mut reader);
     let result = layer::unpack(&mut verifier, digest, directory);
+    // A wrong digest explains more than the error that it causes.
     verifier.verify(stored).and(result)
 }

@@ -1,4 +1,7 @@
 //! The SHA-256 hashes that name the parts of an image.
+//!
+//! Manifests refer to layers and configurations by digest, and the cache uses digests as directory
+//! names. A [`Verifier`] checks the contents against the digest while they are being unpacked.
 
 use std::fmt;
 use std::io::{self, Read};
@@ -8,7 +11,9 @@ use sha2::{Digest as _, Sha256};
 
 use crate::{Diagnostic, Result};
 
-/// Has only hexadecimal digits, so it is safe as the name of a file.
+const SHA256_HEX_DIGITS: usize = 64;
+
+/// A SHA-256 hash. It consists of hexadecimal digits, so it is safe as a file name.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub(super) struct Digest(String);
@@ -31,12 +36,11 @@ impl TryFrom<String> for Digest {
     type Error = Diagnostic;
 
     fn try_from(text: String) -> Result<Self> {
-        match text.strip_prefix("sha256:") {
-            Some(hex) if hex.len() == 64 && hex.bytes().all(|it| it.is_ascii_hexdigit()) => {
-                Ok(Self(hex.to_ascii_lowercase()))
-            }
-            _ => Err(Diagnostic::new(format!("`{text}` is not a SHA-256 digest"))),
+        let hex = text.strip_prefix("sha256:").unwrap_or_default();
+        if hex.len() != SHA256_HEX_DIGITS || !hex.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+            return Err(Diagnostic::new(format!("`{text}` is not a SHA-256 digest")));
         }
+        Ok(Self(hex.to_ascii_lowercase()))
     }
 }
 
@@ -70,6 +74,8 @@ impl<'a> Verifier<'a> {
 
 impl Read for Verifier<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.reader.read(buffer).inspect(|count| self.hasher.update(&buffer[..*count]))
+        let count = self.reader.read(buffer)?;
+        self.hasher.update(&buffer[..count]);
+        Ok(count)
     }
 }

@@ -1,4 +1,5 @@
-//! The local container engines, which build images and keep them.
+//! Runs Docker, Podman or Buildah for the image store, to build images and to export local ones.
+//! The engine never runs the containers of a simulation.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -39,6 +40,7 @@ impl Engine {
         }
     }
 
+    /// Returns the standard output. An error quotes the end of all output.
     fn run(self, arguments: &[&str]) -> Result<String> {
         let mut command = Command::new(self.name());
         // An attestation has a time, so each build would get a new ID.
@@ -47,6 +49,7 @@ impl Engine {
         if output.status.success() {
             return Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned());
         }
+
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         let last = text.lines().skip(text.lines().count().saturating_sub(LAST_LINES));
         let last: String = last.map(|line| format!("\n    {line}")).collect();
@@ -55,15 +58,24 @@ impl Engine {
 
     /// Whether it is installed, and its daemon answers.
     pub(super) fn is_usable(self) -> bool {
-        self.run(&["version"]).is_ok()
+        if let Err(error) = self.run(&["version"]) {
+            tracing::debug!(engine = self.name(), %error, "skipping this container engine");
+            return false;
+        }
+        true
     }
 
     /// The ID of an image, if this engine has it.
     pub(super) fn find(self, name: &str) -> Option<String> {
         let format = if self == Self::Buildah { "{{.FromImageID}}" } else { "{{.Id}}" };
-        self.run(&["inspect", "--type=image", "--format", format, name]).ok()
+        let id = self.run(&["inspect", "--type=image", "--format", format, name]);
+        if let Err(error) = &id {
+            tracing::debug!(engine = self.name(), name, %error, "looking for the image elsewhere");
+        }
+        id.ok()
     }
 
+    /// Exports an image as a Docker archive.
     pub(super) fn save(self, id: &str, archive: &Path) -> Result<()> {
         let archive = archive.display().to_string();
         match self {
@@ -73,15 +85,18 @@ impl Engine {
         .map(drop)
     }
 
-    /// `scratch` is a path for an inline Dockerfile.
+    /// Builds the image `tag`. `scratch` is a temporary path for an inline Dockerfile.
     pub(super) fn build(self, build: &Build, tag: &str, scratch: &Path) -> Result<()> {
-        let (context, file) = (build.context.to_string_lossy(), scratch.to_string_lossy());
+        let context = build.context.to_string_lossy();
+        let file = scratch.to_string_lossy();
         let mut arguments = vec!["build", "--platform", PLATFORM, "--tag", tag];
         if self == Self::Docker {
-            // Some builders of Buildx keep their result to themselves.
-            arguments.extend(self.run(&["buildx", "version"]).is_ok().then_some("--load"));
+            // Without `--load`, some Buildx drivers leave the result only in their build cache.
+            if self.run(&["buildx", "version"]).is_ok() {
+                arguments.push("--load");
+            }
         } else {
-            // The format of OCI has no health check.
+            // The OCI format has no health check.
             arguments.extend(["--format=docker", "--layers"]);
         }
         if let Some(text) = &build.inline {
@@ -89,6 +104,7 @@ impl Engine {
             arguments.extend(["--file", &file]);
         }
         arguments.extend(build.options.iter().map(String::as_str).chain(["--", &*context]));
+
         self.run(&arguments)
             .map(drop)
             .map_err(|error| error.hint("make `docker compose build` work first"))

@@ -1,6 +1,8 @@
-//! Unpacks a layer into numbered files and a list of its entries.
+//! Unpacks a layer, which is a tar file, into a directory of the cache.
 //!
-//! No name or link from the archive reaches the host's file system here.
+//! The contents of regular files go into numbered files. All names, links and attributes go into
+//! `entries.json`, from which `root` builds the directory tree. So no path from the archive reaches
+//! the host's file system here.
 
 use std::fs::{self, File};
 use std::io::{self, BufRead as _, BufReader, Read};
@@ -26,7 +28,7 @@ pub(super) struct Entry {
 
 #[derive(Serialize, Deserialize)]
 pub(super) enum Kind {
-    /// Its contents are in the file that is named after the position of the entry.
+    /// Its contents are in the file that is named after the index of the entry.
     File,
     Directory,
     Symlink(String),
@@ -52,18 +54,21 @@ pub(super) fn normalize(path: &Path) -> String {
 pub(super) fn unpack(blob: &mut dyn Read, digest: &Digest, directory: &Path) -> Result<()> {
     let mut blob = BufReader::new(blob);
     let start = blob.fill_buf()?;
-    let mut plain: Box<dyn Read> = if start.starts_with(GZIP_MAGIC) {
+    let mut uncompressed: Box<dyn Read> = if start.starts_with(GZIP_MAGIC) {
         Box::new(flate2::bufread::MultiGzDecoder::new(blob))
     } else if start.starts_with(ZSTD_MAGIC) {
         Box::new(ruzstd::decoding::StreamingDecoder::new(blob).map_err(Diagnostic::new)?)
     } else {
         Box::new(blob)
     };
-    let mut verifier = Verifier::new(&mut plain);
+
+    let mut verifier = Verifier::new(&mut uncompressed);
     let entries = extract(&mut verifier, directory);
     // A wrong digest explains more than the error that it causes.
     verifier.verify(digest)?;
-    Ok(fs::write(directory.join(ENTRIES), serde_json::to_vec(&entries?).map_err(Diagnostic::new)?)?)
+
+    let json = serde_json::to_vec(&entries?).map_err(Diagnostic::new)?;
+    Ok(fs::write(directory.join(ENTRIES), json)?)
 }
 
 fn extract(archive: &mut dyn Read, directory: &Path) -> Result<Vec<Entry>> {
@@ -75,6 +80,7 @@ fn extract(archive: &mut dyn Read, directory: &Path) -> Result<Vec<Entry>> {
         if format == EntryType::XGlobalHeader {
             continue;
         }
+
         let id = |id: io::Result<u64>| u32::try_from(id.unwrap_or(0)).map_err(Diagnostic::new);
         let attributes = Attributes {
             user: id(header.uid())?,
@@ -96,6 +102,7 @@ fn extract(archive: &mut dyn Read, directory: &Path) -> Result<Vec<Entry>> {
     Ok(entries)
 }
 
+/// The entries of the layer that was unpacked into `directory`, in the order of its archive.
 pub(super) fn entries(directory: &Path) -> Result<Vec<Entry>> {
     crate::parse_json(&fs::read(directory.join(ENTRIES))?)
 }

@@ -1,4 +1,8 @@
 //! The JSON documents of the OCI image specification, as far as running an image needs them.
+//!
+//! An *index* lists one *manifest* for each platform. A manifest lists the layers of an image and
+//! its *configuration*, which says how to run it. They refer to each other by *descriptors*, which
+//! contain a digest. All of these are *blobs* of a [`Source`]: an archive or a registry.
 
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -34,6 +38,7 @@ pub(super) trait Source {
 /// A part of an image.
 pub(super) enum Blob {
     Manifest(Digest),
+    /// A layer or a configuration. Registries serve these under another URL than manifests.
     Data(Digest),
     /// A file of an archive, or a tag of a registry.
     Named(String),
@@ -93,18 +98,18 @@ impl Manifest {
                 layers: layers.collect(),
             });
         }
-        let mut others = Vec::new();
+
+        let mut other_platforms = Vec::new();
         for Descriptor { digest, platform, .. } in self.manifests {
             match platform.map(|platform| platform.name()) {
-                Some(name) if name != PLATFORM => others.push(name),
+                Some(name) if name != PLATFORM => other_platforms.push(name),
                 _ => return Self::read(source, &Blob::Manifest(digest))?.resolve(source),
             }
         }
-        Err(if others.is_empty() {
-            Diagnostic::new("its manifest lists no image")
-        } else {
-            wrong_platform(&others.join(", "))
-        })
+        if other_platforms.is_empty() {
+            return Err(Diagnostic::new("its manifest lists no image"));
+        }
+        Err(wrong_platform(&other_platforms.join(", ")))
     }
 }
 
@@ -121,6 +126,7 @@ pub(super) struct RootFs {
 }
 
 impl Config {
+    /// Fails if the image is for another platform.
     pub(super) fn parse(bytes: &[u8]) -> Result<Self> {
         let platform = crate::parse_json::<Platform>(bytes)?.name();
         if platform != PLATFORM {

@@ -1,4 +1,7 @@
 //! Finds container images, verifies them, and unpacks them into a cache.
+//!
+//! [`Store::image`] is the entry point. It takes an image from an `archive`, a local `engine` or a
+//! `registry`. The `cache` unpacks each `layer` once, and `root` stacks the layers in a directory.
 
 mod archive;
 mod cache;

@@ -94,12 +94,15 @@ impl Registry {
         if let Some(service) = parameter(challenge, "service") {
             query.push(format!("service={service}"));
         }
-        self.get(token_service, &query, self.login.as_deref())?;
+        let response = self.get(token_service, &query, self.login.as_deref())?;
 
         // If the service refuses, there is no token, and the registry's next 401 is reported.
         let body = fs::read(&self.client.body_file)?;
         let body: Value = serde_json::from_slice(&body).unwrap_or_default();
         let token = body["token"].as_str().or_else(|| body["access_token"].as_str());
+        if token.is_none() {
+            tracing::debug!(status = response.status, "got no token: retrying without a login");
+        }
         Ok(token.map(|token| format!("Bearer {token}")))
     }
 }
@@ -116,10 +119,20 @@ fn stored_login(host: &str) -> Option<String> {
         Some(directory) => PathBuf::from(directory),
         None => std::env::home_dir()?.join(".docker"),
     };
-    let config = fs::read(directory.join("config.json")).ok()?;
-    let config: Value = crate::parse_json(&config).ok()?;
+    let config = fs::read(directory.join("config.json")).map_err(Diagnostic::from);
+    let config: Value = match config.and_then(|bytes| crate::parse_json(&bytes)) {
+        Ok(config) => config,
+        Err(error) => {
+            tracing::debug!(%error, "cannot read Docker's config.json: pulling without a login");
+            return None;
+        }
+    };
     let name = if host == DOCKER_HUB { DOCKER_HUB_LOGIN } else { host };
-    Some(format!("Basic {}", config["auths"][name]["auth"].as_str()?))
+    let Some(password) = config["auths"][name]["auth"].as_str() else {
+        tracing::debug!(host, "Docker's config.json has no password: pulling without a login");
+        return None;
+    };
+    Some(format!("Basic {password}"))
 }
 
 impl Source for Registry {

@@ -11,20 +11,31 @@ use super::layer::{self, Entry, Kind};
 use super::unpacked::{Attributes, follow_links};
 use crate::{Diagnostic, Result};
 
-/// A layer removes a name with this prefix, and empties a directory with that name.
+/// An entry `.wh.NAME` in a layer deletes `NAME` from the layers below.
 const WHITEOUT: &str = ".wh.";
+
+/// An entry with this name deletes everything that the layers below have in its directory.
 const OPAQUE: &str = ".wh..wh..opq";
 
 #[derive(Clone)]
-enum Node {
+enum Contents {
     File(PathBuf),
     Directory,
     Symlink(String),
 }
 
-/// All nodes by their absolute paths. The parent of each is a directory, and that of `/x` is empty.
+#[derive(Clone)]
+struct Node {
+    contents: Contents,
+    attributes: Attributes,
+}
+
+/// The merged layers.
 #[derive(Default)]
-pub(super) struct Tree(BTreeMap<String, (Node, Attributes)>);
+pub(super) struct Tree {
+    /// By absolute path. Each parent is a directory. The root has the empty path, and no entry.
+    nodes: BTreeMap<String, Node>,
+}
 
 impl Tree {
     /// Puts an unpacked layer on top.
@@ -39,28 +50,37 @@ impl Tree {
                 self.remove(&format!("{parent}/{name}"));
             }
         }
-        for (position, Entry { path, kind, attributes }) in entries.into_iter().enumerate() {
+
+        for (index, Entry { path, kind, attributes }) in entries.into_iter().enumerate() {
             let (parent, name) = self.split(&path)?;
+            if name.is_empty() || name.starts_with(WHITEOUT) {
+                continue;
+            }
+            let new_node = |contents| Node { contents, attributes };
             let node = match kind {
-                _ if name.is_empty() || name.starts_with(WHITEOUT) => continue,
-                Kind::Special => continue,
-                Kind::File => (Node::File(layer.join(position.to_string())), attributes),
-                Kind::Directory => (Node::Directory, attributes),
-                Kind::Symlink(target) => (Node::Symlink(target), attributes),
+                Kind::Special => {
+                    tracing::debug!(path, "leaving a device or FIFO out of the image");
+                    continue;
+                }
+                Kind::File => new_node(Contents::File(layer.join(index.to_string()))),
+                Kind::Directory => new_node(Contents::Directory),
+                Kind::Symlink(target) => new_node(Contents::Symlink(target)),
                 Kind::HardLink(target) => {
                     let (parent, name) = self.split(&target)?;
-                    let node = self.0.get(&format!("{parent}/{name}")).cloned();
+                    let node = self.nodes.get(&format!("{parent}/{name}")).cloned();
                     node.ok_or_else(|| {
                         Diagnostic::new(format!("/{path} links to the missing /{target}"))
                     })?
                 }
             };
-            self.provide(&parent);
+
+            self.create_directories(&parent);
             let path = format!("{parent}/{name}");
-            if !matches!(node.0, Node::Directory) {
+            // Two directories merge. Anything else replaces a directory with all its children.
+            if !matches!(node.contents, Contents::Directory) {
                 self.clear(&path);
             }
-            self.0.insert(path, node);
+            self.nodes.insert(path, node);
         }
         Ok(())
     }
@@ -68,49 +88,57 @@ impl Tree {
     /// The directory of a path, without symbolic links, and its last name.
     fn split<'a>(&self, path: &'a str) -> Result<(String, &'a str)> {
         let (parent, name) = path.rsplit_once('/').unwrap_or(("", path));
-        let target = |path: &str| match self.0.get(path) {
-            Some((Node::Symlink(target), _)) => Some(target.clone()),
+        let target = |path: &str| match self.nodes.get(path) {
+            Some(Node { contents: Contents::Symlink(target), .. }) => Some(target.clone()),
             _ => None,
         };
         let parent = follow_links(parent, &target);
         Ok((parent.ok_or_else(|| Diagnostic::new(format!("/{path} has too many links")))?, name))
     }
 
-    fn provide(&mut self, mut directory: &str) {
+    /// Like `mkdir -p`. A layer does not have to list the parents of its entries.
+    fn create_directories(&mut self, mut directory: &str) {
         while let Some((parent, _)) = directory.rsplit_once('/')
-            && !matches!(self.0.get(directory), Some((Node::Directory, _)))
+            && !matches!(
+                self.nodes.get(directory),
+                Some(Node { contents: Contents::Directory, .. })
+            )
         {
-            self.0.insert(directory.to_owned(), (Node::Directory, Attributes::ROOT));
+            let node = Node { contents: Contents::Directory, attributes: Attributes::ROOT };
+            self.nodes.insert(directory.to_owned(), node);
             directory = parent;
         }
     }
 
+    /// Removes everything below `directory`.
     fn clear(&mut self, directory: &str) {
-        // `0` follows `/`.
-        self.0
-            .extract_if(format!("{directory}/")..format!("{directory}0"), |_, _| true)
-            .for_each(drop);
+        // `0` follows `/` in ASCII, so these are exactly the paths that start with `DIRECTORY/`.
+        let descendants = format!("{directory}/")..format!("{directory}0");
+        self.nodes.extract_if(descendants, |_, _| true).for_each(drop);
     }
 
     fn remove(&mut self, path: &str) {
         self.clear(path);
-        self.0.remove(path);
+        self.nodes.remove(path);
     }
 
     /// Creates the directory `root`. Returns the attributes that its files do not show.
     pub(super) fn write(&self, root: &Path) -> Result<BTreeMap<&str, Attributes>> {
         let mut unusual = BTreeMap::new();
-        create(root, &Node::Directory, Attributes::ROOT.mode)?;
-        for (path, (node, attributes)) in &self.0 {
-            let mode = match node {
-                Node::File(_) if attributes.mode & 0o111 == 0 => 0o644,
-                Node::File(_) | Node::Directory => 0o755,
-                Node::Symlink(_) => attributes.mode,
+        create(root, &Contents::Directory, Attributes::ROOT.mode)?;
+        for (path, Node { contents, attributes }) in &self.nodes {
+            // On the host, everything must be readable, and nothing may be set-user-ID.
+            let mode = match contents {
+                Contents::File(_) if attributes.mode & 0o111 == 0 => 0o644,
+                Contents::File(_) | Contents::Directory => 0o755,
+                Contents::Symlink(_) => attributes.mode,
             };
-            create(&root.join(&path[1..]), node, mode)
+            create(&root.join(&path[1..]), contents, mode)
                 .map_err(|error| Diagnostic::new(error).within(path))?;
-            let parent = path.rsplit_once('/').and_then(|(parent, _)| self.0.get(parent));
-            if *attributes != (Attributes { mode, ..parent.map_or(Attributes::ROOT, |it| it.1) }) {
+
+            let parent = path.rsplit_once('/').and_then(|(parent, _)| self.nodes.get(parent));
+            let inherited = parent.map_or(Attributes::ROOT, |parent| parent.attributes);
+            if *attributes != (Attributes { mode, ..inherited }) {
                 unusual.insert(&**path, *attributes);
             }
         }
@@ -120,17 +148,17 @@ impl Tree {
 
 /// Fails if the path exists.
 #[cfg(unix)]
-fn create(path: &Path, node: &Node, mode: u32) -> io::Result<()> {
+fn create(path: &Path, node: &Contents, mode: u32) -> io::Result<()> {
     use std::os::unix::fs::{PermissionsExt as _, symlink};
     match node {
-        Node::File(contents) => fs::hard_link(contents, path)?,
-        Node::Directory => fs::create_dir(path)?,
-        Node::Symlink(target) => return symlink(target, path),
+        Contents::File(contents) => fs::hard_link(contents, path)?,
+        Contents::Directory => fs::create_dir(path)?,
+        Contents::Symlink(target) => return symlink(target, path),
     }
     fs::set_permissions(path, fs::Permissions::from_mode(mode))
 }
 
 #[cfg(not(unix))]
-fn create(_: &Path, _: &Node, _: u32) -> io::Result<()> {
+fn create(_: &Path, _: &Contents, _: u32) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }

@@ -1,4 +1,5 @@
-//! Decides where an image comes from.
+//! Finds an image by its name: in an archive if the name has a prefix such as `oci:`, otherwise in
+//! a local container engine, and finally in a registry.
 
 use std::cell::OnceCell;
 use std::io::{self, Write as _};
@@ -19,6 +20,7 @@ const TRANSPORTS: [&str; 3] = ["oci:", "oci-archive:", "docker-archive:"];
 #[derive(Debug)]
 pub struct Store {
     cache: PathBuf,
+    /// The usable engines. Looking for them starts processes, so it happens at the first need.
     engines: OnceCell<Vec<Engine>>,
 }
 
@@ -54,16 +56,14 @@ impl Store {
     }
 
     fn find(&self, cache: &Cache, name: &str, build: Option<&Build>) -> Result<Image> {
-        let is_plain = |letter: char| letter.is_ascii_alphanumeric();
-        if !name.starts_with(is_plain)
-            || !name.chars().all(|it| is_plain(it) || "._-/:@".contains(it))
-        {
+        if !is_valid_name(name) {
             return Err(Diagnostic::new("this is not a valid name")
                 .hint("write NAME:TAG, `oci:DIRECTORY` or `docker-archive:FILE`"));
         }
+
         let engines = self
             .engines
-            .get_or_init(|| Engine::ALL.into_iter().filter(|it| it.is_usable()).collect());
+            .get_or_init(|| Engine::ALL.into_iter().filter(|engine| engine.is_usable()).collect());
         if let Some(build) = build {
             let engine = engines.first().ok_or_else(|| {
                 Diagnostic::new("`build` needs Docker, Podman or Buildah").hint(
@@ -73,25 +73,32 @@ impl Store {
             writeln!(io::stderr(), "building {name} with {}", engine.name()).ok();
             engine.build(build, name, &cache.scratch("Dockerfile"))?;
         }
-        if let Some((engine, id)) =
-            engines.iter().find_map(|engine| Some((engine, engine.find(name)?)))
-        {
-            return cache.named(&id, &|| {
+
+        for engine in engines {
+            let Some(id) = engine.find(name) else { continue };
+            // The cache key is the ID, because a rebuild gives the same name to another image.
+            return cache.get_or_fetch(&id, &|| {
                 writeln!(io::stderr(), "copying {name} from {}", engine.name()).ok();
                 let archive = cache.scratch("image.tar");
                 engine.save(&id, &archive)?;
                 import(cache, &archive, None)
             });
         }
-        cache.named(name, &|| {
+
+        cache.get_or_fetch(name, &|| {
             writeln!(io::stderr(), "pulling {name}").ok();
             let registry = Registry::new(name, cache.scratch("download"))?;
-            cache.import(
-                &registry,
-                &Manifest::read(&registry, &registry.manifest)?.resolve(&registry)?,
-            )
+            let manifest = Manifest::read(&registry, &registry.manifest)?;
+            cache.import(&registry, &manifest.resolve(&registry)?)
         })
     }
+}
+
+/// The name becomes a command-line argument and a part of a URL, so it must not look like an option
+/// or contain a query.
+fn is_valid_name(name: &str) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-/:@".contains(&byte);
+    name.starts_with(|first: char| first.is_ascii_alphanumeric()) && name.bytes().all(is_allowed)
 }
 
 fn import(cache: &Cache, path: &Path, name: Option<&str>) -> Result<Image> {

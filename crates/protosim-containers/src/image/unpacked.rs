@@ -1,4 +1,7 @@
-//! An image in the cache: its files and its users.
+//! An unpacked image, as the simulator uses it: a root directory, its settings, and its users.
+//!
+//! The cache is written without privileges, so its files cannot have their real owners and modes.
+//! Those are kept beside them, as [`Attributes`].
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -8,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::manifest::Settings;
 use crate::{Diagnostic, Result};
 
+/// The most symbolic links that one path may lead through, as on Linux.
 const LINKS_MAX: usize = 40;
 
 /// A verified image. Nothing may change its files.
@@ -75,11 +79,13 @@ impl Image {
     ///
     /// If the image does not know a name.
     pub fn account(&self, name: &str, more_groups: &[String]) -> Result<Account> {
+        // The columns of `/etc/passwd` and `/etc/group`.
         const NAME: usize = 0;
         const ID: usize = 2;
         const PRIMARY_GROUP: usize = 3;
         const MEMBERS: usize = 3;
         const HOME: usize = 5;
+
         let (user, group) = name.split_once(':').unwrap_or((name, ""));
         let user = if user.is_empty() { "0" } else { user };
         let users = self.table("/etc/passwd", HOME + 1);
@@ -91,15 +97,20 @@ impl Image {
                     .hint("use a number")
             })
         };
+
+        // A numeric user needs no row. The first of `names` is the primary group.
         let row = users.iter().find(|row| row[NAME] == user || row[ID] == user);
-        let mut names = vec![group];
+        let mut names = Vec::new();
         if group.is_empty() {
-            names[0] = row.map_or("0", |row| &row[PRIMARY_GROUP]);
+            names.push(row.map_or("0", |row| &row[PRIMARY_GROUP]));
             let is_user = |member: &str| row.is_some_and(|row| row[NAME] == member);
             let joined = groups.iter().filter(|row| row[MEMBERS].split(',').any(is_user));
             names.extend(joined.map(|row| &*row[ID]));
+        } else {
+            names.push(group);
         }
         names.extend(more_groups.iter().map(String::as_str));
+
         let groups: Vec<u32> =
             names.iter().map(|name| number(&groups, name)).collect::<Result<_>>()?;
         let home = row.map_or("/", |row| &row[HOME]).to_owned();
@@ -107,17 +118,23 @@ impl Image {
     }
 }
 
-/// The absolute form of a path without symbolic links, unless they loop. The root is empty.
+/// The absolute form of a path without symbolic links, unless they loop. The root is the empty
+/// string. `target` returns the target of a path if that path is a link.
 pub(super) fn follow_links(path: &str, target: &dyn Fn(&str) -> Option<String>) -> Option<String> {
+    // A stack of path components, with the next one on top.
     let mut pending: Vec<_> = path.rsplit('/').map(str::to_owned).collect();
-    let (mut resolved, mut links) = (String::new(), 0..LINKS_MAX);
+    let mut resolved = String::new();
+    let mut links = 0;
     while let Some(name) = pending.pop() {
         let next = format!("{resolved}/{name}");
         match &*name {
             "" | "." => {}
             ".." => resolved.truncate(resolved.rfind('/').unwrap_or(0)),
             _ if let Some(target) = target(&next) => {
-                links.next()?;
+                links += 1;
+                if links > LINKS_MAX {
+                    return None;
+                }
                 if target.starts_with('/') {
                     resolved.clear();
                 }
