@@ -137,7 +137,7 @@ fn plain(number: u64) -> Scenario {
                     | Fault::Hold { .. }
                     | Fault::Lose { .. }
                     | Fault::Pause { .. }
-                    | Fault::Delay { .. }
+                    | Fault::DelayPacket { .. }
                     | Fault::SlowProcess { .. }
             )
         )

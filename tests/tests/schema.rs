@@ -112,7 +112,7 @@ fn story() -> Value {
             { "at": "2s", "do": { "rot": { "node": "r0", "zone": "Headers", "spot": "last-written", "how": "unreadable" } } },
             { "at": "2s", "do": { "rates": { "from": "r0", "to": "all", "change": { "loss_ppm": 7 } } } },
             { "on": { "moment": "event", "kind": "Voted", "node": "r2", "identity": 1 }, "do": { "partition": { "sides": [["r0"], ["r1", "r2"]] } } },
-            { "on": { "moment": "sent", "kind": "PrepareOk" }, "do": { "delay": {} }, "until": { "moment": "event", "kind": "LogChosen", "nth": 3 } },
+            { "on": { "moment": "sent", "kind": "PrepareOk" }, "do": { "delay-packet": {} }, "until": { "moment": "event", "kind": "LogChosen", "nth": 3 } },
             { "at": "2s", "do": { "hang-disk": { "node": "primary", "zone": "Prepares" } }, "for": "9s" },
             { "at": "2s", "do": { "slow-process": { "node": "r1", "step": "3ms" } } },
             { "at": "2s", "do": { "wall-set": { "node": "r1", "to": "0ns" } } },

@@ -13,7 +13,7 @@
 //!
 //! // What would a power loss leave at this moment? The original does not notice.
 //! let mut fork = run.fork();
-//! fork.inject(&Fault::Crash { node: Selector::new("db") })?;
+//! fork.inject(&Fault::PowerLoss { nodes: Selector::new("db") })?;
 //! fork.inject(&Fault::Restart { node: Selector::new("db") })?;
 //! println!("{:?}", fork.exec("db", "ls -l /data")?.stdout);
 //!

@@ -118,8 +118,9 @@ pub fn fault(fault: &Fault, struck: NodeSet, names: NodeNames) -> String {
         | Fault::Drain { .. }
         | Fault::PowerLoss { .. }
         | Fault::Heal {}
+        | Fault::Wait {}
         | Fault::Rates { .. }
-        | Fault::Delay {}
+        | Fault::DelayPacket {}
         | Fault::SlowDisk { zone: None, .. }
         | Fault::HangDisk { zone: None, .. }
         | Fault::SlowProcess { .. }
@@ -131,7 +132,7 @@ pub fn fault(fault: &Fault, struck: NodeSet, names: NodeNames) -> String {
         | Fault::Kill { .. }
         | Fault::Terminate { .. }
         | Fault::Upgrade { .. }
-        | Fault::Decay { .. }
+        | Fault::BitRot { .. }
         | Fault::FailFlush { .. }
         | Fault::WriteError { .. }
         | Fault::ReadError { .. }

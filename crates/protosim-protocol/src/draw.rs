@@ -144,7 +144,7 @@ fn limit_latency<P: Protocol>(scenario: &mut Scenario<Simple<P>>, most: Span) {
     links.jitter = links.jitter.min(most.percent(50));
     links.tail_ppm = 0;
     scenario.steps.retain(|step| {
-        !matches!(step.action.fault(), Some(Fault::Hold { .. } | Fault::Delay { .. }))
+        !matches!(step.action.fault(), Some(Fault::Hold { .. } | Fault::DelayPacket { .. }))
     });
     for step in &mut scenario.steps {
         if let Some(Fault::Rates { change, .. }) = step.action.fault_mut() {

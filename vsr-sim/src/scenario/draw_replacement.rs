@@ -207,7 +207,7 @@ impl Replacement<'_> {
         let node = self.node.clone();
         let of_node =
             |moment, kind| Trigger { node: Some(node.clone()), ..Trigger::first(moment, kind) };
-        let mut delay = Step::on(of_node(WorldEventName::Sent, "Join"), Fault::Delay {});
+        let mut delay = Step::on(of_node(WorldEventName::Sent, "Join"), Fault::DelayPacket {});
         delay.gate = Gate::After(Span::ZERO);
         let until = StepDuration::Until(of_node(WorldEventName::Event, "Joined"));
         self.push(delay, until, "its request to join is late");

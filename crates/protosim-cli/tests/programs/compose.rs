@@ -92,7 +92,7 @@ fn volumes_are_shared_and_never_change_the_host() {
 volumes: {data: }";
     let project = Project::compose(services, "");
     project.shell("mkdir host; echo host >host/text; touch host/old", "").has(0, &[]);
-    let step = r#"{"at": "500ms", "do": {"crash": {"node": "reader"}}, "for": "1s"},
+    let step = r#"{"at": "500ms", "do": {"power-loss": {"node": "reader"}}, "for": "1s"},
         {"at": "6s", "do": {"heal": {}}}"#;
     project.run_steps(step, "--logs -").has_in_order(&[
         "'/new': Read-only",

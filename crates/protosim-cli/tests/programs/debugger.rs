@@ -98,7 +98,7 @@ fn machine_without_power_and_unknown_process_are_errors() {
     let project = ticking();
     project.run("replay calm.json --at 1s --gdb db:999").has(2, &["db has no such process"]);
     project.run("replay calm.json --gdb web").has(2, &["no machine `web`", "one of: db"]);
-    project.run_steps(r#"{"at": "1s", "do": {"crash": {"node": "db"}}, "for": "1s"}"#, "");
+    project.run_steps(r#"{"at": "1s", "do": {"power-loss": {"node": "db"}}, "for": "1s"}"#, "");
     project.run("replay steps.json --at 1500ms --exec db").has(2, &["db is not running"]);
 }
 

@@ -112,7 +112,7 @@ fn outages_last_from_milliseconds_to_minutes() {
         let scenario: Value = serde_json::from_str(&project.read("drawn.json")).unwrap();
         for step in scenario["steps"].as_array().into_iter().flatten() {
             let fault = step["do"].as_object().unwrap().keys().next().unwrap();
-            assert!(!["kill", "terminate", "crash", "power-loss"].contains(&&**fault), "{step}");
+            assert!(!["kill", "terminate", "power-loss"].contains(&&**fault), "{step}");
             let span = step["for"].as_str().filter(|_| fault == "outage");
             seconds.extend(span.map(|it| it.parse::<protosim_engine::engine::Span>().unwrap()));
         }

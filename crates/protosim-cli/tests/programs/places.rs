@@ -57,12 +57,12 @@ impl Bank {
 fn power_loss_at(place: &str, nth: u32) -> String {
     let on =
         format!(r#"{{"moment": "event", "kind": "Reached", "text": "{place}", "nth": {nth}}}"#);
-    format!(r#"{{"on": {on}, "do": {{"crash": {{"node": "bank"}}}}, "for": "1ms"}}"#)
+    format!(r#"{{"on": {on}, "do": {{"power-loss": {{"node": "bank"}}}}, "for": "1ms"}}"#)
 }
 
 fn loses_power_at_the_fourth_call(project: &Project, function: &str) {
     let done = project.run_steps(&power_loss_at(function, 4), "--trace grid");
-    let (before, after) = done.has(0, &[]).1.split_once("crash").unwrap();
+    let (before, after) = done.has(0, &[]).1.split_once("power-loss").unwrap();
     assert_eq!(before.matches("logs served").count(), 3, "{before}");
     assert!(!after.contains("reaches"), "{after}");
 }

@@ -58,7 +58,7 @@ fn only_terminate_lets_a_program_clean_up_and_only_upgrade_replaces_it() {
     let project = server("stops", "trap 'echo bye; exit' TERM; echo old", keys);
     for (name, expected) in [
         ("kill", "old old"),
-        ("crash", "old old"),
+        ("power-loss", "old old"),
         ("terminate", "old bye old"),
         ("upgrade", "old bye new"),
     ] {

@@ -5,7 +5,7 @@ use serde_json::json;
 use crate::Project;
 
 const SCENARIO: &str = r#"{"format": 1, "duration": "2s", "steps": [
-    {"at": "100ms", "do": {"crash": {"node": "r0"}}},
+    {"at": "100ms", "do": {"power-loss": {"node": "r0"}}},
     {"at": "200ms", "do": {"restart": {"node": "r0"}}},
     {"at": "300ms", "do": {"isolate": {"node": "r0"}}},
     {"at": "400ms", "do": {"heal": {}}},
@@ -23,7 +23,7 @@ fn project(name: &str) -> Project {
 fn moment_lists_no_fault_that_has_ended() {
     let project = project("moment");
     for (at, faults) in [
-        ("150ms", json!(["crash {db}"])),
+        ("150ms", json!(["power-loss {db}"])),
         ("350ms", json!(["isolate {db}"])),
         ("1500ms", json!(["terminate {db}"])),
         ("3s", json!([])),

@@ -19,7 +19,7 @@ fn lost_write_and_fatal_line_come_first() {
         run = """if test -e used; then echo 'fatal: bad log'; echo bye; exit 1; fi; \
           touch used; sync; sleep 3; for name in a b c d e f; do seq 5000 > $name; done; sleep 99"""
     "#;
-    let crash = r#"{"at": "4s", "do": {"crash": {"node": "db"}}, "for": "1s"}"#;
+    let crash = r#"{"at": "4s", "do": {"power-loss": {"node": "db"}}, "for": "1s"}"#;
     let done = Project::new("cause", file).run_steps(crash, "");
     let first = done.has(13, &[]).1.split("\n\n").nth(1).unwrap();
     for part in ["Likely cause", "db crashes", "was never synced", "db logs fatal: bad log"] {
@@ -31,7 +31,7 @@ fn lost_write_and_fatal_line_come_first() {
 fn perfetto_gets_named_threads_and_the_durations_of_calls() {
     let file = "[machines.db]\nrun = 'sleep 0.25; echo up; sleep 99'\nready.log = 'up'";
     let project = Project::new("perfetto", file);
-    let crash = r#"{"at": "1s", "do": {"crash": {"node": "db"}}, "for": "1s"}"#;
+    let crash = r#"{"at": "1s", "do": {"power-loss": {"node": "db"}}, "for": "1s"}"#;
     let hash = |flags| project.run_steps(crash, flags).has(0, &[]).record()["trace_hash"].clone();
     assert_eq!(hash("--format json"), hash("--format json --perfetto trace"));
     let events: Vec<Value> = serde_json::from_str(&project.read("trace")).unwrap();

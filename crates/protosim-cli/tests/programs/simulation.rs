@@ -59,7 +59,7 @@ fn faults_and_commands_in_a_fork_leave_the_original_alone() {
     run.run_until(ms(100));
 
     let (mut fork, node) = (run.fork(), Selector::new("db"));
-    fork.inject(&Fault::Crash { node: node.clone() }).unwrap();
+    fork.inject(&Fault::PowerLoss { nodes: node.clone() }).unwrap();
     assert_eq!(fork.exec("db", "true"), Err(SimulationError::Off("db".to_owned())));
     fork.inject(&Fault::Restart { node }).unwrap();
     fork.run_until(ms(1_000));

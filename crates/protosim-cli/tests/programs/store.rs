@@ -197,7 +197,7 @@ fn decay_must_not_change_an_answer() {
             r#"{{"at": "{at}", "do": {{"request": {{"from": "c0", "operation": "{operation}"}}}}}}"#
         )
     };
-    let decay = r#"{"at": "1s", "do": {"decay": {"node": "store"}}}"#;
+    let decay = r#"{"at": "1s", "do": {"bit-rot": {"node": "store"}}}"#;
     let steps = format!("{}, {decay}, {}", request("1ms", "write k0 7"), request("2s", "read k0"));
     store("decay").run_steps(&steps, "--set sync=yes").has(11, &["finds that /data/k0 has"]);
 }
@@ -206,7 +206,7 @@ fn decay_must_not_change_an_answer() {
 fn server_may_refuse_to_work_after_decay() {
     let script = "test -e data || echo 1 > data; sync; while cmp -s data good; do sleep 0.1; done";
     let file = format!("[machines.db]\nrun = '{script}'\nfiles = {{ good = \"1\\n\" }}");
-    let steps = r#"{"at": "1s", "do": {"decay": {"node": "db"}}}"#;
+    let steps = r#"{"at": "1s", "do": {"bit-rot": {"node": "db"}}}"#;
     let expected = ["db finds that /data/data has", "exits with code 0", "did not check progress"];
     Project::new("refusal", &file).run_steps(steps, "--trace grid").has(0, &expected);
 }

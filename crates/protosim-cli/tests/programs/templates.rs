@@ -41,7 +41,7 @@ fn correct_store_passes_with_all_faults() {
     let project = store("", "", machines, "servers = ['db', 'copy']");
     project
         .run("sweep --seeds 0..12 --jobs 2 -v --shrink 0s")
-        .has(0, &["crash", "kill", "comparison"]);
+        .has(0, &["power-loss", "kill", "comparison"]);
 }
 
 #[test]
@@ -55,8 +55,12 @@ fn difference_is_shrunk_to_its_arguments_and_named_by_its_path() {
 
 #[test]
 fn difference_that_each_restart_shows_is_not_blamed_on_a_power_loss() {
-    let done =
-        run(&store("", "miscounts", "", ""), &[&["add seq000 2"]], &[stop("crash", "1s")], None);
+    let done = run(
+        &store("", "miscounts", "", ""),
+        &[&["add seq000 2"]],
+        &[stop("power-loss", "1s")],
+        None,
+    );
     assert!(!done.has(10, &["same-after-restart"]).1.contains("durable"), "{}", done.1);
 }
 
@@ -64,14 +68,14 @@ fn difference_that_each_restart_shows_is_not_blamed_on_a_power_loss() {
 fn difference_leaves_out_what_a_power_loss_may_take() {
     let project = store("allowed", "miscounts lazy", "", "durable_after = 'sync'");
     let batches: &[&[&str]] = &[&["add seq000 2"], &["sync"], &["stamp seq000"]];
-    let done = run(&project, batches, &[stop("crash", "1s")], None);
+    let done = run(&project, batches, &[stop("power-loss", "1s")], None);
     assert!(!done.has(10, &["same-after-restart"]).1.contains("value/stamp"), "{}", done.1);
 }
 
 #[test]
 fn command_that_reaches_only_the_restarted_store_is_no_false_alarm() {
     // The power fails while the client connects, and its second SYN is answered.
-    let (project, crash) = (store("reconnected", "", "", ""), [stop("crash", "100010us")]);
+    let (project, crash) = (store("reconnected", "", "", ""), [stop("power-loss", "100010us")]);
     let done = run(&project, &[&["set seq000 a"], &["stamp seq000"]], &crash, None);
     done.has(0, &["a command whose outcome is unknown"]);
 }
@@ -80,7 +84,7 @@ fn command_that_reaches_only_the_restarted_store_is_no_false_alarm() {
 fn power_loss_may_take_only_what_the_promise_allows() {
     let batches: &[&[&str]] = &[&["set seq000 a"], &["sync"], &["set seq000 b", "set seq001 b"]];
     let (crash, lost) =
-        ([stop("crash", "1s")], "after a power loss, an acknowledged command is lost");
+        ([stop("power-loss", "1s")], "after a power loss, an acknowledged command is lost");
     run(&store("strict", "lazy", "", ""), batches, &crash, None).has(10, &["durable", lost]);
     run(&store("kill", "lazy", "", ""), batches, &[stop("kill", "1s")], None).has(0, &[]);
     run(&store("barrier", "lazy", "", "durable_after = 'sync'"), batches, &crash, None).has(0, &[]);
@@ -97,7 +101,7 @@ fn power_loss_may_take_only_what_the_promise_allows() {
 #[test]
 fn power_loss_can_wait_for_a_reply_that_comes_before_a_sync() {
     let on = json!({"moment": "event", "kind": "Unsynced"});
-    let step = [json!({"on": on, "do": {"crash": {"node": "db"}}, "for": "10ms"})];
+    let step = [json!({"on": on, "do": {"power-loss": {"node": "db"}}, "for": "10ms"})];
     let batches: &[&[&str]] = &[&["set seq000 a"]];
     run(&store("lazy", "lazy", "", ""), batches, &step, None)
         .has(10, &["replies before /data/all.log"]);

@@ -1,12 +1,19 @@
-//! The groups of faults that a test can allow.
+//! The kinds of faults that a test can allow, in `protosim.toml` or with `--only-faults`.
+//!
+//! A kind with a single fault has the name of that fault, as in scenarios and reports. The other
+//! kinds are groups: `clock`, for example, allows `skew`, `wall-ahead` and `wall-back`.
 
+use std::fmt;
+use std::str::FromStr;
+
+use clap::ValueEnum;
 use protosim_engine::faults::Fault;
 use schemars::JsonSchema;
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer, de};
 
 /// A group of faults that seeds may draw.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema, clap::ValueEnum)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, JsonSchema, ValueEnum)]
+#[schemars(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum FaultKind {
     /// `SIGKILL`. What the programs have written stays in the page cache.
@@ -26,7 +33,7 @@ pub enum FaultKind {
     /// Disks are slow or hang. With the profile `harsh-disk`, they also fail and fill up.
     Disk,
     /// A sector becomes corrupt. Only the profile `harsh-disk` has it.
-    Decay,
+    BitRot,
     /// Links are cut, in one direction or in both.
     Partition,
     /// Packets are lost, duplicated, delayed and reordered.
@@ -40,7 +47,7 @@ pub enum FaultKind {
 }
 
 impl FaultKind {
-    /// Those that stop a server.
+    /// The kinds that stop a server.
     pub(crate) const STOPS: [Self; 3] = [Self::Kill, Self::Terminate, Self::PowerLoss];
 
     /// All kinds.
@@ -53,7 +60,7 @@ impl FaultKind {
         Self::Stall,
         Self::Clock,
         Self::Disk,
-        Self::Decay,
+        Self::BitRot,
         Self::Partition,
         Self::Packets,
         Self::Outage,
@@ -61,19 +68,21 @@ impl FaultKind {
         Self::Delay,
     ];
 
-    /// The group of a fault in the key `faults`. `None` if programs cannot have it.
+    /// The kind that allows `fault`. `None` for steps that break nothing, such as `heal`, and for
+    /// faults that only state machines have.
     pub(crate) const fn of(fault: &Fault) -> Option<Self> {
         Some(match fault {
             Fault::Kill { .. } => Self::Kill,
             Fault::Terminate { .. } => Self::Terminate,
             Fault::Upgrade { .. } => Self::Upgrade,
-            Fault::Crash { .. } | Fault::PowerLoss { .. } => Self::PowerLoss,
+            Fault::PowerLoss { .. } => Self::PowerLoss,
             Fault::Pause { .. } | Fault::Sleep { .. } | Fault::SlowProcess { .. } => Self::Pause,
             Fault::Stall { .. } => Self::Stall,
             Fault::Partition { .. } | Fault::Cut { .. } | Fault::Isolate { .. } => Self::Partition,
-            Fault::Rates { .. } | Fault::Hold { .. } | Fault::Lose { .. } | Fault::Delay {} => {
-                Self::Packets
-            }
+            Fault::Rates { .. }
+            | Fault::Hold { .. }
+            | Fault::Lose { .. }
+            | Fault::DelayPacket {} => Self::Packets,
             Fault::Skew { .. }
             | Fault::WallAhead { .. }
             | Fault::WallBack { .. }
@@ -84,11 +93,13 @@ impl FaultKind {
             | Fault::WriteError { .. }
             | Fault::ReadError { .. }
             | Fault::FullDisk { .. } => Self::Disk,
-            Fault::Decay { .. } => Self::Decay,
+            Fault::BitRot { .. } => Self::BitRot,
             Fault::Outage { .. } => Self::Outage,
             Fault::SlowDns { .. } | Fault::FailDns { .. } | Fault::MoveName { .. } => Self::Dns,
             Fault::Restart { .. }
             | Fault::Heal {}
+            | Fault::Wait {}
+            | Fault::Crash { .. }
             | Fault::Drain { .. }
             | Fault::Rot { .. }
             | Fault::LoseWrite { .. }
@@ -99,5 +110,47 @@ impl FaultKind {
             | Fault::CopyDisk { .. }
             | Fault::RestoreDisk { .. } => return None,
         })
+    }
+}
+
+impl fmt::Display for FaultKind {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(self.to_possible_value().expect("no kind is skipped").get_name())
+    }
+}
+
+impl FromStr for FaultKind {
+    type Err = String;
+
+    fn from_str(name: &str) -> Result<Self, String> {
+        if let Some(kind) = Self::ALL.into_iter().find(|kind| kind.to_string() == name) {
+            return Ok(kind);
+        }
+        let remedy = match name {
+            "decay" => "it was renamed to `bit-rot`".to_owned(),
+            "crash" => "use `power-loss` for a machine, or `kill` for its programs".to_owned(),
+            _ => format!("use one of {}", Self::ALL.map(|kind| format!("`{kind}`")).join(", ")),
+        };
+        Err(format!("unknown fault kind `{name}`: {remedy}"))
+    }
+}
+
+impl<'de> Deserialize<'de> for FaultKind {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        // An error from within a visitor gets the position of the name, not that of its list.
+        struct NameVisitor;
+
+        impl de::Visitor<'_> for NameVisitor {
+            type Value = FaultKind;
+
+            fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+                formatter.write_str("the name of a fault kind")
+            }
+
+            fn visit_str<E: de::Error>(self, name: &str) -> Result<FaultKind, E> {
+                name.parse().map_err(E::custom)
+            }
+        }
+        deserializer.deserialize_str(NameVisitor)
     }
 }

@@ -248,7 +248,12 @@ impl Plan<'_> {
             self.push_for(Step::at(Time::from_ns(at), fault), 10, 300, "a disk fails");
             if self.stream.chance_ppm(EVEN_PPM) {
                 let gap = Span::from_ns(self.stream.below(self.duration.as_ns() - at));
-                self.push_for(Step::after(gap, Fault::Crash { node }), 2, 200, "its power fails");
+                self.push_for(
+                    Step::after(gap, Fault::PowerLoss { nodes: node }),
+                    2,
+                    200,
+                    "its power fails",
+                );
             }
         }
     }
@@ -261,7 +266,7 @@ impl Plan<'_> {
         let (node, duration) = (self.server(), self.duration.as_ns());
         let (at, seed) =
             (self.stream.within(duration / 8, duration * 3 / 4), self.stream.below(1000));
-        let fault = Fault::Decay { node: node.clone(), seed: small(seed) };
+        let fault = Fault::BitRot { node: node.clone(), seed: small(seed) };
         if self.allowed(&fault).contains(&node) {
             self.push(Step {
                 why: "a sector decays".to_owned(),
@@ -299,7 +304,7 @@ impl Plan<'_> {
     /// One of the ways in which a server stops, if possible one that the file allows.
     fn stop(&mut self, node: Selector) -> Fault {
         let mut ways = vec![
-            (4, Fault::Crash { node: node.clone() }),
+            (4, Fault::PowerLoss { nodes: node.clone() }),
             (3, Fault::Kill { node: node.clone() }),
             (2, Fault::Terminate { node: node.clone() }),
         ];

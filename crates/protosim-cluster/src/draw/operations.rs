@@ -97,8 +97,11 @@ impl Plan<'_> {
         let kind = *self.stream.pick(&[FaultKind::Kill, FaultKind::Kill, FaultKind::PowerLoss]);
         let Some(victim) = self.victim(kind, false) else { return };
         let (node, span) = (self.names.name(victim), self.length());
-        let fault =
-            if kind == FaultKind::Kill { Fault::Kill { node } } else { Fault::Crash { node } };
+        let fault = if kind == FaultKind::Kill {
+            Fault::Kill { node }
+        } else {
+            Fault::PowerLoss { nodes: node }
+        };
         self.strike(victim, fault, span, "a machine dies");
     }
 

@@ -346,18 +346,13 @@ impl Plan<'_> {
         let at = Time::from_ns(self.stream.below(self.duration.as_ns()));
         let is_all = self.stream.chance_ppm(EVEN_PPM);
         let node = if is_all { Selector::new("replicas") } else { self.leader_or_any() };
-        let mut fault = self.stop(node);
-        if let Fault::Crash { node: nodes } = fault {
-            fault = Fault::PowerLoss { nodes };
-        }
+        let fault = self.stop(node);
         self.push_for(Step::at(at, fault), 2, 200, "servers stop");
     }
 
-    /// Adds a step that only waits for an event, so that the next one can count from there. It
-    /// starts a machine that is on, which does nothing.
+    /// Adds a step that only waits for an event, so that the next one can count from there.
     pub(super) fn wait_for(&mut self, gate: Gate, on: Trigger) {
-        let step = Step::on(on, Fault::Restart { node: Selector::subject() });
-        self.steps.push(Step { gate, why: "the next step counts from here".to_owned(), ..step });
+        self.steps.push(Step { gate, ..Step::on(on, Fault::Wait {}) });
     }
 
     fn leader_or_any(&mut self) -> Selector {

@@ -82,7 +82,7 @@ impl Plan<'_> {
     /// The store stops during or after a batch, which earlier stops have delayed by `shift`.
     fn stop_at(&mut self, batch: &Batch, shift: Span) {
         let (node, mut at) = (self.names.name(self.config.target()), batch.at.plus(shift));
-        let (own, crash) = (Some(node.clone()), Fault::Crash { node: node.clone() });
+        let (own, crash) = (Some(node.clone()), Fault::PowerLoss { nodes: node.clone() });
         let nth = *self.stream.pick(&[1, 1, 1, 1, 2, 3, 5]);
         let abrupt = self.abrupt_stop(&node);
         let (on, fault, why) = match self.stream.below(16) {
@@ -124,7 +124,7 @@ impl Plan<'_> {
 
     fn abrupt_stop(&mut self, node: &Selector) -> Fault {
         let (crash, kill) =
-            (Fault::Crash { node: node.clone() }, Fault::Kill { node: node.clone() });
+            (Fault::PowerLoss { nodes: node.clone() }, Fault::Kill { node: node.clone() });
         let is_allowed = |fault| self.allowed(fault).contains(node);
         let (may_crash, may_kill) = (is_allowed(&crash), is_allowed(&kill));
         if may_crash && (self.stream.below(3) > 0 || !may_kill) { crash } else { kill }

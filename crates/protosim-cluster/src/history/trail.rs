@@ -175,8 +175,6 @@ impl Trail {
             format!("after a silent outage of {kinds}")
         } else if let Fault::SlowDns { .. } | Fault::FailDns { .. } = incident.fault {
             "after a fault of DNS".to_owned()
-        } else if let Fault::Crash { .. } = incident.fault {
-            format!("after `power-loss` of {kinds}")
         } else {
             format!("after `{}` of {kinds}", incident.fault.name())
         }

@@ -125,7 +125,7 @@ fn strike(test: &Test, nemesis: Nemesis, stream: &mut Stream) -> (Vec<Fault>, Op
         (Nemesis::Clock, _) => Fault::WallBack { node, by },
         (Nemesis::Kill, _) => Fault::Kill { node },
         (Nemesis::PowerLoss, 0) => Fault::PowerLoss { nodes: all },
-        (Nemesis::PowerLoss, _) => Fault::Crash { node },
+        (Nemesis::PowerLoss, _) => Fault::PowerLoss { nodes: node },
     };
     (vec![fault], on)
 }

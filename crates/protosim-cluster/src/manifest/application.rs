@@ -43,12 +43,12 @@ impl Kind {
 
     /// The faults that could cost a trusted machine its data, unless the file asks for them.
     pub(super) fn spared(&self) -> Vec<FaultKind> {
-        use FaultKind::{Decay, Disk, Kill, PowerLoss, Terminate, Upgrade};
+        use FaultKind::{BitRot, Disk, Kill, PowerLoss, Terminate, Upgrade};
         let is_wanted = |kind: &FaultKind| {
             self.faults.as_ref().is_some_and(|own| own.get_ref().contains(kind))
                 || *kind == Terminate && self.stand_in.is_some()
         };
-        let harmful = [Kill, Terminate, PowerLoss, Upgrade, Disk, Decay].into_iter();
+        let harmful = [Kill, Terminate, PowerLoss, Upgrade, Disk, BitRot].into_iter();
         harmful.filter(|kind| self.is_trusted() && !is_wanted(kind)).collect()
     }
 

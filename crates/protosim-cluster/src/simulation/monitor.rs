@@ -266,7 +266,7 @@ impl run::Monitor<Programs> for Monitor {
     }
 
     fn fault_begins(&mut self, now: Time, fault: &Fault, nodes: NodeSet, id: Option<FaultId>) {
-        use FaultKind::{Clock, Decay, Disk, Kill, Outage, Packets, Partition, Pause, PowerLoss};
+        use FaultKind::{BitRot, Clock, Disk, Kill, Outage, Packets, Partition, Pause, PowerLoss};
         use FaultKind::{Dns, Stall, Terminate, Upgrade};
         if let Some(tap) = &mut self.tap {
             tap.fault(now, &format::fault(fault, nodes, self.cluster.config.names));
@@ -280,7 +280,7 @@ impl run::Monitor<Programs> for Monitor {
         match FaultKind::of(fault) {
             Some(Kill | Terminate | PowerLoss | Upgrade) => outages.stops.push(now),
             Some(Pause | Stall | Clock | Disk) => outages.delayed = outages.delayed.or(Some(now)),
-            Some(Partition | Packets | Decay | Outage | Dns | FaultKind::Delay) | None => {}
+            Some(Partition | Packets | BitRot | Outage | Dns | FaultKind::Delay) | None => {}
         }
     }
 

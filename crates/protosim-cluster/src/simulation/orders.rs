@@ -121,7 +121,7 @@ fn fault(kind: &str, node: Selector) -> Option<Fault> {
     Some(match kind {
         "kill" => Fault::Kill { node },
         "terminate" => Fault::Terminate { node },
-        "power-loss" => Fault::Crash { node },
+        "power-loss" => Fault::PowerLoss { nodes: node },
         "pause" => Fault::Pause { node },
         "outage" => Fault::Outage { node, silent: false },
         "isolate" => Fault::Isolate { node },

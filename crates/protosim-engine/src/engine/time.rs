@@ -24,7 +24,7 @@ pub struct WallTime(u64);
 
 /// A duration in nanoseconds.
 ///
-/// As text, and so in scenario files, it is an integer with a unit: `250ms`, `1500us`.
+/// As text, and so in scenario files, it is a number with a unit: `250ms`, `1.5s`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Span(u64);
 
@@ -198,12 +198,26 @@ impl FromStr for Span {
     }
 }
 
-/// With the largest unit that keeps it exact.
-impl fmt::Display for Span {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl Span {
+    /// The span as an integer, in the largest unit that keeps it exact: `1500us`.
+    pub(crate) fn to_integer_string(self) -> String {
         let is_exact = |(unit, _): &(u64, &str)| self.0 != 0 && self.0.is_multiple_of(*unit);
         let (unit, name) = UNITS.into_iter().find(is_exact).unwrap_or((1, "ns"));
-        write!(formatter, "{}{name}", self.0 / unit)
+        format!("{}{name}", self.0 / unit)
+    }
+}
+
+/// The exact length, in the largest unit that fits: `250ms`, `2.510505625s`.
+impl fmt::Display for Span {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (unit, name) = UNITS.into_iter().find(|(unit, _)| self.0 >= *unit).unwrap_or((1, "ns"));
+        let whole = self.0 / unit;
+        let remainder = self.0 % unit;
+        if remainder == 0 {
+            return write!(formatter, "{whole}{name}");
+        }
+        let fraction = format!("{remainder:0digits$}", digits = unit.ilog10() as usize);
+        write!(formatter, "{whole}.{}{name}", fraction.trim_end_matches('0'))
     }
 }
 
@@ -284,7 +298,8 @@ mod tests {
             assert_eq!(serde_json::from_str::<Span>(&text).unwrap(), Span::from_ns(ns), "{text}");
         }
         assert_eq!(Span::from_ms(250).to_string(), "250ms");
-        assert_eq!(Span::from_us(1_500).to_string(), "1500us");
+        assert_eq!(Span::from_us(1_500).to_string(), "1.5ms");
+        assert_eq!(Span::from_ns(2_010_505_625).to_string(), "2.010505625s");
         assert_eq!("1.002500s".parse(), Ok(Span::from_us(1_002_500)));
         assert_eq!("1.5h".parse::<Span>(), "90m".parse());
         assert_eq!("15m".parse(), Ok(Span::from_secs(900)));

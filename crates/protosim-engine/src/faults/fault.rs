@@ -13,8 +13,8 @@ use crate::engine::{Corruption, CorruptionTarget, RateChange, Span};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", rename_all_fields = "kebab-case", deny_unknown_fields)]
 pub enum Fault {
-    /// A process crashes. Each of its writes under way is kept, lost or torn. The fault is skipped
-    /// if too many servers would be down: see [`Limits`](super::Limits).
+    /// A state machine crashes. Each of its pending writes is kept, lost or torn. The fault is
+    /// skipped if too many servers would be down: see [`Limits`](super::Limits).
     Crash {
         /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
@@ -33,9 +33,11 @@ pub enum Fault {
         #[serde(default, skip_serializing_if = "Span::is_zero")]
         down: Span,
     },
-    /// Several processes crash at the same time, without a limit.
+    /// Nodes lose power, however many are down already. Each write that is not yet durable is
+    /// kept, lost or torn.
     PowerLoss {
         /// The target: a name such as `r0`, a role such as `primary`, or a group.
+        #[serde(rename = "node")]
         nodes: Selector,
     },
     /// Nodes on different sides can't communicate. Nodes on no side can reach all others.
@@ -94,7 +96,7 @@ pub enum Fault {
     /// a packet to be `sent`.
     ///
     /// With `until`, a packet can outlive a full round of leaders.
-    Delay {},
+    DelayPacket {},
     /// Reads and writes of a disk take longer.
     SlowDisk {
         /// The target: a name such as `r0`, a role such as `primary`, or a group.
@@ -277,7 +279,7 @@ pub enum Fault {
         until_overtaken: bool,
     },
     /// One sector of a file that the programs of a machine have written becomes corrupt. Instant.
-    Decay {
+    BitRot {
         /// The machine.
         node: Selector,
         /// Decides which sector it is, and what it holds afterwards.
@@ -322,6 +324,9 @@ pub enum Fault {
         /// The machine that has the new address.
         to: Selector,
     },
+    /// Nothing happens. The step only waits for its trigger, so that the next step can be timed
+    /// relative to it. Instant.
+    Wait {},
 }
 
 /// The ways in which a lookup fails.
@@ -382,7 +387,7 @@ macro_rules! selectors {
             | Fault::Terminate { node }
             | Fault::Upgrade { node }
             | Fault::Stall { node, .. }
-            | Fault::Decay { node, .. }
+            | Fault::BitRot { node, .. }
             | Fault::Outage { node, .. }
             | Fault::SlowDns { node, .. }
             | Fault::FailDns { node, .. }
@@ -393,7 +398,7 @@ macro_rules! selectors {
             | Fault::Rates { from, to, .. }
             | Fault::Hold { from, to, .. }
             | Fault::Lose { from, to, .. } => vec![from, to],
-            Fault::Heal {} | Fault::Delay {} => Vec::new(),
+            Fault::Heal {} | Fault::Wait {} | Fault::DelayPacket {} => Vec::new(),
         }
     };
 }
@@ -415,7 +420,7 @@ impl Fault {
     }
 
     /// The names of all faults, in the order of [`Self::index`].
-    pub const NAMES: [&'static str; 42] = [
+    pub const NAMES: [&'static str; 43] = [
         "crash",
         "restart",
         "power-loss",
@@ -440,7 +445,7 @@ impl Fault {
         "misread",
         "full-disk",
         "wipe-disk",
-        "delay",
+        "delay-packet",
         "hang-disk",
         "slow-process",
         "wall-set",
@@ -453,12 +458,17 @@ impl Fault {
         "terminate",
         "upgrade",
         "stall",
-        "decay",
+        "bit-rot",
         "outage",
         "slow-dns",
         "fail-dns",
         "move-name",
+        "wait",
     ];
+
+    /// Former names, each with its replacement, for error messages.
+    pub const RENAMED: [(&'static str, &'static str); 2] =
+        [("decay", "bit-rot"), ("delay", "delay-packet")];
 
     /// The index of the kind of fault in [`Self::NAMES`].
     #[must_use]
@@ -488,7 +498,7 @@ impl Fault {
             Self::Misread { .. } => 21,
             Self::FullDisk { .. } => 22,
             Self::WipeDisk { .. } => 23,
-            Self::Delay {} => 24,
+            Self::DelayPacket {} => 24,
             Self::HangDisk { .. } => 25,
             Self::SlowProcess { .. } => 26,
             Self::WallSet { .. } => 27,
@@ -501,11 +511,12 @@ impl Fault {
             Self::Terminate { .. } => 34,
             Self::Upgrade { .. } => 35,
             Self::Stall { .. } => 36,
-            Self::Decay { .. } => 37,
+            Self::BitRot { .. } => 37,
             Self::Outage { .. } => 38,
             Self::SlowDns { .. } => 39,
             Self::FailDns { .. } => 40,
             Self::MoveName { .. } => 41,
+            Self::Wait {} => 42,
         }
     }
 
@@ -540,8 +551,9 @@ impl Fault {
             | Self::Cut { .. }
             | Self::Isolate { .. }
             | Self::Heal {}
+            | Self::Wait {}
             | Self::Rates { .. }
-            | Self::Delay {}
+            | Self::DelayPacket {}
             | Self::SlowDisk { .. }
             | Self::HangDisk { .. }
             | Self::SlowProcess { .. }
@@ -555,7 +567,7 @@ impl Fault {
             | Self::Terminate { .. }
             | Self::Upgrade { .. }
             | Self::Stall { .. }
-            | Self::Decay { .. }
+            | Self::BitRot { .. }
             | Self::Outage { .. }
             | Self::SlowDns { .. }
             | Self::FailDns { .. }
@@ -584,7 +596,7 @@ impl Fault {
                 | Self::Terminate { .. }
                 | Self::Upgrade { .. }
                 | Self::Stall { .. }
-                | Self::Decay { .. }
+                | Self::BitRot { .. }
                 | Self::Outage { .. }
                 | Self::SlowDns { .. }
                 | Self::FailDns { .. }
@@ -614,10 +626,11 @@ impl Fault {
             | Self::Cut { .. }
             | Self::Isolate { .. }
             | Self::Heal {}
+            | Self::Wait {}
             | Self::Rates { .. }
             | Self::Hold { .. }
             | Self::Lose { .. }
-            | Self::Delay {}
+            | Self::DelayPacket {}
             | Self::SlowProcess { .. }
             | Self::Skew { .. }
             | Self::WallAhead { .. }
@@ -629,7 +642,7 @@ impl Fault {
             | Self::Terminate { .. }
             | Self::Upgrade { .. }
             | Self::Stall { .. }
-            | Self::Decay { .. }
+            | Self::BitRot { .. }
             | Self::Outage { .. }
             | Self::SlowDns { .. }
             | Self::FailDns { .. }

@@ -281,10 +281,11 @@ impl<P: Process, O: Observer<P>, R: Resolver<P, O>> Injection<'_, P, O, R> {
             | Fault::Cut { .. }
             | Fault::Isolate { .. }
             | Fault::Heal {}
+            | Fault::Wait {}
             | Fault::Rates { .. }
             | Fault::Hold { .. }
             | Fault::Lose { .. }
-            | Fault::Delay {}
+            | Fault::DelayPacket {}
             | Fault::SlowDisk { .. }
             | Fault::HangDisk { .. }
             | Fault::SlowProcess { .. }
@@ -297,7 +298,7 @@ impl<P: Process, O: Observer<P>, R: Resolver<P, O>> Injection<'_, P, O, R> {
             | Fault::Terminate { .. }
             | Fault::Upgrade { .. }
             | Fault::Stall { .. }
-            | Fault::Decay { .. }
+            | Fault::BitRot { .. }
             | Fault::Outage { .. }
             | Fault::SlowDns { .. }
             | Fault::FailDns { .. }
@@ -390,6 +391,7 @@ impl Injector {
             }
             Fault::Isolate { node } => injection.isolate(node)?,
             Fault::Heal {} => injection.heal(),
+            Fault::Wait {} => (None, NodeSet::EMPTY),
             Fault::Rates { from, to, change } => {
                 injection
                     .on_links(from, to, |network, links| network.change_rates(links, *change))?
@@ -401,7 +403,7 @@ impl Injector {
             Fault::Lose { from, to, kind, identity, nth } => {
                 injection.lose((from, to), kind, (*identity, *nth))?
             }
-            Fault::Delay {} => injection.delay()?,
+            Fault::DelayPacket {} => injection.delay()?,
             Fault::SlowDisk { node, percent, zone } => {
                 injection.slow_disk(node, zone.as_deref(), (*percent).into())?
             }
@@ -430,7 +432,7 @@ impl Injector {
                 let stall = Intervention::Stall { after, span, places, at, times, until_overtaken };
                 injection.intervene(node, stall)?
             }
-            Fault::Decay { node, seed } => {
+            Fault::BitRot { node, seed } => {
                 injection.intervene(node, Intervention::Decay { seed: *seed })?
             }
             &Fault::Outage { ref node, silent } => injection.outage(node, silent)?,

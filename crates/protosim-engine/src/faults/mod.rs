@@ -9,6 +9,7 @@ pub mod disk_swarm;
 pub mod fault;
 pub mod injector;
 pub mod plan;
+mod random_key;
 pub mod scheduler;
 pub mod selector;
 pub mod swarm;

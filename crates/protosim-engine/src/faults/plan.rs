@@ -351,7 +351,11 @@ impl Fault {
     /// [`PlanError::NoPacket`] if it delays a packet that the step doesn't wait for.
     pub fn check_trigger(&self, on: Option<&Trigger>) -> Result<(), PlanError> {
         let is_sent = on.is_some_and(|on| on.moment == WorldEventName::Sent);
-        if matches!(self, Self::Delay {}) && !is_sent { Err(PlanError::NoPacket) } else { Ok(()) }
+        if matches!(self, Self::DelayPacket {}) && !is_sent {
+            Err(PlanError::NoPacket)
+        } else {
+            Ok(())
+        }
     }
 
     /// Checks the fault for processes with these kinds, where `knows` accepts valid selectors.
@@ -402,7 +406,7 @@ impl fmt::Display for PlanError {
             Self::UnknownWord(word) => write!(formatter, "`{word}` names no nodes"),
             Self::NeverComes => formatter.write_str("`nth` starts at 1"),
             Self::NoPacket => {
-                formatter.write_str("`delay` needs `on` with a packet that is `sent`")
+                formatter.write_str("`delay-packet` needs `on` with a packet that is `sent`")
             }
         }
     }
@@ -531,8 +535,8 @@ mod tests {
             (r#"{"on":{"moment":"booted","nth":0},"do":{"heal":{}}}"#, "0: `nth` starts at 1"),
             (r#"{"at":"0ns","do":{"pause":{"node":"primary"}}}"#, "0: `primary` names no nodes"),
             (
-                r#"{"on":{"moment":"delivered","kind":"Value"},"do":{"delay":{}}}"#,
-                "0: `delay` needs `on` with a packet that is `sent`",
+                r#"{"on":{"moment":"delivered","kind":"Value"},"do":{"delay-packet":{}}}"#,
+                "0: `delay-packet` needs `on` with a packet that is `sent`",
             ),
             (r#"{"at":"0ns","do":{"hang-disk":{"node":"n0","zone":"x"}}}"#, "0: unknown kind `x`"),
             (r#"{"at":"0ns","do":{"cut":{"from":"n4","to":"n5"}}}"#, "0: `n5` names no nodes"),

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use serde::Serialize;
-use xxhash_rust::xxh3::xxh3_64;
 
 use super::plan::{Gate, Plan, PlanError, Settled, Trigger};
+use super::random_key::random_key;
 use super::selector::{Resolver, Selector, TriggerContext};
 use crate::engine::process::identity_of_text;
 use crate::engine::random::{Keyed, Seed};
@@ -116,7 +116,7 @@ impl Scheduler {
         let mut steps = Vec::new();
         for step in &plan.steps {
             steps.push(StepTriggers {
-                name: name_of(&step.action),
+                name: random_key(&step.action, Kinds::of::<P>()),
                 gate: step.gate,
                 until: step.lasts.trigger().map(trigger).transpose()?,
                 lasts: step.lasts.span(),
@@ -365,12 +365,6 @@ impl Scheduler {
         self.give_up(world, step);
         SchedulerEvent::End(step)
     }
-}
-
-/// A hash that distinguishes actions.
-fn name_of<A: Serialize>(action: &A) -> u64 {
-    // An action that can't be serialised is in no file. All such actions share their randomness.
-    serde_json::to_vec(action).map_or(0, |bytes| xxh3_64(&bytes))
 }
 
 fn watch<P: Process, O: Observer<P>>(

@@ -131,7 +131,7 @@ fn crashes_respect_the_limit_and_power_losses_do_not() {
            {"at":"2ms","do":{"crash":{"node":"n2"}},"for":"10ms"},
            {"at":"3ms","do":{"crash":{"node":"n1"}},"for":"10ms"},
            {"at":"20ms","do":{"crash":{"node":"n2"}},"for":"10ms"},
-           {"at":"22ms","do":{"power-loss":{"nodes":"all"}},"for":"50ms"},
+           {"at":"22ms","do":{"power-loss":{"node":"all"}},"for":"50ms"},
            {"at":"25ms","do":{"crash":{"node":"n3"}}},
            {"at":"26ms","do":{"crash":{"node":"unknown"}}}"#,
     );
@@ -213,7 +213,7 @@ fn step_with_two_ends_has_the_earlier_one() {
 fn delayed_packet_arrives_after_the_nth_event() {
     let mut world = world(20);
     let mut run = PlanRun::of(
-        r#"{"on":{"moment":"sent","kind":"Acknowledge","node":"n3","identity":0},"do":{"delay":{}},
+        r#"{"on":{"moment":"sent","kind":"Acknowledge","node":"n3","identity":0},"do":{"delay-packet":{}},
             "until":{"moment":"event","kind":"Settled","nth":10}},
            {"on":{"moment":"delivered","kind":"Acknowledge","peer":"n3","identity":0},"do":{"heal":{}}}"#,
     );
@@ -345,7 +345,7 @@ fn healing_leaves_other_nodes_broken() {
            {"at":"1ms","do":{"crash":{"node":"n1"}}},
            {"at":"1ms","do":{"pause":{"node":"n2"}}},
            {"at":"1ms","do":{"pause":{"node":"n4"}}},
-           {"at":"500ms","do":{"power-loss":{"nodes":"all"}}}"#,
+           {"at":"500ms","do":{"power-loss":{"node":"all"}}}"#,
     );
     run.run_until(&mut world, ms(100), &mut ());
     let healed: NodeSet = [0, 1, 2, 3].map(NodeIndex::new).into_iter().collect();
@@ -448,15 +448,16 @@ fn swarms_draw_all_faults_and_crashes_meet_work() {
     }
     // Disk faults are drawn separately, for protocols that tolerate them.
     let disk = Fault::NAMES.iter().position(|name| *name == "rot").unwrap();
-    let extremes = Fault::NAMES.iter().position(|name| *name == "delay").unwrap();
+    let extremes = Fault::NAMES.iter().position(|name| *name == "delay-packet").unwrap();
     for name in Fault::NAMES[..disk].iter().chain(&Fault::NAMES[extremes..]) {
-        let others = ["restart", "heal", "lose", "replace-disk", "copy-disk", "restore-disk"];
+        let others =
+            ["restart", "wait", "heal", "lose", "replace-disk", "copy-disk", "restore-disk"];
         let of_programs = [
             "kill",
             "terminate",
             "upgrade",
             "stall",
-            "decay",
+            "bit-rot",
             "outage",
             "slow-dns",
             "fail-dns",

@@ -370,7 +370,10 @@ impl<'a, G: Driven> Driver<'a, G> {
     }
 
     fn begin_fault(&mut self, step: usize, fault: &Fault, context: &TriggerContext) {
-        if self.progress.omissions.as_mut().is_some_and(|stream| stream.below(2) == 0) {
+        let is_omitted =
+            self.progress.omissions.as_mut().is_some_and(|stream| stream.below(2) == 0);
+        // A wait is neither counted nor reported as a fault.
+        if is_omitted || matches!(fault, Fault::Wait {}) {
             self.progress.steps[step] = StepState::Done;
             return self.progress.scheduler.give_up(self.world, step);
         }

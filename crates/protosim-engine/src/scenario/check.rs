@@ -154,7 +154,8 @@ impl Check<'_> {
             }
         };
         let name = step.action.name();
-        if let (Action::Request(_) | Action::Expect(_), Some(field)) = (&step.action, field) {
+        let can_last = !matches!(step.action.fault(), None | Some(Fault::Wait {}));
+        if !can_last && let Some(field) = field {
             let message = format!("`{name}` has no duration");
             self.validation.refuse_field(&path.field(field), message);
         }
@@ -165,7 +166,10 @@ impl Check<'_> {
                     self.validation.refuse_field(&path, error.to_string());
                 }
                 if !(self.system.has_fault)(fault) {
-                    let message = format!("`{name}` does not apply to this kind of system");
+                    let mut message = format!("`{name}` does not apply to this kind of system");
+                    if matches!(fault, Fault::Crash { .. }) {
+                        message += ": use `power-loss` for a machine, or `kill` for its programs";
+                    }
                     self.validation.refuse_field(&path, message);
                 }
                 self.fault(&path, fault);

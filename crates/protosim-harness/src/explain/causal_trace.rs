@@ -507,7 +507,9 @@ impl CausalTrace {
                 entry.sort == Sort::Fault && entry.node.is_some_and(|node| nodes.contains(node))
             };
             crashes.filter(is_struck).for_each(|crash| crash.part = crash.part.or(part));
-        } else if let (Fault::Delay {}, Some(name), Some(part)) = (fault, self.last_sent, part) {
+        } else if let (Fault::DelayPacket {}, Some(name), Some(part)) =
+            (fault, self.last_sent, part)
+        {
             self.sent(name).into_iter().for_each(|sent| sent.is_late = true);
             self.packet_fault(now, name, Sort::Fault, "held back", part);
         } else if let Some(place) = self.push(now, None, Sort::Fault, self.fault_text(fault, nodes))

@@ -42,7 +42,7 @@ impl Effect {
             | Fault::Hold { .. }
             | Fault::SlowDns { .. }
             | Fault::FailDns { .. }
-            | Fault::Delay {} => Some(Self::Network),
+            | Fault::DelayPacket {} => Some(Self::Network),
             Fault::Crash { .. } | Fault::PowerLoss { .. } => Some(Self::Down),
             Fault::Drain { .. }
             | Fault::Kill { .. }
@@ -62,12 +62,13 @@ impl Effect {
             | Fault::Stall { places: Some(_), .. } => Some(Self::Impaired),
             Fault::Stall { places: None, .. }
             | Fault::Heal {}
+            | Fault::Wait {}
             | Fault::Restart { .. }
             | Fault::Lose { .. }
             | Fault::WallAhead { .. }
             | Fault::WallBack { .. }
             | Fault::WallSet { .. }
-            | Fault::Decay { .. }
+            | Fault::BitRot { .. }
             | Fault::MoveName { .. }
             | Fault::Rot { .. }
             | Fault::LoseWrite { .. }

@@ -383,7 +383,8 @@ fn with_faults(system: &System, base: &Scenario, faults: &[Deviation]) -> Scenar
                     Some(Writes::Torn) => (0, 0),
                     None => (disk.crash_kept_ppm, disk.crash_lost_ppm),
                 };
-                Fault::Crash { node }
+                let has_files = !scenario.cluster.crash_states().is_empty();
+                if has_files { Fault::PowerLoss { nodes: node } } else { Fault::Crash { node } }
             }
             NodeFault::Deaf => Fault::Cut { from: Selector::new("all"), to: node },
             NodeFault::Isolated => Fault::Isolate { node },
@@ -403,5 +404,5 @@ fn with_faults(system: &System, base: &Scenario, faults: &[Deviation]) -> Scenar
 fn power_loss(point: &CrashPoint, node: Selector, lasts: Span) -> Step {
     let on = point.trigger(node.clone());
     let why = format!("power fails {}", point.words);
-    Step { lasts: StepDuration::For(lasts), why, ..Step::on(on, Fault::Crash { node }) }
+    Step { lasts: StepDuration::For(lasts), why, ..Step::on(on, Fault::PowerLoss { nodes: node }) }
 }

@@ -56,7 +56,7 @@ fn late_packets_are_named() {
             assert!(failed.text.contains(" delayed to "), "{failed}");
             delayed = true;
         }
-        if shrunk.steps.iter().any(|step| step.action == Action::Fault(Fault::Delay {})) {
+        if shrunk.steps.iter().any(|step| step.action == Action::Fault(Fault::DelayPacket {})) {
             assert!(failed.text.contains(" held back: "), "{failed}");
             held = true;
         }

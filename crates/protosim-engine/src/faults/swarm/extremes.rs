@@ -118,7 +118,7 @@ impl PlanGenerator<'_> {
         on.nth = self.nth(packet.times);
         for _ in 0..self.stream.within(1, self.config.server_count.max(1).into()) {
             let until = Trigger { nth: leaders, ..next_leader.clone() };
-            let step = Step::on(on.clone(), Fault::Delay {});
+            let step = Step::on(on.clone(), Fault::DelayPacket {});
             self.push(step, StepDuration::Until(until), "it arrives some leaders later");
             on.nth += 1;
         }

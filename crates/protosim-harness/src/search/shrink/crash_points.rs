@@ -26,7 +26,7 @@ fn stops(system: &System, timed: &Scenario) -> Vec<(usize, Time, Trigger)> {
         system.runner().run_watched(timed, || Moments::new(timed, Places::default())).1
     });
     let stops = timed.steps.iter().enumerate().rev().filter_map(|(place, step)| {
-        let (Gate::At(at), None, Some(Fault::Crash { node } | Fault::Kill { node })) =
+        let (Gate::At(at), None, Some(Fault::PowerLoss { nodes: node } | Fault::Kill { node })) =
             (step.gate, &step.on, step.action.fault())
         else {
             return None;
