@@ -258,7 +258,7 @@ def shrink(number, flags, seed, known):
     size."""
     drawn, shrunk = scenario(number, flags, seed), options.out / f"{number}-{seed}-shrunk.json"
     limits = ["--jobs", 1, "--runs", options.shrink, "--known", known]
-    report = protosim([*flags, "shrink", drawn, "--to", shrunk, *limits])
+    report = protosim([*flags, "shrink", drawn, "--out", shrunk, *limits])
     shrunk.with_suffix(".txt").write_text(report)
     verdict = re.search("^FAIL .*", report, re.M)[0]
     if verdict not in protosim([*flags, "replay", shrunk]):

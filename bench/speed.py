@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Compares the CPU time of two builds of `protosim` on the same scenario files, in turns.
 
-The older build draws the files. It needs the packages that the examples name.
+The older build draws the files. It needs the packages that the examples name. Both builds
+must understand the options and examples of this checkout. For older ones, use an older checkout.
 """
 
 import argparse
@@ -65,7 +66,7 @@ class Build:
 
     def replay_all(self, example, directory):
         return self.run(example, "sweep", "--jobs", 1, "--seeds", "0..1", "--profile", "calm",
-                        "--shrink", "0s", "--regressions", directory)
+                        "--shrink-limit", "0s", "--regressions", directory)
 
 
 def draw(old, example, seed, directory):
@@ -132,9 +133,9 @@ def shrinking(old, new, _):
     totals = [0.0, 0.0]
     for example in FAILING:
         for path in failures(old, new, example):
-            words = ["shrink", path, "--jobs", 1, "--to", "shrunk.json"]
+            words = ["shrink", path, "--jobs", 1, "--out", "shrunk.json"]
             (before, theirs), (after, ours) = (build.run(example, *words) for build in (old, new))
-            early = ours if ours["wall_ns"] < 15e9 else new.run(example, *words, "--budget", "15s")[1]
+            early = ours if ours["wall_ns"] < 15e9 else new.run(example, *words, "--shrink-limit", "15s")[1]
             sizes = [f"{it['faults']}, {it['requests']}" for it in (theirs, ours, early)]
             first = f"{ours['faults_before']}, {ours['requests_before']}"
             row(f"{example}, seed {int(path.stem)}", before, after, before / after, first, *sizes)
@@ -203,7 +204,7 @@ def memory(old, new, _):
 def boot(old, new, args):
     table("start of a replay", "old, s", "new, at first", "again", "speedup")
     for example in args.boot or ["systems/postgres"]:
-        words = ["run", "--scenario", draw(old, example, 0, "."), "--events-max", 1]
+        words = ["run", draw(old, example, 0, "."), "--events-max", 1]
         shutil.rmtree(Path(os.environ["XDG_CACHE_HOME"]) / "protosim/boots", ignore_errors=True)
         before, first, second = (build.run(example, *words)[0] for build in (old, new, new))
         row(example, before, first, second, before / second)
@@ -218,7 +219,7 @@ def executable(name):
     if not (root / "bin/protosim").exists():
         log(f"building {name}")
         subprocess.run(["cargo", "install", "--quiet", "--locked", "--git", ROOT.as_uri(), "--rev", commit,
-                        "--root", root, "protosim"], check=True)
+                        "--root", root, "protosim-cli"], check=True)
     return root / "bin/protosim"
 
 

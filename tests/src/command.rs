@@ -15,6 +15,16 @@ pub fn vsr_sim() -> &'static Path {
     PATH.get_or_init(|| build().join(executable("vsr-sim")))
 }
 
+/// Builds the `protosim` command in the same way.
+///
+/// # Panics
+///
+/// When the build fails.
+#[must_use]
+pub fn protosim() -> PathBuf {
+    build().join(executable("protosim"))
+}
+
 /// Builds an example of `protosim` in the same way.
 ///
 /// # Panics
@@ -53,7 +63,7 @@ pub(crate) fn cargo_build() -> Command {
     let target = profile.parent().expect("a profile has a directory in the target directory");
     let mut build = Command::new(env!("CARGO"));
     build.args(["build", "--quiet", "--locked", "--workspace", "--bin", "vsr-sim"]);
-    build.args(["--example", "pair", "--example", "raft"]);
+    build.args(["--bin", "protosim", "--example", "pair", "--example", "raft"]);
     build.arg("--target-dir").arg(target);
     // The profiles `dev` and `test` share a directory. Tests have the second one.
     let name = profile.file_name().filter(|name| *name != "debug");
@@ -138,5 +148,16 @@ pub fn printed_command(printed: &str, label: &str) -> Option<Vec<String>> {
 #[must_use]
 pub fn run_in<A: AsRef<std::ffi::OsStr>>(directory: &Path, arguments: &[A]) -> Done {
     let output = isolated(vsr_sim()).current_dir(directory).args(arguments).output();
+    Done::of(output.expect("the command runs"))
+}
+
+/// Runs `protosim` in `directory`, for the commands that `vsr-sim` does not have.
+///
+/// # Panics
+///
+/// When it cannot be run.
+#[must_use]
+pub fn protosim_in<A: AsRef<std::ffi::OsStr>>(directory: &Path, arguments: &[A]) -> Done {
+    let output = isolated(&protosim()).current_dir(directory).args(arguments).output();
     Done::of(output.expect("the command runs"))
 }

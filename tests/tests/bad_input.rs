@@ -95,7 +95,7 @@ fn every_command_that_reads_a_scenario_refuses_bad_ones_in_the_same_words() {
         fs::write(&path, &text).unwrap();
         let place = format!("bad.json:{place}");
         for arguments in [
-            &["run", "--scenario", "bad.json"][..],
+            &["run", "bad.json"][..],
             &["replay", "bad.json"],
             &["shrink", "bad.json"],
             &["scenario", "show", "bad.json"],
@@ -110,7 +110,7 @@ fn every_command_that_reads_a_scenario_refuses_bad_ones_in_the_same_words() {
         assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1, "nothing is left behind");
     }
     fs::write(&path, b"{ \"format\": 1,\n \"title\": \"\xff\" }").unwrap();
-    let done = run_in(directory.path(), &["run", "--scenario", "bad.json"]);
+    let done = run_in(directory.path(), &["run", "bad.json"]);
     refused(&done, "bad.json:2:12", "invalid UTF-8");
     // The author of a scenario needs the position of the error.
 }

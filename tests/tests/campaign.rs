@@ -37,7 +37,7 @@ fn summary(directory: &Path, name: &str) -> Value {
 
 /// The summary of a merge, without times and without commands, which name its directory.
 fn merged(directory: &Path, sweeps: &str) -> Value {
-    let done = run(directory, &format!("merge {sweeps} --shrink 0s --format json"));
+    let done = run(directory, &format!("merge {sweeps} --shrink-limit 0s --format json"));
     let mut record = done.record();
     assert_eq!(record["exit_code"], done.code);
     for time in ["wall_ns", "cpu_ns"] {
@@ -52,7 +52,7 @@ fn merged(directory: &Path, sweeps: &str) -> Value {
 /// A directory with a sweep over 200 seeds, and its four slices.
 fn swept() -> TempDir {
     let directory = tempfile::tempdir().unwrap();
-    let whole = run(directory.path(), "sweep --seeds 0..200 --shrink 0s --out whole");
+    let whole = run(directory.path(), "sweep --seeds 0..200 --shrink-limit 0s --out whole");
     assert_eq!(whole.code, 11, "{whole:?}");
     for slice in 1..=4 {
         let slice = format!("--partition slice:{slice}/4 --out slice{slice}");
@@ -72,7 +72,7 @@ fn slices_in_any_order_give_the_summary_of_the_whole() {
         assert_eq!(merged(directory.path(), slices), whole, "{slices}");
     }
     assert_eq!(merged(directory.path(), "slice2 whole"), whole, "a part of a sweep counts once");
-    run(directory.path(), "merge slice4 slice2 --out half --shrink 0s");
+    run(directory.path(), "merge slice4 slice2 --out half --shrink-limit 0s");
     assert_eq!(merged(directory.path(), "slice1 half slice3 slice4"), whole);
 
     let half = summary(directory.path(), "half");
@@ -91,7 +91,7 @@ fn slices_in_any_order_give_the_summary_of_the_whole() {
 #[ignore = "slow, so only .ci/run runs it"]
 fn a_killed_sweep_continues_and_ends_like_one_that_was_never_killed() {
     let directory = tempfile::tempdir().unwrap();
-    let sweep = "sweep --seeds 0..800 --shrink 0s --out";
+    let sweep = "sweep --seeds 0..800 --shrink-limit 0s --out";
     // One thread needs much longer than the two seconds until the first results are written.
     let arguments = format!("{sweep} killed --jobs 1");
     let mut child = raft(directory.path(), &arguments.split(' ').collect::<Vec<_>>())
@@ -132,7 +132,8 @@ fn a_killed_sweep_continues_and_ends_like_one_that_was_never_killed() {
 #[ignore = "slow, so only .ci/run runs it"]
 fn one_signature_is_shrunk_once_and_reported_once_to_each_system() {
     let directory = swept();
-    let merge = ["merge", "slice1", "slice2", "slice3", "slice4", "--out", "all", "--shrink", "5s"];
+    let merge =
+        ["merge", "slice1", "slice2", "slice3", "slice4", "--out", "all", "--shrink-limit", "5s"];
     let step = directory.path().join("step.md");
     let mut command = raft(directory.path(), &merge);
     command.env("GITHUB_ACTIONS", "true").env("GITHUB_STEP_SUMMARY", &step);
@@ -152,7 +153,7 @@ fn one_signature_is_shrunk_once_and_reported_once_to_each_system() {
     let shrunk = directory.path().join("all").join(findings[0]["shrunk"].as_str().unwrap());
     let written = fs::metadata(&shrunk).unwrap().modified().unwrap();
     // The next day finds it again.
-    run(directory.path(), "sweep --seeds 200..300 --out next --shrink 0s");
+    run(directory.path(), "sweep --seeds 200..300 --out next --shrink-limit 0s");
     let again = run(directory.path(), "merge all next --out all");
     assert_eq!(again.code, 11, "{again:?}");
     assert_eq!(summary(directory.path(), "all")["seeds"], 300);
@@ -164,7 +165,7 @@ fn one_signature_is_shrunk_once_and_reported_once_to_each_system() {
 
 /// Runs a sweep over Raft with these bugs.
 fn sweep_with(bugs: &str, directory: &Path, arguments: &str) -> Done {
-    let arguments = format!("sweep --seeds 0..120 --shrink 0s {arguments}");
+    let arguments = format!("sweep --seeds 0..120 --shrink-limit 0s {arguments}");
     let mut command = raft(directory, &arguments.split(' ').collect::<Vec<_>>());
     Done::of(command.env("BUG", bugs).output().unwrap())
 }
@@ -204,7 +205,7 @@ fn a_known_failure_hides_no_other_one() {
         assert!(done.printed.contains("  failure        linearizable "), "{}", done.printed);
     }
     fs::write(directory.path().join("known"), "0123456789abcdef x\nstale reads\n").unwrap();
-    let done = run(directory.path(), "sweep --seeds 0..60 --shrink 0s --known known");
+    let done = run(directory.path(), "sweep --seeds 0..60 --shrink-limit 0s --known known");
     assert_eq!((done.code, done.printed.as_str()), (2, ""), "{}", done.said);
     assert!(done.said.starts_with("error: known:2: expected a signature"), "{}", done.said);
 }

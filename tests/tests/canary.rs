@@ -47,7 +47,7 @@ fn counting_finds_each_failure(planted: &Simulator) {
     if written.exists() {
         fs::remove_dir_all(&written).unwrap();
     }
-    let sweep = ["sweep", "--seeds", seeds, "--out", "written", "--shrink", "0s"];
+    let sweep = ["sweep", "--seeds", seeds, "--out", "written", "--shrink-limit", "0s"];
     let record = planted.record(&sweep).unwrap();
     assert_eq!(record["failed"], counted.len());
     let mut kept = record["failures"].as_array().unwrap().iter();
@@ -82,7 +82,7 @@ fn comes_back(directory: &Path, mutant: &Mutant, seed: u64) {
     fs::create_dir_all(&kept).unwrap();
     let to = kept.join("kept.json");
     let to = to.to_str().unwrap();
-    let shrunk = run(planted, &["shrink", "latest", "--runs", "400", "--to", to]);
+    let shrunk = run(planted, &["shrink", "latest", "--runs", "400", "--out", to]);
     assert_eq!(shrunk.code, failed.code, "{shrunk:?}");
     let sweep = ["sweep", "--seeds", "0..1", "--format", "json"];
     let regressions = run(planted, &sweep).record();

@@ -1,4 +1,4 @@
-//! `vsr-sim check` as its users see it.
+//! `protosim check` as its users see it.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
 use std::fmt::Write as _;
@@ -12,7 +12,7 @@ use vsr_tests::command::{self, Done};
 fn check(history: &str, arguments: &[&str]) -> Done {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("history"), history).unwrap();
-    command::run_in(directory.path(), &[&["check", "history"], arguments].concat())
+    command::protosim_in(directory.path(), &[&["check", "history"], arguments].concat())
 }
 
 /// Two keys of a store return values that no operation wrote. One of them is long.
@@ -107,7 +107,7 @@ fn busy_queue() -> String {
 fn interrupted_check_ends_with_what_is_known() {
     let history = busy_queue();
     assert!(history.len() > 1 << 18);
-    let mut child = Command::new(command::vsr_sim())
+    let mut child = Command::new(command::protosim())
         .args(["check", "-", "--model", "queue"])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())

@@ -155,7 +155,7 @@ fn a_scenario_that_was_written_runs_as_the_seed_it_was_drawn_from() {
         );
         assert_eq!(code, 0);
         let (code, read, _) =
-            run_in(directory.path(), &["--scenario", "deep/drawn.json", "--format", "json"]);
+            run_in(directory.path(), &["run", "deep/drawn.json", "--format", "json"]);
         assert_eq!(code, 0);
         let hash = |text: &str| serde_json::from_str::<Value>(text).unwrap()["trace_hash"].clone();
         assert_eq!(hash(&drawn), hash(&read), "seed {seed}");
@@ -185,8 +185,9 @@ fn bad_input_is_refused_with_one_clear_message() {
         (&["sweep", "--seeds", "0..", "--partition", "slice:1/4"], "without an end"),
         (&["sweep", "--seeds", "0..9", "--duration", "10"], "90s, 10m or 8h"),
         (&["sweep"], "--seeds"),
-        (&["--scenario", "nowhere.json"], "nowhere.json"),
-        (&["--scenario", "x.json", "--seed", "1"], "cannot be used with"),
+        (&["run", "nowhere.json"], "nowhere.json"),
+        (&["run", "x.json", "--replicas", "1"], "cannot be used with"),
+        (&["check", "history"], "use `protosim check FILE`"),
         (&["explode"], "unrecognized subcommand"),
     ] {
         let (code, stdout, stderr) = run(arguments);
@@ -213,7 +214,7 @@ fn a_scenario_that_is_none_is_refused_with_its_place() {
         ("not json", "bad.json:1:", "expected"),
     ] {
         fs::write(directory.path().join("bad.json"), text).unwrap();
-        let (code, stdout, stderr) = run_in(directory.path(), &["--scenario", "bad.json"]);
+        let (code, stdout, stderr) = run_in(directory.path(), &["run", "bad.json"]);
         assert_eq!((code, stdout.as_str()), (2, ""), "{stderr}");
         assert!(stderr.contains(place) && stderr.contains(words), "{stderr}");
     }
@@ -229,10 +230,8 @@ fn a_grid_shows_a_calm_run() {
         "workload": { "requests": 3, "keys": 1 }
     }"#;
     fs::write(directory.path().join("calm.json"), scenario).unwrap();
-    let (code, stdout, _) = run_in(
-        directory.path(),
-        &["--scenario", "calm.json", "--trace", "grid", "--format", "json"],
-    );
+    let (code, stdout, _) =
+        run_in(directory.path(), &["run", "calm.json", "--trace", "grid", "--format", "json"]);
     assert_eq!(code, 0);
     let grid: Vec<&str> = stdout.lines().filter(|line| !line.starts_with('{')).collect();
     insta::with_settings!({
@@ -266,7 +265,7 @@ fn a_log_that_is_too_small_is_rejected_with_its_position() {
     let directory = tempfile::tempdir().unwrap();
     let scenario = r#"{ "format": 1, "cluster": { "slots": 16 }, "workload": { "requests": 60 } }"#;
     fs::write(directory.path().join("small.json"), scenario).unwrap();
-    let (code, stdout, stderr) = run_in(directory.path(), &["--scenario", "small.json"]);
+    let (code, stdout, stderr) = run_in(directory.path(), &["run", "small.json"]);
     assert_eq!((code, stdout.as_str()), (2, ""));
     assert!(stderr.starts_with("error: small.json:1:38: 16 slots: "), "{stderr}");
 }
@@ -280,7 +279,9 @@ fn a_stored_history_gets_a_verdict_or_a_line_number() {
     let stale = get.replace("\"1\"", "null");
     let check = |text: &str| {
         fs::write(directory.path().join("history"), text).unwrap();
-        run_in(directory.path(), &["check", "history", "--model", "kv", "--input-format", "jsonl"])
+        let arguments = ["check", "history", "--model", "kv", "--input-format", "jsonl"];
+        let Done { code, printed, said } = command::protosim_in(directory.path(), &arguments);
+        (code, printed, said)
     };
 
     let (code, stdout, _) = check(&format!("{put}\n{get}\n"));

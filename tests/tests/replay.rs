@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
-use vsr_tests::command::{Done, isolated, run_in, vsr_sim};
+use vsr_tests::command::{Done, isolated, protosim_in, run_in, vsr_sim};
 
 /// A scenario that fails: it expects a view that no replica reaches.
 const FAILING: &str = r#"{
@@ -23,7 +23,7 @@ const FAILING: &str = r#"{
 fn failed() -> (TempDir, PathBuf, Done) {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("story.json"), FAILING).unwrap();
-    let done = run_in(directory.path(), &["run", "--scenario", "story.json"]);
+    let done = run_in(directory.path(), &["run", "story.json"]);
     assert_eq!((done.code, done.said.as_str()), (10, ""), "{}", done.printed);
     let latest = directory.path().join("target/vsr-sim/latest");
     assert!(fs::symlink_metadata(&latest).unwrap().is_symlink());
@@ -71,6 +71,17 @@ fn the_commands_that_a_failure_prints_bring_it_back() {
 }
 
 #[test]
+fn running_a_saved_failure_again_does_not_move_latest() {
+    let (directory, ..) = failed();
+    let latest = || fs::read_link(directory.path().join("target/vsr-sim/latest")).unwrap();
+    let before = latest();
+    assert_eq!(run_in(directory.path(), &["run", "latest"]).code, 10);
+    assert_eq!(latest(), before);
+    assert_eq!(replay(directory.path(), &["story.json"]).code, 10);
+    assert_ne!(latest(), before);
+}
+
+#[test]
 fn replay_answers_questions_about_a_run() {
     let (directory, ..) = failed();
     let record = replay(directory.path(), &["latest", "--format", "json"]).record();
@@ -111,7 +122,7 @@ fn a_directory_of_a_failure_holds_all_about_it() {
     assert_eq!((&record["verdict"], &record["property"]), (&"fail".into(), &"expectation".into()));
 
     let history = failure.join("history.jsonl");
-    let checked = run_in(directory.path(), &["check", history.to_str().unwrap()]);
+    let checked = protosim_in(directory.path(), &["check", history.to_str().unwrap()]);
     assert_eq!(checked.code, 0, "{}{}", checked.printed, checked.said);
     let readme = fs::read_to_string(failure.join("README.md")).unwrap();
     let first = done.printed.lines().next().unwrap();
@@ -120,7 +131,7 @@ fn a_directory_of_a_failure_holds_all_about_it() {
     let latest = directory.path().join("target/vsr-sim/latest");
     let summary = fs::read_to_string(latest.join("summary.json")).unwrap();
     let summary: serde_json::Value = serde_json::from_str(&summary).unwrap();
-    assert_eq!((&summary["kind"], &summary["exit_code"]), (&"run".into(), &10.into()));
+    assert_eq!((&summary["kind"], &summary["exit_code"]), (&"replay".into(), &10.into()));
 }
 
 #[test]
@@ -146,7 +157,8 @@ fn a_program_that_was_started_in_another_way_shows_no_fix() {
         command.current_dir(directory.path()).envs(bug.map(|bug| ("BUG", bug)));
         Done::of(command.args(arguments.split(' ')).output().unwrap())
     };
-    let swept = run(Some("4"), "sweep --seeds 0..20 --max-failures 1 --shrink 0s --format json");
+    let swept =
+        run(Some("4"), "sweep --seeds 0..20 --max-failures 1 --shrink-limit 0s --format json");
     let finding = &swept.record()["findings"][0];
     assert!(finding["causes"].as_array().unwrap().len() > 3, "{finding}");
     assert!(finding["commands"]["reproduce"].as_str().unwrap().starts_with("BUG=4 "), "{finding}");
@@ -162,7 +174,7 @@ fn files_are_written_to_the_target_directory_of_cargo() {
     fs::write(directory.path().join("story.json"), FAILING).unwrap();
     let mut run = isolated(vsr_sim());
     run.current_dir(directory.path()).env("CARGO_TARGET_DIR", "elsewhere");
-    let run = Done::of(run.args(["run", "--scenario", "story.json"]).output().unwrap());
+    let run = Done::of(run.args(["run", "story.json"]).output().unwrap());
     assert_eq!(run.code, 10);
     assert!(directory.path().join("elsewhere/vsr-sim/latest/summary.json").is_file());
     assert!(!directory.path().join("target").exists());
@@ -223,7 +235,7 @@ fn an_artefact_that_is_cut_in_half_is_refused_with_its_place() {
     let whole = fs::read_to_string(&path).unwrap();
     let half = &whole[..whole.len() / 2];
     fs::write(&path, half).unwrap();
-    let done = run_in(directory.path(), &["check", path.to_str().unwrap()]);
+    let done = protosim_in(directory.path(), &["check", path.to_str().unwrap()]);
     assert_eq!((done.code, done.printed.as_str()), (2, ""), "{}", done.said);
     assert!(done.said.contains(&format!("line {}", half.lines().count())), "{}", done.said);
 }

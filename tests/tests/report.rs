@@ -32,7 +32,7 @@ fn failing_run(directory: &Path) {
         "expect": { "verdict": "pass", "states": [{ "nodes": "c0", "answer": "8" }] }
     });
     fs::write(directory.join("scenario.json"), scenario.to_string()).unwrap();
-    let run = ["run", "--scenario", "scenario.json", "--report", "report.html", "--out", "out"];
+    let run = ["run", "scenario.json", "--report", "report.html", "--out", "out"];
     let done = command::run_in(directory, &run);
     assert_eq!(done.code, 10, "{done:?}");
 }
@@ -86,8 +86,10 @@ fn a_checked_history_shows_the_contradiction_in_real_time() {
 {"process":1,"f":"get","key":"x","call":40,"return":50,"output":"1"}
 "#;
     fs::write(directory.path().join("history.jsonl"), history).unwrap();
-    let done =
-        command::run_in(directory.path(), &["check", "history.jsonl", "--report", "page.html"]);
+    let done = command::protosim_in(
+        directory.path(),
+        &["check", "history.jsonl", "--report", "page.html"],
+    );
     assert_eq!(done.code, 11, "{done:?}");
     let found = browse(&directory.path().join("page.html"), include_str!("report/check.js"));
     assert_eq!(found["problems"], json!([]));

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use vsr_sim::cluster::Node;
 use vsr_sim::scenario::run::Runner;
 use vsr_sim::scenario::{Overrides, Profile, draw};
-use vsr_tests::command::run_in;
+use vsr_tests::command::{protosim_in, run_in};
 
 /// The compiled schema that the command prints.
 struct Judge {
@@ -22,7 +22,7 @@ struct Judge {
 
 impl Judge {
     fn new() -> Self {
-        let printed = run_in(Path::new("."), &["scenario", "schema"]);
+        let printed = run_in(Path::new("."), &["schema", "scenario"]);
         assert_eq!((printed.code, printed.said.as_str()), (0, ""));
         Self::of(serde_json::from_str(&printed.printed).unwrap())
     }
@@ -245,12 +245,12 @@ fn what_the_reader_refuses_is_refused_by_the_schema() {
 /// The records of all commands, and the published schema.
 #[test]
 fn every_record_is_one_by_the_published_schema() {
-    let printed = run_in(Path::new("."), &["scenario", "schema", "--records"]);
+    let printed = protosim_in(Path::new("."), &["schema", "records"]);
     let published = vsr_tests::mutants::workspace().join("docs/records.schema.json");
     let published = fs::read_to_string(published).unwrap();
     assert!(
         printed.printed == published,
-        "write it again: vsr-sim scenario schema --records > docs/records.schema.json"
+        "write it again: protosim schema records > docs/records.schema.json"
     );
     let judge = Judge::of(serde_json::from_str(&published).unwrap());
     let directory = tempfile::tempdir().unwrap();
@@ -260,7 +260,8 @@ fn every_record_is_one_by_the_published_schema() {
     fs::write(directory.path().join("kept/failing.json"), failing).unwrap();
     let mut lines = String::new();
     for command in [
-        "run --scenario kept/failing.json --out failed",
+        "run --seed 1",
+        "run kept/failing.json --out failed",
         "replay failed",
         "shrink failed --runs 50",
         "sweep --seeds 0..2 --out swept",
@@ -276,7 +277,8 @@ fn every_record_is_one_by_the_published_schema() {
         let word = |word: &str| if word.contains('*') { history() } else { word.to_owned() };
         let words: Vec<String> = command.split(' ').map(word).collect();
         let words = [words, vec!["--format".to_owned(), "json".to_owned()]].concat();
-        lines.push_str(&run_in(directory.path(), &words).printed);
+        let run = if words[0] == "check" { protosim_in::<String> } else { run_in::<String> };
+        lines.push_str(&run(directory.path(), &words).printed);
     }
     let mut kinds = Vec::new();
     for line in lines.lines() {

@@ -18,7 +18,7 @@ const FILE: &str = "lcov.info";
 const PROGRAMS: usize = 6;
 const GAPS: usize = 15;
 
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 #[command(next_help_heading = "Cluster")]
 pub(crate) struct CoverageArgs {
     /// Write the functions and lines that ran to lcov.info, and list the largest functions that did

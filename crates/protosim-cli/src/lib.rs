@@ -3,7 +3,11 @@
 //! It is also a library, so that a test written with `protosim::service` gets the same commands.
 //! This interface is not stable.
 
+mod check;
 mod command;
 mod coverage;
+mod init;
+mod options;
+mod simulate;
 
 pub use self::command::{main, service_main};

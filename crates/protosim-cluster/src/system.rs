@@ -183,7 +183,8 @@ impl ScenarioRules for Programs {
     }
 
     fn has_fault(fault: &Fault) -> bool {
-        FaultKind::of(fault).is_some() || matches!(fault, Fault::Restart { .. } | Fault::Heal {} | Fault::Wait {})
+        FaultKind::of(fault).is_some()
+            || matches!(fault, Fault::Restart { .. } | Fault::Heal {} | Fault::Wait {})
     }
 
     fn emitter_of(kind: u8) -> Party {

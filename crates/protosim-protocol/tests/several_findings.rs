@@ -75,7 +75,7 @@ fn known_failure_hides_no_further_one(directory: &Path, both: &Value) {
         [both, &both["further"][0]].map(|it| it["signature"].as_str().unwrap());
     let seed = both["seed"].as_u64().unwrap();
     let sweep = format!("sweep --seeds {seed}..{}", seed + 1);
-    let (_, text) = run(directory, &format!("{sweep} --shrink 0s --out plain"));
+    let (_, text) = run(directory, &format!("{sweep} --shrink-limit 0s --out plain"));
     assert_eq!(text.matches("FAIL  seed").count(), 1, "one run has one report: {text}");
     let tests = fs::read_to_string(directory.join("plain/junit.xml")).unwrap();
     assert!(tests.contains(&format!("name=\"one-digit {one_digit}\"")), "{tests}");

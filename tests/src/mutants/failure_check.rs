@@ -60,8 +60,8 @@ impl Mutant {
         let file = self.planted.directory.join("shrunk.json").display().to_string();
         let is_reproduced = fails_again(&replay)?;
         let shrunk =
-            self.planted.record(&["shrink", "latest", "--budget", budget, "--to", &file])?;
-        let scenario = ["run", "--scenario", &file];
+            self.planted.record(&["shrink", "latest", "--shrink-limit", budget, "--out", &file])?;
+        let scenario = ["run", &file];
         Ok(FailureCheck {
             first_difference: self.first_difference(first)?,
             is_reproduced,

@@ -51,7 +51,7 @@ fn command_that_fails_is_a_finding() {
     let project = project();
     project.write("main/finally_a", "#!/bin/sh\necho rows are missing; exit 1");
     project
-        .run("sweep --jobs 1 --shrink 0s")
+        .run("sweep --jobs 1 --shrink-limit 0s")
         .has(10, &["test-command", "finally_a on client", "rows are missing"]);
     project
         .run("run --seed 0 --set test_template=other")

@@ -108,7 +108,7 @@ fn bank(source: &str, compiler: &str) -> Project {
     project.write("calm.json", CALM);
     let source = format!("{}/tests/programs/bank/{source}", env!("CARGO_MANIFEST_DIR"));
     project.shell(&format!("{compiler} -o bank {source}"), "").has(0, &[]);
-    let done = project.run("run --scenario calm.json");
+    let done = project.run("run calm.json");
     assert!(done.1.contains("FAIL"), "{}", done.1);
     project
 }

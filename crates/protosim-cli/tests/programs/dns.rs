@@ -58,7 +58,7 @@ fn seeds_find_each_mistake() {
     let project = project("seeds", FILE);
     let sweep = |mistake| {
         project.run(&format!(
-            "sweep --seeds 0..16 --shrink 0s --max-failures 1 --set mistake={mistake}"
+            "sweep --seeds 0..16 --shrink-limit 0s --max-failures 1 --set mistake={mistake}"
         ))
     };
     sweep("none").has(0, &[]);

@@ -60,7 +60,7 @@ fn settings_that_cannot_apply_are_refused() {
         (r#""workload": {"requests": 5}"#, "`requests` has no effect"),
     ] {
         project.write("own.json", format!(r#"{{"format": 1, {section}, "steps": []}}"#));
-        project.run("run --scenario own.json").has(2, &["own.json:1:", key]);
+        project.run("run own.json").has(2, &["own.json:1:", key]);
     }
 }
 

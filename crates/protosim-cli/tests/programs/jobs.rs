@@ -97,7 +97,7 @@ fn slow_worker(name: &str, keys: &str) -> Project {
 
 #[test]
 fn deploy_has_a_grace_period() {
-    let sweep = "sweep --seeds 0..30 --shrink 0s --max-failures 1";
+    let sweep = "sweep --seeds 0..30 --shrink-limit 0s --max-failures 1";
     slow_worker("enough", "grace = '10s'").run(sweep).has(0, &["30 passed"]);
     slow_worker("short", "grace = '1s'").run(sweep).has(10, &["LOST"]);
     slow_worker("overlap", "grace = '10s'\noverlap = true").run(sweep).has(10, &["LOST"]);
@@ -169,7 +169,7 @@ fn way_of_a_job_has_no_retransmissions() {
     let steps = r#"[{"at": "2s", "do": {"pause": {"node": "db"}}, "for": "8s"}]"#;
     let scenario = format!(r#"{{"format": 1, "workload": {{"requests": 2}}, "steps": {steps}}}"#);
     project.write("pause.json", scenario);
-    let report = project.run("run --scenario pause.json");
+    let report = project.run("run pause.json");
     assert_eq!(report.has(10, &["lost"]).1.matches("app → db  7700001").count(), 1, "{}", report.1);
 }
 

@@ -258,10 +258,7 @@ fn bad_options_are_refused() {
         ("--bin node --nodes a,lin-kv", "the name `lin-kv` is taken"),
         ("--bin node --consistency-models best", "protosim checks read-uncommitted"),
         ("--bin node --nemesys kill", "unexpected argument '--nemesys'"),
-        (
-            "--bin node --scenario steps.json",
-            "`services` belongs to the simulator, and never fails",
-        ),
+        ("--bin node run steps.json", "`services` belongs to the simulator, and never fails"),
     ] {
         project.run(&format!("maelstrom {options}")).has(2, &[text]);
     }

@@ -78,7 +78,7 @@ impl Project {
     /// Runs a scenario with these steps.
     fn run_steps(&self, steps: &str, arguments: &str) -> Done {
         self.write("steps.json", format!(r#"{{"format": 1, "steps": [{steps}]}}"#));
-        self.run(format!("run --scenario steps.json {arguments}").trim_end())
+        self.run(format!("run steps.json {arguments}").trim_end())
     }
 }
 

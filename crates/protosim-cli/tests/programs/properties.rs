@@ -113,9 +113,7 @@ fn program_that_never_waits_ends_the_run_without_a_verdict() {
     let project = Project::new("busy", "machines.db.run = 'dd if=/dev/zero of=/dev/null bs=1'");
     let steps = r#"[{"at": "100s", "do": {"heal": {}}}]"#;
     project.write("long.json", format!(r#"{{"format": 1, "duration": "200s", "steps": {steps}}}"#));
-    project
-        .run("run --scenario long.json --run-limit 200ms")
-        .has(20, &["200ms of real time have passed"]);
+    project.run("run long.json --run-limit 200ms").has(20, &["200ms of real time have passed"]);
 }
 
 #[test]
@@ -172,7 +170,7 @@ fn fragile(name: &str, file: &str) -> Project {
     let steps = kill + r#", {"at": "4s", "do": {"heal": {}}}"#;
     project.run_steps(&steps, "").has(13, &["kill {db}: after `write` of /data/"]);
     std::fs::create_dir(project.0.join("regressions")).unwrap();
-    project.run("shrink steps.json --to regressions/kept.json");
+    project.run("shrink steps.json --out regressions/kept.json");
     project
 }
 
@@ -202,7 +200,7 @@ fn seeds_stop_a_server_at_its_rare_rename() {
     let script = "test -e new && exit 1; sleep 1.5
         for i in $(seq 300); do echo >> old; done; mv old new; rm new";
     let project = server("renames", script, "faults = ['kill']");
-    let sweep = project.run("sweep --seeds 0..60 --max-failures 1 --shrink 0s");
+    let sweep = project.run("sweep --seeds 0..60 --max-failures 1 --shrink-limit 0s");
     sweep.has(13, &["kill {db}: after `rename"]);
 }
 

@@ -54,7 +54,7 @@ fn perfetto_gets_named_threads_and_the_durations_of_calls() {
 /// of a few failures for which the terminal shows `cause`.
 #[expect(clippy::float_arithmetic, reason = "the page has times in seconds")]
 fn read_failure(project: &Project, options: &str, [cause, filter]: [&str; 2]) -> Value {
-    let sweep = format!("{options}sweep --jobs 1 --shrink 0s --max-failures 1 --seeds");
+    let sweep = format!("{options}sweep --jobs 1 --shrink-limit 0s --max-failures 1 --seeds");
     let mut texts = (0..4).map(|n| project.run(&format!("{sweep} {}..{n}99", 100 * n)).1);
     let has_cause = |part: &str| part.contains("Likely cause") && part.contains(cause);
     assert!(texts.any(|text| text.split("\n\n").any(has_cause)), "no cause has `{cause}`");

@@ -68,7 +68,7 @@ fn with_second_answer(name: &str, answer: &str) -> Project {
 
 #[test]
 fn final_reads_ask_each_server() {
-    let run = |name, answer| with_second_answer(name, answer).run("run --scenario idle.json");
+    let run = |name, answer| with_second_answer(name, answer).run("run idle.json");
     assert!(!run("equal", r#"{"outcome": "ok"}"#).has(0, &[]).1.contains("caveats"));
     run("diverged", r#"{"outcome": "ok", "value": 7}"#).has(11, &["sends read k0 to b"]);
     run("silent", r#"{"outcome": "fail"}"#).has(0, &["has answered no request"]);
@@ -84,5 +84,5 @@ fn standbys_may_hold_the_final_reads() {
     let case = r#"*'"server":"a-0"'*) echo '{"outcome": "ok"}';;"#;
     project.write("client", format!("while read line; do case $line in {case} esac; done"));
     project.write("idle.json", r#"{"format": 1, "workload": {"requests": 0}, "steps": []}"#);
-    project.run("run --scenario idle.json").has(0, &[]);
+    project.run("run idle.json").has(0, &[]);
 }

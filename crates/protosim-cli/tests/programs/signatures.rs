@@ -31,7 +31,7 @@ fn known_anomaly_excuses_no_other_kind() {
     let project = with_client("known", "register", &answer("null"));
     let stale = signature(&project.run("run --seed 0 --profile calm --format json"));
     project.write("known.txt", format!("{stale}  reads see no writes"));
-    let sweep = "sweep --seeds 0..3 --profile calm --known known.txt --shrink 0s";
+    let sweep = "sweep --seeds 0..3 --profile calm --known known.txt --shrink-limit 0s";
     project.run(sweep).has(0, &["KNOWN", "a stale read"]);
     project.write("client", format!("while read line; do {}; done", answer("1")));
     project.run(sweep).has(11, &["a value that was never written"]);
@@ -67,7 +67,7 @@ fn scenarios_and_reports_have_the_names_of_the_user() {
     let project = store("names");
     let report = project.run("sweep --seeds 0..60 --max-failures 1 --jobs 1");
     let mut text = report.has(11, &["write k"]).1.clone();
-    project.run("shrink latest --to kept.json");
+    project.run("shrink latest --out kept.json");
     text += &project.read("kept.json");
     for seed in 0..8 {
         project.run(&format!("run --seed {seed} --write-scenario drawn.json"));
@@ -117,7 +117,8 @@ fn mistakes_in_the_first_server_have_different_signatures() {
     for (mistake, text, replacement) in MISTAKES {
         assert!(correct.contains(text), "{mistake}");
         project.write("server.py", correct.replace(text, replacement));
-        let sweep = project.run("sweep --seeds 0..30 --count-failures --shrink 0s --format json");
+        let sweep =
+            project.run("sweep --seeds 0..30 --count-failures --shrink-limit 0s --format json");
         let failures = sweep.record()["failures"].as_array().expect(&sweep.1).clone();
         let signatures: BTreeSet<_> =
             failures.iter().map(|it| it["signature"].to_string()).collect();

@@ -97,7 +97,7 @@ fn sweep_finds_a_missing_sync_and_its_regression_passes_with_the_fix() {
     let project = store("sweep");
     let found = project.run("sweep --seeds 0..60 --max-failures 1 --jobs 1");
     found.has(11, &["store crashes (power loss", "no order explains"]);
-    let shrunk = project.run("shrink latest --to kept.json --format json").record();
+    let shrunk = project.run("shrink latest --out kept.json --format json").record();
     assert_eq!(shrunk["faults"], 1, "{shrunk}");
     assert!(shrunk["requests"].as_u64() <= Some(3), "{shrunk}");
     project.run("replay latest --exact").has(11, &["as recorded"]);
@@ -124,7 +124,7 @@ fn shrinker_removes_a_request_that_only_triggers_a_fault() {
     let kill = json!({"at": "3s", "on": on, "do": {"kill": {"node": "store"}}, "for": "1ms"});
     let steps = [write("1s"), write("2s"), write("3s"), kill];
     project.write("steps.json", json!({"format": 1, "steps": steps}).to_string());
-    let shrunk = project.run("shrink steps.json --to kept.json --format json").record();
+    let shrunk = project.run("shrink steps.json --out kept.json --format json").record();
     assert!(shrunk["faults"] == 1 && shrunk["requests"] == 0, "{shrunk}");
 }
 
@@ -213,7 +213,8 @@ fn server_may_refuse_to_work_after_decay() {
 
 #[test]
 fn store_that_only_reads_after_a_restart_has_not_recovered() {
-    let arguments = "--set sync=until-restart sweep --seeds 0..40 --max-failures 1 --shrink 0s";
+    let arguments =
+        "--set sync=until-restart sweep --seeds 0..40 --max-failures 1 --shrink-limit 0s";
     store("read-only").run(arguments).has(12, &["c0 has no result of `write k0 "]);
 }
 
@@ -288,7 +289,7 @@ fn failure_records_its_spin_loops() {
     let project = store("spin");
     project.write("protosim.toml", project.read("protosim.toml").replace("::server", "::spins"));
     project.run("run --seed 0").has(13, &["exits with code 0"]);
-    project.run("shrink latest --to kept.json").has(13, &[]);
+    project.run("shrink latest --out kept.json").has(13, &[]);
     let kept = project.read("kept.json");
     assert!(kept.contains("spin_loops"), "{kept}");
     project.run("replay latest --exact").has(13, &["as recorded"]);

@@ -28,7 +28,9 @@ fn service_can_be_the_suite_and_its_failure_records_the_image() {
     let services =
         format!("{IDLE}\n  tests: {{<<: *sh, command: [echo /seed/*; exit 4], profiles: [t]}}");
     let project = Project::compose(&services, "workload.service = 'tests'");
-    project.run("sweep --shrink 0s --jobs 1").has(10, &["on c0 exits with code 4", "/seed/a"]);
+    project
+        .run("sweep --shrink-limit 0s --jobs 1")
+        .has(10, &["on c0 exits with code 4", "/seed/a"]);
     project
         .shell("grep -r $(ls target/cache/*/images) target/protosim", "")
         .has(0, &["the image of app"]);
@@ -50,7 +52,7 @@ fn delays_find_a_flaky_test() {
         Project::new("flaky", "machines.idle.run = 'sleep 999'\nworkload.suite = 'sh test'");
     project.write("test", "cp test copy & sleep 0.005; cmp test copy");
     project.run("sweep --seeds 0..10 --profile calm --jobs 1").has(0, &[]);
-    project.run("sweep --only-faults delay --shrink 0s --jobs 1").has(10, &["cmp: "]);
+    project.run("sweep --only-faults delay --shrink-limit 0s --jobs 1").has(10, &["cmp: "]);
     project.run("replay latest").has(10, &["as recorded"]);
 }
 

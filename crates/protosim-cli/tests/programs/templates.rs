@@ -25,7 +25,7 @@ fn run(project: &Project, batches: &[&[&str]], steps: &[Value], backup: Option<&
     let cluster = json!({"batches": batches, "keeps": "nothing", "backup": backup});
     let scenario = json!({"format": 1, "cluster": cluster, "duration": "5s", "steps": steps});
     project.write("steps.json", scenario.to_string());
-    project.run("run --scenario steps.json")
+    project.run("run steps.json")
 }
 
 fn stop(fault: &str, at: &str) -> Value {
@@ -40,7 +40,7 @@ fn correct_store_passes_with_all_faults() {
                     copy = { run = 'python3 -IS {dir}/store.py follow', ready.port = 7000 }";
     let project = store("", "", machines, "servers = ['db', 'copy']");
     project
-        .run("sweep --seeds 0..12 --jobs 2 -v --shrink 0s")
+        .run("sweep --seeds 0..12 --jobs 2 -v --shrink-limit 0s")
         .has(0, &["power-loss", "kill", "comparison"]);
 }
 

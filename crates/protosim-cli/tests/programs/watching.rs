@@ -97,7 +97,8 @@ fn failed_boot_says_what_was_not_simulated() {
 fn sweep_of_one_seed_compares_it_with_another_process() {
     // Only the first process has made the directory of its sweep after its boot.
     let file = "[machines.db]\nrun = \"ls {dir}/target/protosim; exec sleep 1000\"\n";
-    let done = Project::new("differs", file).run("sweep --seeds 5..6 --profile calm --shrink 0s");
+    let done =
+        Project::new("differs", file).run("sweep --seeds 5..6 --profile calm --shrink-limit 0s");
     assert!(done.0 != 0 && done.1.contains("(in another process): seed 5"), "{}", done.1);
 }
 

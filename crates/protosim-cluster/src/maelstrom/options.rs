@@ -46,7 +46,7 @@ const MODELS: [(&str, Level); 12] = [
     name = "protosim maelstrom",
     override_usage = "protosim maelstrom [test] --bin FILE [OPTIONS] [COMMAND ...] [-- ARGUMENTS]",
     after_help = "COMMAND is any command of protosim with its flags, such as `replay latest`. \
-                  Without one, it is `run` if --seed or --scenario is given, and else `sweep`.",
+                  Without one, it is `run` if --seed is given, and else `sweep`.",
     args_override_self = true
 )]
 pub(super) struct Options {
@@ -197,14 +197,14 @@ impl Invocation {
             let effect = "so it is an argument of the node. An option begins with `--`";
             writeln!(io::stderr(), "warning: `{word}` has a long dash, {effect}").ok();
         }
-        let has = |command: &[String], flags: [&str; 2]| {
+        let has = |command: &[String], flags: &[&str]| {
             command.iter().any(|word| word.split('=').next().is_some_and(|it| flags.contains(&it)))
         };
         if !command.iter().any(|word| commands.find_subcommand(word).is_some()) {
-            let name = if has(&command, ["--seed", "--scenario"]) { "run" } else { "sweep" };
+            let name = if has(&command, &["--seed"]) { "run" } else { "sweep" };
             command.insert(0, name.to_owned());
         }
-        if command[0] == "sweep" && !has(&command, ["--seeds", "--duration"]) {
+        if command[0] == "sweep" && !has(&command, &["--seeds", "--duration"]) {
             command.push(format!("--seeds=0..{}", options.test_count));
         }
         Ok(Self { test: Test::new(options)?, words, command })

@@ -13,14 +13,14 @@ use protosim_engine::system::System;
 use super::directory::Directory;
 use super::interrupt::is_interrupted;
 use super::known::KnownArgs;
-use super::{CliError, Output, github, junit, say};
+use super::{ADVANCED, CliError, Output, github, junit, print_diagnostic};
 use crate::explain::Explanation;
 use crate::report::html;
 use crate::report::json::{FindingRecord, SweepRecord};
 use crate::report::summary::{Failure, Known, Summary, Unmet};
 use crate::report::text::{self, SweepContext};
 use crate::scenario::file;
-use crate::search::artefacts::{self, REPORT, SCENARIO, SHRUNK, SUMMARY};
+use crate::search::artefacts::{self, PROGRAM, REPORT, SCENARIO, SHRUNK, SUMMARY};
 use crate::search::clock::Stopwatch;
 use crate::search::report::{Launcher as _, Report};
 use crate::search::shards::Results;
@@ -40,8 +40,8 @@ pub(super) struct ConclusionArgs {
     known: KnownArgs,
     /// The time limit for shrinking each new failure; 0s turns shrinking off. Defaults to 300s, or
     /// to 0s with `--partition`, where `merge` does the shrinking.
-    #[arg(long, value_name = "TIME")]
-    shrink: Option<Span>,
+    #[arg(long, value_name = "TIME", help_heading = ADVANCED)]
+    shrink_limit: Option<Span>,
     #[command(flatten)]
     pub(super) output: Output,
     /// Show all counters.
@@ -161,10 +161,11 @@ impl Conclusion<'_> {
         let scenario = file::read(&path, system);
         let scenario = scenario.unwrap_or_else(|_| system.draw(failure.seed, &failure.overrides));
         let is_same = |finding: &Finding| finding.is_form_of(&failure.finding);
-        let limit = self.args.shrink.unwrap_or(if self.is_slice { Span::ZERO } else { SHRINK });
+        let limit =
+            self.args.shrink_limit.unwrap_or(if self.is_slice { Span::ZERO } else { SHRINK });
         if shrunk.is_none() && limit > Span::ZERO && !is_interrupted() {
             let (seed, property) = (failure.seed.number(), failure.finding.property);
-            say(&format!(
+            print_diagnostic(&format!(
                 "seed {seed} violates {property}: shrinking it for up to {limit}, or until Ctrl-C"
             ));
             let stopwatch = Stopwatch::start();
@@ -172,7 +173,7 @@ impl Conclusion<'_> {
             let budget = Budget { is_over: &is_over, ..Budget::default() };
             if let Ok(shrunk) = shrink(&scenario, system, &is_same, self.jobs, budget) {
                 let mut report = super::shrink::report(system, &shrunk, stopwatch.ns());
-                report.add_seed(&failure.overrides);
+                report.context.next_steps.push(self.by_seed(failure));
                 directory.warn(report.write_file(&own.join(SHRUNK)));
                 return report;
             }
@@ -189,12 +190,23 @@ impl Conclusion<'_> {
             report.note += "  This scenario does not fail in the same way any more.\n";
             report
         };
-        let by_seed = system.by_seed(failure.seed, &failure.overrides);
-        report.context.next_steps.push(text::NextStep::new("by seed", by_seed));
+        report.context.next_steps.push(self.by_seed(failure));
         if path.exists() {
             report.add_file(&path);
         }
         report
+    }
+
+    /// The command that reproduces a failure from its seed.
+    fn by_seed(&self, failure: &Failure) -> text::NextStep {
+        let mut command = self.system.by_seed(failure.seed, &failure.overrides);
+        // Options such as `--focus` change what a seed draws, and `merge` is not given them. The
+        // directory of the failure records how its sweep was started.
+        let directory = self.directory.path.join(artefacts::directory_of(failure));
+        if let Ok(launcher) = std::fs::read_to_string(directory.join(PROGRAM)) {
+            command = command.replacen(self.system.names().command, launcher.trim_end(), 1);
+        }
+        text::NextStep::new("by seed", command)
     }
 }
 

@@ -7,7 +7,7 @@ use std::{fs, io};
 use protosim_engine::scenario::Overrides;
 use protosim_engine::system::System;
 
-use super::say;
+use super::print_diagnostic;
 use crate::scenario::file::write_atomically;
 use crate::search::artefacts::{self, RUNS};
 use crate::search::report::Report;
@@ -18,6 +18,15 @@ use crate::search::report::Report;
 pub(super) struct Directory {
     pub(super) path: PathBuf,
     has_warned: Cell<bool>,
+}
+
+/// A failure whose files have been written.
+#[derive(Debug)]
+pub(super) struct SavedFailure {
+    /// The directory of the files.
+    pub(super) path: PathBuf,
+    /// Writing them takes a second run. This says whether it was equal to the first one.
+    pub(super) is_reproducible: bool,
 }
 
 impl Directory {
@@ -48,7 +57,7 @@ impl Directory {
         if let Err(error) = &result
             && !self.has_warned.replace(true)
         {
-            say(&format!(
+            print_diagnostic(&format!(
                 "warning: some files in {} are not written: {error}",
                 self.path.display()
             ));
@@ -67,21 +76,20 @@ impl Directory {
         self.warn(write_atomically(&self.path.join(name), text.as_bytes()))
     }
 
-    /// Writes the files of a run, if it has failed. Returns their directory, and whether the run
-    /// was the same as before.
-    pub(super) fn keep(
+    /// Writes the files of a failed run. Returns `None` if it has not failed, or after a warning.
+    pub(super) fn save_failure(
         &self,
         report: &mut Report<'_>,
         overrides: &Overrides,
-    ) -> Option<(PathBuf, bool)> {
+    ) -> Option<SavedFailure> {
         let name = artefacts::failure_directory(
             report.scenario.seed,
             report.outcome.finding()?,
             overrides,
         );
         let path = self.path.join(name);
-        let is_same = self.warn(report.write_directory(&path))?;
-        Some((path, is_same))
+        let is_reproducible = self.warn(report.write_directory(&path))?;
+        Some(SavedFailure { path, is_reproducible })
     }
 }
 

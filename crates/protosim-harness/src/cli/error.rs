@@ -4,7 +4,7 @@ use std::{fmt, io};
 
 use protosim_engine::run::FindingKind;
 
-use super::say;
+use super::print_diagnostic;
 use crate::scenario::file::FileError;
 use crate::search::shards::ResultsError;
 
@@ -40,7 +40,7 @@ impl CliError {
 
     /// Prints the error. Returns its exit code.
     pub fn report(&self) -> u8 {
-        say(&format!("error: {self}"));
+        print_diagnostic(&format!("error: {self}"));
         self.exit_code
     }
 }

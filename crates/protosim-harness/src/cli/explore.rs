@@ -16,7 +16,7 @@ use super::directory::Directory;
 use super::interrupt::{self, is_interrupted};
 use super::known::KnownArgs;
 use super::seeds::{Seeds, parse_seeds};
-use super::{CliError, Output, SearchArgs, say};
+use super::{CliError, Output, SearchArgs, print_diagnostic};
 use crate::report::json::{FORMAT, worse};
 use crate::report::summary::Known;
 use crate::report::text::INTERRUPTED;
@@ -31,7 +31,7 @@ use crate::search::shards::build_of;
 /// The file in the directory of the exploration from which it can continue.
 const STATE: &str = "progress.json";
 
-/// The base runs, and the faults to try.
+/// Try every placement of a few faults in a short run.
 #[derive(Debug, Args)]
 pub(super) struct ExploreArgs {
     /// The maximum number of faults in one run.
@@ -48,9 +48,6 @@ pub(super) struct ExploreArgs {
     /// The seeds of the base runs.
     #[arg(long, value_name = "A..B", default_value = "0..5", value_parser = parse_seeds)]
     seeds: Seeds,
-    /// The number of replicas in drawn base runs.
-    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=7))]
-    replicas: u8,
     /// The number of clients in drawn base runs.
     #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..=100))]
     clients: u8,
@@ -61,6 +58,9 @@ pub(super) struct ExploreArgs {
     /// takes much longer and should find nothing more.
     #[arg(long, hide = true)]
     everywhere: bool,
+    /// Stop after this many failures.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    max_failures: Option<u64>,
     #[command(flatten)]
     search: SearchArgs,
     #[command(flatten)]
@@ -141,19 +141,25 @@ pub(super) struct ExploreRecord<'a> {
 }
 
 /// Runs the command. Returns its exit code.
-pub(super) fn run(args: &ExploreArgs, system: &System) -> Result<u8, CliError> {
-    let bases = bases_of(args, system)?;
+pub(super) fn run(
+    args: &ExploreArgs,
+    replicas: Option<u8>,
+    system: &System,
+) -> Result<u8, CliError> {
+    let bases = bases_of(args, replicas, system)?;
     if args.durability && bases.iter().any(|base| base.cluster.crash_states().is_empty()) {
         let error = CliError::usage("--durability needs machines with files");
         return Err(error.hint("leave it out: servers then crash during each write"));
     }
     let identity = identity_of(args, &bases, &build_of(system));
-    let (out, state) = args.search.directory(system, STATE)?;
-    let fresh = || Ok(Progress { identity, ..Progress::default() });
-    let mut progress = state.map_or_else(fresh, |path| Progress::read(&path, identity))?;
+    let destination = args.search.destination(system, STATE)?;
+    let mut progress = match &destination.saved_state {
+        Some(path) => Progress::read(path, identity)?,
+        None => Progress { identity, ..Progress::default() },
+    };
     let known = args.known.read()?;
     interrupt::listen()?;
-    let directory = Directory::create(system, out.as_deref(), "explore");
+    let directory = Directory::create(system, destination.directory.as_deref(), "explore");
     let plan = ExplorePlan {
         faults_max: args.faults,
         is_about_durability: args.durability,
@@ -165,20 +171,20 @@ pub(super) fn run(args: &ExploreArgs, system: &System) -> Result<u8, CliError> {
     let flow = explore(system, &bases, &plan, |Explored { stage, scenario, outcome }| {
         if let Some(outcome) = progress.add(stage, &outcome, &known) {
             let mut report = Report::new(system, system, scenario, outcome);
-            directory.keep(&mut report, &Overrides::default());
+            directory.save_failure(&mut report, &Overrides::default());
             // A closed pipe must not end the exploration.
             args.output.print_text(&(report.text(0) + "\n")).ok();
         }
         let failures = progress.failures.len() as u64;
         if saved.lap(PROGRESS) {
             directory.write_record(STATE, &progress);
-            say(&format!(
+            print_diagnostic(&format!(
                 "{} runs, {}",
                 count(progress.done()),
                 counted(failures, "different failure")
             ));
         }
-        let is_enough = args.search.max_failures.is_some_and(|most| failures >= most);
+        let is_enough = args.max_failures.is_some_and(|most| failures >= most);
         if is_enough || args.search.is_over(stopwatch.ns()) {
             ControlFlow::Break(())
         } else {
@@ -212,15 +218,19 @@ pub(super) fn run(args: &ExploreArgs, system: &System) -> Result<u8, CliError> {
 }
 
 /// The runs from which the exploration starts.
-fn bases_of(args: &ExploreArgs, system: &System) -> Result<Vec<Scenario>, CliError> {
+fn bases_of(
+    args: &ExploreArgs,
+    replicas: Option<u8>,
+    system: &System,
+) -> Result<Vec<Scenario>, CliError> {
     if args.base.is_empty() {
         let overrides = Overrides {
-            replicas: Some(args.replicas),
+            replicas,
             clients: Some(args.clients),
             requests: Some(args.requests),
             profile: Profile::Calm,
         };
-        return drawn_bases(system, args.seeds.0.clone(), overrides).map_err(|outcome| {
+        return drawn_bases(system, args.seeds.clone(), overrides).map_err(|outcome| {
             let command = system.by_seed(
                 outcome.seed,
                 &Overrides { profile: Profile::Calm, ..Overrides::default() },

@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::Write as _;
 
-use super::say;
+use super::print_diagnostic;
 use crate::report::json::FindingRecord;
 
 /// GitHub shows at most this many errors of a step.
@@ -36,14 +36,14 @@ pub(super) fn report(name: &str, found: &[FindingRecord], regressions: &[String]
         regressions.iter().map(|report| annotation(&format!("{name}: regression"), report));
     for line in regressions_unmet.chain(findings).take(ANNOTATIONS_MAX) {
         // GitHub reads both streams, and stdout may have records.
-        say(&line);
+        print_diagnostic(&line);
     }
     let Some(path) = variable("GITHUB_STEP_SUMMARY") else { return };
     let reports = regressions.iter().chain(new.filter_map(|found| found.report.as_ref()));
     let text = summary(name, reports, sweep);
     let written = File::options().create(true).append(true).open(&path);
     if let Err(error) = written.and_then(|mut file| file.write_all(text.as_bytes())) {
-        say(&format!("warning: no job summary: {path}: {error}"));
+        print_diagnostic(&format!("warning: no job summary: {path}: {error}"));
     }
 }
 

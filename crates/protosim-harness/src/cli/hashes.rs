@@ -14,7 +14,7 @@ use protosim_engine::system::System;
 
 use super::interrupt::is_interrupted;
 use super::seeds::{Seeds, parse_seeds};
-use super::{CliError, OverrideArgs, ProfileName, print, say};
+use super::{CliError, OverrideArgs, ProfileName, print, print_diagnostic};
 use crate::search::settings::Settings;
 use crate::search::sweep::nondeterministic;
 
@@ -24,7 +24,7 @@ const COMPARED: u64 = 8;
 /// Ends the line of a run that need not repeat.
 const CUT_SHORT: &str = " (cut short)";
 
-/// The seeds to run.
+/// Print the trace hash of each seed, to compare machines and compilers.
 ///
 /// Each line has a seed, the hash of its trace, and its verdict. Compare the output of two machines
 /// to find out whether a protocol depends on them.
@@ -33,16 +33,17 @@ pub(super) struct HashesArgs {
     /// The range of seeds; the end is exclusive.
     #[arg(long, value_name = "A..B", value_parser = parse_seeds, default_value = "0..100")]
     seeds: Seeds,
-    #[command(flatten)]
-    overrides: OverrideArgs,
 }
 
 /// Runs the command. Returns its exit code.
-pub(super) fn run(args: &HashesArgs, system: &System) -> Result<u8, CliError> {
-    args.overrides.check(system)?;
-    let settings = args.overrides.settings(ProfileName::Swarm);
+pub(super) fn run(
+    args: &HashesArgs,
+    overrides: OverrideArgs,
+    system: &System,
+) -> Result<u8, CliError> {
+    let settings = overrides.settings(ProfileName::Swarm);
     let mut runner = system.runner();
-    for seed in args.seeds.0.clone().map(Seed::new) {
+    for seed in args.seeds.clone().map(Seed::new) {
         let outcome = runner.run(&system.draw(seed, &settings.of(seed)));
         print(&format!("{} {}\n", seed.number(), text_of(&outcome)))?;
     }
@@ -106,7 +107,9 @@ impl<'a> OtherProcess<'a> {
         let lines = self.lines.get_or_init(|| self.run().unwrap_or_default());
         let other = lines.get(&seed).filter(|line| !line.ends_with(CUT_SHORT));
         if other.is_none() && seed == self.seeds.start && !is_interrupted() {
-            say("warning: another process could not check that the runs of this sweep repeat");
+            print_diagnostic(
+                "warning: another process could not check that the runs of this sweep repeat",
+            );
         }
         if other.is_none_or(|other| *other == text_of(&outcome)) {
             return outcome;

@@ -2,24 +2,28 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::{CliError, say};
+use super::{CliError, print_diagnostic};
 use crate::report::text::INTERRUPTED;
 
 static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
 /// Installs the signal handler.
+///
+/// # Errors
+///
+/// If the process has one already.
 #[expect(clippy::exit, reason = "the second signal must end the process at once")]
-pub(super) fn listen() -> Result<(), CliError> {
+pub fn listen() -> Result<(), CliError> {
     let handler = || {
         if IS_INTERRUPTED.swap(true, Ordering::Relaxed) {
             std::process::exit(INTERRUPTED.into());
         }
-        say("stopping after the current runs: press Ctrl-C again to exit at once");
+        print_diagnostic("stopping after the current runs: press Ctrl-C again to exit at once");
     };
     ctrlc::set_handler(handler).map_err(CliError::internal)
 }
 
 /// Whether a signal has arrived.
-pub(super) fn is_interrupted() -> bool {
+pub fn is_interrupted() -> bool {
     IS_INTERRUPTED.load(Ordering::Relaxed)
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::CliError;
+use super::{ADVANCED, CliError};
 use crate::report::summary::Known;
 
 /// The file of known failures.
@@ -12,7 +12,7 @@ use crate::report::summary::Known;
 pub(super) struct KnownArgs {
     /// A file of known failures, with a signature and a reason on each line. A run is excused if
     /// all its findings are known.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = ADVANCED)]
     known: Option<PathBuf>,
 }
 

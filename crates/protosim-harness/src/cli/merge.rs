@@ -16,7 +16,7 @@ use crate::search::artefacts::{self, README, SCENARIO};
 use crate::search::parallel::cores;
 use crate::search::shards::{RESULTS, Results};
 
-/// The sweeps to join.
+/// Combine the results of several sweeps, or of the slices of one sweep.
 ///
 /// Their order does not matter, and a sweep that is given twice counts once. Sweeps of other builds
 /// and profiles may be joined too. The exit code is that of a single sweep, and 20 if a slice is

@@ -14,7 +14,7 @@ use crate::search::review::{Detection, Tried};
 /// The exit code when a mistake was not noticed.
 const MISSED: u8 = 15;
 
-/// The seeds to run with each mistake.
+/// Break the system on purpose, and list the mistakes that the test does not notice.
 ///
 /// The servers make one mistake after the other on purpose, such as a lost write. The code under
 /// test stays as it is. A mistake that no run notices shows what the test does not check.
@@ -23,8 +23,6 @@ pub(super) struct MutateArgs {
     /// The range of seeds; the end is exclusive.
     #[arg(long, value_name = "A..B", value_parser = parse_seeds, default_value = "0..200")]
     seeds: Seeds,
-    #[command(flatten)]
-    overrides: OverrideArgs,
     #[command(flatten)]
     jobs: Jobs,
     #[command(flatten)]
@@ -51,9 +49,12 @@ pub(super) struct MutateRecord {
 }
 
 /// Runs the command. Returns its exit code.
-pub(super) fn run(args: &MutateArgs, system: &System) -> Result<u8, CliError> {
-    args.overrides.check(system)?;
-    let settings = args.overrides.settings(ProfileName::Swarm);
+pub(super) fn run(
+    args: &MutateArgs,
+    overrides: OverrideArgs,
+    system: &System,
+) -> Result<u8, CliError> {
+    let settings = overrides.settings(ProfileName::Swarm);
     let output = args.output;
     output.print_text(
         "The servers make one mistake after the other on purpose. Does a run fail?\n\n",
@@ -64,7 +65,7 @@ pub(super) fn run(args: &MutateArgs, system: &System) -> Result<u8, CliError> {
             printed = output.print(&record_of(tried), &format!("{tried}\n"));
         }
     };
-    let review = mutate(system, settings, &args.seeds.0, args.jobs.count(), &mut report);
+    let review = mutate(system, settings, &args.seeds, args.jobs.count(), &mut report);
     let review = review.map_err(CliError::usage)?;
     printed?;
     output.print_text(&review.conclusion())?;

@@ -18,7 +18,7 @@ use crate::search::shrink::without::{self, Part};
 
 /// Questions about the run. They replace its report.
 #[derive(Debug, Args)]
-#[group(conflicts_with_all = ["trace", "until", "exact", "bisect", "report", "decision"])]
+#[group(conflicts_with_all = ["trace", "until", "exact", "bisect", "report", "decision", "out"])]
 pub(super) struct Questions {
     /// Show the state and the pending work of each node, and the packets in flight, at a moment:
     /// a virtual time, `violation`, or `log:TEXT` for the first log line with that text.
@@ -107,13 +107,17 @@ pub(super) struct VariantRecord {
 }
 
 impl Questions {
-    /// Answers the question. Returns whether there is one.
+    pub(super) const fn are_asked(&self) -> bool {
+        self.at.is_some() || self.without.is_some()
+    }
+
+    /// Runs the scenario as often as the question needs, and prints the answer.
     pub(super) fn answer(
         &self,
         scenario: &Scenario,
         system: &System,
         output: Output,
-    ) -> Result<bool, CliError> {
+    ) -> Result<(), CliError> {
         if let Some(at) = &self.at {
             let at = at.find(scenario, system)?;
             let mut runner = system.runner();
@@ -133,7 +137,7 @@ impl Questions {
             }
             parts.into_iter().try_for_each(|part| report(part, system, output))?;
         }
-        Ok(self.at.is_some() || self.without.is_some())
+        Ok(())
     }
 }
 

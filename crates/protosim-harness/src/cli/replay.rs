@@ -1,148 +1,102 @@
-//! `replay`: runs a failure, a scenario or a regression again, and compares it with its recording.
+//! The part of `run` that applies only to scenario files: is the result the one that was expected?
+//!
+//! A *saved failure* is a scenario in the output directory of a failed run. Beside it are a
+//! *recording*, which has a hash of each event, and notes on the environment in which it failed.
+//! Any other file, such as a regression, states its expected result in `expect`.
 
 use std::env::consts::ARCH;
 use std::path::{Path, PathBuf};
 
-use clap::Args;
 use protosim_engine::command::argument;
-use protosim_engine::engine::{Seed, Span, Time};
+use protosim_engine::engine::{Seed, Time};
 use protosim_engine::format::{count, counted, time};
-use protosim_engine::run::Verdict;
+use protosim_engine::run::{Outcome, Verdict};
 use protosim_engine::scenario::Scenario;
 use protosim_engine::system::System;
 
-use super::questions::Questions;
-use super::run::{TraceDetail, Views};
-use super::shrink::decide;
-use super::{CliError, resolve, say};
-use crate::explain::decision;
+use super::{CliError, find_scenario};
 use crate::report::event_at::event_at;
-use crate::report::json::{ReplayFields, RunRecord};
+use crate::report::json::ReplayFields;
 use crate::report::summary::Unmet;
 use crate::report::text::row;
 use crate::scenario::file;
 use crate::search::artefacts::{ENVIRONMENT, EVENTS, PROGRAM, SCENARIO, SHRUNK};
-use crate::search::clock::Stopwatch;
 use crate::search::recording::{Divergence, Recorder, Recording};
 use crate::search::regressions;
-use crate::search::report::{Launcher as _, Report};
+use crate::search::report::Launcher as _;
 
-/// The exit code when a replay differs from its recording.
-const DIVERGED: u8 = 30;
-
-/// The exit code that makes `git bisect run` skip a commit.
-const NOT_JUDGED: u8 = 125;
-
-/// The scenario, and how to judge it.
-///
-/// The directory of a failure exits with the code of its run. Any other scenario exits with 0 if it
-/// has the expected result.
-#[derive(Debug, Args)]
-pub(super) struct ReplayArgs {
-    /// A scenario, the directory of a failure, or `latest`. A directory stands for its shrunk
-    /// scenario if it has one.
-    #[arg(value_name = "PATH")]
-    path: PathBuf,
-    /// Run the same steps under another seed, which changes delays and the order of threads.
-    #[arg(long, value_name = "N", conflicts_with = "exact")]
-    seed: Option<Seed>,
-    #[command(flatten)]
-    views: Views,
-    /// Stop at this virtual time, such as 1500ms, and print the trace up to it.
-    #[arg(long, value_name = "TIME")]
-    until: Option<Span>,
-    /// Exit with 30 unless the run equals its recording, event for event, and fails again.
-    #[arg(long)]
-    exact: bool,
-    /// For `git bisect run`: exit with 125 if this commit cannot be tested. Otherwise the exit code
-    /// depends only on the verdict.
-    #[arg(long, conflicts_with = "exact")]
-    bisect: bool,
-    /// Find the moment at which the failure became inevitable. This takes up to 480 runs.
-    #[arg(long, conflicts_with = "until")]
-    decision: bool,
-    #[command(flatten)]
-    questions: Questions,
+/// A scenario file that is about to run.
+pub(super) struct ScenarioFile {
+    pub(super) path: PathBuf,
+    pub(super) scenario: Scenario,
+    /// The seed that has replaced the file's own.
+    other_seed: Option<Seed>,
+    recording: Option<Recording>,
 }
 
-/// Runs the command. Returns its exit code.
-pub(super) fn run(args: &ReplayArgs, system: &System) -> Result<u8, CliError> {
-    match replay(args, system) {
-        Err(error) if args.bisect => {
-            error.report();
-            Ok(NOT_JUDGED)
-        }
-        done => done,
-    }
-}
+impl ScenarioFile {
+    /// Reads the scenario at `path`, which may also be a directory or `latest`.
+    pub(super) fn open(
+        system: &System,
+        path: &Path,
+        other_seed: Option<Seed>,
+        needs_recording: bool,
+    ) -> Result<Self, CliError> {
+        // Only the full scenario has a recording.
+        let names: &[&str] = if needs_recording { &[SCENARIO] } else { &[SHRUNK, SCENARIO] };
+        let path = find_scenario(system, path, names)?;
+        check_architecture(&path)?;
+        let mut scenario = file::read(&path, system)?;
+        scenario.seed = other_seed.unwrap_or(scenario.seed);
 
-fn replay(args: &ReplayArgs, system: &System) -> Result<u8, CliError> {
-    // Only the full scenario has a recording.
-    let names: &[&str] = if args.exact { &[SCENARIO] } else { &[SHRUNK, SCENARIO] };
-    let path = resolve(system, &args.path, names)?;
-    check_architecture(&path)?;
-    let mut scenario: Scenario = file::read(&path, system)?;
-    scenario.seed = args.seed.unwrap_or(scenario.seed);
-    if args.questions.answer(&scenario, system, args.views.output)? {
-        return Ok(0);
-    }
-    let recording = recording_of(&path)?.filter(|_| args.seed.is_none());
-    if args.exact && recording.is_none() {
-        let error = CliError::usage(format!("{}: no recording beside it", path.display()));
-        return Err(error.hint("--exact needs the directory of a failure"));
-    }
-    let stopwatch = Stopwatch::start();
-    let mut runner = system.runner();
-    runner.controls().until = args.until.map(|until| Time::ZERO.plus(until));
-    let (outcome, recorder) =
-        match args.views.trace.or_else(|| args.until.map(|_| TraceDetail::Grid)) {
-            None => runner.run_watched(&scenario, Recorder::default),
-            Some(detail) => detail.run(&mut runner, &scenario, Recorder::default),
-        };
-    let wall_ns = stopwatch.ns();
-    let mine = recorder.finish(outcome.trace_hash);
-    let replayed = Replayed {
-        args,
-        system,
-        path: &path,
-        verdict: outcome.verdict.clone(),
-        unmet: regressions::unmet(system, &path, &scenario, &outcome),
-        comparison: recording.map(|theirs| compare(args, &scenario, system, mine, theirs)),
-    };
-    let mut report = Report::new(system, system, scenario, outcome);
-    report.note = replayed.judged(&report.scenario);
-    if report.outcome.finding().is_some() {
-        // The suggested commands would use the seed of the file.
-        if args.seed.is_none() {
-            report.add_file(&path);
+        // Another seed gives another run, so the recording does not apply.
+        let recording = if other_seed.is_none() { recording_of(&path)? } else { None };
+        if needs_recording && recording.is_none() {
+            let error = CliError::usage(format!("{}: no recording beside it", path.display()));
+            return Err(error.hint("--exact needs the directory of a failure"));
         }
-        if args.decision {
-            decide(&mut report, system, decision::RUNS);
-            if report.context.explanation.decision.is_none() {
-                say("warning: this scenario is too long for --decision\nhint: shrink it first");
+        Ok(Self { path, scenario, other_seed, recording })
+    }
+
+    pub(super) const fn has_recording(&self) -> bool {
+        self.recording.is_some()
+    }
+
+    pub(super) fn is_saved_failure(&self) -> bool {
+        // A very long run is saved without a recording.
+        [EVENTS, PROGRAM].iter().any(|name| self.path.with_file_name(name).exists())
+    }
+
+    /// Compares the file's run with its expected result and its recording. `may_stop_early` says
+    /// that the run had a time limit.
+    pub(super) fn compare<'a>(
+        mut self,
+        system: &'a System,
+        outcome: &Outcome,
+        recorder: Option<Recorder>,
+        may_stop_early: bool,
+    ) -> Replay<'a> {
+        let comparison = recorder.zip(self.recording.take()).map(|(recorder, mut recorded)| {
+            let mut replayed = recorder.finish(outcome.trace_hash);
+            if may_stop_early && replayed.events.len() < recorded.events.len() {
+                // The last event is incomplete: the driver had no chance to act after it.
+                replayed.events.pop();
+                recorded.events.truncate(replayed.events.len());
+                recorded.trace_hash = replayed.trace_hash;
             }
-        }
+            Comparison::of(&replayed, &recorded, &self.scenario, system)
+        });
+        let unmet = regressions::unmet(system, &self.path, &self.scenario, outcome);
+        Replay { file: self, system, verdict: outcome.verdict.clone(), unmet, comparison }
     }
-    let record = RunRecord::of(
-        &report.outcome,
-        wall_ns,
-        Some(path.display().to_string()),
-        report.explained(),
-    );
-    args.views.show(
-        &report,
-        &record.of_replay(replayed.fields(), replayed.exit_code()),
-        wall_ns,
-    )?;
-    Ok(replayed.exit_code())
 }
 
-/// Refuses the failure of programs for another kind of CPU. A pass would say nothing about it.
+/// Refuses a failure that was found on another CPU architecture. A pass would say nothing about it.
 fn check_architecture(scenario: &Path) -> Result<(), CliError> {
     let facts = std::fs::read_to_string(scenario.with_file_name(ENVIRONMENT)).unwrap_or_default();
-    let theirs = facts.lines().find_map(|line| line.strip_prefix("architecture\t"));
-    let Some(theirs) = theirs.filter(|theirs| *theirs != ARCH) else { return Ok(()) };
-    let error = format!("this failure was found on {theirs}, so it cannot be replayed on {ARCH}");
+    let recorded = facts.lines().find_map(|line| line.strip_prefix("architecture\t"));
+    let Some(recorded) = recorded.filter(|recorded| *recorded != ARCH) else { return Ok(()) };
+    let error = format!("this failure was found on {recorded}, so it cannot be replayed on {ARCH}");
     Err(CliError::usage(error)
         .hint("to try the same faults here, replay a copy of its scenario in another directory"))
 }
@@ -160,15 +114,14 @@ fn recording_of(scenario: &Path) -> Result<Option<Recording>, CliError> {
 }
 
 /// The result of comparing a replay with its recording.
-struct Comparison {
-    /// The number of compared events.
-    events: usize,
-    difference: Option<Difference>,
+enum Comparison {
+    Equal { events: u64 },
+    Different(Difference),
 }
 
 /// The first difference from a recording.
 struct Difference {
-    /// The number of the event.
+    /// The number of the event, starting at 1.
     event: u64,
     /// The time of the event in the replay, if it has one.
     at: Option<Time>,
@@ -178,186 +131,196 @@ struct Difference {
     text: String,
 }
 
-fn compare(
-    args: &ReplayArgs,
-    scenario: &Scenario,
-    system: &System,
-    mut mine: Recording,
-    mut theirs: Recording,
-) -> Comparison {
-    if args.until.is_some() && mine.events.len() < theirs.events.len() {
-        // The last event is incomplete: the driver had no chance to act after it.
-        mine.events.pop();
-        theirs.events.truncate(mine.events.len());
-        theirs.trace_hash = mine.trace_hash;
-    }
-    let events = mine.events.len();
-    let event = match mine.divergence_from(&theirs) {
-        None => return Comparison { events, difference: None },
-        Some(Divergence::Event(event)) => event,
-        Some(Divergence::End) => events as u64,
-    };
-    let at = |recording: &Recording| {
-        let place = usize::try_from(event).ok()?.checked_sub(1)?;
-        recording.events.get(place).map(|event| event.at)
-    };
-    let (here, there) = (at(&mine), at(&theirs));
-    let text = match (here, there) {
-        (None, _) => format!("the run ends after {} events", count(events as u64)),
-        (Some(_), _) => event_at(system, scenario, event),
-    };
-    Comparison {
-        events,
-        difference: Some(Difference { event, at: here, recorded_at: there, text }),
-    }
-}
-
-/// A replay that has ended.
-struct Replayed<'a> {
-    args: &'a ReplayArgs,
-    system: &'a System,
-    path: &'a Path,
-    verdict: Verdict,
-    /// How the run differs from what its scenario expects.
-    unmet: Option<Unmet>,
-    comparison: Option<Comparison>,
-}
-
-impl Replayed<'_> {
-    /// Whether the scenario is in the directory of a failure.
-    fn is_artefact(&self) -> bool {
-        self.path.with_file_name(EVENTS).exists()
-    }
-
-    /// How the program that failed was started, if this one passes and has other variables or
-    /// another build profile.
-    fn failed_with(&self) -> Option<String> {
-        let theirs = std::fs::read_to_string(self.path.with_file_name(PROGRAM)).ok()?;
-        let theirs = theirs.trim_end();
-        let is_other = theirs != self.system.names().command;
-        (is_other && self.verdict == Verdict::Pass).then(|| theirs.to_owned())
-    }
-
-    /// The processor and the programs that are not those of the failure.
-    fn changes(&self) -> Vec<String> {
-        let theirs = std::fs::read_to_string(self.path.with_file_name(ENVIRONMENT));
-        let (theirs, mine) = (theirs.unwrap_or_default(), self.system.environment());
-        let change = |line: &str| {
-            let (name, old) = line.split_once('\t')?;
-            let (_, new) = mine.iter().find(|(other, value)| other == name && value != old)?;
-            let only = |one: &str, other: &str| {
-                let words = one.split(' ').filter(|word| !other.split(' ').any(|it| it == *word));
-                words.collect::<Vec<_>>().join(" ")
-            };
-            Some(format!("{name}: had `{}`, has `{}`", only(old, new), only(new, old)))
+impl Comparison {
+    fn of(
+        replayed: &Recording,
+        recorded: &Recording,
+        scenario: &Scenario,
+        system: &System,
+    ) -> Self {
+        let events = replayed.events.len() as u64;
+        let event = match replayed.divergence_from(recorded) {
+            None => return Self::Equal { events },
+            Some(Divergence::Event(event)) => event,
+            Some(Divergence::End) => events,
         };
-        theirs.lines().filter_map(change).collect()
-    }
 
-    fn differs(&self) -> bool {
-        let has_difference = |comparison: &Comparison| comparison.difference.is_some();
-        self.comparison.as_ref().is_some_and(has_difference) || self.is_judged_otherwise()
-    }
-
-    /// Whether each event is as recorded, but the run passes. Only failures are recorded.
-    fn is_judged_otherwise(&self) -> bool {
-        let is_equal = |comparison: &Comparison| comparison.difference.is_none();
-        self.verdict == Verdict::Pass && self.comparison.as_ref().is_some_and(is_equal)
-    }
-
-    fn exit_code(&self) -> u8 {
-        let ReplayArgs { exact, bisect, .. } = *self.args;
-        if exact && self.differs() || !bisect && self.failed_with().is_some() {
-            DIVERGED
-        } else if bisect && matches!(self.verdict, Verdict::Unknown(_)) {
-            NOT_JUDGED
-        } else if bisect || self.is_artefact() {
-            self.verdict.exit_code()
-        } else {
-            self.unmet.as_ref().map_or(0, |unmet| unmet.exit_code)
-        }
-    }
-
-    fn fields(&self) -> ReplayFields {
-        let difference =
-            self.comparison.as_ref().and_then(|comparison| comparison.difference.as_ref());
-        ReplayFields {
-            expected: self.unmet.is_none(),
-            exact: self.comparison.as_ref().map(|_| !self.differs()),
-            diverged_at_event: difference.map(|difference| difference.event),
-            diverged_at_ns: difference.and_then(|difference| difference.at).map(Time::as_ns),
-            diverged_at: difference.map(|difference| difference.text.clone()),
-            failed_with: self.failed_with(),
-        }
-    }
-
-    /// The comparison with the expected result and with the recording.
-    fn judged(&self, scenario: &Scenario) -> String {
-        let mut text = String::new();
-        let mut line = |label, value: &str| text += &row(label, value);
-        if let Some(seed) = scenario.shrunk_from {
-            line("shrunk from", &format!("seed {}", seed.number()));
-        }
-        if let Some(seed) = self.args.seed {
-            line("run with", &format!("seed {}", seed.number()));
-        }
-        self.changes().iter().for_each(|change| line("changed", change));
-        if self.is_artefact() {
-            if let Some(program) = self.failed_with() {
-                line("differs", "the failure came from another program, so this run shows no fix");
-                line("reproduce", &format!("{program} replay {}", argument(self.path)));
-            } else if self.is_judged_otherwise() {
-                line(
-                    "differs",
-                    "the same events passed: the test has changed, or is not deterministic",
-                );
-            } else if self.verdict == Verdict::Pass {
-                line(
-                    "passes",
-                    "this scenario no longer fails. A new sweep shows whether others do",
-                );
-                line("next", &format!("{} sweep --duration 1m", self.system.names().command));
-            }
-            if self.path.ends_with(SHRUNK) && self.verdict == Verdict::Pass {
-                line("full run", &self.system.by_file(&self.path.with_file_name(SCENARIO), None));
-            }
-        } else if let Some(unmet) = &self.unmet {
-            line("expected", &unmet.expected);
-            line("found", &unmet.found);
-        } else {
-            line("as expected", &scenario.expect.to_string());
-            if regressions::variants(scenario, self.system).next().is_some() {
-                line("caveat", "this is one timing. A sweep replays a regression with many");
-            }
-        }
-        match &self.comparison {
-            None => {}
-            Some(Comparison { events, difference: None }) => {
-                line("as recorded", &counted(*events as u64, "event"));
-            }
-            Some(Comparison { difference: Some(difference), .. }) => {
-                line("differs", &difference.summary());
-                difference.text.lines().for_each(|text| line("", text));
-            }
-        }
-        text
+        let time_in = |recording: &Recording| {
+            let index = usize::try_from(event).ok()?.checked_sub(1)?;
+            recording.events.get(index).map(|event| event.at)
+        };
+        let at = time_in(replayed);
+        let text = match at {
+            None => format!("the run ends after {} events", count(events)),
+            Some(_) => event_at(system, scenario, event),
+        };
+        Self::Different(Difference { event, at, recorded_at: time_in(recorded), text })
     }
 }
 
 impl Difference {
     fn summary(&self) -> String {
         let event = count(self.event);
-        let here = self
+        let when = self
             .at
             .map_or_else(|| "which never happens".to_owned(), |at| format!("at {}", time(at)));
         match self.recorded_at {
-            None => format!("at event {event}, {here}; the recording has no such event"),
-            Some(there) if self.at == Some(there) => {
-                format!("at event {event}, {here}:")
+            None => format!("at event {event}, {when}; the recording has no such event"),
+            Some(recorded) if self.at == Some(recorded) => {
+                format!("at event {event}, {when}:")
             }
-            Some(there) => {
-                format!("at event {event}, {here} (recorded at {}):", time(there))
+            Some(recorded) => {
+                format!("at event {event}, {when} (recorded at {}):", time(recorded))
             }
         }
     }
+}
+
+/// A scenario file that has run.
+pub(super) struct Replay<'a> {
+    file: ScenarioFile,
+    system: &'a System,
+    verdict: Verdict,
+    /// How the run differs from what its scenario expects.
+    unmet: Option<Unmet>,
+    /// `None` without a recording.
+    comparison: Option<Comparison>,
+}
+
+impl Replay<'_> {
+    pub(super) fn path(&self) -> &Path {
+        &self.file.path
+    }
+
+    /// Whether the result is neither saved already nor expected by the file.
+    pub(super) fn is_new_result(&self) -> bool {
+        !self.file.is_saved_failure() && self.unmet.is_some()
+    }
+
+    pub(super) fn exit_code(&self) -> u8 {
+        if self.file.is_saved_failure() {
+            return self.verdict.exit_code();
+        }
+        self.unmet.as_ref().map_or(0, |unmet| unmet.exit_code)
+    }
+
+    /// The command that found the failure, if the run now passes under a different command. With
+    /// other environment variables or another build profile, a pass does not show a fix.
+    pub(super) fn other_launcher(&self) -> Option<String> {
+        if self.verdict != Verdict::Pass {
+            return None;
+        }
+        let recorded = std::fs::read_to_string(self.path().with_file_name(PROGRAM)).ok()?;
+        let recorded = recorded.trim_end();
+        (recorded != self.system.names().command).then(|| recorded.to_owned())
+    }
+
+    pub(super) fn differs_from_recording(&self) -> bool {
+        match self.comparison {
+            None => false,
+            // Only failures are recorded.
+            Some(Comparison::Equal { .. }) => self.verdict == Verdict::Pass,
+            Some(Comparison::Different(_)) => true,
+        }
+    }
+
+    /// The comparisons, for the JSON record.
+    pub(super) fn fields(&self) -> ReplayFields {
+        let difference = match &self.comparison {
+            Some(Comparison::Different(difference)) => Some(difference),
+            Some(Comparison::Equal { .. }) | None => None,
+        };
+        ReplayFields {
+            expected: self.unmet.is_none(),
+            exact: self.comparison.is_some().then(|| !self.differs_from_recording()),
+            diverged_at_event: difference.map(|difference| difference.event),
+            diverged_at_ns: difference.and_then(|difference| difference.at).map(Time::as_ns),
+            diverged_at: difference.map(|difference| difference.text.clone()),
+            failed_with: self.other_launcher(),
+        }
+    }
+
+    /// The comparisons, as rows of the report.
+    pub(super) fn text(&self) -> String {
+        let mut text = String::new();
+        if let Some(seed) = self.file.scenario.shrunk_from {
+            text += &row("shrunk from", &format!("seed {}", seed.number()));
+        }
+        if let Some(seed) = self.file.other_seed {
+            text += &row("run with", &format!("seed {}", seed.number()));
+        }
+        text += &self.environment_rows();
+
+        if !self.file.is_saved_failure() {
+            text += &self.expectation_rows();
+        } else if self.verdict == Verdict::Pass {
+            text += &self.vanished_failure_rows();
+        }
+
+        match &self.comparison {
+            None => {}
+            Some(Comparison::Equal { events }) => {
+                text += &row("as recorded", &counted(*events, "event"))
+            }
+            Some(Comparison::Different(difference)) => {
+                text += &row("differs", &difference.summary());
+                text.extend(difference.text.lines().map(|line| row("", line)));
+            }
+        }
+        text
+    }
+
+    /// A row for each part of the environment, such as an executable, that has changed since the
+    /// failure was saved.
+    fn environment_rows(&self) -> String {
+        let recorded =
+            std::fs::read_to_string(self.path().with_file_name(ENVIRONMENT)).unwrap_or_default();
+        let current = self.system.environment();
+
+        let mut text = String::new();
+        for (name, old) in recorded.lines().filter_map(|line| line.split_once('\t')) {
+            if let Some((_, new)) = current.iter().find(|(key, value)| key == name && value != old)
+            {
+                let removed = words_only_in(old, new);
+                let added = words_only_in(new, old);
+                text += &row("changed", &format!("{name}: had `{removed}`, has `{added}`"));
+            }
+        }
+        text
+    }
+
+    fn expectation_rows(&self) -> String {
+        if let Some(unmet) = &self.unmet {
+            return row("expected", &unmet.expected) + &row("found", &unmet.found);
+        }
+        let mut text = row("as expected", &self.file.scenario.expect.to_string());
+        if regressions::variants(&self.file.scenario, self.system).next().is_some() {
+            text += &row("caveat", "this is one timing. A sweep replays a regression with many");
+        }
+        text
+    }
+
+    /// Explains what it means that a saved failure now passes.
+    fn vanished_failure_rows(&self) -> String {
+        let path = self.path();
+        let mut text = if let Some(launcher) = self.other_launcher() {
+            row("differs", "the failure came from another program, so this run shows no fix")
+                + &row("reproduce", &format!("{launcher} replay {}", argument(path)))
+        } else if matches!(self.comparison, Some(Comparison::Equal { .. })) {
+            row("differs", "the same events passed: the test has changed, or is not deterministic")
+        } else {
+            row("passes", "this scenario no longer fails. A new sweep shows whether others do")
+                + &row("next", &format!("{} sweep --duration 1m", self.system.names().command))
+        };
+        if path.ends_with(SHRUNK) {
+            text += &row("full run", &self.system.by_file(&path.with_file_name(SCENARIO), None));
+        }
+        text
+    }
+}
+
+/// The words of `text` that `other` lacks.
+fn words_only_in(text: &str, other: &str) -> String {
+    let others: Vec<&str> = other.split(' ').collect();
+    text.split(' ').filter(|word| !others.contains(word)).collect::<Vec<_>>().join(" ")
 }

@@ -1,82 +1,118 @@
-//! `run`: one seed or one scenario file, and its verdict.
+//! `run`, alias `replay`: runs one scenario, and reports its verdict.
+//!
+//! The scenario is drawn from a seed, or read from a file. A file is also compared with the result
+//! that it expects and with its recording, if it has one. A new failure gets an output directory,
+//! which later commands can name as `latest`.
 
 use std::io::{self, Write as _};
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use protosim_engine::engine::Seed;
+use protosim_engine::engine::{Seed, Span, Time};
 use protosim_engine::run::{Listener, Outcome, Unfired, Verdict};
-use protosim_engine::scenario::Scenario;
+use protosim_engine::scenario::{Overrides, Scenario};
 use protosim_engine::system::{Runner, System};
 
 use super::color::Painted;
 use super::directory::Directory;
-use super::{CliError, Output, OverrideArgs, ProfileName};
+use super::questions::Questions;
+use super::replay::{Replay, ScenarioFile};
+use super::shrink::add_decision;
+use super::{ADVANCED, CliError, Output, OverrideArgs, ProfileName, print_diagnostic};
+use crate::explain::decision;
 use crate::report::grid::{Detail, Grid};
 use crate::report::json::RunRecord;
 use crate::report::transcript::Transcript;
 use crate::scenario::file;
 use crate::search::artefacts::{SCENARIO, SUMMARY};
 use crate::search::clock::Stopwatch;
+use crate::search::recording::Recorder;
 use crate::search::regressions::{SKIPPED_HINT, skipped_steps};
 use crate::search::report::{Launcher as _, Report};
 
-/// The scenario, and the report of its run.
+/// The exit code when a replay differs from its recording.
+const DIVERGED: u8 = 30;
+
+/// The exit code that makes `git bisect run` skip a commit.
+const BISECT_SKIP: u8 = 125;
+
+/// Run one seed, a scenario file or a saved failure (the default command).
+///
+/// A seed or a saved failure exits with the code of its verdict. A scenario file exits with 0 if it
+/// has the result that it expects.
 #[derive(Debug, Args)]
+#[command(visible_alias = "replay")]
 pub(super) struct RunArgs {
-    /// The seed of the run: a number such as 42 or 0x2a.
+    /// A scenario file, the directory of a failure, or `latest`. A directory stands for its shrunk
+    /// scenario if it has one.
+    #[arg(value_name = "PATH", conflicts_with_all = ["replicas", "clients", "requests", "profile"])]
+    path: Option<PathBuf>,
+    /// The seed of the run: a number such as 42 or 0x2a. With a PATH, the steps stay the same, but
+    /// delays and the order of threads change.
     #[arg(long, value_name = "N")]
     seed: Option<Seed>,
-    /// Run this scenario file instead of a seed.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["seed", "replicas", "clients", "requests", "profile"])]
-    scenario: Option<PathBuf>,
-    #[command(flatten)]
-    overrides: OverrideArgs,
-    #[command(flatten)]
-    views: Views,
-    /// End the run without a verdict after this many events.
-    #[arg(long, hide = true, value_parser = clap::value_parser!(u64).range(1..))]
-    events_max: Option<u64>,
-    /// Write the scenario to a file before the run.
+    /// Print the run as it happens, with a column for each server.
+    #[arg(long, value_name = "DETAIL")]
+    trace: Option<TraceDetail>,
+    /// Write a report of the run as a self-contained HTML file.
     #[arg(long, value_name = "FILE")]
-    write_scenario: Option<PathBuf>,
+    report: Option<PathBuf>,
+    #[command(flatten)]
+    questions: Questions,
+    #[command(flatten)]
+    output: Output,
     /// The output directory if the run fails. Defaults to a new directory in `target`.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     /// Also count the drawn faults that found no target.
     #[arg(short, long)]
     verbose: bool,
-}
-
-/// The ways to look at a run.
-#[derive(Debug, Args)]
-pub(super) struct Views {
-    /// Print the run as it happens, with a column for each server.
-    #[arg(long, value_name = "DETAIL")]
-    pub(super) trace: Option<TraceDetail>,
-    /// Write a report of the run as a self-contained HTML file.
-    #[arg(long, value_name = "FILE")]
-    report: Option<PathBuf>,
+    /// Stop at this virtual time, such as 1.5s, and print the trace up to it.
+    #[arg(long, value_name = "TIME", help_heading = ADVANCED)]
+    until: Option<Span>,
+    /// Find the moment at which the failure became inevitable. This takes up to 480 runs.
+    #[arg(long, conflicts_with = "until", help_heading = ADVANCED)]
+    decision: bool,
     #[command(flatten)]
-    pub(super) output: Output,
+    exit: ExitArgs,
+    /// Write the scenario to a file before the run.
+    #[arg(long, value_name = "FILE", help_heading = ADVANCED)]
+    write_scenario: Option<PathBuf>,
+    /// End the run without a verdict after this many events.
+    #[arg(long, hide = true, value_parser = clap::value_parser!(u64).range(1..))]
+    events_max: Option<u64>,
 }
 
-impl Views {
-    /// Prints the result of a run, and writes the web page if the user has asked for it.
-    pub(super) fn show(
-        &self,
-        report: &Report<'_>,
-        record: &RunRecord,
-        wall_ns: u64,
-    ) -> Result<(), CliError> {
-        self.output.print(record, &report.text(wall_ns))?;
-        Ok(self.report.iter().try_for_each(|path| report.write_page(path))?)
+/// The options that change what the exit code means.
+#[derive(Debug, Args)]
+struct ExitArgs {
+    /// Exit with 30 unless the run equals its recording, event for event, and fails again.
+    #[arg(long, conflicts_with_all = ["seed", "bisect"], help_heading = ADVANCED)]
+    exact: bool,
+    /// For `git bisect run`: exit with 125 if this commit cannot be tested. Otherwise the exit code
+    /// depends only on the verdict.
+    #[arg(long, help_heading = ADVANCED)]
+    bisect: bool,
+}
+
+impl ExitArgs {
+    /// The exit code of a run. `replay` is `None` if the scenario was drawn from a seed.
+    fn code(&self, verdict: &Verdict, replay: Option<&Replay<'_>>) -> u8 {
+        if self.bisect {
+            let is_unknown = matches!(verdict, Verdict::Unknown(_));
+            return if is_unknown { BISECT_SKIP } else { verdict.exit_code() };
+        }
+        let Some(replay) = replay else { return verdict.exit_code() };
+        if (self.exact && replay.differs_from_recording()) || replay.other_launcher().is_some() {
+            return DIVERGED;
+        }
+        replay.exit_code()
     }
 }
 
 /// How much a trace shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(super) enum TraceDetail {
+enum TraceDetail {
     /// The events of nodes.
     Grid,
     /// Every packet and write too.
@@ -87,59 +123,163 @@ pub(super) enum TraceDetail {
 }
 
 /// Runs the command. Returns its exit code.
-pub(super) fn run(args: &RunArgs, system: &System) -> Result<u8, CliError> {
-    args.overrides.check(system)?;
-    let settings = args.overrides.settings(ProfileName::Swarm);
-    let scenario: Scenario = match (&args.scenario, args.seed) {
-        (Some(path), _) => file::read(path, system)?,
+pub(super) fn run(
+    args: &RunArgs,
+    overrides: OverrideArgs,
+    system: &System,
+) -> Result<u8, CliError> {
+    match run_and_report(args, overrides, system) {
+        Err(error) if args.exit.bisect => {
+            error.report();
+            Ok(BISECT_SKIP)
+        }
+        result => result,
+    }
+}
+
+fn run_and_report(
+    args: &RunArgs,
+    overrides: OverrideArgs,
+    system: &System,
+) -> Result<u8, CliError> {
+    let settings = overrides.settings(ProfileName::Swarm);
+    let open = |path| ScenarioFile::open(system, path, args.seed, args.exit.exact);
+    let source = args.path.as_deref().map(open).transpose()?;
+    let scenario = match (&source, args.seed) {
+        (Some(source), _) => source.scenario.clone(),
         (None, Some(seed)) => system.draw(seed, &settings.of(seed)),
         (None, None) => {
-            let hint = "give a seed (--seed 42) or a scenario (--scenario FILE)";
+            let hint = "give a seed (--seed 42), a scenario file, or `latest`";
             return Err(CliError::usage("nothing to run").hint(hint));
         }
     };
     if let Some(path) = &args.write_scenario {
         file::write(path, &scenario)?;
     }
-    let stopwatch = Stopwatch::start();
-    let mut runner = system.runner();
-    runner.controls().events_max = args.events_max;
-    let outcome = match args.views.trace {
-        None => runner.run(&scenario),
-        Some(detail) => detail.run(&mut runner, &scenario, || ()).0,
-    };
-    let wall_ns = stopwatch.ns();
-    if let Some((path, steps)) = args.scenario.as_ref().zip(skipped_steps(&scenario, &outcome)) {
-        return Err(CliError::usage(format!("{}: {steps}", path.display())).hint(SKIPPED_HINT));
+    if args.questions.are_asked() {
+        args.questions.answer(&scenario, system, args.output)?;
+        return Ok(0);
     }
+
+    let stopwatch = Stopwatch::start();
+    let has_recording = source.as_ref().is_some_and(ScenarioFile::has_recording);
+    let (outcome, recorder) = args.simulate(&scenario, system, has_recording);
+    let wall_ns = stopwatch.ns();
+
+    // A handwritten scenario that passes without some of its steps has not tested what it was meant to.
+    if let Some(source) = &source
+        && !source.is_saved_failure()
+        && !args.exit.bisect
+        && let Some(steps) = skipped_steps(&scenario, &outcome)
+    {
+        let error = CliError::usage(format!("{}: {steps}", source.path.display()));
+        return Err(error.hint(SKIPPED_HINT));
+    }
+
+    let replay =
+        source.map(|source| source.compare(system, &outcome, recorder, args.until.is_some()));
     let overrides = settings.of(scenario.seed);
     let mut report = Report::new(system, system, scenario, outcome);
-    if let Some(seed) = args.seed {
+    if let Some(replay) = &replay {
+        report.note = replay.text();
+    } else {
         report.add_seed(&overrides);
         if report.outcome.verdict == Verdict::Pass {
-            report.note = next_commands(system, &system.by_seed(seed, &overrides));
+            report.note = next_commands(system, &system.by_seed(report.scenario.seed, &overrides));
         }
     }
-    let directory =
-        report.outcome.finding().map(|_| Directory::create(system, args.out.as_deref(), "run"));
-    let kept = directory.as_ref().and_then(|directory| directory.keep(&mut report, &overrides));
-    let file = kept.as_ref().map(|(path, _)| path.join(SCENARIO).display().to_string());
-    let record = RunRecord::of(&report.outcome, wall_ns, file, report.explained());
-    if let Some(directory) = directory {
-        directory.write_record(SUMMARY, &record);
+    if args.decision && report.outcome.finding().is_some() {
+        add_decision(&mut report, system, decision::RUNS);
+        if report.context.explanation.decision.is_none() {
+            print_diagnostic(
+                "warning: this scenario is too long for --decision\nhint: shrink it first",
+            );
+        }
     }
-    if args.seed.is_some() {
-        // The user has just typed the first step.
-        report.context.next_steps.rotate_left(1);
+    args.publish(report, replay.as_ref(), &overrides, system, wall_ns)
+}
+
+impl RunArgs {
+    /// Runs the scenario, and prints its trace if the user has asked for one.
+    fn simulate(
+        &self,
+        scenario: &Scenario,
+        system: &System,
+        records_events: bool,
+    ) -> (Outcome, Option<Recorder>) {
+        let mut runner = system.runner();
+        runner.controls().events_max = self.events_max;
+        runner.controls().until = self.until.map(|until| Time::ZERO.plus(until));
+        let default_trace = self.until.is_some().then_some(TraceDetail::Grid);
+        let trace = self.trace.or(default_trace);
+
+        if records_events {
+            let (outcome, recorder) = match trace {
+                None => runner.run_watched(scenario, Recorder::default),
+                Some(detail) => detail.run(&mut runner, scenario, Recorder::default),
+            };
+            return (outcome, Some(recorder));
+        }
+        let Some(detail) = trace else { return (runner.run(scenario), None) };
+        let (outcome, ()) = detail.run(&mut runner, scenario, || ());
+        (outcome, None)
     }
-    if !args.verbose {
-        report.outcome.unfired.retain(Unfired::is_withheld);
+
+    /// Saves a new failure, prints the report, and returns the exit code.
+    fn publish(
+        &self,
+        mut report: Report<'_>,
+        replay: Option<&Replay<'_>>,
+        overrides: &Overrides,
+        system: &System,
+        wall_ns: u64,
+    ) -> Result<u8, CliError> {
+        // Looking at a saved failure again must not change what `latest` means.
+        let is_new = !self.exit.bisect && replay.is_none_or(Replay::is_new_result);
+        let has_failed = report.outcome.finding().is_some();
+        let saves = has_failed && (is_new || self.out.is_some());
+        let directory = saves.then(|| Directory::create(system, self.out.as_deref(), "run"));
+        let saved =
+            directory.as_ref().and_then(|directory| directory.save_failure(&mut report, overrides));
+
+        let path = match &saved {
+            Some(saved) => Some(saved.path.join(SCENARIO)),
+            None => replay.map(|replay| replay.path().to_owned()),
+        };
+        // Saving has added these commands already. With `--seed`, they would give a different run.
+        if has_failed
+            && !saves
+            && self.seed.is_none()
+            && let Some(path) = &path
+        {
+            report.add_file(path);
+        }
+
+        let exit_code = self.exit.code(&report.outcome.verdict, replay);
+        let path = path.map(|path| path.display().to_string());
+        let mut record = RunRecord::of(&report.outcome, wall_ns, path, report.explained());
+        if let Some(replay) = replay {
+            record = record.of_replay(replay.fields(), exit_code);
+        } else {
+            // The first recommended command is the one that the user has just typed.
+            report.context.next_steps.rotate_left(1);
+            if !self.verbose {
+                report.outcome.unfired.retain(Unfired::is_withheld);
+            }
+        }
+
+        if let Some(directory) = directory {
+            directory.write_record(SUMMARY, &record);
+        }
+        self.output.print(&record, &report.text(wall_ns))?;
+        if let Some(path) = &self.report {
+            report.write_page(path)?;
+        }
+        if saved.is_some_and(|saved| !saved.is_reproducible) {
+            return Err(CliError::nondeterminism("the same scenario gave two different runs"));
+        }
+        Ok(exit_code)
     }
-    args.views.show(&report, &record, wall_ns)?;
-    if kept.is_some_and(|(_, is_same)| !is_same) {
-        return Err(CliError::nondeterminism("the same scenario gave two different runs"));
-    }
-    Ok(report.outcome.verdict.exit_code())
 }
 
 /// Commands to try after the command `by_seed` has passed.
@@ -155,7 +295,7 @@ fn next_commands(system: &System, by_seed: &str) -> String {
 
 impl TraceDetail {
     /// Runs `scenario` with `listener`, and prints its trace.
-    pub(super) fn run<L: Listener>(
+    fn run<L: Listener>(
         self,
         runner: &mut Runner,
         scenario: &Scenario,

@@ -1,17 +1,17 @@
-//! `scenario`: shows, validates and formats scenario files, and prints their JSON Schema.
+//! `scenario`: shows, validates and formats scenario files.
 
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use protosim_engine::system::System;
 
-use super::{CliError, print, records};
+use super::{CliError, find_scenario, print};
 use crate::report::sentences;
 use crate::scenario::file::{self, FileError};
-use crate::scenario::{readable, schema};
+use crate::scenario::readable;
 use crate::search::artefacts::{SCENARIO, SHRUNK};
 
-/// The subcommand.
+/// Show, validate and format scenario files.
 #[derive(Debug, Args)]
 pub(super) struct ScenarioArgs {
     #[command(subcommand)]
@@ -38,25 +38,24 @@ enum ScenarioCommand {
         #[arg(value_name = "FILE", required = true)]
         files: Vec<PathBuf>,
     },
-    /// Print the JSON Schema of scenarios.
-    Schema {
-        /// Print the schema of the output of `--format json` instead.
-        #[arg(long)]
-        records: bool,
-    },
 }
 
 /// Runs the command. Returns its exit code.
 pub(super) fn run(args: &ScenarioArgs, system: &System) -> Result<u8, CliError> {
     match &args.command {
         ScenarioCommand::Show { path } => {
-            let path = super::resolve(system, path, &[SHRUNK, SCENARIO])?;
+            let path = find_scenario(system, path, &[SHRUNK, SCENARIO])?;
             print(&sentences::scenario(&file::read(&path, system)?))?;
             Ok(0)
         }
         ScenarioCommand::Validate { files } => {
-            let errors = files.iter().filter_map(|path| file::read(path, system).err());
-            Ok(errors.map(|error| CliError::from(error).report()).max().unwrap_or(0))
+            let mut exit_code = 0;
+            for path in files {
+                if let Err(error) = file::read(path, system) {
+                    exit_code = exit_code.max(CliError::from(error).report());
+                }
+            }
+            Ok(exit_code)
         }
         ScenarioCommand::Format { files } => {
             for path in files {
@@ -64,11 +63,6 @@ pub(super) fn run(args: &ScenarioArgs, system: &System) -> Result<u8, CliError> 
                 file::write_atomically(path, text.as_bytes())
                     .map_err(|error| FileError::Io { path: path.clone(), error })?;
             }
-            Ok(0)
-        }
-        ScenarioCommand::Schema { records } => {
-            let schema = if *records { records::schema() } else { schema::schema(system) };
-            print(&format!("{schema:#}\n"))?;
             Ok(0)
         }
     }

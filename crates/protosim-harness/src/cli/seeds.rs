@@ -2,38 +2,16 @@
 
 use std::ops::Range;
 
+use protosim_engine::engine::Seed;
+use protosim_engine::engine::random::NoSeed;
 use protosim_engine::format::count;
 
-use super::parse_seed;
+/// A range of seeds. An open range, such as `7..`, ends at `u64::MAX`.
+pub(super) type Seeds = Range<u64>;
 
-/// A range of seeds, without the end.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Seeds(pub(super) Range<u64>);
-
-impl Seeds {
-    /// The number of seeds. `None` for a range without an end.
-    pub(super) const fn count(&self) -> Option<u64> {
-        if self.0.end == u64::MAX { None } else { Some(self.0.end - self.0.start) }
-    }
-
-    /// The seeds of one slice. All slices together are the whole range, and their sizes differ by
-    /// one at most.
-    pub(super) fn slice(&self, slice: Slice) -> Result<Self, String> {
-        let all = self.count().ok_or("a range without an end has no slices")?;
-        let Slice { index, of } = slice;
-        let share = |slices: u64| {
-            let seeds = u128::from(all) * u128::from(slices) / u128::from(of);
-            self.0.start + u64::try_from(seeds).expect("a part of a number that fits")
-        };
-        let seeds = share(index - 1)..share(index);
-        if seeds.is_empty() {
-            return Err(format!(
-                "slice {index} of {of} is empty: there are only {} seeds",
-                count(all)
-            ));
-        }
-        Ok(Self(seeds))
-    }
+/// The number of seeds. `None` for an open range.
+pub(super) const fn seed_count(seeds: &Seeds) -> Option<u64> {
+    if seeds.end == u64::MAX { None } else { Some(seeds.end - seeds.start) }
 }
 
 /// One machine's share of a sweep.
@@ -42,7 +20,35 @@ pub(super) struct Slice {
     /// Its number, starting at 1.
     pub(super) index: u64,
     /// The number of slices.
-    pub(super) of: u64,
+    total: u64,
+}
+
+impl Slice {
+    /// Its part of `whole`. Each seed is in one slice, and the sizes differ by one at most.
+    pub(super) fn of(self, whole: &Seeds) -> Result<Seeds, String> {
+        let Self { index, total } = self;
+        let length = seed_count(whole).ok_or("a range without an end has no slices")?;
+        let end_of = |slice: u64| {
+            // The product may need more than 64 bits.
+            let offset = u128::from(length) * u128::from(slice) / u128::from(total);
+            whole.start + u64::try_from(offset).expect("it is at most the length")
+        };
+
+        let seeds = end_of(index - 1)..end_of(index);
+        if seeds.is_empty() {
+            let length = count(length);
+            return Err(format!(
+                "slice {index} of {total} is empty: there are only {length} seeds"
+            ));
+        }
+        Ok(seeds)
+    }
+}
+
+/// Parses a seed: a decimal number, or a hexadecimal one after 0x.
+fn parse_seed(text: &str) -> Result<u64, String> {
+    let seed: Seed = text.parse().map_err(|error: NoSeed| error.to_string())?;
+    Ok(seed.number())
 }
 
 /// Parses a range such as `0..1000` or `7..`.
@@ -53,50 +59,85 @@ pub(super) fn parse_seeds(text: &str) -> Result<Seeds, String> {
     if start >= end {
         return Err("the range is empty: its end is exclusive".to_owned());
     }
-    Ok(Seeds(start..end))
+    Ok(start..end)
 }
 
-/// The variables in which engines number the jobs of a group: the number, the number of jobs, and
-/// the variable or the constant with the first number.
-const ENGINES: [(&str, &str, &str); 4] = [
-    ("SLURM_ARRAY_TASK_ID", "SLURM_ARRAY_TASK_COUNT", "SLURM_ARRAY_TASK_MIN"),
+/// The environment variables in which a batch scheduler or a CI system numbers parallel jobs.
+struct JobVariables {
+    index: &'static str,
+    total: &'static str,
+    first: FirstIndex,
+}
+
+/// The index of the first job.
+enum FirstIndex {
+    Fixed(u64),
+    Variable(&'static str),
+}
+
+const SCHEDULERS: [JobVariables; 4] = [
+    JobVariables {
+        index: "SLURM_ARRAY_TASK_ID",
+        total: "SLURM_ARRAY_TASK_COUNT",
+        first: FirstIndex::Variable("SLURM_ARRAY_TASK_MIN"),
+    },
     // Kubernetes does not pass the number of jobs, so the manifest must.
-    ("JOB_COMPLETION_INDEX", "JOB_COMPLETIONS", "0"),
-    ("CI_NODE_INDEX", "CI_NODE_TOTAL", "1"),
-    ("BUILDKITE_PARALLEL_JOB", "BUILDKITE_PARALLEL_JOB_COUNT", "0"),
+    JobVariables {
+        index: "JOB_COMPLETION_INDEX",
+        total: "JOB_COMPLETIONS",
+        first: FirstIndex::Fixed(0),
+    },
+    // GitLab.
+    JobVariables { index: "CI_NODE_INDEX", total: "CI_NODE_TOTAL", first: FirstIndex::Fixed(1) },
+    JobVariables {
+        index: "BUILDKITE_PARALLEL_JOB",
+        total: "BUILDKITE_PARALLEL_JOB_COUNT",
+        first: FirstIndex::Fixed(0),
+    },
 ];
 
-/// The slice of this job, from the variables that its engine sets.
+/// The slice of this job, from the variables that its scheduler sets.
 fn slice_of_job(variable: impl Fn(&str) -> Option<String>) -> Result<Slice, String> {
-    let set = ENGINES.into_iter().find(|(index, ..)| variable(index).is_some());
-    let Some((index, of, first)) = set else {
-        let names = ENGINES.map(|(index, ..)| index).join(", ");
+    let detected = SCHEDULERS.into_iter().find(|scheduler| variable(scheduler.index).is_some());
+    let Some(JobVariables { index, total, first }) = detected else {
+        let names = SCHEDULERS.map(|scheduler| scheduler.index).join(", ");
         return Err(format!("cannot detect the slice: {names} are not set"));
     };
+
     let number = |name: &str| {
         let value = variable(name).ok_or_else(|| format!("{index} is set, but {name} is not"))?;
         value.parse::<u64>().map_err(|_| format!("{name} is not a number: {value}"))
     };
-    let first = first.parse().or_else(|_| number(first))?;
-    let (job, of) = (number(index)?, number(of)?);
-    let slice = job.checked_sub(first).map(|place| Slice { index: place + 1, of });
-    slice.filter(|slice| slice.index <= of).ok_or_else(|| {
-        format!("{index} is {job}, but the {of} jobs must have the numbers from {first} on")
-    })
+    let first = match first {
+        FirstIndex::Fixed(first) => first,
+        FirstIndex::Variable(name) => number(name)?,
+    };
+    let job = number(index)?;
+    let total = number(total)?;
+
+    if job < first || job - first >= total {
+        return Err(format!(
+            "{index} is {job}, but the {total} jobs must be numbered from {first}"
+        ));
+    }
+    Ok(Slice { index: job - first + 1, total })
 }
 
 /// Parses a slice such as `slice:1/4`, or `auto`.
-#[expect(clippy::disallowed_methods, reason = "the engine numbers its jobs in variables")]
+#[expect(clippy::disallowed_methods, reason = "the scheduler numbers its jobs in variables")]
 pub(super) fn parse_slice(text: &str) -> Result<Slice, String> {
     if text == "auto" {
         return slice_of_job(|name| std::env::var(name).ok());
     }
-    let numbers = text.strip_prefix("slice:").and_then(|rest| rest.split_once('/'));
-    let number = |text: &str| text.parse::<u64>().ok();
-    numbers
-        .and_then(|(index, of)| Some(Slice { index: number(index)?, of: number(of)? }))
-        .filter(|slice| (1..=slice.of).contains(&slice.index))
-        .ok_or_else(|| "expected auto, or slice:1/4 for the first of four slices".to_owned())
+    if let Some(fraction) = text.strip_prefix("slice:")
+        && let Some((index, total)) = fraction.split_once('/')
+        && let Ok(index) = index.parse()
+        && let Ok(total) = total.parse()
+        && (1..=total).contains(&index)
+    {
+        return Ok(Slice { index, total });
+    }
+    Err("expected auto, or slice:1/4 for the first of four slices".to_owned())
 }
 
 /// Parses a duration into nanoseconds of wall time.
@@ -115,37 +156,48 @@ mod tests {
     use super::*;
 
     #[test]
+    fn parses_decimal_and_hexadecimal_seeds() {
+        assert_eq!(parse_seed("42"), Ok(42));
+        assert_eq!(parse_seed("0x2a"), Ok(42));
+        assert_eq!(parse_seed("18446744073709551615"), Ok(u64::MAX));
+        assert!(
+            ["", "x", "-1", "1.5", "0x", "18446744073709551616"]
+                .iter()
+                .all(|text| parse_seed(text).is_err())
+        );
+    }
+
+    #[test]
     fn ranges_are_half_open_and_not_empty() {
-        assert_eq!(parse_seeds("0..20000"), Ok(Seeds(0..20_000)));
-        assert_eq!(parse_seeds("0x10..0x20"), Ok(Seeds(16..32)));
-        assert_eq!(parse_seeds("7..").map(|seeds| seeds.count()), Ok(None));
+        assert_eq!(parse_seeds("0..20000"), Ok(0..20_000));
+        assert_eq!(parse_seeds("0x10..0x20"), Ok(16..32));
+        assert_eq!(parse_seeds("7..").map(|seeds| seed_count(&seeds)), Ok(None));
         assert!(["5..5", "6..5", "5", "a..b", ".."].iter().all(|text| parse_seeds(text).is_err()));
     }
 
     #[test]
     fn slices_are_all_seeds_once() {
-        for (seeds, of) in [(0..20_000, 3), (5..12, 7), (1 << 40..(1 << 63) + 5, 1_000)] {
-            let whole = Seeds(seeds.clone());
+        for (seeds, total) in [(0..20_000, 3), (5..12, 7), (1 << 40..(1 << 63) + 5, 1_000)] {
             let mut next = seeds.start;
-            for index in 1..=of {
-                let Seeds(slice) = whole.slice(Slice { index, of }).unwrap();
+            for index in 1..=total {
+                let slice = Slice { index, total }.of(&seeds).unwrap();
                 assert_eq!(slice.start, next);
-                assert!(slice.end - slice.start - (seeds.end - seeds.start) / of <= 1);
+                assert!(slice.end - slice.start - (seeds.end - seeds.start) / total <= 1);
                 next = slice.end;
             }
             assert_eq!(next, seeds.end);
         }
-        let few = Seeds(0..3);
-        assert!(few.slice(Slice { index: 1, of: 4 }).is_err(), "it would pass without a run");
-        assert!(Seeds(3..u64::MAX).slice(Slice { index: 1, of: 2 }).is_err());
-        assert_eq!(parse_slice("slice:2/4"), Ok(Slice { index: 2, of: 4 }));
+        let few = 0..3;
+        assert!(Slice { index: 1, total: 4 }.of(&few).is_err(), "it would pass without a run");
+        assert!(Slice { index: 1, total: 2 }.of(&(3..u64::MAX)).is_err());
+        assert_eq!(parse_slice("slice:2/4"), Ok(Slice { index: 2, total: 4 }));
         for text in ["slice:0/4", "slice:5/4", "slice:1/0", "2/4", "slice:2", "slice:a/b"] {
             assert!(parse_slice(text).is_err(), "{text}");
         }
     }
 
     #[test]
-    fn engines_number_their_jobs() {
+    fn schedulers_number_their_jobs() {
         let slice = |variables: &[(&str, &str)]| {
             let value = |name: &str| variables.iter().find(|(other, _)| *other == name);
             slice_of_job(|name| value(name).map(|(_, value)| (*value).to_owned()))
@@ -154,21 +206,21 @@ mod tests {
             let first = ("SLURM_ARRAY_TASK_MIN", "5");
             slice(&[("SLURM_ARRAY_TASK_ID", index), ("SLURM_ARRAY_TASK_COUNT", "16"), first])
         };
-        assert_eq!(slurm("5"), Ok(Slice { index: 1, of: 16 }));
-        assert_eq!(slurm("20"), Ok(Slice { index: 16, of: 16 }));
+        assert_eq!(slurm("5"), Ok(Slice { index: 1, total: 16 }));
+        assert_eq!(slurm("20"), Ok(Slice { index: 16, total: 16 }));
         assert!(slurm("21").is_err() && slurm("4").is_err());
         let kubernetes = [("JOB_COMPLETION_INDEX", "0"), ("JOB_COMPLETIONS", "8")];
-        assert_eq!(slice(&kubernetes), Ok(Slice { index: 1, of: 8 }));
+        assert_eq!(slice(&kubernetes), Ok(Slice { index: 1, total: 8 }));
         assert!(slice(&kubernetes[..1]).is_err(), "a job that runs all seeds hides its mistake");
         let gitlab = [("CI_NODE_INDEX", "8"), ("CI_NODE_TOTAL", "8")];
-        assert_eq!(slice(&gitlab), Ok(Slice { index: 8, of: 8 }));
+        assert_eq!(slice(&gitlab), Ok(Slice { index: 8, total: 8 }));
         let buildkite = [("BUILDKITE_PARALLEL_JOB", "7"), ("BUILDKITE_PARALLEL_JOB_COUNT", "8")];
-        assert_eq!(slice(&buildkite), Ok(Slice { index: 8, of: 8 }));
+        assert_eq!(slice(&buildkite), Ok(Slice { index: 8, total: 8 }));
         assert!(slice(&[]).is_err());
     }
 
     #[test]
-    fn a_time_has_a_unit_and_is_not_nothing() {
+    fn duration_needs_a_unit_and_must_not_be_zero() {
         assert_eq!(parse_duration("90s"), Ok(90_000_000_000));
         assert_eq!(parse_duration("10m"), Ok(600_000_000_000));
         assert_eq!(parse_duration("8h"), Ok(28_800_000_000_000));

@@ -13,7 +13,7 @@ use serde::Serialize;
 
 use super::interrupt::is_interrupted;
 use super::known::KnownArgs;
-use super::{CliError, Jobs, Output, resolve, say};
+use super::{ADVANCED, CliError, Jobs, Output, find_scenario, print_diagnostic};
 use crate::explain::decision;
 use crate::report::json::{Explained, FORMAT};
 use crate::scenario::file;
@@ -28,7 +28,7 @@ const DECISION_MAX: Span = Span::from_secs(8);
 /// The exit code when there is nothing to shrink.
 const NOTHING_TO_RUN: u8 = 4;
 
-/// The scenario, and the budget.
+/// Minimize a failing scenario while it fails in the same way.
 ///
 /// The exit code is that of the failure, or 4 if the scenario does not fail.
 #[derive(Debug, Args)]
@@ -39,16 +39,16 @@ pub(super) struct ShrinkArgs {
     /// Stop after this time, such as 60s. Usually, a limit of simulated events ends the search much
     /// earlier, so that the result is the same on every machine.
     #[arg(long, value_name = "TIME", default_value = "600s")]
-    budget: Span,
+    shrink_limit: Span,
     /// The maximum number of runs.
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", help_heading = ADVANCED)]
     runs: Option<u64>,
     #[command(flatten)]
     jobs: Jobs,
     /// The output file. Defaults to `shrunk.json` next to the scenario. An HTML report is written
     /// next to it.
     #[arg(long, value_name = "FILE")]
-    to: Option<PathBuf>,
+    out: Option<PathBuf>,
     #[command(flatten)]
     known: KnownArgs,
     #[command(flatten)]
@@ -57,14 +57,17 @@ pub(super) struct ShrinkArgs {
 
 /// Runs the command. Returns its exit code.
 pub(super) fn run(args: &ShrinkArgs, system: &System) -> Result<u8, CliError> {
-    let path = resolve(system, &args.path, &[SHRUNK, SCENARIO])?;
+    let path = find_scenario(system, &args.path, &[SHRUNK, SCENARIO])?;
     let scenario: Scenario = file::read(&path, system)?;
     let known = args.known.read()?;
     if path.ends_with(SHRUNK) {
-        say(&format!("{} is shrunk already: looking for a shorter one", path.display()));
+        print_diagnostic(&format!(
+            "{} is shrunk already: looking for a shorter one",
+            path.display()
+        ));
     }
     let stopwatch = Stopwatch::start();
-    let is_over = || stopwatch.ns() >= args.budget.as_ns();
+    let is_over = || stopwatch.ns() >= args.shrink_limit.as_ns();
     let runs_max = args.runs.unwrap_or(u64::MAX);
     let budget = Budget { runs_max, is_over: &is_over, ..Budget::default() };
     let is_new = |finding: &Finding| !known.contains_key(&finding.signature());
@@ -76,7 +79,7 @@ pub(super) fn run(args: &ShrinkArgs, system: &System) -> Result<u8, CliError> {
                 Verdict::Fail(_) => "its failure is known",
                 Verdict::Unknown(_) => "it has no verdict",
             };
-            say(&format!("nothing to shrink in {}: {reason}", path.display()));
+            print_diagnostic(&format!("nothing to shrink in {}: {reason}", path.display()));
             return Ok(NOTHING_TO_RUN);
         }
         Err(NotShrunk::Differs) => {
@@ -84,13 +87,13 @@ pub(super) fn run(args: &ShrinkArgs, system: &System) -> Result<u8, CliError> {
         }
     };
     let wall_ns = stopwatch.ns();
-    let to = args.to.clone().unwrap_or_else(|| path.with_file_name(SHRUNK));
+    let out = args.out.clone().unwrap_or_else(|| path.with_file_name(SHRUNK));
     let mut report = report(system, &shrunk, wall_ns);
-    let written = report.write_file(&to);
+    let written = report.write_file(&out);
     let record =
-        ShrinkRecord::of(system, &shrunk, wall_ns, to.display().to_string(), report.explained());
+        ShrinkRecord::of(system, &shrunk, wall_ns, out.display().to_string(), report.explained());
     args.output.print(&record, &report.text(0))?;
-    written.map_err(|error| CliError::internal(format!("{}: {error}", to.display())))?;
+    written.map_err(|error| CliError::internal(format!("{}: {error}", out.display())))?;
     Ok(record.exit_code)
 }
 
@@ -98,12 +101,12 @@ pub(super) fn run(args: &ShrinkArgs, system: &System) -> Result<u8, CliError> {
 pub(super) fn report<'a>(system: &'a System, shrunk: &Shrunk, wall_ns: u64) -> Report<'a> {
     let mut report = Report::of_shrunk(system, system, shrunk, wall_ns);
     // Hundreds of expensive runs would take longer than the shrinking did.
-    decide(&mut report, system, decision::RUNS / system.run_cost);
+    add_decision(&mut report, system, decision::RUNS / system.run_cost);
     report
 }
 
 /// Adds the moment of decision, with at most `runs` runs. Expensive runs get more time.
-pub(super) fn decide(report: &mut Report<'_>, system: &System, runs: u64) {
+pub(super) fn add_decision(report: &mut Report<'_>, system: &System, runs: u64) {
     let (stopwatch, limit) = (Stopwatch::start(), DECISION_MAX.times(system.run_cost));
     report.add_decision(runs, &|| stopwatch.ns() >= limit.as_ns() || is_interrupted());
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use clap::Args;
+use clap::{Arg, ArgMatches, Args, value_parser};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use protosim_engine::engine::{Seed, Span};
 use protosim_engine::format::count;
@@ -17,8 +17,10 @@ use super::directory::Directory;
 use super::hashes::OtherProcess;
 use super::interrupt::{self, is_interrupted};
 use super::resume::Begun;
-use super::seeds::{Seeds, Slice, parse_seeds, parse_slice};
-use super::{CliError, OverrideArgs, ProfileName, SearchArgs, cpu_ns, say};
+use super::seeds::{Seeds, Slice, parse_seeds, parse_slice, seed_count};
+use super::{
+    ADVANCED, CliError, Frontend, OverrideArgs, ProfileName, SearchArgs, print_diagnostic,
+};
 use crate::report::json::{FailureRecord, SweepRecord};
 use crate::report::summary::Summary;
 use crate::report::text::{self, SweepContext};
@@ -34,35 +36,28 @@ use crate::search::sweep::{SweepPlan, sweep};
 const SAVE: Span = Span::from_secs(2);
 
 /// The seeds of a first look. If they pass, the report recommends a longer sweep.
-const FIRST_SEEDS: Seeds = Seeds(0..100);
+const FIRST_SEEDS: Seeds = 0..100;
 
 /// The seeds of a sweep that has only a duration. They have slices, and last for years.
-const SEEDS: Range<u64> = 0..1_000_000_000_000;
+const DURATION_SEEDS: Seeds = 0..1_000_000_000_000;
 
-/// The seeds, and the report of the sweep.
+/// Run many seeds on all cores.
 #[derive(Debug, Args)]
 pub(super) struct SweepArgs {
-    /// The range of seeds, such as 0..20000; the end is exclusive. An open range, such as 0.., runs
-    /// until `--duration`, `--max-failures` or Ctrl-C stops it. With only `--duration`, the time is
-    /// divided among all profiles.
-    #[arg(long, value_name = "A..B", value_parser = parse_seeds, required_unless_present = "duration")]
-    seeds: Option<Seeds>,
     /// Run only one slice of the seeds: slice:1/4 on the first of four machines, which also replays
     /// the regressions. `auto` reads the variables of Slurm, Kubernetes, GitLab and Buildkite.
-    #[arg(long, value_name = "slice:I/N", value_parser = parse_slice)]
+    #[arg(long, value_name = "slice:I/N", value_parser = parse_slice, help_heading = ADVANCED)]
     partition: Option<Slice>,
     #[command(flatten)]
     search: SearchArgs,
     #[command(flatten)]
-    overrides: OverrideArgs,
-    #[command(flatten)]
     conclusion: ConclusionArgs,
     /// The directory of scenarios that are replayed first. Each file holds its expected result. By
     /// default, these are all stored scenarios.
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", help_heading = ADVANCED)]
     regressions: Option<PathBuf>,
     /// Skip the regressions.
-    #[arg(long, conflicts_with = "regressions")]
+    #[arg(long, conflicts_with = "regressions", help_heading = ADVANCED)]
     no_regressions: bool,
     /// Run each seed once and only count failures: no files, no regressions, and every failing seed
     /// in the JSON record.
@@ -70,17 +65,60 @@ pub(super) struct SweepArgs {
     count_failures: bool,
 }
 
-impl SweepArgs {
-    fn settings(&self, system: &System) -> Settings {
-        let mixed = OverrideArgs { profile: Some(ProfileName::Mixed), ..self.overrides };
-        let default = if self.seeds.is_none() && mixed.check(system).is_ok() {
-            ProfileName::Mixed
-        } else {
-            ProfileName::Swarm
-        };
-        self.overrides.settings(default)
+/// The options `--seeds` and `--max-failures`, whose help depends on the [`Frontend`].
+#[derive(Debug)]
+pub(super) struct Length {
+    /// `None` if the sweep has only a duration.
+    seeds: Option<Seeds>,
+    max_failures: Option<u64>,
+}
+
+impl Length {
+    pub(super) fn options(frontend: Frontend) -> [Arg; 2] {
+        const SEEDS_HELP: &str = "The range of seeds, such as 0..20000; the end is exclusive. An \
+            open range, such as 0.., runs until `--duration`, `--max-failures` or Ctrl-C stops \
+            it. With only `--duration`, the time is divided among all profiles";
+        const FAILURES_HELP: &str = "Stop after this many failures";
+
+        let seeds = Arg::new("seeds").long("seeds").value_name("A..B").value_parser(parse_seeds);
+        let max_failures = Arg::new("max_failures")
+            .long("max-failures")
+            .value_name("N")
+            .value_parser(value_parser!(u64).range(1..));
+        if !frontend.has_default_sweep {
+            return [
+                seeds.help(SEEDS_HELP).required_unless_present("duration"),
+                max_failures.help(FAILURES_HELP),
+            ];
+        }
+        [
+            seeds.help(format!("{SEEDS_HELP} [default without --duration: {FIRST_SEEDS:?}]")),
+            max_failures
+                .help(format!("{FAILURES_HELP} [default without --seeds or --duration: 1]")),
+        ]
     }
 
+    pub(super) fn read(matches: &ArgMatches) -> Self {
+        let seeds = matches.get_one("seeds").cloned();
+        let max_failures = matches.get_one("max_failures").copied();
+        // Clap lets this case through only if the frontend has a default sweep.
+        if seeds.is_none() && !matches.contains_id("duration") {
+            return Self { seeds: Some(FIRST_SEEDS), max_failures: max_failures.or(Some(1)) };
+        }
+        Self { seeds, max_failures }
+    }
+
+    /// A sweep with only a duration mixes all profiles by default, if the system supports them.
+    fn settings(&self, overrides: OverrideArgs, system: &System) -> Settings {
+        let mixed = overrides.settings(ProfileName::Mixed);
+        if self.seeds.is_none() && mixed.all().all(|each| system.check_overrides(&each).is_ok()) {
+            return mixed;
+        }
+        overrides.settings(ProfileName::Swarm)
+    }
+}
+
+impl SweepArgs {
     /// The regressions to replay first, if there are any.
     fn regressions(&self, system: &System) -> Result<Option<Vec<(PathBuf, Scenario)>>, CliError> {
         if self.no_regressions || self.partition.is_some_and(|slice| slice.index > 1) {
@@ -93,18 +131,25 @@ impl SweepArgs {
 }
 
 /// Runs the command. Returns its exit code.
-pub(super) fn run(args: &SweepArgs, system: &System) -> Result<u8, CliError> {
-    args.overrides.check(system)?;
-    let whole = args.seeds.clone().unwrap_or(Seeds(SEEDS));
-    let part = args.partition.map_or_else(|| Ok(whole.clone()), |slice| whole.slice(slice));
+pub(super) fn run(
+    args: &SweepArgs,
+    length: &Length,
+    overrides: OverrideArgs,
+    system: &System,
+) -> Result<u8, CliError> {
+    let whole = length.seeds.clone().unwrap_or(DURATION_SEEDS);
+    let seeds = match args.partition {
+        Some(slice) => slice.of(&whole).map_err(CliError::usage)?,
+        None => whole.clone(),
+    };
     let context = SweepContext { jobs: args.search.jobs.count(), ..args.conclusion.context()? };
     // The duration includes the regressions.
     let stopwatch = Stopwatch::start();
     let plan = SweepPlan {
-        seeds: part.map_err(CliError::usage)?.0,
-        settings: args.settings(system),
+        seeds,
+        settings: length.settings(overrides, system),
         jobs: context.jobs,
-        failures_max: args.search.max_failures.unwrap_or(u64::MAX),
+        failures_max: length.max_failures.unwrap_or(u64::MAX),
         known: &context.known,
         is_over: &|| args.search.is_over(stopwatch.ns()),
         judge: &|outcome| outcome,
@@ -114,21 +159,21 @@ pub(super) fn run(args: &SweepArgs, system: &System) -> Result<u8, CliError> {
         return count_failures(args, system, &plan, context.clone());
     }
     let scenarios = args.regressions(system)?;
-    let mut sweeping = Sweeping::new(args, system, &plan, whole.0)?;
+    let mut sweeping = Sweeping::new(args, system, &plan, whole)?;
     let shard = &mut sweeping.begun.shard;
     shard.regressions =
         scenarios.map(|all| regressions::replay(&all, system, plan.jobs, plan.judge));
     let mut failures_max = plan.failures_max;
     if let Some(regressions) = shard.regressions.as_ref().filter(|all| !all.unmet.is_empty()) {
-        say(&format!("regressions: {}", regressions.text()));
+        print_diagnostic(&format!("regressions: {}", regressions.text()));
         failures_max = failures_max.saturating_sub(regressions.unmet.len() as u64);
     }
     let other = OtherProcess::new(system, plan.settings, &plan.seeds);
     let seeds = shard.done().end..plan.seeds.end;
-    sweeping.run(
-        args,
-        &SweepPlan { seeds, failures_max, judge: &|outcome| other.compare(outcome), ..plan },
-    );
+    let total = if length.seeds.is_some() { seed_count(&seeds) } else { None };
+    let judge = |outcome| other.compare(outcome);
+    sweeping.run(&SweepPlan { seeds, failures_max, judge: &judge, ..plan }, total);
+
     let conclusion = Conclusion {
         kind: "sweep",
         system,
@@ -140,7 +185,7 @@ pub(super) fn run(args: &SweepArgs, system: &System) -> Result<u8, CliError> {
     };
     let nondeterministic = sweeping.nondeterministic;
     let exit_code = conclusion.conclude(SweepContext { nondeterministic, ..context.clone() })?;
-    if exit_code == 0 && args.seeds == Some(FIRST_SEEDS) && args.partition.is_none() {
+    if exit_code == 0 && length.seeds == Some(FIRST_SEEDS) && args.partition.is_none() {
         let longer =
             format!("{} sweep --duration 10m{}", system.names().command, plan.settings.flags());
         args.conclusion.output.print_text(&text::search_longer(&longer))?;
@@ -197,7 +242,7 @@ impl<'a> Sweeping<'a> {
         plan: &SweepPlan<'_>,
         whole: Range<u64>,
     ) -> Result<Self, CliError> {
-        let (out, state) = args.search.directory(system, RESULTS)?;
+        let destination = args.search.destination(system, RESULTS)?;
         let shard = Shard {
             build: build_of(system),
             settings: plan.settings,
@@ -205,13 +250,13 @@ impl<'a> Sweeping<'a> {
             whole,
             ..Shard::default()
         };
-        let resumed = state.as_deref().and_then(Path::parent);
+        let resumed = destination.saved_state.as_deref().and_then(Path::parent);
         // A killed process may have written failures after its last results.
         let written = resumed.iter().flat_map(|path| artefacts::entries(&path.join(FAILURES)));
         Ok(Self {
             system,
             begun: Begun::new(shard, resumed)?,
-            directory: Directory::create(system, out.as_deref(), "sweep"),
+            directory: Directory::create(system, destination.directory.as_deref(), "sweep"),
             written: written.collect(),
             nondeterministic: None,
             stopwatch: Stopwatch::start(),
@@ -219,9 +264,9 @@ impl<'a> Sweeping<'a> {
         })
     }
 
-    fn run(&mut self, args: &SweepArgs, plan: &SweepPlan<'_>) {
-        let all = args.seeds.as_ref().and_then(|_| Seeds(plan.seeds.clone()).count());
-        let bar = progress_bar(all);
+    /// Runs the seeds of `plan`. The progress bar counts up to `total`, if the end is known.
+    fn run(&mut self, plan: &SweepPlan<'_>, total: Option<u64>) {
+        let bar = progress_bar(total);
         let mut progress = Stopwatch::start();
         self.remove_unlisted();
         // A sweep that is killed at once can be resumed too.
@@ -238,8 +283,12 @@ impl<'a> Sweeping<'a> {
                 bar.set_message(format!("{} failed", count(failed)));
             }
             if progress.lap(PROGRESS) && bar.is_hidden() {
-                let all = all.map_or_else(String::new, |all| format!(" of {}", count(all)));
-                say(&format!("{}{all} seeds, {} failed", count(bar.position()), count(failed)));
+                let total = total.map_or_else(String::new, |total| format!(" of {}", count(total)));
+                print_diagnostic(&format!(
+                    "{}{total} seeds, {} failed",
+                    count(bar.position()),
+                    count(failed)
+                ));
             }
         });
         drop(bar);
@@ -247,8 +296,8 @@ impl<'a> Sweeping<'a> {
         self.save();
         match self.begun.shard.done() {
             done if done.end == plan.seeds.end => {}
-            done if done.is_empty() => say("stopped after the regressions"),
-            done => say(&format!("stopped after the seeds {done:?}")),
+            done if done.is_empty() => print_diagnostic("stopped after the regressions"),
+            done => print_diagnostic(&format!("stopped after the seeds {done:?}")),
         }
     }
 
@@ -275,9 +324,9 @@ impl<'a> Sweeping<'a> {
             let outcome = outcome.led_by(|other| other == finding).expect("one of its findings");
             let mut report = Report::new(self.system, self.system, scenario, outcome);
             report.add_seed(&overrides);
-            if let Some((path, is_same)) = self.directory.keep(&mut report, &overrides) {
-                self.written.insert(path);
-                if !is_same {
+            if let Some(saved) = self.directory.save_failure(&mut report, &overrides) {
+                self.written.insert(saved.path);
+                if !saved.is_reproducible {
                     self.nondeterministic.get_or_insert(report.outcome.seed);
                 }
             }
@@ -311,4 +360,22 @@ fn progress_bar(seeds: Option<u64>) -> ProgressBar {
     };
     let style = ProgressStyle::with_template(template).expect("the template is valid");
     bar.with_style(style).with_finish(ProgressFinish::AndClear)
+}
+
+/// CPU time that this process and its ended children have used, user and system, in nanoseconds.
+/// `None` where the system does not report it.
+#[cfg(unix)]
+fn cpu_ns() -> Option<u64> {
+    use nix::sys::resource::{UsageWho, getrusage};
+    use nix::sys::time::TimeValLike as _;
+
+    let used = nix::time::clock_gettime(nix::time::ClockId::CLOCK_PROCESS_CPUTIME_ID).ok()?;
+    let children = getrusage(UsageWho::RUSAGE_CHILDREN).ok()?;
+    let children = (children.user_time() + children.system_time()).num_nanoseconds();
+    u64::try_from(used.num_nanoseconds() + children).ok()
+}
+
+#[cfg(not(unix))]
+fn cpu_ns() -> Option<u64> {
+    None
 }

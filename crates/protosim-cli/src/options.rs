@@ -1,0 +1,215 @@
+//! The options that a cluster of programs adds to the harness's subcommands.
+//!
+//! They come in groups. [`Group::all_of`] decides which groups a subcommand has, both for defining
+//! the command line and for reading it.
+
+use std::ffi::OsStr;
+use std::path::{Path, PathBuf};
+
+use clap::builder::{PossibleValue, Resettable, TypedValueParser};
+use clap::{Arg, ArgMatches, Args, Command, ValueEnum};
+use protosim_cluster::capture::Capture;
+use protosim_cluster::config::FaultKind;
+use protosim_engine::engine::Span;
+use protosim_harness::cli::{Frontend, Subcommand, arguments};
+
+use crate::coverage::CoverageArgs;
+
+pub(crate) const CONFIG_FILE: &str = "protosim.toml";
+
+const DEFAULT_RUN_LIMIT: Span = Span::from_secs(300);
+
+const FRONTEND: Frontend = Frontend {
+    lists_advanced_options: true,
+    lists_replicas: false,
+    profile_help: Some(
+        "Which faults may happen: swarm (the default), calm (none), harsh-disk (also errors and \
+         corruption of disks), or mixed (the default of a sweep with only a duration)",
+    ),
+    has_default_sweep: true,
+};
+
+/// Where the description of the cluster comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ClusterSource {
+    ConfigFile,
+    /// The options of `protosim maelstrom`, which also choose the faults.
+    Maelstrom,
+    RustTest,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Group {
+    Config,
+    Faults,
+    Execution,
+    Coverage,
+    Capture,
+}
+
+impl Group {
+    fn all_of(subcommand: Subcommand, source: ClusterSource) -> Vec<Self> {
+        let mut groups = Vec::new();
+        if source == ClusterSource::ConfigFile {
+            groups.push(Self::Config);
+        }
+        // These two work on files that other commands have written.
+        if matches!(subcommand, Subcommand::Merge | Subcommand::Scenario) {
+            return groups;
+        }
+
+        if source != ClusterSource::Maelstrom {
+            groups.push(Self::Faults);
+        }
+        groups.push(Self::Execution);
+        if subcommand == Subcommand::Sweep {
+            groups.push(Self::Coverage);
+        }
+        if subcommand == Subcommand::Run {
+            groups.push(Self::Capture);
+        }
+        groups
+    }
+}
+
+/// A subcommand of the harness, with the options for a cluster from `source`.
+pub(crate) fn definition(subcommand: Subcommand, source: ClusterSource) -> Command {
+    let mut command = subcommand.definition(FRONTEND);
+    // Clap replaces the description of a command with the doc comment of each group that is added.
+    let about = Resettable::from(command.get_about().cloned());
+    let long_about = Resettable::from(command.get_long_about().cloned());
+
+    for group in Group::all_of(subcommand, source) {
+        command = match group {
+            Group::Config => ConfigArgs::augment_args(command),
+            Group::Faults => FaultArgs::augment_args(command),
+            Group::Execution => ExecutionArgs::augment_args(command),
+            Group::Coverage => CoverageArgs::augment_args(command),
+            Group::Capture => Capture::augment_args(command),
+        };
+    }
+    command.about(about).long_about(long_about)
+}
+
+/// The values of all groups. A group that the subcommand lacks has its defaults.
+#[derive(Debug, Default)]
+pub(crate) struct Options {
+    pub(crate) config: ConfigArgs,
+    pub(crate) faults: FaultArgs,
+    pub(crate) execution: ExecutionArgs,
+    pub(crate) coverage: CoverageArgs,
+    pub(crate) capture: Option<Capture>,
+}
+
+impl Options {
+    /// Reads the `matches` of [`definition`].
+    pub(crate) fn read(
+        subcommand: Subcommand,
+        source: ClusterSource,
+        matches: &ArgMatches,
+    ) -> Self {
+        let mut options = Self::default();
+        for group in Group::all_of(subcommand, source) {
+            match group {
+                Group::Config => options.config = arguments(matches),
+                Group::Faults => options.faults = arguments(matches),
+                Group::Execution => options.execution = arguments(matches),
+                Group::Coverage => options.coverage = arguments(matches),
+                Group::Capture => options.capture = Some(arguments(matches)),
+            }
+        }
+        options
+    }
+
+    /// The options that change what a seed does. Reports repeat them in the commands they recommend.
+    pub(crate) fn to_repeat(&self) -> Vec<String> {
+        let mut words = Vec::new();
+        let mut push = |option: &str, value: String| words.extend([option.to_owned(), value]);
+        if self.config.path != Path::new(CONFIG_FILE) {
+            push("--config", self.config.path.display().to_string());
+        }
+        for (name, value) in &self.config.parameters {
+            push("--set", format!("{name}={value}"));
+        }
+        for kind in &self.faults.only_faults {
+            push("--only-faults", kind.to_string());
+        }
+        for pattern in &self.faults.focus {
+            push("--focus", pattern.clone());
+        }
+        words
+    }
+}
+
+// These are global so that they may also follow a nested subcommand, such as `scenario show`.
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Cluster")]
+pub(crate) struct ConfigArgs {
+    /// The file that describes the cluster.
+    #[arg(id = "config", long, value_name = "FILE", global = true, default_value = CONFIG_FILE)]
+    pub(crate) path: PathBuf,
+    /// Replace the value of one of the file's parameters.
+    #[arg(long = "set", value_name = "NAME=VALUE", global = true, value_parser = parse_parameter)]
+    pub(crate) parameters: Vec<(String, String)>,
+}
+
+impl Default for ConfigArgs {
+    fn default() -> Self {
+        Self { path: CONFIG_FILE.into(), parameters: Vec::new() }
+    }
+}
+
+fn parse_parameter(text: &str) -> Result<(String, String), String> {
+    let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
+    Ok((name.to_owned(), value.to_owned()))
+}
+
+#[derive(Debug, Default, Args)]
+#[command(next_help_heading = "Cluster")]
+pub(crate) struct FaultArgs {
+    /// Inject only these kinds of faults. The test must allow them too.
+    #[arg(long, value_name = "KIND,...", value_delimiter = ',', value_parser = FaultKindParser)]
+    pub(crate) only_faults: Vec<FaultKind>,
+    /// Aim most faults at this code: functions (wal.*), sources (log.rs:10-20), or the changes
+    /// since a commit (since:main).
+    #[arg(long, value_name = "PATTERN,...", value_delimiter = ',')]
+    pub(crate) focus: Vec<String>,
+}
+
+/// Gives the same errors as the configuration file, and still lists all kinds in the help.
+#[derive(Clone)]
+struct FaultKindParser;
+
+impl TypedValueParser for FaultKindParser {
+    type Value = FaultKind;
+
+    fn parse_ref(
+        &self,
+        command: &Command,
+        option: Option<&Arg>,
+        value: &OsStr,
+    ) -> Result<FaultKind, clap::Error> {
+        str::parse::<FaultKind>.parse_ref(command, option, value)
+    }
+
+    fn possible_values(&self) -> Option<Box<dyn Iterator<Item = PossibleValue> + '_>> {
+        Some(Box::new(FaultKind::ALL.iter().filter_map(ValueEnum::to_possible_value)))
+    }
+}
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Cluster")]
+pub(crate) struct ExecutionArgs {
+    /// Take no shortcuts: no snapshots, no caches, and no migrating workers. The runs are the same.
+    #[arg(long, hide = true)]
+    pub(crate) cold: bool,
+    /// The wall-clock timeout of a boot or a run, after which it ends without a verdict.
+    #[arg(long, value_name = "TIME", default_value_t = DEFAULT_RUN_LIMIT)]
+    pub(crate) run_limit: Span,
+}
+
+impl Default for ExecutionArgs {
+    fn default() -> Self {
+        Self { cold: false, run_limit: DEFAULT_RUN_LIMIT }
+    }
+}

@@ -1,0 +1,92 @@
+//! Runs one of the harness's subcommands, such as `sweep`, on a cluster of programs.
+//!
+//! The harness knows nothing about programs. So this file loads the cluster, and sets up what only
+//! programs have: captures of logs and system calls, a focus, and code coverage.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use clap::ArgMatches;
+use protosim_cluster::Cluster;
+use protosim_cluster::config::{ConfigError, Flags};
+use protosim_cluster::scenario::Programs;
+use protosim_engine::format::counted;
+use protosim_engine::sut::SystemUnderTest as _;
+use protosim_engine::system::System;
+use protosim_harness::cli::{CliError, Subcommand, print_diagnostic};
+use protosim_harness::search::artefacts;
+
+use crate::options::{ClusterSource, Options};
+
+/// Runs `subcommand` on the cluster that `load` returns. `into_system` wraps that cluster for the
+/// harness, and gets the options that recommended commands must repeat.
+pub(crate) fn simulate(
+    subcommand: Subcommand,
+    source: ClusterSource,
+    matches: &ArgMatches,
+    load: impl FnOnce(&Options, Flags) -> Result<Arc<Cluster>, ConfigError>,
+    into_system: impl FnOnce(Arc<Cluster>, Vec<String>) -> System,
+) -> Result<ExitCode, CliError> {
+    let mut options = Options::read(subcommand, source, matches);
+    let is_cold = options.execution.cold;
+
+    // Programs must not see the simulator's output, or one run could change the next.
+    let mut outputs = vec!["target".into(), Programs::REGRESSIONS.into()];
+    let mut tap = None;
+    if let Some(capture) = options.capture.take() {
+        outputs.extend(capture.paths().cloned());
+        tap = capture.create(matches.contains_id("at")).map_err(CliError::usage)?;
+    }
+    let recording = options.coverage.start()?;
+
+    // Not every subcommand has `--jobs`.
+    let jobs = matches.try_get_one::<u16>("jobs").ok().flatten();
+    let flags = Flags {
+        parameters: options.config.parameters.clone(),
+        faults: options.faults.only_faults.clone(),
+        focus: options.faults.focus.clone(),
+        coverage: recording.as_ref().map(|recording| Arc::clone(&recording.coverage)),
+        outputs,
+        is_cold,
+        // The purpose of `hashes` is to compare real executions.
+        caches_boots: !is_cold && subcommand != Subcommand::Hashes,
+        jobs: jobs.map_or_else(|| Flags::default().jobs, |jobs| usize::from(*jobs)),
+        run_limit: options.execution.run_limit,
+    };
+    if !is_cold {
+        protosim_linux::enable_migration();
+    }
+
+    let cluster = load(&options, flags).map_err(CliError::usage)?;
+    if let Some(tap) = tap {
+        cluster.record_next_run(tap).map_err(CliError::usage)?;
+    }
+    if subcommand == Subcommand::Sweep {
+        report_focus(&cluster, &options)?;
+    }
+
+    let system = into_system(Arc::clone(&cluster), options.to_repeat());
+    let exit_code = subcommand.execute(matches, &system);
+
+    if let Some(recording) = recording {
+        let out = matches.get_one::<PathBuf>("out").cloned();
+        recording.finish(out.unwrap_or_else(|| artefacts::root(&system)));
+    }
+    if let Some(error) = cluster.inspection_error() {
+        return Err(CliError::usage(error));
+    }
+    Ok(exit_code)
+}
+
+/// Says how much code the focus matches, so that a useless pattern shows before a long sweep.
+fn report_focus(cluster: &Arc<Cluster>, options: &Options) -> Result<(), CliError> {
+    match cluster.check_focus().map_err(CliError::usage)? {
+        None if options.faults.focus.is_empty() => {}
+        None | Some(0) => print_diagnostic(
+            "warning: the first runs reach no code of the focus, so no fault aims at it",
+        ),
+        Some(count) => print_diagnostic(&format!("focus: {}", counted(count as u64, "place"))),
+    }
+    Ok(())
+}

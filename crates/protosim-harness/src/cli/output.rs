@@ -1,0 +1,59 @@
+//! Prints results to stdout, as text or as JSON, and diagnostics to stderr.
+
+use std::io::{self, Write as _};
+
+use clap::{Args, ValueEnum};
+
+use super::CliError;
+use super::color::Painted;
+
+/// The output format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Format {
+    Human,
+    Json,
+}
+
+/// The option `--format`.
+#[derive(Clone, Copy, Debug, Args)]
+pub(super) struct Output {
+    /// Print text, or one JSON object per line.
+    #[arg(long, value_name = "FORMAT", default_value = "human")]
+    format: Format,
+}
+
+impl Output {
+    /// Writes a result to stdout, as a record or as text.
+    pub(super) fn print(self, record: &impl serde::Serialize, text: &str) -> Result<(), CliError> {
+        match self.format {
+            Format::Human => print(text),
+            Format::Json => {
+                print(&(serde_json::to_string(record).map_err(io::Error::from)? + "\n"))
+            }
+        }
+    }
+
+    /// Writes text that is only for people. With `--format json`, it is omitted.
+    pub(super) fn print_text(self, text: &str) -> Result<(), CliError> {
+        if self.format == Format::Human { print(text) } else { Ok(()) }
+    }
+}
+
+/// Writes text to stdout.
+///
+/// # Errors
+///
+/// If that fails, unless the reader has closed the pipe, as `head` does.
+pub fn print(text: &str) -> Result<(), CliError> {
+    let mut out = Painted::default();
+    match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+        result => Ok(result?),
+    }
+}
+
+/// Writes a line to stderr.
+pub fn print_diagnostic(text: &str) {
+    // If stderr is closed, the result still counts.
+    writeln!(io::stderr(), "{text}").ok();
+}
