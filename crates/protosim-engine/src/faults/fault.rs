@@ -1,4 +1,11 @@
-//! The faults as they appear in scenario files.
+//! Every fault that a step can inject, as it appears in scenario files.
+//!
+//! The doc comments of [`Fault`] become the descriptions in the JSON Schema, so they are written
+//! for users. Each system supports a subset: for example, `rot` needs a disk that is divided into
+//! named *zones*, and `kill` needs a Linux machine. The injector puts faults into effect.
+//!
+//! A fault's JSON is an input of its step's random choices: see `random_key.rs` before renaming
+//! one.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -173,14 +180,14 @@ pub enum Fault {
         /// The kind of corruption.
         how: Corruption,
     },
-    /// The newest write under way in a zone is lost, but reported durable. Instant.
+    /// The newest pending write in a zone is lost, but reported durable. Instant.
     LoseWrite {
         /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
         /// The name of a zone of the disk, as the system under test calls it.
         zone: String,
     },
-    /// The newest write under way in a zone goes to the wrong place, but is reported durable.
+    /// The newest pending write in a zone goes to the wrong offset, but is reported durable.
     /// Instant.
     MisdirectWrite {
         /// The target: a name such as `r0`, a role such as `primary`, or a group.
@@ -188,7 +195,7 @@ pub enum Fault {
         /// The name of a zone of the disk, as the system under test calls it.
         zone: String,
     },
-    /// All writes under way to a disk fail. Each sector is old or new. Instant.
+    /// All pending writes to a disk fail. Each sector is old or new. Instant.
     FailFlush {
         /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
@@ -203,7 +210,7 @@ pub enum Fault {
         /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
     },
-    /// All reads of a disk return one sector from the wrong place.
+    /// All reads of a disk return one sector from the wrong offset.
     Misread {
         /// The target: a name such as `r0`, a role such as `primary`, or a group.
         node: Selector,
@@ -251,29 +258,29 @@ pub enum Fault {
         /// The machine.
         node: Selector,
     },
-    /// One thread of a machine stands still at a system call or at a place in its code, while all
-    /// others go on. Instant.
+    /// One thread of a machine is suspended at a system call or a code location, while all others
+    /// keep running. Instant.
     Stall {
         /// The machine.
         node: Selector,
         /// The number of calls on files, sockets and locks that pass first, or of visits of `at`.
         #[serde(default)]
         after: u32,
-        /// How long the thread stands still.
+        /// How long the thread is suspended.
         span: Span,
-        /// The places at which programs make calls fall into the groups 0 to 15. With a group,
-        /// threads stand still at its places until the faults stop, and `after` has no effect. The
-        /// rarer a place is, the more of its visits are held.
+        /// System call sites are divided into the groups 0 to 15. With a group, threads are
+        /// suspended at its call sites until the faults stop, and `after` has no effect. The rarer
+        /// a call site is, the more of its visits are delayed.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         places: Option<u8>,
-        /// A place in the code: a function such as `WAL.Save`, a line such as `wal.c:120`, or an
+        /// A code location: a function such as `WAL.Save`, a line such as `wal.c:120`, or an
         /// instruction such as `server!append+0x1f`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         at: Option<String>,
-        /// How many threads stand still at that place, one after the other.
+        /// How many threads are suspended at that location, one after the other.
         #[serde(default = "once", skip_serializing_if = "is_once")]
         times: u32,
-        /// Whether each goes on as soon as another thread has changed the memory that it is about to
+        /// Whether each resumes as soon as another thread has changed the memory that it is about to
         /// use, and has then begun to wait.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         until_overtaken: bool,
@@ -343,7 +350,7 @@ pub enum DnsFailure {
 }
 
 impl DnsFailure {
-    /// What a resolver gets, in words for a report.
+    /// The answer that a resolver gets, for reports.
     #[must_use]
     pub const fn text(self) -> &'static str {
         match self {
@@ -354,7 +361,7 @@ impl DnsFailure {
     }
 }
 
-/// The selectors of a fault, shared or mutable, as the fault is borrowed.
+/// The body of both [`Fault::selectors`] and [`Fault::selectors_mut`].
 macro_rules! selectors {
     ($fault:expr, $iter:ident) => {
         match $fault {
@@ -403,6 +410,7 @@ macro_rules! selectors {
     };
 }
 
+/// The default of a count in scenario files.
 pub(super) const fn once() -> u32 {
     1
 }

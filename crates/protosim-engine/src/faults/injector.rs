@@ -1,4 +1,12 @@
-//! Starts and ends faults in a world.
+//! Starts and ends faults in a simulated world.
+//!
+//! The driver of a run calls [`Injector::inject`] when a step is due, and [`Injector::end`] when
+//! its duration is over. For each active fault, the injector keeps an `Undo` that says how to end
+//! it.
+//!
+//! Faults may overlap, so ending one cannot simply restore the earlier state. A node boots only
+//! when no fault keeps it down, and disk and clock settings are recomputed from all active faults.
+//! Faults of Linux machines, such as `kill`, are forwarded to the node as an [`Intervention`].
 
 use std::sync::Arc;
 
@@ -9,7 +17,7 @@ use crate::engine::clock::STOPPED;
 use crate::engine::disk::{HUNG, ORDINARY};
 use crate::engine::{
     DiskFailureMode, Intervention, Network, NetworkFaultId, NodeIndex, NodeSet, NodeState,
-    Observer, PacketName, Process, RateChange, Span, Time, WallTime, World, WriteFault, Zone,
+    Observer, PacketName, Process, RateChange, Span, WallTime, World, WriteFault, Zone,
 };
 
 /// The limits of a plan.
@@ -65,8 +73,11 @@ enum Undo {
     Network(NetworkFaultId),
     /// The fault is outside of the world. The monitor of the run begins and ends it.
     External,
+    /// With the only slow zone, if any, and the latency in percent of the usual one.
     SlowDisk(NodeSet, Option<Zone>, u64),
+    /// With the additional time of each step.
     SlowProcess(NodeSet, Span),
+    /// With the error of the clock in parts per million.
     Skew(NodeSet, i32),
     Paused(NodeSet),
     Asleep(NodeSet),
@@ -96,12 +107,27 @@ impl Undo {
 #[derive(Clone, Debug)]
 pub struct Injector {
     limits: Limits,
-    on: Vec<(FaultId, Undo)>,
-    count: u32,
+    /// In the order in which they started.
+    active: Vec<(FaultId, Undo)>,
+    next_id: u32,
 }
 
-/// How to end a fault, and the nodes that it affects.
-type Done = (Option<Undo>, NodeSet);
+/// A fault that has taken effect.
+struct Started {
+    /// `None` for an instant fault.
+    undo: Option<Undo>,
+    affected: NodeSet,
+}
+
+impl Started {
+    const fn instant(affected: NodeSet) -> Self {
+        Self { undo: None, affected }
+    }
+
+    const fn lasting(undo: Undo, affected: NodeSet) -> Self {
+        Self { undo: Some(undo), affected }
+    }
+}
 
 /// The context in which a fault starts.
 struct Injection<'a, P: Process, O: Observer<P>, R> {
@@ -117,22 +143,22 @@ impl<P: Process, O: Observer<P>, R: Resolver<P, O>> Injection<'_, P, O, R> {
         if nodes.is_empty() { Err(Skipped::NoNode) } else { Ok(nodes) }
     }
 
-    fn partition(&mut self, sides: &[Vec<Selector>]) -> Result<Done, Skipped> {
+    fn partition(&mut self, sides: &[Vec<Selector>]) -> Result<Started, Skipped> {
         let mut all = NodeSet::EMPTY;
-        let mut apart = Vec::new();
+        let mut cut_links = Vec::new();
         for side in sides {
             // A node that selectors put on two sides belongs to the first one.
             let side = side.iter().fold(NodeSet::EMPTY, |side, word| {
                 side.union(word.resolve(self.world, self.context, self.resolver))
             });
             let side = side.difference(all);
-            apart.extend(links(all, side).chain(links(side, all)));
+            cut_links.extend(links(all, side).chain(links(side, all)));
             all = all.union(side);
         }
-        if apart.is_empty() {
+        if cut_links.is_empty() {
             return Err(Skipped::NoNode);
         }
-        Ok((Some(Undo::Network(self.world.network_mut().cut(apart))), all))
+        Ok(Started::lasting(Undo::Network(self.world.network_mut().cut(cut_links)), all))
     }
 
     /// Applies a network fault to all links between two sets of nodes.
@@ -141,40 +167,44 @@ impl<P: Process, O: Observer<P>, R: Resolver<P, O>> Injection<'_, P, O, R> {
         from: &Selector,
         to: &Selector,
         act: impl FnOnce(&mut Network<P::Message>, Vec<(NodeIndex, NodeIndex)>) -> NetworkFaultId,
-    ) -> Result<Done, Skipped> {
-        let (from, to) = (self.select(from)?, self.select(to)?);
+    ) -> Result<Started, Skipped> {
+        let from = self.select(from)?;
+        let to = self.select(to)?;
         let id = act(self.world.network_mut(), links(from, to).collect());
-        Ok((Some(Undo::Network(id)), from.union(to)))
+        Ok(Started::lasting(Undo::Network(id), from.union(to)))
     }
 
-    fn isolate(&mut self, node: &Selector) -> Result<Done, Skipped> {
+    fn isolate(&mut self, node: &Selector) -> Result<Started, Skipped> {
         let nodes = self.select(node)?;
         let others = NodeSet::first(self.world.setup().nodes).difference(nodes);
         let id = self.world.network_mut().cut(links(nodes, others).chain(links(others, nodes)));
-        Ok((Some(Undo::Network(id)), nodes))
+        Ok(Started::lasting(Undo::Network(id), nodes))
     }
 
-    fn heal(&mut self) -> Done {
+    fn heal(&mut self) -> Started {
         self.world.heal_network();
-        (None, NodeSet::first(self.world.setup().nodes))
+        Started::instant(NodeSet::first(self.world.setup().nodes))
     }
 
     fn lose(
         &mut self,
-        (from, to): (&Selector, &Selector),
+        from: &Selector,
+        to: &Selector,
         kind: &str,
-        (identity, nth): (u64, u32),
-    ) -> Result<Done, Skipped> {
-        let (from, to) = (self.select(from)?, self.select(to)?);
+        identity: u64,
+        nth: u32,
+    ) -> Result<Started, Skipped> {
+        let from = self.select(from)?;
+        let to = self.select(to)?;
         let kind = number_of(P::MESSAGE_KINDS, kind).expect("plans are checked before they run");
         for (from, to) in links(from, to) {
             self.world.network_mut().lose(PacketName { from, to, kind, identity, nth });
         }
-        Ok((None, from.union(to)))
+        Ok(Started::instant(from.union(to)))
     }
 
     /// Delays the packet that the step waited for.
-    fn delay(&mut self) -> Result<Done, Skipped> {
+    fn delay(&mut self) -> Result<Started, Skipped> {
         let packet = self
             .context
             .observation
@@ -182,37 +212,44 @@ impl<P: Process, O: Observer<P>, R: Resolver<P, O>> Injection<'_, P, O, R> {
             .ok_or(Skipped::NoNode)?;
         let id = self.world.network_mut().delay(packet).ok_or(Skipped::NoEffect)?;
         let ends = NodeSet::only(packet.from).union(NodeSet::only(packet.to));
-        Ok((Some(Undo::Network(id)), ends))
+        Ok(Started::lasting(Undo::Network(id), ends))
     }
 
     /// Pauses processes. `fault` says whether their machines sleep.
-    fn pause(&mut self, node: &Selector, fault: &Fault) -> Result<Done, Skipped> {
+    fn pause(&mut self, node: &Selector, fault: &Fault) -> Result<Started, Skipped> {
         let nodes = self.select(node)?;
-        nodes.iter().for_each(|node| self.world.pause(node));
+        for node in nodes.iter() {
+            self.world.pause(node);
+        }
         let is_asleep = matches!(fault, Fault::Sleep { .. });
-        Ok((Some(if is_asleep { Undo::Asleep(nodes) } else { Undo::Paused(nodes) }), nodes))
+        let undo = if is_asleep { Undo::Asleep(nodes) } else { Undo::Paused(nodes) };
+        Ok(Started::lasting(undo, nodes))
     }
 
-    fn drain(&mut self, node: &Selector, down: Span) -> Result<Done, Skipped> {
+    fn drain(&mut self, node: &Selector, down: Span) -> Result<Started, Skipped> {
         let nodes = self.select(node)?;
-        let told: NodeSet = nodes.iter().filter(|node| self.world.drain(*node)).collect();
-        if told.is_empty() {
+        let notified: NodeSet = nodes.iter().filter(|node| self.world.drain(*node)).collect();
+        if notified.is_empty() {
             Err(Skipped::NoEffect)
         } else {
-            Ok((Some(Undo::Drained(told, down)), told))
+            Ok(Started::lasting(Undo::Drained(notified, down), notified))
         }
     }
 
-    fn intervene(&mut self, node: &Selector, what: Intervention) -> Result<Done, Skipped> {
+    fn intervene(
+        &mut self,
+        node: &Selector,
+        intervention: Intervention,
+    ) -> Result<Started, Skipped> {
         let nodes = self.select(node)?;
         let nodes: NodeSet =
-            nodes.iter().filter(|node| self.world.intervene(*node, what.clone())).collect();
-        let undo = what.end().map(|end| Undo::Intervened(nodes, end));
-        if nodes.is_empty() { Err(Skipped::NoEffect) } else { Ok((undo, nodes)) }
-    }
-
-    fn outage(&mut self, node: &Selector, silent: bool) -> Result<Done, Skipped> {
-        self.intervene(node, Intervention::Outage { silent })
+            nodes.iter().filter(|node| self.world.intervene(*node, intervention.clone())).collect();
+        let undo = intervention.end().map(|end| Undo::Intervened(nodes, end));
+        if nodes.is_empty() {
+            Err(Skipped::NoEffect)
+        } else {
+            Ok(Started { undo, affected: nodes })
+        }
     }
 
     /// Applies a fault to one zone of each selected disk.
@@ -221,25 +258,33 @@ impl<P: Process, O: Observer<P>, R: Resolver<P, O>> Injection<'_, P, O, R> {
         node: &Selector,
         zone: &str,
         mut act: impl FnMut(&mut World<P, O>, NodeIndex, Zone) -> bool,
-    ) -> Result<Done, Skipped> {
+    ) -> Result<Started, Skipped> {
         let nodes = self.select(node)?;
         let zone = zone_named::<P>(zone);
-        let struck: NodeSet = nodes.iter().filter(|node| act(self.world, *node, zone)).collect();
-        if struck.is_empty() { Err(Skipped::NotPermitted) } else { Ok((None, struck)) }
+        let affected: NodeSet = nodes.iter().filter(|node| act(self.world, *node, zone)).collect();
+        if affected.is_empty() {
+            Err(Skipped::NotPermitted)
+        } else {
+            Ok(Started::instant(affected))
+        }
     }
 
     fn on_whole_disks(
         &mut self,
         node: &Selector,
         act: impl Fn(&mut World<P, O>, NodeIndex) -> bool,
-    ) -> Result<Done, Skipped> {
+    ) -> Result<Started, Skipped> {
         let nodes = self.select(node)?;
-        let struck: NodeSet = nodes.iter().filter(|node| act(self.world, *node)).collect();
-        if struck.is_empty() { Err(Skipped::NotPermitted) } else { Ok((None, struck)) }
+        let affected: NodeSet = nodes.iter().filter(|node| act(self.world, *node)).collect();
+        if affected.is_empty() {
+            Err(Skipped::NotPermitted)
+        } else {
+            Ok(Started::instant(affected))
+        }
     }
 
     /// Starts a disk fault.
-    fn on_disk(&mut self, fault: &Fault) -> Result<Done, Skipped> {
+    fn on_disk(&mut self, fault: &Fault) -> Result<Started, Skipped> {
         let context = self.context;
         let mode = DiskFailureMode::default();
         let mut failing =
@@ -303,7 +348,7 @@ impl<P: Process, O: Observer<P>, R: Resolver<P, O>> Injection<'_, P, O, R> {
             | Fault::SlowDns { .. }
             | Fault::FailDns { .. }
             | Fault::MoveName { .. }
-            | Fault::Sleep { .. } => unreachable!("faults of disks alone come here"),
+            | Fault::Sleep { .. } => unreachable!("the caller passes only disk faults"),
         }
     }
 
@@ -312,7 +357,7 @@ impl<P: Process, O: Observer<P>, R: Resolver<P, O>> Injection<'_, P, O, R> {
         node: &Selector,
         zone: Option<&str>,
         percent: u64,
-    ) -> Result<Done, Skipped> {
+    ) -> Result<Started, Skipped> {
         let zone = zone.map(zone_named::<P>);
         self.lasting(node, |nodes| Undo::SlowDisk(nodes, zone, percent))
     }
@@ -322,9 +367,9 @@ impl<P: Process, O: Observer<P>, R: Resolver<P, O>> Injection<'_, P, O, R> {
         &mut self,
         node: &Selector,
         undo: impl FnOnce(NodeSet) -> Undo,
-    ) -> Result<Done, Skipped> {
+    ) -> Result<Started, Skipped> {
         let nodes = self.select(node)?;
-        Ok((Some(undo(nodes)), nodes))
+        Ok(Started::lasting(undo(nodes), nodes))
     }
 
     /// Sets the wall clocks of some nodes, given their old values.
@@ -332,12 +377,12 @@ impl<P: Process, O: Observer<P>, R: Resolver<P, O>> Injection<'_, P, O, R> {
         &mut self,
         node: &Selector,
         change: impl Fn(WallTime) -> WallTime,
-    ) -> Result<Done, Skipped> {
+    ) -> Result<Started, Skipped> {
         let nodes = self.select(node)?;
         for node in nodes.iter() {
             self.world.set_wall_clock(node, change(self.world.wall_time(node)));
         }
-        Ok((None, nodes))
+        Ok(Started::instant(nodes))
     }
 }
 
@@ -345,20 +390,20 @@ impl Injector {
     /// An injector without active faults.
     #[must_use]
     pub const fn new(limits: Limits) -> Self {
-        Self { limits, on: Vec::new(), count: 0 }
+        Self { limits, active: Vec::new(), next_id: 0 }
     }
 
     /// Forgets all faults, for a new run.
     pub fn reset(&mut self, limits: Limits) {
         self.limits = limits;
-        self.on.clear();
-        self.count = 0;
+        self.active.clear();
+        self.next_id = 0;
     }
 
     /// Whether an active fault keeps the node down.
     #[must_use]
     pub fn is_kept_down(&self, node: NodeIndex) -> bool {
-        self.on.iter().any(|(_, undo)| matches!(undo, Undo::Down(down) if down.contains(node)))
+        self.active.iter().any(|(_, undo)| matches!(undo, Undo::Down(down) if down.contains(node)))
     }
 
     /// Starts `fault`. Returns its id for [`Self::end`], unless it is instant, and the affected
@@ -378,11 +423,11 @@ impl Injector {
         resolver: &mut R,
     ) -> Result<(Option<FaultId>, NodeSet), Skipped> {
         let mut injection = Injection { world, context, resolver };
-        let (undo, nodes) = match fault {
+        let Started { undo, affected } = match fault {
             Fault::Crash { node } => self.crash(injection.select(node)?, injection.world)?,
             Fault::PowerLoss { nodes } => power_loss(injection.select(nodes)?, injection.world)?,
             Fault::Restart { node } => {
-                (None, self.restart(injection.select(node)?, injection.world)?)
+                Started::instant(self.restart(injection.select(node)?, injection.world)?)
             }
             Fault::Drain { node, down } => injection.drain(node, *down)?,
             Fault::Partition { sides } => injection.partition(sides)?,
@@ -391,17 +436,17 @@ impl Injector {
             }
             Fault::Isolate { node } => injection.isolate(node)?,
             Fault::Heal {} => injection.heal(),
-            Fault::Wait {} => (None, NodeSet::EMPTY),
+            Fault::Wait {} => Started::instant(NodeSet::EMPTY),
             Fault::Rates { from, to, change } => {
                 injection
                     .on_links(from, to, |network, links| network.change_rates(links, *change))?
             }
             Fault::Hold { from, to, kinds } => {
-                let kinds = kinds_of::<P>(kinds);
+                let kinds = kind_mask::<P>(kinds);
                 injection.on_links(from, to, |network, links| network.hold_back(links, kinds))?
             }
             Fault::Lose { from, to, kind, identity, nth } => {
-                injection.lose((from, to), kind, (*identity, *nth))?
+                injection.lose(from, to, kind, *identity, *nth)?
             }
             Fault::DelayPacket {} => injection.delay()?,
             Fault::SlowDisk { node, percent, zone } => {
@@ -435,11 +480,13 @@ impl Injector {
             Fault::BitRot { node, seed } => {
                 injection.intervene(node, Intervention::Decay { seed: *seed })?
             }
-            &Fault::Outage { ref node, silent } => injection.outage(node, silent)?,
-            Fault::SlowDns { node, .. } | Fault::FailDns { node, .. } => {
-                (Some(Undo::External), injection.select(node)?)
+            &Fault::Outage { ref node, silent } => {
+                injection.intervene(node, Intervention::Outage { silent })?
             }
-            Fault::MoveName { to, .. } => (None, injection.select(to)?),
+            Fault::SlowDns { node, .. } | Fault::FailDns { node, .. } => {
+                Started::lasting(Undo::External, injection.select(node)?)
+            }
+            Fault::MoveName { to, .. } => Started::instant(injection.select(to)?),
             Fault::Rot { .. }
             | Fault::LoseWrite { .. }
             | Fault::MisdirectWrite { .. }
@@ -453,7 +500,7 @@ impl Injector {
             | Fault::CopyDisk { .. }
             | Fault::RestoreDisk { .. } => injection.on_disk(fault)?,
         };
-        Ok((self.activate(world, undo, nodes), nodes))
+        Ok((self.activate(world, undo, affected), affected))
     }
 
     /// Remembers how to end a fault that lasts.
@@ -463,28 +510,28 @@ impl Injector {
         undo: Option<Undo>,
         nodes: NodeSet,
     ) -> Option<FaultId> {
-        let is_slowing = undo.as_ref().is_some_and(Undo::is_about_disk_or_clock);
-        let id = undo.map(|undo| {
-            let id = FaultId(self.count);
-            self.count += 1;
-            self.on.push((id, undo));
-            id
-        });
-        if is_slowing {
+        let undo = undo?;
+        let changes_settings = undo.is_about_disk_or_clock();
+        let id = FaultId(self.next_id);
+        self.next_id += 1;
+        self.active.push((id, undo));
+
+        if changes_settings {
             self.set_disks_and_clocks(world, nodes);
         }
-        id
+        Some(id)
     }
 
     fn crash<P: Process, O: Observer<P>>(
         &self,
         nodes: NodeSet,
         world: &mut World<P, O>,
-    ) -> Result<Done, Skipped> {
+    ) -> Result<Started, Skipped> {
         let down = NodeSet::first(world.setup().nodes).difference(world.alive());
-        let after = down.union(nodes).intersection(self.limits.servers);
-        let more = after.difference(down);
-        if !more.is_empty() && after.count() > self.limits.down_max {
+        let servers_down = down.union(nodes).intersection(self.limits.servers);
+        let newly_down = servers_down.difference(down);
+        // A power loss may have exceeded the limit already. A client can still crash then.
+        if !newly_down.is_empty() && servers_down.count() > self.limits.down_max {
             return Err(Skipped::TooManyDown);
         }
         power_loss(nodes, world)
@@ -495,7 +542,7 @@ impl Injector {
         nodes: NodeSet,
         world: &mut World<P, O>,
     ) -> Result<NodeSet, Skipped> {
-        for (_, undo) in &mut self.on {
+        for (_, undo) in &mut self.active {
             if let Undo::Down(down) = undo {
                 *down = down.difference(nodes);
             }
@@ -506,8 +553,9 @@ impl Injector {
 
     /// Ends a fault. The effects of other active faults remain.
     pub fn end<P: Process, O: Observer<P>>(&mut self, world: &mut World<P, O>, fault: FaultId) {
-        let Some(place) = self.on.iter().position(|(id, _)| *id == fault) else { return };
-        match self.on.remove(place).1 {
+        let Some(index) = self.active.iter().position(|(id, _)| *id == fault) else { return };
+        let (_, undo) = self.active.remove(index);
+        match undo {
             Undo::Down(nodes) => self.boot(nodes, Span::ZERO, world),
             // The limit of crashes applies to planned restarts too.
             Undo::Drained(nodes, down) => {
@@ -560,11 +608,14 @@ impl Injector {
         nodes: NodeSet,
     ) {
         for node in nodes.iter() {
-            let (mut skew_ppm, mut fails) = (0, DiskFailureMode::default());
-            let (mut step_cost, mut is_asleep) = (Span::ZERO, false);
+            let mut skew_ppm = 0;
+            let mut fails = DiskFailureMode::default();
+            let mut step_cost = Span::ZERO;
+            let mut is_asleep = false;
             let mut percent = ORDINARY;
             world.disk_mut().set_slowness(node, None, percent);
-            for (_, undo) in &self.on {
+
+            for (_, undo) in &self.active {
                 match undo {
                     Undo::SlowDisk(nodes, zone, slow) if nodes.contains(node) => {
                         world.disk_mut().set_slowness(node, *zone, *slow);
@@ -589,6 +640,7 @@ impl Injector {
                     | Undo::Paused(_) => {}
                 }
             }
+
             let skew_ppm = if is_asleep { STOPPED } else { skew_ppm };
             world.disk_mut().set_failing(node, fails);
             world.intervene(node, Intervention::Disk { percent, failure: fails });
@@ -605,7 +657,7 @@ impl Injector {
     /// Other nodes keep their faults.
     pub fn heal<P: Process, O: Observer<P>>(&mut self, world: &mut World<P, O>, healed: NodeSet) {
         world.heal_network();
-        self.on.retain_mut(|(_, undo)| {
+        self.active.retain_mut(|(_, undo)| {
             let left = match undo {
                 Undo::Network(_) | Undo::External => return false,
                 Undo::Paused(nodes) | Undo::Asleep(nodes) => {
@@ -628,6 +680,7 @@ impl Injector {
             *left = left.difference(healed);
             !left.is_empty()
         });
+
         self.set_disks_and_clocks(world, healed);
         for node in healed.iter() {
             world.disk_mut().set_healthy(node);
@@ -636,6 +689,7 @@ impl Injector {
             }
             world.hurry_boot(node);
         }
+
         let others = NodeSet::first(world.setup().nodes).difference(healed);
         world.network_mut().cut(links(healed, others).chain(links(others, healed)));
         let calm = RateChange {
@@ -661,36 +715,35 @@ fn links(from: NodeSet, to: NodeSet) -> impl Iterator<Item = (NodeIndex, NodeInd
 fn power_loss<P: Process, O: Observer<P>>(
     nodes: NodeSet,
     world: &mut World<P, O>,
-) -> Result<Done, Skipped> {
+) -> Result<Started, Skipped> {
     let crashed: NodeSet = nodes.iter().filter(|node| world.crash(*node)).collect();
-    if crashed.is_empty() { Err(Skipped::NoEffect) } else { Ok((Some(Undo::Down(nodes)), crashed)) }
+    // The fault also keeps down those nodes that another fault has crashed first.
+    if crashed.is_empty() {
+        Err(Skipped::NoEffect)
+    } else {
+        Ok(Started::lasting(Undo::Down(nodes), crashed))
+    }
 }
 
 fn intervene<P: Process, O: Observer<P>>(
     nodes: NodeSet,
-    what: Intervention,
+    intervention: Intervention,
     world: &mut World<P, O>,
 ) {
     for node in nodes.iter() {
-        world.intervene(node, what.clone());
+        world.intervene(node, intervention.clone());
     }
 }
 
-fn kinds_of<P: Process>(names: &[String]) -> u64 {
+/// A mask with one bit for each of the message kinds `names`. An empty list means all kinds.
+fn kind_mask<P: Process>(names: &[String]) -> u64 {
     if names.is_empty() {
         return u64::MAX;
     }
-    names.iter().fold(0, |kinds, name| {
+    let mut mask = 0;
+    for name in names {
         let kind = number_of(P::MESSAGE_KINDS, name).expect("plans are checked before they run");
-        kinds | 1 << kind
-    })
-}
-
-/// The context of a fault that no trigger starts.
-impl TriggerContext {
-    /// The context of a fault at `time`.
-    #[must_use]
-    pub const fn at(time: Time) -> Self {
-        Self { observation: None, dice: crate::engine::random::Dice::of(time.as_ns(), 0) }
+        mask |= 1 << kind;
     }
+    mask
 }

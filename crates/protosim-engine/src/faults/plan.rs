@@ -1,4 +1,7 @@
-//! Fault plans: steps with their triggers and durations.
+//! Fault plans: lists of steps, each with an action, a start and a duration.
+//!
+//! This file defines steps and their JSON form, and checks the names in them against the [`Kinds`]
+//! of a system: the names of its messages, events and disk zones. The scheduler executes plans.
 
 use std::fmt;
 
@@ -118,15 +121,15 @@ impl StepDuration {
     }
 }
 
-/// The kind of an event whose words a protocol chooses.
+/// The kind of an event whose text a protocol chooses.
 pub const REPORTED: &str = "Reported";
 
 /// The kind of an event at which a power loss can leave other states of a machine's files than
-/// before. Its words name the call, such as ``after `rename` of /data/log``.
+/// before. Its text names the call, such as ``after `rename` of /data/log``.
 pub const CRASH_POINT: &str = "CrashPoint";
 
-/// The kind of an event at which a thread is about to execute a place in its code. Its words name
-/// that place, such as `WAL.Save`. It happens only while a trigger waits for it.
+/// The kind of an event at which a thread is about to execute a code location. Its text names
+/// that location, such as `WAL.Save`. It happens only while a trigger waits for it.
 pub const REACHED: &str = "Reached";
 
 /// An event to wait for.
@@ -138,7 +141,7 @@ pub struct Trigger {
     /// The kind of message, process event or zone. Boots and crashes have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
-    /// The words of an event that a protocol reports, or of a crash point. Any, if they are
+    /// The text of an event that a protocol reports, or of a crash point. Any, if it is
     /// missing. For `Reached`, a function or a line of a program.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
@@ -186,19 +189,19 @@ impl fmt::Display for Trigger {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum WorldEventName {
-    /// [`WorldEvent::Sent`].
+    /// A node sends a packet.
     Sent,
-    /// [`WorldEvent::Delivered`].
+    /// A packet reaches its receiver.
     Delivered,
-    /// [`WorldEvent::WriteStarted`].
+    /// A node starts a disk write.
     WriteStarted,
-    /// [`WorldEvent::WriteEnded`].
+    /// A disk write ends.
     WriteEnded,
-    /// [`WorldEvent::Event`].
+    /// A node reports an event.
     Event,
-    /// [`WorldEvent::Booted`].
+    /// A node starts.
     Booted,
-    /// [`WorldEvent::Crashed`].
+    /// A node goes down.
     Crashed,
 }
 
@@ -219,7 +222,7 @@ impl WorldEventName {
 }
 
 impl Trigger {
-    /// The first occurrence at any node.
+    /// The first occurrence at any node. `kind` is empty for boots and crashes.
     #[must_use]
     pub fn first(moment: WorldEventName, kind: &str) -> Self {
         let kind = (!kind.is_empty()).then(|| kind.to_owned());
@@ -247,10 +250,10 @@ impl Trigger {
     pub fn check(&self, kinds: Kinds, knows: &impl Fn(&Selector) -> bool) -> Result<(), PlanError> {
         self.kind_of(kinds)?;
         if self.nth == 0 {
-            return Err(PlanError::NeverComes);
+            return Err(PlanError::ZeroNth);
         }
         for selector in self.node.iter().chain(&self.peer) {
-            check_word(selector, knows)?;
+            check_selector(selector, knows)?;
         }
         Ok(())
     }
@@ -259,12 +262,15 @@ impl Trigger {
 /// The index of the kind called `name`.
 #[must_use]
 pub fn number_of(names: &[&str], name: &str) -> Option<u8> {
-    let place = names.iter().position(|other| *other == name)?;
-    u8::try_from(place).ok()
+    let index = names.iter().position(|other| *other == name)?;
+    u8::try_from(index).ok()
 }
 
-fn check_word(selector: &Selector, knows: &impl Fn(&Selector) -> bool) -> Result<(), PlanError> {
-    if knows(selector) { Ok(()) } else { Err(PlanError::UnknownWord(selector.clone())) }
+fn check_selector(
+    selector: &Selector,
+    knows: &impl Fn(&Selector) -> bool,
+) -> Result<(), PlanError> {
+    if knows(selector) { Ok(()) } else { Err(PlanError::UnknownSelector(selector.clone())) }
 }
 
 impl<A> Step<A> {
@@ -320,7 +326,10 @@ impl<A> Step<A> {
         kinds: Kinds,
         knows: &impl Fn(&Selector) -> bool,
     ) -> Result<(), PlanError> {
-        self.on.iter().chain(self.lasts.trigger()).try_for_each(|it| it.check(kinds, knows))
+        self.on
+            .iter()
+            .chain(self.lasts.trigger())
+            .try_for_each(|trigger| trigger.check(kinds, knows))
     }
 }
 
@@ -334,11 +343,11 @@ impl Plan<Fault> {
         knows: impl Fn(&Selector) -> bool,
     ) -> Result<(), (usize, PlanError)> {
         let kinds = Kinds::of::<P>();
-        for (place, step) in self.steps.iter().enumerate() {
+        for (index, step) in self.steps.iter().enumerate() {
             step.check_triggers(kinds, &knows)
                 .and_then(|()| step.action.check_trigger(step.on.as_ref()))
                 .and_then(|()| step.action.check(kinds, &knows))
-                .map_err(|error| (place, error))?;
+                .map_err(|error| (index, error))?;
         }
         Ok(())
     }
@@ -364,7 +373,7 @@ impl Fault {
     /// The first problem.
     pub fn check(&self, kinds: Kinds, knows: &impl Fn(&Selector) -> bool) -> Result<(), PlanError> {
         for selector in self.selectors() {
-            check_word(selector, knows)?;
+            check_selector(selector, knows)?;
         }
         for name in self.message_kinds() {
             number_of(kinds.messages, name).ok_or_else(|| PlanError::UnknownKind(name.clone()))?;
@@ -382,15 +391,15 @@ impl Fault {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PlanError {
     /// A step has several gates, or neither a gate nor `on`.
-    When,
+    InvalidGate,
     /// A trigger lacks the kind that its event needs.
     NoKind(WorldEventName),
     /// No kind has this name.
     UnknownKind(String),
     /// The selector is unknown.
-    UnknownWord(Selector),
+    UnknownSelector(Selector),
     /// `nth` is zero.
-    NeverComes,
+    ZeroNth,
     /// A step delays a packet without waiting for one.
     NoPacket,
 }
@@ -398,13 +407,13 @@ pub enum PlanError {
 impl fmt::Display for PlanError {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::When => {
+            Self::InvalidGate => {
                 formatter.write_str("a step needs one of `at`, `after` and `settled`, or `on`")
             }
             Self::NoKind(moment) => write!(formatter, "`{moment:?}` needs a `kind`"),
             Self::UnknownKind(name) => write!(formatter, "unknown kind `{name}`"),
-            Self::UnknownWord(word) => write!(formatter, "`{word}` names no nodes"),
-            Self::NeverComes => formatter.write_str("`nth` starts at 1"),
+            Self::UnknownSelector(word) => write!(formatter, "`{word}` names no nodes"),
+            Self::ZeroNth => formatter.write_str("`nth` starts at 1"),
             Self::NoPacket => {
                 formatter.write_str("`delay-packet` needs `on` with a packet that is `sent`")
             }
@@ -446,7 +455,7 @@ impl<A> TryFrom<WrittenStep<A>> for Step<A> {
             (None, Some(after), None) => Gate::After(after),
             (None, None, Some(settled)) => Gate::Settled(settled),
             (None, None, None) if on.is_some() => Gate::Start,
-            (_, _, _) => return Err(PlanError::When),
+            (_, _, _) => return Err(PlanError::InvalidGate),
         };
         let lasts = match (lasts, until) {
             (Some(span), None) => StepDuration::For(span),
@@ -461,15 +470,17 @@ impl<A> TryFrom<WrittenStep<A>> for Step<A> {
 impl<A> From<Step<A>> for WrittenStep<A> {
     fn from(step: Step<A>) -> Self {
         let Step { gate, on, action, lasts, why } = step;
-        let (mut at, mut after, mut settled) = (None, None, None);
+        let mut at = None;
+        let mut after = None;
+        let mut settled = None;
         match gate {
             Gate::Start => {}
             Gate::At(time) => at = Some(time),
             Gate::After(span) => after = Some(span),
-            Gate::Settled(what) => settled = Some(what),
+            Gate::Settled(state) => settled = Some(state),
         }
-        let (lasts, until) = (lasts.span(), lasts.trigger().cloned());
-        Self { at, after, settled, on, action, lasts, until, why }
+        let until = lasts.trigger().cloned();
+        Self { at, after, settled, on, action, lasts: lasts.span(), until, why }
     }
 }
 

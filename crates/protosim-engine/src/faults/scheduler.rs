@@ -1,4 +1,8 @@
-//! Determines when the steps of a plan are due.
+//! Determines when the steps of a plan begin and end. The driver of the run then performs them.
+//!
+//! A step first waits for its *gate*: a time, a delay after the previous step, or a settled
+//! cluster. If it has a *trigger*, it then waits for that event, with a breakpoint in the world. It
+//! ends after its duration or at a second trigger, whichever comes first.
 
 use std::collections::BTreeSet;
 
@@ -13,6 +17,9 @@ use crate::engine::{
     BreakpointHit, BreakpointId, Kinds, NodeSet, Observation, Observer, Pattern, Process, Span,
     Stop, Time, World, WorldEvent,
 };
+
+/// The name of the random source for steps. Changing it would change the run of every seed.
+const STEP_RANDOMNESS: &str = "occasion";
 
 /// The reason why [`Scheduler::run_until`] returned.
 #[derive(Clone, Debug)]
@@ -34,12 +41,11 @@ pub enum SchedulerEvent {
 #[derive(Clone, Debug)]
 pub struct Scheduler {
     steps: Vec<StepTriggers>,
-    /// The timers by time, and by step at equal times.
-    timers: BTreeSet<(Time, usize, TimerKind)>,
+    timers: BTreeSet<Timer>,
     waits: Vec<Wait>,
     settling: Vec<SettleWait>,
     keyed: Keyed,
-    is_begun: bool,
+    has_begun: bool,
 }
 
 /// A step that waits for a state of rest.
@@ -58,7 +64,7 @@ pub struct SettleWait {
 struct StepTriggers {
     /// A hash of the action. It names the step's randomness, which must not change if another step
     /// is removed.
-    name: u64,
+    random_key: u64,
     gate: Gate,
     on: Option<ResolvedTrigger>,
     /// The step ends after this time or at the event `until`, whichever comes first.
@@ -76,24 +82,55 @@ struct ResolvedTrigger {
     nth: u32,
 }
 
+impl ResolvedTrigger {
+    /// Whether its selectors mean the same nodes throughout a run, unlike a role such as `primary`.
+    fn has_fixed_nodes(&self, node_count: u8) -> bool {
+        self.node.iter().chain(&self.peer).all(|selector| selector.fixed(node_count).is_some())
+    }
+
+    /// Lets the world stop at the `nth` event that may match. The world knows no roles, so a role
+    /// matches any node here.
+    fn set_breakpoint<P: Process, O: Observer<P>>(
+        &self,
+        world: &mut World<P, O>,
+        nth: u32,
+    ) -> BreakpointId {
+        let node_count = world.setup().nodes;
+        let candidates = |selector: Option<&Selector>| {
+            let fixed = selector.and_then(|selector| selector.fixed(node_count));
+            fixed.unwrap_or_else(|| NodeSet::first(node_count))
+        };
+        let nodes = candidates(self.node.as_ref());
+        let peers = candidates(self.peer.as_ref());
+        let Self { moment, kind, identity, .. } = *self;
+        world.watch(Pattern { moment, kind, nodes, peers, identity }, nth)
+    }
+}
+
+/// The derived order matters: timers fire by time, and by step at equal times.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum TimerKind {
-    /// The gate of the step opens.
-    Open,
-    /// The duration of the step is over.
+struct Timer {
+    time: Time,
+    step: usize,
+    edge: Edge,
+}
+
+/// The end of a step to which a timer or a trigger belongs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Edge {
+    Begin,
     End,
 }
 
 /// A trigger that a step waits for.
 #[derive(Clone, Debug)]
 struct Wait {
-    watch: BreakpointId,
+    breakpoint: BreakpointId,
     step: usize,
-    kind: TimerKind,
+    edge: Edge,
     trigger: ResolvedTrigger,
-    /// The remaining occurrences, if the scheduler has to count them because selectors change over
-    /// time.
-    left: u32,
+    /// How many more matching hits the step waits for.
+    hits_left: u32,
 }
 
 impl Scheduler {
@@ -116,7 +153,7 @@ impl Scheduler {
         let mut steps = Vec::new();
         for step in &plan.steps {
             steps.push(StepTriggers {
-                name: random_key(&step.action, Kinds::of::<P>()),
+                random_key: random_key(&step.action, Kinds::of::<P>()),
                 gate: step.gate,
                 until: step.lasts.trigger().map(trigger).transpose()?,
                 lasts: step.lasts.span(),
@@ -128,8 +165,8 @@ impl Scheduler {
             timers: BTreeSet::new(),
             waits: Vec::new(),
             settling: Vec::new(),
-            keyed: Keyed::new(seed, "occasion"),
-            is_begun: false,
+            keyed: Keyed::new(seed, STEP_RANDOMNESS),
+            has_begun: false,
         })
     }
 
@@ -142,13 +179,13 @@ impl Scheduler {
         limit: Time,
         resolver: &mut R,
     ) -> SchedulerEvent {
-        if !self.is_begun {
-            self.is_begun = true;
+        if !self.has_begun {
+            self.has_begun = true;
             self.begin(world);
         }
         loop {
-            let timer = self.timers.first().copied().filter(|(time, ..)| *time <= limit);
-            match world.run_until(timer.map_or(limit, |(time, ..)| time)) {
+            let timer = self.timers.first().copied().filter(|timer| timer.time <= limit);
+            match world.run_until(timer.map_or(limit, |timer| timer.time)) {
                 Stop::BreakpointHit => {
                     let hit = world.take_hit().expect("the run stopped for a hit");
                     if let Some(due) = self.on_hit(world, hit, resolver) {
@@ -171,42 +208,43 @@ impl Scheduler {
 
     /// Cancels the end of a step, because its action had no effect or it has ended already.
     pub fn give_up<P: Process, O: Observer<P>>(&mut self, world: &mut World<P, O>, step: usize) {
-        self.timers.retain(|(_, other, kind)| (*other, *kind) != (step, TimerKind::End));
-        self.waits.retain(|wait| {
-            let stays = (wait.step, wait.kind) != (step, TimerKind::End);
-            if !stays {
-                world.remove_breakpoint(wait.watch);
-            }
-            stays
-        });
+        self.timers.retain(|timer| timer.step != step || timer.edge != Edge::End);
+        for wait in self.waits.extract_if(.., |wait| wait.step == step && wait.edge == Edge::End) {
+            world.remove_breakpoint(wait.breakpoint);
+        }
     }
 
     /// Cancels all steps.
     pub fn disarm<P: Process, O: Observer<P>>(&mut self, world: &mut World<P, O>) {
-        self.is_begun = true;
+        self.has_begun = true;
         self.timers.clear();
         self.settling.clear();
         for wait in self.waits.drain(..) {
-            world.remove_breakpoint(wait.watch);
+            world.remove_breakpoint(wait.breakpoint);
         }
     }
 
     /// Draws the rest of a run from another seed. Each timer of a step for which `moves` holds gets
     /// a new time, between `now` and twice as far as it was.
     pub fn reseed(&mut self, now: Time, seed: Seed, moves: &dyn Fn(usize) -> bool) {
-        self.keyed = Keyed::new(seed, "occasion");
+        self.keyed = Keyed::new(seed, STEP_RANDOMNESS);
         let mut stream = seed.stream("timers");
-        let moved = |(time, step, kind): (Time, usize, TimerKind)| {
-            let wait = stream.within(0, time.since(now).times(2).as_ns());
-            (if moves(step) { now.plus(Span::from_ns(wait)) } else { time }, step, kind)
-        };
-        self.timers = std::mem::take(&mut self.timers).into_iter().map(moved).collect();
+        for mut timer in std::mem::take(&mut self.timers) {
+            let delay = stream.within(0, timer.time.since(now).times(2).as_ns());
+            if moves(timer.step) {
+                timer.time = now.plus(Span::from_ns(delay));
+            }
+            self.timers.insert(timer);
+        }
     }
 
     /// Whether no step waits any more.
     #[must_use]
     pub fn is_finished(&self) -> bool {
-        self.is_begun && self.timers.is_empty() && self.waits.is_empty() && self.settling.is_empty()
+        self.has_begun
+            && self.timers.is_empty()
+            && self.waits.is_empty()
+            && self.settling.is_empty()
     }
 
     /// The steps that wait for a state of rest. The driver must check it and call [`Self::settle`].
@@ -220,63 +258,58 @@ impl Scheduler {
         let before = self.settling.len();
         self.settling.retain(|settling| settling.step != step);
         assert!(self.settling.len() < before, "step {step} waits for nothing to settle");
-        self.timer(now, step, TimerKind::Open);
+        self.set_timer(now, step, Edge::Begin);
     }
 
+    /// Schedules the steps that do not follow another one.
     fn begin<P: Process, O: Observer<P>>(&mut self, world: &mut World<P, O>) {
         for step in 0..self.steps.len() {
             match self.steps[step].gate {
-                Gate::At(time) => self.timer(time.max(world.now()), step, TimerKind::Open),
+                Gate::At(time) => self.set_timer(time.max(world.now()), step, Edge::Begin),
                 Gate::After(span) if step == 0 => {
-                    self.timer(world.now().plus(span), step, TimerKind::Open);
+                    self.set_timer(world.now().plus(span), step, Edge::Begin);
                 }
                 Gate::Settled(settled) if step == 0 => {
                     self.settling.push(SettleWait { step, settled, since: world.now() });
                 }
                 Gate::After(_) | Gate::Settled(_) => {}
                 Gate::Start => match self.steps[step].on.clone() {
-                    Some(trigger) => self.wait(world, step, TimerKind::Open, trigger),
-                    None => self.timer(world.now(), step, TimerKind::Open),
+                    Some(trigger) => self.wait(world, step, Edge::Begin, trigger),
+                    None => self.set_timer(world.now(), step, Edge::Begin),
                 },
             }
         }
     }
 
-    fn timer(&mut self, time: Time, step: usize, kind: TimerKind) {
-        self.timers.insert((time, step, kind));
+    fn set_timer(&mut self, time: Time, step: usize, edge: Edge) {
+        self.timers.insert(Timer { time, step, edge });
     }
 
     fn wait<P: Process, O: Observer<P>>(
         &mut self,
         world: &mut World<P, O>,
         step: usize,
-        kind: TimerKind,
+        edge: Edge,
         trigger: ResolvedTrigger,
     ) {
-        let nodes = world.setup().nodes;
-        let fixed = |selector: &Option<Selector>| match selector {
-            Some(selector) => selector.fixed(nodes),
-            None => Some(NodeSet::first(nodes)),
-        };
-        let (node, peer) = (fixed(&trigger.node), fixed(&trigger.peer));
-        // The world counts occurrences if the selectors are fixed. Otherwise the scheduler checks
-        // each one.
-        let (nth, left) =
-            if node.is_some() && peer.is_some() { (trigger.nth, 1) } else { (1, trigger.nth) };
-        let watch = watch(world, &trigger, (node, peer), nth);
-        self.waits.push(Wait { watch, step, kind, trigger, left });
+        // With fixed nodes, the world counts the occurrences and stops only once. With a role, it
+        // stops at each candidate, so that the scheduler can resolve the role at that moment.
+        let world_counts = trigger.has_fixed_nodes(world.setup().nodes);
+        let breakpoint = trigger.set_breakpoint(world, if world_counts { trigger.nth } else { 1 });
+        let hits_left = if world_counts { 1 } else { trigger.nth };
+        self.waits.push(Wait { breakpoint, step, edge, trigger, hits_left });
     }
 
     fn on_timer<P: Process, O: Observer<P>>(
         &mut self,
         world: &mut World<P, O>,
-        (_, step, kind): (Time, usize, TimerKind),
+        Timer { step, edge, .. }: Timer,
     ) -> Option<SchedulerEvent> {
-        match kind {
-            TimerKind::End => Some(self.end_step(world, step)),
-            TimerKind::Open => match self.steps[step].on.clone() {
+        match edge {
+            Edge::End => Some(self.end_step(world, step)),
+            Edge::Begin => match self.steps[step].on.clone() {
                 Some(trigger) => {
-                    self.wait(world, step, TimerKind::Open, trigger);
+                    self.wait(world, step, Edge::Begin, trigger);
                     None
                 }
                 None => Some(self.begin_step(world, step, None)),
@@ -290,46 +323,39 @@ impl Scheduler {
         hit: BreakpointHit,
         resolver: &mut R,
     ) -> Option<SchedulerEvent> {
-        let Some(place) = self.waits.iter().position(|wait| wait.watch == hit.watch) else {
+        let Some(index) = self.waits.iter().position(|wait| wait.breakpoint == hit.watch) else {
             return Some(SchedulerEvent::BreakpointHit(hit));
         };
-        let context = self.context(self.waits[place].step, Some(hit.observation));
-        let wait = &mut self.waits[place];
+        let context = self.context(self.waits[index].step, Some(hit.observation));
+        let wait = &mut self.waits[index];
         let nodes = world.setup().nodes;
+
         // The world has checked fixed selectors.
-        let mut is_meant = |selector: &Option<Selector>, node| match selector {
+        let mut selects = |selector: &Option<Selector>, node| match selector {
             Some(selector) if selector.fixed(nodes).is_none() => {
                 selector.resolve(world, &context, resolver).contains(node)
             }
             Some(_) | None => true,
         };
-        let is_meant = is_meant(&wait.trigger.node, hit.observation.node)
-            && hit.observation.peer.is_none_or(|peer| is_meant(&wait.trigger.peer, peer));
-        if is_meant {
-            wait.left -= 1;
+        let is_match = selects(&wait.trigger.node, hit.observation.node)
+            && hit.observation.peer.is_none_or(|peer| selects(&wait.trigger.peer, peer));
+        if is_match {
+            wait.hits_left -= 1;
         }
-        if wait.left > 0 {
-            let all = Some(NodeSet::first(nodes));
-            let fixed = |selector: &Option<Selector>| {
-                selector.as_ref().and_then(|one| one.fixed(nodes)).or(all)
-            };
-            wait.watch = watch(
-                world,
-                &wait.trigger,
-                (fixed(&wait.trigger.node), fixed(&wait.trigger.peer)),
-                1,
-            );
+        if wait.hits_left > 0 {
+            wait.breakpoint = wait.trigger.set_breakpoint(world, 1);
             return None;
         }
-        let Wait { step, kind, .. } = self.waits.swap_remove(place);
-        match kind {
-            TimerKind::Open => Some(self.begin_step(world, step, Some(hit.observation))),
-            TimerKind::End => Some(self.end_step(world, step)),
+
+        let Wait { step, edge, .. } = self.waits.swap_remove(index);
+        match edge {
+            Edge::Begin => Some(self.begin_step(world, step, Some(hit.observation))),
+            Edge::End => Some(self.end_step(world, step)),
         }
     }
 
     fn context(&self, step: usize, observation: Option<Observation>) -> TriggerContext {
-        TriggerContext { observation, dice: self.keyed.dice(self.steps[step].name, 0) }
+        TriggerContext { observation, dice: self.keyed.dice(self.steps[step].random_key, 0) }
     }
 
     /// Begins a step, and opens the gate of the next one if it follows this step.
@@ -341,17 +367,18 @@ impl Scheduler {
     ) -> SchedulerEvent {
         let now = world.now();
         match self.steps.get(step + 1).map(|next| next.gate) {
-            Some(Gate::After(span)) => self.timer(now.plus(span), step + 1, TimerKind::Open),
+            Some(Gate::After(span)) => self.set_timer(now.plus(span), step + 1, Edge::Begin),
             Some(Gate::Settled(settled)) => {
                 self.settling.push(SettleWait { step: step + 1, settled, since: now });
             }
             Some(Gate::Start | Gate::At(_)) | None => {}
         }
+
         if let Some(span) = self.steps[step].lasts {
-            self.timer(now.plus(span), step, TimerKind::End);
+            self.set_timer(now.plus(span), step, Edge::End);
         }
         if let Some(trigger) = self.steps[step].until.clone() {
-            self.wait(world, step, TimerKind::End, trigger);
+            self.wait(world, step, Edge::End, trigger);
         }
         SchedulerEvent::Begin(step, self.context(step, observation))
     }
@@ -365,16 +392,4 @@ impl Scheduler {
         self.give_up(world, step);
         SchedulerEvent::End(step)
     }
-}
-
-fn watch<P: Process, O: Observer<P>>(
-    world: &mut World<P, O>,
-    trigger: &ResolvedTrigger,
-    (nodes, peers): (Option<NodeSet>, Option<NodeSet>),
-    nth: u32,
-) -> BreakpointId {
-    let all = NodeSet::first(world.setup().nodes);
-    let (nodes, peers) = (nodes.unwrap_or(all), peers.unwrap_or(all));
-    let ResolvedTrigger { moment, kind, identity, .. } = *trigger;
-    world.watch(Pattern { moment, kind, nodes, peers, identity }, nth)
 }

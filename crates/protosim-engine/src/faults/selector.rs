@@ -1,4 +1,7 @@
-//! Selectors: words in a plan that stand for nodes.
+//! Selectors: the words with which a step names its target nodes, such as `n0`, `all` or `primary`.
+//!
+//! A selector is resolved only when its step is due, so a role such as `primary` means the node
+//! that has it at that moment. Each system defines its roles with a [`Resolver`].
 
 use std::fmt;
 
@@ -6,7 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::engine::random::Dice;
-use crate::engine::{NodeIndex, NodeSet, Observation, Observer, Process, World};
+use crate::engine::{NodeIndex, NodeSet, Observation, Observer, Process, Time, World};
 
 /// A word that stands for a set of nodes.
 ///
@@ -53,17 +56,17 @@ impl Selector {
     /// The nodes of a selector that never changes its meaning, in a world of `node_count` nodes.
     #[must_use]
     pub fn fixed(&self, node_count: u8) -> Option<NodeSet> {
-        if self.0 == "all" {
+        if self.word() == "all" {
             return Some(NodeSet::first(node_count));
         }
-        let number: u8 = self.0.strip_prefix('n')?.parse().ok()?;
+        let number: u8 = self.word().strip_prefix('n')?.parse().ok()?;
         (number < node_count).then(|| NodeSet::only(NodeIndex::new(number)))
     }
 
     /// Whether the word is built in.
     #[must_use]
     pub fn is_built_in(&self, node_count: u8) -> bool {
-        self.0 == "subject" || self.0 == "peer" || self.fixed(node_count).is_some()
+        self.word() == "subject" || self.word() == "peer" || self.fixed(node_count).is_some()
     }
 
     /// The nodes that the word stands for now.
@@ -74,7 +77,7 @@ impl Selector {
         resolver: &mut R,
     ) -> NodeSet {
         let observation = context.observation;
-        match self.0.as_str() {
+        match self.word() {
             "subject" => {
                 observation.map_or(NodeSet::EMPTY, |observation| NodeSet::only(observation.node))
             }
@@ -104,6 +107,14 @@ pub struct TriggerContext {
     pub dice: Dice,
 }
 
+impl TriggerContext {
+    /// The context of a fault that starts at `time` without a trigger.
+    #[must_use]
+    pub const fn at(time: Time) -> Self {
+        Self { observation: None, dice: Dice::of(time.as_ns(), 0) }
+    }
+}
+
 /// Defines the selectors of a protocol, such as `primary`.
 pub trait Resolver<P: Process, O: Observer<P>> {
     /// Whether the word is defined.
@@ -129,13 +140,14 @@ impl<P: Process, O: Observer<P>> Resolver<P, O> for () {
     }
 }
 
-/// A random node of `set`, for selectors such as "any backup".
+/// A random node of `set`, for selectors such as "any backup". Choices with the same `dice` are
+/// independent if their `lane` differs.
 #[must_use]
 pub fn any_of(set: NodeSet, dice: Dice, lane: u64) -> NodeSet {
-    let Some(most) = set.count().checked_sub(1) else { return NodeSet::EMPTY };
-    let place = dice.up_to(lane, most.into());
-    let place = usize::try_from(place).expect("a set of nodes is small");
-    set.iter().nth(place).map_or(NodeSet::EMPTY, NodeSet::only)
+    let Some(last) = set.count().checked_sub(1) else { return NodeSet::EMPTY };
+    let index = dice.up_to(lane, last.into());
+    let index = usize::try_from(index).expect("a set of nodes is small");
+    set.iter().nth(index).map_or(NodeSet::EMPTY, NodeSet::only)
 }
 
 #[cfg(test)]

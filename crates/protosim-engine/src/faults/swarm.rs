@@ -1,8 +1,13 @@
-//! Draws the faults of a run from its seed.
+//! Draws the faults of a run from its seed, by swarm testing: each run enables a random subset.
 //!
 //! Runs differ in the kinds of faults, and by orders of magnitude in their rates. Frequent faults
 //! of one kind find other bugs than rare faults of all kinds. Most faults wait for a protocol event
-//! rather than a time, so that they meet work. Many aim at the node of that event.
+//! rather than a time, so that they interrupt work. Many target the node of that event, which is
+//! called the *subject*.
+//!
+//! Probabilities are in parts per million (ppm), and plain durations in nanoseconds. `within` draws
+//! uniformly, and `magnitude` makes each order of magnitude about equally likely. The order and
+//! number of draws define what each seed means, so a refactoring must keep both.
 
 mod clocks;
 mod extremes;
@@ -87,7 +92,7 @@ pub struct Swarm {
 enum FaultPattern {
     Crash,
     CrashWhileWriting,
-    CrashRow,
+    CrashSeries,
     CrashAgain,
     CrashBehindPartition,
     Handover,
@@ -106,10 +111,11 @@ enum FaultPattern {
     Pause,
 }
 
+/// Each pattern with its weight.
 const PATTERNS: [(u32, FaultPattern); 19] = [
     (8, FaultPattern::Crash),
     (8, FaultPattern::CrashWhileWriting),
-    (4, FaultPattern::CrashRow),
+    (4, FaultPattern::CrashSeries),
     (4, FaultPattern::CrashAgain),
     (4, FaultPattern::CrashBehindPartition),
     (8, FaultPattern::Handover),
@@ -136,6 +142,7 @@ pub fn draw(seed: Seed, config: &SwarmConfig<'_>) -> Swarm {
     let uptime = draw_uptime(&mut seed.stream("uptime"), config.span);
     let mut plan =
         PlanGenerator { stream: seed.stream("plan"), config, steps: Vec::new() }.draw_plan();
+
     let mut has_late_leader = false;
     if !plan.steps.is_empty() {
         plan.steps.extend(extremes::draw_extremes(seed, config));
@@ -144,16 +151,40 @@ pub fn draw(seed: Seed, config: &SwarmConfig<'_>) -> Swarm {
         has_late_leader = !late.is_empty();
         plan.steps.extend(late);
     } else if seed.stream("healthy").chance_ppm(EVEN_PPM) {
-        (links, disks) = (links.without_faults(), disks.without_faults());
+        links = links.without_faults();
+        disks = disks.without_faults();
         plan.steps = maintenance::draw_handover(seed, config);
     }
     Swarm { links, disks, uptime, plan, has_late_leader }
 }
 
-/// The probabilities that a kind of fault occurs in a run.
+/// The chances of an ordinary yes-or-no decision.
 const LIKELY_PPM: u32 = 600_000;
 const EVEN_PPM: u32 = 500_000;
+
+/// The share of runs without any fault pattern.
 const CALM_PPM: u32 = 40_000;
+
+/// The share of runs in which all monotonic clocks start equal.
+const USUAL_UPTIME_PPM: u32 = 300_000;
+
+/// The share of crashes during a write that come at its start rather than its end.
+const AT_WRITE_START_PPM: u32 = 750_000;
+
+/// The share of steps that start at a time rather than at an event.
+const TIMED_STEP_PPM: u32 = 150_000;
+
+/// The share of triggers that favor an early occurrence of their event.
+const EARLY_OCCURRENCE_PPM: u32 = 250_000;
+
+/// The share of server faults that target the subject.
+const TARGETS_SUBJECT_PPM: u32 = 400_000;
+
+/// The share of holds that apply to all kinds of packets.
+const HOLDS_ALL_KINDS_PPM: u32 = 200_000;
+
+/// The shortest drawn delay.
+const MIN_DELAY_NS: u64 = 1_000;
 
 /// The longest time that a fault waits for a new leader, in timeouts.
 const UNTIL_TIMEOUTS: u64 = 7;
@@ -163,8 +194,10 @@ fn draw_links(stream: &mut Stream, config: &SwarmConfig<'_>) -> LinkRates {
     let latency = stream.magnitude(20_000, (timeout / 20).max(20_000));
     let jitter = stream.magnitude(latency / 10, latency * 4);
     let mut rate =
-        |most| if stream.chance_ppm(LIKELY_PPM) { ppm(stream.magnitude(100, most)) } else { 0 };
-    let (loss_ppm, duplicate_ppm, tail_ppm) = (rate(150_000), rate(100_000), rate(50_000));
+        |most| if stream.chance_ppm(LIKELY_PPM) { to_u32(stream.magnitude(100, most)) } else { 0 };
+    let loss_ppm = rate(150_000);
+    let duplicate_ppm = rate(100_000);
+    let tail_ppm = rate(50_000);
     let tail = stream.magnitude(timeout, timeout.saturating_mul(30));
     LinkRates {
         loss_ppm,
@@ -180,7 +213,9 @@ fn draw_disks(stream: &mut Stream, config: &SwarmConfig<'_>) -> DiskRates {
     let most = (config.timeout.as_ns() / 20).max(10_000);
     let write = stream.magnitude(10_000, most);
     let tail_ppm =
-        if stream.chance_ppm(EVEN_PPM) { ppm(stream.magnitude(1_000, 100_000)) } else { 0 };
+        if stream.chance_ppm(EVEN_PPM) { to_u32(stream.magnitude(1_000, 100_000)) } else { 0 };
+
+    // At a crash, a pending write is kept, lost, or else torn.
     let kept = stream.below(u64::from(MILLION) + 1);
     let lost = stream.below(u64::from(MILLION) - kept + 1);
     DiskRates {
@@ -191,8 +226,8 @@ fn draw_disks(stream: &mut Stream, config: &SwarmConfig<'_>) -> DiskRates {
         tail_ppm,
         tail: Span::from_ns(stream.magnitude(write, config.timeout.as_ns().max(write))),
         error_ppm: 0,
-        crash_kept_ppm: ppm(kept),
-        crash_lost_ppm: ppm(lost),
+        crash_kept_ppm: to_u32(kept),
+        crash_lost_ppm: to_u32(lost),
         ..DiskRates::default()
     }
 }
@@ -200,8 +235,9 @@ fn draw_disks(stream: &mut Stream, config: &SwarmConfig<'_>) -> DiskRates {
 /// Draws the uptime. With the usual one, all clocks are equal. In many other runs, a 32-bit counter
 /// wraps.
 fn draw_uptime(stream: &mut Stream, span: Span) -> Span {
+    // The times at which signed and unsigned counters of microseconds and milliseconds wrap.
     const WRAPS: [u64; 4] = [1_000 << 31, 1_000 << 32, 1_000_000 << 31, 1_000_000 << 32];
-    if stream.chance_ppm(300_000) {
+    if stream.chance_ppm(USUAL_UPTIME_PPM) {
         return UPTIME;
     }
     Span::from_ns(if stream.chance_ppm(LIKELY_PPM) {
@@ -211,8 +247,8 @@ fn draw_uptime(stream: &mut Stream, span: Span) -> Span {
     })
 }
 
-fn ppm(parts: u64) -> u32 {
-    u32::try_from(parts).expect("parts of a million are few")
+fn to_u32(number: u64) -> u32 {
+    u32::try_from(number).expect("it was drawn from a small range")
 }
 
 /// Generates a plan.
@@ -227,32 +263,34 @@ impl PlanGenerator<'_> {
         if self.stream.chance_ppm(CALM_PPM) {
             return Plan::default();
         }
-        let mut patterns: Vec<(u32, FaultPattern)> =
-            PATTERNS.into_iter().filter(|_| self.stream.chance_ppm(EVEN_PPM)).collect();
+
+        let mut patterns: Vec<(u32, FaultPattern)> = PATTERNS.to_vec();
+        patterns.retain(|_| self.stream.chance_ppm(EVEN_PPM));
         if self.config.clients.is_empty() {
-            patterns.retain(|(_, one)| {
-                !matches!(one, FaultPattern::ClientCrash | FaultPattern::IsolateClient)
+            patterns.retain(|(_, pattern)| {
+                !matches!(pattern, FaultPattern::ClientCrash | FaultPattern::IsolateClient)
             });
         }
         if self.config.handovers.is_empty() {
-            patterns.retain(|(_, one)| *one != FaultPattern::Handover);
+            patterns.retain(|(_, pattern)| *pattern != FaultPattern::Handover);
         }
         if patterns.is_empty() {
             patterns.push((1, FaultPattern::Crash));
         }
+
         let (least, most) = self.config.patterns;
         for _ in 0..self.stream.magnitude(least, most) {
-            let one = *self.stream.pick_weighted(&patterns);
-            self.draw_pattern(one);
+            let pattern = *self.stream.pick_weighted(&patterns);
+            self.draw_pattern(pattern);
         }
         Plan { steps: self.steps }
     }
 
-    fn draw_pattern(&mut self, one: FaultPattern) {
-        match one {
+    fn draw_pattern(&mut self, pattern: FaultPattern) {
+        match pattern {
             FaultPattern::Crash => self.crash(),
             FaultPattern::CrashWhileWriting => self.crash_while_writing(),
-            FaultPattern::CrashRow => self.crash_row(),
+            FaultPattern::CrashSeries => self.crash_series(),
             FaultPattern::CrashAgain => self.crash_again(),
             FaultPattern::CrashBehindPartition => self.crash_behind_partition(),
             FaultPattern::Handover => self.handover(),
@@ -275,7 +313,8 @@ impl PlanGenerator<'_> {
             FaultPattern::Hold => self.hold(),
             FaultPattern::Storm => self.storm(),
             FaultPattern::SlowDisk => {
-                let (node, percent) = (self.server(), ppm(self.stream.magnitude(200, 20_000)));
+                let node = self.server();
+                let percent = to_u32(self.stream.magnitude(200, 20_000));
                 self.step(Fault::SlowDisk { node, percent, zone: None }, "a disk is slow");
             }
             FaultPattern::Skew => self.skew(),
@@ -295,7 +334,7 @@ impl PlanGenerator<'_> {
     fn crash_while_writing(&mut self) {
         let Some(zone) = self.zone() else { return self.crash() };
         let times = self.config.triggers.iter().map(|trigger| trigger.times).max().unwrap_or(1);
-        let moment = if self.stream.chance_ppm(750_000) {
+        let moment = if self.stream.chance_ppm(AT_WRITE_START_PPM) {
             WorldEventName::WriteStarted
         } else {
             WorldEventName::WriteEnded
@@ -308,13 +347,13 @@ impl PlanGenerator<'_> {
     }
 
     /// Several servers crash, each before the previous one is back for long.
-    fn crash_row(&mut self) {
+    fn crash_series(&mut self) {
         self.crash();
         for _ in 0..self.stream.within(1, 3) {
-            let gap = self.stream.magnitude(1_000, self.config.timeout.as_ns().saturating_mul(4));
-            let node = self.server_by_word();
+            let gap = self.gap(4);
+            let node = self.server_by_role();
             let lasts = self.lasts();
-            let step = Step::after(Span::from_ns(gap), Fault::Crash { node });
+            let step = Step::after(gap, Fault::Crash { node });
             self.push(step, lasts, "another server crashes");
         }
     }
@@ -339,10 +378,10 @@ impl PlanGenerator<'_> {
     fn crash_behind_partition(&mut self) {
         let node = self.server();
         self.step(Fault::Isolate { node }, "a server is isolated");
-        let node = self.server_by_word();
-        let gap = self.stream.magnitude(1_000, self.config.timeout.as_ns().saturating_mul(6));
+        let node = self.server_by_role();
+        let gap = self.gap(6);
         let lasts = self.lasts();
-        let step = Step::after(Span::from_ns(gap), Fault::Crash { node });
+        let step = Step::after(gap, Fault::Crash { node });
         self.push(step, lasts, "another server crashes");
     }
 
@@ -353,32 +392,24 @@ impl PlanGenerator<'_> {
         for round in 0..self.stream.within(1, 3) {
             let leader = Selector::new(self.config.leader);
             let peers = Selector::new(self.config.all_servers);
-            let back = self.round();
-            let away = Fault::Cut { from: leader.clone(), to: peers.clone() };
+            let successor_works = self.trigger_from(self.config.handovers);
+            let outbound = Fault::Cut { from: leader.clone(), to: peers.clone() };
             let first = if round == 0 {
-                self.triggered(away)
+                self.triggered(outbound)
             } else {
-                let gap = self.stream.magnitude(1_000, self.config.timeout.as_ns());
-                Step::after(Span::from_ns(gap), away)
+                let gap = self.gap(1);
+                Step::after(gap, outbound)
             };
-            let until = self.until(back.clone());
+            let until = self.until(successor_works.clone());
             self.push(first, until.clone(), "the leader can't reach its peers");
-            let deaf = Fault::Cut { from: peers, to: leader };
-            let deaf = Step::after(Span::ZERO, deaf);
-            self.push(deaf, until, "its peers can't reach the leader");
-            let mut gone = Step::after(Span::ZERO, Fault::Crash { node: Selector::subject() });
-            gone.on = Some(back);
+            let inbound = Fault::Cut { from: peers, to: leader };
+            let inbound = Step::after(Span::ZERO, inbound);
+            self.push(inbound, until, "its peers can't reach the leader");
+            let mut crash = Step::after(Span::ZERO, Fault::Crash { node: Selector::subject() });
+            crash.on = Some(successor_works);
             let lasts = self.lasts();
-            self.push(gone, lasts, "its successor crashes at once");
+            self.push(crash, lasts, "its successor crashes at once");
         }
-    }
-
-    /// An event between two leaders.
-    fn round(&mut self) -> Trigger {
-        let handovers: Vec<(u32, TriggerTemplate<'_>)> =
-            self.config.handovers.iter().map(|trigger| (trigger.weight, *trigger)).collect();
-        let trigger = *self.stream.pick_weighted(&handovers);
-        Trigger { nth: self.nth(trigger.times), ..Trigger::first(trigger.moment, trigger.kind) }
     }
 
     /// Packets of a server are held back until a node has restarted.
@@ -390,16 +421,12 @@ impl PlanGenerator<'_> {
         let hold = Fault::Hold { from: from.clone(), to: Selector::new(to), kinds };
         let step = self.triggered(hold);
         self.push(step, StepDuration::Until(until), "packets are held back over a restart");
-        let gap = self.stream.magnitude(1_000, self.config.timeout.as_ns().saturating_mul(6));
-        let node = if self.stream.chance_ppm(EVEN_PPM) { from } else { self.server_by_word() };
+        let gap = self.gap(6);
+        let node = if self.stream.chance_ppm(EVEN_PPM) { from } else { self.server_by_role() };
         // A step that follows by time alone has no subject.
-        let node = if node == Selector::subject() { self.server_by_word() } else { node };
+        let node = if node == Selector::subject() { self.server_by_role() } else { node };
         let lasts = self.lasts();
-        self.push(
-            Step::after(Span::from_ns(gap), Fault::Crash { node }),
-            lasts,
-            "a server crashes and restarts",
-        );
+        self.push(Step::after(gap, Fault::Crash { node }), lasts, "a server crashes and restarts");
     }
 
     fn power_loss(&mut self) {
@@ -413,32 +440,37 @@ impl PlanGenerator<'_> {
         let side_count = self.stream.within(2, 3);
         let mut sides = vec![Vec::new(); usize::try_from(side_count).expect("two or three")];
         for node in nodes {
-            let place = self.stream.place(sides.len());
-            sides[place].push(Selector::new(format!("n{node}")));
+            let side = self.stream.place(sides.len());
+            sides[side].push(Selector::new(format!("n{node}")));
         }
         self.step(Fault::Partition { sides }, "the network is partitioned");
     }
 
     fn one_way(&mut self) {
-        let (one, all) = (self.server(), Selector::new(self.config.all_servers));
-        let other = if self.stream.chance_ppm(EVEN_PPM) { all } else { self.server_by_word() };
+        let one = self.server();
+        let all = Selector::new(self.config.all_servers);
+        let other = if self.stream.chance_ppm(EVEN_PPM) { all } else { self.server_by_role() };
         let (from, to) = if self.stream.chance_ppm(EVEN_PPM) { (one, other) } else { (other, one) };
         self.step(Fault::Cut { from, to }, "one direction is cut");
     }
 
     fn hold(&mut self) {
-        let (from, to) = (self.server(), Selector::new(self.config.all_servers));
+        let from = self.server();
+        let to = Selector::new(self.config.all_servers);
         let kinds = self.hold_kinds();
         self.step(Fault::Hold { from, to, kinds }, "packets are held back");
     }
 
+    /// All links become lossy or slow for a while.
     fn storm(&mut self) {
         let mut rate = |most| {
-            self.stream.chance_ppm(EVEN_PPM).then(|| ppm(self.stream.magnitude(10_000, most)))
+            self.stream.chance_ppm(EVEN_PPM).then(|| to_u32(self.stream.magnitude(10_000, most)))
         };
-        let (loss_ppm, duplicate_ppm, tail_ppm) = (rate(900_000), rate(900_000), rate(500_000));
+        let loss_ppm = rate(900_000);
+        let duplicate_ppm = rate(900_000);
+        let tail_ppm = rate(500_000);
         let latency_percent =
-            self.stream.chance_ppm(EVEN_PPM).then(|| ppm(self.stream.magnitude(150, 5_000)));
+            self.stream.chance_ppm(EVEN_PPM).then(|| to_u32(self.stream.magnitude(150, 5_000)));
         let change = RateChange { loss_ppm, duplicate_ppm, tail_ppm, latency_percent };
         self.step(
             Fault::Rates { from: Selector::all(), to: Selector::all(), change },
@@ -448,10 +480,10 @@ impl PlanGenerator<'_> {
 
     /// Clocks are wrong from the start, mostly by a little.
     fn skew(&mut self) {
-        let parts =
-            i32::try_from(self.stream.magnitude(1, 200_000)).expect("parts of a million are few");
+        let parts = i32::try_from(self.stream.magnitude(1, 200_000))
+            .expect("it was drawn from a small range");
         let ppm = if self.stream.chance_ppm(EVEN_PPM) { parts } else { -parts };
-        let node = self.server_by_word();
+        let node = self.server_by_role();
         self.push(
             Step::at(Time::ZERO, Fault::Skew { node, ppm }),
             StepDuration::Permanent,
@@ -460,8 +492,8 @@ impl PlanGenerator<'_> {
     }
 
     fn wall_jump(&mut self) {
-        let (node, by) =
-            (self.server(), Span::from_ns(self.stream.magnitude(1_000, 100_000_000_000)));
+        let node = self.server();
+        let by = Span::from_ns(self.stream.magnitude(MIN_DELAY_NS, Span::from_secs(100).as_ns()));
         let ahead = self.stream.chance_ppm(EVEN_PPM);
         let fault =
             if ahead { Fault::WallAhead { node, by } } else { Fault::WallBack { node, by } };
@@ -482,25 +514,36 @@ impl PlanGenerator<'_> {
 
     /// A step that mostly waits for a protocol event and sometimes for a time.
     fn triggered(&mut self, fault: Fault) -> Step {
-        let needs_sight = fault.selectors().contains(&&Selector::subject());
-        if self.config.triggers.is_empty() || !needs_sight && self.stream.chance_ppm(150_000) {
+        // Only an event has a subject.
+        let needs_event = fault.selectors().contains(&&Selector::subject());
+        if self.config.triggers.is_empty() || !needs_event && self.stream.chance_ppm(TIMED_STEP_PPM)
+        {
             return Step::at(
                 Time::from_ns(self.stream.below(self.config.span.as_ns().max(1))),
                 fault,
             );
         }
-        let weights: Vec<(u32, TriggerTemplate<'_>)> =
-            self.config.triggers.iter().map(|trigger| (trigger.weight, *trigger)).collect();
-        let trigger = *self.stream.pick_weighted(&weights);
-        let mut on = Trigger::first(trigger.moment, trigger.kind);
-        on.nth = self.nth(trigger.times);
-        Step::on(on, fault)
+        Step::on(self.trigger_from(self.config.triggers), fault)
+    }
+
+    /// A random occurrence of one of these events.
+    fn trigger_from(&mut self, templates: &[TriggerTemplate<'_>]) -> Trigger {
+        let weighted: Vec<_> =
+            templates.iter().map(|template| (template.weight, template)).collect();
+        let template = *self.stream.pick_weighted(&weighted);
+        Trigger { nth: self.nth(template.times), ..Trigger::first(template.moment, template.kind) }
+    }
+
+    /// The delay between two steps: at most this many timeouts.
+    fn gap(&mut self, timeouts: u64) -> Span {
+        let longest = self.config.timeout.times(timeouts);
+        Span::from_ns(self.stream.magnitude(MIN_DELAY_NS, longest.as_ns()))
     }
 
     /// One of about `times` occurrences. Early ones are more likely.
     fn nth(&mut self, times: u32) -> u32 {
         let times = u64::from(times.max(1));
-        let nth = if self.stream.chance_ppm(250_000) {
+        let nth = if self.stream.chance_ppm(EARLY_OCCURRENCE_PPM) {
             self.stream.magnitude(1, times)
         } else {
             self.stream.within(1, times)
@@ -524,13 +567,14 @@ impl PlanGenerator<'_> {
 
     /// A server, often the one at which the trigger occurs.
     fn server(&mut self) -> Selector {
-        if !self.config.triggers.is_empty() && self.stream.chance_ppm(400_000) {
+        if !self.config.triggers.is_empty() && self.stream.chance_ppm(TARGETS_SUBJECT_PPM) {
             return Selector::subject();
         }
-        self.server_by_word()
+        self.server_by_role()
     }
 
-    fn server_by_word(&mut self) -> Selector {
+    /// A server that does not depend on the trigger.
+    fn server_by_role(&mut self) -> Selector {
         Selector::new(*self.stream.pick_weighted(self.config.servers))
     }
 
@@ -545,7 +589,7 @@ impl PlanGenerator<'_> {
     }
 
     fn hold_kinds(&mut self) -> Vec<String> {
-        if self.config.holds.is_empty() || self.stream.chance_ppm(200_000) {
+        if self.config.holds.is_empty() || self.stream.chance_ppm(HOLDS_ALL_KINDS_PPM) {
             return Vec::new();
         }
         vec![(*self.stream.pick_weighted(self.config.holds)).to_owned()]

@@ -1,4 +1,8 @@
 //! The action of a step: a fault, a client's request, or an expectation.
+//!
+//! In a file, `request` and `expect` stand beside the names of all faults, as if they were variants
+//! of one enum. Serde could derive that with `untagged`, but its errors would lose their reason and
+//! position. So most of this file implements the serde traits by hand.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -42,12 +46,12 @@ pub struct Request {
 /// The names of all actions: those of faults, then the others.
 const NAMES: [&str; Fault::NAMES.len() + 2] = {
     let mut names = ["request"; Fault::NAMES.len() + 2];
-    let mut place = 0;
-    while place < Fault::NAMES.len() {
-        names[place] = Fault::NAMES[place];
-        place += 1;
+    let mut index = 0;
+    while index < Fault::NAMES.len() {
+        names[index] = Fault::NAMES[index];
+        index += 1;
     }
-    names[place + 1] = "expect";
+    names[index + 1] = "expect";
     names
 };
 
@@ -100,6 +104,7 @@ impl<E> From<Fault> for Action<E> {
 
 impl fmt::Display for Request {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // A group, such as `clients`, takes the plural.
         let asks = if self.from.word().ends_with('s') { "ask" } else { "asks" };
         write!(formatter, "{} {asks} {}", self.from, self.operation)
     }
@@ -149,8 +154,8 @@ impl<E: JsonSchema> JsonSchema for Action<E> {
                 "additionalProperties": false,
             }));
         }
-        let words = "What a step does: an object with one field, the name of what is done.";
-        schema.insert("description".to_owned(), words.into());
+        let description = "What a step does: an object with one field, the name of what is done.";
+        schema.insert("description".to_owned(), description.into());
         schema
     }
 }
@@ -165,8 +170,8 @@ impl<'de, E: DeserializeOwned> Visitor<'de> for ActionVisitor<E> {
     }
 
     fn visit_enum<A: EnumAccess<'de>>(self, data: A) -> Result<Action<E>, A::Error> {
-        let (name, content) = data.variant::<Name>()?;
-        match name.0 {
+        let (Name(name), content) = data.variant::<Name>()?;
+        match name {
             "request" => content.newtype_variant().map(Action::Request),
             "expect" => content.newtype_variant().map(Action::Expect),
             fault => Fault::deserialize(Named { name: fault, content }).map(Action::Fault),
@@ -179,8 +184,8 @@ struct Name(&'static str);
 
 impl<'de> Deserialize<'de> for Name {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Text;
-        impl Visitor<'_> for Text {
+        struct NameVisitor;
+        impl Visitor<'_> for NameVisitor {
             type Value = Name;
 
             fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -197,11 +202,12 @@ impl<'de> Deserialize<'de> for Name {
                 known.map(Name).ok_or_else(|| R::unknown_variant(text, &NAMES))
             }
         }
-        deserializer.deserialize_identifier(Text)
+        deserializer.deserialize_identifier(NameVisitor)
     }
 }
 
-/// An enum whose variant name was read already.
+/// An enum whose variant name was read already. It replays that name to the derived deserializer
+/// of [`Fault`].
 struct Named<A> {
     name: &'static str,
     content: A,

@@ -1,6 +1,7 @@
-//! Draws the steps of a run around a kept scenario: its faults, and a few of a drawn run.
+//! Building blocks of `--profile around`, which mixes a stored scenario with a few drawn faults.
 //!
-//! A kept scenario is a rare situation that was understood once. The next bug is often near it.
+//! A stored scenario reaches a rare situation in which a bug once hid, and the next bug is often
+//! near it. A system joins the steps of [`situation`] with those of [`few`].
 
 use super::Action;
 use crate::engine::{Span, Stream, Time};
@@ -9,31 +10,35 @@ use crate::faults::{Gate, Step};
 /// The largest number of drawn faults in a run.
 const FAULTS_MAX: u64 = 8;
 
-/// The steps of a kept scenario without its expectations.
+/// The steps of a stored scenario without its expectations.
 ///
-/// Without its requests, the run has others. They may never pause, so steps that wait for a settled
-/// cluster begin within two timeouts instead.
+/// Unless `keeps_requests` is set, a drawn workload replaces its requests. That workload may never
+/// pause, so steps that wait for a settled cluster begin within two timeouts instead.
 #[must_use]
 pub fn situation<E: Clone>(
     stream: &mut Stream,
     steps: &[Step<Action<E>>],
-    has_requests: bool,
+    keeps_requests: bool,
     timeout: Span,
 ) -> Vec<Step<Action<E>>> {
     let mut kept = Vec::new();
     let mut removed: Option<Step<Action<E>>> = None;
     for step in steps {
         let mut step = step.clone();
-        // What followed a removed step happens in its place.
-        if let (Some(before), Gate::After(_)) = (removed.take(), step.gate) {
-            (step.gate, step.on) = (before.gate, step.on.or(before.on));
+        // A step that followed a removed one inherits its gate and its trigger.
+        if let Some(before) = removed.take()
+            && matches!(step.gate, Gate::After(_))
+        {
+            step.gate = before.gate;
+            step.on = step.on.or(before.on);
         }
-        if !has_requests && matches!(step.gate, Gate::Settled(_)) {
+        if !keeps_requests && matches!(step.gate, Gate::Settled(_)) {
             step.gate = Gate::After(Span::from_ns(stream.within(0, timeout.times(2).as_ns())));
         }
+
         let is_kept = match step.action {
             Action::Fault(_) => true,
-            Action::Request(_) => has_requests,
+            Action::Request(_) => keeps_requests,
             Action::Expect(_) => false,
         };
         if is_kept {
@@ -45,7 +50,8 @@ pub fn situation<E: Clone>(
     independent(kept)
 }
 
-/// Up to eight consecutive steps of a drawn run. They wait for `sooner` times fewer events.
+/// Up to eight consecutive steps of a drawn run. The occurrence that each trigger waits for is
+/// divided by `sooner`, to fit a shorter run.
 #[must_use]
 pub fn few<E>(
     stream: &mut Stream,
@@ -61,7 +67,7 @@ pub fn few<E>(
     independent(steps)
 }
 
-/// The steps, of which the first one does not wait for a step before it.
+/// Gives the first step an absolute time, so that the list can be appended to any other.
 fn independent<E>(mut steps: Vec<Step<Action<E>>>) -> Vec<Step<Action<E>>> {
     if let Some(Step { gate, .. }) = steps.first_mut()
         && let Gate::After(span) = *gate
@@ -82,7 +88,8 @@ mod tests {
 
     /// A request, a crash after it, an expectation, and a restart after it.
     fn kept() -> Vec<Step<Action<()>>> {
-        let (node, operation) = (Selector::new("r0"), "get k".to_owned());
+        let node = Selector::new("r0");
+        let operation = "get k".to_owned();
         let request = Action::Request(Request { from: Selector::new("c0"), operation });
         let crash = Action::Fault(Fault::Crash { node: node.clone() });
         let mut settled = Step::after(Span::ZERO, Action::Expect(()));

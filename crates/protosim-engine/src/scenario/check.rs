@@ -1,4 +1,8 @@
-//! Checks a scenario that parses: finds values that make no sense, and where they are in the file.
+//! Validates a scenario that has parsed: finds values that make no sense, such as an unknown node.
+//!
+//! This file checks the parts that all systems share, and lets the system check its own sections.
+//! Each problem carries the path of its value, from which the reader of the file computes a line
+//! and a column. A [`Party`] says whether servers or clients can do something.
 
 use serde_json::Value;
 
@@ -31,19 +35,22 @@ pub fn problems(scenario: &Scenario, system: &System) -> Vec<Problem> {
             problems: &mut problems,
         },
     };
-    let whole = Path::default();
-    scenario.cluster.validate(&mut check.validation, &whole.field("cluster"));
-    check.rates(&whole);
+
+    let root = Path::default();
+    scenario.cluster.validate(&mut check.validation, &root.field("cluster"));
+    check.rates(&root);
     if let Some(workload) = &scenario.workload {
-        workload.validate(&mut check.validation, &whole.field("workload"));
+        workload.validate(&mut check.validation, &root.field("workload"));
     }
-    for (place, fault) in scenario.packet_faults.iter().enumerate() {
-        check.packet_fault(&whole.field("packet_faults").item(place), fault);
+    for (index, fault) in scenario.packet_faults.iter().enumerate() {
+        check.packet_fault(&root.field("packet_faults").item(index), fault);
     }
-    for (place, step) in scenario.steps.iter().enumerate() {
-        check.step(&whole.field("steps").item(place), step);
+    for (index, step) in scenario.steps.iter().enumerate() {
+        check.step(&root.field("steps").item(index), step);
     }
-    check.expect(&whole.field("expect"));
+    check.expect(&root.field("expect"));
+
+    // The system may rely on everything above, such as that all nodes exist.
     if check.validation.problems.is_empty() {
         system.validate(scenario, &mut check.validation);
     }
@@ -68,13 +75,15 @@ impl Check<'_> {
     /// Checks all rates and latencies.
     fn rates(&mut self, path: &Path) {
         let Scenario { network, disk, clock, .. } = self.scenario;
-        let whole = serde_json::to_value(self.scenario).expect("a scenario can be written");
-        for (path, name, value) in leaves(path, "", &whole) {
+        // Searching the JSON also finds the rates in steps and in the system's own sections.
+        let json = serde_json::to_value(self.scenario).expect("a scenario can be written");
+        for Leaf { path, name, value } in leaves(path, "", &json) {
             let is_rate = name.ends_with("_ppm") && name != "skew_ppm";
             if is_rate && value.as_u64().is_some_and(|rate| rate > MILLION.into()) {
                 self.refuse(&path, format!("{value} ppm exceeds the maximum of {MILLION}"));
             }
         }
+
         if self.kinds().zones.is_empty() && !disk.is_default() {
             let message = "`disk` has no effect on this system: use a fault such as `slow-disk`";
             self.validation.refuse_field(&path.field("disk"), message);
@@ -84,6 +93,7 @@ impl Check<'_> {
             self.refuse(&path.field("disk").field("crash_lost_ppm"), message);
         }
         self.skew(&path.field("clock").field("skew_ppm"), clock.skew_ppm);
+
         let spans = [
             ("network", "latency", network.latency),
             ("network", "jitter", network.jitter),
@@ -105,9 +115,12 @@ impl Check<'_> {
     }
 
     fn skew(&mut self, path: &Path, ppm: u32) {
-        let most = SKEW_PPM_MAX.unsigned_abs();
-        if ppm > most {
-            self.refuse(path, format!("a clock skew of {ppm} ppm exceeds the maximum of {most}"));
+        let maximum = SKEW_PPM_MAX.unsigned_abs();
+        if ppm > maximum {
+            self.refuse(
+                path,
+                format!("a clock skew of {ppm} ppm exceeds the maximum of {maximum}"),
+            );
         }
     }
 
@@ -118,11 +131,11 @@ impl Check<'_> {
                 return self.refuse(&path.field(field), message);
             }
         }
-        self.packet(path, (&fault.from, &fault.to), &fault.kind);
+        self.packet(path, &fault.from, &fault.to, &fault.kind);
     }
 
     /// Checks the sender, the receiver and the kind of a packet.
-    fn packet(&mut self, path: &Path, (from, to): (&Selector, &Selector), kind: &str) {
+    fn packet(&mut self, path: &Path, from: &Selector, to: &Selector, kind: &str) {
         let Some(number) = number_of(self.kinds().messages, kind) else {
             return self.refuse(&path.field("kind"), format!("unknown kind `{kind}`"));
         };
@@ -145,7 +158,8 @@ impl Check<'_> {
         if let Some(trigger) = &step.on {
             self.trigger(&path.field("on"), trigger);
         }
-        let field = match &step.lasts {
+
+        let duration_field = match &step.lasts {
             StepDuration::Permanent => None,
             StepDuration::For(_) => Some("for"),
             StepDuration::Until(until) | StepDuration::UntilOrFor(until, _) => {
@@ -155,10 +169,11 @@ impl Check<'_> {
         };
         let name = step.action.name();
         let can_last = !matches!(step.action.fault(), None | Some(Fault::Wait {}));
-        if !can_last && let Some(field) = field {
+        if !can_last && let Some(field) = duration_field {
             let message = format!("`{name}` has no duration");
             self.validation.refuse_field(&path.field(field), message);
         }
+
         let path = path.field("do").field(name);
         match &step.action {
             Action::Fault(fault) => {
@@ -184,30 +199,32 @@ impl Check<'_> {
         if let Err(error) = trigger.check(self.kinds(), &|_| true) {
             let field = match error {
                 PlanError::UnknownKind(_) => path.field("kind"),
-                PlanError::NeverComes => path.field("nth"),
+                PlanError::ZeroNth => path.field("nth"),
                 PlanError::NoKind(_)
-                | PlanError::When
+                | PlanError::InvalidGate
                 | PlanError::NoPacket
-                | PlanError::UnknownWord(_) => path.clone(),
+                | PlanError::UnknownSelector(_) => path.clone(),
             };
             return self.refuse(&field, error.to_string());
         }
+
         let kind = trigger.kind.as_deref().unwrap_or_default();
         let is_packet = matches!(trigger.moment, WorldEventName::Sent | WorldEventName::Delivered);
-        let event = number_of(self.kinds().events, kind);
-        let event = event.filter(|_| trigger.moment == WorldEventName::Event);
+        let is_event = trigger.moment == WorldEventName::Event;
+        let event = if is_event { number_of(self.kinds().events, kind) } else { None };
         let has_identity = is_packet || event.and_then(self.system.event_subject).is_some();
         if trigger.identity.is_some() && !has_identity {
             self.validation.refuse_field(&path.field("identity"), "this event has no identity");
         }
         let has_text = [REPORTED, CRASH_POINT, REACHED].contains(&kind);
-        if trigger.text.is_some() && !(trigger.moment == WorldEventName::Event && has_text) {
+        if trigger.text.is_some() && !(is_event && has_text) {
             let message =
                 "only a `Reported` event has a text, or a program's `CrashPoint` or `Reached`";
             self.validation.refuse_field(&path.field("text"), message);
         }
+
         let (node, peer) = parties(self.system, trigger.moment, kind);
-        let (does, is_done) = match trigger.moment {
+        let (node_does, peer_does) = match trigger.moment {
             WorldEventName::Sent => (format!("sends a {kind}"), format!("receives a {kind}")),
             WorldEventName::Delivered => (format!("receives a {kind}"), format!("sends a {kind}")),
             WorldEventName::WriteStarted | WorldEventName::WriteEnded => {
@@ -217,17 +234,20 @@ impl Check<'_> {
                 (format!("emits {kind}"), String::new())
             }
         };
-        for (field, selector, party, what) in
-            [("node", &trigger.node, node, does), ("peer", &trigger.peer, peer, is_done)]
-        {
-            let Some(selector) = selector else { continue };
-            let path = path.field(field);
-            match party {
-                Party::None => self.validation.refuse_field(&path, "only packets have a peer"),
-                Party::Server | Party::Client | Party::Any => {
-                    self.validation.must_be(&path, selector, party, &what);
-                }
-            }
+        if let Some(selector) = &trigger.node {
+            self.trigger_node(&path.field("node"), selector, node, &node_does);
+        }
+        if let Some(selector) = &trigger.peer {
+            self.trigger_node(&path.field("peer"), selector, peer, &peer_does);
+        }
+    }
+
+    /// Checks the `node` or `peer` of a trigger. Only `party` can perform `activity`.
+    fn trigger_node(&mut self, path: &Path, selector: &Selector, party: Party, activity: &str) {
+        if party == Party::None {
+            self.validation.refuse_field(path, "only packets have a peer");
+        } else {
+            self.validation.must_be(path, selector, party, activity);
         }
     }
 
@@ -239,8 +259,9 @@ impl Check<'_> {
             let names = self.validation.names;
             let is_known = |selector| names.possible(selector).is_some_and(|set| !set.is_empty());
             let is_kind = number_of(self.kinds().messages, kind).is_some();
+            // Unknown nodes and kinds get their own errors, above and below.
             if is_known(from) && is_known(to) && is_kind {
-                self.packet(path, (from, to), kind);
+                self.packet(path, from, to, kind);
             }
         }
         if let Fault::SlowProcess { step, .. } = fault {
@@ -249,11 +270,12 @@ impl Check<'_> {
         if let Fault::Skew { ppm, .. } = fault {
             self.skew(&path.field("ppm"), ppm.unsigned_abs());
         }
+
         if let Err(PlanError::UnknownKind(name)) = fault.check(self.kinds(), &|_| true) {
             let field = if fault.zone() == Some(&name) { "zone" } else { "kind" };
-            let place = fault.message_kinds().iter().position(|kind| *kind == name);
-            let path = match (fault, place) {
-                (Fault::Hold { .. }, Some(place)) => path.field("kinds").item(place),
+            let index = fault.message_kinds().iter().position(|kind| *kind == name);
+            let path = match (fault, index) {
+                (Fault::Hold { .. }, Some(index)) => path.field("kinds").item(index),
                 (_, _) => path.field(field),
             };
             self.refuse(&path, format!("unknown kind `{name}`"));
@@ -273,8 +295,8 @@ impl Check<'_> {
         for (field, error) in expect.check() {
             self.refuse(&path.field(field), error);
         }
-        for (place, state) in expect.states.iter().enumerate() {
-            state.validate(&mut self.validation, &path.field("states").item(place));
+        for (index, state) in expect.states.iter().enumerate() {
+            state.validate(&mut self.validation, &path.field("states").item(index));
         }
     }
 }
@@ -301,24 +323,33 @@ fn parties(system: &System, event: WorldEventName, kind: &str) -> (Party, Party)
 /// All selectors in a fault, and where each is in the file.
 fn selectors_in(path: &Path, fault: &Fault) -> Vec<(Path, Selector)> {
     let written = serde_json::to_value(fault).expect("a fault can be written");
-    let selector = |(path, _, value): (Path, _, &Value)| {
+    let selector = |Leaf { path, value, .. }: Leaf<'_>| {
         let selector = Selector::new(value.as_str()?);
         fault.selectors().contains(&&selector).then_some((path, selector))
     };
     leaves(path, "", &written[fault.name()]).into_iter().filter_map(selector).collect()
 }
 
-/// All plain values in `value`, each with its path and the name of its field.
-fn leaves<'a>(path: &Path, name: &'a str, value: &'a Value) -> Vec<(Path, &'a str, &'a Value)> {
+/// A JSON value that is neither an object nor an array.
+struct Leaf<'a> {
+    path: Path,
+    /// The name of its field. Empty for an item of an array.
+    name: &'a str,
+    value: &'a Value,
+}
+
+/// All leaves of `value`, which is the field `name` at `path`.
+fn leaves<'a>(path: &Path, name: &'a str, value: &'a Value) -> Vec<Leaf<'a>> {
     match value {
         Value::Object(fields) => {
-            fields.iter().flat_map(|(name, it)| leaves(&path.field(name), name, it)).collect()
+            fields.iter().flat_map(|(name, field)| leaves(&path.field(name), name, field)).collect()
         }
         Value::Array(items) => {
-            (0..).zip(items).flat_map(|(place, it)| leaves(&path.item(place), "", it)).collect()
+            let items = items.iter().enumerate();
+            items.flat_map(|(index, item)| leaves(&path.item(index), "", item)).collect()
         }
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {
-            vec![(path.clone(), name, value)]
+            vec![Leaf { path: path.clone(), name, value }]
         }
     }
 }

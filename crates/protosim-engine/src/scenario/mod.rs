@@ -1,5 +1,9 @@
 //! Scenarios: everything that a run is a function of. They are drawn from a seed or read from a
 //! file.
+//!
+//! Most fields are the same for all systems. Each system defines the types of the others, which are
+//! called its *sections*: `cluster`, `workload`, `budget` and the expectations. Doc comments of
+//! fields become the descriptions in the JSON Schema.
 
 pub mod action;
 pub mod around;
@@ -100,7 +104,7 @@ pub struct Scenario<S: Sections = Untyped> {
     /// The expected result.
     #[serde(default)]
     pub expect: Expect<S::Expectation>,
-    /// Lets the run take another course after some time. No file has this.
+    /// Reseeds the run at some time, to find when a failure became inevitable. It is never saved.
     #[serde(skip)]
     pub redraw: Option<Redraw>,
 }
@@ -170,7 +174,7 @@ pub enum Profile {
     /// The swarm, and disk corruption without a limit. The cluster may halt but must not answer
     /// wrongly.
     HarshDiskBeyond,
-    /// The faults of kept scenarios, and a few of the swarm.
+    /// The faults of stored scenarios, and a few of the swarm.
     Around,
     /// One harmless condition that lasts, such as a backup that is down.
     Degraded,
@@ -196,12 +200,17 @@ impl<S: Sections<Cluster: HasNodes>> Scenario<S> {
             NamedPacketFault::of(names, kinds, name, *fault)
         };
         self.packet_faults = recorded.iter().map(named).collect();
+
         let rates = &mut self.network;
-        (rates.loss_ppm, rates.duplicate_ppm) = (0, 0);
-        (rates.tail_ppm, rates.tail) = (0, Span::ZERO);
+        rates.loss_ppm = 0;
+        rates.duplicate_ppm = 0;
+        rates.tail_ppm = 0;
+        rates.tail = Span::ZERO;
         for step in &mut self.steps {
             if let Some(Fault::Rates { change, .. }) = step.action.fault_mut() {
-                (change.loss_ppm, change.duplicate_ppm, change.tail_ppm) = (None, None, None);
+                change.loss_ppm = None;
+                change.duplicate_ppm = None;
+                change.tail_ppm = None;
             }
         }
     }
@@ -241,7 +250,7 @@ const fn default_duration() -> Span {
     Span::from_secs(10)
 }
 
-/// The only format.
+/// The schema of `format`, which accepts only the current version.
 fn format_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "description": "The version of the format.", "const": FORMAT })
 }
@@ -292,8 +301,8 @@ pub struct Expect<E> {
     /// replicas is healed, and the cluster is quiet.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub states: Vec<E>,
-    /// Whether requests may be left out because their triggers did not happen. Runs around a kept
-    /// scenario take another course than it.
+    /// Whether requests may be left out because their triggers did not happen. Runs that add faults
+    /// to a stored scenario need this.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_skip_requests: bool,
 }
@@ -343,14 +352,14 @@ impl<E> Expect<E> {
         let is_digit = |digit: u8| digit.is_ascii_digit() || (b'a'..=b'f').contains(&digit);
         let is_signature = |text: &str| text.len() == 16 && text.bytes().all(is_digit);
         if self.verdict == ExpectedVerdict::Pass {
-            for (field, told) in [("property", &self.property), ("signature", &self.signature)] {
-                if told.is_some() {
+            for (field, value) in [("property", &self.property), ("signature", &self.signature)] {
+                if value.is_some() {
                     errors.push((field, format!("a run that passes has no {field}")));
                 }
             }
         } else if let Some(text) = self.signature.as_ref().filter(|text| !is_signature(text)) {
-            let words = format!("`{text}` is no signature: it has sixteen hexadecimal digits");
-            errors.push(("signature", words));
+            let message = format!("`{text}` is no signature: it has sixteen hexadecimal digits");
+            errors.push(("signature", message));
         }
         errors
     }

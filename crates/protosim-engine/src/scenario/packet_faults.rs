@@ -1,4 +1,8 @@
 //! Faults of single packets in a scenario. They replace or complement the random rates.
+//!
+//! The shrinker turns random packet loss into such a list, and then shortens it. The network
+//! identifies a packet by numbers ([`PacketName`]), and a scenario by the names of its nodes and
+//! kind.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,5 +1,9 @@
-//! Renames the nodes in a scenario: between canonical words and the user's names, or after the
-//! shrinker has removed some.
+//! Renames the nodes in a scenario: between canonical names (`r0`) and the user's (`db`), or after
+//! the shrinker has removed some.
+//!
+//! A [`Rename`] maps a selector to its new name, or to `None` if its node is gone. The functions
+//! that apply it return `false` if their part of the scenario needs such a node, and must be
+//! removed.
 
 use super::untyped::{HasNodes, HasSelectors, Rename, Sections};
 use super::{Action, Request, Scenario};
@@ -40,19 +44,23 @@ impl<S: Sections<Cluster: HasNodes, Expectation: HasSelectors>> Scenario<S> {
 
 fn rename_step(step: &mut Step<Action<impl HasSelectors>>, name: &Rename<'_>) -> bool {
     let triggers = step.on.iter_mut().chain(step.lasts.trigger_mut());
-    let mut words = triggers.flat_map(|trigger| trigger.node.iter_mut().chain(&mut trigger.peer));
-    words.all(|word| word.rename(name))
-        && match &mut step.action {
-            Action::Fault(fault) => fault.rename(name),
-            Action::Request(request) => request.rename(name),
-            Action::Expect(expectation) => expectation.rename_nodes(name),
-        }
+    let mut selectors =
+        triggers.flat_map(|trigger| trigger.node.iter_mut().chain(&mut trigger.peer));
+    if !selectors.all(|selector| selector.rename(name)) {
+        return false;
+    }
+    match &mut step.action {
+        Action::Fault(fault) => fault.rename(name),
+        Action::Request(request) => request.rename(name),
+        Action::Expect(expectation) => expectation.rename_nodes(name),
+    }
 }
 
 impl Request {
     /// Renames the client, and the server at the end of `read k0 from r1`.
     pub(crate) fn rename(&mut self, name: &Rename<'_>) -> bool {
-        let is_server = |word: &Selector| NodeNames::is_numbered(word) && word.word() >= "r";
+        let is_server =
+            |word: &Selector| NodeNames::is_numbered(word) && word.word().starts_with('r');
         if let Some((operation, old)) = self.operation.rsplit_once(" from ") {
             let old = Selector::new(old);
             match name(&old) {
@@ -73,6 +81,8 @@ impl Fault {
         let Self::Partition { sides } = self else {
             return self.selectors_mut().into_iter().all(|word| word.rename(name));
         };
+
+        // A partition can lose nodes, as long as two sides remain.
         let before = sides.concat().len();
         for side in &mut *sides {
             side.retain_mut(|word| word.rename(name));
@@ -87,8 +97,9 @@ impl Fault {
 
 impl Selector {
     pub(super) fn rename(&mut self, name: &Rename<'_>) -> bool {
-        let (prefix, plain) =
-            self.word().strip_prefix(BUSY).map_or_else(|| ("", self.word()), |it| (BUSY, it));
+        // In `busy-r0`, only `r0` is a name.
+        let prefix = if self.word().starts_with(BUSY) { BUSY } else { "" };
+        let plain = &self.word()[prefix.len()..];
         let Some(new) = name(&Self::new(plain)) else { return false };
         *self = Self::new(format!("{prefix}{new}"));
         true

@@ -1,4 +1,7 @@
 //! Finds the line and the column of a value in JSON text, from its path of fields and items.
+//!
+//! Validation works on a parsed scenario, which has no positions. So the text is scanned again for
+//! each error.
 
 use serde::de::{DeserializeOwned, IgnoredAny};
 
@@ -13,7 +16,9 @@ pub(crate) enum Segment {
 
 /// The path from the whole text to a value.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Path(Vec<Segment>);
+pub struct Path {
+    segments: Vec<Segment>,
+}
 
 impl Path {
     /// The path of a field of this object.
@@ -24,13 +29,13 @@ impl Path {
 
     /// The path of an item of this list.
     #[must_use]
-    pub fn item(&self, place: usize) -> Self {
-        self.with(Segment::Item(place))
+    pub fn item(&self, index: usize) -> Self {
+        self.with(Segment::Item(index))
     }
 
     fn with(&self, segment: Segment) -> Self {
         let mut path = self.clone();
-        path.0.push(segment);
+        path.segments.push(segment);
         path
     }
 }
@@ -46,7 +51,7 @@ impl From<&serde_path_to_error::Path> for Path {
             }
             Tracked::Unknown => None,
         };
-        Self(path.iter().map_while(segment).collect())
+        Self { segments: path.iter().map_while(segment).collect() }
     }
 }
 
@@ -63,47 +68,47 @@ pub enum Part {
 
 /// A line and a column in characters, both starting at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
+pub struct Position {
     /// The line.
     pub line: usize,
     /// The column.
     pub column: usize,
 }
 
-impl Place {
-    /// The place of the byte at `offset`.
+impl Position {
+    /// The position of the byte at `offset`.
     pub fn of(text: &str, offset: usize) -> Self {
         let before = &text[..text.floor_char_boundary(offset)];
         let line = before.bytes().filter(|byte| *byte == b'\n').count() + 1;
-        let start = before.rfind('\n').map_or(0, |place| place + 1);
+        let start = before.rfind('\n').map_or(0, |newline| newline + 1);
         Self { line, column: before[start..].chars().count() + 1 }
     }
 }
 
-/// The place of the value at `path`, or of the last value on the way to it that exists.
-pub fn locate(text: &str, path: &Path, part: Part) -> Place {
+/// The position of the value at `path`, or of the last value on the way to it that exists.
+pub fn locate(text: &str, path: &Path, part: Part) -> Position {
     let mut scanner = Scanner { text, offset: 0 };
     scanner.skip_space();
     let mut found = scanner.offset;
-    for (depth, segment) in path.0.iter().enumerate() {
-        let is_last = depth + 1 == path.0.len();
+    for (depth, segment) in path.segments.iter().enumerate() {
+        let is_last = depth + 1 == path.segments.len();
         let entered = match segment {
-            Segment::Item(place) => scanner.enter_item(*place).map(|()| scanner.offset),
+            Segment::Item(index) => scanner.enter_item(*index).map(|()| scanner.offset),
             Segment::Field(name) => {
                 let nth = if is_last && part == Part::SecondName { 2 } else { 1 };
                 scanner.enter_field(name, nth)
             }
         };
         match entered {
-            Some(name) if is_last && part != Part::Value => found = name,
+            Some(name_offset) if is_last && part != Part::Value => found = name_offset,
             Some(_) => found = scanner.offset,
             None => break,
         }
     }
-    Place::of(text, found)
+    Position::of(text, found)
 }
 
-/// Scans JSON text that has parsed without an error up to the place of interest.
+/// Scans JSON text that has parsed without an error up to the value of interest.
 #[derive(Clone, Copy)]
 struct Scanner<'a> {
     text: &'a str,
@@ -121,20 +126,22 @@ impl Scanner<'_> {
         }
     }
 
-    /// Skips one byte and the white space behind it, if it is next.
-    fn pass(&mut self, byte: u8) -> Option<()> {
-        (self.peek() == Some(byte)).then(|| {
-            self.offset += 1;
-            self.skip_space();
-        })
+    /// Skips one byte and the white space after it, if it is next.
+    fn consume(&mut self, byte: u8) -> Option<()> {
+        if self.peek() != Some(byte) {
+            return None;
+        }
+        self.offset += 1;
+        self.skip_space();
+        Some(())
     }
 
-    /// Enters item number `place` of a list.
-    fn enter_item(&mut self, place: usize) -> Option<()> {
-        self.pass(b'[')?;
-        for _ in 0..place {
+    /// Enters item number `index` of a list.
+    fn enter_item(&mut self, index: usize) -> Option<()> {
+        self.consume(b'[')?;
+        for _ in 0..index {
             self.read::<IgnoredAny>()?;
-            self.pass(b',')?;
+            self.consume(b',')?;
         }
         self.peek().map(drop)
     }
@@ -142,18 +149,22 @@ impl Scanner<'_> {
     /// Enters the value of the field `name`, and returns the offset of the name. Of several fields
     /// with that name it takes the `nth`, or the last one.
     fn enter_field(&mut self, name: &str, nth: usize) -> Option<usize> {
-        let (mut found, mut count) = (None, 0);
+        let mut found = None;
+        let mut count = 0;
+        // A copy searches, so that this scanner stays at the object if the field is missing.
         let mut inside = *self;
-        inside.pass(b'{')?;
-        while count < nth
-            && let (at, Some(key)) = (inside.offset, inside.read::<String>())
-            && inside.pass(b':').is_some()
-        {
+        inside.consume(b'{')?;
+        while count < nth {
+            let at = inside.offset;
+            let Some(key) = inside.read::<String>() else { break };
+            if inside.consume(b':').is_none() {
+                break;
+            }
             if key == name {
                 found = Some((at, inside));
                 count += 1;
             }
-            if inside.read::<IgnoredAny>().is_none() || inside.pass(b',').is_none() {
+            if inside.read::<IgnoredAny>().is_none() || inside.consume(b',').is_none() {
                 break;
             }
         }
@@ -162,7 +173,7 @@ impl Scanner<'_> {
         Some(at)
     }
 
-    /// Reads a value, and skips the white space behind it.
+    /// Reads a value, and skips the white space after it.
     fn read<T: DeserializeOwned>(&mut self) -> Option<T> {
         let mut values = serde_json::Deserializer::from_str(&self.text[self.offset..]).into_iter();
         let value = values.next()?.ok()?;
@@ -183,12 +194,12 @@ mod tests {
 }"#;
 
     fn at(path: &Path, part: Part) -> (usize, usize) {
-        let Place { line, column } = locate(TEXT, path, part);
+        let Position { line, column } = locate(TEXT, path, part);
         (line, column)
     }
 
     #[test]
-    fn every_part_is_found_where_it_stands() {
+    fn locates_names_and_values() {
         let root = Path::default();
         let second = root.field("a").item(1);
         for (path, value, name) in [
@@ -210,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_there_is_found_as_far_as_there_is_a_way() {
+    fn missing_value_is_located_at_its_nearest_parent() {
         let root = Path::default();
         assert_eq!(at(&root.field("f").item(3), Part::Value), (1, 1));
         assert_eq!(at(&root.field("a").item(1).field("x"), Part::Name), (2, 12));
@@ -221,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn no_text_is_too_broken_to_look_at() {
+    fn malformed_json_causes_no_panic() {
         for end in 0..TEXT.len() {
             let text = &TEXT[..TEXT.floor_char_boundary(end)];
             let path = Path::default().field("a").item(1).field("c").field("d");

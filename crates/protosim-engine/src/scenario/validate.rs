@@ -1,4 +1,7 @@
-//! Collects the values of a scenario that make no sense, with their places in the file.
+//! Collects the invalid values of a scenario, each with its path in the file.
+//!
+//! The shared checks and each system's sections report to one [`Validation`], which also has the
+//! checks that several of them need.
 
 use super::source_location::{Part, Path};
 use crate::engine::{NodeSet, Span};
@@ -28,7 +31,6 @@ pub struct Validation<'a> {
     pub(super) names: NodeNames,
     /// Whether the test has clients.
     pub(super) has_clients: bool,
-    /// The parts of the scenario that all systems share.
     pub(super) problems: &'a mut Vec<Problem>,
 }
 
@@ -52,9 +54,9 @@ impl Validation<'_> {
         self.wait_up_to(path, span, WAIT_MAX);
     }
 
-    pub(super) fn wait_up_to(&mut self, path: &Path, span: Span, most: Span) {
-        if span > most {
-            self.refuse(path, format!("{span} exceeds the maximum of {most}"));
+    pub(super) fn wait_up_to(&mut self, path: &Path, span: Span, maximum: Span) {
+        if span > maximum {
+            self.refuse(path, format!("{span} exceeds the maximum of {maximum}"));
         }
     }
 
@@ -69,7 +71,7 @@ impl Validation<'_> {
             if !allowed.contains(&count) {
                 let why = match allowed.end() {
                     0 => "this test has none".to_owned(),
-                    most => format!("allowed are 1 to {most}"),
+                    maximum => format!("allowed are 1 to {maximum}"),
                 };
                 self.refuse(&path.field(field), format!("{count} {field}: {why}"));
                 is_possible = false;
@@ -97,20 +99,22 @@ impl Validation<'_> {
         None
     }
 
-    /// Reports a selector that can never name a node of `party`. Only such nodes do `what`.
-    pub fn must_be(&mut self, path: &Path, selector: &Selector, party: Party, what: &str) {
+    /// Reports a selector that can never name a node of `party`. Only such nodes perform
+    /// `activity`, such as "sends a request".
+    pub fn must_be(&mut self, path: &Path, selector: &Selector, party: Party, activity: &str) {
         let Some(nodes) = self.nodes(path, selector) else { return };
         if nodes.intersection(self.names.party(party)).is_empty() {
             let only = Selector::new(if party == Party::Client { "clients" } else { "replicas" });
-            let (selector, only) = (self.names.spell(selector), self.names.spell(&only));
-            self.refuse(path, format!("`{selector}` never {what}: only {only} do"));
+            let selector = self.names.spell(selector);
+            let only = self.names.spell(&only);
+            self.refuse(path, format!("`{selector}` never {activity}: only {only} do"));
         }
     }
 
     /// Like [`Self::must_be`], for a selector that is the name of a field.
-    pub fn key_must_be(&mut self, path: &Path, selector: &Selector, party: Party, what: &str) {
+    pub fn key_must_be(&mut self, path: &Path, selector: &Selector, party: Party, activity: &str) {
         let before = self.problems.len();
-        self.must_be(path, selector, party, what);
+        self.must_be(path, selector, party, activity);
         for problem in &mut self.problems[before..] {
             problem.part = Part::Name;
         }

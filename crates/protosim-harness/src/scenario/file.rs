@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use protosim_engine::names::NodeNames;
 use protosim_engine::scenario::check::problems;
-use protosim_engine::scenario::source_location::{self, Part, Place, locate};
+use protosim_engine::scenario::source_location::{self, Part, Position, locate};
 use protosim_engine::scenario::untyped::{HasNodes, HasSelectors, Sections};
 use protosim_engine::scenario::{FORMAT, Scenario};
 use protosim_engine::system::System;
@@ -29,7 +29,7 @@ pub enum FileError {
     Invalid {
         /// The file.
         path: PathBuf,
-        /// The error and its place.
+        /// The error and its position.
         error: Invalid,
     },
 }
@@ -47,8 +47,8 @@ pub struct Invalid {
 }
 
 impl Invalid {
-    fn at(place: Place, message: String) -> Self {
-        Self { line: place.line, column: place.column, message }
+    fn at(position: Position, message: String) -> Self {
+        Self { line: position.line, column: position.column, message }
     }
 }
 
@@ -73,7 +73,7 @@ pub fn text_in(bytes: &[u8]) -> Result<&str, Invalid> {
     std::str::from_utf8(bytes).map_err(|error| {
         let before = String::from_utf8_lossy(&bytes[..error.valid_up_to()]);
         let message = "invalid UTF-8".to_owned();
-        Invalid::at(Place::of(&before, before.len()), message)
+        Invalid::at(Position::of(&before, before.len()), message)
     })
 }
 
@@ -131,7 +131,7 @@ fn malformed(text: &str, error: &serde_path_to_error::Error<serde_json::Error>) 
     }
     let message = message_of(inner);
     let path = source_location::Path::from(error.path());
-    let place = match message.split('`').collect::<Vec<_>>()[..] {
+    let position = match message.split('`').collect::<Vec<_>>()[..] {
         // The deserializer has left a field when it finds the duplicate.
         ["duplicate field ", name, ..] => locate(text, &path.field(name), Part::SecondName),
         ["unknown field ", ..] => locate(text, &path, Part::Name),
@@ -139,7 +139,7 @@ fn malformed(text: &str, error: &serde_path_to_error::Error<serde_json::Error>) 
         ["unknown variant ", name, ..] => locate(text, &path.field(name), Part::Name),
         _ => locate(text, &path, Part::Value),
     };
-    Invalid::at(place, message)
+    Invalid::at(position, message)
 }
 
 /// An error in the JSON syntax.
@@ -150,16 +150,16 @@ fn syntax(text: &str, error: &serde_json::Error) -> Invalid {
             "" => "the file is empty".to_owned(),
             _ => format!("the file ends too early: {message}"),
         };
-        return Invalid::at(Place::of(text, text.len()), message);
+        return Invalid::at(Position::of(text, text.len()), message);
     }
     Invalid { line: error.line().max(1), column: error.column().max(1), message }
 }
 
-/// The error without its place.
+/// The error without its position.
 fn message_of(error: &serde_json::Error) -> String {
     let message = error.to_string();
-    let place = format!(" at line {} column {}", error.line(), error.column());
-    message.strip_suffix(&place).unwrap_or(&message).to_owned()
+    let position = format!(" at line {} column {}", error.line(), error.column());
+    message.strip_suffix(&position).unwrap_or(&message).to_owned()
 }
 
 /// Whether the scenario can be written to a file and read back unchanged.

@@ -33,7 +33,9 @@ impl PlanGenerator<'_> {
         let timeout = self.config.timeout.as_ns();
         let lasts = Span::from_ns(self.stream.within(timeout * 3, timeout.saturating_mul(12)));
         let lasts = StepDuration::For(lasts);
-        let clock = if self.stream.chance_ppm(EVEN_PPM) {
+
+        let (clock_fault, clock_lasts, why) = if self.stream.chance_ppm(EVEN_PPM) {
+            // The clock loses 30 to 50 percent.
             let ppm = i32::try_from(self.stream.within(300_000, 500_000)).expect("half a million");
             (Fault::Skew { node: leader.clone(), ppm: -ppm }, lasts.clone(), "its clock is slow")
         } else {
@@ -42,16 +44,16 @@ impl PlanGenerator<'_> {
             let asleep = StepDuration::For(asleep);
             (Fault::Sleep { node: leader.clone() }, asleep, "it sleeps, and so does its clock")
         };
-        let away = Fault::Cut { from: leader.clone(), to: peers.clone() };
-        let first = self.triggered(away);
+
+        let outbound = Fault::Cut { from: leader.clone(), to: peers.clone() };
+        let first = self.triggered(outbound);
         self.push(
             first,
             lasts.clone(),
             "the leader can't reach its peers, but clients can reach it",
         );
-        let deaf = Step::after(Span::ZERO, Fault::Cut { from: peers, to: leader });
-        self.push(deaf, lasts, "its peers can't reach the leader");
-        let (fault, lasts, why) = clock;
-        self.push(Step::after(Span::ZERO, fault), lasts, why);
+        let inbound = Step::after(Span::ZERO, Fault::Cut { from: peers, to: leader });
+        self.push(inbound, lasts, "its peers can't reach the leader");
+        self.push(Step::after(Span::ZERO, clock_fault), clock_lasts, why);
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The steps come from a random stream of their own, so that all other steps stay the same.
 
-use super::{EVEN_PPM, PlanGenerator};
+use super::{EVEN_PPM, MIN_DELAY_NS, PlanGenerator};
 use crate::engine::{Seed, Span};
 use crate::faults::fault::Fault;
 use crate::faults::plan::{Step, StepDuration};
@@ -29,8 +29,8 @@ pub(super) fn draw_maintenance(seed: Seed, config: &SwarmConfig<'_>) -> Vec<Step
 pub(super) fn draw_handover(seed: Seed, config: &SwarmConfig<'_>) -> Vec<Step> {
     let stream = seed.stream("handover");
     let mut generator = PlanGenerator { stream, config, steps: Vec::new() };
-    let (node, down) = (Selector::new(config.leader), config.timeout);
-    let step = generator.triggered(Fault::Drain { node, down });
+    let node = Selector::new(config.leader);
+    let step = generator.triggered(Fault::Drain { node, down: config.timeout });
     let notice = StepDuration::For(config.timeout.times(4));
     generator.push(step, notice, "the leader restarts after a long notice");
     generator.steps
@@ -44,10 +44,10 @@ impl PlanGenerator<'_> {
         } else {
             self.server()
         };
-        let timeout = self.config.timeout.as_ns().max(1_000);
-        let down = Span::from_ns(self.stream.magnitude(1_000, timeout));
+        let timeout = self.config.timeout.as_ns().max(MIN_DELAY_NS);
+        let down = Span::from_ns(self.stream.magnitude(MIN_DELAY_NS, timeout));
         let step = self.triggered(Fault::Drain { node, down });
-        let notice = Span::from_ns(self.stream.magnitude(1_000, timeout.saturating_mul(4)));
+        let notice = Span::from_ns(self.stream.magnitude(MIN_DELAY_NS, timeout.saturating_mul(4)));
         self.push(step, StepDuration::For(notice), "a server restarts after a notice");
     }
 }
