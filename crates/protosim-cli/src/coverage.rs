@@ -1,22 +1,25 @@
-//! `sweep --coverage`: an lcov file, and a summary of what never ran.
+//! `sweep --coverage`: writes an lcov file, and lists the largest functions that never ran.
+//!
+//! All runs of the sweep add to one shared [`Coverage`]. It records whether each function and line
+//! of the compiled programs has run, but not how often.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::io::{self, Write as _};
+use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
 use protosim_cluster::config;
 use protosim_engine::format::count;
-use protosim_harness::cli::CliError;
+use protosim_harness::cli::{CliError, print_diagnostic};
 use protosim_linux::{Coverage, Pattern, ProgramCoverage};
 
 const FILE: &str = "lcov.info";
 
-/// The most programs and functions in the summary.
-const PROGRAMS: usize = 6;
-const GAPS: usize = 15;
+/// The summary lists at most this many programs, and this many functions that never ran.
+const PROGRAMS_MAX: usize = 6;
+const MISSED_FUNCTIONS_MAX: usize = 15;
 
 #[derive(Debug, Default, Args)]
 #[command(next_help_heading = "Cluster")]
@@ -35,6 +38,7 @@ pub(crate) struct Recording {
 }
 
 impl CoverageArgs {
+    /// Starts to record coverage, if the option was given.
     pub(crate) fn start(&self) -> Result<Option<Recording>, CliError> {
         let Some(words) = &self.coverage else { return Ok(None) };
         let read = |word: &String| config::patterns(word, Path::new(".")).map_err(CliError::usage);
@@ -51,6 +55,7 @@ impl Recording {
     /// of the sweep, so it is only a warning.
     pub(crate) fn finish(&self, directory: PathBuf) {
         let programs = match self.patterns.as_deref() {
+            // `since:COMMIT` may match nothing, while `report` takes an empty list for all code.
             Some([]) => Vec::new(),
             patterns => self.coverage.report(patterns.unwrap_or_default()),
         };
@@ -61,18 +66,21 @@ impl Recording {
             Ok(()) => format!("The lines are in {}.", path.display()),
             Err(error) => format!("warning: cannot write {}: {error}", path.display()),
         };
-        writeln!(io::stderr(), "\n{}\n{end}", summary(programs)).ok();
+        print_diagnostic(&format!("\n{}\n{end}", summary(programs)));
     }
 }
 
 /// One record for each source file, as `geninfo(1)` describes it. Each count is 0 or 1.
 fn lcov(programs: &[ProgramCoverage]) -> String {
+    // Several programs may share a source file, so everything is first grouped by path.
     let mut lines = BTreeMap::<&str, BTreeMap<u32, bool>>::new();
     let mut functions = BTreeMap::<&str, BTreeMap<(u32, &str), bool>>::new();
     for program in programs {
         for (path, own) in &program.files {
             let all = lines.entry(path).or_default();
-            own.iter().for_each(|(line, has_run)| *all.entry(*line).or_default() |= has_run);
+            for (line, has_run) in own {
+                *all.entry(*line).or_default() |= has_run;
+            }
         }
         for (name, function) in &program.functions {
             let source = function.source.as_ref().map(|(path, line)| (path, *line));
@@ -83,63 +91,106 @@ fn lcov(programs: &[ProgramCoverage]) -> String {
             lines.entry(path).or_default();
         }
     }
+
     let mut text = String::new();
     for (path, lines) in lines {
         let functions = functions.remove(path).unwrap_or_default();
         text += &format!("SF:{path}\n");
         for ((line, name), has_run) in &functions {
+            // Commas separate the fields of a record.
             let name = name.replace(',', ";");
             text += &format!("FN:{line},{name}\nFNDA:{},{name}\n", u8::from(*has_run));
         }
-        let (hit, found) = share(functions.into_values());
+        let Tally { hit, found } = Tally::of(functions.into_values());
         text += &format!("FNF:{found}\nFNH:{hit}\n");
-        text.extend(
-            lines.iter().map(|(line, has_run)| format!("DA:{line},{}\n", u8::from(*has_run))),
-        );
-        let (hit, found) = share(lines.into_values());
+        for (line, has_run) in &lines {
+            text += &format!("DA:{line},{}\n", u8::from(*has_run));
+        }
+        let Tally { hit, found } = Tally::of(lines.into_values());
         text += &format!("LF:{found}\nLH:{hit}\nend_of_record\n");
     }
     text
 }
 
-/// How many have run, and how many there are.
-fn share(all: impl Iterator<Item = bool>) -> (u64, u64) {
-    all.fold((0, 0), |(hit, found), has_run| (hit + u64::from(has_run), found + 1))
+/// How many functions or lines have run, out of how many. The names are those of lcov.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Tally {
+    hit: u64,
+    found: u64,
+}
+
+impl Tally {
+    fn of(have_run: impl Iterator<Item = bool>) -> Self {
+        let mut tally = Self::default();
+        for has_run in have_run {
+            tally.hit += u64::from(has_run);
+            tally.found += 1;
+        }
+        tally
+    }
+
+    fn of_functions(program: &ProgramCoverage) -> Self {
+        Self::of(program.functions.values().map(|function| function.has_run))
+    }
+}
+
+impl fmt::Display for Tally {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{} of {}", count(self.hit), count(self.found))
+    }
 }
 
 fn summary(mut programs: Vec<ProgramCoverage>) -> String {
     if programs.is_empty() {
-        return "No coverage: no compiled function matches. Scripts and generated code have none.\n".into();
+        return "No coverage: no compiled function matches. Scripts and JIT-compiled code have none.\n".into();
     }
-    // Programs with lines are the user's own. The others would only crowd them out.
+    // Programs with line tables are the user's own. The others would only crowd them out.
     let has_lines = programs.iter().any(|program| !program.files.is_empty());
-    programs.retain(|program| program.files.is_empty() != has_lines);
-    let functions =
-        |program: &ProgramCoverage| share(program.functions.values().map(|it| it.has_run));
-    programs.sort_by_key(|program| Reverse(functions(program)));
-    programs.truncate(PROGRAMS);
-    let part = |(hit, found), what| format!("{} of {} {what}", count(hit), count(found));
+    if has_lines {
+        programs.retain(|program| !program.files.is_empty());
+    }
+    programs.sort_by_key(|program| Reverse(Tally::of_functions(program)));
+    programs.truncate(PROGRAMS_MAX);
+
     let mut text = "Coverage\n\n".to_owned();
     for program in &programs {
-        let lines = share(program.files.values().flat_map(BTreeMap::values).copied());
-        let lines = if has_lines { format!(", {}", part(lines, "lines")) } else { String::new() };
-        text +=
-            &format!("  {}: {}{lines}\n", program.program, part(functions(program), "functions"));
+        text += &format!("  {}: {} functions", program.program, Tally::of_functions(program));
+        if has_lines {
+            let lines = Tally::of(program.files.values().flat_map(BTreeMap::values).copied());
+            text += &format!(", {lines} lines");
+        }
+        text += "\n";
     }
-    let all = programs.iter().flat_map(|program| &program.functions);
-    let mut gaps: Vec<_> = all.filter(|(_, function)| !function.has_run).collect();
-    gaps.sort_by_key(|(_, function)| Reverse(function.size));
-    text += if gaps.is_empty() { "" } else { "\nThe largest functions that never ran:\n\n" };
-    for (name, function) in gaps.iter().take(GAPS) {
-        let last = |path: &str| path.rsplit('/').next().unwrap_or_default().to_owned();
-        let source =
-            function.source.as_ref().map(|(path, line)| format!(" ({}:{line})", last(path)));
-        let (size, source) = (count(function.size), source.unwrap_or_default());
-        let name = name.split_once("[go.shape").map_or(name.as_str(), |(plain, _)| plain);
-        text += &format!("  {size:>7} bytes  {}{source}\n", last(name));
-    }
+
+    text += &missed_functions(&programs);
     if !has_lines {
-        text += "\nThese programs have no line tables, so a function that ran only inlined is listed\ntoo. Build them with `-g`.\n";
+        text += "\nThese programs have no line tables, so a function that ran only inlined is listed\n\
+            too. Build them with `-g`.\n";
     }
     text
+}
+
+fn missed_functions(programs: &[ProgramCoverage]) -> String {
+    let functions = programs.iter().flat_map(|program| &program.functions);
+    let mut missed: Vec<_> = functions.filter(|(_, function)| !function.has_run).collect();
+    if missed.is_empty() {
+        return String::new();
+    }
+    missed.sort_by_key(|(_, function)| Reverse(function.size));
+
+    let mut text = "\nThe largest functions that never ran:\n\n".to_owned();
+    for (name, function) in missed.iter().take(MISSED_FUNCTIONS_MAX) {
+        // Go's names begin with an import path, and generic ones end with long type arguments.
+        let name = name.split_once("[go.shape").map_or(name.as_str(), |(plain, _)| plain);
+        text += &format!("  {:>7} bytes  {}", count(function.size), last_component(name));
+        if let Some((path, line)) = &function.source {
+            text += &format!(" ({}:{line})", last_component(path));
+        }
+        text += "\n";
+    }
+    text
+}
+
+fn last_component(path: &str) -> &str {
+    path.rsplit_once('/').map_or(path, |(_, last)| last)
 }

@@ -1,5 +1,6 @@
 //! The command `protosim`: simulates the cluster of programs that `protosim.toml` describes.
 
+/// Gives in-process workers a heap that the simulated processes can map.
 #[global_allocator]
 static ALLOCATOR: protosim_linux::Allocator = protosim_linux::Allocator;
 

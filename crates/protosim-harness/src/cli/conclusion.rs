@@ -1,5 +1,7 @@
-//! The end of a sweep and of `merge`: explains each signature once, and reports the results to
-//! people, programs and CI systems.
+//! The end of `sweep` and `merge`: shrinks and explains the failures, and reports the results.
+//!
+//! Failures with the same cause share a *signature*, and only one failure of each signature is
+//! explained. The results go to stdout, to HTML, JSON and `JUnit` files, and to GitHub Actions.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -31,7 +33,7 @@ const REPORTS_MAX: usize = 5;
 
 /// The time limit for shrinking one failure. It is generous, because the number of events is also
 /// limited.
-const SHRINK: Span = Span::from_secs(300);
+const DEFAULT_SHRINK_LIMIT: Span = Span::from_secs(300);
 
 /// How to report results.
 #[derive(Debug, Args)]
@@ -60,10 +62,10 @@ impl ConclusionArgs {
     }
 }
 
-/// Results that are complete.
+/// The results of a search that has ended, and how to report them.
 #[derive(Debug)]
 pub(super) struct Conclusion<'a> {
-    /// The command.
+    /// The name of the command: `sweep` or `merge`.
     pub(super) kind: &'static str,
     pub(super) system: &'a System,
     pub(super) results: &'a Results,
@@ -82,23 +84,26 @@ impl Conclusion<'_> {
         let Self { kind, system, results, directory, .. } = *self;
         let summary = results.summary();
         context.wall_ns = results.shards.iter().map(|shard| shard.wall_ns).sum();
-        let cpu_ns = results.shards.iter().map(|shard| shard.cpu_ns).sum();
-        context.cpu_ns = Some(cpu_ns).filter(|cpu_ns| *cpu_ns > 0);
+        let cpu_ns: u64 = results.shards.iter().map(|shard| shard.cpu_ns).sum();
+        context.cpu_ns = (cpu_ns > 0).then_some(cpu_ns);
         context.regressions = results.regressions();
         context.is_interrupted = is_interrupted();
+
         let found = self.explain_all(&summary, &context.known);
         let unmet = unmet_regressions(system, context.unmet());
-        let whole = text::sweep(&summary, &context);
+        let overview = text::sweep(&summary, &context);
         let name = format!("{} {kind}", system.names().name);
         if github::is_active() && !self.is_slice {
-            github::report(&name, &found, &unmet, &whole);
+            github::report(&name, &found, &unmet, &overview);
         }
+
         let flags = |seed| results.flags_of(seed);
         let link = |failure: &Failure| format!("{}/{REPORT}", artefacts::directory_of(failure));
         directory.write(REPORT, &html::sweep(system, &summary, &context, &flags, link));
         directory.write("junit.xml", &junit::report(&name, &summary, &context, &found));
+
         let reports = unmet.iter().chain(found.iter().filter_map(|found| found.report.as_ref()));
-        let text = reports.map(|report| format!("{report}\n")).collect::<String>() + &whole;
+        let text = reports.map(|report| format!("{report}\n")).collect::<String>() + &overview;
         let record = SweepRecord::of(kind, &summary, &context, found);
         directory.write_record(SUMMARY, &record);
         self.args.output.print(&record, &text)?;
@@ -109,25 +114,30 @@ impl Conclusion<'_> {
     fn explain_all(&self, summary: &Summary, known: &Known) -> Vec<FindingRecord> {
         let mut groups: Vec<_> = summary.failures.iter().collect();
         groups.sort_by_key(|(group, _)| Reverse(summary.failures_by_signature[group]));
+
+        let mut records = Vec::new();
         let mut reports = 0;
-        let records = groups.into_iter().map(|(group, kept)| {
+        for (group, failures) in groups {
+            let shortest = &failures[0];
             let mut record = FindingRecord {
                 signature: signature(*group),
-                property: kept[0].finding.property,
+                property: shortest.finding.property,
                 seeds: summary.failures_by_signature[group],
-                message: self.system.readable(&kept[0].finding.message, kept[0].replicas),
+                message: self.system.readable(&shortest.finding.message, shortest.replicas),
                 known: known.get(group).cloned(),
                 shrunk: None,
                 explained: None,
                 report: None,
             };
-            // A run is reported under its first finding that is not known.
-            let leads =
+
+            // A run with several findings is reported under the first one that is not known.
+            let is_first_new =
                 |failure: &&Failure| failure.earlier.iter().all(|other| known.contains_key(other));
-            if let Some(failure) = kept.iter().find(leads)
-                && record.known.is_none()
-                // A report takes several runs, and whoever interrupts does not want to wait.
-                && reports < if is_interrupted() { 1 } else { REPORTS_MAX }
+            // A report takes several runs, and a user who pressed Ctrl-C does not want to wait.
+            let reports_max = if is_interrupted() { 1 } else { REPORTS_MAX };
+            if record.known.is_none()
+                && reports < reports_max
+                && let Some(failure) = failures.iter().find(is_first_new)
             {
                 reports += 1;
                 let report = self.explain(failure);
@@ -136,35 +146,41 @@ impl Conclusion<'_> {
                 record.explained = Some(report.explained());
                 record.report = Some(report.text(0));
             }
-            record.shrunk =
-                artefacts::shrunk_failure(&self.directory.path, *group).and_then(|path| {
-                    Some(
-                        path.strip_prefix(&self.directory.path)
-                            .ok()?
-                            .join(SHRUNK)
-                            .display()
-                            .to_string(),
-                    )
-                });
-            record
-        });
-        records.collect()
+            record.shrunk = self.shrunk_scenario(*group);
+            records.push(record);
+        }
+        records
+    }
+
+    /// The path of the shrunk scenario with this signature, relative to the output directory.
+    fn shrunk_scenario(&self, signature: u64) -> Option<String> {
+        let failure = artefacts::shrunk_failure(&self.directory.path, signature)?;
+        let relative = failure.strip_prefix(&self.directory.path).ok()?;
+        Some(relative.join(SHRUNK).display().to_string())
     }
 
     /// The report of a failure. Shrinks it, unless the directory has a shrunk scenario of its
     /// signature.
     fn explain(&self, failure: &Failure) -> Report<'_> {
         let Self { system, directory, .. } = *self;
-        let own = directory.path.join(artefacts::directory_of(failure));
+        let failure_directory = directory.path.join(artefacts::directory_of(failure));
         let shrunk = artefacts::shrunk_failure(&directory.path, failure.finding.signature());
-        let path = shrunk.as_ref().map_or_else(|| own.join(SCENARIO), |shrunk| shrunk.join(SHRUNK));
+        let path = shrunk
+            .as_ref()
+            .map_or_else(|| failure_directory.join(SCENARIO), |shrunk| shrunk.join(SHRUNK));
         let scenario = file::read(&path, system);
+        // The file is missing if the output directory could not be written.
         let scenario = scenario.unwrap_or_else(|_| system.draw(failure.seed, &failure.overrides));
         let is_same = |finding: &Finding| finding.is_form_of(&failure.finding);
-        let limit =
-            self.args.shrink_limit.unwrap_or(if self.is_slice { Span::ZERO } else { SHRINK });
+
+        let limit = self.args.shrink_limit.unwrap_or(if self.is_slice {
+            Span::ZERO
+        } else {
+            DEFAULT_SHRINK_LIMIT
+        });
         if shrunk.is_none() && limit > Span::ZERO && !is_interrupted() {
-            let (seed, property) = (failure.seed.number(), failure.finding.property);
+            let seed = failure.seed.number();
+            let property = failure.finding.property;
             print_diagnostic(&format!(
                 "seed {seed} violates {property}: shrinking it for up to {limit}, or until Ctrl-C"
             ));
@@ -174,10 +190,11 @@ impl Conclusion<'_> {
             if let Ok(shrunk) = shrink(&scenario, system, &is_same, self.jobs, budget) {
                 let mut report = super::shrink::report(system, &shrunk, stopwatch.ns());
                 report.context.next_steps.push(self.by_seed(failure));
-                directory.warn(report.write_file(&own.join(SHRUNK)));
+                directory.warn(report.write_file(&failure_directory.join(SHRUNK)));
                 return report;
             }
         }
+
         let outcome = system.runner().run(&scenario);
         let mut report = if let Some(outcome) = outcome.led_by(is_same) {
             Report::new(system, system, scenario, outcome)

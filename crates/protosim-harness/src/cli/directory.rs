@@ -1,4 +1,6 @@
-//! The output directory of one command.
+//! The output directory of one command, which holds its results and a directory for each failure.
+//!
+//! Without `--out`, each command gets a new one below `target`, and the link `latest` points to it.
 
 use std::cell::Cell;
 use std::path::{Path, PathBuf};
@@ -39,6 +41,7 @@ impl Directory {
         if let Some(out) = out {
             return Self { path: out.to_owned(), has_warned: Cell::new(false) };
         }
+
         let date = humantime::format_rfc3339_seconds(std::time::SystemTime::now());
         let name = format!("{date}-{command}").replace(':', "-");
         let root = artefacts::root(system);
@@ -52,7 +55,7 @@ impl Directory {
         directory
     }
 
-    /// The result of an operation on files. Only the first error is printed.
+    /// Turns the error of a file operation into a warning. Only the first one is printed.
     pub(super) fn warn<T>(&self, result: io::Result<T>) -> Option<T> {
         if let Err(error) = &result
             && !self.has_warned.replace(true)
@@ -93,15 +96,18 @@ impl Directory {
     }
 }
 
-/// Creates and tags the outermost directory of `path` that is missing.
+/// Creates and tags the outermost directory of `path` that is missing. The tag hides it from
+/// simulated programs, whose runs would otherwise depend on earlier output.
 fn tag_if_new(path: &Path) -> io::Result<()> {
     let path = std::path::absolute(path)?;
-    let Some(new) = path.ancestors().take_while(|it| !it.exists()).last() else { return Ok(()) };
+    let Some(new) = path.ancestors().take_while(|parent| !parent.exists()).last() else {
+        return Ok(());
+    };
     fs::create_dir(new)?;
     fs::write(new.join(artefacts::OUTPUT_TAG), "")
 }
 
-/// Creates a directory called `name`, or with a number behind the name if that exists.
+/// Creates a directory called `name`, or with a number after the name if that exists.
 fn create_new(runs: &Path, name: &str) -> io::Result<PathBuf> {
     fs::create_dir_all(runs)?;
     let mut path = runs.join(name);
@@ -110,7 +116,7 @@ fn create_new(runs: &Path, name: &str) -> io::Result<PathBuf> {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
                 path = runs.join(format!("{name}-{number}"));
             }
-            done => return done.map(|()| path),
+            result => return result.map(|()| path),
         }
     }
     unreachable!("there are more numbers than directories")
@@ -120,7 +126,8 @@ fn create_new(runs: &Path, name: &str) -> io::Result<PathBuf> {
 fn point_latest_to(root: &Path, path: &Path) -> io::Result<()> {
     let Some(name) = path.file_name() else { return Ok(()) };
     let link = root.join(artefacts::LATEST);
-    let beside = link.with_extension(format!("{}.tmp", std::process::id()));
-    std::os::unix::fs::symlink(Path::new(RUNS).join(name), &beside)?;
-    fs::rename(&beside, &link)
+    // A rename replaces the link atomically, even if several commands run at once.
+    let temporary = link.with_extension(format!("{}.tmp", std::process::id()));
+    std::os::unix::fs::symlink(Path::new(RUNS).join(name), &temporary)?;
+    fs::rename(&temporary, &link)
 }

@@ -1,4 +1,6 @@
-//! Why a command has no result.
+//! The errors that end a command without a verdict, each with its exit code and an optional hint.
+//!
+//! A failing run is not an error: its command succeeds, and returns the exit code of the verdict.
 
 use std::{fmt, io};
 
@@ -7,6 +9,9 @@ use protosim_engine::run::FindingKind;
 use super::print_diagnostic;
 use crate::scenario::file::FileError;
 use crate::search::shards::ResultsError;
+
+const INTERNAL_EXIT_CODE: u8 = 1;
+const USAGE_EXIT_CODE: u8 = 2;
 
 /// An error with its exit code, and perhaps a remedy.
 #[derive(Debug)]
@@ -19,15 +24,15 @@ pub struct CliError {
 impl CliError {
     /// The arguments or files are invalid.
     pub fn usage(message: impl fmt::Display) -> Self {
-        Self { exit_code: 2, message: message.to_string(), hint: None }
+        Self { exit_code: USAGE_EXIT_CODE, message: message.to_string(), hint: None }
     }
 
     /// The simulator or its host has failed.
     pub(super) fn internal(message: impl fmt::Display) -> Self {
-        Self { exit_code: 1, ..Self::usage(message) }
+        Self { exit_code: INTERNAL_EXIT_CODE, ..Self::usage(message) }
     }
 
-    /// Runs differ that must be equal.
+    /// Two runs that must be equal have differed.
     pub(super) fn nondeterminism(message: impl fmt::Display) -> Self {
         Self { exit_code: FindingKind::Nondeterminism.exit_code(), ..Self::usage(message) }
     }
@@ -48,7 +53,10 @@ impl CliError {
 impl fmt::Display for CliError {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(&self.message)?;
-        self.hint.iter().try_for_each(|hint| write!(formatter, "\nhint: {hint}"))
+        if let Some(hint) = &self.hint {
+            write!(formatter, "\nhint: {hint}")?;
+        }
+        Ok(())
     }
 }
 

@@ -1,4 +1,8 @@
-//! `explore`: every schedule with at most a few faults.
+//! `explore`: tries every placement of a few faults, instead of drawing them at random.
+//!
+//! It starts from short fault-free *base runs*. A *schedule* is a base run with faults at chosen
+//! moments, and a *stage* is a group of schedules, such as all with one fault. Their order is
+//! fixed, so an exploration can resume from the number of schedules that are done.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -102,8 +106,8 @@ impl Progress {
         self.runs.iter().sum()
     }
 
-    /// Counts a run of this stage. Returns it under its first finding that is neither known nor
-    /// seen before.
+    /// Counts a run of this stage. If it has a finding that is neither known nor seen before,
+    /// returns its outcome with that finding as the verdict.
     fn add(&mut self, stage: usize, outcome: &Outcome, known: &Known) -> Option<Outcome> {
         let number = self.done();
         self.runs.resize(self.runs.len().max(stage + 1), 0);
@@ -112,10 +116,12 @@ impl Progress {
             self.unknown += 1;
             self.exit_code = worse(self.exit_code, Verdict::UNKNOWN);
         }
+
         let mut first = None;
         for finding in outcome.findings().filter(|found| !known.contains_key(&found.signature())) {
             self.exit_code = worse(self.exit_code, finding.kind.exit_code());
-            if *self.failures.entry(signature(finding.signature())).or_insert(number) == number {
+            let first_seen = *self.failures.entry(signature(finding.signature())).or_insert(number);
+            if first_seen == number {
                 first.get_or_insert(finding);
             }
         }
@@ -151,6 +157,7 @@ pub(super) fn run(
         let error = CliError::usage("--durability needs machines with files");
         return Err(error.hint("leave it out: servers then crash during each write"));
     }
+
     let identity = identity_of(args, &bases, &build_of(system));
     let destination = args.search.destination(system, STATE)?;
     let mut progress = match &destination.saved_state {
@@ -158,6 +165,7 @@ pub(super) fn run(
         None => Progress { identity, ..Progress::default() },
     };
     let known = args.known.read()?;
+
     interrupt::listen()?;
     let directory = Directory::create(system, destination.directory.as_deref(), "explore");
     let plan = ExplorePlan {
@@ -167,7 +175,9 @@ pub(super) fn run(
         jobs: args.search.jobs.count(),
         done: usize::try_from(progress.done()).unwrap_or(usize::MAX),
     };
-    let (stopwatch, mut saved) = (Stopwatch::start(), Stopwatch::start());
+
+    let stopwatch = Stopwatch::start();
+    let mut since_save = Stopwatch::start();
     let flow = explore(system, &bases, &plan, |Explored { stage, scenario, outcome }| {
         if let Some(outcome) = progress.add(stage, &outcome, &known) {
             let mut report = Report::new(system, system, scenario, outcome);
@@ -175,8 +185,9 @@ pub(super) fn run(
             // A closed pipe must not end the exploration.
             args.output.print_text(&(report.text(0) + "\n")).ok();
         }
+
         let failures = progress.failures.len() as u64;
-        if saved.lap(PROGRESS) {
+        if since_save.lap(PROGRESS) {
             directory.write_record(STATE, &progress);
             print_diagnostic(&format!(
                 "{} runs, {}",
@@ -184,7 +195,7 @@ pub(super) fn run(
                 counted(failures, "different failure")
             ));
         }
-        let is_enough = args.max_failures.is_some_and(|most| failures >= most);
+        let is_enough = args.max_failures.is_some_and(|limit| failures >= limit);
         if is_enough || args.search.is_over(stopwatch.ns()) {
             ControlFlow::Break(())
         } else {
@@ -196,6 +207,7 @@ pub(super) fn run(
         return Err(error.hint("add a workload that writes"));
     }
     directory.write_record(STATE, &progress);
+
     let exit_code = match progress.exit_code {
         0 if is_interrupted() => INTERRUPTED,
         code => code,
@@ -267,8 +279,9 @@ fn text_of(record: &ExploreRecord<'_>, plan: &ExplorePlan, known: &Known) -> Str
         counted(record.bases as u64, "base run"),
         wall(record.wall_ns)
     );
-    for (place, (runs, stage)) in record.runs.iter().zip(plan.stages()).enumerate() {
-        let is_last = place + 1 == record.runs.len();
+
+    for (index, (runs, stage)) in record.runs.iter().zip(plan.stages()).enumerate() {
+        let is_last = index + 1 == record.runs.len();
         let extent = if is_last && !record.complete { "not all" } else { "all" };
         text +=
             &format!("  {:<42}{:>10} runs, {extent} of them\n", stage.to_string(), count(*runs));

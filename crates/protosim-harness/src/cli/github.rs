@@ -1,4 +1,7 @@
-//! Annotations and the job summary of GitHub Actions.
+//! Reports the results of a sweep to GitHub Actions.
+//!
+//! An *annotation* is a specially formatted line of output, which GitHub shows as an error of the
+//! job. The *job summary* is a Markdown file that GitHub shows on the page of the workflow run.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -17,14 +20,14 @@ pub(super) fn is_active() -> bool {
     variable("GITHUB_ACTIONS").as_deref() == Some("true")
 }
 
-#[expect(clippy::disallowed_methods, reason = "the engine describes the job in variables")]
+#[expect(clippy::disallowed_methods, reason = "GitHub describes the job in variables")]
 fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok()
 }
 
 /// Writes one annotation for each new signature and each regression, and the job summary.
 ///
-/// `regressions` are the reports of regressions with another result than expected. `sweep` is the
+/// `regressions` are the reports of regressions with an unexpected result. `sweep` is the
 /// report of the whole sweep.
 pub(super) fn report(name: &str, found: &[FindingRecord], regressions: &[String], sweep: &str) {
     let new = found.iter().filter(|found| found.known.is_none());
@@ -38,11 +41,12 @@ pub(super) fn report(name: &str, found: &[FindingRecord], regressions: &[String]
         // GitHub reads both streams, and stdout may have records.
         print_diagnostic(&line);
     }
+
     let Some(path) = variable("GITHUB_STEP_SUMMARY") else { return };
     let reports = regressions.iter().chain(new.filter_map(|found| found.report.as_ref()));
     let text = summary(name, reports, sweep);
-    let written = File::options().create(true).append(true).open(&path);
-    if let Err(error) = written.and_then(|mut file| file.write_all(text.as_bytes())) {
+    let file = File::options().create(true).append(true).open(&path);
+    if let Err(error) = file.and_then(|mut file| file.write_all(text.as_bytes())) {
         print_diagnostic(&format!("warning: no job summary: {path}: {error}"));
     }
 }
@@ -65,7 +69,7 @@ fn summary<'a>(name: &str, reports: impl Iterator<Item = &'a String>, sweep: &st
 
 /// A block of code. Its fence is longer than any other one in the text.
 fn fenced(text: &str) -> String {
-    let longest = text.split(|letter| letter != '`').map(str::len).max().unwrap_or_default();
+    let longest = text.split(|character| character != '`').map(str::len).max().unwrap_or_default();
     let fence = "`".repeat(longest.max(2) + 1);
     format!("{fence}text\n{}\n{fence}\n\n", text.trim_end())
 }

@@ -1,5 +1,8 @@
-//! `hashes`: how each seed runs, in one line. Equal code prints equal lines in every process and on
-//! every machine.
+//! `hashes`: prints the trace hash and the verdict of each seed.
+//!
+//! A deterministic system prints the same lines in every process and on every machine. A sweep uses
+//! that to check itself: [`OtherProcess`] runs this command for its first seeds, which exposes
+//! dependencies on addresses or hash keys that two runs in one process would share.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -19,7 +22,7 @@ use crate::search::settings::Settings;
 use crate::search::sweep::nondeterministic;
 
 /// How many seeds of a sweep also run in another process, if runs are cheap.
-const COMPARED: u64 = 8;
+const COMPARED_SEEDS: u64 = 8;
 
 /// Ends the line of a run that need not repeat.
 const CUT_SHORT: &str = " (cut short)";
@@ -73,13 +76,13 @@ pub(super) struct OtherProcess<'a> {
 }
 
 impl<'a> OtherProcess<'a> {
-    /// It runs the first seeds of `all`: the more a run costs, the fewer.
+    /// A process for the first seeds of `all`: the more a run costs, the fewer.
     pub(super) fn new(system: &'a System, settings: Settings, all: &Range<u64>) -> Self {
-        let end = all.end.min(all.start.saturating_add(COMPARED.div_ceil(system.run_cost)));
+        let end = all.end.min(all.start.saturating_add(COMPARED_SEEDS.div_ceil(system.run_cost)));
         Self { system, settings, seeds: all.start..end, lines: OnceLock::new() }
     }
 
-    /// `None` if the process fails.
+    /// Runs the process, and returns the line of each seed. `None` if it fails.
     fn run(&self) -> Option<BTreeMap<u64, String>> {
         let output = Command::new(std::env::current_exe().ok()?)
             .args(&self.system.options)
@@ -89,11 +92,11 @@ impl<'a> OtherProcess<'a> {
             .output();
         // The last line of a killed process may be incomplete.
         let output = output.ok().filter(|output| output.status.success())?;
-        let of_line = |line: &str| {
+        let parse_line = |line: &str| {
             let (seed, text) = line.split_once(' ')?;
             Some((seed.parse().ok()?, text.to_owned()))
         };
-        Some(String::from_utf8_lossy(&output.stdout).lines().filter_map(of_line).collect())
+        Some(String::from_utf8_lossy(&output.stdout).lines().filter_map(parse_line).collect())
     }
 
     /// The outcome, or a failure if the other process has another one.
@@ -104,6 +107,7 @@ impl<'a> OtherProcess<'a> {
         if is_reported || !self.seeds.contains(&seed) || outcome.is_cut_short {
             return outcome;
         }
+
         let lines = self.lines.get_or_init(|| self.run().unwrap_or_default());
         let other = lines.get(&seed).filter(|line| !line.ends_with(CUT_SHORT));
         if other.is_none() && seed == self.seeds.start && !is_interrupted() {
@@ -114,17 +118,16 @@ impl<'a> OtherProcess<'a> {
         if other.is_none_or(|other| *other == text_of(&outcome)) {
             return outcome;
         }
-        let message = "Another process ran the same scenario differently.\n\n\
+
+        let mut message = "Another process ran the same scenario differently.\n\n\
             A process must not depend on its environment: on addresses, on hash keys that are \
             drawn once, on variables, on the time or on files.\n\n\
-            To see the first event that differs, reproduce the failure with `--exact`.";
+            To see the first event that differs, reproduce the failure with `--exact`."
+            .to_owned();
         let scenario = self.system.draw(outcome.seed, &self.settings.of(outcome.seed));
-        let call = self.system.runner().explain_difference(&scenario);
-        let call = call.map(|call| format!("\n\nThe first call that differs: {call}."));
-        nondeterministic(
-            outcome,
-            "in another process",
-            message.to_owned() + &call.unwrap_or_default(),
-        )
+        if let Some(call) = self.system.runner().explain_difference(&scenario) {
+            message += &format!("\n\nThe first call that differs: {call}.");
+        }
+        nondeterministic(outcome, "in another process", message)
     }
 }

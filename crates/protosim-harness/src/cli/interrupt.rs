@@ -1,4 +1,6 @@
 //! Ctrl-C: the first signal lets running seeds finish, the second one exits at once.
+//!
+//! A long command calls [`listen`] at its start, and polls [`is_interrupted`] between runs.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 

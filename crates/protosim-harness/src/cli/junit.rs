@@ -13,9 +13,18 @@ use crate::report::text::SweepContext;
 /// A test and its result.
 struct Test {
     name: String,
-    /// The element that says why the test did not pass, its message, and its text.
-    problem: Option<(&'static str, String, String)>,
+    /// `None` if the test passed.
+    problem: Option<Problem>,
     output: Option<String>,
+}
+
+/// Why a test did not pass.
+struct Problem {
+    /// The name of the XML element: [`FAILURE`], [`ERROR`] or [`SKIPPED`].
+    element: &'static str,
+    /// A summary in one line.
+    message: String,
+    details: String,
 }
 
 impl Test {
@@ -24,8 +33,9 @@ impl Test {
     }
 
     fn failed(name: String, message: &str, report: Option<&str>) -> Self {
-        let first = message.lines().next().unwrap_or_default().to_owned();
-        let problem = Some((FAILURE, first, report.unwrap_or(message).to_owned()));
+        let details = report.unwrap_or(message).to_owned();
+        let first_line = message.lines().next().unwrap_or_default().to_owned();
+        let problem = Some(Problem { element: FAILURE, message: first_line, details });
         Self { name, problem, output: None }
     }
 }
@@ -34,8 +44,8 @@ const FAILURE: &str = "failure";
 const ERROR: &str = "error";
 const SKIPPED: &str = "skipped";
 
-/// The results of a sweep. Each signature is one test, and so is each regression that has another
-/// result than expected.
+/// The results of a sweep. Each signature is one test, and so is each regression with an unexpected
+/// result.
 pub(super) fn report(
     name: &str,
     summary: &Summary,
@@ -47,26 +57,36 @@ pub(super) fn report(
         tests.push(Test::passed("regressions"));
         for unmet in &regressions.unmet {
             let mut message = format!("expected {}, found {}", unmet.expected, unmet.found);
-            message.extend(unmet.seed.map(|seed| format!(" with --seed {}", seed.number())));
+            if let Some(seed) = unmet.seed {
+                message += &format!(" with --seed {}", seed.number());
+            }
             tests.push(Test::failed(unmet.path.clone(), &message, None));
         }
     }
-    let incomplete = "some seeds were not run, or have no verdict".to_owned();
+
+    let incomplete = Problem {
+        element: ERROR,
+        message: "some seeds were not run, or have no verdict".to_owned(),
+        details: String::new(),
+    };
     tests.push(Test {
         name: "seeds".to_owned(),
-        problem: context.is_incomplete(summary).then(|| (ERROR, incomplete, String::new())),
+        problem: context.is_incomplete(summary).then_some(incomplete),
         output: Some(format!("{} seeds, {} passed", summary.seeds, summary.passed)),
     });
+
     for record in found {
         let name = format!("{} {}", record.property, record.signature);
         tests.push(match &record.known {
             None => Test::failed(name, &record.message, record.report.as_deref()),
             Some(reason) => {
-                let problem = (SKIPPED, format!("known failure: {reason}"), String::new());
+                let message = format!("known failure: {reason}");
+                let problem = Problem { element: SKIPPED, message, details: String::new() };
                 Test { name, problem: Some(problem), output: None }
             }
         });
     }
+
     let bytes = write(name, context.wall_ns, &tests).expect("the report is written to memory");
     String::from_utf8(bytes).expect("the report is made of text")
 }
@@ -74,11 +94,11 @@ pub(super) fn report(
 fn write(name: &str, wall_ns: u64, tests: &[Test]) -> io::Result<Vec<u8>> {
     let count = |kind| {
         let is_of_kind =
-            |test: &&Test| test.problem.as_ref().is_some_and(|(element, ..)| *element == kind);
+            |test: &&Test| test.problem.as_ref().is_some_and(|problem| problem.element == kind);
         tests.iter().filter(is_of_kind).count().to_string()
     };
-    let [all, skipped] = [tests.len().to_string(), count(SKIPPED)];
-    let [failures, errors] = [FAILURE, ERROR].map(count);
+    let all = tests.len().to_string();
+    let [skipped, failures, errors] = [SKIPPED, FAILURE, ERROR].map(count);
     let counts = [
         ("name", name),
         ("tests", &all),
@@ -88,6 +108,7 @@ fn write(name: &str, wall_ns: u64, tests: &[Test]) -> io::Result<Vec<u8>> {
     ];
     let time = Duration::from_nanos(wall_ns);
     let time = format!("{}.{:03}", time.as_secs(), time.subsec_millis());
+
     let mut writer = Writer::new_with_indent(Vec::new(), b' ', 4);
     writer.write_event(Event::Decl(BytesDecl::new("1.0", Some("UTF-8"), None)))?;
     writer.create_element("testsuites").with_attributes(counts).write_inner_content(|writer| {
@@ -104,10 +125,10 @@ fn write(name: &str, wall_ns: u64, tests: &[Test]) -> io::Result<Vec<u8>> {
 fn write_test(writer: &mut Writer<Vec<u8>>, test: &Test) -> io::Result<()> {
     let case = writer.create_element("testcase").with_attribute(("name", &*printable(&test.name)));
     case.write_inner_content(|writer| {
-        if let Some((kind, message, text)) = &test.problem {
-            let problem = writer.create_element(*kind);
+        if let Some(Problem { element, message, details }) = &test.problem {
+            let problem = writer.create_element(*element);
             let problem = problem.with_attribute(("message", &*printable(message)));
-            problem.write_text_content(BytesText::new(&printable(text)))?;
+            problem.write_text_content(BytesText::new(&printable(details)))?;
         }
         if let Some(output) = &test.output {
             writer.create_element("system-out").write_text_content(BytesText::new(output))?;
@@ -119,7 +140,9 @@ fn write_test(writer: &mut Writer<Vec<u8>>, test: &Test) -> io::Result<()> {
 
 /// The text without control characters, which XML cannot contain.
 fn printable(text: &str) -> String {
-    text.chars().filter(|letter| !letter.is_control() || matches!(letter, '\n' | '\t')).collect()
+    text.chars()
+        .filter(|character| !character.is_control() || matches!(character, '\n' | '\t'))
+        .collect()
 }
 
 #[cfg(test)]

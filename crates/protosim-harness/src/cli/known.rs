@@ -1,4 +1,6 @@
-//! The list of known failures.
+//! `--known`: a list of failures that must not fail a search, such as bugs that are still open.
+//!
+//! Each is identified by its *signature*, a hash of the violated property and its cause.
 
 use std::path::PathBuf;
 
@@ -6,6 +8,8 @@ use clap::Args;
 
 use super::{ADVANCED, CliError};
 use crate::report::summary::Known;
+
+const SIGNATURE_DIGITS: usize = 16;
 
 /// The file of known failures.
 #[derive(Debug, Args)]
@@ -38,10 +42,14 @@ fn parse(list: &str) -> Result<Known, usize> {
             continue;
         }
         let (digits, reason) = line.split_once(char::is_whitespace).ok_or(number)?;
-        let is_signature =
-            digits.len() == 16 && digits.bytes().all(|digit| digit.is_ascii_hexdigit());
-        let signature = u64::from_str_radix(digits, 16).ok().filter(|_| is_signature);
-        known.insert(signature.ok_or(number)?, reason.trim().to_owned());
+        // `from_str_radix` alone would also accept a sign, or a truncated signature.
+        if digits.len() != SIGNATURE_DIGITS
+            || !digits.bytes().all(|digit| digit.is_ascii_hexdigit())
+        {
+            return Err(number);
+        }
+        let signature = u64::from_str_radix(digits, 16).map_err(|_| number)?;
+        known.insert(signature, reason.trim().to_owned());
     }
     Ok(known)
 }

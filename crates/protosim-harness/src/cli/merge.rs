@@ -1,4 +1,7 @@
-//! `merge`: joins the results of several sweeps.
+//! `merge`: combines the results of several sweeps, such as the slices of a CI matrix.
+//!
+//! Each input directory holds *shards*: the results of one build for one range of seeds. The
+//! command joins them, copies the files of their failures, and then ends like a sweep.
 
 use std::fs;
 use std::io;
@@ -44,16 +47,19 @@ pub(super) fn run(args: &MergeArgs, system: &System) -> Result<u8, CliError> {
         let error = CliError::usage(format!("{} has other results", out.display()));
         return Err(error.hint("merge it too, or choose a new directory"));
     }
+
     let mut shards = Vec::new();
     for directory in &args.directories {
         shards.extend(Results::read(directory)?.shards);
     }
     let results = Results::join(shards)?;
+
     interrupt::listen()?;
     let directory = Directory::create(system, args.out.as_deref(), "merge");
     directory.warn(collect_failures(&results, &args.directories, &directory.path));
     let written = directory.write_record(RESULTS, &results);
     written.ok_or_else(|| CliError::internal("cannot write the results"))?;
+
     let conclusion = Conclusion {
         kind: "merge",
         system,
@@ -74,7 +80,9 @@ fn collect_failures(results: &Results, from: &[PathBuf], to: &Path) -> io::Resul
             let mut paths = from.iter().map(|from| from.join(artefacts::directory_of(failure)));
             paths.find(|path| path.join(SCENARIO).is_file())
         });
-        shrunk.into_iter().chain(shortest).try_for_each(|failure| copy(&failure, to))?;
+        for failure in shrunk.into_iter().chain(shortest) {
+            copy(&failure, to)?;
+        }
     }
     Ok(())
 }
@@ -90,7 +98,7 @@ fn copy(failure: &Path, to: &Path) -> io::Result<()> {
     for path in artefacts::entries(failure) {
         let name = path.file_name().unwrap_or_default();
         if name == README {
-            // Its commands name the scenario.
+            // The commands in the README must refer to the copy.
             fs::write(to.join(name), fs::read_to_string(&path)?.replace(&old, &new))?;
         } else if path.is_file() {
             fs::copy(&path, to.join(name))?;

@@ -1,4 +1,8 @@
-//! `mutate`: which mistakes does the test not notice?
+//! `mutate`: mutation testing, which measures how much a test would miss.
+//!
+//! The simulator makes the servers misbehave in one way at a time, called a *mistake*, and runs
+//! seeds until one fails. This file has the options and the output, and `search/mutate.rs` the
+//! search.
 
 use clap::Args;
 use protosim_engine::system::System;
@@ -29,7 +33,7 @@ pub(super) struct MutateArgs {
     output: Output,
 }
 
-/// What became of one mistake, as a JSON record.
+/// The result for one mistake, as a JSON record.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(super) struct MutateRecord {
     format: u32,
@@ -59,6 +63,8 @@ pub(super) fn run(
     output.print_text(
         "The servers make one mistake after the other on purpose. Does a run fail?\n\n",
     )?;
+
+    // The callback cannot fail, so the first error of stdout waits until the search has ended.
     let mut printed = Ok(());
     let mut report = |tried: &Tried| {
         if printed.is_ok() {

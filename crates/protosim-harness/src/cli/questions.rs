@@ -1,5 +1,5 @@
-//! Questions about a run that `replay` answers: the state at a moment, and whether the run still
-//! fails without one of its parts.
+//! Questions that `run` answers instead of printing a report: the state at a moment (`--at`), and
+//! whether the run still fails without one of its parts (`--without`).
 
 use clap::Args;
 use protosim_engine::engine::{Span, Time};
@@ -41,18 +41,17 @@ enum When {
 
 impl When {
     fn parse(text: &str) -> Result<Self, String> {
-        match (text, text.strip_prefix("log:")) {
-            ("violation", _) => Ok(Self::Violation),
-            (_, Some(part)) => Ok(Self::Log(part.to_owned())),
-            (_, None) => {
-                let hint =
-                    |error| format!("{error}. A moment may also be `violation` or `log:TEXT`");
-                text.parse().map(Self::Time).map_err(hint)
-            }
+        if text == "violation" {
+            return Ok(Self::Violation);
         }
+        if let Some(part) = text.strip_prefix("log:") {
+            return Ok(Self::Log(part.to_owned()));
+        }
+        let hint = |error| format!("{error}. A moment may also be `violation` or `log:TEXT`");
+        text.parse().map(Self::Time).map_err(hint)
     }
 
-    /// A first run looks for a moment that is no time.
+    /// The virtual time of the moment. Finding a violation or a log line takes an extra run.
     fn find(&self, scenario: &Scenario, system: &System) -> Result<Time, CliError> {
         match self {
             Self::Time(span) => Ok(Time::ZERO.plus(*span)),
@@ -62,7 +61,8 @@ impl When {
             }
             Self::Log(text) => {
                 let search = || LogSearch { text: text.clone(), found: None };
-                system.runner().run_watched(scenario, search).1.found.ok_or_else(|| {
+                let (_, search) = system.runner().run_watched(scenario, search);
+                search.found.ok_or_else(|| {
                     CliError::usage(format!("--at: no line of this run has `{text}`"))
                         .hint("the lines of the boot come before its first moment")
                 })
@@ -71,6 +71,7 @@ impl When {
     }
 }
 
+/// Listens for the first log line that contains `text`.
 #[derive(Debug)]
 struct LogSearch {
     text: String,
@@ -123,9 +124,11 @@ impl Questions {
             let mut runner = system.runner();
             runner.controls().until = Some(at);
             let moment = || Moment::new(scenario.names());
-            let record = runner.run_watched(scenario, moment).1.record(at);
+            let (_, moment) = runner.run_watched(scenario, moment);
+            let record = moment.record(at);
             output.print(&record, &record.to_string())?;
         }
+
         if let Some(wanted) = &self.without {
             let mut parts = without::parts(scenario);
             let names: Vec<String> = parts.iter().map(|part| part.name.clone()).collect();
@@ -135,13 +138,16 @@ impl Questions {
                 let error = CliError::usage("--without: no such part");
                 return Err(error.hint(format!("this scenario has {names}")));
             }
-            parts.into_iter().try_for_each(|part| report(part, system, output))?;
+            for part in parts {
+                run_without(part, system, output)?;
+            }
         }
         Ok(())
     }
 }
 
-fn report(part: Part, system: &System, output: Output) -> Result<(), CliError> {
+/// Runs the rest of a scenario without `part`, and prints the verdict in one line.
+fn run_without(part: Part, system: &System, output: Output) -> Result<(), CliError> {
     let Part { name, content, text, rest } = part;
     let outcome = system.runner().run(&rest);
     let result = match &outcome.verdict {

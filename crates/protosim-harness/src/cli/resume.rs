@@ -1,51 +1,60 @@
-//! Where a sweep begins: at its first seed, or after those of an earlier process.
+//! The results of a running sweep, including those of earlier processes if it was resumed.
+//!
+//! A *shard* holds the results of one build for consecutive seeds. The same build continues its
+//! shard. A new build starts another one at the next seed, so results of different builds are never
+//! mixed.
 
 use std::path::Path;
 
 use super::CliError;
 use crate::search::shards::{Results, Shard};
 
-/// The results of a sweep that has begun.
+/// The results of a sweep so far.
 #[derive(Debug)]
-pub(super) struct Begun {
+pub(super) struct Shards {
     /// The results of earlier builds.
     earlier: Vec<Shard>,
     /// The results of this build.
-    pub(super) shard: Shard,
+    pub(super) current: Shard,
 }
 
-impl Begun {
+impl Shards {
     /// A sweep that fills the empty `shard`, or continues the results in the directory `resumed`.
     pub(super) fn new(mut shard: Shard, resumed: Option<&Path>) -> Result<Self, CliError> {
-        let Some(directory) = resumed else { return Ok(Self { earlier: Vec::new(), shard }) };
+        let Some(directory) = resumed else {
+            return Ok(Self { earlier: Vec::new(), current: shard });
+        };
         let mut earlier = Results::read(directory)?.shards;
+
         let plan = |shard: &Shard| (shard.settings, shard.whole.clone(), shard.seeds.end);
         if let Some(other) = earlier.iter().find(|other| plan(other) != plan(&shard)) {
             let Shard { whole, seeds, settings, .. } = other;
             let part = if seeds == whole { String::new() } else { format!(", its part {seeds:?}") };
-            let (path, flags) = (directory.display(), settings.flags());
+            let path = directory.display();
+            let flags = settings.flags();
             let message =
                 format!("{path} has the results of another sweep: --seeds {whole:?}{flags}{part}");
             return Err(
                 CliError::usage(message).hint("repeat these options, or choose a new directory")
             );
         }
+
         let next = earlier.iter().map(|other| other.done().end).max().unwrap_or(shard.seeds.start);
-        let is_mine = |other: &Shard| other.build == shard.build && other.done().end == next;
-        match earlier.iter().position(is_mine) {
+        let can_continue = |other: &Shard| other.build == shard.build && other.done().end == next;
+        match earlier.iter().position(can_continue) {
             Some(index) => shard = Shard { is_finished: false, ..earlier.swap_remove(index) },
             None => shard.seeds.start = next,
         }
         for other in &mut earlier {
-            // The new build replays them again.
+            // The new build replays the regressions again.
             other.regressions = None;
         }
-        Ok(Self { earlier, shard })
+        Ok(Self { earlier, current: shard })
     }
 
     /// The results up to now.
     pub(super) fn results(&self) -> Results {
-        let shards = [&self.earlier[..], std::slice::from_ref(&self.shard)].concat();
+        let shards = [&self.earlier[..], std::slice::from_ref(&self.current)].concat();
         Results::join(shards).expect("each build has continued where the last one ended")
     }
 }

@@ -1,4 +1,4 @@
-//! Parses the seeds, the slice and the duration of a sweep.
+//! Parses the options that say how much a sweep runs: `--seeds`, `--partition` and `--duration`.
 
 use std::ops::Range;
 

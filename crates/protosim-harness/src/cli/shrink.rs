@@ -1,4 +1,7 @@
-//! `shrink`: reduces a failing scenario while it fails in the same way.
+//! `shrink`: minimizes a failing scenario while it fails in the same way.
+//!
+//! This file has the options and the output, and `search/shrink` the algorithm. The report also
+//! gives the *moment of decision*: the time after which the failure was inevitable.
 
 use std::path::PathBuf;
 
@@ -22,11 +25,11 @@ use crate::search::clock::Stopwatch;
 use crate::search::report::Report;
 use crate::search::shrink::{Budget, End, NotShrunk, Shrunk, shrink};
 
-/// After this time, the moment of decision begins no further run, if runs are cheap.
+/// The time limit for finding the moment of decision, for a system with cheap runs.
 const DECISION_MAX: Span = Span::from_secs(8);
 
 /// The exit code when there is nothing to shrink.
-const NOTHING_TO_RUN: u8 = 4;
+const NOTHING_TO_SHRINK: u8 = 4;
 
 /// Minimize a failing scenario while it fails in the same way.
 ///
@@ -66,6 +69,7 @@ pub(super) fn run(args: &ShrinkArgs, system: &System) -> Result<u8, CliError> {
             path.display()
         ));
     }
+
     let stopwatch = Stopwatch::start();
     let is_over = || stopwatch.ns() >= args.shrink_limit.as_ns();
     let runs_max = args.runs.unwrap_or(u64::MAX);
@@ -80,15 +84,17 @@ pub(super) fn run(args: &ShrinkArgs, system: &System) -> Result<u8, CliError> {
                 Verdict::Unknown(_) => "it has no verdict",
             };
             print_diagnostic(&format!("nothing to shrink in {}: {reason}", path.display()));
-            return Ok(NOTHING_TO_RUN);
+            return Ok(NOTHING_TO_SHRINK);
         }
         Err(NotShrunk::Differs) => {
             return Err(CliError::nondeterminism("the same scenario gave two different runs"));
         }
     };
     let wall_ns = stopwatch.ns();
+
     let out = args.out.clone().unwrap_or_else(|| path.with_file_name(SHRUNK));
     let mut report = report(system, &shrunk, wall_ns);
+    // The report took long to compute, so it is printed even if the file cannot be written.
     let written = report.write_file(&out);
     let record =
         ShrinkRecord::of(system, &shrunk, wall_ns, out.display().to_string(), report.explained());
@@ -107,7 +113,8 @@ pub(super) fn report<'a>(system: &'a System, shrunk: &Shrunk, wall_ns: u64) -> R
 
 /// Adds the moment of decision, with at most `runs` runs. Expensive runs get more time.
 pub(super) fn add_decision(report: &mut Report<'_>, system: &System, runs: u64) {
-    let (stopwatch, limit) = (Stopwatch::start(), DECISION_MAX.times(system.run_cost));
+    let stopwatch = Stopwatch::start();
+    let limit = DECISION_MAX.times(system.run_cost);
     report.add_decision(runs, &|| stopwatch.ns() >= limit.as_ns() || is_interrupted());
 }
 
@@ -148,7 +155,8 @@ impl ShrinkRecord {
         explained: Explained,
     ) -> Self {
         let finding = shrunk.outcome.finding().expect("a shrunk scenario fails");
-        let (size, before) = (shrunk.size, shrunk.size_before);
+        let size = shrunk.size;
+        let before = shrunk.size_before;
         Self {
             format: FORMAT,
             kind: "shrink",

@@ -1,4 +1,8 @@
-//! `sweep`: many seeds on all cores.
+//! `sweep`: replays the stored regressions, and then runs many seeds on all cores.
+//!
+//! Results are saved every few seconds as a *shard*, from which a killed sweep can resume. Failures
+//! are grouped by their *signature*, and only the shortest runs of each group keep their files. At
+//! the end, `conclusion.rs` shrinks and reports them.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -16,7 +20,7 @@ use super::conclusion::{Conclusion, ConclusionArgs};
 use super::directory::Directory;
 use super::hashes::OtherProcess;
 use super::interrupt::{self, is_interrupted};
-use super::resume::Begun;
+use super::resume::Shards;
 use super::seeds::{Seeds, Slice, parse_seeds, parse_slice, seed_count};
 use super::{
     ADVANCED, CliError, Frontend, OverrideArgs, ProfileName, SearchArgs, print_diagnostic,
@@ -33,12 +37,12 @@ use crate::search::shards::{RESULTS, Shard, build_of};
 use crate::search::sweep::{SweepPlan, sweep};
 
 /// How often to write the results. A killed sweep loses no more than this.
-const SAVE: Span = Span::from_secs(2);
+const SAVE_INTERVAL: Span = Span::from_secs(2);
 
-/// The seeds of a first look. If they pass, the report recommends a longer sweep.
+/// The seeds of a default sweep. If they pass, the report recommends a longer sweep.
 const FIRST_SEEDS: Seeds = 0..100;
 
-/// The seeds of a sweep that has only a duration. They have slices, and last for years.
+/// The seeds of a sweep that has only a duration. The range is finite, so that it can be sliced.
 const DURATION_SEEDS: Seeds = 0..1_000_000_000_000;
 
 /// Run many seeds on all cores.
@@ -121,6 +125,7 @@ impl Length {
 impl SweepArgs {
     /// The regressions to replay first, if there are any.
     fn regressions(&self, system: &System) -> Result<Option<Vec<(PathBuf, Scenario)>>, CliError> {
+        // One slice is enough to replay them.
         if self.no_regressions || self.partition.is_some_and(|slice| slice.index > 1) {
             return Ok(None);
         }
@@ -158,9 +163,10 @@ pub(super) fn run(
     if args.count_failures {
         return count_failures(args, system, &plan, context.clone());
     }
+
     let scenarios = args.regressions(system)?;
-    let mut sweeping = Sweeping::new(args, system, &plan, whole)?;
-    let shard = &mut sweeping.begun.shard;
+    let mut running = RunningSweep::new(args, system, &plan, whole)?;
+    let shard = &mut running.shards.current;
     shard.regressions =
         scenarios.map(|all| regressions::replay(&all, system, plan.jobs, plan.judge));
     let mut failures_max = plan.failures_max;
@@ -168,23 +174,25 @@ pub(super) fn run(
         print_diagnostic(&format!("regressions: {}", regressions.text()));
         failures_max = failures_max.saturating_sub(regressions.unmet.len() as u64);
     }
+
     let other = OtherProcess::new(system, plan.settings, &plan.seeds);
     let seeds = shard.done().end..plan.seeds.end;
     let total = if length.seeds.is_some() { seed_count(&seeds) } else { None };
     let judge = |outcome| other.compare(outcome);
-    sweeping.run(&SweepPlan { seeds, failures_max, judge: &judge, ..plan }, total);
+    running.run(&SweepPlan { seeds, failures_max, judge: &judge, ..plan }, total);
 
     let conclusion = Conclusion {
         kind: "sweep",
         system,
-        results: &sweeping.begun.results(),
-        directory: &sweeping.directory,
+        results: &running.shards.results(),
+        directory: &running.directory,
         args: &args.conclusion,
         is_slice: args.partition.is_some(),
         jobs: plan.jobs,
     };
-    let nondeterministic = sweeping.nondeterministic;
+    let nondeterministic = running.nondeterministic;
     let exit_code = conclusion.conclude(SweepContext { nondeterministic, ..context.clone() })?;
+
     if exit_code == 0 && length.seeds == Some(FIRST_SEEDS) && args.partition.is_none() {
         let longer =
             format!("{} sweep --duration 10m{}", system.names().command, plan.settings.flags());
@@ -207,10 +215,11 @@ fn count_failures(
     sweep(system, plan, &mut |outcome, wall_ns| {
         summary.add(&outcome, wall_ns);
         let overrides = plan.settings.of(outcome.seed);
-        failures.extend(
-            outcome.finding().map(|found| FailureRecord::new(outcome.seed, found, &overrides)),
-        );
+        if let Some(finding) = outcome.finding() {
+            failures.push(FailureRecord::new(outcome.seed, finding, &overrides));
+        }
     });
+
     context.wall_ns = stopwatch.ns();
     context.cpu_ns = cpu_ns();
     context.is_interrupted = is_interrupted();
@@ -220,21 +229,20 @@ fn count_failures(
 }
 
 /// A sweep that writes its results and failures while it runs, so that they survive a kill.
-struct Sweeping<'a> {
+struct RunningSweep<'a> {
     system: &'a System,
-    begun: Begun,
+    shards: Shards,
     directory: Directory,
     /// The directories of failures that the sweep removes when it has shorter ones.
     written: BTreeSet<PathBuf>,
     /// A seed whose second run differed from the first one.
     nondeterministic: Option<Seed>,
-    /// Measures the wall time that the shard does not have yet.
-    stopwatch: Stopwatch,
-    /// The CPU time of this process that the shard has.
-    cpu_ns: u64,
+    since_save: Stopwatch,
+    /// The CPU time of this process at the last save.
+    saved_cpu_ns: u64,
 }
 
-impl<'a> Sweeping<'a> {
+impl<'a> RunningSweep<'a> {
     /// A sweep over the seeds of `plan`, which are a slice of `whole`.
     fn new(
         args: &SweepArgs,
@@ -255,12 +263,12 @@ impl<'a> Sweeping<'a> {
         let written = resumed.iter().flat_map(|path| artefacts::entries(&path.join(FAILURES)));
         Ok(Self {
             system,
-            begun: Begun::new(shard, resumed)?,
+            shards: Shards::new(shard, resumed)?,
             directory: Directory::create(system, destination.directory.as_deref(), "sweep"),
             written: written.collect(),
             nondeterministic: None,
-            stopwatch: Stopwatch::start(),
-            cpu_ns: 0,
+            since_save: Stopwatch::start(),
+            saved_cpu_ns: 0,
         })
     }
 
@@ -271,14 +279,16 @@ impl<'a> Sweeping<'a> {
         self.remove_unlisted();
         // A sweep that is killed at once can be resumed too.
         self.save();
+
         sweep(self.system, plan, &mut |outcome, wall_ns| {
-            self.begun.shard.summary.add(&outcome, wall_ns);
-            self.keep(&outcome);
-            if self.stopwatch.ns() >= SAVE.as_ns() {
+            self.shards.current.summary.add(&outcome, wall_ns);
+            self.save_failures(&outcome);
+            if self.since_save.ns() >= SAVE_INTERVAL.as_ns() {
                 self.save();
             }
+
             bar.inc(1);
-            let failed = self.begun.shard.summary.failed;
+            let failed = self.shards.current.summary.failed;
             if outcome.finding().is_some() {
                 bar.set_message(format!("{} failed", count(failed)));
             }
@@ -291,10 +301,11 @@ impl<'a> Sweeping<'a> {
                 ));
             }
         });
+
         drop(bar);
-        self.begun.shard.is_finished = !is_interrupted();
+        self.shards.current.is_finished = !is_interrupted();
         self.save();
-        match self.begun.shard.done() {
+        match self.shards.current.done() {
             done if done.end == plan.seeds.end => {}
             done if done.is_empty() => print_diagnostic("stopped after the regressions"),
             done => print_diagnostic(&format!("stopped after the seeds {done:?}")),
@@ -304,21 +315,22 @@ impl<'a> Sweeping<'a> {
     /// Writes the results, from which the sweep can be resumed.
     fn save(&mut self) {
         let cpu_ns = cpu_ns().unwrap_or_default();
-        self.begun.shard.cpu_ns += cpu_ns - std::mem::replace(&mut self.cpu_ns, cpu_ns);
-        self.begun.shard.wall_ns += std::mem::replace(&mut self.stopwatch, Stopwatch::start()).ns();
-        self.directory.write_record(RESULTS, &self.begun.results());
+        self.shards.current.cpu_ns += cpu_ns - self.saved_cpu_ns;
+        self.shards.current.wall_ns += self.since_save.ns();
+        self.saved_cpu_ns = cpu_ns;
+        self.since_save = Stopwatch::start();
+        self.directory.write_record(RESULTS, &self.shards.results());
     }
 
     /// Writes the files for each finding of a run that is among the shortest of its signature.
-    fn keep(&mut self, outcome: &Outcome) {
+    fn save_failures(&mut self, outcome: &Outcome) {
         for finding in outcome.findings() {
-            let shard = &self.begun.shard;
-            if shard.summary.failures[&finding.signature()]
-                .iter()
-                .all(|kept| kept.seed != outcome.seed)
-            {
+            let shard = &self.shards.current;
+            let shortest = &shard.summary.failures[&finding.signature()];
+            if !shortest.iter().any(|failure| failure.seed == outcome.seed) {
                 continue;
             }
+
             let overrides = shard.settings.of(outcome.seed);
             let scenario = self.system.draw(outcome.seed, &overrides);
             let outcome = outcome.led_by(|other| other == finding).expect("one of its findings");
@@ -337,7 +349,7 @@ impl<'a> Sweeping<'a> {
     /// Removes the failures that the results do not list. A shrunk one stays, so that each
     /// signature is shrunk once.
     fn remove_unlisted(&mut self) {
-        let summary = self.begun.results().summary();
+        let summary = self.shards.results().summary();
         let listed: Vec<String> =
             summary.failures.values().flatten().map(artefacts::directory_of).collect();
         let is_unlisted = |path: &PathBuf| {

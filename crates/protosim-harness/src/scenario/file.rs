@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 /// Why a scenario could not be read or written.
 #[derive(Debug, thiserror::Error)]
 pub enum FileError {
-    /// The file system refused.
+    /// The file could not be read or written.
     #[error("{path}: {error}")]
     Io {
         /// The file.
@@ -24,7 +24,7 @@ pub enum FileError {
         /// What the operating system reported.
         error: io::Error,
     },
-    /// The text is no valid scenario.
+    /// The text is not a valid scenario.
     #[error("{path}:{error}")]
     Invalid {
         /// The file.
@@ -83,15 +83,18 @@ pub fn text_in(bytes: &[u8]) -> Result<&str, Invalid> {
 ///
 /// All errors in order. If the text does not parse, only the first one.
 pub fn parse(text: &str, system: &System) -> Result<Scenario, Vec<Invalid>> {
-    refuse_foreign(text).map_err(|error| vec![error])?;
+    check_format(text).map_err(|error| vec![error])?;
     let mut reader = serde_json::Deserializer::from_str(text);
     let mut scenario: Scenario = system
         .section_types
         .during(|| serde_path_to_error::deserialize(&mut reader))
         .map_err(|error| vec![malformed(text, &error)])?;
     reader.end().map_err(|error| vec![syntax(text, &error)])?;
+
     system.complete(&mut scenario);
+    // The file has the user's names for nodes, and the simulator works with `r0`, `r1` and so on.
     scenario.translate(NodeNames::canonical);
+
     let mut errors: Vec<Invalid> = problems(&scenario, system)
         .into_iter()
         .map(|problem| Invalid::at(locate(text, &problem.path, problem.part), problem.message))
@@ -100,14 +103,16 @@ pub fn parse(text: &str, system: &System) -> Result<Scenario, Vec<Invalid>> {
     if errors.is_empty() { Ok(scenario) } else { Err(errors) }
 }
 
-/// Refuses text that is not JSON, and other formats before their unknown fields.
-fn refuse_foreign(text: &str) -> Result<(), Invalid> {
+/// Refuses text that is not JSON, or has another format version. This comes first, because errors
+/// about the unknown fields of another version would be misleading.
+fn check_format(text: &str) -> Result<(), Invalid> {
     #[derive(Deserialize)]
     struct Head {
         format: u64,
     }
     let format = match serde_json::from_str(text) {
         Ok(Head { format }) => format,
+        // The full parse reports a missing or mistyped `format`, with its position.
         Err(error) if error.is_data() => return Ok(()),
         Err(error) => return Err(syntax(text, &error)),
     };
@@ -131,6 +136,7 @@ fn malformed(text: &str, error: &serde_path_to_error::Error<serde_json::Error>) 
     }
     let message = message_of(inner);
     let path = source_location::Path::from(error.path());
+    // Serde tells the kind of an error only in its message.
     let position = match message.split('`').collect::<Vec<_>>()[..] {
         // The deserializer has left a field when it finds the duplicate.
         ["duplicate field ", name, ..] => locate(text, &path.field(name), Part::SecondName),
@@ -176,7 +182,7 @@ where
     Scenario<S>: Clone + Serialize,
 {
     let mut text = serde_json::to_string_pretty(&scenario.spelled())
-        .expect("a scenario has neither strange keys nor anything that fails");
+        .expect("a scenario is plain data with string keys");
     text.push('\n');
     text
 }
@@ -185,7 +191,7 @@ where
 ///
 /// # Errors
 ///
-/// When the file system refuses.
+/// When the file cannot be written.
 pub fn write(path: &Path, scenario: &Scenario) -> Result<(), FileError> {
     write_atomically(path, text_of(scenario).as_bytes())
         .map_err(|error| FileError::Io { path: path.to_owned(), error })
@@ -195,23 +201,24 @@ pub fn write(path: &Path, scenario: &Scenario) -> Result<(), FileError> {
 ///
 /// # Errors
 ///
-/// When the file system refuses.
+/// When the file cannot be written.
 pub fn write_atomically(path: &Path, bytes: &[u8]) -> io::Result<()> {
     if let Some(directory) = path.parent().filter(|parent| !parent.as_os_str().is_empty()) {
         fs::create_dir_all(directory)?;
     }
+
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(format!(".{}.tmp", std::process::id()));
-    let beside = path.with_file_name(name);
-    let written = fs::File::create(&beside)
+    let temporary = path.with_file_name(name);
+    let written = fs::File::create(&temporary)
         .and_then(|mut file| {
             file.write_all(bytes)?;
             file.sync_all()
         })
-        .and_then(|()| fs::rename(&beside, path));
+        .and_then(|()| fs::rename(&temporary, path));
     if written.is_err() {
         // The first error matters more.
-        fs::remove_file(&beside).ok();
+        fs::remove_file(&temporary).ok();
     }
     written
 }

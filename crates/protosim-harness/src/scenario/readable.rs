@@ -9,7 +9,10 @@ use serde_json::value::RawValue;
 use crate::scenario::file;
 
 /// The fields that are written even if they have their default value.
-const ALWAYS: [&str; 3] = ["format", "seed", "expect"];
+const ALWAYS_WRITTEN: [&str; 3] = ["format", "seed", "expect"];
+
+/// A list of this many characters gets one line for each item.
+const LONG_LIST: usize = 80;
 
 /// The text of a scenario without its default values. Parsing it returns an equal scenario.
 ///
@@ -24,16 +27,19 @@ pub fn text_of(scenario: &Scenario, system: &System) -> String {
     document.page()
 }
 
-/// Removes each field below `path` without which the document still `is_equal`.
+/// Removes each field below `path` without which the document still `is_equal`. The path has the
+/// index of a child at each level.
 fn prune(document: &mut Json, path: &mut Vec<usize>, is_equal: &dyn Fn(&Json) -> bool) {
-    for place in (0..document.children_at(path).len()).rev() {
-        let child = document.children_at(path).remove(place);
-        let is_optional = |name: &String| !(path.is_empty() && ALWAYS.contains(&name.as_str()));
+    // Backwards, so that a removal does not shift the children that are still to come.
+    for index in (0..document.children_at(path).len()).rev() {
+        let child = document.children_at(path).remove(index);
+        let is_optional =
+            |name: &String| !(path.is_empty() && ALWAYS_WRITTEN.contains(&name.as_str()));
         if child.name.as_ref().is_some_and(is_optional) && is_equal(document) {
             continue;
         }
-        document.children_at(path).insert(place, child);
-        path.push(place);
+        document.children_at(path).insert(index, child);
+        path.push(index);
         prune(document, path, is_equal);
         path.pop();
     }
@@ -73,9 +79,10 @@ impl Json {
     }
 
     fn children_at(&mut self, path: &[usize]) -> &mut Vec<Self> {
-        path.iter().fold(&mut self.children, |children, place| &mut children[*place].children)
+        path.iter().fold(&mut self.children, |children, index| &mut children[*index].children)
     }
 
+    /// `"name": ` for a field, and nothing for an item of a list.
     fn label(&self) -> String {
         self.name
             .as_deref()
@@ -86,8 +93,10 @@ impl Json {
         self.children.iter().map(text_of).collect::<Vec<_>>().join(separator)
     }
 
+    /// The value on a single line.
     fn line(&self) -> String {
-        let (label, inside) = (self.label(), self.joined(", ", Self::line));
+        let label = self.label();
+        let inside = self.joined(", ", Self::line);
         match &self.shape {
             Shape::Scalar(text) => label + text,
             Shape::Array => format!("{label}[{inside}]"),
@@ -100,7 +109,7 @@ impl Json {
     fn page(&self) -> String {
         let field = |field: &Self| {
             let line = field.line();
-            if !matches!(field.shape, Shape::Array) || line.len() < 80 {
+            if !matches!(field.shape, Shape::Array) || line.len() < LONG_LIST {
                 return line;
             }
             format!("{}[\n    {}\n  ]", field.label(), field.joined(",\n    ", Self::line))

@@ -25,14 +25,18 @@ pub fn schema(system: &System) -> Value {
 /// Replaces plain strings by the names of the system.
 fn insert_names(schema: &mut Value, system: &System) {
     let kinds = system.names().kinds;
+    // Only a scenario knows the names of the nodes.
     let names = system.draw(Seed::new(0), &Overrides::default()).names();
     let has_aliases = !names.aliases.is_empty();
     let definitions = schema["$defs"].as_object_mut().expect("a schema has definitions");
     definitions.insert("Selector".to_owned(), selector(names));
     definitions.insert("Trigger".to_owned(), trigger(system));
+
+    // The names of generic types may have a suffix.
     let step = definitions.iter_mut().find(|(name, _)| name.starts_with("Step"));
     let (_, step) = step.expect("a scenario has steps");
-    limit_step(step);
+    require_one_gate(step);
+
     let packet_fault = &mut definitions["NamedPacketFault"]["properties"];
     packet_fault["kind"] = json!({ "enum": kinds.messages });
     for end in ["from", "to"] {
@@ -40,10 +44,13 @@ fn insert_names(schema: &mut Value, system: &System) {
         packet_fault[end] =
             json!({ "description": "A single node.", "type": "string", "pattern": pattern });
     }
+
+    // In an expectation with `commits`, the keys of that map are selectors.
     let commits = definitions.get_mut("Expectation").map(|one| &mut one["properties"]["commits"]);
     if let Some(commits) = commits.filter(|commits| commits.is_object()) {
         commits["propertyNames"] = json!({ "$ref": "#/$defs/Selector" });
     }
+
     let variants =
         definitions["Action"]["oneOf"].as_array_mut().expect("an action has several variants");
     for variant in variants {
@@ -56,6 +63,7 @@ fn insert_names(schema: &mut Value, system: &System) {
     }
 }
 
+/// Restricts the `fields` of a fault to the system's zones and message kinds.
 fn insert_kinds(fields: &mut Map<String, Value>, kinds: Kinds) {
     if let Some(zone) = fields.get_mut("zone") {
         *zone = json!({ "enum": kinds.zones });
@@ -68,13 +76,16 @@ fn insert_kinds(fields: &mut Map<String, Value>, kinds: Kinds) {
     }
 }
 
-/// A server or a client by number, as [`protosim_engine::names::NodeNames`] parses it.
+/// A server (0 to 31) or a client by number, as [`protosim_engine::names::NodeNames`] parses it.
 const NUMBERED: &str = "(r0*([12]?[0-9]|3[01])|c0*[0-9]{1,2})";
 
+/// The schema of a word that names nodes.
 fn selector(NodeNames { roles, aliases, .. }: NodeNames) -> Value {
-    let roles: Vec<&str> = roles.iter().chain(aliases.iter().map(|it| &it.1)).copied().collect();
+    let roles: Vec<&str> =
+        roles.iter().chain(aliases.iter().map(|(_, alias)| alias)).copied().collect();
     let escape = if aliases.is_empty() { "" } else { "@?" };
     let words = "replicas?|clients?|subject|peer|all";
+    // Any node by its index, from 0 to 127.
     let number = "n0*([0-9]|[1-9][0-9]|1[01][0-9]|12[0-7])";
     let known = ["r0", "c0", "replicas", "clients", "all", "subject"];
     let known: Vec<&str> = known.iter().chain(&roles).copied().collect();
@@ -95,7 +106,9 @@ fn trigger(system: &System) -> Value {
             .map(|(_, kind)| *kind)
             .collect()
     };
-    let (numbered, others) = (kinds_with(true), kinds_with(false));
+    let numbered = kinds_with(true);
+    let others = kinds_with(false);
+
     let packet = "A packet of this kind. `node` is its sender when it is sent and its receiver when it is delivered, `peer` the other end, and `identity` its operation, view or session.";
     let mut events = vec![
         event(packet, &["sent", "delivered"], Some(kinds.messages), &["peer", "identity"]),
@@ -117,7 +130,8 @@ fn trigger(system: &System) -> Value {
     json!({ "description": "An event that starts or ends a step.", "oneOf": events })
 }
 
-/// Events with these names, kinds and further fields.
+/// The schema of triggers whose `moment` is one of `names`. Of the optional fields `text`, `peer`
+/// and `identity`, they allow those in `further`.
 fn event(text: &str, names: &[&str], kinds: Option<&[&str]>, further: &[&str]) -> Value {
     let selector = json!({ "anyOf": [{ "$ref": "#/$defs/Selector" }, { "type": "null" }] });
     let number = json!({ "type": ["integer", "null"], "minimum": 0, "maximum": u64::MAX });
@@ -152,8 +166,8 @@ fn event(text: &str, names: &[&str], kinds: Option<&[&str]>, further: &[&str]) -
     })
 }
 
-/// A step starts in one way.
-fn limit_step(step: &mut Value) {
+/// A step needs a start, and at most one of `at`, `after` and `settled`.
+fn require_one_gate(step: &mut Value) {
     let needs = |field: &str| json!({ "required": [field] });
     let both = |one: &str, other: &str| json!({ "not": { "required": [one, other] } });
     step["anyOf"] = ["at", "after", "settled", "on"].map(needs).into_iter().collect();
