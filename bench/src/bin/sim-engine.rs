@@ -2,10 +2,14 @@
 //!
 //! `cargo run --release --bin sim-engine -- [VALUES]`
 
+#[path = "../../../crates/protosim-engine/tests/world/broadcast.rs"]
+mod broadcast;
+
 use std::time::Instant;
 
-use protosim_engine::engine::broadcast::{Broadcast, BroadcastNode};
 use protosim_engine::engine::{LinkRates, Seed, Setup, Span, Time, World};
+
+use self::broadcast::{Broadcast, BroadcastNode};
 
 fn main() {
     let values =

@@ -10,9 +10,12 @@ pub mod processor;
 mod window;
 
 pub use peers::{by_madsim, by_turmoil};
+#[path = "../../../crates/protosim-engine/tests/world/broadcast.rs"]
+mod broadcast;
 
-use protosim_engine::engine::broadcast::{Broadcast, BroadcastNode};
 use protosim_engine::engine::{LinkRates, Seed, Setup, Span, Time, World};
+
+use self::broadcast::{Broadcast, BroadcastNode};
 
 /// The number of nodes, with the sender.
 pub const NODES: u8 = 5;

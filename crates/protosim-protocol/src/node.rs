@@ -214,6 +214,7 @@ impl<P: Protocol> Process for Node<P> {
     type Event = Event<P>;
     type Command = Work<P>;
     type Blueprint = Arc<Config<P>>;
+    type Disks = protosim_disk::Disk;
 
     const MESSAGE_KINDS: &'static [&'static str] =
         Self::ALL_KINDS.split_at(P::MESSAGES.len() + OWN_KINDS + P::CONNECTIONS as usize).0;

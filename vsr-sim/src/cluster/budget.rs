@@ -23,8 +23,9 @@ use vsr_core::superblock::{COPIES, Superblock};
 
 use super::node::node_of;
 use super::replica::zone_of;
+use protosim_disk::{Disk, DiskFaultClass, SECTOR_SIZE};
 use protosim_engine::engine::random::{Dice, Keyed};
-use protosim_engine::engine::{Disk, DiskFaultClass, NodeIndex, NodeSet, SECTOR_SIZE, Seed};
+use protosim_engine::engine::{NodeIndex, NodeSet, Seed};
 
 /// Which stored bytes the faults of a run may corrupt.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

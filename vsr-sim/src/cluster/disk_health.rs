@@ -5,7 +5,8 @@ use vsr_core::io::Zone;
 use vsr_core::superblock::{COPIES, Superblock};
 
 use super::replica::{zone_at, zone_of};
-use protosim_engine::engine::{Disk, DiskIncident, DiskIncidentKind, NodeIndex, NodeSet};
+use protosim_disk::Disk;
+use protosim_engine::engine::{DiskIncident, DiskIncidentKind, NodeIndex, NodeSet};
 
 /// The nodes whose current process has met disk failures, by kind of failure. Failures of earlier
 /// processes do not count, unless they have damaged the disk.

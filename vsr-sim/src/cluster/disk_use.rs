@@ -1,7 +1,7 @@
 //! How a replica may use its disk. The sizes are those of `FORMAT.md`, and not taken from the code:
 //! a replica that moves its records agrees with itself, but cannot read the disk of a release.
 
-use protosim_engine::engine::disk::SECTOR_SIZE;
+use protosim_disk::SECTOR_SIZE;
 use vsr_core::checksum::Checksum;
 use vsr_core::configuration::Configuration;
 use vsr_core::header::Header;

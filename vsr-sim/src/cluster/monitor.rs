@@ -22,9 +22,10 @@ use super::service::{AnyService, HistoryRecorder, Machine};
 use super::wire;
 use crate::Vsr;
 use crate::checkers::{Checkers, CoverageMark, Delivery, DiskBytes, Finding, FindingKind};
+use protosim_disk::{Disk, SECTOR_SIZE};
 use protosim_engine::engine::Nodes;
 use protosim_engine::engine::disk::{
-    Disk, DiskContent, DiskIncident, DiskIncidentKind, Resolution, SECTOR_SIZE, Write,
+    DiskContent, DiskIncident, DiskIncidentKind, Resolution, Write,
 };
 use protosim_engine::engine::network::Packet;
 use protosim_engine::engine::node::{Incarnation, NodeIndex, NodeSet};

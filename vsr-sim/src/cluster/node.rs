@@ -91,6 +91,7 @@ impl Process for Node {
     type Event = Event;
     type Command = Work;
     type Blueprint = Blueprint;
+    type Disks = protosim_disk::Disk;
 
     const MESSAGE_KINDS: &'static [&'static str] = PACKET_KINDS;
     const EVENT_KINDS: &'static [&'static str] = EVENT_KINDS;

@@ -5,14 +5,12 @@ use vsr_core::header::HEADER_SIZE;
 use super::draw::cue;
 use super::{Action, Clocks, Cluster, Profile, Scenario, TimeoutSpans, draw_replacement};
 use crate::cluster::budget::Budget;
+use protosim_disk::swarm::{DiskSwarmConfig, draw_disk_plan, draw_failing_reads, draw_rates};
 use protosim_engine::engine::DiskRates;
 use protosim_engine::engine::random::Stream;
 use protosim_engine::engine::time::Span;
 use protosim_engine::engine::{Corruption, CorruptionTarget};
-use protosim_engine::faults::{
-    DiskSwarmConfig, Fault, Selector, Step, StepDuration, Trigger, WorldEventName, draw_disk_plan,
-    draw_failing_reads, draw_rates,
-};
+use protosim_engine::faults::{Fault, Selector, Step, StepDuration, Trigger, WorldEventName};
 
 /// The targets of disk faults, with their weights.
 const SERVERS: [(u32, &str); 4] = [(4, "replica"), (3, "primary"), (2, "backup"), (2, "busy")];

@@ -9,7 +9,7 @@ use super::phases::Run;
 use crate::cluster::budget::SLOTS_PER_HEADER_SECTOR;
 use crate::cluster::node::{node_of, replica_at};
 use crate::cluster::replica::zone_of;
-use protosim_engine::engine::SECTOR_SIZE;
+use protosim_disk::SECTOR_SIZE;
 use protosim_engine::engine::node::{Incarnation, NodeIndex, NodeSet};
 use protosim_engine::run::Ended;
 use protosim_engine::run::FindingKind;

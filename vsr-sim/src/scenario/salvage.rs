@@ -3,7 +3,8 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use protosim_engine::engine::{Disk, NodeIndex};
+use protosim_disk::Disk;
+use protosim_engine::engine::NodeIndex;
 use protosim_engine::run::{Ended, FindingKind};
 use vsr_core::configuration::SNAPSHOT_SIZE_LIMIT;
 use vsr_core::io::{Effect, Effects, Halt, ReadError, Zone};

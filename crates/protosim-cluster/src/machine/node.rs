@@ -496,6 +496,7 @@ impl Process for Node {
     type Event = Event;
     type Command = Order;
     type Blueprint = Blueprint;
+    type Disks = protosim_engine::engine::disk::NoDisks;
 
     const MESSAGE_KINDS: &'static [&'static str] = Packet::KINDS;
     const EVENT_KINDS: &'static [&'static str] = event::KINDS;

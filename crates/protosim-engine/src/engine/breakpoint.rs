@@ -75,6 +75,36 @@ pub struct Observation {
     pub identity: Option<u64>,
 }
 
+impl Observation {
+    /// Something that happens at one node, without a packet.
+    #[inline]
+    pub(super) const fn at_node(moment: WorldEvent, kind: u8, node: NodeIndex) -> Self {
+        Self { moment, kind, node, peer: None, packet: None, identity: None }
+    }
+
+    #[inline]
+    pub(super) const fn sent(packet: PacketName) -> Self {
+        Self {
+            moment: WorldEvent::Sent,
+            kind: packet.kind,
+            node: packet.from,
+            peer: Some(packet.to),
+            packet: Some(packet),
+            identity: Some(packet.identity),
+        }
+    }
+
+    #[inline]
+    pub(super) const fn delivered(packet: PacketName) -> Self {
+        Self {
+            moment: WorldEvent::Delivered,
+            node: packet.to,
+            peer: Some(packet.from),
+            ..Self::sent(packet)
+        }
+    }
+}
+
 #[derive(Clone, Debug)]
 struct Breakpoint {
     id: BreakpointId,
@@ -122,9 +152,16 @@ impl Breakpoints {
         self.masks[moment as usize] >> kind & 1 == 1
     }
 
-    /// Counts an observation.
+    /// Counts an observation towards each breakpoint that matches it.
+    #[inline]
+    pub(crate) fn observe(&mut self, time: Time, observation: Observation) {
+        if self.waits_for(observation.moment, observation.kind) {
+            self.count_down(time, observation);
+        }
+    }
+
     #[cold]
-    pub(crate) fn see(&mut self, time: Time, observation: Observation) {
+    fn count_down(&mut self, time: Time, observation: Observation) {
         let mut over = Vec::new();
         for watch in &mut self.breakpoints {
             let Pattern { moment, kind, nodes, peers, identity } = watch.pattern;

@@ -1,23 +1,16 @@
 //! The driver's interface to a world between events.
 
-use super::breakpoint::WorldEvent;
-use super::disk::{Corruption, CorruptionTarget, Disk, DiskContent, Resolution, WriteFault};
-use super::event_loop::node_words;
+use super::breakpoint::{Observation, WorldEvent};
+use super::disk::{DiskFault, Disks as _};
 use super::network::{Dropped, Network, NetworkFaultId};
 use super::node::{Incarnation, NodeIndex, NodeSet};
 use super::nodes::Nodes;
 use super::observer::Observer;
-use super::process::{Effects, Intervention, Process, Zone};
-use super::random::{Dice, Seed};
+use super::process::{Effects, Intervention, Process};
+use super::random::Seed;
 use super::time::{LocalTime, Span, Time, WallTime};
+use super::trace::{node_words, tag};
 use super::world::{Counters, NodeState, Scheduled, Setup, World};
-
-/// The tags of trace records.
-mod tag {
-    pub(super) const RELEASED: u8 = 4;
-    pub(super) const CRASHED: u8 = 20;
-    pub(super) const RESOLVED: u8 = 21;
-}
 
 impl<P: Process, O: Observer<P>> World<P, O> {
     /// Crashes the process of a node. Its remaining effects are dropped, and each write under way
@@ -41,33 +34,14 @@ impl<P: Process, O: Observer<P>> World<P, O> {
             self.acting = None;
             self.effects = Effects::default();
         }
-        self.resolve_writes(index);
+
+        let (disks, mut host) = self.disks_and_host();
+        disks.node_crashed(&mut host, index);
         for scheduled in backlog {
             self.forget(scheduled);
         }
-        self.see(WorldEvent::Crashed, 0, (index, None), None);
+        self.breakpoints.observe(self.now, Observation::at_node(WorldEvent::Crashed, 0, index));
         true
-    }
-
-    fn resolve_writes(&mut self, node: NodeIndex) {
-        if self.disk.writes_under_way(node).len() > 0 {
-            self.counters.crashes_while_writing += 1;
-        }
-        while let Some((slot, resolution)) = self.disk.resolve_next(self.now, node) {
-            self.counters.writes_resolved += 1;
-            let write = &self.disk.writes[slot];
-            let (new, old) = match resolution {
-                Resolution::Kept => (1, 0),
-                Resolution::Lost | Resolution::Late => (0, 1),
-                Resolution::Torn { new, old } => {
-                    self.counters.writes_torn += 1;
-                    (new, old)
-                }
-            };
-            let words = [write.offset, u64::from(new) << 32 | u64::from(old)];
-            self.trace.add(node_words(tag::RESOLVED, node, write.zone.0, words));
-            self.observer.write_resolved(self.now, write, resolution, &self.disk);
-        }
     }
 
     /// Drops an input that waited for a crashed process.
@@ -76,14 +50,12 @@ impl<P: Process, O: Observer<P>> World<P, O> {
             Scheduled::Arrive { packet } | Scheduled::Deliver { packet } => {
                 self.drop_packet(packet, Dropped::NodeDown);
             }
-            Scheduled::Written { write } => drop(self.disk.writes.remove(write)),
-            Scheduled::Read { read } => drop(self.disk.reads.remove(read)),
+            Scheduled::Disk(event) => self.disk.discard(event),
             Scheduled::Command { command, .. } => {
                 self.commands.remove(command);
                 self.counters.commands_dropped += 1;
             }
             Scheduled::Drain { .. }
-            | Scheduled::WrittenEarly { .. }
             | Scheduled::Wake { .. }
             | Scheduled::Boot { .. }
             | Scheduled::TakeWaiting { .. } => {}
@@ -189,78 +161,11 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         is_up
     }
 
-    /// Corrupts a sector of a disk. The dice decide the details.
-    ///
-    /// Returns false if no such sector may be corrupted.
-    pub fn corrupt(
-        &mut self,
-        (node, zone): (NodeIndex, Zone),
-        target: CorruptionTarget,
-        corruption: Corruption,
-        dice: Dice,
-    ) -> bool {
-        let is_done = self.disk.corrupt((node, zone), target, corruption, dice);
-        self.report_incidents();
-        is_done
-    }
-
-    /// Replaces the disk of a node that is down by a new one: see [`Process::format_disk`].
-    ///
-    /// Returns false, without an effect, if the node isn't down or its disk may not be lost.
-    pub fn replace_disk(&mut self, node: NodeIndex) -> bool {
-        let is_done = self.wipe(node);
-        if is_done {
-            let incarnation = self.nodes[node.index()].incarnation.next();
-            self.fill_disk(node, &P::format_disk(&self.blueprint, node, incarnation));
-        }
-        is_done
-    }
-
-    /// Makes a copy of a disk for [`World::restore_disk`].
-    pub fn copy_disk(&mut self, node: NodeIndex) -> bool {
-        self.disk.copy(node);
-        true
-    }
-
-    /// Lets the disk of a node that is down go back to its last copy.
-    ///
-    /// Returns false, without an effect, if there is no copy, the node isn't down, or its disk may
-    /// not be lost.
-    pub fn restore_disk(&mut self, node: NodeIndex) -> bool {
-        let Some(copy) = self.disk.last_copy(node).cloned() else { return false };
-        let is_done = self.wipe(node);
-        if is_done {
-            self.fill_disk(node, &copy);
-        }
-        is_done
-    }
-
-    /// Fills an empty disk.
-    fn fill_disk(&mut self, node: NodeIndex, content: &DiskContent) {
-        for (zone, offset, bytes) in content {
-            self.disk.overwrite(node, *zone, *offset, bytes);
-        }
-        self.observer.disk_replaced(self.now, node, content, &self.disk);
-    }
-
-    /// Makes the newest write under way in a zone fail. Returns false if no write there may fail in
-    /// this way.
-    pub fn set_write_fault(&mut self, node: NodeIndex, zone: Zone, fault: WriteFault) -> bool {
-        self.disk.set_newest_fault(node, zone, fault)
-    }
-
-    /// Makes all writes under way to a disk fail. Returns false if there are none.
-    pub fn fail_flush(&mut self, node: NodeIndex) -> bool {
-        self.disk.fail_all_under_way(node)
-    }
-
-    /// Replaces the disk of a node that is down by an empty one.
-    ///
-    /// Returns false, without an effect, if the node isn't down or its disk may not be lost.
-    pub fn wipe(&mut self, node: NodeIndex) -> bool {
-        let is_done = self.state(node) == NodeState::Down && self.disk.wipe(node);
-        self.report_incidents();
-        is_done
+    /// Injects an instant fault into a disk. Returns false, without an effect, if the fault is not
+    /// permitted or has nothing to act on.
+    pub fn inject_disk_fault(&mut self, node: NodeIndex, fault: DiskFault) -> bool {
+        let (disks, mut host) = self.disks_and_host();
+        disks.inject(&mut host, node, fault)
     }
 
     /// Ends a network fault. Packets that no other fault holds back continue. Returns false if the
@@ -294,8 +199,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
     pub(crate) fn under_way(&self) -> impl Iterator<Item = (NodeIndex, &'static str)> {
         let packets = self.network.packets.iter().map(|(_, packet)| packet.name);
         let packets = packets.map(|name| (name.from, P::MESSAGE_KINDS[usize::from(name.kind)]));
-        let reads = self.disk.reads.iter().map(|(_, read)| (read.node, "read"));
-        packets.chain(reads).chain(self.disk.writes.iter().map(|(_, write)| (write.node, "write")))
+        packets.chain(self.disk.pending())
     }
 
     /// The seed of the run.
@@ -357,12 +261,12 @@ impl<P: Process, O: Observer<P>> World<P, O> {
 
     /// The disks of all nodes, with their contents and the requests in flight.
     #[must_use]
-    pub const fn disk(&self) -> &Disk {
+    pub const fn disk(&self) -> &P::Disks {
         &self.disk
     }
 
     /// The disks, to start faults.
-    pub const fn disk_mut(&mut self) -> &mut Disk {
+    pub const fn disk_mut(&mut self) -> &mut P::Disks {
         &mut self.disk
     }
 

@@ -1,45 +1,22 @@
 //! The event loop: what each scheduled event does to the world.
 
 use super::breakpoint::{Observation, WorldEvent};
-use super::disk::{Finish, HUNG, Read, Write, WriteState};
-use super::mutation::Mutation;
+use super::disk::{Completion, DiskEvent, DiskRequest, Disks as _, Read, Write};
 use super::network::{Dropped, Packet, Route};
 use super::node::{Incarnation, NodeIndex};
 use super::nodes::Nodes;
 use super::observer::Observer;
-use super::process::{Boot, Context, Effect, Event as _, Input, Process, Token, Zone};
+use super::process::{Boot, Context, Effect, Event as _, Input, Process};
 use super::time::{Span, Time};
-use super::trace::digest;
-use super::world::{NodeState, Scheduled, Undo, World};
-
-/// The tags of trace records.
-mod tag {
-    pub(super) const CARRIED: u8 = 1;
-    pub(super) const HELD: u8 = 2;
-    pub(super) const DROPPED: u8 = 3;
-    pub(super) const DELIVERED: u8 = 5;
-    pub(super) const WRITE_STARTED: u8 = 6;
-    pub(super) const WRITE_ENDED: u8 = 7;
-    pub(super) const READ_STARTED: u8 = 8;
-    pub(super) const READ_ENDED: u8 = 9;
-    pub(super) const EVENT: u8 = 10;
-    pub(super) const BOOTED: u8 = 11;
-    pub(super) const DEADLINE: u8 = 12;
-    pub(super) const COMMAND: u8 = 13;
-    pub(super) const WRITE_FAILED: u8 = 14;
-    pub(super) const INCIDENT: u8 = 15;
-    pub(super) const DRAINED: u8 = 16;
-    pub(super) const DIGEST: u8 = 17;
-}
+use super::trace::{node_word, node_words, tag};
+use super::world::{NodeState, Scheduled, World};
 
 impl<P: Process, O: Observer<P>> World<P, O> {
     pub(super) fn dispatch(&mut self, scheduled: Scheduled) {
         match scheduled {
             Scheduled::Arrive { packet } => self.arrive(packet),
             Scheduled::Deliver { packet } => self.deliver(packet),
-            Scheduled::Written { write } => self.written(write),
-            Scheduled::WrittenEarly { write } => self.written_early(write),
-            Scheduled::Read { read } => self.read(read),
+            Scheduled::Disk(event) => self.disk_event(event),
             Scheduled::Wake { node } => self.wake(node),
             Scheduled::Command { node, command } => self.command_arrives(node, command),
             Scheduled::Drain { node } => self.drain_arrives(node),
@@ -129,161 +106,35 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         self.trace_packet(tag::DELIVERED, &packet, self.now.as_ns());
         self.observer.packet_delivered(self.now, &packet);
         let name = packet.name;
-        self.see(WorldEvent::Delivered, name.kind, (name.to, Some(name.from)), Some(&packet));
+        self.breakpoints.observe(self.now, Observation::delivered(name));
         let input = Input::Message { from: name.from, message: packet.message };
         self.step_with(name.to, input, Some((name.from, name.kind)));
     }
 
-    /// Reports an observation to the breakpoints, if one waits for its kind.
-    #[inline]
-    pub(super) fn see(
-        &mut self,
-        moment: WorldEvent,
-        kind: u8,
-        (node, peer): (NodeIndex, Option<NodeIndex>),
-        packet: Option<&Packet<P::Message>>,
-    ) {
-        if self.breakpoints.waits_for(moment, kind) {
-            let packet = packet.map(|packet| packet.name);
-            let identity = packet.map(|packet| packet.identity);
-            self.breakpoints
-                .see(self.now, Observation { moment, kind, node, peer, packet, identity });
-        }
-    }
-
-    fn written(&mut self, slot: usize) {
-        let undo = self.undo_of(slot);
-        let finish = self.disk.finish_write(self.now, slot);
-        if let Finish::NotYet(time) = finish {
-            let write = &self.disk.writes[slot];
-            self.count_hung(write.node, write.zone, write.due);
-            self.queue.push(time, Scheduled::Written { write: slot });
+    /// Advances a disk request, and gives its result to the process if it is ready.
+    fn disk_event(&mut self, event: DiskEvent) {
+        let (disks, mut host) = self.disks_and_host();
+        let Some(node) = disks.poll(&mut host, event) else { return };
+        if self.must_wait(node, Scheduled::Disk(event)) {
             return;
         }
-        if let (Some(undo), Finish::Durable) = (undo, finish) {
-            let node = self.disk.writes[slot].node;
-            self.nodes[node.index()].undo = Some(undo);
-        }
-        self.write_finished(slot, finish);
-        let write = &self.disk.writes[slot];
-        let (node, incarnation) = (write.node, write.incarnation);
-        let state = write.state;
-        if self.is_live(node, incarnation)
-            && self.must_wait(node, Scheduled::Written { write: slot })
-        {
-            return;
-        }
-        let write = self.disk.writes.remove(slot);
-        if let WriteState::Done(result) = state
-            && self.is_live(node, incarnation)
-            && self.setup.mutation_of(node) != Some(Mutation::DurableTooEarly)
-        {
-            self.step(node, Input::Written { token: write.token, result });
-        }
-    }
 
-    /// Reports a write that is still under way. Its completion comes later and frees the slot.
-    #[cold]
-    fn written_early(&mut self, slot: usize) {
-        let Write { node, incarnation, token, .. } = self.disk.writes[slot];
-        if self.is_live(node, incarnation)
-            && !self.must_wait(node, Scheduled::WrittenEarly { write: slot })
-        {
-            self.step(node, Input::Written { token, result: Ok(()) });
-        }
-    }
-
-    /// How to undo a write that is about to complete, if the server loses its last one on purpose.
-    fn undo_of(&self, slot: usize) -> Option<Undo> {
-        let write = &self.disk.writes[slot];
-        if self.setup.mutation_of(write.node) != Some(Mutation::LastWriteLost) {
-            return None;
-        }
-        let mut bytes = vec![0; write.bytes.len()];
-        self.disk.read_pristine(write.node, write.zone, write.offset, &mut bytes);
-        Some((write.zone, write.offset, bytes))
-    }
-
-    /// Changes the disk of a server that restarts, if it loses data on purpose.
-    #[cold]
-    fn lose_data(&mut self, node: NodeIndex) {
-        if let Some((zone, offset, bytes)) = self.nodes[node.index()].undo.take() {
-            self.disk.overwrite(node, zone, offset, &bytes);
-        }
-        if self.setup.mutation_of(node) == Some(Mutation::DiskLost) {
-            self.disk.forget(node);
-        }
-    }
-
-    /// Counts a request that is not complete when it is due, if that is because its disk hangs.
-    fn count_hung(&mut self, node: NodeIndex, zone: Zone, due: Time) {
-        let is_hung = due == self.now && self.disk.slowness(node, zone) == HUNG;
-        self.counters.requests_hung += u64::from(is_hung);
-    }
-
-    /// Records the result of a write.
-    fn write_finished(&mut self, slot: usize, finish: Finish) {
-        let write = &self.disk.writes[slot];
-        let (node, zone) = (write.node, write.zone);
-        let words = [self.now.as_ns(), write.offset];
-        match finish {
-            Finish::Durable => {
-                self.trace.add(node_words(tag::WRITE_ENDED, node, zone.0, words));
-                self.observer.write_completed(self.now, write, &self.disk);
-            }
-            Finish::Failed(resolution) => {
-                self.trace.add(node_words(tag::WRITE_FAILED, node, zone.0, words));
-                self.observer.write_resolved(self.now, write, resolution, &self.disk);
-            }
-            Finish::Over | Finish::NotYet(_) | Finish::Landed => {}
-        }
-        self.report_incidents();
-        if finish == Finish::Durable {
-            self.see(WorldEvent::WriteEnded, zone.0, (node, None), None);
-        }
-    }
-
-    /// Records the disk incidents since the last call.
-    #[inline]
-    pub(super) fn report_incidents(&mut self) {
-        while let Some(incident) = self.disk.take_incident() {
-            let words = [incident.offset, incident.size << 8 | u64::from(incident.kind as u8)];
-            self.trace.add(node_words(tag::INCIDENT, incident.node, incident.zone.0, words));
-            self.observer.disk_incident(self.now, &incident, &self.disk);
-        }
-    }
-
-    /// Whether this incarnation still runs.
-    fn is_live(&self, node: NodeIndex, incarnation: Incarnation) -> bool {
-        let node = &self.nodes[node.index()];
-        node.state == NodeState::Up && node.incarnation == incarnation
-    }
-
-    #[inline(never)]
-    fn read(&mut self, slot: usize) {
-        let read = &self.disk.reads[slot];
-        let node = read.node;
-        if !self.is_live(node, read.incarnation) {
-            self.disk.reads.remove(slot);
-            return;
-        }
-        if let Some(time) = self.disk.next_look_at_read(self.now, slot) {
-            self.count_hung(node, read.zone, read.due);
-            self.queue.push(time, Scheduled::Read { read: slot });
-            return;
-        }
-        if self.must_wait(node, Scheduled::Read { read: slot }) {
-            return;
-        }
-        let read = self.disk.reads.remove(slot);
+        // The input borrows the buffer, while the step needs the whole world.
         let mut buffer = std::mem::take(&mut self.read_buffer);
-        let result = self.disk.finish_read(&read, &mut buffer);
-        let words = [self.now.as_ns(), digest(buffer.bytes())];
-        self.trace.add(node_words(tag::READ_ENDED, node, read.zone.0, words));
-        self.report_incidents();
-        let result = result.map(|()| buffer.bytes());
-        self.step(node, Input::Read { token: read.token, result });
+        let (disks, mut host) = self.disks_and_host();
+        match disks.complete(&mut host, event, &mut buffer) {
+            Some(Completion::Written(token, result)) => {
+                self.step(node, Input::Written { token, result })
+            }
+            Some(Completion::Read(token, result)) => self.step(node, Input::Read { token, result }),
+            None => {}
+        }
         self.read_buffer = buffer;
+    }
+
+    fn submit(&mut self, request: DiskRequest) {
+        let (disks, mut host) = self.disks_and_host();
+        disks.submit(&mut host, request);
     }
 
     fn wake(&mut self, index: NodeIndex) {
@@ -336,8 +187,9 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         {
             return;
         }
-        if self.setup.mutation.is_some() && self.nodes[index.index()].boots > 0 {
-            self.lose_data(index);
+        if self.nodes[index.index()].boots > 0 {
+            let (disks, mut host) = self.disks_and_host();
+            disks.node_restarts(&mut host, index);
         }
         let node = &mut self.nodes[index.index()];
         node.incarnation = match node.boots {
@@ -364,7 +216,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         self.stepping = None;
         self.trace.add(node_words(tag::BOOTED, index, 0, [self.now.as_ns(), number]));
         self.observer.node_booted(self.now, index, boot.incarnation);
-        self.see(WorldEvent::Booted, 0, (index, None), None);
+        self.breakpoints.observe(self.now, Observation::at_node(WorldEvent::Booted, 0, index));
         self.step(index, Input::Start);
     }
 
@@ -420,10 +272,16 @@ impl<P: Process, O: Observer<P>> World<P, O> {
             match self.effects.list.pop_front() {
                 Some(Effect::Send { to, message }) => self.send(node, to, message),
                 Some(Effect::Write { token, zone, offset, bytes }) => {
-                    self.start_write(node, token, (zone, offset), bytes);
+                    let incarnation = self.incarnation(node);
+                    let started = self.now;
+                    let write =
+                        Write { node, incarnation, token, zone, offset, bytes, started, nth: 0 };
+                    self.submit(DiskRequest::Write(write));
                 }
                 Some(Effect::Read { token, zone, offset, size }) => {
-                    self.start_read(node, token, (zone, offset), size);
+                    let incarnation = self.incarnation(node);
+                    let read = Read { node, incarnation, token, zone, offset, size };
+                    self.submit(DiskRequest::Read(read));
                 }
                 Some(Effect::Event(event)) => self.tell(node, &event),
                 Some(Effect::Stop { restart_after }) => {
@@ -447,7 +305,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         self.counters.sent += 1;
         self.counters.sent_bytes += u64::from(info.size);
         self.observer.packet_sent(self.now, &packet);
-        self.see(WorldEvent::Sent, name.kind, (from, Some(to)), Some(&packet));
+        self.breakpoints.observe(self.now, Observation::sent(name));
         match self.network.route(self.now, &name, dice, info.resent_after) {
             Route::Drop(reason) => self.note_dropped(&packet, reason),
             Route::Hold => {
@@ -478,47 +336,18 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         self.queue.push(arrives, Scheduled::Arrive { packet });
     }
 
-    fn start_write(&mut self, node: NodeIndex, token: Token, place: (Zone, u64), bytes: Vec<u8>) {
-        let incarnation = self.nodes[node.index()].incarnation;
-        self.counters.writes += 1;
-        let words = [place.1, digest(&bytes)];
-        self.trace.add(node_words(tag::WRITE_STARTED, node, place.0.0, words));
-        let write = Write::new((node, incarnation), self.now, token, place, bytes);
-        let (slot, delay) = self.disk.start_write(write);
-        if self.setup.mutation_of(node) == Some(Mutation::DurableTooEarly) {
-            self.queue.push(self.now, Scheduled::WrittenEarly { write: slot });
-        }
-        self.queue.push(self.now.plus(delay), Scheduled::Written { write: slot });
-        self.observer.write_started(self.now, &self.disk.writes[slot], &self.disk);
-        self.see(WorldEvent::WriteStarted, place.0.0, (node, None), None);
-    }
-
-    #[inline(never)]
-    fn start_read(
-        &mut self,
-        node: NodeIndex,
-        token: Token,
-        (zone, offset): (Zone, u64),
-        size: u32,
-    ) {
-        let incarnation = self.nodes[node.index()].incarnation;
-        self.trace.add(node_words(tag::READ_STARTED, node, zone.0, [offset, size.into()]));
-        let read = Read::new((node, incarnation), token, (zone, offset, size));
-        let (slot, delay) = self.disk.start_read(self.now, read);
-        self.queue.push(self.now.plus(delay), Scheduled::Read { read: slot });
-    }
-
     fn tell(&mut self, node: NodeIndex, event: &P::Event) {
         let (kind, digest) = event.describe();
         assert!(usize::from(kind) < P::EVENT_KINDS.len());
         // The record of the step has the time.
         self.trace.add([node_word(tag::EVENT, node, kind), digest]);
         self.observer.event(self.now, node, event);
-        let moment = WorldEvent::Event;
-        if self.breakpoints.waits_for(moment, kind) {
-            let (peer, packet, identity) = (None, None, event.identity());
-            self.breakpoints
-                .see(self.now, Observation { moment, kind, node, peer, packet, identity });
+
+        // The identity may be a hash of a text, so it is computed only on demand.
+        if self.breakpoints.waits_for(WorldEvent::Event, kind) {
+            let mut observation = Observation::at_node(WorldEvent::Event, kind, node);
+            observation.identity = event.identity();
+            self.breakpoints.observe(self.now, observation);
         }
     }
 
@@ -538,16 +367,4 @@ impl<P: Process, O: Observer<P>> World<P, O> {
             self.queue.push(time, Scheduled::Wake { node: index });
         }
     }
-}
-
-/// The first word of a trace record about a node.
-#[inline]
-const fn node_word(tag: u8, node: NodeIndex, kind: u8) -> u64 {
-    u64::from_le_bytes([tag, node.number(), kind, 0, 0, 0, 0, 0])
-}
-
-/// A trace record about a node.
-#[inline]
-pub(super) const fn node_words(tag: u8, node: NodeIndex, kind: u8, more: [u64; 2]) -> [u64; 3] {
-    [node_word(tag, node, kind), more[0], more[1]]
 }

@@ -1,7 +1,6 @@
 //! The simulated world, for any protocol.
 
 pub mod breakpoint;
-pub mod broadcast;
 pub mod clock;
 mod control;
 pub mod disk;
@@ -11,22 +10,20 @@ pub mod network;
 pub mod node;
 mod nodes;
 pub mod observer;
-mod occurrence_counter;
+pub mod occurrence_counter;
 mod packet_overrides;
 pub mod process;
 pub(crate) mod pulse;
 pub mod queue;
 pub mod random;
-#[cfg(test)]
-mod tests;
 pub mod time;
 pub mod trace;
 pub mod world;
 
 pub use breakpoint::{BreakpointHit, BreakpointId, Observation, Pattern, WorldEvent};
 pub use disk::{
-    Corruption, CorruptionTarget, Disk, DiskContent, DiskFailureMode, DiskFaultClass, DiskIncident,
-    DiskIncidentKind, DiskRates, Resolution, SECTOR_SIZE, Write, WriteFault,
+    Corruption, CorruptionTarget, DiskContent, DiskFailureMode, DiskIncident, DiskIncidentKind,
+    DiskRates, Resolution, Write, WriteFault,
 };
 pub use mutation::Mutation;
 pub use network::{Dropped, LinkRates, Network, NetworkFaultId, Packet, PacketName, RateChange};

@@ -1,6 +1,6 @@
 //! Observers of a world. All methods have empty defaults, so unused ones cost nothing.
 
-use super::disk::{Disk, DiskContent, DiskIncident, Resolution, Write};
+use super::disk::{DiskContent, DiskIncident, Resolution, Write};
 use super::network::{Dropped, Packet};
 use super::node::{Incarnation, NodeIndex};
 use super::nodes::Nodes;
@@ -33,20 +33,34 @@ pub trait Observer<P: Process> {
     fn packet_delivered(&mut self, now: Time, packet: &Packet<P::Message>) {}
 
     /// A write started. Its bytes aren't on disk yet.
-    fn write_started(&mut self, now: Time, write: &Write, disk: &Disk) {}
+    fn write_started(&mut self, now: Time, write: &Write, disk: &P::Disks) {}
 
     /// A write was reported durable. The process is about to learn it.
-    fn write_completed(&mut self, now: Time, write: &Write, disk: &Disk) {}
+    fn write_completed(&mut self, now: Time, write: &Write, disk: &P::Disks) {}
 
     /// A crash or a failure ended a write. The disk shows the result.
-    fn write_resolved(&mut self, now: Time, write: &Write, resolution: Resolution, disk: &Disk) {}
+    fn write_resolved(
+        &mut self,
+        now: Time,
+        write: &Write,
+        resolution: Resolution,
+        disk: &P::Disks,
+    ) {
+    }
 
     /// A disk fault took effect. The disk shows the result. For a lost or misdirected write,
     /// [`Self::write_completed`] came just before.
-    fn disk_incident(&mut self, now: Time, incident: &DiskIncident, disk: &Disk) {}
+    fn disk_incident(&mut self, now: Time, incident: &DiskIncident, disk: &P::Disks) {}
 
     /// A disk was replaced by a new one, or by an old copy.
-    fn disk_replaced(&mut self, now: Time, node: NodeIndex, content: &DiskContent, disk: &Disk) {}
+    fn disk_replaced(
+        &mut self,
+        now: Time,
+        node: NodeIndex,
+        content: &DiskContent,
+        disk: &P::Disks,
+    ) {
+    }
 
     /// A process crashed. Its writes under way are resolved next.
     fn node_crashed(&mut self, now: Time, node: NodeIndex, process: &P) {}

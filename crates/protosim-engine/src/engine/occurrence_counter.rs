@@ -5,7 +5,7 @@
 
 /// Counts occurrences by stream and identity.
 #[derive(Clone, Debug)]
-pub(crate) struct OccurrenceCounter {
+pub struct OccurrenceCounter {
     streams: Vec<Stream>,
 }
 
@@ -45,13 +45,14 @@ struct Cell {
 
 impl OccurrenceCounter {
     /// A counter for this many streams.
-    pub(crate) fn new(streams: usize) -> Self {
+    #[must_use]
+    pub fn new(streams: usize) -> Self {
         Self { streams: vec![Stream::default(); streams] }
     }
 
     /// Counts an occurrence and returns the number of earlier ones.
     #[inline]
-    pub(crate) fn count(&mut self, stream: usize, identity: u64) -> u32 {
+    pub fn count(&mut self, stream: usize, identity: u64) -> u32 {
         let stream = &mut self.streams[stream];
         if stream.sets.is_empty() {
             stream.sets = vec![Set::default(); SETS_MIN];

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::breakpoint::{Breakpoints, WorldEvent};
-use super::disk::{DiskContent, DiskFailureMode};
+use super::disk::{DiskContent, DiskFailureMode, Disks};
 use super::node::{Incarnation, NodeIndex};
 use super::random::Seed;
 use super::time::{LocalTime, Span, WallTime};
@@ -134,6 +134,8 @@ pub trait Process: Sized {
     type Command: fmt::Debug;
     /// The common parameters of all processes.
     type Blueprint;
+    /// The model that serves [`Effect::Read`] and [`Effect::Write`].
+    type Disks: Disks;
 
     /// The names of the message kinds, for reports and triggers: at most 64.
     const MESSAGE_KINDS: &'static [&'static str];

@@ -2,6 +2,8 @@
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
+use super::node::NodeIndex;
+
 /// The number of words in a block. The first two are the hash of all earlier blocks.
 const BLOCK: usize = 512;
 const STATE: usize = 2;
@@ -59,6 +61,41 @@ impl Trace {
         let words = self.words + (self.filled - STATE) as u64;
         xxh3_128([low, high, words.to_le_bytes()].as_flattened())
     }
+}
+
+/// The first byte of each record. Changing a value changes all trace hashes.
+pub(super) mod tag {
+    pub(crate) const CARRIED: u8 = 1;
+    pub(crate) const HELD: u8 = 2;
+    pub(crate) const DROPPED: u8 = 3;
+    pub(crate) const RELEASED: u8 = 4;
+    pub(crate) const DELIVERED: u8 = 5;
+    pub(crate) const WRITE_STARTED: u8 = 6;
+    pub(crate) const WRITE_ENDED: u8 = 7;
+    pub(crate) const READ_STARTED: u8 = 8;
+    pub(crate) const READ_ENDED: u8 = 9;
+    pub(crate) const EVENT: u8 = 10;
+    pub(crate) const BOOTED: u8 = 11;
+    pub(crate) const DEADLINE: u8 = 12;
+    pub(crate) const COMMAND: u8 = 13;
+    pub(crate) const WRITE_FAILED: u8 = 14;
+    pub(crate) const INCIDENT: u8 = 15;
+    pub(crate) const DRAINED: u8 = 16;
+    pub(crate) const DIGEST: u8 = 17;
+    pub(crate) const CRASHED: u8 = 20;
+    pub(crate) const RESOLVED: u8 = 21;
+}
+
+/// The first word of a trace record about a node.
+#[inline]
+pub(super) const fn node_word(tag: u8, node: NodeIndex, kind: u8) -> u64 {
+    u64::from_le_bytes([tag, node.number(), kind, 0, 0, 0, 0, 0])
+}
+
+/// A trace record about a node.
+#[inline]
+pub(super) const fn node_words(tag: u8, node: NodeIndex, kind: u8, more: [u64; 2]) -> [u64; 3] {
+    [node_word(tag, node, kind), more[0], more[1]]
 }
 
 /// The number of bytes at both ends of a buffer that [`digest`] covers.

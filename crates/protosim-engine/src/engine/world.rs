@@ -13,12 +13,12 @@ use slab::Slab;
 
 use super::breakpoint::{BreakpointHit, BreakpointId, Breakpoints, Pattern};
 use super::clock::{Clock, ORIGIN, SKEW_PPM_MAX};
-use super::disk::{Disk, DiskRates, ReadBuffer};
+use super::disk::{DiskEvent, DiskRates, Disks};
 use super::mutation::Mutation;
 use super::network::{Dropped, LinkRates, Network};
 use super::node::{Incarnation, NodeIndex, NodeSet};
 use super::observer::Observer;
-use super::process::{Effects, Process, Zone};
+use super::process::{Effects, Process};
 use super::pulse::Pulse;
 use super::queue::Queue;
 use super::random::{Keyed, Seed};
@@ -78,9 +78,6 @@ impl Setup {
         Clock::starting_at(local.max(ORIGIN))
     }
 }
-
-/// The place and the old bytes of a durable write.
-pub(super) type Undo = (Zone, u64, Vec<u8>);
 
 /// The usual uptime at the start of a run.
 pub const UPTIME: Span = ORIGIN.since(LocalTime::ZERO);
@@ -168,12 +165,8 @@ pub(super) enum Scheduled {
     Arrive { packet: usize },
     /// A process takes a packet that has reached its node.
     Deliver { packet: usize },
-    /// A write completes.
-    Written { write: usize },
-    /// A write that has just started is reported, for [`Mutation::DurableTooEarly`].
-    WrittenEarly { write: usize },
-    /// A read completes.
-    Read { read: usize },
+    /// A disk request may be complete.
+    Disk(DiskEvent),
     /// A deadline may be due.
     Wake { node: NodeIndex },
     /// A command reaches its node.
@@ -202,8 +195,7 @@ pub(super) struct Node<P> {
     pub(super) state: NodeState,
     /// The process. After a crash it stays here, so that the next one can reuse its memory.
     pub(super) process: Option<P>,
-    /// How to undo the last durable write, for [`Mutation::LastWriteLost`].
-    pub(super) undo: Option<Undo>,
+
     pub(super) incarnation: Incarnation,
     pub(super) boots: u32,
     pub(super) clock: Clock,
@@ -234,7 +226,7 @@ pub struct World<P: Process, O: Observer<P> = ()> {
     pub(super) queue: Queue<Scheduled>,
     pub(super) nodes: Vec<Node<P>>,
     pub(super) network: Network<P::Message>,
-    pub(super) disk: Disk,
+    pub(super) disk: P::Disks,
     pub(super) commands: Slab<P::Command>,
     pub(super) effects: Effects<P>,
     /// The node whose effects are being carried out. It stays set while the driver handles a
@@ -249,7 +241,7 @@ pub struct World<P: Process, O: Observer<P> = ()> {
     pub(super) counters: Counters,
     pub(super) observer: O,
     panicked: Option<Panicked>,
-    pub(super) read_buffer: ReadBuffer,
+    pub(super) read_buffer: <P::Disks as Disks>::ReadBuffer,
 }
 
 impl<P: Process, O: Observer<P>> World<P, O> {
@@ -271,7 +263,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
             queue: Queue::default(),
             nodes: Vec::new(),
             network: Network::new(seed, setup.nodes, P::MESSAGE_KINDS.len(), setup.links),
-            disk: Disk::new(seed, setup.nodes, P::ZONES.len(), setup.disks),
+            disk: P::Disks::create(seed, setup.nodes, P::ZONES.len(), setup.disks),
             commands: Slab::new(),
             effects: Effects::default(),
             acting: None,
@@ -282,7 +274,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
             counters: Counters::default(),
             observer,
             panicked: None,
-            read_buffer: ReadBuffer::default(),
+            read_buffer: Default::default(),
         };
         world.start();
         world
@@ -302,7 +294,6 @@ impl<P: Process, O: Observer<P>> World<P, O> {
     {
         let node = |node: &mut Node<P>| Node {
             process: node.process.as_mut().map(&mut fork),
-            undo: node.undo.clone(),
             backlog: node.backlog.clone(),
             ..*node
         };
@@ -319,7 +310,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
             breakpoints: self.breakpoints.clone(),
             trace: self.trace.clone(),
             panicked: self.panicked.clone(),
-            read_buffer: ReadBuffer::default(),
+            read_buffer: Default::default(),
             ..*self
         }
     }
@@ -336,7 +327,7 @@ impl<P: Process, O: Observer<P>> World<P, O> {
         (self.seed, self.setup, self.now) = (seed, setup, Time::ZERO);
         self.queue = Queue::default();
         self.network = Network::new(seed, setup.nodes, P::MESSAGE_KINDS.len(), setup.links);
-        self.disk = Disk::new(seed, setup.nodes, P::ZONES.len(), setup.disks);
+        self.disk = P::Disks::create(seed, setup.nodes, P::ZONES.len(), setup.disks);
         self.commands = Slab::new();
         self.effects = Effects::default();
         (self.acting, self.stepping) = (None, None);
@@ -455,7 +446,6 @@ impl<P> Node<P> {
         Self {
             state: NodeState::Booting,
             process,
-            undo: None,
             incarnation: Incarnation::FIRST,
             boots: 0,
             clock,

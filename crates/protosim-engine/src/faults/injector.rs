@@ -14,7 +14,7 @@ use super::fault::Fault;
 use super::plan::number_of;
 use super::selector::{Resolver, Selector, TriggerContext};
 use crate::engine::clock::STOPPED;
-use crate::engine::disk::{HUNG, ORDINARY};
+use crate::engine::disk::{DiskFault, Disks as _, HUNG, ORDINARY};
 use crate::engine::{
     DiskFailureMode, Intervention, Network, NetworkFaultId, NodeIndex, NodeSet, NodeState,
     Observer, PacketName, Process, RateChange, Span, WallTime, World, WriteFault, Zone,
@@ -43,8 +43,7 @@ pub enum Skipped {
     /// No selected node was in a state that the fault changes. For example, all were down before a
     /// crash.
     NoEffect,
-    /// The disk had no write or sector that may have this fault: see
-    /// [`Disk::limit`](crate::engine::Disk::limit).
+    /// The disk had no write or sector that may have this fault.
     NotPermitted,
 }
 
@@ -292,24 +291,36 @@ impl<P: Process, O: Observer<P>, R: Resolver<P, O>> Injection<'_, P, O, R> {
         match fault {
             Fault::Rot { node, zone, target, how } => {
                 self.on_disks(node, zone, |world, node, zone| {
-                    world.corrupt((node, zone), *target, *how, context.dice)
+                    let fault =
+                        DiskFault::Corrupt { zone, target: *target, how: *how, dice: context.dice };
+                    world.inject_disk_fault(node, fault)
                 })
             }
             Fault::LoseWrite { node, zone } => self.on_disks(node, zone, |world, node, zone| {
-                world.set_write_fault(node, zone, WriteFault::Lost)
+                world.inject_disk_fault(node, DiskFault::NewestWrite(zone, WriteFault::Lost))
             }),
             Fault::MisdirectWrite { node, zone } => {
                 self.on_disks(node, zone, |world, node, zone| {
-                    world.set_write_fault(node, zone, WriteFault::Misdirected)
+                    world.inject_disk_fault(
+                        node,
+                        DiskFault::NewestWrite(zone, WriteFault::Misdirected),
+                    )
                 })
             }
             Fault::FailFlush { node } => self.on_whole_disks(node, |world, node| {
-                world.intervene(node, Intervention::FailFlush) || world.fail_flush(node)
+                world.intervene(node, Intervention::FailFlush)
+                    || world.inject_disk_fault(node, DiskFault::FailFlush)
             }),
-            Fault::WipeDisk { node } => self.on_whole_disks(node, World::wipe),
-            Fault::ReplaceDisk { node } => self.on_whole_disks(node, World::replace_disk),
-            Fault::CopyDisk { node } => self.on_whole_disks(node, World::copy_disk),
-            Fault::RestoreDisk { node } => self.on_whole_disks(node, World::restore_disk),
+            Fault::WipeDisk { node } => self
+                .on_whole_disks(node, |world, node| world.inject_disk_fault(node, DiskFault::Wipe)),
+            Fault::ReplaceDisk { node } => self.on_whole_disks(node, |world, node| {
+                world.inject_disk_fault(node, DiskFault::Replace)
+            }),
+            Fault::CopyDisk { node } => self
+                .on_whole_disks(node, |world, node| world.inject_disk_fault(node, DiskFault::Copy)),
+            Fault::RestoreDisk { node } => self.on_whole_disks(node, |world, node| {
+                world.inject_disk_fault(node, DiskFault::Restore)
+            }),
             Fault::WriteError { node } => {
                 failing(node, DiskFailureMode { writes: Some(WriteFault::Failed), ..mode })
             }

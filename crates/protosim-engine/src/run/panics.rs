@@ -149,7 +149,7 @@ fn with_active_run<T>(change: impl FnOnce(&mut ActiveRun) -> T) -> Option<T> {
 fn file_under_test(file: &str) -> Option<&str> {
     let package = file.rfind("/src/").and_then(|end| file[..end].rfind('/'));
     let file = package.map_or(file, |start| &file[start + 1..]);
-    let own_crates = ["protosim-engine", "protosim-harness", "protosim-protocol"];
+    let own_crates = ["protosim-disk", "protosim-engine", "protosim-harness", "protosim-protocol"];
     let is_own = own_crates.iter().any(|name| file.starts_with(name));
     (!is_own).then_some(file)
 }

@@ -6,12 +6,13 @@ use std::fmt;
 use super::history::History;
 use super::listener::{EventView, MessageView, Notice, PacketView, Stimulus};
 use super::{ClientEvent, Driven, Listener, Relevance};
-use crate::engine::disk::{Disk, DiskContent, DiskIncident, Resolution, Write};
+use crate::engine::disk::{DiskContent, DiskIncident, Resolution, Write};
 use crate::engine::{
-    Dropped, Incarnation, Input, NodeIndex, Nodes, Observer, Packet, Process as _, Time, Trace,
-    Zone,
+    Dropped, Incarnation, Input, NodeIndex, Nodes, Observer, Packet, Process, Time, Trace, Zone,
 };
-use crate::sut::{Describe, EventOf, MessageOf, Operations};
+use crate::sut::{Describe, EventOf, MessageOf, Operations, SystemUnderTest};
+
+type DisksOf<G> = <<G as SystemUnderTest>::Node as Process>::Disks;
 
 /// The place of a listener in a run. A run without a listener pays almost nothing for it.
 #[derive(Default)]
@@ -216,27 +217,33 @@ impl<G: Driven> Observer<G::Node> for RunObserver<G> {
         self.watch.notify_of_packet(now, packet, |packet| Notice::PacketDelivered(packet));
     }
 
-    fn write_started(&mut self, now: Time, write: &Write, disk: &Disk) {
+    fn write_started(&mut self, now: Time, write: &Write, disk: &DisksOf<G>) {
         self.monitor.write_started(now, write, disk);
         self.watch.notify(now, Notice::WriteStarted(write, zone_name::<G>(write.zone)));
     }
 
-    fn write_completed(&mut self, now: Time, write: &Write, disk: &Disk) {
+    fn write_completed(&mut self, now: Time, write: &Write, disk: &DisksOf<G>) {
         self.monitor.write_completed(now, write, disk);
         self.watch.notify(now, Notice::WriteCompleted(write, zone_name::<G>(write.zone)));
     }
 
-    fn write_resolved(&mut self, now: Time, write: &Write, how: Resolution, disk: &Disk) {
+    fn write_resolved(&mut self, now: Time, write: &Write, how: Resolution, disk: &DisksOf<G>) {
         self.monitor.write_resolved(now, write, how, disk);
         self.watch.notify(now, Notice::WriteResolved(write, zone_name::<G>(write.zone), how));
     }
 
-    fn disk_incident(&mut self, now: Time, incident: &DiskIncident, disk: &Disk) {
+    fn disk_incident(&mut self, now: Time, incident: &DiskIncident, disk: &DisksOf<G>) {
         self.monitor.disk_incident(now, incident, disk);
         self.watch.notify(now, Notice::DiskIncident(incident, zone_name::<G>(incident.zone)));
     }
 
-    fn disk_replaced(&mut self, now: Time, node: NodeIndex, content: &DiskContent, disk: &Disk) {
+    fn disk_replaced(
+        &mut self,
+        now: Time,
+        node: NodeIndex,
+        content: &DiskContent,
+        disk: &DisksOf<G>,
+    ) {
         self.monitor.disk_replaced(now, node, content, disk);
     }
 

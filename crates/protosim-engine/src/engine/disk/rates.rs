@@ -84,7 +84,8 @@ impl DiskRates {
     }
 
     /// Whether writes have no silent faults and stay healthy.
-    pub(super) const fn is_healthy(&self) -> bool {
+    #[must_use]
+    pub const fn is_healthy(&self) -> bool {
         self.rot_ppm == 0 && self.lost_ppm == 0 && self.misdirected_ppm == 0
     }
 }

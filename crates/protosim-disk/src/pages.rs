@@ -7,7 +7,7 @@ pub const SECTOR_SIZE: usize = 4096;
 const ZONE_SECTORS_MAX: usize = 1 << 20;
 
 /// Splits a buffer for `offset` into the parts of each sector.
-pub(super) fn sectors(
+pub(crate) fn sectors(
     offset: u64,
     length: usize,
 ) -> impl Iterator<Item = std::ops::Range<usize>> + Clone {
@@ -22,21 +22,21 @@ pub(super) fn sectors(
 }
 
 /// The number of sectors that a buffer for `offset` covers.
-pub(super) const fn sector_count(offset: u64, length: usize) -> u64 {
+pub(crate) const fn sector_count(offset: u64, length: usize) -> u64 {
     if length == 0 { 0 } else { (in_sector(offset) + length).div_ceil(SECTOR_SIZE) as u64 }
 }
 
 #[expect(clippy::cast_possible_truncation, reason = "a remainder of the sector size is small")]
-pub(super) const fn in_sector(offset: u64) -> usize {
+pub(crate) const fn in_sector(offset: u64) -> usize {
     (offset % SECTOR_SIZE as u64) as usize
 }
 
-pub(super) fn sector_number(offset: u64) -> usize {
+pub(crate) fn sector_number(offset: u64) -> usize {
     usize::try_from(offset / SECTOR_SIZE as u64).expect("a zone's sectors can be counted")
 }
 
 /// The address of the first byte of a sector.
-pub(super) const fn sector_offset(sector: usize) -> u64 {
+pub(crate) const fn sector_offset(sector: usize) -> u64 {
     (sector * SECTOR_SIZE) as u64
 }
 
@@ -75,7 +75,7 @@ fn without_padding(mut bytes: &[u8]) -> &[u8] {
 
 /// A reusable buffer for reads. It is zero outside the bytes read, and only used parts are cleared.
 #[derive(Debug, Default)]
-pub(crate) struct ReadBuffer {
+pub struct ReadBuffer {
     bytes: Vec<u8>,
     size: usize,
     /// All bytes from here on are zero.
@@ -84,7 +84,7 @@ pub(crate) struct ReadBuffer {
 
 impl ReadBuffer {
     /// Prepares `size` zero bytes.
-    pub(super) fn begin(&mut self, size: usize) {
+    pub(crate) fn begin(&mut self, size: usize) {
         self.bytes[..self.dirty].fill(0);
         self.dirty = 0;
         self.size = size;
@@ -99,7 +99,7 @@ impl ReadBuffer {
     }
 
     /// All bytes, for changes anywhere.
-    pub(super) fn bytes_mut(&mut self) -> &mut [u8] {
+    pub(crate) fn bytes_mut(&mut self) -> &mut [u8] {
         self.dirty = self.size;
         &mut self.bytes[..self.size]
     }
@@ -107,12 +107,12 @@ impl ReadBuffer {
 
 /// The pages of a zone, without those that were never written.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Pages {
+pub(crate) struct Pages {
     pages: Vec<Option<Page>>,
 }
 
 impl Pages {
-    pub(super) fn read(&self, offset: u64, bytes: &mut [u8]) {
+    pub(crate) fn read(&self, offset: u64, bytes: &mut [u8]) {
         for part in sectors(offset, bytes.len()) {
             let written = self.written(offset + part.start as u64, part.len());
             let (target, rest) = bytes[part].split_at_mut(written.len());
@@ -122,7 +122,7 @@ impl Pages {
     }
 
     /// As [`Self::read`] into an empty buffer. It copies only written bytes.
-    pub(super) fn read_into(&self, offset: u64, buffer: &mut ReadBuffer) {
+    pub(crate) fn read_into(&self, offset: u64, buffer: &mut ReadBuffer) {
         for part in sectors(offset, buffer.size) {
             let written = self.written(offset + part.start as u64, part.len());
             if !written.is_empty() {
@@ -139,7 +139,7 @@ impl Pages {
         page.map_or(&[], |page| page.written(in_sector(at), size))
     }
 
-    pub(super) fn write(&mut self, offset: u64, bytes: &[u8]) {
+    pub(crate) fn write(&mut self, offset: u64, bytes: &[u8]) {
         for part in sectors(offset, bytes.len()) {
             let at = offset + part.start as u64;
             let sector = sector_number(at);
@@ -152,12 +152,12 @@ impl Pages {
     }
 
     /// The number of the last written sector, plus one.
-    pub(super) const fn end(&self) -> usize {
+    pub(crate) const fn end(&self) -> usize {
         self.pages.len()
     }
 
     /// Whether the sector was ever written.
-    pub(super) fn is_written(&self, sector: usize) -> bool {
+    pub(crate) fn is_written(&self, sector: usize) -> bool {
         self.pages.get(sector).is_some_and(Option::is_some)
     }
 }

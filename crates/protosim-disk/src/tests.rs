@@ -1,8 +1,10 @@
 //! Tests of a single disk.
 
+use protosim_engine::engine::disk::{Corruption, CorruptionTarget, DiskIncidentKind, Disks as _};
+use protosim_engine::engine::node::Incarnation;
+use protosim_engine::engine::process::{DiskError, Token};
+
 use super::*;
-use crate::engine::node::Incarnation;
-use crate::engine::process::{DiskError, Token};
 
 const NODE: NodeIndex = NodeIndex::new(0);
 const ZONE: Zone = Zone(1);
@@ -12,7 +14,16 @@ fn disk(seed: u64, rates: DiskRates) -> Disk {
 }
 
 fn write(offset: u64, bytes: Vec<u8>) -> Write {
-    Write::new((NODE, Incarnation::FIRST), Time::ZERO, Token(0), (ZONE, offset), bytes)
+    Write {
+        node: NODE,
+        incarnation: Incarnation::FIRST,
+        token: Token(0),
+        zone: ZONE,
+        offset,
+        bytes,
+        started: Time::ZERO,
+        nth: 0,
+    }
 }
 
 fn contents(disk: &Disk, offset: u64, size: usize) -> Vec<u8> {
@@ -144,7 +155,14 @@ fn slow_disk_takes_any_time_until_it_recovers() {
 }
 
 fn read(disk: &mut Disk, offset: u64, size: u32) -> Result<Vec<u8>, DiskError> {
-    let read = Read::new((NODE, Incarnation::FIRST), Token(0), (ZONE, offset, size));
+    let read = Read {
+        node: NODE,
+        incarnation: Incarnation::FIRST,
+        token: Token(0),
+        zone: ZONE,
+        offset,
+        size,
+    };
     let (slot, _) = disk.start_read(Time::ZERO, read);
     let read = disk.reads.remove(slot);
     let mut buffer = ReadBuffer::default();

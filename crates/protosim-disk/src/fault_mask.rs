@@ -16,13 +16,13 @@ pub enum DiskFaultClass {
 
 /// The permitted faults in one zone of one disk.
 #[derive(Clone, Debug, Default)]
-pub(super) struct FaultMask {
+pub(crate) struct FaultMask {
     /// By fault class: a bit mask of sectors.
     sectors: [Vec<u64>; 2],
 }
 
 impl FaultMask {
-    pub(super) fn permit(&mut self, class: DiskFaultClass, sectors: Range<usize>) {
+    pub(crate) fn permit(&mut self, class: DiskFaultClass, sectors: Range<usize>) {
         let bits = &mut self.sectors[class as usize];
         for sector in sectors {
             let word = sector / 64;
@@ -33,7 +33,7 @@ impl FaultMask {
         }
     }
 
-    pub(super) fn allows(&self, class: DiskFaultClass, sector: usize) -> bool {
+    pub(crate) fn allows(&self, class: DiskFaultClass, sector: usize) -> bool {
         let bits = &self.sectors[class as usize];
         bits.get(sector / 64).is_some_and(|word| word >> (sector % 64) & 1 == 1)
     }

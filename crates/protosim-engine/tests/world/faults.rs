@@ -2,17 +2,26 @@
 
 use std::collections::BTreeMap;
 
-use super::*;
-use crate::engine::broadcast::{Broadcast, BroadcastNode};
-use crate::engine::{
+use protosim_engine::engine::{
     BreakpointHit, Dropped, NodeIndex, NodeSet, NodeState, Observation, Pattern, Seed, Setup, Span,
     Stop, Time, World, WorldEvent, Zone,
 };
+use protosim_engine::faults::*;
+
+use crate::broadcast::{Broadcast, BroadcastNode};
 
 type Broadcasting = World<BroadcastNode>;
 
 const SENDER: NodeIndex = NodeIndex::new(0);
 const LIMITS: Limits = Limits { servers: NodeSet::first(5), down_max: 1 };
+
+impl BroadcastNode {
+    /// The number of settled values.
+    #[must_use]
+    const fn settled_count(&self) -> u64 {
+        self.next - self.under_way_count
+    }
+}
 
 fn ms(ms: u64) -> Time {
     Time::ZERO.plus(Span::from_ms(ms))

@@ -1,6 +1,6 @@
 //! Tests of the world with a process that follows commands.
 
-use super::*;
+use protosim_engine::engine::*;
 
 /// A command for a [`Puppet`].
 #[derive(Clone, Debug)]
@@ -51,6 +51,7 @@ impl Process for Puppet {
     type Event = Report;
     type Command = Act;
     type Blueprint = ();
+    type Disks = protosim_disk::Disk;
 
     const MESSAGE_KINDS: &'static [&'static str] = &["word"];
     const EVENT_KINDS: &'static [&'static str] = &["report"];

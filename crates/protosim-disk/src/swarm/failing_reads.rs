@@ -3,12 +3,13 @@
 //!
 //! The steps come from a random stream of their own, so that all other steps stay the same.
 
+use protosim_engine::engine::{Seed, Span};
+use protosim_engine::faults::fault::Fault;
+use protosim_engine::faults::plan::{Step, StepDuration, Trigger};
+use protosim_engine::faults::selector::Selector;
+use protosim_engine::faults::swarm::TriggerTemplate;
+
 use super::{DiskSwarmConfig, EVEN_PPM, LIKELY_PPM, PlanGenerator};
-use crate::engine::{Seed, Span};
-use crate::faults::fault::Fault;
-use crate::faults::plan::{Step, StepDuration, Trigger};
-use crate::faults::selector::Selector;
-use crate::faults::swarm::TriggerTemplate;
 
 /// Draws one to three restarts with read errors.
 #[must_use]

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use protosim_engine::engine::random::Dice;
+
 use super::pages::{Pages, SECTOR_SIZE, in_sector, sector_number, sector_offset, sectors};
-use crate::engine::random::Dice;
 
 /// The actual content of a sector.
 #[derive(Clone, Debug)]
@@ -15,14 +16,14 @@ struct CorruptSector {
 
 /// All corrupt sectors, by the index of the zone and the number of the sector.
 #[derive(Clone, Debug, Default)]
-pub(super) struct CorruptSectors {
+pub(crate) struct CorruptSectors {
     sectors: BTreeMap<(usize, usize), CorruptSector>,
 }
 
 /// A zone with its healthy pages.
-pub(super) struct Target<'a> {
-    pub(super) place: usize,
-    pub(super) pages: &'a Pages,
+pub(crate) struct Target<'a> {
+    pub(crate) place: usize,
+    pub(crate) pages: &'a Pages,
 }
 
 impl Target<'_> {
@@ -35,17 +36,17 @@ impl Target<'_> {
 
 impl CorruptSectors {
     #[inline]
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.sectors.is_empty()
     }
 
     /// Whether a read of these bytes fails.
-    pub(super) fn is_unreadable(&self, place: usize, offset: u64, size: usize) -> bool {
+    pub(crate) fn is_unreadable(&self, place: usize, offset: u64, size: usize) -> bool {
         self.within(place, offset, size).any(|overlay| overlay.is_unreadable)
     }
 
     /// Whether any of these bytes is in a corrupt sector.
-    pub(super) fn touches(&self, place: usize, offset: u64, size: usize) -> bool {
+    pub(crate) fn touches(&self, place: usize, offset: u64, size: usize) -> bool {
         self.within(place, offset, size).next().is_some()
     }
 
@@ -61,7 +62,7 @@ impl CorruptSectors {
     }
 
     /// Replaces healthy `bytes` by the actual content.
-    pub(super) fn read(&self, place: usize, offset: u64, bytes: &mut [u8]) {
+    pub(crate) fn read(&self, place: usize, offset: u64, bytes: &mut [u8]) {
         for part in sectors(offset, bytes.len()) {
             let at = offset + part.start as u64;
             if let Some(overlay) = self.sectors.get(&(place, sector_number(at))) {
@@ -73,7 +74,7 @@ impl CorruptSectors {
 
     /// Updates overlays after a write, which is in the pages already. The rest of a corrupt sector
     /// stays as it was.
-    pub(super) fn written(&mut self, target: &Target<'_>, offset: u64, bytes: &[u8]) {
+    pub(crate) fn written(&mut self, target: &Target<'_>, offset: u64, bytes: &[u8]) {
         for part in sectors(offset, bytes.len()) {
             let at = offset + part.start as u64;
             if self.touches(target.place, at, 1) {
@@ -85,14 +86,14 @@ impl CorruptSectors {
 
     /// Preserves the actual content of sectors before a lost write changes the pages.
     /// [`Self::forget_equal`] must follow.
-    pub(super) fn keep(&mut self, target: &Target<'_>, offset: u64, size: usize) {
+    pub(crate) fn keep(&mut self, target: &Target<'_>, offset: u64, size: usize) {
         for part in sectors(offset, size) {
             self.overlay(target, sector_number(offset + part.start as u64));
         }
     }
 
     /// Removes overlays that are equal to the pages.
-    pub(super) fn forget_equal(&mut self, target: &Target<'_>, offset: u64, size: usize) {
+    pub(crate) fn forget_equal(&mut self, target: &Target<'_>, offset: u64, size: usize) {
         for part in sectors(offset, size) {
             let sector = sector_number(offset + part.start as u64);
             let is_equal = self
@@ -106,7 +107,7 @@ impl CorruptSectors {
     }
 
     /// Puts bytes over the actual content, as a misdirected write does.
-    pub(super) fn overwrite(&mut self, target: &Target<'_>, offset: u64, bytes: &[u8]) {
+    pub(crate) fn overwrite(&mut self, target: &Target<'_>, offset: u64, bytes: &[u8]) {
         for part in sectors(offset, bytes.len()) {
             let at = offset + part.start as u64;
             let overlay = self.overlay(target, sector_number(at));
@@ -116,13 +117,13 @@ impl CorruptSectors {
     }
 
     /// Flips one bit of a sector, counted from its start.
-    pub(super) fn flip(&mut self, target: &Target<'_>, sector: usize, bit: usize) {
+    pub(crate) fn flip(&mut self, target: &Target<'_>, sector: usize, bit: usize) {
         let overlay = self.overlay(target, sector);
         overlay.bytes[bit / 8] ^= 1 << (bit % 8);
     }
 
     /// Fills a sector with random bytes.
-    pub(super) fn randomize(
+    pub(crate) fn randomize(
         &mut self,
         target: &Target<'_>,
         sector: usize,
@@ -137,7 +138,7 @@ impl CorruptSectors {
     }
 
     /// Removes the overlays of a zone whose pages are gone.
-    pub(super) fn drop_zone(&mut self, place: usize) {
+    pub(crate) fn drop_zone(&mut self, place: usize) {
         self.sectors.retain(|(other, _), _| *other != place);
     }
 

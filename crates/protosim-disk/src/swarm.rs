@@ -5,13 +5,12 @@
 
 mod failing_reads;
 
-pub use failing_reads::draw_failing_reads;
+use protosim_engine::engine::{Corruption, CorruptionTarget, DiskRates, Seed, Span, Stream};
+use protosim_engine::faults::{
+    Fault, Plan, Selector, Step, StepDuration, Trigger, TriggerTemplate, WorldEventName,
+};
 
-use super::fault::Fault;
-use super::plan::{Plan, Step, StepDuration, Trigger, WorldEventName};
-use super::selector::Selector;
-use super::swarm::TriggerTemplate;
-use crate::engine::{Corruption, CorruptionTarget, DiskRates, Seed, Span, Stream};
+pub use self::failing_reads::draw_failing_reads;
 
 /// The properties of the runs that get disk faults.
 #[derive(Clone, Copy, Debug)]
@@ -407,47 +406,5 @@ impl<'a> PlanGenerator<'a> {
         let timeout = self.config.timeout.as_ns();
         let span = self.stream.magnitude((timeout / 50).max(1), timeout.saturating_mul(6).max(1));
         self.push(Step { lasts: StepDuration::For(Span::from_ns(span)), ..step }, why);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeSet;
-
-    use super::*;
-    use crate::engine::broadcast::BroadcastNode;
-
-    const SHAPE: DiskSwarmConfig<'_> = DiskSwarmConfig {
-        servers: &[(1, "n0"), (1, "n1")],
-        all_servers: "all",
-        timeout: Span::from_ms(20),
-        starting: TriggerTemplate { weight: 1, moment: WorldEventName::Booted, kind: "", times: 1 },
-        acknowledgements: &[TriggerTemplate {
-            weight: 1,
-            moment: WorldEventName::Sent,
-            kind: "Acknowledge",
-            times: 100,
-        }],
-        zones: &[(1, ("settled", 50))],
-    };
-
-    #[test]
-    fn disk_plans_draw_all_faults_and_crash_plans_corrupt_nothing() {
-        let mut drawn = BTreeSet::new();
-        for number in 0..300 {
-            let plan = draw_disk_plan(Seed::new(number), &SHAPE, false);
-            plan.check::<BroadcastNode>(|word| word.is_built_in(5)).unwrap();
-            drawn.extend(plan.steps.iter().map(|step| step.action.name()));
-            let honest = draw_disk_plan(Seed::new(number), &SHAPE, true);
-            let spoils = |step: &Step| step.action.corrupts_disk();
-            assert!(!honest.steps.is_empty() && !honest.steps.iter().any(spoils));
-            let rates = draw_rates(Seed::new(number), DiskRates::default(), SHAPE.timeout, true);
-            assert_eq!((rates.rot_ppm, rates.lost_ppm, rates.misdirected_ppm), (0, 0, 0));
-        }
-        let [first, end] =
-            ["rot", "delay"].map(|one| Fault::NAMES.iter().position(|name| *name == one).unwrap());
-        for name in &Fault::NAMES[first..end] {
-            assert!(drawn.contains(name), "{name} {drawn:?}");
-        }
     }
 }

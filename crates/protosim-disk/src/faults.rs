@@ -1,81 +1,27 @@
 //! Disk faults: corrupt sectors, and requests that fail, are lost or go to the wrong place.
 
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use protosim_engine::engine::disk::{
+    Corruption, CorruptionTarget, DiskIncident, DiskIncidentKind, Read, Resolution, Write,
+    WriteFault,
+};
+use protosim_engine::engine::random::Dice;
+use protosim_engine::engine::{DiskError, NodeIndex, NodeSet, Zone};
 
 use super::corruption::Target;
 use super::fault_mask::FaultMask;
 use super::pages::{
     Pages, ReadBuffer, SECTOR_SIZE, in_sector, sector_number, sector_offset, sectors,
 };
-use super::{
-    Disk, DiskFaultClass, DiskIncident, DiskIncidentKind, Late, Read, Resolution, WriteFault,
-    WriteState, lane,
-};
-use crate::engine::node::NodeIndex;
-use crate::engine::process::{DiskError, Zone};
-use crate::engine::random::Dice;
-
-/// The sector to corrupt, among those that may become corrupt.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case", rename_all_fields = "kebab-case", deny_unknown_fields)]
-pub enum CorruptionTarget {
-    /// A sector of the last durable write.
-    LastWritten,
-    /// Any sector that was ever written.
-    Anywhere,
-    /// All sectors of a range of bytes.
-    At {
-        /// The address of the first byte within the zone.
-        offset: u64,
-        /// The number of bytes.
-        size: u64,
-    },
-}
-
-/// A kind of corruption.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-pub enum Corruption {
-    /// One bit is flipped.
-    Bit,
-    /// The sector holds random bytes.
-    Sector,
-    /// Reads fail until the whole sector is written. So do writes to a part of it.
-    Unreadable,
-}
-
-/// The active faults of a disk.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct DiskFailureMode {
-    /// The fault of all writes.
-    pub writes: Option<WriteFault>,
-    /// Whether all reads fail.
-    pub reads: bool,
-    /// Whether reads of sectors that may become corrupt return one sector from the wrong place.
-    pub misreads: bool,
-}
-
-impl DiskFailureMode {
-    /// The combination. For writes the fault of `other` wins.
-    #[must_use]
-    pub fn and(self, other: Self) -> Self {
-        Self {
-            writes: other.writes.or(self.writes),
-            reads: self.reads || other.reads,
-            misreads: self.misreads || other.misreads,
-        }
-    }
-}
+use super::{Disk, DiskFaultClass, Late, PendingRead, WriteState, lane};
 
 /// The number of recent writes kept for each zone.
-pub(super) const LAST_WRITES: usize = 8;
+pub(crate) const LAST_WRITES: usize = 8;
 
 impl Disk {
     /// Restricts faults to the sectors that [`Self::permit`] marks from now on.
     pub fn limit(&mut self) {
         self.is_limited = true;
-        self.wipeable = crate::engine::NodeSet::EMPTY;
+        self.wipeable = NodeSet::EMPTY;
         self.permits.fill(FaultMask::default());
     }
 
@@ -104,7 +50,7 @@ impl Disk {
     }
 
     /// Whether all sectors of these bytes may have such a fault.
-    pub(super) fn allows(
+    pub(crate) fn allows(
         &self,
         class: DiskFaultClass,
         place: usize,
@@ -119,16 +65,6 @@ impl Disk {
 
     fn allows_sector(&self, class: DiskFaultClass, place: usize, sector: usize) -> bool {
         !self.is_limited || self.permits[place].allows(class, sector)
-    }
-
-    /// Sets the active faults of a disk.
-    pub fn set_failing(&mut self, node: NodeIndex, failing: DiskFailureMode) {
-        self.failing[node.index()] = failing;
-    }
-
-    /// Ends random faults on the disk of `node`. Corrupt sectors stay corrupt.
-    pub fn set_healthy(&mut self, node: NodeIndex) {
-        self.healthy.insert(node);
     }
 
     /// Corrupts sectors. Returns false, without an effect, if no such sector may become corrupt.
@@ -242,10 +178,15 @@ impl Disk {
         let place = self.place(node, zone);
         let may = |slot: &&usize| {
             let write = &self.writes[**slot];
-            write.zone == zone
+            write.request.zone == zone
                 && write.fault.is_none()
                 && (!fault.is_silent()
-                    || self.allows(DiskFaultClass::Silent, place, write.offset, write.bytes.len()))
+                    || self.allows(
+                        DiskFaultClass::Silent,
+                        place,
+                        write.request.offset,
+                        write.request.bytes.len(),
+                    ))
         };
         let Some(slot) = self.under_way[node.index()].iter().rev().find(may).copied() else {
             return false;
@@ -283,7 +224,7 @@ impl Disk {
     }
 
     /// The fault of a write that is due: its own, that of its disk, or a random one.
-    pub(super) fn fault_of(&self, slot: usize) -> Option<WriteFault> {
+    pub(crate) fn fault_of(&self, slot: usize) -> Option<WriteFault> {
         let write = &self.writes[slot];
         if self.lacks_rest_of_sector(write) {
             return Some(WriteFault::Failed);
@@ -291,10 +232,10 @@ impl Disk {
         if write.fault.is_some() {
             return write.fault;
         }
-        if let Some(fault) = self.failing[write.node.index()].writes {
+        if let Some(fault) = self.failing[write.request.node.index()].writes {
             return Some(fault);
         }
-        if self.healthy.contains(write.node) {
+        if self.healthy.contains(write.request.node) {
             return None;
         }
         let (rates, dice) = (&self.rates, write.dice);
@@ -304,7 +245,7 @@ impl Disk {
         if rates.is_healthy() {
             return None;
         }
-        let place = self.place(write.node, write.zone);
+        let place = self.place(write.request.node, write.request.zone);
         let fault = if dice.chance_ppm(lane::LOST, rates.lost_ppm) {
             WriteFault::Lost
         } else if dice.chance_ppm(lane::MISDIRECTED, rates.misdirected_ppm) {
@@ -312,15 +253,17 @@ impl Disk {
         } else {
             return None;
         };
-        self.allows(DiskFaultClass::Silent, place, write.offset, write.bytes.len()).then_some(fault)
+        self.allows(DiskFaultClass::Silent, place, write.request.offset, write.request.bytes.len())
+            .then_some(fault)
     }
 
     /// Reports a write as durable that is lost or misdirected.
     #[cold]
-    pub(super) fn complete_silently(&mut self, slot: usize, fault: WriteFault) {
+    pub(crate) fn complete_silently(&mut self, slot: usize, fault: WriteFault) {
         let write = &mut self.writes[slot];
-        let (node, zone, offset, dice) = (write.node, write.zone, write.offset, write.dice);
-        let bytes = std::mem::take(&mut write.bytes);
+        let Write { node, zone, offset, .. } = write.request;
+        let dice = write.dice;
+        let bytes = std::mem::take(&mut write.request.bytes);
         let place = self.place(node, zone);
         self.supersede(place, offset, bytes.len());
         let target = Target { place, pages: &self.zones[place] };
@@ -345,7 +288,7 @@ impl Disk {
                 tell(there, DiskIncidentKind::Overwritten);
             }
         }
-        self.writes[slot].bytes = bytes;
+        self.writes[slot].request.bytes = bytes;
     }
 
     /// The address for a misdirected write: in sectors that may become corrupt, at the same offset
@@ -365,7 +308,7 @@ impl Disk {
 
     /// Fails a write. Each of its sectors is old or new. On a full disk all are old.
     #[cold]
-    pub(super) fn fail(&mut self, slot: usize, fault: WriteFault) -> Resolution {
+    pub(crate) fn fail(&mut self, slot: usize, fault: WriteFault) -> Resolution {
         let write = &mut self.writes[slot];
         let error = if fault == WriteFault::Full { DiskError::Full } else { DiskError::Failed };
         write.state = WriteState::Done(Err(error));
@@ -377,10 +320,10 @@ impl Disk {
     }
 
     /// Corrupts a durable write at random.
-    pub(super) fn corrupt_written(&mut self, slot: usize) {
+    pub(crate) fn corrupt_written(&mut self, slot: usize) {
         let write = &self.writes[slot];
         if self.rates.rot_ppm == 0
-            || self.healthy.contains(write.node)
+            || self.healthy.contains(write.request.node)
             || !write.dice.chance_ppm(lane::ROT, self.rates.rot_ppm)
         {
             return;
@@ -390,14 +333,20 @@ impl Disk {
             2 => Corruption::Sector,
             _ => Corruption::Unreadable,
         };
-        let (node, zone, dice) = (write.node, write.zone, write.dice);
-        let size = write.bytes.len() as u64;
+        let Write { node, zone, .. } = write.request;
+        let dice = write.dice;
+        let size = write.request.bytes.len() as u64;
         let place = self.place(node, zone);
-        if self.allows(DiskFaultClass::Detectable, place, write.offset, write.bytes.len()) {
+        if self.allows(
+            DiskFaultClass::Detectable,
+            place,
+            write.request.offset,
+            write.request.bytes.len(),
+        ) {
             let target = if corruption == Corruption::Bit {
                 CorruptionTarget::LastWritten
             } else {
-                CorruptionTarget::At { offset: write.offset, size }
+                CorruptionTarget::At { offset: write.request.offset, size }
             };
             self.corrupt((node, zone), target, corruption, dice);
         }
@@ -405,7 +354,7 @@ impl Disk {
 
     /// Carries out a late write, except for sectors that were written in the meantime.
     #[cold]
-    pub(super) fn land(&mut self, slot: usize) {
+    pub(crate) fn land(&mut self, slot: usize) {
         let place = self.late.iter().position(|late| late.slot == slot);
         let late = self.late.remove(place.expect("a late write is on the list"));
         let write = &mut self.writes[slot];
@@ -421,7 +370,7 @@ impl Disk {
     /// Marks the sectors of these bytes, so that late writes don't overwrite them. This includes
     /// bytes that the disk has lost, because the process relies on them.
     #[cold]
-    pub(super) fn supersede(&mut self, place: usize, offset: u64, size: usize) {
+    pub(crate) fn supersede(&mut self, place: usize, offset: u64, size: usize) {
         for Late { place: other, offset: start, size: length, superseded, .. } in &mut self.late {
             if *other != place {
                 continue;
@@ -438,27 +387,28 @@ impl Disk {
     /// Ends a read and puts the result into `buffer`.
     pub(crate) fn finish_read(
         &mut self,
-        read: &Read,
+        read: &PendingRead,
         buffer: &mut ReadBuffer,
     ) -> Result<(), DiskError> {
-        let (place, size) = (self.place(read.node, read.zone), read.size as usize);
+        let (place, size) =
+            (self.place(read.request.node, read.request.zone), read.request.size as usize);
         buffer.begin(size);
-        self.zones[place].read_into(read.offset, buffer);
+        self.zones[place].read_into(read.request.offset, buffer);
         if !self.corrupt_sectors.is_empty() {
-            self.corrupt_sectors.read(place, read.offset, buffer.bytes_mut());
+            self.corrupt_sectors.read(place, read.request.offset, buffer.bytes_mut());
         }
-        let is_healthy = self.healthy.contains(read.node);
+        let is_healthy = self.healthy.contains(read.request.node);
         // Old bytes in place of newer ones are a silent fault.
-        let may_be_silent = self.allows(DiskFaultClass::Silent, place, read.offset, size);
-        let failing = self.failing[read.node.index()];
+        let may_be_silent = self.allows(DiskFaultClass::Silent, place, read.request.offset, size);
+        let failing = self.failing[read.request.node.index()];
         let fails =
             failing.reads || !is_healthy && read.dice.chance_ppm(lane::ERROR, self.rates.error_ppm);
         let mut tell = |kind| {
-            let Read { node, zone, offset, .. } = *read;
-            let size = u64::from(read.size);
+            let Read { node, zone, offset, .. } = read.request;
+            let size = u64::from(read.request.size);
             self.incidents.push_back(DiskIncident { node, zone, offset, size, kind });
         };
-        let error = if self.corrupt_sectors.is_unreadable(place, read.offset, size) {
+        let error = if self.corrupt_sectors.is_unreadable(place, read.request.offset, size) {
             Some(DiskError::Unreadable)
         } else {
             fails.then_some(DiskError::Failed)
@@ -480,10 +430,10 @@ impl Disk {
     }
 
     /// Replaces one sector of the result by another one of the zone.
-    fn misread(&self, place: usize, read: &Read, bytes: &mut [u8]) {
-        let parts = sectors(read.offset, bytes.len());
+    fn misread(&self, place: usize, read: &PendingRead, bytes: &mut [u8]) {
+        let parts = sectors(read.request.offset, bytes.len());
         let Some(part) = pick(parts, read.dice, lane::MISREAD_SECTOR) else { return };
-        let at = read.offset + part.start as u64;
+        let at = read.request.offset + part.start as u64;
         let end = self.zones[place].end().max(2) as u64 - 1;
         let other = usize::try_from(read.dice.up_to(lane::ELSEWHERE, end)).expect("below a count");
         let from = sector_offset(other) + in_sector(at) as u64;

@@ -1,0 +1,62 @@
+//! The disk's records of reads and writes that have not completed yet.
+
+use protosim_engine::engine::disk::{
+    DiskIncident, DiskIncidentKind, Read, Resolution, Write, WriteFault,
+};
+use protosim_engine::engine::random::Dice;
+use protosim_engine::engine::{DiskError, Time};
+
+/// A write from its start until its process takes the result.
+#[derive(Clone, Debug)]
+pub(crate) struct PendingWrite {
+    pub(crate) request: Write,
+    /// When the disk completes it, unless the disk hangs.
+    pub(crate) due: Time,
+    pub(crate) dice: Dice,
+    pub(crate) state: WriteState,
+    /// The fault that was set for this write alone.
+    pub(crate) fault: Option<WriteFault>,
+}
+
+impl PendingWrite {
+    /// An incident that affects all of the write.
+    pub(crate) const fn incident(&self, kind: DiskIncidentKind) -> DiskIncident {
+        let Write { node, zone, offset, ref bytes, .. } = self.request;
+        DiskIncident { node, zone, offset, size: bytes.len() as u64, kind }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum WriteState {
+    UnderWay,
+    /// Its process crashed, but it still reaches the disk at this time.
+    Late(Time),
+    /// It completed, and its process hasn't taken the result yet.
+    Done(Result<(), DiskError>),
+    /// A crash resolved it, so its completion has no effect.
+    Over,
+}
+
+/// The result of looking at a write that is due.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Finish {
+    /// A crash resolved it before.
+    Over,
+    /// It isn't complete. Look again at this time.
+    NotYet(Time),
+    /// A late write reached the disk.
+    Landed,
+    /// It was reported durable.
+    Durable,
+    /// The disk reported an error, and this much of the data remains.
+    Failed(Resolution),
+}
+
+/// A read from its start until its process takes the result.
+#[derive(Clone, Debug)]
+pub(crate) struct PendingRead {
+    pub(crate) request: Read,
+    /// When the disk completes it, unless the disk hangs.
+    pub(crate) due: Time,
+    pub(crate) dice: Dice,
+}
