@@ -174,16 +174,24 @@ pub enum DeterminismWarning {
     GeneratedLoop,
 }
 
-/// Enables [`migrating`] for this process, if it has the [`Allocator`] and its CPU has protection
-/// keys. The calling thread should then make the objects that all workers use often.
+/// Enables in-process system calls for later calls of [`migrating`].
+///
+/// This needs the [`Allocator`], x86-64 and memory protection keys. Otherwise it only logs the
+/// reason. The calling thread should then create the objects that all workers use often.
+///
+/// From now on, that thread and all workers allocate in shared memory. So unsafe code that forks must
+/// follow POSIX strictly: the child may not allocate, free or change heap objects before `exec`.
 pub fn enable_migration() {
     native::migration::enable();
 }
 
-/// Calls `work`, which serves the system calls of its machines inside their own processes. That
-/// makes them much cheaper, and changes no run.
+/// Calls `work`, and handles the system calls of its machines inside their own processes.
 ///
-/// `work` must make and drop its own [`Host`]. It may spawn programs, but not call `fork`.
+/// That makes them much cheaper, and changes no run. Without [`enable_migration`], this is a plain
+/// call. `docs/in-process.md` has the design, and its assumptions about `std`, libc and the linker.
+///
+/// `work` gets a stack of 8 MiB. It may start threads, and programs with [`std::process::Command`].
+/// A machine that it creates panics if it is used after `work` has returned.
 pub fn migrating(work: impl FnOnce() + Send) {
     native::migration::migrating(work);
 }

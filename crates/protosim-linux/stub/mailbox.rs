@@ -6,8 +6,13 @@
 //! A wild pointer of the guest can reach all of this. So both sides use only shared references, any
 //! bits are valid in every field, and the simulator checks each value before it acts on it.
 
+#[path = "semaphore.rs"]
+mod semaphore;
+
 use core::cell::UnsafeCell;
-use core::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use core::sync::atomic::{self, AtomicU64, Ordering};
+
+pub(crate) use self::semaphore::Semaphore;
 
 /// The address of the stub's executable, beyond all addresses of the guest.
 pub(crate) const STUB: u64 = 0x6000_0008_0000;
@@ -25,15 +30,16 @@ pub(crate) const DIRECT_CALL: u64 = 0x6000_0010_2100;
 pub(crate) const MAILBOX: u64 = 0x6000_0100_0000;
 
 /// The memory of migrating workers, and its protection key. It begins with the addresses of the
-/// functions that take a pass and a fault.
+/// simulator's two entry points, `on_reply` and `on_fault`.
 pub(crate) const ARENA: u64 = 0x6900_0000_0000;
 pub(crate) const ARENA_KEY: u64 = 1;
 
-/// The bit of the register with the rights of all keys, among the features of `xrstor`.
-pub(crate) const KEYS_FEATURE: u32 = 9;
+/// The bit of PKRU, the register with the rights to all protection keys, in the mask of `xrstor`.
+pub(crate) const XSAVE_PKRU_BIT: u32 = 9;
 
-/// The first 24 bits of each [`Mailbox::pass`].
-pub(crate) const PASS_MARK: u64 = 0xa7_3c5e;
+/// The upper 24 bits of each [`Mailbox::resume_token`].
+pub(crate) const TOKEN_TAG: u64 = 0xa7_3c5e;
+pub(crate) const TOKEN_TAG_SHIFT: u32 = 40;
 
 pub(crate) const SIGNAL_STACK_SIZE: usize = 1 << 16;
 
@@ -59,7 +65,7 @@ const REGISTERS: usize = if IS_ARM { 35 } else { 20 };
 /// With this bit among its flags, a guest stops with `SIGTRAP` after one instruction.
 pub(crate) const STEP_FLAG: u64 = if IS_ARM { 1 << 21 } else { 1 << 8 };
 
-/// The bytes that hold any instruction.
+/// Enough bytes for the longest instruction.
 pub(crate) const CODE_SIZE: usize = 16;
 
 /// The size of each half of [`Mailbox::data`].
@@ -72,7 +78,7 @@ pub(crate) mod operation {
     pub(crate) const READ: u64 = 1 << 32;
     /// `(at, address, length)`: copies into the guest's memory.
     pub(crate) const WRITE: u64 = READ + 1;
-    /// Like `mmap`, with the `at` of a host's path in the place of the descriptor.
+    /// Like `mmap`, with the `at` of a host's path instead of the descriptor.
     pub(crate) const MAP_FILE: u64 = READ + 2;
     /// `(address)`: stores the vector registers.
     pub(crate) const SAVE_VECTORS: u64 = READ + 3;
@@ -103,36 +109,6 @@ pub(crate) mod prefetch_rule {
     pub(crate) const SENT_MESSAGE: u16 = 5;
     pub(crate) const RECEIVED_MESSAGE: u16 = 6;
     pub(crate) const STACK: u16 = 7;
-}
-
-/// A binary semaphore on a futex, which needs no syscall unless the other side sleeps. Each post
-/// carries a ticket of 31 bits.
-#[derive(Debug)]
-#[repr(transparent)]
-pub(crate) struct Semaphore(pub(crate) AtomicU32);
-
-impl Semaphore {
-    pub(crate) const WAITING: u32 = 1;
-    pub(crate) const POSTED: u32 = 1 << 31;
-
-    /// Returns whether the caller must wake the other side.
-    pub(crate) fn post(&self, ticket: u32) -> bool {
-        self.0.swap(Self::POSTED | ticket, Ordering::AcqRel) == Self::WAITING
-    }
-
-    /// Takes the ticket of a post. Without one, the caller may sleep while the value is `WAITING`.
-    pub(crate) fn try_wait(&self) -> Option<u32> {
-        let value = self.0.swap(Self::WAITING, Ordering::AcqRel);
-        if value & Self::POSTED == 0 {
-            return None;
-        }
-        self.reset();
-        Some(value & !Self::POSTED)
-    }
-
-    pub(crate) fn reset(&self) {
-        self.0.store(0, Ordering::Relaxed);
-    }
 }
 
 /// A number in shared memory. The semaphores order all accesses.
@@ -178,8 +154,8 @@ pub(crate) struct Mailbox {
     /// The stub posts its reply with this ticket. Any other one shows that the guest has written
     /// here, or to the semaphore.
     pub(crate) ticket: Word,
-    /// With this, the stub can resume the simulator after its reply. Zero if that waits by itself.
-    pub(crate) pass: Word,
+    /// Lets the stub resume the worker after its reply. Zero if the worker waits on its own thread.
+    pub(crate) resume_token: Word,
     /// The signal that has stopped the guest, its `si_code` and `si_addr`, and the details of
     /// the exception.
     pub(crate) stop: [Word; 5],

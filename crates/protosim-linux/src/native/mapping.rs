@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 
 use nix::libc;
+use procfs_core::process::MemoryMap;
 use protosim_kernel::platform::{Backing, Change, Failure};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -62,6 +63,12 @@ impl Sources<'_> {
             (Backing::Host(..) | Backing::Shared(_) | Backing::Anonymous, _) => Ok(None),
         }
     }
+}
+
+/// The range of an entry of `/proc/PID/maps`.
+pub(super) const fn addresses(map: &MemoryMap) -> Range<u64> {
+    let (start, end) = map.address;
+    start..end
 }
 
 pub(super) fn map_zeros(stub: &mut Stub, range: Range<u64>) -> Result<(), Failure> {

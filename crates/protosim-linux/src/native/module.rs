@@ -8,6 +8,7 @@ use std::sync::Arc;
 use memchr::memmem;
 use memmap2::{MmapMut, MmapOptions};
 use rangemap::RangeSet;
+use tracing::debug;
 
 use super::arch::{self, BREAKPOINT, sensitive};
 use super::huge_pages::{self, HUGE_PAGE};
@@ -126,7 +127,11 @@ impl Module {
         for gap in self.copied.gaps(&part).collect::<Vec<_>>() {
             let used = self.clip(&gap);
             if used.len() as u64 >= HUGE_PAGE / 2 {
-                huge_pages::collapse(file, start + used.start as u64..start + used.end as u64);
+                let positions = start + used.start as u64..start + used.end as u64;
+                if let Err(error) = huge_pages::collapse(file, positions) {
+                    let program = &self.program.name;
+                    debug!(program, %error, "no huge pages for code: processes start more slowly");
+                }
             }
             self.refresh(&gap);
             self.copied.insert(gap);

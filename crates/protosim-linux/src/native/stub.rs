@@ -14,7 +14,10 @@ use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
 use nix::time::ClockId;
 use nix::unistd::Pid;
+use procfs_core::process::{MMapPath, MemoryMaps, StatM};
+use procfs_core::{FromRead as _, ProcResult};
 use protosim_kernel::platform::Failure;
+use tracing::debug;
 
 use super::code::Code;
 use super::code_map::CodeMap;
@@ -51,8 +54,9 @@ pub(super) struct Stub {
     /// When its memory may be measured again.
     pub(super) next_check: Duration,
     pub(super) code_map: CodeMap,
-    /// The addresses that it keeps free for the simulator, if that may migrate there.
-    pub(super) lent: Option<Range<u64>>,
+    /// The addresses that stay free for the simulator's executable, if this process can host a
+    /// migrating worker.
+    pub(super) reserved_range: Option<Range<u64>>,
 }
 
 impl Stub {
@@ -99,7 +103,7 @@ impl Stub {
             turns: 0,
             next_check: Duration::ZERO,
             code_map,
-            lent: None,
+            reserved_range: None,
         }
     }
 
@@ -109,7 +113,7 @@ impl Stub {
         self.flush()?;
         let pid = self.pool.adopt(self.mailbox().result.get()).ok_or_else(|| self.corrupted())?;
         let mut copy = Self::new(Rc::clone(&self.pool), pid, slot, self.code_map.clone());
-        copy.lent.clone_from(&self.lent);
+        copy.reserved_range.clone_from(&self.reserved_range);
         Ok(copy)
     }
 
@@ -241,13 +245,13 @@ impl Stub {
         }
         mailbox.request_count.set(self.requests.len() as u64);
         mailbox.ticket.set(self.ticket.into());
-        if self.lent.is_some() {
+        if self.reserved_range.is_some() {
             migration::post(mailbox, self.ticket, self.pid);
         } else {
             super::counter::switch_off();
-            mailbox.pass.set(0);
+            mailbox.resume_token.set(0);
             if mailbox.to_stub.post(self.ticket) {
-                futex(&mailbox.to_stub, libc::FUTEX_WAKE, 1);
+                futex_wake(&mailbox.to_stub);
             }
         }
         // A process that ran on could change the shared memory of another machine.
@@ -276,10 +280,10 @@ impl Stub {
             if let Some(failure) = end {
                 return Err(failure);
             }
-            if futex(semaphore, libc::FUTEX_WAIT, Semaphore::WAITING) {
+            if futex_wait(semaphore) {
                 continue;
             }
-            end = end_of(self.pid);
+            end = exit_reason(self.pid);
             if end.is_none() {
                 on_tick(self)?;
             }
@@ -302,20 +306,35 @@ impl Stub {
 
     /// Fails if the process has more memory than it may.
     pub(super) fn check_memory(&self) -> Result<(), Failure> {
-        let sizes = std::fs::read_to_string(self.proc_file("statm")).unwrap_or_default();
-        let pages = sizes.split(' ').nth(1).and_then(|pages| pages.parse().ok()).unwrap_or(0);
         let limit = self.pool.options.memory_limit;
-        let is_over =
-            limit / PAGE < pages && limit.saturating_add(self.lent_memory()) / PAGE < pages;
-        if is_over { Err(Failure::MemoryLimit(limit)) } else { Ok(()) }
+        let resident = match StatM::from_file(self.proc_file("statm")) {
+            Ok(sizes) => sizes.resident * PAGE,
+            Err(error) => {
+                debug!(%error, "cannot measure a process: skipping a check of its memory limit");
+                return Ok(());
+            }
+        };
+        // The exact figure is costly, and rarely needed.
+        if resident <= limit {
+            return Ok(());
+        }
+
+        let arena = self.resident_arena().unwrap_or_else(|error| {
+            debug!(%error, "cannot measure the arena: it counts towards a process's memory limit");
+            0
+        });
+        if resident.saturating_sub(arena) > limit {
+            return Err(Failure::MemoryLimit(limit));
+        }
+        Ok(())
     }
 
     /// The resident bytes that belong to a migrating worker.
-    fn lent_memory(&self) -> u64 {
-        let text = std::fs::read_to_string(self.proc_file("smaps")).unwrap_or_default();
-        let size =
-            |it: &str| it.split_once("Rss:")?.1.split_whitespace().next()?.parse::<u64>().ok();
-        text.split("memfd:protosim-arena").skip(1).filter_map(size).sum::<u64>() << 10
+    fn resident_arena(&self) -> ProcResult<u64> {
+        let arena = MMapPath::Path("/memfd:protosim-arena (deleted)".into());
+        let maps = MemoryMaps::from_file(self.proc_file("smaps"))?;
+        let arena_maps = maps.iter().filter(|map| map.pathname == arena);
+        Ok(arena_maps.filter_map(|map| map.extension.map.get("Rss")).sum())
     }
 }
 
@@ -331,7 +350,7 @@ pub(super) fn refused(action: &'static str) -> impl Fn(io::Error) -> Failure {
 }
 
 /// How a stub has ended. It stays a zombie, so that its ID is not reused before its pool reaps it.
-pub(super) fn end_of(pid: Pid) -> Option<Failure> {
+pub(super) fn exit_reason(pid: Pid) -> Option<Failure> {
     match waitid(Id::Pid(pid), WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT) {
         Ok(WaitStatus::StillAlive) => None,
         Ok(WaitStatus::Signaled(_, Signal::SIGKILL, _)) => Some(Failure::Killed),
@@ -339,10 +358,17 @@ pub(super) fn end_of(pid: Pid) -> Option<Failure> {
     }
 }
 
-/// Returns false if a wait has timed out.
-pub(super) fn futex(semaphore: &Semaphore, operation: i32, value: u32) -> bool {
-    // SAFETY: both pointers are valid during the syscall.
-    let result =
-        unsafe { libc::syscall(libc::SYS_futex, semaphore.0.as_ptr(), operation, value, &TICK) };
+/// Sleeps until the semaphore is posted, for at most one [`TICK`]. Returns false after a timeout.
+pub(super) fn futex_wait(semaphore: &Semaphore) -> bool {
+    let word = semaphore.futex.as_ptr();
+    // SAFETY: both pointers come from references, and Linux only reads through them.
+    let result = unsafe {
+        libc::syscall(libc::SYS_futex, word, libc::FUTEX_WAIT, Semaphore::WAITING, &TICK)
+    };
     result >= 0 || nix::Error::last() != nix::Error::ETIMEDOUT
+}
+
+pub(super) fn futex_wake(semaphore: &Semaphore) {
+    // SAFETY: Linux uses the pointer only to find the waiter.
+    unsafe { libc::syscall(libc::SYS_futex, semaphore.futex.as_ptr(), libc::FUTEX_WAKE, 1) };
 }

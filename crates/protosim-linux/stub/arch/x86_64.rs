@@ -1,4 +1,8 @@
-//! What depends on the CPU: assembly, signal contexts and the numbers of syscalls.
+//! The stub's code for x86-64: assembly, signal contexts and syscall numbers.
+//!
+//! The assembly follows the System V ABI, in which arguments arrive in `rdi`, `rsi` and `rdx`. The
+//! *gate* is the only `syscall` instruction that the seccomp filter lets through. A *worker* is a
+//! coroutine of the simulator that may run in this process: see `docs/in-process.md`.
 
 use core::arch::{asm, global_asm};
 use core::mem::offset_of;
@@ -52,31 +56,92 @@ pub(crate) const ARGUMENTS: [usize; 6] = [8, 9, RDX, 2, 0, 1];
 global_asm!(
     ".globl _start, host_syscall, after_gate, sigreturn, restore, copy, copying, after_copying",
     ".globl gate, handler, memcpy, memset",
-    "_start: lea rsp, [rip + {stack} + {stack_size}]; call {start}",
-    // The filter lets only the instruction at `gate` reach Linux.
-    "host_syscall: mov rax, rdi; mov r11, rsi",
-    "  mov rdi, [r11]; mov rsi, [r11 + 8]; mov rdx, [r11 + 16]",
-    "  mov r10, [r11 + 24]; mov r8, [r11 + 32]; mov r9, [r11 + 40]",
-    "gate: syscall",
-    "after_gate: ret",
-    // Linux leaves the guest's check of alignments on, which the JVM uses to recognize a 386.
-    "handler: pushfq; btr qword ptr [rsp], {alignment_check}; popfq; jmp {on_signal}",
-    "sigreturn: mov eax, {sigreturn}; jmp gate",
-    // Does what `rt_sigreturn` does for the stub, without the cost of a syscall.
-    "restore: mov eax, [rsi + {features}]; mov edx, [rsi + {features} + 4]",
-    // The saved registers are within the guest's reach, so they must not open the arena.
-    "  btr eax, {keys}; xrstor64 [rsi]",
-    "  push {user_ss}; push [rdi + {rsp}]; push [rdi + {flags}]; push {user_cs}; push [rdi + {rip}]",
-    "  mov ecx, {rsp}",
-    "2: sub ecx, 8; push [rdi + rcx]; jnz 2b",
-    "  pop r8; pop r9; pop r10; pop r11; pop r12; pop r13; pop r14; pop r15",
-    "  pop rdi; pop rsi; pop rbp; pop rbx; pop rdx; pop rax; pop rcx; iretq",
-    // After a fault at `copying`, the handler skips that instruction.
-    "copy: mov rcx, rdx",
-    "copying: rep movsb",
-    "after_copying: test rcx, rcx; sete al; ret",
-    "memcpy: mov rax, rdi; mov rcx, rdx; rep movsb; ret",
-    "memset: mov r8, rdi; mov eax, esi; mov rcx, rdx; rep stosb; mov rax, r8; ret",
+    // The entry point. The stub will unmap the stack that Linux has given it.
+    "_start:",
+    "lea rsp, [rip + {stack} + {stack_size}]",
+    "call {start}",
+    // host_syscall(number, args)
+    "host_syscall:",
+    "mov rax, rdi",
+    "mov r11, rsi",                         // SYSCALL overwrites r11 anyway
+    "mov rdi, [r11]",                       // the six arguments, in Linux's order
+    "mov rsi, [r11 + 8]",
+    "mov rdx, [r11 + 16]",
+    "mov r10, [r11 + 24]",
+    "mov r8, [r11 + 32]",
+    "mov r9, [r11 + 40]",
+    "gate:",
+    "syscall",
+    "after_gate:",                          // the address that the filter sees
+    "ret",
+    // The signal handler. Linux leaves the guest's alignment check flag set, which the JVM toggles
+    // to recognize a 386.
+    "handler:",
+    "pushfq",
+    "btr qword ptr [rsp], {alignment_check}", // clear it
+    "popfq",
+    "jmp {on_signal}",
+    // The handler's return address.
+    "sigreturn:",
+    "mov eax, {sigreturn}",
+    "jmp gate",
+    // restore(registers, vectors): like `rt_sigreturn`, without the cost of a syscall.
+    "restore:",
+    "mov eax, [rsi + {features}]",          // edx:eax = the components that Linux has saved
+    "mov edx, [rsi + {features} + 4]",
+    "btr eax, {pkru}",                      // the guest can change the area: keep the arena locked
+    "xrstor64 [rsi]",
+    // Push a frame for IRETQ, which loads rip, rsp and the flags without a scratch register.
+    "push {user_ss}",
+    "push [rdi + {rsp}]",
+    "push [rdi + {flags}]",
+    "push {user_cs}",
+    "push [rdi + {rip}]",
+    // Push the 15 registers that precede rsp in the array, from the last to the first.
+    "mov ecx, {rsp}",
+    "2:",
+    "sub ecx, 8",
+    "push [rdi + rcx]",
+    "jnz 2b",                               // PUSH keeps the flags of SUB
+    // Load them, in the order of `mcontext_t`.
+    "pop r8",
+    "pop r9",
+    "pop r10",
+    "pop r11",
+    "pop r12",
+    "pop r13",
+    "pop r14",
+    "pop r15",
+    "pop rdi",
+    "pop rsi",
+    "pop rbp",
+    "pop rbx",
+    "pop rdx",
+    "pop rax",
+    "pop rcx",
+    "iretq",                                // into the guest
+    // copy(to, from, length)
+    "copy:",
+    "mov rcx, rdx",
+    "copying:",
+    "rep movsb",                            // after a fault, the handler skips this
+    "after_copying:",
+    "test rcx, rcx",                        // rcx = the bytes that were not copied
+    "sete al",
+    "ret",
+    // The compiler calls these two, and there is no libc.
+    "memcpy:",
+    "mov rax, rdi",                         // the result is the target
+    "mov rcx, rdx",
+    "rep movsb",
+    "ret",
+    "memset:",
+    "mov r8, rdi",                          // STOSB advances rdi
+    "mov eax, esi",
+    "mov rcx, rdx",
+    "rep stosb",                            // stores al, rcx times
+    "mov rax, r8",                          // the result is the target
+    "ret",
     stack = sym setup::FIRST_STACK,
     stack_size = const setup::FIRST_STACK_SIZE,
     start = sym setup::start,
@@ -87,23 +152,58 @@ global_asm!(
     rsp = const 8 * SP,
     rip = const 8 * PC,
     flags = const 8 * FLAGS,
-    keys = const mailbox::KEYS_FEATURE,
+    pkru = const mailbox::XSAVE_PKRU_BIT,
+    // Linux's segment selectors for 64-bit user code.
     user_cs = const 0x33,
     user_ss = const 0x2b,
 );
 
-// The only code that opens the arena. Until it closes it, it trusts no memory of the guest.
+// The only code that unlocks the arena. While it is unlocked, no memory of the guest is trusted.
 global_asm!(
-    ".globl carry, send_home",
-    "carry: push rbx; push rbp; push rax; rdfsbase rbp; movabs rax, {worker_base}; wrfsbase rax",
-    "  xor ecx, ecx; rdpkru; mov ebx, eax; xor eax, eax; wrpkru",
-    "  lea rsi, [rip + {stack} + {stack_size}]; movabs rax, {arena}; call [rax]",
-    "  test rax, rax; jz 2f",
-    "  mov rdi, rax; mov esi, {wake}; mov edx, 1; mov eax, {futex}; call gate",
-    "2: mov eax, ebx; xor ecx, ecx; xor edx, edx; wrpkru; wrfsbase rbp",
-    "  pop rax; pop rbp; pop rbx; ret",
-    "send_home: mov r8, rdx; xor eax, eax; xor ecx, ecx; xor edx, edx; wrpkru",
-    "  mov rdx, r8; movabs rax, {arena}; jmp [rax + 8]",
+    ".globl resume_worker, forward_fault",
+    // resume_worker(token)
+    "resume_worker:",
+    "push rbx",
+    "push rbp",
+    "push rax",                             // aligns the stack for the calls
+    "rdfsbase rbp",                         // rbp = the guest's thread pointer
+    "movabs rax, {worker_base}",
+    "wrfsbase rax",                         // thread-local variables fault from now on
+    "xor ecx, ecx",                         // RDPKRU and WRPKRU require this
+    "rdpkru",                               // also clears edx, as WRPKRU requires
+    "mov ebx, eax",                         // ebx = the guest's key rights
+    "xor eax, eax",
+    "wrpkru",                               // unlock the arena
+    "lea rsi, [rip + {stack} + {stack_size}]",
+    "movabs rax, {arena}",
+    "call [rax]",                           // the simulator's on_reply(token, stack_end)
+    "test rax, rax",                        // rax = the futex to wake, or null
+    "jz 2f",
+    "mov rdi, rax",                         // it is in the arena, so wake it before locking
+    "mov esi, {wake}",
+    "mov edx, 1",                           // one waiter
+    "mov eax, {futex}",
+    "call gate",
+    "2:",
+    "mov eax, ebx",
+    "xor ecx, ecx",
+    "xor edx, edx",
+    "wrpkru",                               // restore the guest's key rights
+    "wrfsbase rbp",                         // and its thread pointer
+    "pop rax",
+    "pop rbp",
+    "pop rbx",
+    "ret",
+    // forward_fault(registers, vectors, size). Linux has locked the arena for the signal handler.
+    "forward_fault:",
+    "mov r8, rdx",                          // WRPKRU requires zeros in ecx and edx
+    "xor eax, eax",
+    "xor ecx, ecx",
+    "xor edx, edx",
+    "wrpkru",                               // unlock the arena
+    "mov rdx, r8",
+    "movabs rax, {arena}",
+    "jmp [rax + 8]",                        // the simulator's on_fault, with the same arguments
     arena = const mailbox::ARENA,
     worker_base = const WORKER_BASE,
     stack = sym setup::SIGNAL_STACK,
@@ -119,48 +219,148 @@ const WORKER_BASE: u64 = 0xffff_a73c_5e00_0000;
 // The functions of the vDSO. The guest sees what they leave in scratch registers, so a compiler
 // must not choose that.
 global_asm!(
-    // Leaves the nanoseconds in `rcx`, and 2048 times the seconds in `rdx`.
+    // Spends one of the turn's clock reads. Leaves the time in nanoseconds in rcx, and 2048 times
+    // the seconds in rdx. `last` is the offset of the clock's final reading.
     ".macro read_clock last",
-    "  movabs rdx, {clock}",
-    "2: cmp qword ptr [rdx + {left}], 0; jne 3f",
-    "  mov eax, {preempt}; xor edi, edi; xor esi, esi; syscall; jmp 2b",
-    "3: dec qword ptr [rdx + {left}]; imul rcx, [rdx + {left}], -{tick}; add rcx, [rdx + \\last]",
-    "  mov rax, rcx; shr rax, 9; movabs rdx, {reciprocal}; mul rdx",
+    "movabs rdx, {clock}",
+    "2:",
+    "cmp qword ptr [rdx + {left}], 0",
+    "jne 3f",
+    "mov eax, {preempt}",                   // no reads are left: end the turn
+    "xor edi, edi",
+    "xor esi, esi",
+    "syscall",
+    "jmp 2b",                               // try again in the next turn
+    "3:",
+    "dec qword ptr [rdx + {left}]",
+    "imul rcx, [rdx + {left}], -{tick}",
+    "add rcx, [rdx + \\last]",              // now = the final reading - reads left * tick
+    "mov rax, rcx",
+    "shr rax, 9",                           // divide by multiplying with 2^84 / 10^9
+    "movabs rdx, {reciprocal}",
+    "mul rdx",                              // the upper half has 84 - 9 - 64 = 11 fractional bits
     ".endm",
     ".pushsection .clocks, \"axR\"",
-    "vdso_gettimeofday: push rax; mov r8, rsi; mov r9, rdi; read_clock {realtime}",
-    "  shr rdx, 11; imul rax, rdx, {second}; sub rcx, rax; test r9, r9; jz 4f",
-    "  mov [r9], rdx; mov eax, ecx; xor edx, edx; mov ecx, 1000; div ecx",
-    "  mov [r9 + 8], rax; mov rdx, [r9]",
-    "4: test r8, r8; jz 5f; mov qword ptr [r8], 0",
-    "5: xor eax, eax; pop rcx; ret",
+    // gettimeofday(time, zone)
+    "vdso_gettimeofday:",
+    "push rax",
+    "mov r8, rsi",                          // r8 = zone
+    "mov r9, rdi",                          // r9 = time
+    "read_clock {realtime}",
+    "shr rdx, 11",                          // rdx = seconds
+    "imul rax, rdx, {second}",
+    "sub rcx, rax",                         // rcx = the remaining nanoseconds
+    "test r9, r9",
+    "jz 4f",
+    "mov [r9], rdx",                        // tv_sec
+    "mov eax, ecx",
+    "xor edx, edx",
+    "mov ecx, 1000",
+    "div ecx",
+    "mov [r9 + 8], rax",                    // tv_usec
+    "mov rdx, [r9]",
+    "4:",
+    "test r8, r8",
+    "jz 5f",
+    "mov qword ptr [r8], 0",                // the zone is UTC
+    "5:",
+    "xor eax, eax",                         // success
+    "pop rcx",
+    "ret",
+    // clock_gettime(id, time)
     ".org {clock_gettime}",
-    "vdso_clock_gettime: push rax; mov r8, rsi; cmp edi, 31; ja 6f",
-    "  mov eax, {monotonic_ids}; bt eax, edi; jc 4f; mov eax, {realtime_ids}; bt eax, edi; jnc 6f",
-    "  read_clock {realtime}; jmp 5f",
-    "4: read_clock {monotonic}",
-    "5: shr rdx, 11; imul rax, rdx, {second}; sub rcx, rax; mov [r8], rdx; mov [r8 + 8], rcx",
-    "  xor eax, eax; pop rcx; ret",
+    "vdso_clock_gettime:",
+    "push rax",
+    "mov r8, rsi",                          // r8 = time
+    "cmp edi, 31",
+    "ja 6f",                                // the ID is beyond both bit sets
+    "mov eax, {monotonic_ids}",
+    "bt eax, edi",
+    "jc 4f",                                // a monotonic clock
+    "mov eax, {realtime_ids}",
+    "bt eax, edi",
+    "jnc 6f",                               // not a wall clock either
+    "read_clock {realtime}",
+    "jmp 5f",
+    "4:",
+    "read_clock {monotonic}",
+    "5:",
+    "shr rdx, 11",                          // rdx = seconds
+    "imul rax, rdx, {second}",
+    "sub rcx, rax",
+    "mov [r8], rdx",                        // tv_sec
+    "mov [r8 + 8], rcx",                    // tv_nsec
+    "xor eax, eax",                         // success
+    "pop rcx",
+    "ret",
+    // The simulated kernel answers for all other clocks.
     ".org {other_clocks}",
-    "6: movsxd rdi, edi; mov eax, {sys_clock_gettime}; mov rsi, r8; syscall; pop rcx; ret",
+    "6:",
+    "movsxd rdi, edi",                      // the IDs of CPU clocks may be negative
+    "mov eax, {sys_clock_gettime}",
+    "mov rsi, r8",
+    "syscall",
+    "pop rcx",
+    "ret",
+    // time(result)
     ".org {time}",
-    "vdso_time: push rax; mov r8, rdi; read_clock {realtime}",
-    "  mov rax, rdx; shr rax, 11; test r8, r8; jz 4f; mov [r8], rax",
-    "4: pop rcx; ret",
-    // Fills the frame of the last signal as Linux would, and calls the handler below it.
+    "vdso_time:",
+    "push rax",
+    "mov r8, rdi",                          // r8 = result, which may be null
+    "read_clock {realtime}",
+    "mov rax, rdx",
+    "shr rax, 11",                          // rax = seconds
+    "test r8, r8",
+    "jz 4f",
+    "mov [r8], rax",
+    "4:",
+    "pop rcx",
+    "ret",
+    // A direct call: a patched syscall jumps here, with its return address in rcx. This fills the
+    // frame of the last signal as Linux would, and calls the handler below it.
     ".org {direct_call}",
-    "  mov r11, rsp; mov rsp, [rip + {frame}]",
-    "  pushfq; push rcx; push r11; push rcx; push rax; push rdx; push rbx; push rbp; push rsi",
-    "  push rdi; push r15; push r14; push r13; push r12; push [rsp + 8 * 13]; push r10; push r9",
-    "  push r8; test dword ptr [rsp + {flags}], {odd_flags}; jz 4f; push 2; popfq",
-    "4: mov rdi, [rip + {frame}]; mov rsi, [rdi + {vectors}]",
-    "  mov eax, [rsi + {features}]; mov edx, [rsi + {features} + 4]; xsave64 [rsi]",
-    "  ldmxcsr [rip + 5f]; mov rsi, rsp; call {on_direct_call}",
-    "5: .long 0x1f80",
+    "mov r11, rsp",                         // SYSCALL would overwrite r11 too
+    "mov rsp, [rip + {frame}]",             // switch to the signal stack
+    // Push the registers of `mcontext_t`, from the last to the first.
+    "pushfq",
+    "push rcx",                             // rip
+    "push r11",                             // rsp
+    "push rcx",
+    "push rax",
+    "push rdx",
+    "push rbx",
+    "push rbp",
+    "push rsi",
+    "push rdi",
+    "push r15",
+    "push r14",
+    "push r13",
+    "push r12",
+    "push [rsp + 8 * 13]",                  // r11 gets the flags, as after SYSCALL
+    "push r10",
+    "push r9",
+    "push r8",
+    // POPFQ is slow, so reset the flags only if one of them would disturb the stub.
+    "test dword ptr [rsp + {flags}], {odd_flags}",
+    "jz 4f",
+    "push 2",                               // only the bit that is always set
+    "popfq",
+    "4:",
+    "mov rdi, [rip + {frame}]",             // the first argument: the context
+    "mov rsi, [rdi + {vectors}]",           // rsi = its XSAVE area
+    "mov eax, [rsi + {features}]",          // edx:eax = the components that Linux saves
+    "mov edx, [rsi + {features} + 4]",
+    "xsave64 [rsi]",
+    "ldmxcsr [rip + 5f]",                   // Rust code assumes the default floating-point mode
+    "mov rsi, rsp",                         // the second argument: the registers
+    "call {on_direct_call}",                // never returns
+    "5:",
+    ".long {default_mxcsr}",
     ".popsection",
+    default_mxcsr = const DEFAULT_MXCSR,
     direct_call = const mailbox::DIRECT_CALL - mailbox::GETTIMEOFDAY,
     flags = const 8 * FLAGS,
-    // The check of alignments, nested tasks, and the direction.
+    // The alignment check, nested task and direction flags.
     odd_flags = const 1 << 18 | 1 << 14 | 1 << 10,
     frame = sym FRAME,
     vectors = const offset_of!(Context, vectors),
@@ -185,6 +385,7 @@ global_asm!(
 /// Where Linux puts the context of each signal that stops the guest.
 static FRAME: AtomicPtr<Context> = AtomicPtr::new(core::ptr::null_mut());
 
+/// Handles a patched syscall as if the filter had trapped it.
 extern "C" fn on_direct_call(context: &mut Context, registers: &[u64; 18]) {
     context.registers = *registers;
     context.xsave_area().used_features |= X87_AND_SSE;
@@ -195,7 +396,13 @@ extern "C" fn on_direct_call(context: &mut Context, registers: &[u64; 18]) {
     );
 }
 
+/// Round to nearest, with all floating-point exceptions masked.
+const DEFAULT_MXCSR: u64 = 0x1f80;
+const DEFAULT_X87_CONTROL: u16 = 0x37f;
+
+/// The first two components of an XSAVE area.
 const X87_AND_SSE: u64 = 3;
+const SYSCALL_LENGTH: u64 = 2;
 const SECOND: u128 = 1_000_000_000;
 
 unsafe extern "C" {
@@ -206,8 +413,8 @@ unsafe extern "C" {
     fn restore(registers: &[u64; 18], vectors: *const XsaveArea) -> !;
     /// Returns false after a fault. Any memory at `to` must be free to change.
     pub(crate) fn copy(to: u64, from: u64, length: u64) -> bool;
-    fn carry(pass: u64);
-    fn send_home(registers: &[u64; 18], vectors: u64, size: u64) -> !;
+    fn resume_worker(token: u64);
+    fn forward_fault(registers: &[u64; 18], vectors: u64, size: u64) -> !;
     fn copying();
     fn after_copying();
 }
@@ -226,23 +433,24 @@ pub(crate) fn prepare_cpu() -> i64 {
     const ARCH_SET_CPUID: u64 = 0x1012;
     // SAFETY: these have no pointers, and the stub uses neither instruction.
     unsafe {
+        // The first key of a process is `ARENA_KEY`. These two calls fail on some CPUs.
         syscall(sys::PKEY_ALLOC, [0, PKEY_DISABLE_ACCESS]);
         syscall(sys::ARCH_PRCTL, [ARCH_SET_CPUID, 0]);
         syscall(sys::PRCTL, [PR_SET_TSC, PR_TSC_SIGSEGV])
     }
 }
 
-/// Runs the simulator in this process, until it has a request for any stub or must go home.
-pub(crate) fn carry_worker(pass: u64) {
-    if pass >> 40 == mailbox::PASS_MARK {
-        // SAFETY: the simulator gives out passes only if the arena is mapped, and checks them.
-        unsafe { carry(pass) };
+/// Runs the worker in this process, until it has a request for any stub or needs its owner thread.
+pub(crate) fn host_worker(token: u64) {
+    if token >> mailbox::TOKEN_TAG_SHIFT == mailbox::TOKEN_TAG {
+        // SAFETY: the simulator issues tokens only if the arena is mapped, and checks them.
+        unsafe { resume_worker(token) };
     }
 }
 
 /// Makes a syscall that the filter traps.
 pub(crate) fn enter_handler() -> ! {
-    // SAFETY: the handler never returns here, because a guest takes this place.
+    // SAFETY: the handler never returns here, because it loads the registers of a guest.
     unsafe { asm!("syscall", "ud2", in("rax") u64::MAX, options(noreturn)) }
 }
 
@@ -290,39 +498,52 @@ impl Context {
 
     /// The signal to report, unless the guest simply goes on.
     pub(crate) fn intercept(&mut self, info: SigInfo) -> Option<SigInfo> {
-        self.send_worker_home(&info);
+        self.forward_worker_fault(&info);
         FRAME.store(self, Ordering::Relaxed);
         let is_stepping = self.registers[FLAGS] & STEP_FLAG != 0;
-        if self.emulate_rdtsc(&info) { is_stepping.then_some(SigInfo::STEP) } else { Some(info) }
+        if !self.emulate_rdtsc(&info) {
+            return Some(info);
+        }
+        // An emulated instruction raises no trap of its own.
+        is_stepping.then_some(SigInfo::STEP)
     }
 
-    /// Returns unless a worker has caused the signal. That repeats its instruction at home.
-    fn send_worker_home(&mut self, info: &SigInfo) {
+    /// Does not return if a worker has caused the signal: it then repeats the instruction on its
+    /// owner thread.
+    fn forward_worker_fault(&mut self, info: &SigInfo) {
         let base: u64;
         // SAFETY: this only reads a register.
         unsafe { asm!("rdfsbase {}", out(reg) base) };
-        if base == WORKER_BASE {
-            if setup::is_on_signal_stack(self.registers[SP]) {
-                crate::exit(1);
-            }
-            self.registers[PC] -= if info.signal == SIGSYS { 2 } else { 0 };
-            let (vectors, size) = self.vectors();
-            // SAFETY: the frames of this handler own nothing.
-            unsafe { send_home(&self.registers, vectors, size) }
+        if base != WORKER_BASE {
+            return;
         }
+        // The fault is in the handover itself, so there is no worker that could move.
+        if setup::is_on_signal_stack(self.registers[SP]) {
+            crate::exit(1);
+        }
+
+        // Unlike a fault, a trapped syscall stops after its instruction.
+        if info.signal == SIGSYS {
+            self.registers[PC] -= SYSCALL_LENGTH;
+        }
+        let (vectors, size) = self.vectors();
+        // SAFETY: these are the worker's registers, and the frames of this handler own nothing.
+        unsafe { forward_fault(&self.registers, vectors, size) }
     }
 
     /// Executes `rdtsc` or `rdtscp` for a counter of 2 GHz. Returns false for any other cause of
     /// the signal, and when the turn has no clock reads left.
     fn emulate_rdtsc(&mut self, info: &SigInfo) -> bool {
         let clock = &mailbox().clock;
-        let is_protection_fault = info.signal == SIGSEGV && info.code == SI_KERNEL;
-        let Some(left) = clock.reads_left.get().checked_sub(1).filter(|_| is_protection_fault)
-        else {
+        if info.signal != SIGSEGV || info.code != SI_KERNEL {
             return false;
-        };
+        }
+        let Some(left) = clock.reads_left.get().checked_sub(1) else { return false };
+
         match read_guest(self.registers[PC]) {
+            // `rdtsc`
             [0x0f, 0x31, _] => self.registers[PC] += 2,
+            // `rdtscp`, which also returns the number of the core.
             [0x0f, 0x01, 0xf9] => {
                 self.registers[PC] += 3;
                 self.registers[RCX] = 0;
@@ -344,7 +565,7 @@ impl Context {
         let [general @ .., fs, gs] = &mailbox().registers;
         let (fs_base, gs_base);
         // SAFETY: this only reads registers, and the simulator has checked for `FSGSBASE`.
-        unsafe { asm!("rdfsbase {}; rdgsbase {}", out(reg) fs_base, out(reg) gs_base) };
+        unsafe { asm!("rdfsbase {}", "rdgsbase {}", out(reg) fs_base, out(reg) gs_base) };
         mailbox::store(general, &self.registers);
         fs.set(fs_base);
         gs.set(gs_base);
@@ -358,7 +579,7 @@ impl Context {
         let [general @ .., fs, gs] = mailbox::load(&mailbox().registers);
         self.registers = general;
         // SAFETY: the stub has no thread-local storage.
-        unsafe { asm!("wrfsbase {}; wrgsbase {}", in(reg) fs, in(reg) gs) };
+        unsafe { asm!("wrfsbase {}", "wrgsbase {}", in(reg) fs, in(reg) gs) };
     }
 
     pub(crate) fn resume(&self) -> ! {
@@ -371,7 +592,7 @@ impl Context {
         (self.vectors as u64, self.xsave_area().size.into())
     }
 
-    /// Lets `load` overwrite them, except for their layout, on which direct calls rely.
+    /// Lets `load` overwrite the vector registers. Keeps their layout, on which direct calls rely.
     pub(crate) fn replace_vectors(&mut self, load: impl FnOnce() -> i64) -> i64 {
         let XsaveArea { size, features, .. } = *self.xsave_area();
         let (result, area) = (load(), self.xsave_area());
@@ -387,9 +608,9 @@ impl Context {
     pub(crate) fn reset_vectors(&mut self) {
         let area = self.xsave_area();
         *area = XsaveArea {
-            x87_control: 0x37f,
+            x87_control: DEFAULT_X87_CONTROL,
             x87_status: [0; _],
-            mxcsr: 0x1f80,
+            mxcsr: DEFAULT_MXCSR,
             x87: [0; _],
             sse: [0; _],
             used_features: X87_AND_SSE,

@@ -9,7 +9,7 @@ pub(crate) mod sites;
 
 use gimli::X86_64;
 use iced_x86::{Decoder, DecoderOptions, Register};
-use nix::libc::{self, SI_KERNEL, SIGSEGV, SIGSYS};
+use nix::libc::{self, SI_KERNEL, SIGILL, SIGSEGV, SIGSYS};
 use protosim_kernel::platform::{Failure, Registers, Trap};
 
 pub(crate) use self::accesses::accesses;
@@ -114,6 +114,8 @@ pub(crate) fn unpatched(stop: &Stop) -> Option<&'static str> {
 
 /// The trap for a stop that the guest has caused.
 pub(crate) const fn trap(stop: &Stop, registers: &mut Registers) -> Trap {
+    const ILL_ILLOPN: i32 = 2;
+    const INVALID_OPCODE: u64 = 6;
     const SEGV_MAPERR: i32 = 1;
     const SEGV_PKUERR: i32 = 4;
     const PRESENT_AND_KEYED: u64 = 0x21;
@@ -126,6 +128,13 @@ pub(crate) const fn trap(stop: &Stop, registers: &mut Registers) -> Trap {
         }
         // The stub passes `rdtsc` on only when the clock reads are used up.
         (SIGSEGV, SI_KERNEL, [0x0f, 0x31, ..] | [0x0f, 0x01, 0xf9, ..]) => Trap::Preempted,
+        // This is how Linux reports them on a CPU without protection keys.
+        (SIGSEGV, SI_KERNEL, _) if sensitive::is_patched_key_access(&stop.instruction) => Trap::Fault {
+            signal: SIGILL as u8,
+            code: ILL_ILLOPN,
+            address: registers.0[Registers::PC],
+            exception: [0, INVALID_OPCODE],
+        },
         // For a guest, the memory of the simulator does not exist.
         (SIGSEGV, SEGV_PKUERR, _) => {
             let exception = [exception[0] & !PRESENT_AND_KEYED, exception[1]];

@@ -156,7 +156,8 @@ impl Process {
             let (range, rest) = lines[0].split_once(' ')?;
             let (start, end) = range.split_once('-')?;
             let range = hex(start)?..hex(end)?;
-            let is_lent = stub.lent.as_ref().is_some_and(|lent| lent.contains(&range.start));
+            let is_lent =
+                stub.reserved_range.as_ref().is_some_and(|lent| lent.contains(&range.start));
             if range.start < STUB && !is_lent || VECTOR_AREAS.contains(&range.start) {
                 let mut mapping = Mapping::parse(range, rest, files)?;
                 let lacks =

@@ -1,4 +1,7 @@
-//! What depends on the CPU: assembly, signal contexts and the numbers of syscalls.
+//! The stub's code for ARM64: assembly, signal contexts and syscall numbers.
+//!
+//! In the assembly, arguments arrive in `x0`, `x1` and `x2`. The *gate* is the only `svc`
+//! instruction that the seccomp filter lets through.
 
 mod instruction;
 mod step;
@@ -53,20 +56,60 @@ const CONDITION_FLAGS: u64 = 0xf << 28;
 
 global_asm!(
     ".globl _start, host_syscall, after_gate, sigreturn, copy, after_copying, handler, memcpy, memset",
-    "_start: adrp x0, {stack}; add x0, x0, :lo12:{stack}; add sp, x0, {stack_size}; b {start}",
-    // The filter lets only the instruction at `gate` reach Linux.
-    "host_syscall: mov x8, x0; ldp x2, x3, [x1, 16]; ldp x4, x5, [x1, 32]; ldp x0, x1, [x1]",
-    "gate: svc 0",
-    "after_gate: ret",
-    "handler: b {on_signal}",
-    "sigreturn: mov x8, {sigreturn}; b gate",
-    // After a fault, the handler skips to `after_copying`.
-    "copy: cmp x2, 32; b.lo 2f; ldp q0, q1, [x1], 32; stp q0, q1, [x0], 32; sub x2, x2, 32; b copy",
-    "2: cbz x2, after_copying; ldrb w3, [x1], 1; strb w3, [x0], 1; sub x2, x2, 1; b 2b",
-    "after_copying: cmp x2, 0; cset w0, eq; ret",
-    "memcpy: mov x4, x0; mov x5, lr; bl copy; mov x0, x4; ret x5",
-    "memset: cbz x2, 2f; sub x2, x2, 1; strb w1, [x0, x2]; b memset",
-    "2: ret",
+    // The entry point. The stub will unmap the stack that Linux has given it.
+    "_start:",
+    "adrp x0, {stack}",                     // the page of its own stack
+    "add x0, x0, :lo12:{stack}",            // and the offset in that page
+    "add sp, x0, {stack_size}",
+    "b {start}",
+    // host_syscall(number, args)
+    "host_syscall:",
+    "mov x8, x0",
+    "ldp x2, x3, [x1, 16]",
+    "ldp x4, x5, [x1, 32]",
+    "ldp x0, x1, [x1]",                     // last, because it overwrites the pointer
+    "gate:",
+    "svc 0",
+    "after_gate:",                          // the address that the filter sees
+    "ret",
+    // The signal handler, and its return address.
+    "handler:",
+    "b {on_signal}",
+    "sigreturn:",
+    "mov x8, {sigreturn}",
+    "b gate",
+    // copy(to, from, length). After a fault, the handler skips to `after_copying`.
+    "copy:",
+    "cmp x2, 32",
+    "b.lo 2f",
+    "ldp q0, q1, [x1], 32",                 // 32 bytes at a time
+    "stp q0, q1, [x0], 32",
+    "sub x2, x2, 32",
+    "b copy",
+    "2:",
+    "cbz x2, after_copying",
+    "ldrb w3, [x1], 1",                     // the rest byte by byte
+    "strb w3, [x0], 1",
+    "sub x2, x2, 1",
+    "b 2b",
+    "after_copying:",
+    "cmp x2, 0",                            // x2 = the bytes that were not copied
+    "cset w0, eq",
+    "ret",
+    // The compiler calls these two, and there is no libc.
+    "memcpy:",
+    "mov x4, x0",                           // `copy` leaves x4 and x5 alone
+    "mov x5, lr",
+    "bl copy",
+    "mov x0, x4",                           // the result is the target
+    "ret x5",
+    "memset:",
+    "cbz x2, 2f",
+    "sub x2, x2, 1",
+    "strb w1, [x0, x2]",                    // backwards, so that x0 stays the result
+    "b memset",
+    "2:",
+    "ret",
     stack = sym setup::FIRST_STACK,
     stack_size = const setup::FIRST_STACK_SIZE,
     start = sym setup::start,
@@ -79,27 +122,68 @@ global_asm!(
 global_asm!(
     // Reads the clock at the offset `x2`. Leaves the seconds in `x2`, and the nanoseconds in `x3`.
     ".macro read_clock",
-    "  ldr x4, ={clock}",
-    "2: ldr x5, [x4, {left}]; cbnz x5, 3f; mov x8, {preempt}; svc 0; b 2b",
-    "3: sub x5, x5, 1; str x5, [x4, {left}]; ldr x3, [x4, x2]; mov x4, {tick}; msub x3, x5, x4, x3",
-    "  ldr x4, =1000000000; udiv x2, x3, x4; msub x3, x2, x4, x3",
+    "ldr x4, ={clock}",
+    "2:",
+    "ldr x5, [x4, {left}]",                 // x5 = the turn's remaining clock reads
+    "cbnz x5, 3f",
+    "mov x8, {preempt}",                    // none is left: end the turn
+    "svc 0",
+    "b 2b",                                 // try again in the next turn
+    "3:",
+    "sub x5, x5, 1",
+    "str x5, [x4, {left}]",
+    "ldr x3, [x4, x2]",                     // the clock's final reading
+    "mov x4, {tick}",
+    "msub x3, x5, x4, x3",                  // now = the final reading - reads left * tick
+    "ldr x4, =1000000000",
+    "udiv x2, x3, x4",                      // seconds
+    "msub x3, x2, x4, x3",                  // the remaining nanoseconds
     ".endm",
     ".pushsection .clocks, \"axR\"",
-    "vdso_gettimeofday: mov x2, {realtime}; read_clock",
-    "  cbz x0, 4f; mov x4, 1000; udiv x3, x3, x4; stp x2, x3, [x0]",
-    "4: cbz x1, 5f; str xzr, [x1]",
-    "5: mov x0, 0; ret",
+    // gettimeofday(time, zone). Both may be null.
+    "vdso_gettimeofday:",
+    "mov x2, {realtime}",
+    "read_clock",
+    "cbz x0, 4f",
+    "mov x4, 1000",
+    "udiv x3, x3, x4",
+    "stp x2, x3, [x0]",                     // tv_sec and tv_usec
+    "4:",
+    "cbz x1, 5f",
+    "str xzr, [x1]",                        // the zone is UTC
+    "5:",
+    "mov x0, 0",                            // success
+    "ret",
+    // clock_gettime(id, time)
     ".org {clock_gettime}",
-    "vdso_clock_gettime: cmp w0, 31; b.hi 6f",
-    "  mov x2, {monotonic}; mov w3, {monotonic_ids}; lsr w3, w3, w0; tbnz w3, 0, 4f",
-    "  mov x2, {realtime}; mov w3, {realtime_ids}; lsr w3, w3, w0; tbz w3, 0, 6f",
-    "4: read_clock",
-    "  stp x2, x3, [x1]; mov x0, 0; ret",
-    "6: sxtw x0, w0; mov x8, {sys_clock_gettime}; svc 0; ret",
-    ".ltorg",
-    // Unwinders know these two instructions.
+    "vdso_clock_gettime:",
+    "cmp w0, 31",
+    "b.hi 6f",                              // the ID is beyond both bit sets
+    "mov x2, {monotonic}",
+    "mov w3, {monotonic_ids}",
+    "lsr w3, w3, w0",
+    "tbnz w3, 0, 4f",                       // a monotonic clock
+    "mov x2, {realtime}",
+    "mov w3, {realtime_ids}",
+    "lsr w3, w3, w0",
+    "tbz w3, 0, 6f",                        // not a wall clock either
+    "4:",
+    "read_clock",
+    "stp x2, x3, [x1]",                     // tv_sec and tv_nsec
+    "mov x0, 0",                            // success
+    "ret",
+    // The simulated kernel answers for all other clocks.
+    "6:",
+    "sxtw x0, w0",                          // the IDs of CPU clocks may be negative
+    "mov x8, {sys_clock_gettime}",
+    "svc 0",
+    "ret",
+    ".ltorg",                               // the constants of `ldr =`
+    // The return address of the guest's signal handlers. Unwinders know these two instructions.
     ".org {third}",
-    "vdso_sigreturn: mov x8, {sigreturn}; svc 0",
+    "vdso_sigreturn:",
+    "mov x8, {sigreturn}",
+    "svc 0",
     ".popsection",
     clock = const MAILBOX + offset_of!(Mailbox, clock) as u64,
     left = const offset_of!(Clock, reads_left),
@@ -145,11 +229,11 @@ pub(crate) fn prepare_cpu() -> i64 {
 }
 
 /// No worker migrates on this CPU.
-pub(crate) const fn carry_worker(_pass: u64) {}
+pub(crate) const fn host_worker(_token: u64) {}
 
 /// Makes a syscall that the filter traps.
 pub(crate) fn enter_handler() -> ! {
-    // SAFETY: the handler never returns here, because a guest takes this place.
+    // SAFETY: the handler never returns here, because it loads the registers of a guest.
     unsafe { asm!("svc 0", "udf 0", in("x8") PREEMPT, options(noreturn)) }
 }
 
@@ -179,7 +263,11 @@ impl Context {
     /// Makes [`copy`] return if it has caused this signal.
     pub(crate) fn skip_faulting_copy(&mut self) -> bool {
         let code = copy as *const () as u64..after_copying as *const () as u64;
-        code.contains(&self.registers[PC]).then(|| self.registers[PC] = code.end).is_some()
+        let is_copying = code.contains(&self.registers[PC]);
+        if is_copying {
+            self.registers[PC] = code.end;
+        }
+        is_copying
     }
 
     /// The signal to report, unless the guest simply goes on.
@@ -187,6 +275,7 @@ impl Context {
         if !step::is_displaced(self.registers[PC]) {
             return Some(info);
         }
+        // The simulator must not see the address of a displaced instruction.
         if info.signal == SIGALRM {
             return None;
         }
@@ -247,7 +336,7 @@ impl Context {
         (&raw mut self.vectors as u64, size_of::<Vectors>() as u64)
     }
 
-    /// Lets `load` overwrite them.
+    /// Lets `load` overwrite the vector registers.
     pub(crate) fn replace_vectors(&mut self, load: impl FnOnce() -> i64) -> i64 {
         load()
     }

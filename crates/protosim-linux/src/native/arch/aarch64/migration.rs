@@ -1,4 +1,5 @@
-//! Workers stay in their own threads, because hardly any ARM CPU has protection keys.
+//! The interface of in-process system calls, which only x86-64 implements. Hardly any ARM CPU has
+//! protection keys, so workers stay on their own threads, and no stub maps an arena.
 
 pub use std::alloc::System as Allocator;
 use std::ops::Range;
@@ -8,7 +9,9 @@ use protosim_kernel::platform::Failure;
 use crate::native::mailbox::Mailbox;
 use crate::native::stub::Stub;
 
-pub(crate) const fn enable() {}
+pub(crate) fn enable() {
+    tracing::debug!(reason = "they need x86-64", "in-process system calls are disabled");
+}
 
 pub(crate) fn migrating(work: impl FnOnce()) {
     work();

@@ -3,6 +3,10 @@
 //! No host can trap all of them, and many cannot trap any. Each begins with the byte `0f`, which a
 //! patch replaces by `hlt`. That raises a fault, and leaves the rest of the instruction to be
 //! emulated, even if the program has moved its code.
+//!
+//! The instructions for protection keys are patched too, because `wrpkru` would unlock the
+//! simulator's memory. The simulated CPU lacks them, so they raise `SIGILL`. `xrstor` can also load
+//! key rights, but stays as it is: the dynamic linker executes it for each lazily bound symbol.
 
 use iced_x86::{Decoder, DecoderOptions, Instruction, Mnemonic, OpKind, Register};
 use memchr::memmem;
@@ -32,15 +36,21 @@ const fn is_match(bytes: &[u8]) -> bool {
         bytes,
         [ESCAPE, 0xa2, ..]               // cpuid
             | [ESCAPE, 0x01, 0xd0, ..]   // xgetbv
+            | [ESCAPE, 0x01, 0xee | 0xef, ..] // rdpkru and wrpkru
             | [ESCAPE, 0xc7, 0xf0..=0xff, ..] // rdrand, rdseed and rdpid
             | [ESCAPE, 0x03, 0xc0..=0xff, ..] // lsl
     )
 }
 
-fn is_sensitive(instruction: &Instruction) -> bool {
+fn is_emulated(instruction: &Instruction) -> bool {
     use Mnemonic::{Cpuid, Lsl, Rdpid, Rdrand, Rdseed, Xgetbv};
     matches!(instruction.mnemonic(), Cpuid | Xgetbv | Rdrand | Rdseed | Rdpid | Lsl)
         && instruction.op_kinds().all(|kind| kind == OpKind::Register)
+}
+
+/// Whether `code` begins with a patched `rdpkru` or `wrpkru`.
+pub(super) const fn is_patched_key_access(code: &[u8]) -> bool {
+    matches!(code, [PATCH, 0x01, 0xee | 0xef, ..])
 }
 
 /// The instructions from `start` on, up to the one that contains `last`.
@@ -68,7 +78,9 @@ pub(crate) fn find(elf: &Elf<'_>) -> Vec<u64> {
 }
 
 fn ends_in_sensitive(instructions: impl Iterator<Item = Instruction>) -> bool {
-    instructions.take_while(|it| !it.is_invalid()).last().is_some_and(|last| is_sensitive(&last))
+    let valid = instructions.take_while(|instruction| !instruction.is_invalid());
+    let Some(last) = valid.last() else { return false };
+    is_emulated(&last) || matches!(last.mnemonic(), Mnemonic::Rdpkru | Mnemonic::Wrpkru)
 }
 
 /// Judges a match outside all known functions, as in Go and in assembly.
@@ -141,7 +153,7 @@ pub(crate) fn emulate(
     if let Some(first) = code.iter_mut().find(|byte| matches!(**byte, PATCH | ESCAPE)) {
         *first = ESCAPE;
     }
-    let Some(instruction) = decode(&code, 0, 0).find(is_sensitive) else { return false };
+    let Some(instruction) = decode(&code, 0, 0).find(is_emulated) else { return false };
     let (old, target) = (registers.0, instruction.op0_register());
     let mut set = |register: Register, value: u64| {
         let kept = if register.size() == 2 { old[index(register)] & !0xffff } else { 0 };

@@ -1,4 +1,9 @@
-//! The allocator that keeps the objects of a worker in its region.
+//! The global allocator that keeps a worker's objects in its region of the arena, where stubs can
+//! reach them.
+//!
+//! The thread that has enabled migration allocates in the common region, and all other threads use
+//! libc. Any thread may use or free any object. A worker that touches one of libc's merely returns
+//! to its owner thread first.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::{Cell, UnsafeCell};
@@ -8,15 +13,17 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use dlmalloc::Dlmalloc;
 
-use super::arena::{self, Arena, Region};
+use super::arena::{self, Region};
 use crate::native::huge_pages::HUGE_PAGE;
 use crate::native::mailbox::PAGE;
 
 /// Larger objects come from libc, which maps them one by one.
 const OBJECT_MAX: usize = 16 << 20;
 
-/// Another thread takes the lock only to free what it was given.
+/// The heap of one region.
 pub(super) struct Heap {
+    /// A spin lock, which works across processes. It is contended only when another thread frees an
+    /// object that it was given.
     is_locked: AtomicBool,
     state: UnsafeCell<MaybeUninit<Dlmalloc<Pages>>>,
 }
@@ -35,7 +42,9 @@ unsafe impl dlmalloc::Allocator for Pages {
             return (std::ptr::null_mut(), 0, 0);
         }
         let start = self.start.replace(end);
-        arena::collapse(start.next_multiple_of(HUGE_PAGE)..end);
+        // Huge pages are optional. Logging a refusal would allocate while the heap is locked, so
+        // only the first request for each region does that.
+        arena::use_huge_pages(start.next_multiple_of(HUGE_PAGE)..end).ok();
         (start as *mut u8, size, 0)
     }
 
@@ -65,10 +74,12 @@ unsafe impl dlmalloc::Allocator for Pages {
 }
 
 impl Heap {
-    /// Call this once, before anything else.
-    pub(super) fn open(&self, range: Range<u64>) {
+    /// # Safety
+    ///
+    /// Call this once, before any other use. The range must stay mapped, for this heap alone.
+    pub(super) unsafe fn initialize(&self, range: Range<u64>) {
         let pages = Pages { start: Cell::new(range.start), end: range.end };
-        // SAFETY: nobody uses the heap yet.
+        // SAFETY: the caller guarantees that nothing uses the heap yet.
         unsafe { (*self.state.get()).write(Dlmalloc::new_with_allocator(pages)) };
     }
 
@@ -76,7 +87,7 @@ impl Heap {
         while self.is_locked.swap(true, Ordering::Acquire) {
             std::thread::yield_now();
         }
-        // SAFETY: the heap is open, and locked.
+        // SAFETY: the arena initializes a heap before it gives out its region, and we hold the lock.
         let result = work(unsafe { (*self.state.get()).assume_init_mut() });
         self.is_locked.store(false, Ordering::Release);
         result
@@ -90,30 +101,39 @@ impl Heap {
 }
 
 thread_local! {
-    /// Where a thread that is no worker allocates.
-    static SHARED: Cell<Option<&'static Region>> = const { Cell::new(None) };
+    /// The region in which this thread allocates while it is not a worker.
+    static THREAD_REGION: Cell<Option<&'static Region>> = const { Cell::new(None) };
 }
 
 /// Whether [`Allocator`] is the global one.
 static IS_INSTALLED: AtomicBool = AtomicBool::new(false);
 
-pub(crate) fn enable() {
-    let arena = IS_INSTALLED.load(Ordering::Relaxed).then(Arena::create).flatten();
-    SHARED.set(arena.map(|_| Region::get(0)));
+pub(super) fn is_global_allocator() -> bool {
+    // The program may not have allocated anything yet.
+    drop(std::hint::black_box(Box::new(0u8)));
+    IS_INSTALLED.load(Ordering::Relaxed)
+}
+
+/// Puts the calling thread's future objects into this region.
+pub(super) fn allocate_from(region: &'static Region) {
+    THREAD_REGION.set(Some(region));
 }
 
 fn heap_for(layout: Layout) -> Option<&'static Heap> {
-    let region = Region::current().or_else(outside_workers);
-    region.filter(|_| layout.size() <= OBJECT_MAX).map(|region| &region.heap)
+    if layout.size() > OBJECT_MAX {
+        return None;
+    }
+    let region = Region::current().or_else(outside_workers)?;
+    Some(&region.heap)
 }
 
-/// A worker must not even prepare to read these variables.
+/// Never inlined: the compiler could otherwise load these variables early, which faults in a stub.
 #[inline(never)]
 fn outside_workers() -> Option<&'static Region> {
     if !IS_INSTALLED.load(Ordering::Relaxed) {
         IS_INSTALLED.store(true, Ordering::Relaxed);
     }
-    SHARED.get()
+    THREAD_REGION.get()
 }
 
 /// The global allocator of a command whose workers are [`migrating`](crate::migrating).
@@ -125,26 +145,34 @@ pub struct Allocator;
 #[expect(clippy::undocumented_unsafe_blocks, reason = "see above")]
 unsafe impl GlobalAlloc for Allocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        let object = heap_for(layout).map(|heap| heap.allocate(layout));
-        object.filter(|it| !it.is_null()).unwrap_or_else(|| unsafe { System.alloc(layout) })
+        if let Some(heap) = heap_for(layout) {
+            let object = heap.allocate(layout);
+            if !object.is_null() {
+                return object;
+            }
+        }
+        unsafe { System.alloc(layout) }
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        let zeroed =
-            |heap: &Heap| heap.with(|it| unsafe { it.calloc(layout.size(), layout.align()) });
-        let object = heap_for(layout).map(zeroed).filter(|it| !it.is_null());
-        object.unwrap_or_else(|| unsafe { System.alloc_zeroed(layout) })
+        if let Some(heap) = heap_for(layout) {
+            let object = heap.with(|heap| unsafe { heap.calloc(layout.size(), layout.align()) });
+            if !object.is_null() {
+                return object;
+            }
+        }
+        unsafe { System.alloc_zeroed(layout) }
     }
 
     unsafe fn dealloc(&self, object: *mut u8, layout: Layout) {
-        let Some(region) = Region::around(object as u64) else {
+        let Some(region) = (unsafe { Region::containing(object as u64) }) else {
             return unsafe { System.dealloc(object, layout) };
         };
         region.heap.with(|heap| unsafe { heap.free(object, layout.size(), layout.align()) });
     }
 
     unsafe fn realloc(&self, object: *mut u8, old: Layout, size: usize) -> *mut u8 {
-        if Region::around(object as u64).is_none() {
+        if unsafe { Region::containing(object as u64) }.is_none() {
             return unsafe { System.realloc(object, old, size) };
         }
         unsafe {

@@ -1,91 +1,132 @@
-//! A copy of the read-only parts of the simulator's executable, for stubs.
+//! Copies the read-only parts of the simulator's executable into the arena. Stubs map the copy at
+//! the address of the original, so a worker finds its code and constants in every process.
+//!
+//! Any other address of the simulator must fault in a stub. If a guest had memory there, the worker
+//! would silently use that instead. So this module also finds the *reserved range*: all of the
+//! simulator's addresses that a guest could want too.
 
 use std::alloc::Layout;
 use std::fs::File;
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 
+use nix::libc::{self, MAP_ANONYMOUS, MAP_FIXED_NOREPLACE, MAP_PRIVATE, PROT_NONE};
+use procfs_core::FromRead as _;
+use procfs_core::process::{MMPermissions, MemoryMap, MemoryMaps};
 use protosim_kernel::platform::{ADDRESS_END, VECTOR_AREAS};
 
-use super::arena::{self, Region};
-use super::context;
+use super::heap::Heap;
+use super::{Unavailable, arena, builtins, fork};
 use crate::native::huge_pages::HUGE_PAGE;
-use crate::native::mailbox::ARENA;
+use crate::native::mailbox::{ARENA, PAGE};
+use crate::native::mapping::addresses;
+
+/// How far libc's heap may grow by `brk`. Beyond that, `malloc` uses `mmap`.
+const BRK_MAX: u64 = 8 << 30;
+
+/// The inode of a mapping without a file.
+const ANONYMOUS: u64 = 0;
 
 pub(super) struct Text {
-    /// All addresses of the simulator that a guest could want too, with room for `brk`.
-    pub(super) extent: Range<u64>,
-    /// The addresses of the original, and the place of the copy in the arena.
+    /// The executable, its variables, and room for `brk`.
+    pub(super) reserved_range: Range<u64>,
+    /// The addresses of the original.
     pub(super) range: Range<u64>,
+    /// The offset of the copy in the arena's file.
     pub(super) offset: u64,
 }
 
-/// How far libc's heap may grow. Only the main thread uses it.
-const HEAP_MAX: u64 = 8 << 30;
-
 impl Text {
-    /// `None` if a worker could take the memory of a guest for its own.
-    pub(super) fn copy() -> Option<Self> {
-        let maps = std::fs::read_to_string("/proc/self/maps").ok()?;
-        let parse = |line| {
-            let [range, mode, offset, _, inode, ..] = Vec::from_iter(str::split(line, ' '))[..]
-            else {
-                return None;
-            };
-            let (start, end) = range.split_once('-')?;
-            Some((
-                u64::from_str_radix(start, 16).ok()?..u64::from_str_radix(end, 16).ok()?,
-                mode,
-                inode,
-                u64::from_str_radix(offset, 16).ok()?,
-            ))
+    /// Checks the layout of this process, prepares it for workers, and makes the copy on `heap`.
+    pub(super) fn copy(heap: &Heap) -> Result<Self, Unavailable> {
+        // The executable and its `brk` heap must be below the arena, and everything else above it.
+        let mut maps = MemoryMaps::from_file("/proc/self/maps")?.0;
+        maps.retain(|map| addresses(map).start < ARENA);
+        let own_code = Self::copy as *const () as u64;
+        let Some(executable) = maps.iter().find(|map| addresses(map).contains(&own_code)) else {
+            return Err(Unavailable::Layout("the executable is above the arena"));
         };
-        let all: Vec<_> = maps.lines().map(parse).collect::<Option<_>>()?;
-        // The executable and its heap come before the arena, and all else after it.
-        let low = &all[..all.partition_point(|(range, ..)| range.start < ARENA)];
-        let own = low.iter().find(|it| it.0.contains(&(Self::copy as *const () as u64)))?.2;
-        let extent = low.first()?.0.start..low.last()?.0.end + HEAP_MAX;
-        let meets_stub = extent.start < VECTOR_AREAS.end && ADDRESS_END < extent.end;
-        if meets_stub || low.iter().any(|it| ![own, "0"].contains(&it.2)) {
-            return None;
+        if maps.iter().any(|map| map.inode != executable.inode && map.inode != ANONYMOUS) {
+            return Err(Unavailable::Layout("libraries are below the arena"));
         }
-        let constant = low.iter().take_while(|it| it.2 == own && it.1.starts_with("r-"));
-        let constant: Vec<_> = constant.map(|(range, .., offset)| (range, *offset)).collect();
-        // The loader changes only the last part.
-        let ((last, _), unchanged) = constant.split_last()?;
-        let start = unchanged.first()?.0.start;
+
+        let start = addresses(&maps[0]).start;
+        let reserved_range = start..addresses(&maps[maps.len() - 1]).end + BRK_MAX;
+        if reserved_range.start < VECTOR_AREAS.end && ADDRESS_END < reserved_range.end {
+            return Err(Unavailable::Layout("the executable is at the addresses of the stub"));
+        }
+        limit_brk(reserved_range.end)?;
+
+        // The last read-only mapping is RELRO, which has the global offset table. It is the only
+        // one that the loader has changed.
+        let is_constant = |map: &&MemoryMap| {
+            map.inode == executable.inode
+                && map.perms.contains(MMPermissions::READ)
+                && !map.perms.contains(MMPermissions::WRITE)
+        };
+        let constant_count = maps.iter().take_while(is_constant).count();
+        let (unchanged, relro) = match &maps[..constant_count] {
+            [unchanged @ .., last] if !last.perms.contains(MMPermissions::EXECUTE) => {
+                (unchanged, addresses(last))
+            }
+            _ => return Err(Unavailable::Layout("the executable has no RELRO segment")),
+        };
+        // SAFETY: this is the last read-only mapping of the executable, and holds no code.
+        unsafe { fork::install_wrapper(&relro)? };
+
         // The copy is aligned like the original, so that stubs can map its huge pages.
         let base = start - start % HUGE_PAGE;
-        let layout =
-            Layout::from_size_align((last.end - base) as usize, HUGE_PAGE as usize).ok()?;
-        let copy = Region::get(0).heap.allocate(layout) as u64;
-        let offset = arena::offset(copy)? + (start - base);
-        let target = |range: &Range<u64>| (copy + (range.start - base), range.end - range.start);
-        // Reading the mappings would keep all their pages resident, although few are ever used.
-        let file = File::open("/proc/self/exe").ok()?;
-        for (range, offset) in unchanged {
-            let (to, size) = target(range);
-            // SAFETY: the memory is a part of a file, and nobody else has the copy yet.
-            let bytes = unsafe { std::slice::from_raw_parts_mut(to as *mut u8, size as usize) };
-            file.read_exact_at(bytes, *offset).ok()?;
-        }
-        let (to, size) = target(last);
-        // SAFETY: as above, and the executable stays mapped.
-        let words = unsafe {
-            context::copy(to, last.start, size);
-            std::slice::from_raw_parts_mut(to as *mut u64, size as usize / 8)
-        };
-        patch(words).then_some(Self { extent, range: start..last.end, offset })
+        let size = (relro.end - base) as usize;
+        let layout = Layout::from_size_align(size, HUGE_PAGE as usize).expect("it is mapped");
+        let copy = heap.allocate(layout);
+        let offset = arena::offset(copy as u64).ok_or(Unavailable::Layout("the arena is full"))?;
+        // SAFETY: the allocation is new, and its bytes are initialized because they are in a file.
+        let copy = unsafe { std::slice::from_raw_parts_mut(copy, size) };
+
+        read_executable(unchanged, base, copy)
+            .map_err(|error| Unavailable::Refused("read the executable", error))?;
+        let table = &mut copy[(relro.start - base) as usize..];
+        // SAFETY: both have the same size, and the executable stays mapped.
+        unsafe { builtins::memmove(table.as_mut_ptr() as u64, relro.start, table.len() as u64) };
+        redirect_builtins(table.as_chunks_mut().0)?;
+
+        Ok(Self { reserved_range, range: start..relro.end, offset: offset + (start - base) })
     }
 }
 
-/// Replaces those functions of libc that the compiler calls everywhere. Returns whether the words
-/// include the global offset table.
-fn patch(words: &mut [u64]) -> bool {
-    let pairs = context::replacements();
-    let is_table = pairs.iter().all(|(old, _)| words.contains(old));
-    for (old, new) in pairs {
-        words.iter_mut().filter(|word| **word == old).for_each(|word| *word = new);
+/// Keeps libc's heap below `end`. Linux does not let `brk` grow across another mapping.
+fn limit_brk(end: u64) -> Result<(), Unavailable> {
+    let page = (end - PAGE) as *mut _;
+    let flags = MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED_NOREPLACE;
+    // SAFETY: with `MAP_FIXED_NOREPLACE`, no existing memory changes.
+    if unsafe { libc::mmap(page, PAGE as usize, PROT_NONE, flags, -1, 0) } != page {
+        return Err(Unavailable::last_os_error("limit the heap of libc"));
     }
-    is_table
+    Ok(())
+}
+
+/// Fills `copy`, which stands for the addresses from `base` on, from the executable's file. Reading
+/// the mappings themselves would keep all their pages resident, although few are ever used.
+fn read_executable(maps: &[MemoryMap], base: u64, copy: &mut [u8]) -> std::io::Result<()> {
+    let file = File::open("/proc/self/exe")?;
+    for map in maps {
+        let Range { start, end } = addresses(map);
+        file.read_exact_at(&mut copy[(start - base) as usize..(end - base) as usize], map.offset)?;
+    }
+    Ok(())
+}
+
+/// Points the copy's global offset table to our own `memcpy` and its relatives.
+fn redirect_builtins(words: &mut [[u8; 8]]) -> Result<(), Unavailable> {
+    let replacements = builtins::replacements();
+    // Check all of them first, because `memcpy` and `memmove` may have the same address.
+    if !replacements.iter().all(|builtin| words.contains(&builtin.libc.to_ne_bytes())) {
+        return Err(Unavailable::Layout("RELRO does not contain the global offset table"));
+    }
+    for builtin in replacements {
+        for word in words.iter_mut().filter(|word| u64::from_ne_bytes(**word) == builtin.libc) {
+            *word = builtin.ours.to_ne_bytes();
+        }
+    }
+    Ok(())
 }
