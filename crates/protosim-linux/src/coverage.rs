@@ -1,4 +1,5 @@
-//! The functions and lines that programs have run.
+//! Code coverage: the functions and lines that programs have run. These are the public types, and
+//! `native/visits.rs` collects the data.
 
 use std::collections::BTreeMap;
 
@@ -8,14 +9,16 @@ use crate::{Pattern, native};
 ///
 /// Each line has a breakpoint until its first visit, as in kcov. That does not change a run.
 #[derive(Debug, Default)]
-pub struct Coverage(pub(crate) native::Visits);
+pub struct Coverage {
+    pub(crate) visits: native::Visits,
+}
 
 impl Coverage {
     /// The coverage so far, of the functions that match a pattern and of their source files.
     /// Without patterns, it has all but those of runtimes and of well-known libraries.
     #[must_use]
     pub fn report(&self, patterns: &[Pattern]) -> Vec<ProgramCoverage> {
-        self.0.report(patterns)
+        self.visits.report(patterns)
     }
 }
 

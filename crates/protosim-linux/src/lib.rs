@@ -7,6 +7,9 @@
 //! A program cannot change the host's files or use its network by accident. This is no sandbox for
 //! hostile code, though. This crate makes no promise of stability.
 //!
+//! A *guest* is a program inside a simulated machine, and the *host* is the real computer. Whenever
+//! the host lacks something optional, this crate logs a `tracing` event at the debug level.
+//!
 //! ```no_run
 //! use protosim_kernel::{Command, Config};
 //! use protosim_linux::{Host, Options};
@@ -76,7 +79,7 @@ pub struct BootCache {
 }
 
 impl Options {
-    /// Whether the listing of its directory has this absolute path.
+    /// Whether this absolute path appears when a program lists its directory.
     #[must_use]
     pub fn lists(&self, path: &Path) -> bool {
         let is_shared = self.shared.iter().any(|shared| path.starts_with(shared));
@@ -87,14 +90,12 @@ impl Options {
 
 impl Default for Options {
     fn default() -> Self {
-        let compute_limit = Duration::from_secs(20);
-        let (shared, unlisted, unlisted_tag) = Default::default();
         Self {
-            shared,
-            unlisted,
-            unlisted_tag,
+            shared: Vec::new(),
+            unlisted: Vec::new(),
+            unlisted_tag: None,
             memory_limit: 4 << 30,
-            compute_limit,
+            compute_limit: Duration::from_secs(20),
             coverage: None,
             boot_cache: None,
         }
@@ -144,7 +145,7 @@ pub enum Error {
 pub struct SpinLoop {
     /// The executable or library.
     pub path: String,
-    /// The place of the loop's first instruction in that file, in bytes.
+    /// The offset of the loop's first instruction in that file, in bytes.
     pub offset: u64,
 }
 
@@ -202,7 +203,7 @@ pub fn catch_counter_reads() {
     native::counter::catch_reads();
 }
 
-/// Runs machines faster in a virtual machine, by giving up the CPU's counter meanwhile.
+/// Runs machines faster in a virtual machine, by giving up the CPU's time stamp counter meanwhile.
 ///
 /// If `work` reads a clock other than [`coarse_time`], the rest of it is no faster. It must start
 /// no program on the host, which would inherit the restriction.
@@ -221,7 +222,9 @@ pub fn coarse_time() -> Duration {
 /// While a machine exists, that thread stays on one CPU together with the machine's
 /// processes. Threads and processes that it starts meanwhile inherit this restriction.
 #[derive(Debug)]
-pub struct Host(native::Host);
+pub struct Host {
+    native: native::Host,
+}
 
 impl Host {
     /// Checks that this computer can run programs.
@@ -230,7 +233,7 @@ impl Host {
     ///
     /// If it cannot.
     pub fn new(options: Options) -> Result<Self, Error> {
-        native::Host::new(options).map(Self)
+        native::Host::new(options).map(|native| Self { native })
     }
 
     /// A machine without programs. This takes about a millisecond.
@@ -239,18 +242,18 @@ impl Host {
     ///
     /// If the host has no room for another process.
     pub fn machine(&self, config: Config, seed: u64) -> Result<Machine, Error> {
-        Ok(Machine::new(config, seed, self.0.platform()?))
+        Ok(Machine::new(config, seed, self.native.platform()?))
     }
 
     /// While this is on, forks of a machine do not execute again what another one has executed
     /// with the same inputs. That changes no run, but it hides a program that is not deterministic.
     pub fn memoize(&self, is_on: bool) {
-        self.0.memoize(is_on);
+        self.native.memoize(is_on);
     }
 
     /// Frees the memory that [`Self::memoize`] has taken.
     pub fn forget(&self) {
-        self.0.forget();
+        self.native.forget();
     }
 
     /// Calls `boot`, which makes new machines, runs them, and finally forks each one that it keeps.
@@ -259,71 +262,71 @@ impl Host {
     /// in the last boot with this `name`, even if that belonged to another process. At the first
     /// difference, the machines fail, and `boot` is called again. So a wrong name only costs time.
     pub fn cached<T>(&self, name: &str, boot: impl FnMut() -> T) -> T {
-        self.0.cached(name, boot)
+        self.native.cached(name, boot)
     }
 
     /// Whether [`Self::cached`] will repeat the current boot.
     #[must_use]
     pub fn is_stale(&self) -> bool {
-        self.0.is_stale()
+        self.native.is_stale()
     }
 
-    /// The spin loops that are known, in the order in which they became so.
+    /// The spin loops that are known, in the order in which they were found or added.
     ///
     /// A real timer finds each loop, so a run during which this list has grown may not be
     /// repeatable. Run it again, with its boot: from then on, a breakpoint stops the loop at an
     /// exact point.
     #[must_use]
     pub fn spin_loops(&self) -> Vec<SpinLoop> {
-        self.0.spin_loops()
+        self.native.spin_loops()
     }
 
     /// Adds a loop that an earlier run has found in the same file, which saves finding it again.
     pub fn add_spin_loop(&self, known: SpinLoop) {
-        self.0.add_spin_loop(known);
+        self.native.add_spin_loop(known);
     }
 
-    /// Looks for the places at which the threads of [some machines](Machine::join_survey) meet.
+    /// Starts looking for code in which the threads of [some machines](Machine::join_survey) race.
     /// With a `focus`, it looks only at those functions, and finds all their calls too.
     ///
     /// Programs that read their own code may fail meanwhile, so these runs must not be judged.
     pub fn begin_survey(&self, focus: &[Pattern]) {
-        self.0.begin_survey(focus);
+        self.native.begin_survey(focus);
     }
 
     /// Ends the survey. The result depends only on the runs since its start.
     #[must_use]
     pub fn end_survey(&self) -> Survey {
-        self.0.end_survey()
+        self.native.end_survey()
     }
 
     /// Whether any program that has been loaded so far has the [`CodeLocation`] with this name.
     #[must_use]
     pub fn has_location(&self, name: &str) -> bool {
-        self.0.has_location(name)
+        self.native.has_location(name)
     }
 
     /// The reasons why the runs so far might not repeat.
     #[must_use]
     pub fn warnings(&self) -> Vec<DeterminismWarning> {
-        self.0.warnings()
+        self.native.warnings()
     }
 
     /// The features of the CPU that programs see. A run repeats where they are equal.
     #[must_use]
     pub fn processor(&self) -> Vec<&'static str> {
-        self.0.processor()
+        self.native.processor()
     }
 
     /// The hash that [`programs`](Self::programs) would list for the file at this path.
     #[must_use]
     pub fn hash(&self, path: &str) -> u64 {
-        self.0.hash(path)
+        self.native.hash(path)
     }
 
     /// The paths and hashes of all executables and libraries that machines have mapped so far.
     #[must_use]
     pub fn programs(&self) -> Vec<(String, u64)> {
-        self.0.programs()
+        self.native.programs()
     }
 }

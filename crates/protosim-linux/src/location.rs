@@ -1,4 +1,7 @@
-//! The names of places in the code, as scenarios store them.
+//! Code locations as scenarios name them, and the results of a survey.
+//!
+//! A *survey* watches a few runs to find the instructions at which threads share memory. Later runs
+//! preempt threads there, to provoke race conditions.
 
 use std::fmt;
 use std::str::FromStr;
@@ -26,17 +29,18 @@ impl FromStr for CodeLocation {
     type Err = PatternError;
 
     fn from_str(text: &str) -> Result<Self, PatternError> {
-        let exact = text.rsplit_once("+0x").and_then(|(base, digits)| {
-            let (program, function) =
-                base.split_once('!').map_or((base, None), |it| (it.0, Some(it.1)));
-            let offset = u64::from_str_radix(digits, 16).ok()?;
-            Some(Self::Exact {
-                program: program.into(),
-                function: function.map(Into::into),
-                offset,
-            })
-        });
-        exact.map_or_else(|| text.parse().map(Self::Named), Ok)
+        let Some((base, digits)) = text.rsplit_once("+0x") else {
+            return text.parse().map(Self::Named);
+        };
+        let Ok(offset) = u64::from_str_radix(digits, 16) else {
+            return text.parse().map(Self::Named);
+        };
+
+        let (program, function) = match base.split_once('!') {
+            Some((program, function)) => (program, Some(function.to_owned())),
+            None => (base, None),
+        };
+        Ok(Self::Exact { program: program.to_owned(), function, offset })
     }
 }
 
@@ -57,20 +61,20 @@ impl fmt::Display for CodeLocation {
 /// What [a survey](crate::Host::begin_survey) has found.
 #[derive(Clone, Debug, Default)]
 pub struct Survey {
-    /// The places, in an order that depends only on the programs.
+    /// In an order that depends only on the programs.
     pub sites: Vec<Site>,
     /// The patterns of the focus that match nothing in any program.
     pub unmatched: Vec<Pattern>,
 }
 
-/// A place that a thread has visited.
+/// An instruction that a thread has executed during a survey.
 #[derive(Clone, Debug)]
 pub struct Site {
     /// Always [`CodeLocation::Exact`].
     pub location: CodeLocation,
     /// The machines that have visited it, by the numbers that they got for the survey.
     pub machines: Vec<u8>,
-    /// Why a thread that stands still here may show a race.
+    /// Why preempting a thread here may expose a race condition.
     pub sharing: Sharing,
     /// Whether the code is the program's own, and not that of a well-known library.
     pub is_own: bool,

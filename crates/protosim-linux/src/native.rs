@@ -1,4 +1,8 @@
-//! The host on Linux.
+//! The implementation of [`crate::Host`] on Linux. Its methods are documented there.
+//!
+//! A host owns what all its machines share: the view of the host's [`files`], the patched [`code`],
+//! and the [`memo`] of earlier executions. Each machine gets a [`platform`], which runs each of its
+//! processes in a [`stub`].
 
 mod affinity;
 mod arch;
@@ -34,8 +38,11 @@ use std::rc::{Rc, Weak};
 
 use nix::libc;
 use nix::sys::memfd::{MFdFlags, memfd_create};
+use procfs_core::FromRead as _;
+use procfs_core::process::Status;
 use protosim_kernel::Platform;
 use protosim_kernel::platform::MACHINE;
+use tracing::debug;
 use xxhash_rust::xxh3::xxh3_64;
 
 use self::affinity::Affinity;
@@ -52,6 +59,7 @@ use self::survey::Surveyor;
 pub(crate) use self::visits::Visits;
 use crate::{DeterminismWarning, Error, Options, Pattern, SpinLoop, Survey};
 
+/// The executable that `build.rs` has compiled from `stub/`.
 const STUB: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/stub"));
 
 #[derive(Debug)]
@@ -60,7 +68,9 @@ pub(crate) struct Host {
     files: Rc<RefCell<HostFiles>>,
     code: Rc<RefCell<Code>>,
     memo: Rc<RefCell<Memo>>,
+    /// A memory file with [`STUB`].
     executable: File,
+    /// Only machines keep this alive, so the thread is free to move while there are none.
     affinity: RefCell<Weak<Affinity>>,
 }
 
@@ -77,15 +87,21 @@ impl Host {
         }
         let mut executable = memory_file("protosim-stub")?;
         executable.write_all(STUB)?;
-        let files = Rc::new(RefCell::new(HostFiles::new(&options)));
-        let (options, affinity) = (Rc::new(options), RefCell::default());
-        let code = Rc::new(RefCell::new(Code::new(options.coverage.clone())?));
-        let memo = Rc::new(RefCell::new(Memo::new()));
-        let host = Self { options, files, code, memo, executable, affinity };
+        let host = Self {
+            files: Rc::new(RefCell::new(HostFiles::new(&options))),
+            code: Rc::new(RefCell::new(Code::new(options.coverage.clone())?)),
+            memo: Rc::new(RefCell::new(Memo::new())),
+            options: Rc::new(options),
+            executable,
+            affinity: RefCell::default(),
+        };
+
+        // A trial start shows early whether seccomp and executable memory files are allowed.
         host.first_stub()?;
         Ok(host)
     }
 
+    /// Starts the empty process from which all processes of a new machine are forked.
     fn first_stub(&self) -> Result<(Stub, SharedMemory), Error> {
         let affinity = self.affinity.borrow().upgrade().unwrap_or_else(|| Rc::new(Affinity::new()));
         self.affinity.replace(Rc::downgrade(&affinity));
@@ -110,31 +126,50 @@ impl Host {
     }
 
     pub(crate) fn cached<T>(&self, name: &str, mut boot: impl FnMut() -> T) -> T {
-        // Code that does not really run would be missing from the coverage.
-        let (Some(cache), None) = (&self.options.boot_cache, &self.options.coverage) else {
+        let Some(cache) = &self.options.boot_cache else {
+            debug!("the boot cache is off for this command");
             return boot();
         };
+        if self.options.coverage.is_some() {
+            debug!("the boot cache is off: coverage needs the programs to really run");
+            return boot();
+        }
+
+        // The breakpoints of spin loops change a boot, but the order of their discovery does not.
         let mut spin_loops = self.spin_loops();
         spin_loops.sort();
         let name = Key::of(&(name, &spin_loops));
-        let mut with = |archive| {
-            self.memo.borrow_mut().archive = archive;
-            (boot(), self.memo.borrow_mut().archive.take())
-        };
-        if let archive @ Some(_) = Archive::play(cache, name)
-            && let (result, Some(archive)) = with(archive)
-            && !archive.is_stale()
-        {
-            return result;
+
+        if let Some(archive) = Archive::play(cache, name) {
+            self.memo.borrow_mut().archive = Some(archive);
+            let result = boot();
+            let is_stale = self.is_stale();
+            self.memo.borrow_mut().archive = None;
+            if !is_stale {
+                debug!("boot cache hit");
+                return result;
+            }
         }
-        let (result, archive) = with(Archive::record(cache, name));
-        let code = self.code.borrow();
-        let is_useful = |it: &Archive| it.has_images() || code.spin_loops.len() > spin_loops.len();
-        archive
-            .into_iter()
-            .filter(|it| code.warnings.is_empty() && is_useful(it))
-            .for_each(Archive::publish);
+
+        self.memo.borrow_mut().archive = Archive::record(cache, name);
+        let result = boot();
+        self.finish_recording(spin_loops.len());
         result
+    }
+
+    /// Publishes the boot that has just been recorded, if later commands can use it.
+    fn finish_recording(&self, earlier_spin_loops: usize) {
+        let Some(mut archive) = self.memo.borrow_mut().archive.take() else { return };
+        let code = self.code.borrow();
+        // Even without processes, a recording saves the search for a spin loop.
+        let has_found_spin_loop = code.spin_loops.len() > earlier_spin_loops;
+        if let Some(warning) = code.warnings.first() {
+            archive.give_up(warning);
+        } else if archive.has_images() || has_found_spin_loop {
+            archive.publish();
+        } else {
+            archive.give_up(&"the boot has ended without a snapshot");
+        }
     }
 
     pub(crate) fn is_stale(&self) -> bool {
@@ -166,22 +201,34 @@ impl Host {
     }
 
     pub(crate) fn processor(&self) -> Vec<&'static str> {
-        arch::features().0
+        arch::features().present
     }
 
     pub(crate) fn warnings(&self) -> Vec<DeterminismWarning> {
-        let missing = Some(arch::features().1).filter(|missing| !missing.is_empty());
-        let warnings = self.code.borrow().warnings.clone();
-        missing.map(DeterminismWarning::MissingFeatures).into_iter().chain(warnings).collect()
+        let mut warnings = self.code.borrow().warnings.clone();
+        let missing = arch::features().missing;
+        if !missing.is_empty() {
+            warnings.insert(0, DeterminismWarning::MissingFeatures(missing));
+        }
+        warnings
     }
 
     pub(crate) fn hash(&self, path: &str) -> u64 {
-        let known = self.code.borrow().hashes().find(|(name, _)| *name == path).map(|it| it.1);
-        known.unwrap_or_else(|| self.files.borrow().map(path).map_or(0, |bytes| xxh3_64(&bytes)))
+        if let Some((_, hash)) = self.code.borrow().hashes().find(|(name, _)| *name == path) {
+            return hash;
+        }
+        match self.files.borrow().map(path) {
+            Ok(bytes) => xxh3_64(&bytes),
+            Err(error) => {
+                debug!(path, %error, "cannot read a program: its hash is 0");
+                0
+            }
+        }
     }
 
     pub(crate) fn programs(&self) -> Vec<(String, u64)> {
         let code = self.code.borrow();
+        // The names of programs on simulated disks are not paths.
         let of_host = code.hashes().filter(|(name, _)| name.starts_with('/'));
         of_host.map(|(path, hash)| (path.to_owned(), hash)).collect()
     }
@@ -190,18 +237,24 @@ impl Host {
 /// Whether the kernel runs on another kind of CPU than this process, or has filters for system calls
 /// that this process cannot ask about. Emulators of single programs hide only the obvious signs.
 fn is_emulated() -> bool {
-    let read = |path| std::fs::read_to_string(path).unwrap_or_default();
+    // Older kernels lack this file.
+    if let Ok(real_cpu) = std::fs::read_to_string("/proc/sys/kernel/arch")
+        && !["", MACHINE].contains(&real_cpu.trim_end())
+    {
+        return true;
+    }
+
     // SAFETY: the call has no pointers.
     let mode = unsafe { libc::prctl(libc::PR_GET_SECCOMP) };
-    let is_hidden = nix::Error::result(mode) == Err(nix::Error::EINVAL);
-    !["", MACHINE].contains(&read("/proc/sys/kernel/arch").trim_end())
-        || is_hidden && read("/proc/self/status").contains("Seccomp:")
+    let denies_seccomp = nix::Error::result(mode) == Err(nix::Error::EINVAL);
+    denies_seccomp
+        && Status::from_file("/proc/self/status").is_ok_and(|status| status.seccomp.is_some())
 }
 
 /// Linux ends a process whose file exceeds this limit, even if that file is sparse and in memory.
 fn limits_file_size() -> bool {
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
-    // SAFETY: the pointer is valid.
+    // SAFETY: the pointer is to a local variable of the right type.
     let result = unsafe { libc::getrlimit(libc::RLIMIT_FSIZE, &raw mut limit) };
     result == 0 && limit.rlim_cur < code::SIZE
 }

@@ -1,4 +1,5 @@
-//! How a user names code: by its function, or by its source.
+//! The patterns with which a user names code, by function or by source line. They select the focus
+//! of a sweep, the location of a fault, and the contents of a coverage report.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -19,7 +20,7 @@ pub enum Pattern {
     Source(String, RangeInclusive<u32>),
 }
 
-/// A text that is not a [`Pattern`].
+/// A string that is not a [`Pattern`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "`{0}` names no code: expected a function such as `WAL.Save`, or a line such as `wal.c:12`"
@@ -34,10 +35,14 @@ impl Pattern {
     pub fn matches_function(&self, name: &str) -> bool {
         let Self::Function(pattern) = self else { return false };
         let end = CLONE_SUFFIXES.iter().filter_map(|suffix| name.find(suffix)).min();
-        matches_tail(pattern, &plain(&name[..end.unwrap_or(name.len())]), &['.', ':', '/'])
+        matches_tail(
+            pattern,
+            &without_brackets(&name[..end.unwrap_or(name.len())]),
+            &['.', ':', '/'],
+        )
     }
 
-    /// Whether it has numbers of lines.
+    /// Whether it names specific lines rather than whole files.
     #[must_use]
     pub fn has_lines(&self) -> bool {
         matches!(self, Self::Source(_, lines) if *lines != Self::ALL_LINES)
@@ -56,20 +61,21 @@ impl FromStr for Pattern {
 
     fn from_str(text: &str) -> Result<Self, PatternError> {
         let error = || PatternError(text.to_owned());
-        let is_source =
-            |path: &str| path.rsplit_once('.').is_some_and(|it| SOURCE_EXTENSIONS.contains(&it.1));
-        match text.rsplit_once(':').filter(|(path, _)| is_source(path)) {
-            Some((path, lines)) => {
-                let (first, last) = lines.split_once('-').unwrap_or((lines, lines));
-                let lines = first.parse().ok().zip(last.parse().ok());
-                let (first, last) =
-                    lines.filter(|(first, last)| first <= last).ok_or_else(error)?;
-                Ok(Self::Source(path.to_owned(), first..=last))
-            }
-            None if is_source(text) => Ok(Self::Source(text.to_owned(), Self::ALL_LINES)),
-            None if text.trim().is_empty() => Err(error()),
-            None => Ok(Self::Function(plain(text))),
+        if text.trim().is_empty() {
+            return Err(error());
         }
+
+        // A colon alone does not mean a line: it may be part of `log::append`.
+        if let Some((path, lines)) = text.rsplit_once(':')
+            && is_source_file(path)
+        {
+            let lines = parse_lines(lines).ok_or_else(error)?;
+            return Ok(Self::Source(path.to_owned(), lines));
+        }
+        if is_source_file(text) {
+            return Ok(Self::Source(text.to_owned(), Self::ALL_LINES));
+        }
+        Ok(Self::Function(without_brackets(text)))
     }
 }
 
@@ -84,8 +90,19 @@ impl fmt::Display for Pattern {
     }
 }
 
+fn is_source_file(path: &str) -> bool {
+    path.rsplit_once('.').is_some_and(|(_, extension)| SOURCE_EXTENSIONS.contains(&extension))
+}
+
+/// Parses `120` or `120-140`.
+fn parse_lines(text: &str) -> Option<RangeInclusive<u32>> {
+    let (first, last) = text.split_once('-').unwrap_or((text, text));
+    let lines = first.parse().ok()?..=last.parse().ok()?;
+    if lines.is_empty() { None } else { Some(lines) }
+}
+
 /// A name without the brackets around its receiver: `wal.(*WAL).Save` becomes `wal.WAL.Save`.
-fn plain(name: &str) -> String {
+fn without_brackets(name: &str) -> String {
     name.replace("(*", "").replace([')', '<', '>'], "")
 }
 
@@ -95,13 +112,19 @@ fn matches_tail(pattern: &str, text: &str, separators: &[char]) -> bool {
     std::iter::once(0).chain(starts).any(|start| matches(pattern, &text[start..]))
 }
 
+/// Whether `pattern`, in which `*` is a wildcard, matches all of `text`.
 fn matches(pattern: &str, text: &str) -> bool {
     let Some((first, rest)) = pattern.split_once('*') else { return pattern == text };
     let (middle, last) = rest.rsplit_once('*').unwrap_or(("", rest));
     let inner = text.strip_prefix(first).and_then(|text| text.strip_suffix(last));
-    let find =
-        |text| middle.split('*').try_fold(text, |it: &str, part| Some(it.split_once(part)?.1));
-    inner.and_then(find).is_some()
+    let Some(mut remaining) = inner else { return false };
+
+    // The earliest match of each part leaves the most room for the following ones.
+    for part in middle.split('*') {
+        let Some((_, after)) = remaining.split_once(part) else { return false };
+        remaining = after;
+    }
+    true
 }
 
 #[cfg(test)]
@@ -127,6 +150,6 @@ mod tests {
         let pattern: Pattern = "src/log.rs:3-5".parse().unwrap();
         assert_eq!(pattern.lines_of("/store/src/log.rs"), Some(&(3..=5)));
         assert_eq!(pattern.lines_of("/store/xsrc/log.rs"), None);
-        assert!(["log.rs:5-3", "log.rs:x", ""].iter().all(|it| it.parse::<Pattern>().is_err()));
+        assert!(["log.rs:5-3", "log.rs:x", ""].iter().all(|text| text.parse::<Pattern>().is_err()));
     }
 }

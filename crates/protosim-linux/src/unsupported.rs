@@ -1,4 +1,7 @@
 //! The host on all systems other than Linux on x86-64 and ARM64, where programs cannot run.
+//!
+//! This mirrors the interface of `native.rs`, so that dependent crates compile everywhere.
+//! [`Host::new`] always fails, and so no other method of it can be called.
 
 use protosim_kernel::Platform;
 

@@ -131,7 +131,9 @@ pub(crate) fn load<const N: usize>(words: &[Word; N]) -> [u64; N] {
 }
 
 pub(crate) fn store(words: &[Word], values: &[u64]) {
-    words.iter().zip(values).for_each(|(word, value)| word.set(*value));
+    for (word, value) in words.iter().zip(values) {
+        word.set(*value);
+    }
 }
 
 /// The clocks of a turn. A read changes only `reads_left`, so no signal can interrupt it halfway.

@@ -12,6 +12,7 @@ const LOWEST_ADDRESS: u64 = 1 << 16;
 const IOVEC_SIZE: u64 = 16;
 const MSGHDR_SIZE: u64 = 56;
 
+/// Copies guest memory into the mailbox. `None` if it is unreadable or does not fit.
 fn add(address: u64, length: u64) -> Option<()> {
     let mailbox = mailbox();
     let count = mailbox.prefetch_count.get() as usize;
@@ -22,10 +23,12 @@ fn add(address: u64, length: u64) -> Option<()> {
         return None;
     }
     // SAFETY: the target is within the mailbox's data, to which no reference points.
-    unsafe { arch::copy(mailbox.data(at, length)? as u64, address, length) }.then(|| {
-        mailbox::store(slot, &[at, address, length]);
-        mailbox.prefetch_count.set(count as u64 + 1);
-    })
+    if !unsafe { arch::copy(mailbox.data(at, length)? as u64, address, length) } {
+        return None;
+    }
+    mailbox::store(slot, &[at, address, length]);
+    mailbox.prefetch_count.set(count as u64 + 1);
+    Some(())
 }
 
 fn words<const N: usize>(address: u64) -> [u64; N] {
@@ -35,15 +38,19 @@ fn words<const N: usize>(address: u64) -> [u64; N] {
 /// An array of `iovec`, and the bytes that it points to.
 fn add_buffers(address: u64, count: u64) -> Option<()> {
     add(address, count.checked_mul(IOVEC_SIZE)?)?;
-    (0..count)
-        .map(|index| words(address + IOVEC_SIZE * index))
-        .try_for_each(|[at, size]| add(at, size))
+    for index in 0..count {
+        let [buffer, size] = words(address + IOVEC_SIZE * index);
+        add(buffer, size)?;
+    }
+    Some(())
 }
 
+/// Copies the bytes of one instruction into the mailbox.
 pub(crate) fn instruction(address: u64) {
     mailbox::store(&mailbox().instruction, &words::<2>(address));
 }
 
+/// Prefetches for a guest that has just stopped: the buffers of its syscall, or else its instruction.
 pub(crate) fn collect(signal: i32, registers: &[u64]) {
     mailbox().prefetch_count.set(0);
     if signal != SIGSYS {
@@ -59,8 +66,10 @@ pub(crate) fn collect(signal: i32, registers: &[u64]) {
     let args = arch::ARGUMENTS.map(|index| registers[index]);
     for (index, [rule, size]) in row(number).into_iter().enumerate() {
         let address = args[index];
+        // The length of an array is in the following argument.
         let count = args.get(index + 1).map_or(0, |next| u64::from(*next as u32));
         match rule {
+            // Its length is unknown, and the next page may not be mapped.
             rule::PATH => add(address, (PAGE - address % PAGE).min(size.into())),
             rule::STRUCT => add(address, size.into()),
             rule::ARRAY => add(address, count * u64::from(size)),

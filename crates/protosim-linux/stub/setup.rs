@@ -1,4 +1,5 @@
-//! The start of the first stub. All others are forks of it.
+//! Sets up the first stub of a machine: it maps its mailbox, empties its address space, catches all
+//! faults, and installs the seccomp filter. All other stubs are forks of it.
 
 use core::sync::atomic::{AtomicU64, Ordering};
 
@@ -16,6 +17,7 @@ pub(crate) static mut FIRST_STACK: Stack<FIRST_STACK_SIZE> = Stack([0; _]);
 
 pub(crate) static mut SIGNAL_STACK: Stack<SIGNAL_STACK_SIZE> = Stack([0; _]);
 
+/// The simulator's process ID.
 static SIMULATOR: AtomicU64 = AtomicU64::new(0);
 
 pub(crate) fn is_on_signal_stack(pointer: u64) -> bool {
@@ -37,6 +39,7 @@ pub(crate) fn die_with_simulator() {
         syscall(sys::PRCTL, [PR_SET_PDEATHSIG, SIGKILL as u64]);
         syscall(sys::GETPPID, [])
     };
+    // The simulator may have died before the request above.
     if parent as u64 != SIMULATOR.load(Ordering::Relaxed) {
         exit(1);
     }
@@ -52,6 +55,7 @@ fn require(result: i64) {
 }
 
 pub(crate) extern "C" fn start() -> ! {
+    // The simulator passes the mailbox's offset as the position of the file.
     // SAFETY: the call has no pointers.
     map_mailbox(unsafe { syscall(sys::LSEEK, [MAILBOXES_FD, 0, SEEK_CUR]) } as u64);
     SIMULATOR.store(mailbox().result.get(), Ordering::Relaxed);
@@ -77,7 +81,8 @@ pub(crate) extern "C" fn start() -> ! {
 fn catch_signals() {
     const SIGSET_SIZE: u64 = 8;
     let stack = [&raw const SIGNAL_STACK as u64, 0, SIGNAL_STACK_SIZE as u64];
-    let [handler, restorer] = [arch::handler, arch::sigreturn].map(|it| it as *const () as u64);
+    let [handler, restorer] =
+        [arch::handler, arch::sigreturn].map(|function| function as *const () as u64);
     let action = [handler, SA_SIGINFO_RESTORER_ONSTACK_NODEFER, restorer, 0];
     // SAFETY: the arrays have the layouts of `stack_t`, `sigaction` and `sigset_t`, and the handler
     // has the signature for `SA_SIGINFO`.
@@ -93,22 +98,46 @@ fn catch_signals() {
     }
 }
 
-/// An instruction of classic BPF: its code, the jumps for true and false, and a constant.
+/// An instruction of classic BPF, `struct sock_filter`.
 #[derive(Clone, Copy)]
 #[repr(C)]
-struct Bpf(u16, u8, u8, u32);
+struct Bpf {
+    code: u16,
+    skip_if_true: u8,
+    skip_if_false: u8,
+    constant: u32,
+}
 
-/// Only the gate reaches Linux, and only with syscalls that change nothing outside the stubs.
+impl Bpf {
+    const LOAD_WORD: u16 = 0x20;
+    const JUMP_IF_EQUAL: u16 = 0x15;
+    const RETURN: u16 = 0x06;
+
+    const fn statement(code: u16, constant: u32) -> Self {
+        Self { code, skip_if_true: 0, skip_if_false: 0, constant }
+    }
+}
+
+/// Only the stub's own syscall instruction, the *gate*, reaches Linux, and only with syscalls that
+/// change nothing outside the stubs.
 fn install_filter() {
     // Offsets in `seccomp_data`.
     const NUMBER: u32 = 0;
     const ARCH: u32 = 4;
     const IP: u32 = 8;
     const ARGS: u32 = 16;
-    const ALLOW: Bpf = Bpf(0x06, 0, 0, 0x7fff_0000);
-    const TRAP: Bpf = Bpf(0x06, 0, 0, 0x0003_0000);
-    let load = |offset| Bpf(0x20, 0, 0, offset);
-    let skip = |value: u64, if_equal, otherwise| Bpf(0x15, if_equal, otherwise, value as u32);
+    const ALLOW: Bpf = Bpf::statement(Bpf::RETURN, 0x7fff_0000);
+    const TRAP: Bpf = Bpf::statement(Bpf::RETURN, 0x0003_0000);
+    let load = |offset| Bpf::statement(Bpf::LOAD_WORD, offset);
+    let skip = |value: u64, skip_if_true, skip_if_false| Bpf {
+        code: Bpf::JUMP_IF_EQUAL,
+        skip_if_true,
+        skip_if_false,
+        constant: value as u32,
+    };
+
+    // Each rule has three instructions, so that they fit into one array. For another syscall,
+    // `argument` skips its own load and the `must_be` that follows it.
     let demand = |offset, value| [load(offset), skip(value, 1, 0), TRAP];
     let allow = |number| [load(NUMBER), skip(number, 0, 1), ALLOW];
     let argument = |number, index: u32| [load(NUMBER), skip(number, 0, 4), load(ARGS + 8 * index)];

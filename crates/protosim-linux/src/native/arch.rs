@@ -15,6 +15,23 @@ use protosim_kernel::platform::Registers;
 
 use super::mailbox::STEP_FLAG;
 
+/// The features of the simulated CPU, by whether the host has them.
+#[derive(Debug, Default)]
+pub(crate) struct CpuFeatures {
+    pub(crate) present: Vec<&'static str>,
+    pub(crate) missing: Vec<&'static str>,
+}
+
+impl CpuFeatures {
+    fn add(&mut self, name: &'static str, is_present: bool) {
+        if is_present {
+            self.present.push(name);
+        } else {
+            self.missing.push(name);
+        }
+    }
+}
+
 /// What an instruction does. Offsets outside the code assume that the file is laid out as in memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Effect {
@@ -27,6 +44,7 @@ pub(crate) enum Effect {
     CallThrough(u64),
 }
 
+/// Makes the thread stop again after one instruction.
 pub(super) const fn start_step(registers: &mut Registers) {
     registers.0[Registers::FLAGS] |= STEP_FLAG;
 }

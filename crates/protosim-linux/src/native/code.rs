@@ -1,7 +1,10 @@
 //! Patched copies of the code of executables and libraries.
 //!
-//! Processes map these copies in the place of the originals. A private mapping shows later changes
+//! Processes map these copies instead of the originals. A private mapping shows later changes
 //! of its file, so one write sets a breakpoint in all processes and snapshots of a host.
+//!
+//! A *module* is the copy of one program. All modules are in one sparse file, [`STRIDE`] bytes apart,
+//! and a *position* is an offset in that file. Unlike an address, it is the same in all processes.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -19,6 +22,7 @@ use super::program::{Contents, Program};
 use super::survey::Surveyor;
 use crate::{Coverage, DeterminismWarning, SpinLoop};
 
+/// The size of the sparse file.
 pub(super) const SIZE: u64 = 1 << 60;
 
 /// The code of one host, and all that has breakpoints in it.
@@ -29,9 +33,10 @@ pub(super) struct Code {
     /// The position of each module's first byte.
     starts: BTreeMap<String, u64>,
     /// The positions of a debugger's breakpoints.
-    temporary: Vec<u64>,
+    debugger_breakpoints: Vec<u64>,
     /// Each has a breakpoint from the next [`Self::arm`] on, once its program is loaded.
     pub(super) spin_loops: Vec<SpinLoop>,
+    /// How many of the spin loops [`Self::arm`] has handled.
     armed: usize,
     pub(super) locations: Locations,
     pub(super) surveyor: Option<Surveyor>,
@@ -49,7 +54,7 @@ impl Code {
             file,
             modules: Modules::default(),
             starts: BTreeMap::new(),
-            temporary: Vec::new(),
+            debugger_breakpoints: Vec::new(),
             spin_loops: Vec::new(),
             armed: 0,
             locations: Locations::default(),
@@ -72,20 +77,24 @@ impl Code {
             self.add(Program::new(name, load()?))?;
         }
         let position = self.starts[name] + part.start;
-        self.modules.at_mut(position).0.load(part, &self.file, self.starts[name]);
+        self.modules.module_mut(position).load(part, &self.file, self.starts[name]);
         Ok(position)
     }
 
     fn add(&mut self, program: Program) -> io::Result<()> {
-        let (name, start) = (program.name.clone(), self.modules.0.len() as u64 * STRIDE);
+        let name = program.name.clone();
+        let start = self.modules.next_start();
         let mut module = Module::new(Arc::new(program), &self.file, start)?;
         if module.checks_itself {
             self.warn(DeterminismWarning::ChecksItself(name.clone()));
         }
-        self.coverage.iter().for_each(|coverage| coverage.0.watch(&mut module));
+        if let Some(coverage) = &self.coverage {
+            coverage.visits.watch(&mut module);
+        }
         module.program.release();
-        self.modules.0.push(module);
+        self.modules.all.push(module);
         self.starts.insert(name, start);
+        // Known spin loops may belong to the new program.
         self.armed = 0;
         Ok(())
     }
@@ -104,7 +113,7 @@ impl Code {
 
     /// The names and hashes of all files.
     pub(super) fn hashes(&self) -> impl Iterator<Item = (&str, u64)> {
-        self.modules.0.iter().map(|module| (&*module.program.name, module.program.hash))
+        self.modules.all.iter().map(|module| (&*module.program.name, module.program.hash))
     }
 
     /// The bytes at some positions, with their patches and without their breakpoints.
@@ -121,10 +130,11 @@ impl Code {
         let describe = |frames: &[Location]| match frames[0] {
             Location::Generated(address) => vec![format!("{address:#x}")],
             Location::File(first) => {
-                let offsets = frames.iter().filter_map(|it| Some(it.position()? % STRIDE));
-                self.modules.at(first).0.program.describe(offsets)
+                let offsets = frames.iter().filter_map(|frame| Some(frame.position()? % STRIDE));
+                self.modules.module(first).program.describe(offsets)
             }
         };
+        // Reading debug information is costly, so adjacent frames of one module share it.
         let parts =
             stack.chunk_by(|one, next| module(one).is_some() && module(one) == module(next));
         self.stacks
@@ -150,17 +160,22 @@ impl Code {
         for tripwire in &turn.tripwires {
             self.locations.arm(tripwire.place, &mut self.modules);
         }
-        if let Some((surveyor, thread)) = self.surveyor.as_mut().zip(turn.surveyed.as_ref()) {
+        if let Some(surveyor) = &mut self.surveyor
+            && let Some(thread) = &turn.surveyed
+        {
             surveyor.arm(thread, map, &mut self.modules);
         }
     }
 
     /// Replaces the breakpoints of a debugger.
-    pub(super) fn set_temporary(&mut self, positions: impl IntoIterator<Item = u64>) {
-        for position in std::mem::replace(&mut self.temporary, Vec::from_iter(positions)) {
+    pub(super) fn set_debugger_breakpoints(&mut self, positions: impl IntoIterator<Item = u64>) {
+        for position in std::mem::replace(&mut self.debugger_breakpoints, Vec::from_iter(positions))
+        {
             self.modules.take(position, Purpose::Debugger);
         }
-        self.temporary.iter().for_each(|position| self.modules.set(*position, Purpose::Debugger));
+        for position in &self.debugger_breakpoints {
+            self.modules.set(*position, Purpose::Debugger);
+        }
     }
 
     /// Serves and clears the breakpoints at a position that must not affect the turn. Returns
@@ -170,12 +185,18 @@ impl Code {
         let is_new = modules.take(position, Purpose::Coverage);
         if is_new && let Some(coverage) = coverage {
             let (module, offset) = modules.at(position);
-            coverage.0.add(&module.program, offset);
+            coverage.visits.add(&module.program, offset);
         }
-        let sample =
-            |it: &mut Surveyor| it.visit(position, turn.surveyed.as_ref(), registers, modules);
-        let is_sampled = surveyor.as_mut().is_some_and(sample);
-        let is_foreign = !turn.tripwires.iter().any(|it| locations.contains(it.place, position));
-        is_foreign && locations.disarm(position, modules) || is_new || is_sampled
+
+        let is_sampled = match surveyor {
+            Some(surveyor) => surveyor.visit(position, turn.surveyed.as_ref(), registers, modules),
+            None => false,
+        };
+
+        // Another machine or fork may have left a tripwire that this turn does not want.
+        let is_wanted =
+            turn.tripwires.iter().any(|tripwire| locations.contains(tripwire.place, position));
+        let was_left_over = !is_wanted && locations.disarm(position, modules);
+        is_new || is_sampled || was_left_over
     }
 }

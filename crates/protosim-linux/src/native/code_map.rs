@@ -3,6 +3,8 @@
 //! Generated code cannot be patched beforehand, and the JVM generates the code with which it
 //! examines the CPU. A compiler must do that before anything else. So such memory is not really
 //! executable until the simulator has inspected its first instructions in single steps.
+//!
+//! Until then it is *guarded*. A *position* is an offset in the file that holds all patched copies.
 
 use std::ops::Range;
 
@@ -13,7 +15,7 @@ use serde::{Deserialize, Serialize};
 const READ: u32 = libc::PROT_READ as u32;
 const EXECUTE: u32 = libc::PROT_EXEC as u32;
 
-/// The generated instructions of a process that are inspected.
+/// How many generated instructions of each process are inspected.
 const INSPECTED_MAX: u32 = 2048;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -38,7 +40,8 @@ impl CodeMap {
     /// The parts of a range that are copies, as an address and its positions.
     pub(super) fn copies(&self, range: &Range<u64>) -> Vec<(u64, Range<u64>)> {
         let clip = |(copy, distance): (&Range<u64>, &u64)| {
-            let (start, end) = (copy.start.max(range.start), copy.end.min(range.end));
+            let start = copy.start.max(range.start);
+            let end = copy.end.min(range.end);
             (start, start.wrapping_add(*distance)..end.wrapping_add(*distance))
         };
         self.copies.overlapping(range).map(clip).collect()
@@ -61,17 +64,23 @@ impl CodeMap {
         generated
     }
 
+    /// The real protection of guarded memory. It is readable, so that its code can be inspected.
     pub(super) const fn guarded(protection: u32) -> u32 {
         protection & !EXECUTE | READ
     }
 
     /// Notes that one mapping has a new range.
     pub(super) fn resize(&mut self, old: &Range<u64>, new: &Range<u64>) {
-        let (position, guard) = (self.position(old.start), self.guard(old.start));
+        let position = self.position(old.start);
+        let guard = self.guard(old.start);
         self.remove(old);
         self.remove(new);
-        position.into_iter().for_each(|position| self.add_copy(new, position));
-        self.guarded.extend(guard.map(|(_, protection)| (new.clone(), protection)));
+        if let Some(position) = position {
+            self.add_copy(new, position);
+        }
+        if let Some((_, protection)) = guard {
+            self.guarded.insert(new.clone(), protection);
+        }
     }
 
     /// The guarded memory around an address, and the protection that the program wants.

@@ -1,4 +1,4 @@
-//! Lets the simulator's thread do without the CPU's counter, as its guests must.
+//! Lets the simulator's thread do without the time stamp counter, as its guests must.
 //!
 //! On x86-64, Linux writes to a control register at each switch between a thread that may use
 //! `rdtsc` and one that may not. A hypervisor traps that write, which makes up a quarter of the
@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use nix::libc;
 use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction};
+use tracing::debug;
 
 use super::migration;
 
@@ -26,7 +27,7 @@ thread_local! {
 }
 
 /// The handler that ours has replaced.
-static EARLIER: OnceLock<Option<SigAction>> = OnceLock::new();
+static PREVIOUS_HANDLER: OnceLock<Option<SigAction>> = OnceLock::new();
 
 /// Returns whether Linux has agreed.
 fn set_mode(mode: i32) -> bool {
@@ -34,7 +35,8 @@ fn set_mode(mode: i32) -> bool {
     unsafe { libc::prctl(libc::PR_SET_TSC, mode as libc::c_ulong) == 0 }
 }
 
-/// The instruction runs again afterwards: first with the counter, and then without this handler.
+/// Handles `SIGSEGV` in the simulator. If the counter is off, the cause is probably `rdtsc`, so the
+/// instruction is retried with the counter on. Otherwise the previous handler gets the fault.
 extern "C" fn on_fault(_: i32) {
     let mut mode = 0;
     // SAFETY: the pointer is valid. The earlier action has been installed before.
@@ -42,20 +44,30 @@ extern "C" fn on_fault(_: i32) {
         libc::prctl(libc::PR_GET_TSC, &raw mut mode);
         if mode == libc::PR_TSC_SIGSEGV {
             set_mode(libc::PR_TSC_ENABLE);
-        } else if let Some(Some(earlier)) = EARLIER.get() {
+        } else if let Some(Some(earlier)) = PREVIOUS_HANDLER.get() {
             sigaction(Signal::SIGSEGV, earlier).ok();
         }
     }
 }
 
+/// See [`crate::catch_counter_reads`].
 pub(crate) fn catch_reads() {
     let action =
         SigAction::new(SigHandler::Handler(on_fault), SaFlags::SA_ONSTACK, SigSet::empty());
-    // SAFETY: the handler only makes system calls.
-    let install = || unsafe { sigaction(Signal::SIGSEGV, &action) }.ok();
-    EARLIER.get_or_init(|| super::arch::HAS_COSTLY_COUNTER_TRAP.then(install).flatten());
+    if !super::arch::HAS_COSTLY_COUNTER_TRAP {
+        return;
+    }
+    PREVIOUS_HANDLER.get_or_init(|| {
+        // SAFETY: the handler only makes system calls, and reads a `OnceLock` without waiting.
+        let previous = unsafe { sigaction(Signal::SIGSEGV, &action) };
+        if let Err(error) = previous {
+            debug!(%error, "cannot handle SIGSEGV: the time stamp counter stays on");
+        }
+        previous.ok()
+    });
 }
 
+/// See [`crate::without_counter`].
 pub(crate) fn without<T>(work: impl FnOnce() -> T) -> T {
     struct Restore;
 
@@ -71,7 +83,7 @@ pub(crate) fn without<T>(work: impl FnOnce() -> T) -> T {
     if migration::is_migrating() {
         return work();
     }
-    if EARLIER.get().is_some_and(Option::is_some) && COUNTER.get() == Counter::Needed {
+    if PREVIOUS_HANDLER.get().is_some_and(Option::is_some) && COUNTER.get() == Counter::Needed {
         COUNTER.set(Counter::Unneeded);
     }
     let _restore = Restore;
@@ -80,8 +92,14 @@ pub(crate) fn without<T>(work: impl FnOnce() -> T) -> T {
 
 /// Call this before a switch to a guest.
 pub(super) fn switch_off() {
-    if COUNTER.get() == Counter::Unneeded {
-        COUNTER.set(if set_mode(libc::PR_TSC_SIGSEGV) { Counter::Off } else { Counter::Needed });
+    if COUNTER.get() != Counter::Unneeded {
+        return;
+    }
+    if set_mode(libc::PR_TSC_SIGSEGV) {
+        COUNTER.set(Counter::Off);
+    } else {
+        debug!("cannot turn off the time stamp counter: context switches are slower");
+        COUNTER.set(Counter::Needed);
     }
 }
 

@@ -1,4 +1,18 @@
-//! Runs a thread until the kernel has something to do.
+//! Runs a thread for one *turn*: until the simulated kernel has something to do.
+//!
+//! The real process stops more often than that. Each of these layers hides some of its stops from
+//! the one above:
+//!
+//! | method of [`Thread`] | handles |
+//! |---|---|
+//! | `run` | spin loops, tripwires, and patched instructions such as `cpuid` |
+//! | `advance` | the inspection of JIT-compiled code |
+//! | `resume_probed` | a debugger's breakpoints and watchpoints, which are called a *probe* |
+//! | `resume` | the breakpoints of coverage and surveys, which only observe |
+//! | `exchange` | one round trip to the stub |
+//!
+//! A *tripwire* ends the turn at a given visit of a code location. A *position* identifies an
+//! instruction of a file, wherever that is mapped.
 
 mod probe;
 
@@ -6,6 +20,7 @@ use std::time::Duration;
 
 use nix::libc::{SIGALRM, SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP, TRAP_TRACE};
 use protosim_kernel::platform::{Failure, Probe, Registers, Trap, Turn};
+use tracing::debug;
 
 use super::arch::{self, can_step, sensitive};
 use super::code::Code;
@@ -13,7 +28,7 @@ use super::code_map::CodeMap;
 use super::mailbox::{self, CLOCK_READ, CODE_SIZE, DIRECT_CALL, operation};
 use super::mapping::mprotect;
 use super::module::Purpose;
-use super::spin::{Cycle, CycleFinder, Passes, Repetition, Verdict};
+use super::spin::{BreakpointHits, Cycle, CycleFinder, Repetition, Verdict};
 use super::stub::Stub;
 use crate::{DeterminismWarning, SpinLoop, coarse_time};
 
@@ -45,7 +60,8 @@ pub(super) fn fetch(
     address: u64,
 ) -> Result<[u8; CODE_SIZE], Failure> {
     let Some(position) = stub.code_map.position(address) else { return stub.fetch(address) };
-    let ((module, offset), mut instruction) = (code.modules.at(position), [0; CODE_SIZE]);
+    let (module, offset) = code.modules.at(position);
+    let mut instruction = [0; CODE_SIZE];
     module.read(offset, &mut instruction);
     Ok(instruction)
 }
@@ -55,7 +71,13 @@ const TURNS_PER_MEMORY_CHECK: u64 = 256;
 const MEMORY_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The most steps to spend on a thread that was spinning in its last turn.
-const STEPS_AGAIN: usize = 4096;
+const QUICK_SEARCH_STEPS: usize = 4096;
+
+/// The CPU time after which a turn is first searched for a spin loop.
+const FIRST_SEARCH: Duration = Duration::from_millis(5);
+
+/// A search may take one single step for this many microseconds that the thread has run freely.
+const MICROS_PER_STEP: u128 = 200;
 
 /// A loop that changes memory counts as a computation until it has used this share of the limit.
 const COUNTING_PERCENT: u32 = 10;
@@ -76,6 +98,7 @@ struct Watchdog {
 }
 
 impl Watchdog {
+    /// The CPU time since the previous call.
     fn lap(&mut self, stub: &Stub) -> Duration {
         let now = stub.cpu_time();
         now.saturating_sub(self.last.replace(now).unwrap_or(now))
@@ -92,13 +115,14 @@ impl Watchdog {
     /// Interrupts the program whenever its time has doubled, to look for a spin loop. It waits
     /// longer where steps are slow, as under emulation.
     fn tick(&mut self, stub: &Stub) -> Result<(), Failure> {
-        let (lap, limit) = (self.lap(stub), stub.pool.options.compute_limit);
+        let lap = self.lap(stub);
+        let limit = stub.pool.options.compute_limit;
         self.used += lap;
         if self.used > limit {
             return Err(Failure::ComputeLimit(limit));
         }
         let rest = (4 * self.searched).min(limit * COUNTING_PERCENT / 100);
-        if self.used > Duration::from_millis(5).max(2 * self.interrupted).max(rest) {
+        if self.used > FIRST_SEARCH.max(2 * self.interrupted).max(rest) {
             self.interrupted = self.used;
             stub.interrupt();
         }
@@ -112,11 +136,11 @@ impl Watchdog {
 
     /// A single step costs about 15 µs, so all searches take at most a seventh of the time so far.
     fn search(&self, stub: &Stub) -> CycleFinder {
-        let steps = (self.interrupted.as_micros() / 200) as usize;
+        let steps = (self.interrupted.as_micros() / MICROS_PER_STEP) as usize;
         if self.has_used(COUNTING_PERCENT, stub) {
             CycleFinder::new(steps, Repetition::Any)
         } else {
-            CycleFinder::new(steps.min(STEPS_AGAIN), Repetition::All)
+            CycleFinder::new(steps.min(QUICK_SEARCH_STEPS), Repetition::All)
         }
     }
 }
@@ -159,15 +183,18 @@ impl<'a> Thread<'a> {
 
     /// Runs to the end of the turn, unless a probe stops it. Adds new spin loops to the code.
     pub(super) fn run(&mut self) -> Result<Option<Trap>, Failure> {
-        let (mut passes, mut stepping, mut breakpoint) = (Passes::default(), Stepping::No, None);
+        let mut hits = BreakpointHits::default();
+        let mut stepping = Stepping::No;
+        let mut breakpoint = None;
         // Without a breakpoint of its own here, the first hit is a new visit.
-        self.turn.is_resuming &= self.position().is_some_and(|it| self.has_tripwire(it));
+        self.turn.is_resuming &=
+            self.position().is_some_and(|position| self.has_tripwire(position));
         if std::mem::take(&mut self.turn.may_spin) {
             // This search begins at the same instruction in each run, so a hint is enough for it,
             // unless that would set a breakpoint.
             let is_generated = self.locate(self.registers.0[Registers::PC]).is_none();
             let repetition = if is_generated { Repetition::Any } else { Repetition::All };
-            stepping = Stepping::Searching(CycleFinder::new(STEPS_AGAIN, repetition));
+            stepping = Stepping::Searching(CycleFinder::new(QUICK_SEARCH_STEPS, repetition));
         }
         loop {
             let stop = match (breakpoint.take(), &stepping) {
@@ -175,9 +202,11 @@ impl<'a> Thread<'a> {
                 (None, Stepping::No) => self.advance()?,
                 (None, _) => self.step()?,
             };
-            let (state, clocks) = (self.stub.mailbox().state_hash.get(), self.turn.clocks);
+            let state = self.stub.mailbox().state_hash.get();
+            let clocks = self.turn.clocks;
             match (stop.signal, &mut stepping) {
                 (probe::HIT, _) => return Ok(None),
+                // The watchdog suspects a spin loop.
                 (SIGALRM, _) if can_step(&stop.instruction) => {
                     stepping = Stepping::Searching(self.watchdog.search(self.stub));
                 }
@@ -207,10 +236,12 @@ impl<'a> Thread<'a> {
                     }
                     // A search ends here, or the count of visits would depend on the timer.
                     if !matches!(stepping, Stepping::Stopping(_)) {
-                        let spins = self.code.modules.has(position, Purpose::SpinLoop);
-                        let steps =
-                            spins.then(|| passes.add(self.registers, state, clocks)).flatten();
-                        stepping = steps.map_or(Stepping::No, Stepping::Stopping);
+                        stepping = Stepping::No;
+                        if self.code.modules.has(position, Purpose::SpinLoop)
+                            && let Some(steps) = hits.add(self.registers, state, clocks)
+                        {
+                            stepping = Stepping::Stopping(steps);
+                        }
                     }
                 }
                 _ if arch::is_protection_fault(&stop) && self.emulate(&stop) => {
@@ -230,16 +261,18 @@ impl<'a> Thread<'a> {
     /// next turn.
     fn accept(&mut self, cycle: Cycle) -> bool {
         let has_used = |percent| self.watchdog.has_used(percent, self.stub);
-        let (may_count, is_last_resort) =
-            (has_used(COUNTING_PERCENT), has_used(LAST_RESORT_PERCENT));
+        let may_count = has_used(COUNTING_PERCENT);
+        let is_last_resort = has_used(LAST_RESORT_PERCENT);
         match self.locate(cycle.head) {
             Some((path, offset)) if !cycle.is_interpreted || is_last_resort => {
+                debug!(path, offset, "found a spin loop: it gets a breakpoint");
                 self.code.add_spin_loop(SpinLoop { path, offset });
             }
             None if is_last_resort => {
                 self.code.warn(DeterminismWarning::GeneratedLoop);
                 self.turn.may_spin = true;
             }
+            // This search has accepted partial repetition, so the loop may be a computation.
             _ if may_count => return false,
             _ => self.turn.may_spin = true,
         }
@@ -249,8 +282,9 @@ impl<'a> Thread<'a> {
     /// The position of the breakpoint that the thread has just executed.
     fn last_breakpoint(&self) -> Option<u64> {
         let address = arch::last_breakpoint(self.registers);
-        let is_own =
-            |it: &u64| self.code.modules.has(*it, Purpose::SpinLoop) || self.has_tripwire(*it);
+        let is_own = |position: &u64| {
+            self.code.modules.has(*position, Purpose::SpinLoop) || self.has_tripwire(*position)
+        };
         self.stub.code_map.position(address).filter(is_own)
     }
 
@@ -260,15 +294,20 @@ impl<'a> Thread<'a> {
     }
 
     fn has_tripwire(&self, position: u64) -> bool {
-        self.turn.tripwires.iter().any(|it| self.code.locations.contains(it.place, position))
+        self.turn
+            .tripwires
+            .iter()
+            .any(|tripwire| self.code.locations.contains(tripwire.place, position))
     }
 
     /// Counts a visit. Returns whether it ends the turn.
     fn trips(&mut self, position: u64) -> bool {
+        // A thread that resumes at a tripwire has been counted in its previous turn.
         let is_new = !std::mem::take(&mut self.turn.is_resuming);
         for tripwire in &mut self.turn.tripwires {
-            tripwire.visits -=
-                u64::from(is_new && self.code.locations.contains(tripwire.place, position));
+            if is_new && self.code.locations.contains(tripwire.place, position) {
+                tripwire.visits -= 1;
+            }
         }
         self.turn.tripwires.iter().any(|tripwire| tripwire.visits == 0)
     }
@@ -292,7 +331,7 @@ impl<'a> Thread<'a> {
         let (module, byte) = self.code.modules.at_mut(position);
         module.lift(&byte);
         let stop = self.step();
-        self.code.modules.at_mut(position).0.refresh(&byte);
+        self.code.modules.module_mut(position).refresh(&byte);
         stop
     }
 
@@ -312,8 +351,14 @@ impl<'a> Thread<'a> {
         let is_step = arch::is_stepping(self.registers);
         loop {
             let mut stop = self.resume_probed()?;
-            let guard = arch::is_fetch_fault(&stop).then(|| self.stub.code_map.guard(stop.address));
-            let Some((range, protection)) = guard.flatten() else { return Ok(stop) };
+            if !arch::is_fetch_fault(&stop) {
+                return Ok(stop);
+            }
+            let Some((range, protection)) = self.stub.code_map.guard(stop.address) else {
+                return Ok(stop);
+            };
+
+            // The code is executable only while the thread is in it and takes single steps.
             self.stub.code_map.remove(&range);
             mprotect(self.stub, &range, protection)?;
             let has_stopped = loop {
@@ -351,6 +396,7 @@ impl<'a> Thread<'a> {
         let is_step = arch::is_stepping(self.registers);
         loop {
             let mut stop = if is_step { self.exchange_without_jump() } else { self.exchange() }?;
+            // The thread is about to make a system call, so it does not spin.
             if stop.signal == SIGALRM && self.is_on_detour() {
                 continue;
             }
@@ -379,8 +425,8 @@ impl<'a> Thread<'a> {
 
     /// Whether the thread is on its way from a system call to the stub.
     fn is_on_detour(&self) -> bool {
-        let place = self.position().map(|position| self.code.modules.at(position));
-        place.is_some_and(|(module, offset)| module.detours.is_trampoline(offset))
+        let in_file = self.position().map(|position| self.code.modules.at(position));
+        in_file.is_some_and(|(module, offset)| module.detours.is_trampoline(offset))
             || self.registers.0[Registers::PC].wrapping_sub(DIRECT_CALL) < CODE_SIZE as u64
     }
 
@@ -393,7 +439,7 @@ impl<'a> Thread<'a> {
         }
         module.lift(&byte);
         let stop = self.exchange();
-        self.code.modules.at_mut(position).0.refresh(&byte);
+        self.code.modules.module_mut(position).refresh(&byte);
         stop
     }
 
@@ -402,6 +448,7 @@ impl<'a> Thread<'a> {
     fn exchange(&mut self) -> Result<Stop, Failure> {
         let Self { stub, registers, turn, watchdog, .. } = self;
         stub.push(operation::RESUME, [])?;
+        // The guest computes the time from the final readings and the number of reads that are left.
         let mut last = turn.clocks;
         last.advance(u64::from(turn.clock_reads) * CLOCK_READ);
         let mailbox = stub.mailbox();
@@ -417,8 +464,12 @@ impl<'a> Thread<'a> {
         let is_intact = mailbox.clock.last_monotonic.get() == last.monotonic
             && mailbox.clock.last_realtime.get() == last.realtime
             && matches!(signal, SIGSYS | SIGALRM | SIGTRAP | SIGSEGV | SIGBUS | SIGILL | SIGFPE);
-        let reads = u64::from(turn.clock_reads).checked_sub(mailbox.clock.reads_left.get());
-        let reads = reads.filter(|_| is_intact).ok_or_else(|| stub.corrupted())?;
+        let reads_left = mailbox.clock.reads_left.get();
+        if !is_intact || reads_left > u64::from(turn.clock_reads) {
+            return Err(stub.corrupted());
+        }
+
+        let reads = u64::from(turn.clock_reads) - reads_left;
         turn.clock_reads -= reads as u32;
         turn.clocks.advance(reads * CLOCK_READ);
         registers.0 = mailbox::load(&mailbox.registers);

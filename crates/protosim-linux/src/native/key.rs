@@ -9,14 +9,18 @@ use std::io::{BufRead as _, BufReader};
 use std::os::unix::fs::MetadataExt as _;
 
 use serde::{Deserialize, Serialize};
+use tracing::debug;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64, xxh3_128};
 
+/// A map from keys, which does not hash them again.
 pub(super) type Table<T> = HashMap<Key, T, BuildHasherDefault<LowBits>>;
 
+/// With 128 bits, equal keys are taken to mean equal values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(super) struct Key(pub(super) u128);
 
 impl Key {
+    /// A random key, which matches no other one.
     pub(super) fn unique() -> Self {
         Self::of(&[random(), random()])
     }
@@ -35,7 +39,8 @@ impl Key {
     /// Reads the whole file, because a write through a mapping may change none of its times.
     pub(super) fn of_file(path: &str) -> Self {
         let read = |file| {
-            let (mut file, mut hash) = (BufReader::with_capacity(1 << 17, file), Xxh3::new());
+            let mut file = BufReader::with_capacity(1 << 17, file);
+            let mut hash = Xxh3::new();
             while let bytes @ [_, ..] = file.fill_buf()? {
                 let count = bytes.len();
                 hash.update(bytes);
@@ -43,13 +48,19 @@ impl Key {
             }
             Ok(Self::of(&(Self::of_status(path), hash.digest128())))
         };
-        File::open(path).and_then(read).unwrap_or_else(|_| Self::unique())
+        File::open(path).and_then(read).unwrap_or_else(|error| {
+            debug!(path, %error, "cannot hash a mapped file: no cached boot will match");
+            Self::unique()
+        })
     }
 
-    /// Enough for a running executable, which nobody can have mapped for writing.
+    /// Hashes only the metadata. That is enough for a running executable, which cannot be written.
     pub(super) fn of_status(path: &str) -> Self {
         let status = std::fs::metadata(path).ok();
-        Self::of(&status.map(|it| (it.dev(), it.ino(), it.size(), it.ctime(), it.ctime_nsec())))
+        Self::of(
+            &status
+                .map(|file| (file.dev(), file.ino(), file.size(), file.ctime(), file.ctime_nsec())),
+        )
     }
 }
 

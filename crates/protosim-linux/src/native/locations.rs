@@ -1,7 +1,10 @@
-//! The positions of the locations that stalls and failpoints name.
+//! Resolves the code locations that stalls and failpoints name, and sets their breakpoints.
 //!
-//! A turn sets the breakpoints of its own locations. They stay until a turn that does not want them
-//! meets them. So machines and forks with different locations can take turns on the same code.
+//! A location such as `WAL.Save` may match several instructions. Each is given by its *position* in
+//! the file of all patched programs, and each such program is a *module*.
+//!
+//! A thread's turn sets the breakpoints that it needs. They stay until a turn that does not want them
+//! hits them. So machines and forks with different locations can take turns on the same code.
 
 use std::collections::BTreeMap;
 
@@ -12,6 +15,7 @@ use crate::CodeLocation;
 
 #[derive(Debug)]
 struct Entry {
+    /// `None` if the name is invalid.
     location: Option<CodeLocation>,
     /// The number of modules that have been searched.
     searched: usize,
@@ -44,15 +48,21 @@ impl Locations {
     /// The positions in all programs that have been loaded so far.
     pub(super) fn positions(&mut self, id: PlaceId, modules: &Modules) -> &[u64] {
         let Entry { location, searched, positions, .. } = &mut self.entries[id.0];
-        while let Some(module) = modules.0.get(*searched) {
-            let location = location.iter().filter(|_| !module.checks_itself);
-            let offsets = location.flat_map(|location| module.program.resolve(location));
-            positions.extend(offsets.map(|offset| *searched as u64 * STRIDE + offset));
+        while let Some(module) = modules.all.get(*searched) {
+            // A program that hashes its own code would notice a breakpoint.
+            if let Some(location) = location
+                && !module.checks_itself
+            {
+                let start = *searched as u64 * STRIDE;
+                positions
+                    .extend(module.program.resolve(location).iter().map(|offset| start + offset));
+            }
             *searched += 1;
         }
         positions
     }
 
+    /// Sets the breakpoints of a location.
     pub(super) fn arm(&mut self, id: PlaceId, modules: &mut Modules) {
         let count = self.positions(id, modules).len();
         let Entry { positions, armed, .. } = &mut self.entries[id.0];
@@ -65,8 +75,14 @@ impl Locations {
 
     /// Clears a breakpoint. Returns whether it was set.
     pub(super) fn disarm(&mut self, position: u64, modules: &mut Modules) -> bool {
-        let forget = || self.entries.iter_mut().for_each(|entry| entry.armed = 0);
-        modules.take(position, Purpose::Tripwire).then(forget).is_some()
+        if !modules.take(position, Purpose::Tripwire) {
+            return false;
+        }
+        // Several locations may contain this position.
+        for entry in &mut self.entries {
+            entry.armed = 0;
+        }
+        true
     }
 
     pub(super) fn contains(&self, id: PlaceId, position: u64) -> bool {

@@ -1,4 +1,8 @@
-//! Changes the mappings of a real process.
+//! Applies the simulated kernel's `mmap`, `munmap`, `mprotect` and `mremap` to a real process.
+//!
+//! The kernel has chosen all addresses already, and the calls are only queued in the stub. An
+//! executable mapping of a file gets the patched copy of that file instead. A *position* is an offset
+//! in the file that holds these copies.
 
 use std::io;
 use std::ops::Range;
@@ -7,6 +11,7 @@ use std::os::unix::fs::FileExt as _;
 use nix::libc;
 use procfs_core::process::MemoryMap;
 use protosim_kernel::platform::{Backing, Change, Failure};
+use tracing::debug;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::code::Code;
@@ -18,6 +23,7 @@ use super::module::STRIDE;
 use super::shared_memory::SharedFile;
 use super::stub::{Stub, refused};
 
+/// The flags of `mmap` for each kind of mapping.
 pub(super) const PRIVATE: u64 = (libc::MAP_FIXED | libc::MAP_NORESERVE | libc::MAP_PRIVATE) as u64;
 pub(super) const SHARED: u64 = (libc::MAP_FIXED | libc::MAP_NORESERVE | libc::MAP_SHARED) as u64;
 pub(super) const ZEROS: u64 = PRIVATE | libc::MAP_ANONYMOUS as u64;
@@ -56,11 +62,16 @@ impl Sources<'_> {
                 }
                 bytes.resize((file.end - file.start) as usize, 0);
                 self.shared.file.read_exact_at(&mut bytes, file.start)?;
+                // Such a file can change, and machines can share it, so its contents are its name.
                 let name = format!("file {:016x} of a simulated disk", xxh3_64(&bytes));
                 let offset = start - file.start;
                 self.code.copy(&name, offset..offset + length, || Ok(bytes)).map(Some)
             }
-            (Backing::Host(..) | Backing::Shared(_) | Backing::Anonymous, _) => Ok(None),
+            (Backing::Host(..), _) | (Backing::Shared(_), Some(_)) => {
+                debug!("an executable file is too large to patch: it is treated as generated code");
+                Ok(None)
+            }
+            (Backing::Shared(_) | Backing::Anonymous, _) => Ok(None),
         }
     }
 }
@@ -76,19 +87,24 @@ pub(super) fn map_zeros(stub: &mut Stub, range: Range<u64>) -> Result<(), Failur
     stub.push(libc::SYS_mmap as u64, [range.start, range.end - range.start, protection, ZEROS])
 }
 
+/// Maps a file of the host privately, so that no write can reach it.
 pub(super) fn map_file(
     stub: &mut Stub,
     range: &Range<u64>,
-    bits: u32,
+    protection: u32,
     path: String,
     offset: u64,
 ) -> Result<(), Failure> {
-    let args = |at| [range.start, range.end - range.start, bits.into(), PRIVATE, at, offset];
+    let args = |at| [range.start, range.end - range.start, protection.into(), PRIVATE, at, offset];
     stub.push_with(operation::MAP_FILE, (path + "\0").as_bytes(), args)
 }
 
-pub(super) fn mprotect(stub: &mut Stub, range: &Range<u64>, bits: u32) -> Result<(), Failure> {
-    stub.push(libc::SYS_mprotect as u64, [range.start, range.end - range.start, bits.into()])
+pub(super) fn mprotect(
+    stub: &mut Stub,
+    range: &Range<u64>,
+    protection: u32,
+) -> Result<(), Failure> {
+    stub.push(libc::SYS_mprotect as u64, [range.start, range.end - range.start, protection.into()])
 }
 
 pub(super) fn apply(
@@ -97,7 +113,8 @@ pub(super) fn apply(
     range: &Range<u64>,
     change: Change,
 ) -> Result<(), Failure> {
-    let (address, length) = (range.start, range.end - range.start);
+    let address = range.start;
+    let length = range.end - range.start;
     migration::evict(stub, range)?;
     match change {
         Change::Map { protection, backing, is_shared, file } => {
@@ -144,7 +161,7 @@ pub(super) fn apply(
 }
 
 /// Guards generated code. A copy counts as such once the program may write to it: a page that it
-/// has changed would keep its breakpoints for ever.
+/// has changed would keep its breakpoints forever.
 fn note_protection(
     stub: &mut Stub,
     code: &Code,
@@ -160,5 +177,8 @@ fn note_protection(
         stub.code_map.remove(range);
     }
     let generated = stub.code_map.protect(range, protection);
-    generated.iter().try_for_each(|part| mprotect(stub, part, CodeMap::guarded(protection)))
+    for part in &generated {
+        mprotect(stub, part, CodeMap::guarded(protection))?;
+    }
+    Ok(())
 }

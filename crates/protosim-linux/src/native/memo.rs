@@ -4,7 +4,7 @@
 //! requests names their state, and a reply that is known for it needs no process. Such requests
 //! wait in a backlog. At the first new one, the processes catch up from their latest checkpoint.
 //!
-//! The kernel always runs, and nobody has to say which runs begin alike. Any difference in a
+//! The kernel always runs, and no caller has to say which runs begin alike. Any difference in a
 //! scenario, a setting or a file that matters to a program shows as another request.
 //!
 //! The backlog of a whole boot would be too large. So a boot that leaves its [`Archive`] starts again.
@@ -36,23 +36,35 @@ pub(super) struct Memo {
     is_on: bool,
     /// While there is one, they go there instead.
     pub(super) archive: Option<Archive>,
-    /// The latest generation comes first. A reply that is used moves there.
-    replies: [Table<Vec<u8>>; 2],
-    size: usize,
-    /// The one that was used last comes last.
+    /// Two generations approximate a least-recently-used cache. An old reply that is used becomes a
+    /// recent one again.
+    recent_replies: Table<Vec<u8>>,
+    old_replies: Table<Vec<u8>>,
+    recent_size: usize,
+    /// Stopped processes with their states. The most recently used ones come last.
     checkpoints: VecDeque<(Key, Processes)>,
     /// The versions of the host's files that programs have mapped.
     files: BTreeMap<String, Key>,
     /// No other host has this key, or those that follow it.
     host: Key,
+    /// The latest result of [`Self::new_state`].
     last: Key,
 }
 
 impl Memo {
     pub(super) fn new() -> Self {
-        let (is_on, archive, replies, size, checkpoints, files) = Default::default();
         let host = Key::unique();
-        Self { is_on, archive, replies, size, checkpoints, files, host, last: host }
+        Self {
+            is_on: false,
+            archive: None,
+            recent_replies: Table::default(),
+            old_replies: Table::default(),
+            recent_size: 0,
+            checkpoints: VecDeque::new(),
+            files: BTreeMap::new(),
+            host,
+            last: host,
+        }
     }
 
     pub(super) const fn switch(&mut self, is_on: bool) {
@@ -61,7 +73,10 @@ impl Memo {
 
     /// Frees all that is in memory.
     pub(super) fn clear(&mut self) {
-        (self.replies, self.size, self.checkpoints) = Default::default();
+        self.recent_replies = Table::default();
+        self.old_replies = Table::default();
+        self.recent_size = 0;
+        self.checkpoints.clear();
     }
 
     /// A name for a state whose history is unknown.
@@ -74,21 +89,24 @@ impl Memo {
         if let Some(archive) = &mut self.archive {
             return archive.get(key);
         }
-        if let Some(reply) = self.replies[0].get(&key) {
+        if let Some(reply) = self.recent_replies.get(&key) {
             return Some(reply.clone());
         }
-        self.replies[1].remove(&key).inspect(|reply| self.insert(key, reply))
+        let reply = self.old_replies.remove(&key)?;
+        self.insert(key, &reply);
+        Some(reply)
     }
 
     fn insert(&mut self, key: Key, reply: &[u8]) {
         if let Some(archive) = &mut self.archive {
             return archive.insert(key, reply);
         }
-        if self.size > GENERATION {
-            (self.replies[1], self.size) = (std::mem::take(&mut self.replies[0]), 0);
+        if self.recent_size > GENERATION {
+            self.old_replies = std::mem::take(&mut self.recent_replies);
+            self.recent_size = 0;
         }
-        self.size += reply.len() + OVERHEAD;
-        self.replies[0].insert(key, reply.into());
+        self.recent_size += reply.len() + OVERHEAD;
+        self.recent_replies.insert(key, reply.into());
     }
 
     /// A copy of the processes in this state.
@@ -99,7 +117,9 @@ impl Memo {
     }
 
     fn add_checkpoint(&mut self, state: Key, processes: &mut Processes) {
-        self.checkpoints.drain(..self.checkpoints.len().saturating_sub(CHECKPOINTS - 1));
+        if self.checkpoints.len() == CHECKPOINTS {
+            self.checkpoints.pop_front();
+        }
         self.checkpoints.push_back((state, processes.copy()));
     }
 }

@@ -1,4 +1,12 @@
-//! The patched copy of one program, and its breakpoints.
+//! A *module*: the patched copy of one executable or library, which processes map as their code.
+//!
+//! The copy differs from the file in three ways:
+//!
+//! - *Patches* make sensitive instructions such as `cpuid` fault, so that they can be emulated.
+//! - *Detours* take common system calls straight to the stub, through a jump and a trampoline.
+//! - *Breakpoints* come and go. A table with one byte for each offset records their purposes.
+//!
+//! [`Module::refresh`] rebuilds any part of the copy from the file and these three.
 
 use std::fs::File;
 use std::io;
@@ -32,11 +40,26 @@ pub(super) enum Purpose {
     Sample = 32,
 }
 
+/// The instruction that replaces the start of a call site.
+#[derive(Debug)]
+pub(super) struct Jump {
+    pub(super) offset: u64,
+    pub(super) code: [u8; Self::SIZE],
+}
+
+impl Jump {
+    pub(super) const SIZE: usize = 5;
+
+    const fn range(&self) -> Range<usize> {
+        self.offset as usize..self.offset as usize + Self::SIZE
+    }
+}
+
 /// Jumps that take system calls to the stub. Each gives way to breakpoints and single steps.
 #[derive(Debug, Default)]
 pub(super) struct Detours {
-    /// With their offsets, in order.
-    pub(super) jumps: Vec<(u64, [u8; 5])>,
+    /// Sorted by offset.
+    pub(super) jumps: Vec<Jump>,
     /// The offset of the trampolines.
     pub(super) start: u64,
     pub(super) trampolines: Vec<u8>,
@@ -47,11 +70,11 @@ impl Detours {
     pub(super) const SITE_SIZE: u64 = 7;
 
     /// The jumps whose sites overlap a range.
-    fn within(&self, range: &Range<usize>) -> &[(u64, [u8; 5])] {
+    fn within(&self, range: &Range<usize>) -> &[Jump] {
         let first =
-            self.jumps.partition_point(|(at, _)| at + Self::SITE_SIZE <= range.start as u64);
+            self.jumps.partition_point(|jump| jump.offset + Self::SITE_SIZE <= range.start as u64);
         let later = &self.jumps[first..];
-        &later[..later.partition_point(|(at, _)| *at < range.end as u64)]
+        &later[..later.partition_point(|jump| jump.offset < range.end as u64)]
     }
 
     pub(super) const fn is_trampoline(&self, offset: u64) -> bool {
@@ -62,7 +85,9 @@ impl Detours {
     fn add_trampolines(&self, offset: usize, bytes: &mut [u8]) {
         let code = self.trampolines.iter().skip(offset.saturating_sub(self.start as usize));
         let target = bytes.iter_mut().skip((self.start as usize).saturating_sub(offset));
-        target.zip(code).for_each(|(byte, new)| *byte = *new);
+        for (byte, new) in target.zip(code) {
+            *byte = *new;
+        }
     }
 }
 
@@ -76,6 +101,7 @@ pub(super) struct Module {
     patches: Vec<u64>,
     pub(super) detours: Detours,
     copy: MmapMut,
+    /// The parts of the copy that have been filled. Only those that a process maps are.
     copied: RangeSet<u64>,
     /// The bits of the purposes at each offset. Pages without any take no memory.
     purposes: MmapMut,
@@ -86,13 +112,20 @@ impl Module {
     pub(super) fn new(program: Arc<Program>, file: &File, start: u64) -> io::Result<Self> {
         let bytes = program.bytes();
         let mut patches = program.elf().map(|elf| sensitive::find(&elf)).unwrap_or_default();
-        let detours = program.elf().and_then(|elf| arch::detours(&elf));
-        let would_notice = (detours.is_some() || !patches.is_empty())
-            && memmem::find(bytes, CHECKS_ITSELF.join(" ").as_bytes()).is_some();
-        let detours = detours.filter(|_| !would_notice).unwrap_or_default();
-        let checks_itself = would_notice && !patches.is_empty();
-        patches.retain(|_| !checks_itself);
         patches.sort_unstable();
+        let mut detours = program.elf().and_then(|elf| arch::detours(&elf, &program.name));
+
+        let mut checks_itself = false;
+        let needs_changes = detours.is_some() || !patches.is_empty();
+        if needs_changes && memmem::find(bytes, CHECKS_ITSELF.join(" ").as_bytes()).is_some() {
+            debug!(program = program.name, "a FIPS build checks its own code: it is not patched");
+            // Detours only save time, so losing them deserves no warning.
+            checks_itself = !patches.is_empty();
+            patches.clear();
+            detours = None;
+        }
+        let detours = detours.unwrap_or_default();
+
         // SAFETY: no other mapping writes to this part of the file. Those of guests are private.
         let copy = unsafe { MmapOptions::new().offset(start).len(bytes.len()).map_mut(file)? };
         let purposes = MmapMut::map_anon(bytes.len())?;
@@ -148,14 +181,13 @@ impl Module {
 
     pub(super) fn has_jump(&self, offset: u64) -> bool {
         let mut near = self.detours.within(&self.clip(&(offset..offset + 1))).iter();
-        near.any(|(at, jump)| *at == offset && self.copy[offset as usize..].starts_with(jump))
+        near.any(|jump| jump.offset == offset && self.copy[jump.range()] == jump.code)
     }
 
     fn remove_jumps(&mut self, range: &Range<usize>) {
-        for (at, jump) in self.detours.within(range) {
-            let site = *at as usize..*at as usize + jump.len();
-            if self.copy[site.clone()] == *jump {
-                self.copy[site.clone()].copy_from_slice(&self.program.bytes()[site]);
+        for jump in self.detours.within(range) {
+            if self.copy[jump.range()] == jump.code {
+                self.copy[jump.range()].copy_from_slice(&self.program.bytes()[jump.range()]);
             }
         }
     }
@@ -169,36 +201,51 @@ impl Module {
         arch::publish(&self.copy[range]);
     }
 
+    /// Rebuilds a range with all its jumps and breakpoints.
     pub(super) fn refresh(&mut self, range: &Range<u64>) {
-        const NONE: [u8; 1024] = [0; _];
         self.lift(range);
         let range = self.align(range);
-        for (at, jump) in self.detours.within(&range) {
-            if NONE.starts_with(&self.purposes[*at as usize..][..Detours::SITE_SIZE as usize]) {
-                self.copy[*at as usize..][..jump.len()].copy_from_slice(jump);
+
+        // A jump would hide or skip a breakpoint within its call site.
+        for jump in self.detours.within(&range) {
+            if is_zero(&self.purposes[jump.offset as usize..][..Detours::SITE_SIZE as usize]) {
+                self.copy[jump.range()].copy_from_slice(&jump.code);
             }
         }
-        let chunks = self.copy[range.clone()].chunks_mut(NONE.len());
-        let chunks = chunks.zip(self.purposes[range].chunks(NONE.len()));
-        for (bytes, purposes) in chunks.filter(|(_, purposes)| !NONE.starts_with(purposes)) {
-            let all = bytes.iter_mut().zip(BREAKPOINT.iter().cycle()).zip(purposes);
-            all.filter(|(_, purposes)| **purposes != 0).for_each(|((byte, new), _)| *byte = *new);
+
+        // Breakpoints are rare, so most chunks can be skipped as a whole.
+        let chunks = self.copy[range.clone()].chunks_mut(CHUNK);
+        for (bytes, purposes) in chunks.zip(self.purposes[range].chunks(CHUNK)) {
+            if is_zero(purposes) {
+                continue;
+            }
+            for (index, byte) in bytes.iter_mut().enumerate() {
+                if purposes[index] != 0 {
+                    *byte = BREAKPOINT[index % BREAKPOINT.len()];
+                }
+            }
             arch::publish(bytes);
         }
     }
 
+    /// Covers a range with breakpoints.
     pub(super) fn set(&mut self, range: &Range<u64>, purpose: Purpose) {
         let range = self.align(range);
         self.remove_jumps(&range);
-        self.purposes[range.clone()].iter_mut().for_each(|bits| *bits |= purpose as u8);
+        for bits in &mut self.purposes[range.clone()] {
+            *bits |= purpose as u8;
+        }
         let bytes = &mut self.copy[range];
         bytes.as_chunks_mut().0.fill(BREAKPOINT);
         arch::publish(bytes);
     }
 
+    /// Removes one purpose from a range. Breakpoints that have another one stay.
     pub(super) fn clear(&mut self, range: &Range<u64>, purpose: Purpose) {
         let clipped = self.align(range);
-        self.purposes[clipped].iter_mut().for_each(|bits| *bits &= !(purpose as u8));
+        for bits in &mut self.purposes[clipped] {
+            *bits &= !(purpose as u8);
+        }
         self.refresh(range);
     }
 
@@ -207,6 +254,15 @@ impl Module {
     }
 }
 
+const CHUNK: usize = 1024;
+
+/// Tests up to [`CHUNK`] bytes with one `memcmp`.
+fn is_zero(bytes: &[u8]) -> bool {
+    const ZEROS: &[u8] = &[0; CHUNK];
+    ZEROS.starts_with(bytes)
+}
+
+/// Fills `bytes` with a range of the file, and applies the patches within it.
 fn patch(program: &Program, patches: &[u64], range: Range<usize>, bytes: &mut [u8]) {
     bytes.copy_from_slice(&program.bytes()[range.clone()]);
     let first = patches.partition_point(|offset| *offset < range.start as u64);
@@ -220,17 +276,32 @@ pub(super) const STRIDE: u64 = 1 << 40;
 
 /// The copies of one host. A *position* is an offset in their common sparse file.
 #[derive(Debug, Default)]
-pub(super) struct Modules(pub(super) Vec<Module>);
+pub(super) struct Modules {
+    pub(super) all: Vec<Module>,
+}
 
 impl Modules {
+    /// The position at which the next module will begin.
+    pub(super) const fn next_start(&self) -> u64 {
+        self.all.len() as u64 * STRIDE
+    }
+
+    pub(super) fn module(&self, position: u64) -> &Module {
+        &self.all[(position / STRIDE) as usize]
+    }
+
+    pub(super) fn module_mut(&mut self, position: u64) -> &mut Module {
+        &mut self.all[(position / STRIDE) as usize]
+    }
+
     /// The module of a position, and the offset in it.
     pub(super) fn at(&self, position: u64) -> (&Module, u64) {
-        (&self.0[(position / STRIDE) as usize], position % STRIDE)
+        (self.module(position), position % STRIDE)
     }
 
     /// The module of a position, and the range of that one byte.
     pub(super) fn at_mut(&mut self, position: u64) -> (&mut Module, Range<u64>) {
-        (&mut self.0[(position / STRIDE) as usize], position % STRIDE..position % STRIDE + 1)
+        (self.module_mut(position), position % STRIDE..position % STRIDE + 1)
     }
 
     pub(super) fn has(&self, position: u64, purpose: Purpose) -> bool {
@@ -246,6 +317,10 @@ impl Modules {
     /// Clears a breakpoint. Returns whether it was set.
     pub(super) fn take(&mut self, position: u64, purpose: Purpose) -> bool {
         let (module, byte) = self.at_mut(position);
-        module.has(byte.start, purpose).then(|| module.clear(&byte, purpose)).is_some()
+        let was_set = module.has(byte.start, purpose);
+        if was_set {
+            module.clear(&byte, purpose);
+        }
+        was_set
     }
 }

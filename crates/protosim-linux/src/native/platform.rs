@@ -1,4 +1,8 @@
-//! The real processes of one machine.
+//! The real processes of one machine. They implement [`Platform`], through which the simulated kernel
+//! runs threads and accesses their memory.
+//!
+//! Each address space, or *space*, lives in a [`Stub`]. Changes are queued until a reply is needed,
+//! so most methods cannot fail. The first failure is kept instead, and ends the next turn of a thread.
 
 mod image;
 
@@ -15,6 +19,7 @@ use protosim_kernel::platform::{
     self, Access, Argument, Change, Failure, HostFile, Location, PlaceId, Probe, Registers, Space,
     Trap, Turn, VDSO, VECTOR_AREAS,
 };
+use tracing::debug;
 
 use super::arch;
 use super::code::Code;
@@ -61,11 +66,7 @@ impl Processes {
         code: Rc<RefCell<Code>>,
     ) -> Self {
         let vector_size = empty.mailbox().vector_size.get().max(arch::VECTOR_SIZE);
-        let table_end = PREFETCH_TABLE + size_of::<PrefetchTable>() as u64;
-        let prepared = mapping::map_zeros(&mut empty, VECTOR_AREAS)
-            .and_then(|()| mapping::map_zeros(&mut empty, VDSO..table_end))
-            .and_then(|()| empty.write(VDSO, &platform::vdso_image()))
-            .and_then(|()| empty.write(PREFETCH_TABLE, &prefetch_table()));
+        let prepared = map_fixed_areas(&mut empty);
         Self {
             pool: Rc::clone(&empty.pool),
             files,
@@ -87,7 +88,7 @@ impl Processes {
         // The memory of dropped copies should be free before the next one needs its own.
         self.pool.reap(None);
         let (shared, result) = self.shared.fork();
-        self.note(result);
+        self.or_fail(result);
         Self {
             pool: Rc::clone(&self.pool),
             files: Rc::clone(&self.files),
@@ -116,8 +117,13 @@ impl Processes {
 
     /// Counts a file among the host's programs, although no real process may ever map it.
     pub(super) fn announce(&self, path: &str, protection: u32) {
-        if protection & libc::PROT_EXEC as u32 != 0 {
-            self.code.borrow_mut().copy(path, 0..0, || self.files.borrow().map(path)).ok();
+        if protection & libc::PROT_EXEC as u32 == 0 {
+            return;
+        }
+        if let Err(error) =
+            self.code.borrow_mut().copy(path, 0..0, || self.files.borrow().map(path))
+        {
+            debug!(path, %error, "cannot read a program: it is missing from the list of programs");
         }
     }
 
@@ -131,13 +137,13 @@ impl Processes {
     fn flush(&mut self) {
         self.is_prefetch_valid = false;
         if let Some(space) = self.current {
-            self.with(space, Stub::flush);
+            self.with_stub(space, Stub::flush);
             self.current = None;
         }
     }
 
     /// Works with the process of a space. After a failure, nothing happens any more.
-    fn with<T>(
+    fn with_stub<T>(
         &mut self,
         space: Space,
         work: impl FnOnce(&mut Stub) -> Result<T, Failure>,
@@ -146,19 +152,26 @@ impl Processes {
             self.flush();
             self.current = Some(space);
         }
-        self.note(self.shared.swap_in().map(drop));
+        self.or_fail(self.shared.swap_in().map(drop));
         if self.failure.is_some() {
             return None;
         }
         let stub = self.spaces.get_mut(&space).expect("the kernel uses only its own spaces");
         let attempt = || {
+            // Copy on write: another space or a snapshot still needs the process as it is.
             if Rc::strong_count(stub) > 1 {
                 let copy = stub.borrow_mut().fork()?;
                 *stub = Rc::new(RefCell::new(copy));
             }
             work(&mut stub.borrow_mut())
         };
-        attempt().map_err(|failure| self.failure = Some(failure)).ok()
+        match attempt() {
+            Ok(result) => Some(result),
+            Err(failure) => {
+                self.failure = Some(failure);
+                None
+            }
+        }
     }
 
     /// Lets a thread of a space run.
@@ -168,23 +181,24 @@ impl Processes {
         work: impl FnOnce(&mut Stub, &mut Code) -> Result<Option<Trap>, Failure>,
     ) -> Option<Trap> {
         let code = Rc::clone(&self.code);
-        let trap = self.with(space, |stub| work(stub, &mut code.borrow_mut()));
+        let trap = self.with_stub(space, |stub| work(stub, &mut code.borrow_mut()));
         self.is_prefetch_valid = true;
         trap.unwrap_or_else(|| self.failure.clone().map(Trap::Failed))
     }
 
     /// Queues a request that changes the memory of a space.
     fn modify(&mut self, space: Space, work: impl FnOnce(&mut Stub) -> Result<(), Failure>) {
-        self.with(space, work);
+        self.with_stub(space, work);
         self.is_prefetch_valid = false;
     }
 
     fn with_shared<T: Default>(&mut self, work: impl FnOnce(&SharedFile) -> io::Result<T>) -> T {
         self.flush();
-        self.note(self.shared.swap_in().and_then(work))
+        self.or_fail(self.shared.swap_in().and_then(work))
     }
 
-    fn note<T: Default>(&mut self, result: io::Result<T>) -> T {
+    /// Keeps an error of the shared memory as the machine's failure, and continues with a default.
+    fn or_fail<T: Default>(&mut self, result: io::Result<T>) -> T {
         result.unwrap_or_else(|error| {
             self.fail(refused("use shared memory")(error));
             T::default()
@@ -192,12 +206,24 @@ impl Processes {
     }
 }
 
+/// Maps what every process inherits: room for saved vector registers, the vDSO, and the table that
+/// tells the stub which buffers to send along with each system call.
+fn map_fixed_areas(stub: &mut Stub) -> Result<(), Failure> {
+    mapping::map_zeros(stub, VECTOR_AREAS)?;
+    mapping::map_zeros(stub, VDSO..PREFETCH_TABLE + size_of::<PrefetchTable>() as u64)?;
+    stub.write(VDSO, &platform::vdso_image())?;
+    stub.write(PREFETCH_TABLE, &prefetch_table())
+}
+
+/// Longer paths cost another round trip.
+const PATH_PREFETCH_SIZE: u16 = 256;
+
 /// The bytes of the [`PrefetchTable`].
 fn prefetch_table() -> Vec<u8> {
     let table: PrefetchTable = std::array::from_fn(|number| {
         std::array::from_fn(|index| match platform::arguments(number).get(index) {
             None | Some(Argument::Decimal | Argument::Hex | Argument::Output) => [0, 0],
-            Some(Argument::Path) => [rule::PATH, 256],
+            Some(Argument::Path) => [rule::PATH, PATH_PREFETCH_SIZE],
             Some(Argument::Input) => [rule::ARRAY, 1],
             Some(Argument::Struct(size)) => [rule::STRUCT, *size],
             Some(Argument::Array(size)) => [rule::ARRAY, *size],
@@ -226,7 +252,8 @@ impl Platform for Processes {
     }
 
     fn change(&mut self, space: Space, range: Range<u64>, change: Change) {
-        let (files, code) = (Rc::clone(&self.files), Rc::clone(&self.code));
+        let files = Rc::clone(&self.files);
+        let code = Rc::clone(&self.code);
         let shared = self.shared.file();
         let sources =
             Sources { files: &files.borrow(), code: &mut code.borrow_mut(), shared: &shared };
@@ -235,7 +262,7 @@ impl Platform for Processes {
 
     fn read(&mut self, space: Space, address: u64, bytes: &mut [u8]) {
         let is_prefetch_valid = self.is_prefetch_valid && self.current == Some(space);
-        self.with(space, |stub| {
+        self.with_stub(space, |stub| {
             let is_done = is_prefetch_valid && stub.read_prefetched(address, bytes);
             if is_done { Ok(()) } else { stub.read(address, bytes) }
         });
@@ -254,7 +281,7 @@ impl Platform for Processes {
     }
 
     fn load_vectors(&mut self, space: Space, address: Option<u64>) {
-        self.with(space, |stub| stub.push(operation::LOAD_VECTORS, [address.unwrap_or(0)]));
+        self.with_stub(space, |stub| stub.push(operation::LOAD_VECTORS, [address.unwrap_or(0)]));
     }
 
     fn run(&mut self, space: Space, registers: &mut Registers, turn: &mut Turn) -> Trap {
@@ -274,8 +301,9 @@ impl Platform for Processes {
     }
 
     fn accesses(&mut self, space: Space, registers: &Registers) -> Vec<Access> {
-        let (code, address) = (Rc::clone(&self.code), registers.0[Registers::PC]);
-        let code = self.with(space, |stub| execute::fetch(stub, &code.borrow(), address));
+        let code = Rc::clone(&self.code);
+        let address = registers.0[Registers::PC];
+        let code = self.with_stub(space, |stub| execute::fetch(stub, &code.borrow(), address));
         code.map(|code| arch::accesses(&code, registers)).unwrap_or_default()
     }
 
@@ -290,7 +318,7 @@ impl Platform for Processes {
             };
             Ok(super::unwind::walk(registers, &map, &code.borrow().modules, read))
         };
-        self.with(space, walk).unwrap_or_default()
+        self.with_stub(space, walk).unwrap_or_default()
     }
 
     fn describe(&self, stack: &[Location]) -> Vec<String> {
@@ -298,8 +326,8 @@ impl Platform for Processes {
     }
 
     fn export(&mut self, space: Space, name: &str) -> Option<u64> {
-        let (code, copies) =
-            (self.code.borrow(), self.spaces[&space].borrow().code_map.copies(&(0..u64::MAX)));
+        let code = self.code.borrow();
+        let copies = self.spaces[&space].borrow().code_map.copies(&(0..u64::MAX));
         copies.into_iter().find_map(|(address, positions)| {
             let (module, start) = code.modules.at(positions.start);
             let distance = module.program.elf()?.export(name)?.checked_sub(start)?;

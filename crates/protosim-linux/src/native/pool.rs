@@ -1,4 +1,7 @@
-//! The real processes of one machine and of its forks, and their mailboxes.
+//! Keeps track of the real processes of one machine and of its forks, so that none outlives them.
+//!
+//! Each process talks to the simulator through a *mailbox* in shared memory. The pool allocates the
+//! mailboxes, and reuses one only after its process has been reaped.
 
 use std::alloc::{self, Layout};
 use std::cell::{OnceCell, RefCell};
@@ -58,7 +61,7 @@ pub(super) struct Pool {
     pub(super) mailboxes: File,
     /// Whether that file holds the heap of a migrating worker.
     pub(super) is_in_arena: bool,
-    /// All of them outlive the processes.
+    /// Keeps all mailboxes mapped until the processes are gone.
     slots: RefCell<Vec<Rc<Slot>>>,
     free: RefCell<Vec<Rc<Slot>>>,
     /// The first stub, which leads the process group of all. It is reaped last, so that no other
@@ -76,16 +79,15 @@ impl Pool {
         let arena = migration::mailbox_file();
         let is_in_arena = arena.is_some();
         let mailboxes = arena.map_or_else(|| memory_file("protosim-mailboxes"), Ok)?;
-        let (slots, free, leader, members, dying) = Default::default();
         Ok(Self {
             options,
             mailboxes,
             is_in_arena,
-            slots,
-            free,
-            leader,
-            members,
-            dying,
+            slots: RefCell::default(),
+            free: RefCell::default(),
+            leader: OnceCell::new(),
+            members: RefCell::default(),
+            dying: RefCell::default(),
             _affinity: affinity,
         })
     }
@@ -105,6 +107,7 @@ impl Pool {
         Ok(slot)
     }
 
+    /// A new mailbox on the worker's heap, where the worker can reach it from any stub.
     fn allocate() -> nix::Result<Slot> {
         // SAFETY: the layout is not empty.
         let address =
@@ -113,6 +116,7 @@ impl Pool {
         Ok(Slot { mailbox: address.cast(), offset })
     }
 
+    /// A new mailbox at the end of the pool's own file.
     fn map(&self) -> nix::Result<Slot> {
         let offset = self.slots.borrow().len() as u64 * MAILBOX_SIZE;
         nix::unistd::ftruncate(&self.mailboxes, (offset + MAILBOX_SIZE) as i64)?;
@@ -130,10 +134,14 @@ impl Pool {
     pub(super) fn adopt(&self, reported: u64) -> Option<Pid> {
         let pid = Pid::from_raw(reported.try_into().ok()?);
         let leader = *self.leader.get()?;
-        let is_member = pid != leader && getpgid(Some(pid)) == Ok(leader);
-        (is_member && self.members.borrow_mut().insert(pid)).then_some(pid)
+        if pid == leader || getpgid(Some(pid)) != Ok(leader) {
+            return None;
+        }
+        let is_new = self.members.borrow_mut().insert(pid);
+        is_new.then_some(pid)
     }
 
+    /// Kills a process without waiting for it. The leader stays until the pool is dropped.
     pub(super) fn kill(&self, pid: Pid, slot: Rc<Slot>) {
         if self.members.borrow().contains(&pid) {
             kill(pid, Signal::SIGKILL).ok();

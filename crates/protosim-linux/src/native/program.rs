@@ -1,6 +1,6 @@
 //! An executable or a library, with its functions and their source lines.
 //!
-//! All places are offsets in the file. The tables are read when they are first needed.
+//! Code is identified by its offset in the file. The tables are read when they are first needed.
 
 mod dwarf;
 mod function;
@@ -12,10 +12,11 @@ use std::fmt;
 use std::sync::OnceLock;
 
 use memmap2::{Mmap, UncheckedAdvice};
+use tracing::debug;
 use xxhash_rust::xxh3::xxh3_64;
 
 pub(super) use self::function::Function;
-pub(super) use self::lines::Lines;
+pub(super) use self::lines::{Lines, Row};
 pub(super) use self::origin::Origin;
 use super::arch::sites;
 use super::elf::Elf;
@@ -31,7 +32,7 @@ impl Contents for Vec<u8> {}
 
 impl Contents for Mmap {
     fn release(&self) {
-        // SAFETY: it is a shared mapping of a file, so its bytes stay the same.
+        // SAFETY: Linux reads the pages of this read-only file mapping again, so nothing is lost.
         unsafe { self.unchecked_advise(UncheckedAdvice::DontNeed).ok() };
     }
 }
@@ -46,9 +47,13 @@ pub(super) struct Program {
 
 impl Program {
     pub(super) fn new(name: &str, bytes: impl Contents) -> Self {
-        let (name, hash) = (name.to_owned(), xxh3_64(bytes.as_ref()));
-        let (functions, lines) = Default::default();
-        Self { name, hash, bytes: Box::new(bytes), functions, lines }
+        Self {
+            name: name.to_owned(),
+            hash: xxh3_64(bytes.as_ref()),
+            bytes: Box::new(bytes),
+            functions: OnceLock::new(),
+            lines: OnceLock::new(),
+        }
     }
 
     pub(super) fn bytes(&self) -> &[u8] {
@@ -83,8 +88,15 @@ impl Program {
                 code.iter().any(|code| code.start <= range.start && range.end <= code.end)
                     && !range.is_empty()
             });
+
+            // The sort is stable, so Go's table wins over symbols, and those over unwind tables.
             all.sort_by_key(|function| function.range.start);
             all.dedup_by(|next, last| next.range.start < last.range.end);
+            if all.iter().all(|function| function.symbol.is_empty()) {
+                debug!(program = self.name, "no symbols: its functions cannot be named");
+            } else if !all.iter().any(|function| function.is_go) && !elf.has_symbol_table() {
+                debug!(program = self.name, "stripped: only exported functions can be named");
+            }
             all
         })
     }
@@ -103,6 +115,9 @@ impl Program {
                 None => dwarf::add_lines(&elf, &mut lines),
             }
             lines.sort();
+            if lines.files.is_empty() {
+                debug!(program = self.name, "no line table: its source lines cannot be named");
+            }
             lines
         })
     }
@@ -112,36 +127,50 @@ impl Program {
         let functions = self.functions().iter();
         if let Pattern::Function(name) = pattern {
             let hint = function::hint(name);
-            let found =
-                functions.filter(|it| it.mentions(hint) && pattern.matches_function(it.name()));
+            let found = functions.filter(|function| {
+                function.mentions(hint) && pattern.matches_function(function.name())
+            });
             return found.map(|function| (function, function.entry)).collect();
         }
         let lines = self.lines();
         let wanted: Vec<_> = lines.files.iter().map(|path| pattern.lines_of(path)).collect();
+        if wanted.iter().all(Option::is_none) {
+            return Vec::new();
+        }
+
         let is_wanted =
-            |row: &&lines::Row| wanted[row.file].is_some_and(|it| it.contains(&row.line));
-        let first = |it: &Function| Some(lines.within(&it.range).iter().find(is_wanted)?.offset);
-        let is_here = wanted.iter().any(Option::is_some);
-        let functions = functions.take_while(|_| is_here);
-        functions.filter_map(|it| Some((it, first(it)?.max(it.entry)))).collect()
+            |row: &&Row| wanted[row.file].is_some_and(|range| range.contains(&row.line));
+        let mut found = Vec::new();
+        for function in functions {
+            if let Some(row) = lines.within(&function.range).iter().find(is_wanted) {
+                // The code before the entry may run twice in one call.
+                found.push((function, row.offset.max(function.entry)));
+            }
+        }
+        found
     }
 
-    /// The instructions of a place.
-    pub(super) fn resolve(&self, place: &CodeLocation) -> Vec<u64> {
-        let offsets = match place {
-            CodeLocation::Named(pattern) => self.find(pattern).iter().map(|it| it.1).collect(),
+    /// The instructions that a code location names.
+    pub(super) fn resolve(&self, location: &CodeLocation) -> Vec<u64> {
+        let offsets = match location {
+            CodeLocation::Named(pattern) => {
+                self.find(pattern).iter().map(|(_, offset)| *offset).collect()
+            }
             CodeLocation::Exact { program, .. } if program != self.file_name() => Vec::new(),
             CodeLocation::Exact { function: None, offset, .. } => {
                 Vec::from_iter(self.elf().and_then(|elf| elf.offset_of(*offset)))
             }
             CodeLocation::Exact { function: Some(name), offset, .. } => {
                 let hint = function::hint(name);
-                let named =
-                    self.functions().iter().filter(|it| it.mentions(hint) && it.name() == name);
-                let inner = named.filter(|it| *offset < it.size());
+                let named = self
+                    .functions()
+                    .iter()
+                    .filter(|function| function.mentions(hint) && function.name() == name);
+                let inner = named.filter(|function| *offset < function.size());
                 inner.map(|function| function.range.start + offset).collect()
             }
         };
+        // After a rebuild, an offset may point into the middle of an instruction.
         let snap = |at| sites::next_instruction(self.bytes(), &self.function_at(at)?.range, at);
         offsets.into_iter().filter_map(snap).collect()
     }
@@ -158,13 +187,17 @@ impl Program {
             let mut calls = match function.filter(|function| function.is_go) {
                 Some(function) => {
                     let source = self.lines().outermost(function.range.start, offset);
-                    Vec::from_iter(source.map(|source| (String::new(), source)))
+                    Vec::from_iter(
+                        source.map(|source| dwarf::Call { function: String::new(), source }),
+                    )
                 }
-                None => inlined.as_ref().map(|it| it.at(address)).unwrap_or_default(),
+                None => inlined.as_ref().map(|inlined| inlined.at(address)).unwrap_or_default(),
             };
-            let source =
-                calls.pop().map_or_else(|| format!("{}+{address:#x}", self.name), |it| it.1);
-            frames.extend(calls.iter().map(|(name, source)| format!("{name} ({source})")));
+            let source = calls.pop().map_or_else(
+                || format!("{}+{address:#x}", self.name),
+                |outermost| outermost.source,
+            );
+            frames.extend(calls.iter().map(|call| format!("{} ({})", call.function, call.source)));
             frames.push(format!("{name} ({source})"));
         }
         frames

@@ -32,7 +32,8 @@ pub(super) struct SharedMemory {
 
 impl SharedMemory {
     pub(super) fn new() -> io::Result<Self> {
-        let (file, swap) = (memory_file("protosim-shared")?, Rc::default());
+        let file = memory_file("protosim-shared")?;
+        let swap = Rc::default();
         file.set_len(SHARED_SIZE)?;
         let resident = RefCell::new(Rc::downgrade(&swap));
         Ok(Self { file: Rc::new(SharedFile { file, resident }), swap })
@@ -53,7 +54,7 @@ impl SharedMemory {
         Rc::clone(&self.file)
     }
 
-    /// An independent copy. It is free of cost if this memory is swapped out.
+    /// An independent copy. It costs nothing if this memory is swapped out, and is invalid after an error.
     pub(super) fn fork(&self) -> (Self, io::Result<()>) {
         let result = if self.swap.borrow().is_none() { self.file.swap_out() } else { Ok(()) };
         (Self { file: Rc::clone(&self.file), swap: Rc::new(Swap::clone(&self.swap)) }, result)
@@ -68,6 +69,7 @@ pub(super) struct SharedFile {
 }
 
 impl SharedFile {
+    /// Zeroes a range, and frees its pages.
     pub(super) fn clear(&self, range: Range<u64>) -> io::Result<()> {
         let flags = FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_KEEP_SIZE;
         if !range.is_empty() {
@@ -76,17 +78,22 @@ impl SharedFile {
         Ok(())
     }
 
+    /// The parts of a range that are not holes.
     pub(super) fn used(&self, range: Range<u64>) -> Vec<Range<u64>> {
         let seek = |from, whence| lseek(&self.file, from as i64, whence).ok().map(|to| to as u64);
         let mut next = range.start;
-        let parts = std::iter::from_fn(|| {
-            let start = seek(next, Whence::SeekData).filter(|start| *start < range.end)?;
-            next = seek(start, Whence::SeekHole)?.min(range.end);
-            Some(start..next)
-        });
-        parts.collect()
+        let mut parts = Vec::new();
+        while let Some(start) = seek(next, Whence::SeekData)
+            && start < range.end
+            && let Some(hole) = seek(start, Whence::SeekHole)
+        {
+            next = hole.min(range.end);
+            parts.push(start..next);
+        }
+        parts
     }
 
+    /// Saves the contents for the machine that they belong to, unless that has been dropped.
     fn swap_out(&self) -> io::Result<()> {
         let Some(swap) = self.resident.borrow().upgrade() else { return Ok(()) };
         let parts = self.used(0..SHARED_SIZE).into_iter().map(|part| {

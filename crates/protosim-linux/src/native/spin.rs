@@ -2,7 +2,7 @@
 //!
 //! Such a thread would never give up its turn. A real timer notices it, at an instruction that
 //! differs from run to run. So the thread goes on in single steps until its state repeats, and then
-//! stops at a place of that cycle that depends on the cycle and the simulated time alone. If the
+//! stops at a point of that cycle that depends on the cycle and the simulated time alone. If the
 //! loop changes no memory, the number of its rounds leaves no trace. Some loops count, though. So a
 //! loop in a file gets a breakpoint, with which all later runs are exact.
 //!
@@ -22,7 +22,7 @@ use super::arch;
 pub(super) enum Verdict {
     /// Execute one more instruction.
     Continue,
-    /// The thread spins, and this is the place to stop it.
+    /// The thread spins, and this is the point at which to stop it.
     Stop(Cycle),
     /// No cycle has shown. The steps have changed nothing.
     GiveUp,
@@ -47,14 +47,36 @@ pub(super) enum Repetition {
 /// A thread between two instructions.
 #[derive(Clone, Copy, Debug)]
 struct Step {
-    /// A hash of the general registers, which is equal in all runs, and one of the whole state.
-    place: u64,
-    state: u64,
-    /// The depth of the stack, and the instruction.
-    frame: (Reverse<u64>, u64),
+    hashes: Hashes,
+    stack_pointer: u64,
+    address: u64,
+    /// Whether the next instruction is a computed jump.
     is_dispatch: bool,
 }
 
+#[derive(Clone, Copy, Debug)]
+struct Hashes {
+    /// Of the general registers. It is equal in all runs, and on all hosts.
+    registers: u64,
+    /// Of the whole state.
+    state: u64,
+}
+
+/// The likely length of a cycle, in steps.
+#[derive(Clone, Copy, Debug)]
+struct Period {
+    length: usize,
+    /// The number of consecutive steps that have confirmed it.
+    confirmed: usize,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct PlannedStop {
+    steps_left: usize,
+    cycle: Cycle,
+}
+
+/// Watches the single steps of a thread until its states repeat.
 #[derive(Debug)]
 pub(super) struct CycleFinder {
     steps_max: usize,
@@ -62,16 +84,21 @@ pub(super) struct CycleFinder {
     steps: Vec<Step>,
     /// The last step at which each state was seen.
     seen: BTreeMap<u64, usize>,
-    /// The likely length of the cycle, and the number of steps that have confirmed it.
-    period: Option<(usize, usize)>,
-    /// The steps until the stop, once the cycle is known.
-    remaining: Option<(usize, Cycle)>,
+    period: Option<Period>,
+    /// Set once the cycle is known.
+    stop: Option<PlannedStop>,
 }
 
 impl CycleFinder {
     pub(super) fn new(steps_max: usize, repetition: Repetition) -> Self {
-        let (steps, seen, period, remaining) = Default::default();
-        Self { steps_max, repetition, steps, seen, period, remaining }
+        Self {
+            steps_max,
+            repetition,
+            steps: Vec::new(),
+            seen: BTreeMap::new(),
+            period: None,
+            stop: None,
+        }
     }
 
     /// Takes the state after an instruction. `rest` is a hash of what is not in `registers`, and
@@ -83,16 +110,23 @@ impl CycleFinder {
         code: &[u8],
         clocks: Clocks,
     ) -> Verdict {
-        if self.remaining.is_none() {
-            let (place, state) = hashes(registers, rest, clocks);
-            let frame = (Reverse(registers.0[Registers::SP]), registers.0[Registers::PC]);
-            self.remaining = self.period(state).and_then(|period| self.plan_stop(period, clocks));
-            self.steps.push(Step { place, state, frame, is_dispatch: arch::is_dispatch(code) });
+        if self.stop.is_none() {
+            let hashes = hashes(registers, rest, clocks);
+            if let Some(period) = self.period(hashes.state) {
+                self.stop = self.plan_stop(period, clocks);
+            }
+            self.steps.push(Step {
+                hashes,
+                stack_pointer: registers.0[Registers::SP],
+                address: registers.0[Registers::PC],
+                is_dispatch: arch::is_dispatch(code),
+            });
         }
-        match &mut self.remaining {
-            Some((0, cycle)) => Verdict::Stop(*cycle),
-            Some((remaining, _)) => {
-                *remaining -= 1;
+
+        match &mut self.stop {
+            Some(PlannedStop { steps_left: 0, cycle }) => Verdict::Stop(*cycle),
+            Some(stop) => {
+                stop.steps_left -= 1;
                 Verdict::Continue
             }
             None if self.steps.len() < self.steps_max => Verdict::Continue,
@@ -103,48 +137,65 @@ impl CycleFinder {
     /// The length of the cycle, if this state is enough evidence for it.
     fn period(&mut self, state: u64) -> Option<usize> {
         let now = self.steps.len();
-        let guess = self.seen.insert(state, now).map(|earlier| (now - earlier, 0));
-        let kept = self.period.filter(|(period, _)| self.steps[now - period].state == state);
-        self.period = kept.or(guess).map(|(period, confirmed)| (period, confirmed + 1));
-        let (period, confirmed) = self.period?;
-        (self.repetition == Repetition::Any || confirmed >= period).then_some(period)
+        let last_seen = self.seen.insert(state, now);
+        self.period = match self.period {
+            Some(Period { length, confirmed })
+                if self.steps[now - length].hashes.state == state =>
+            {
+                Some(Period { length, confirmed: confirmed + 1 })
+            }
+            _ => last_seen.map(|earlier| Period { length: now - earlier, confirmed: 1 }),
+        };
+
+        let Period { length, confirmed } = self.period?;
+        (self.repetition == Repetition::Any || confirmed >= length).then_some(length)
     }
 
-    fn plan_stop(&self, period: usize, clocks: Clocks) -> Option<(usize, Cycle)> {
+    fn plan_stop(&self, period: usize, clocks: Clocks) -> Option<PlannedStop> {
         let steps = &self.steps[self.steps.len() - period..];
-        let least = (0..period).min_by_key(|step| steps[*step].place)?;
-        let (depth, head) = steps.iter().map(|step| step.frame).min()?;
-        let is_interpreted = steps.iter().any(|step| step.is_dispatch && step.frame.0 == depth);
-        let cycle = Cycle { head, is_interpreted };
-        Some(((least + shift(clocks) as usize) % period, cycle))
+        // The smallest hash marks the same step, wherever the timer has interrupted the cycle.
+        let anchor = (0..period).min_by_key(|step| steps[*step].hashes.registers)?;
+
+        // Stacks grow down, so the outermost function has the highest stack pointer.
+        let head = steps.iter().min_by_key(|step| (Reverse(step.stack_pointer), step.address))?;
+        let is_interpreted =
+            steps.iter().any(|step| step.is_dispatch && step.stack_pointer == head.stack_pointer);
+        Some(PlannedStop {
+            steps_left: (anchor + shift(clocks) as usize) % period,
+            cycle: Cycle { head: head.address, is_interpreted },
+        })
     }
 }
 
 /// The states in which a thread has passed breakpoints in one turn, each with its count.
 #[derive(Debug, Default)]
-pub(super) struct Passes(BTreeMap<u64, u8>);
+pub(super) struct BreakpointHits(BTreeMap<u64, u8>);
 
-impl Passes {
+impl BreakpointHits {
+    /// A thread spins if it hits a breakpoint this often in the same state.
+    const SPINNING: u8 = 3;
+
     /// Takes the state at a breakpoint. If the thread spins, returns the steps until it should
     /// stop.
     pub(super) fn add(&mut self, registers: &Registers, rest: u64, clocks: Clocks) -> Option<u64> {
-        let count = self.0.entry(hashes(registers, rest, clocks).1).or_default();
+        let count = self.0.entry(hashes(registers, rest, clocks).state).or_default();
         *count += 1;
-        (*count == 3).then(|| shift(clocks))
+        (*count == Self::SPINNING).then(|| shift(clocks))
     }
 }
 
-/// Hashes of the general registers, and of the whole state.
-fn hashes(registers: &Registers, rest: u64, clocks: Clocks) -> (u64, u64) {
+fn hashes(registers: &Registers, rest: u64, clocks: Clocks) -> Hashes {
     // Many instructions leave flags undefined, and CPUs differ in them.
     let mut registers = *registers;
     let rest = rest ^ std::mem::take(&mut registers.0[Registers::FLAGS]);
-    let place = xxh3_64(registers.0.map(u64::to_le_bytes).as_flattened());
-    (place, xxh3_64_with_seed(&(place ^ rest).to_le_bytes(), clocks.monotonic))
+    let registers = xxh3_64(registers.0.map(u64::to_le_bytes).as_flattened());
+    let state = xxh3_64_with_seed(&(registers ^ rest).to_le_bytes(), clocks.monotonic);
+    Hashes { registers, state }
 }
 
-/// Further steps before a stop. They vary, because the thread may hold a lock at any one place.
+/// Further steps before a stop. They vary, because the thread may hold a lock at any one point.
 fn shift(clocks: Clocks) -> u64 {
+    // Draw a power of two up to 128, and then a number below it, so that small shifts are common.
     let draw = xxh3_64(&clocks.monotonic.to_le_bytes());
     (draw >> 8) % (1 << (draw % 8))
 }
@@ -153,11 +204,11 @@ fn shift(clocks: Clocks) -> u64 {
 mod tests {
     use super::*;
 
-    /// Steps through `places` until the finder decides.
-    fn decide(places: impl Iterator<Item = u64>) -> Option<(Verdict, u64)> {
+    /// Steps through these addresses until the finder decides.
+    fn decide(addresses: impl Iterator<Item = u64>) -> Option<(Verdict, u64)> {
         let mut finder = CycleFinder::new(100, Repetition::All);
         let step = |rip| (finder.step(&Registers([rip; _]), 0, &[], Clocks::default()), rip);
-        places.map(step).find(|(verdict, _)| *verdict != Verdict::Continue)
+        addresses.map(step).find(|(verdict, _)| *verdict != Verdict::Continue)
     }
 
     #[test]

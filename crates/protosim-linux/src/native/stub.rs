@@ -1,4 +1,8 @@
 //! One real process, and the simulator's side of the protocol with its stub.
+//!
+//! The *stub* is the small executable into which a guest program is loaded. The simulator writes a
+//! batch of requests to their shared *mailbox*, and waits for the reply. Each batch has a *ticket*,
+//! which the reply must repeat, because a wild pointer of the guest can reach the mailbox too.
 
 use std::fs::File;
 use std::io::{self, Seek as _};
@@ -36,6 +40,7 @@ const FIRST_TICKET: u32 = 0x5d3a_91c7;
 /// More bytes than the vector registers of any CPU have.
 const VECTORS_MAX: usize = 1 << 14;
 
+/// Called after each [`TICK`] without a reply. An error ends the wait, and kills the process.
 type OnTick<'a> = &'a mut dyn FnMut(&Stub) -> Result<(), Failure>;
 
 /// Requests are queued until one needs a reply. Dropping a stub kills its process.
@@ -68,6 +73,8 @@ impl Stub {
         executable: &File,
     ) -> Result<Self, Error> {
         let slot = pool.slot().map_err(io::Error::from)?;
+        // The stub has no arguments. It finds its three files as standard streams, its mailbox at the
+        // position of the first one, and the ID of its parent in that mailbox.
         slot.mailbox().result.set(std::process::id().into());
         slot.mailbox().ticket.set(FIRST_TICKET.into());
         (&pool.mailboxes).seek(io::SeekFrom::Start(slot.offset))?;
@@ -84,22 +91,23 @@ impl Stub {
         let pid = *pool.leader.get_or_init(|| Pid::from_raw(child.id() as i32));
         let mut stub = Self::new(pool, pid, slot, CodeMap::default());
         stub.wait(&mut |_| Ok(()))?;
-        match stub.errno() {
-            Some(errno) => Err(Error::NoSeccomp(io::Error::from_raw_os_error(errno))),
-            None if stub.pool.is_in_arena => Ok(migration::admit(&mut stub).map(|()| stub)?),
-            None => Ok(stub),
+        if let Some(errno) = stub.errno() {
+            return Err(Error::NoSeccomp(io::Error::from_raw_os_error(errno)));
         }
+        if stub.pool.is_in_arena {
+            migration::admit(&mut stub)?;
+        }
+        Ok(stub)
     }
 
     fn new(pool: Rc<Pool>, pid: Pid, slot: Rc<Slot>, code_map: CodeMap) -> Self {
-        let (requests, ticket) = (Vec::new(), FIRST_TICKET);
         Self {
             pool,
             pid,
             slot,
-            requests,
+            requests: Vec::new(),
             data_end: DATA_HALF,
-            ticket,
+            ticket: FIRST_TICKET,
             turns: 0,
             next_check: Duration::ZERO,
             code_map,
@@ -197,7 +205,8 @@ impl Stub {
 
     /// The vector registers, with padding.
     pub(super) fn vectors(&mut self) -> Result<Vec<u8>, Failure> {
-        let (mut bytes, mut start) = (vec![0; VECTORS_MAX], 0);
+        let mut bytes = vec![0; VECTORS_MAX];
+        let mut start = 0;
         self.push_with(operation::SAVE_VECTORS, &bytes, |at| {
             start = at;
             [Mailbox::DATA + at]
@@ -221,13 +230,18 @@ impl Stub {
     /// prefetched that part.
     pub(super) fn read_prefetched(&self, address: u64, bytes: &mut [u8]) -> bool {
         let count = self.mailbox().prefetch_count.get() as usize;
-        let mut ranges = self.mailbox().prefetched.iter().take(count).map(mailbox::load);
-        let at = ranges.find_map(|[at, start, length]| {
-            let skipped = address.checked_sub(start)?;
-            at.checked_add(skipped)
-                .filter(|_| length.checked_sub(skipped) >= Some(bytes.len() as u64))
-        });
-        at.and_then(|at| self.read_data(at, bytes)).is_some()
+        for entry in self.mailbox().prefetched.iter().take(count) {
+            // The guest may have overwritten these numbers, so all arithmetic is checked.
+            let [at, start, length] = mailbox::load(entry);
+            if let Some(skipped) = address.checked_sub(start)
+                && let Some(available) = length.checked_sub(skipped)
+                && available >= bytes.len() as u64
+                && let Some(at) = at.checked_add(skipped)
+            {
+                return self.read_data(at, bytes).is_some();
+            }
+        }
+        false
     }
 
     /// Has the stub execute all queued requests.
@@ -254,9 +268,18 @@ impl Stub {
                 futex_wake(&mailbox.to_stub);
             }
         }
-        // A process that ran on could change the shared memory of another machine.
-        let waited = self.wait(on_tick).inspect_err(|_| _ = kill(self.pid, Signal::SIGKILL));
-        let last = self.requests.get(mailbox.request_count.get() as usize).map(|it| it[0]);
+
+        let waited = self.wait(on_tick);
+        if waited.is_err() {
+            // A process that ran on could change the shared memory of another machine.
+            kill(self.pid, Signal::SIGKILL).ok();
+        }
+
+        // After an error, the stub leaves the index of the failed request in the count.
+        let last = self
+            .requests
+            .get(mailbox.request_count.get() as usize)
+            .map(|[operation, ..]| *operation);
         self.requests.clear();
         waited?;
         let Some(errno) = self.errno() else { return Ok(()) };

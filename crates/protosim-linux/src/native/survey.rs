@@ -1,9 +1,12 @@
-//! Finds the places at which threads meet, by sampling the memory that they use.
+//! A *survey* finds the instructions at which threads share memory, by sampling their accesses. Later
+//! runs preempt threads there, to provoke race conditions.
 //!
-//! At first, breakpoints cover all functions. A function that runs is decoded, and keeps them only
-//! at its uses of memory and of locks. Each of those records one visit, and returns a few times when
-//! another thread runs. The idea of sampling by code, which gives rare places the same attention as
-//! hot ones, is from `DataCollider` (Erickson et al., OSDI 2010).
+//! At first, breakpoints cover all functions. A function that runs is decoded, and keeps them only at
+//! its *candidates*: its uses of memory and of locks. Each of those records one visit, and is armed
+//! again a few times when another thread runs. The idea of sampling by code, which gives rare
+//! instructions the same attention as hot ones, is from `DataCollider` (Erickson et al., OSDI 2010).
+//!
+//! A *module* is a patched program, and a *position* identifies an instruction among all modules.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,13 +21,13 @@ use super::module::{Modules, Purpose, STRIDE};
 use super::program::{Function, Origin, Program};
 use crate::{CodeLocation, Pattern, Sharing, Site, Survey};
 
-/// The most visits that one place records.
+/// The most visits that one candidate records.
 const VISITS_MAX: u8 = 8;
 
 /// After this many visits in all, ordinary uses of memory record only their first one.
 const BUDGET: usize = 20_000;
 
-/// The most bytes between two places of one crowd.
+/// Sites within this many bytes count towards each other's [`Site::crowd`].
 const NEARBY: u64 = 40;
 
 /// Uses of memory conflict within this many bytes.
@@ -42,7 +45,7 @@ enum Kind {
     /// A call that synchronizes on its first argument.
     Lock,
     /// The entry of a function, or any other call.
-    Passage,
+    Call,
 }
 
 /// An instruction that has run, or whose function has.
@@ -57,20 +60,26 @@ struct Candidate {
     sharing: Sharing,
 }
 
-/// A word of a machine: in a process, or else in its shared memory.
-type Word = (u8, Option<u32>, u64);
+/// A word of a machine's memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Word {
+    machine: u8,
+    /// `None` for memory that processes share.
+    process: Option<u32>,
+    index: u64,
+}
 
 #[derive(Clone, Copy, Debug)]
 struct Use {
     position: u64,
     /// The thread, or the goroutine.
-    user: u64,
+    thread_id: u64,
     writes: bool,
 }
 
 /// A module that a surveyed thread has mapped.
 #[derive(Debug)]
-struct Known {
+struct SurveyedModule {
     origin: Origin,
     is_covered: bool,
     /// The offsets of the table entries through which it calls functions that synchronize.
@@ -84,15 +93,16 @@ pub(super) struct Surveyor {
     focus: Vec<Pattern>,
     unmatched: Vec<Pattern>,
     /// By their first positions.
-    modules: BTreeMap<u64, Known>,
+    modules: BTreeMap<u64, SurveyedModule>,
     candidates: BTreeMap<u64, Candidate>,
     uses: BTreeMap<Word, Vec<Use>>,
     visits: usize,
     /// Counts the changes of the running thread.
     switches: u32,
-    /// The last thread, and the positions that get their breakpoints back when another one runs.
-    last: (u8, u32),
-    waiting: Vec<u64>,
+    last_machine: u8,
+    last_tid: u32,
+    /// The positions that get their breakpoints back when another thread runs.
+    disarmed: Vec<u64>,
 }
 
 impl Surveyor {
@@ -100,35 +110,56 @@ impl Surveyor {
         Self { focus: focus.into(), unmatched: focus.into(), ..Self::default() }
     }
 
+    /// Sets the breakpoints for a thread that is about to run.
     pub(super) fn arm(&mut self, thread: &SurveyedThread, map: &CodeMap, modules: &mut Modules) {
-        if std::mem::replace(&mut self.last, (thread.machine, thread.tid)) != self.last {
+        if self.last_machine != thread.machine || self.last_tid != thread.tid {
+            self.last_machine = thread.machine;
+            self.last_tid = thread.tid;
             self.switches += 1;
-            self.waiting.drain(..).for_each(|position| modules.set(position, Purpose::Sample));
+            for position in self.disarmed.drain(..) {
+                modules.set(position, Purpose::Sample);
+            }
         }
+
+        // A lone thread without shared memory cannot race.
         if !thread.has_siblings && thread.shared.is_empty() && self.focus.is_empty() {
             return;
         }
         for (_, positions) in map.copies(&(0..u64::MAX)) {
-            let (module, _) = modules.at_mut(positions.start);
-            let known =
+            let module = modules.module_mut(positions.start);
+            let surveyed =
                 self.modules.entry(positions.start / STRIDE * STRIDE).or_insert_with(|| {
-                    let (lock_slots, callees) = Default::default();
-                    Known { origin: module.origin(), is_covered: false, lock_slots, callees }
+                    SurveyedModule {
+                        origin: module.origin(),
+                        is_covered: false,
+                        lock_slots: BTreeSet::new(),
+                        callees: BTreeMap::new(),
+                    }
                 });
             let least = if thread.has_siblings { Origin::Interpreter } else { Origin::Library };
-            if known.origin < least || std::mem::replace(&mut known.is_covered, true) {
+            if surveyed.origin < least || surveyed.is_covered {
                 continue;
             }
+            surveyed.is_covered = true;
+
             let program = Arc::clone(&module.program);
-            known.lock_slots = lock_slots(&program);
-            let all = program.functions().iter().filter(|_| self.focus.is_empty());
-            let mut functions: Vec<_> = all.filter(|it| !Origin::is_runtime(it)).collect();
+            surveyed.lock_slots = lock_slots(&program);
+            let mut functions = Vec::new();
+            if self.focus.is_empty() {
+                functions.extend(
+                    program.functions().iter().filter(|function| !Origin::is_runtime(function)),
+                );
+            }
             for pattern in &self.focus {
                 let found = program.find(pattern);
-                self.unmatched.retain(|other| found.is_empty() || other != pattern);
+                if !found.is_empty() {
+                    self.unmatched.retain(|other| other != pattern);
+                }
                 functions.extend(found.into_iter().map(|(function, _)| function));
             }
-            functions.iter().for_each(|function| module.set(&function.range, Purpose::Discovery));
+            for function in &functions {
+                module.set(&function.range, Purpose::Discovery);
+            }
         }
     }
 
@@ -147,12 +178,14 @@ impl Surveyor {
         if !modules.take(position, Purpose::Sample) {
             return is_new;
         }
-        let wants_more = thread.is_none_or(|it| self.sample(position, it, registers, modules));
+        let wants_more =
+            thread.is_none_or(|thread| self.sample(position, thread, registers, modules));
         let candidate = self.candidates.get_mut(&position).expect("it has had a breakpoint");
-        (candidate.visits, self.visits) = (candidate.visits + 1, self.visits + 1);
+        candidate.visits += 1;
+        self.visits += 1;
         let is_cheap = self.visits < BUDGET || candidate.sharing >= Sharing::Intended;
         if wants_more && is_cheap && candidate.visits < VISITS_MAX {
-            self.waiting.push(position);
+            self.disarmed.push(position);
         } else {
             candidate.retired = Some(self.switches);
         }
@@ -162,22 +195,29 @@ impl Surveyor {
     /// Replaces the breakpoints that cover a function by those of its candidates.
     fn discover(&mut self, position: u64, modules: &mut Modules) {
         let (module, byte) = modules.at_mut(position);
-        let (program, start) = (Arc::clone(&module.program), position - byte.start);
+        let program = Arc::clone(&module.program);
+        let start = position - byte.start;
         let function = program.function_at(byte.start).expect("only functions are covered");
         module.clear(&function.range, Purpose::Discovery);
-        let known = self.modules.get_mut(&start).expect("it is covered");
-        let mut found = vec![(function.entry, Kind::Passage)];
-        if known.origin != Origin::Interpreter {
+        let surveyed = self.modules.get_mut(&start).expect("it is covered");
+        let mut found = vec![(function.entry, Kind::Call)];
+        if surveyed.origin != Origin::Interpreter {
             let effects = sites::find(program.bytes(), &function.range).into_iter();
-            found.extend(effects.map(|(offset, effect)| (offset, known.kind(&program, effect))));
-            found.retain(|(_, kind)| *kind != Kind::Passage || !self.focus.is_empty());
+            found.extend(effects.map(|(offset, effect)| (offset, surveyed.kind(&program, effect))));
+            if self.focus.is_empty() {
+                found.retain(|(_, kind)| *kind != Kind::Call);
+            }
         }
         for (offset, kind) in found {
-            let (is_go, machines, sharing) = (function.is_go, Vec::new(), Sharing::Private);
-            self.candidates.insert(
-                start + offset,
-                Candidate { kind, is_go, visits: 0, retired: None, machines, sharing },
-            );
+            let candidate = Candidate {
+                kind,
+                is_go: function.is_go,
+                visits: 0,
+                retired: None,
+                machines: Vec::new(),
+                sharing: Sharing::Private,
+            };
+            self.candidates.insert(start + offset, candidate);
             modules.set(start + offset, Purpose::Sample);
         }
     }
@@ -196,19 +236,19 @@ impl Surveyor {
         }
         let (module, offset) = modules.at(position);
         let access = match candidate.kind {
-            Kind::Passage if self.modules[&(position - offset)].origin == Origin::Interpreter => {
+            Kind::Call if self.modules[&(position - offset)].origin == Origin::Interpreter => {
                 candidate.sharing =
                     if thread.has_siblings { Sharing::Interpreter } else { Sharing::Private };
                 return !thread.has_siblings;
             }
-            Kind::Passage => None,
+            Kind::Call => None,
             Kind::Lock => Some((sites::first_argument(registers, candidate.is_go), true)),
             Kind::Access | Kind::Atomic => {
                 let mut code = [0; CODE_SIZE];
                 module.read(offset, &mut code);
                 super::arch::accesses(&code, registers)
                     .first()
-                    .map(|it| (it.range.start, it.writes))
+                    .map(|access| (access.range.start, access.writes))
             }
         };
         let Some((address, writes)) = access else { return false };
@@ -221,27 +261,35 @@ impl Surveyor {
             None => (Some(thread.pid), address, Sharing::Intended),
         };
         candidate.sharing = candidate.sharing.max(sharing);
-        let user = if candidate.is_go { sites::goroutine(registers) } else { thread.tid.into() };
-        let uses = self.uses.entry((thread.machine, process, address / WORD)).or_default();
-        uses.push(Use { position, user, writes });
+        let thread_id =
+            if candidate.is_go { sites::goroutine(registers) } else { thread.tid.into() };
+        let word = Word { machine: thread.machine, process, index: address / WORD };
+        let uses = self.uses.entry(word).or_default();
+        uses.push(Use { position, thread_id, writes });
         true
     }
 
-    /// Clears all breakpoints.
+    /// Clears all breakpoints, and returns the sites that were visited.
     pub(super) fn finish(mut self, modules: &mut Modules) -> Survey {
         for uses in self.uses.values() {
-            let conflicts =
-                |one: &&Use| uses.iter().any(|it| it.user != one.user && (it.writes || one.writes));
+            let conflicts = |one: &&Use| {
+                uses.iter()
+                    .any(|other| other.thread_id != one.thread_id && (other.writes || one.writes))
+            };
             for Use { position, .. } in uses.iter().filter(conflicts) {
-                self.candidates.entry(*position).and_modify(|it| it.sharing = Sharing::Observed);
+                self.candidates
+                    .entry(*position)
+                    .and_modify(|candidate| candidate.sharing = Sharing::Observed);
             }
         }
-        let mut starts: Vec<u64> =
-            self.modules.iter().filter(|it| it.1.is_covered).map(|it| *it.0).collect();
-        starts.sort_by_key(|start| modules.at(*start).0.program.hash);
+
+        // Positions depend on the order in which programs were loaded, and the result must not.
+        let covered = self.modules.iter().filter(|(_, module)| module.is_covered);
+        let mut starts: Vec<u64> = covered.map(|(start, _)| *start).collect();
+        starts.sort_by_key(|start| modules.module(*start).program.hash);
         let mut sites = Vec::new();
         for start in starts {
-            let (module, _) = modules.at_mut(start);
+            let module = modules.module_mut(start);
             let program = Arc::clone(&module.program);
             for Function { range, .. } in program.functions() {
                 let is_covered = module.has(range.start, Purpose::Discovery);
@@ -255,7 +303,8 @@ impl Surveyor {
     fn sites(&self, start: u64, program: &Program) -> Vec<Site> {
         let least = if self.focus.is_empty() { Sharing::Interpreter } else { Sharing::Private };
         let all = self.candidates.range(start..start + STRIDE);
-        let visited = all.filter(|(_, it)| !it.machines.is_empty() && it.sharing >= least);
+        let visited = all
+            .filter(|(_, candidate)| !candidate.machines.is_empty() && candidate.sharing >= least);
         let elf = program.elf();
         let site = |(position, candidate): (&u64, &Candidate)| {
             let function = program.function_at(position - start)?;
@@ -275,6 +324,7 @@ impl Surveyor {
                 machines: candidate.machines.clone(),
                 sharing: candidate.sharing,
                 is_own: Origin::of_function(function) == Origin::Own,
+                // Extrapolate from the part of the survey in which it had a breakpoint.
                 visits: u32::from(candidate.visits).saturating_mul(self.switches)
                     / candidate.retired.unwrap_or(self.switches).max(1),
             })
@@ -283,7 +333,7 @@ impl Surveyor {
     }
 }
 
-impl Known {
+impl SurveyedModule {
     fn kind(&mut self, program: &Program, effect: Effect) -> Kind {
         let is_lock = match effect {
             Effect::Access => return Kind::Access,
@@ -292,10 +342,12 @@ impl Known {
             Effect::Call(callee) => *self.callees.entry(callee).or_insert_with(|| {
                 let slot = sites::plt_slot(program.bytes(), callee);
                 slot.is_some_and(|slot| self.lock_slots.contains(&slot))
-                    || program.function_at(callee).is_some_and(|it| synchronizes(&it.symbol))
+                    || program
+                        .function_at(callee)
+                        .is_some_and(|function| synchronizes(&function.symbol))
             }),
         };
-        if is_lock { Kind::Lock } else { Kind::Passage }
+        if is_lock { Kind::Lock } else { Kind::Call }
     }
 }
 
@@ -310,7 +362,7 @@ fn lock_slots(program: &Program) -> BTreeSet<u64> {
     let is_lock = |(_, import): &(u64, Import<'_>)| match import {
         Import::Symbol(symbol) => synchronizes(symbol),
         Import::Own(offset) => {
-            program.function_at(*offset).is_some_and(|it| synchronizes(&it.symbol))
+            program.function_at(*offset).is_some_and(|function| synchronizes(&function.symbol))
         }
     };
     imports.into_iter().filter(is_lock).map(|(slot, _)| slot).collect()

@@ -1,4 +1,6 @@
 //! Walks the stack of a stopped thread with the call frame information of its executables.
+//!
+//! Failure reports use this for stack traces. A damaged stack only ends the trace early.
 
 use gimli::{CfaRule, Register, RegisterRule};
 use protosim_kernel::platform::{Location, Registers};
@@ -30,14 +32,18 @@ pub(super) fn walk(
     modules: &Modules,
     mut read: impl FnMut(u64) -> Option<u64>,
 ) -> Vec<Location> {
-    let [pc, sp, fp] = [Registers::PC, Registers::SP, Registers::FP].map(|r| registers.0[r]);
+    let [pc, sp, fp] =
+        [Registers::PC, Registers::SP, Registers::FP].map(|index| registers.0[index]);
     let mut next = Some(Frame { pc, sp, fp, link: arch::link(registers) });
     let mut stack = Vec::new();
-    while let Some(frame) = next.filter(|frame| frame.pc != 0 && stack.len() < FRAMES_MAX) {
+    while let Some(frame) = next
+        && frame.pc != 0
+        && stack.len() < FRAMES_MAX
+    {
         // A return address may already belong to the next function.
         let position = map.position(frame.pc - u64::from(!stack.is_empty()));
         stack.push(position.map_or(Location::Generated(frame.pc), Location::File));
-        let caller = position.map(|it| modules.at(it)).and_then(|(module, offset)| {
+        let caller = position.map(|position| modules.at(position)).and_then(|(module, offset)| {
             let elf = module.program.elf()?;
             unwind(&elf, elf.address_of(offset)?, frame, &mut read)
         });
@@ -57,6 +63,7 @@ fn unwind(
     section.set_vendor(arch::DWARF_VENDOR);
     let mut context = gimli::UnwindContext::new();
     let row = entry.unwind_info_for_address(&section, &bases, &mut context, address).ok()?;
+    // The canonical frame address is the caller's stack pointer.
     let sp = match *row.cfa() {
         CfaRule::RegisterAndOffset { register: SP, offset } => frame.sp.wrapping_add_signed(offset),
         CfaRule::RegisterAndOffset { register: FP, offset } => frame.fp.wrapping_add_signed(offset),
@@ -76,6 +83,7 @@ fn unwind(
 
 /// The caller in code without call frame information, such as that of Go or of a JIT compiler.
 fn follow_frame_pointer(frame: Frame, read: &mut impl FnMut(u64) -> Option<u64>) -> Option<Frame> {
+    // It points to two words: the caller's frame pointer, and the return address.
     let sp = frame.fp.checked_add(16).filter(|sp| *sp > frame.sp)?;
     Some(Frame { fp: read(frame.fp)?, pc: read(frame.fp + 8)?, sp, link: 0 })
 }

@@ -1,4 +1,7 @@
-//! The first visits of functions and lines, for coverage.
+//! Collects code coverage. Each function and line has a breakpoint until its first *visit*.
+//!
+//! All workers of a sweep record the offsets of their visits here. The report then maps them back to
+//! functions and source files, and leaves out code that is not the user's.
 
 #![expect(clippy::disallowed_types, reason = "the hosts of a sweep share their coverage")]
 
@@ -6,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::module::{Module, Purpose};
-use super::program::{Function, Lines, Origin, Program};
+use super::program::{Function, Lines, Origin, Program, Row};
 use crate::{FunctionCoverage, Pattern, ProgramCoverage};
 
 #[derive(Debug)]
@@ -21,7 +24,10 @@ pub(crate) struct Visits(Mutex<BTreeMap<u64, Visited>>);
 
 /// The functions that get breakpoints.
 fn watched(program: &Program) -> impl Iterator<Item = &Function> {
-    program.functions().iter().filter(|it| !it.symbol.is_empty() && !Origin::is_runtime(it))
+    program
+        .functions()
+        .iter()
+        .filter(|function| !function.symbol.is_empty() && !Origin::is_runtime(function))
 }
 
 impl Visits {
@@ -34,6 +40,7 @@ impl Visits {
         if module.origin() < Origin::Library {
             return;
         }
+        // All workers use the first one's copy of the program, so its tables are read only once.
         let new = Visited { program: Arc::clone(&module.program), offsets: BTreeSet::new() };
         let program = Arc::clone(&self.lock().entry(module.program.hash).or_insert(new).program);
         let lines = program.lines();
@@ -41,7 +48,7 @@ impl Visits {
         for function in watched(&program) {
             let rows = lines.within(&function.range).iter();
             let offsets =
-                rows.filter(|row| origins[row.file] > Origin::Runtime).map(|it| it.offset);
+                rows.filter(|row| origins[row.file] > Origin::Runtime).map(|row| row.offset);
             for offset in offsets.chain([function.range.start]) {
                 module.set(&(offset..offset + 1), Purpose::Coverage);
             }
@@ -49,7 +56,9 @@ impl Visits {
     }
 
     pub(super) fn add(&self, program: &Program, offset: u64) {
-        self.lock().get_mut(&program.hash).map(|visited| visited.offsets.insert(offset));
+        if let Some(visited) = self.lock().get_mut(&program.hash) {
+            visited.offsets.insert(offset);
+        }
     }
 
     pub(crate) fn report(&self, patterns: &[Pattern]) -> Vec<ProgramCoverage> {
@@ -73,16 +82,38 @@ struct Source {
     is_wanted: bool,
 }
 
+impl Source {
+    /// Whether a line of a function in this file has run, perhaps in an inlined copy.
+    fn has_run_any_line(&self, function: &Function, rows: &[Row]) -> bool {
+        let Some(first) = rows.first() else { return false };
+        let second_line = first.line.saturating_add(1);
+
+        // The first line of a closure also belongs to the function that creates it.
+        let is_closure = function.name().contains("{closure") || function.name().contains(".func");
+        let start = if is_closure { second_line } else { first.line };
+        let end = self.starts.range(second_line..).next().copied().unwrap_or(u32::MAX);
+
+        // The other rows belong to functions that are inlined into this one.
+        let is_own = |row: &&Row| row.file == first.file && (start..end).contains(&row.line);
+        rows.iter().filter(is_own).any(|row| self.lines[&row.line])
+    }
+}
+
 impl Visited {
+    /// The line coverage of each file in the table.
     fn sources(&self, lines: &Lines) -> Vec<Source> {
         let mut sources = vec![Source::default(); lines.files.len()];
         for function in self.program.functions() {
-            let (rows, is_runtime) = (lines.within(&function.range), Origin::is_runtime(function));
+            let rows = lines.within(&function.range);
+            let is_runtime = Origin::is_runtime(function);
             if let Some(first) = rows.first() {
                 sources[first.file].starts.insert(first.line);
                 sources[first.file].is_runtime |= is_runtime;
             }
-            for row in rows.iter().filter(|_| !is_runtime) {
+            if is_runtime {
+                continue;
+            }
+            for row in rows {
                 let has_run = self.offsets.contains(&row.offset);
                 *sources[row.file].lines.entry(row.line).or_default() |= has_run;
             }
@@ -91,7 +122,8 @@ impl Visited {
     }
 
     fn report(&self, patterns: &[Pattern]) -> ProgramCoverage {
-        let (program, lines) = (&self.program, self.program.lines());
+        let program = &self.program;
+        let lines = self.program.lines();
         let found = patterns.iter().flat_map(|pattern| program.find(pattern));
         let found: BTreeSet<_> = found.map(|(function, _)| function.range.start).collect();
         let origins: Vec<_> = lines.files.iter().map(|path| Origin::of_source(path)).collect();
@@ -117,14 +149,7 @@ impl Visited {
             coverage.source = Some((lines.files[first.file].clone(), first.line));
             let source = &mut sources[first.file];
             source.is_wanted = true;
-            // The first line of a closure also belongs to the function that creates it.
-            let next = source.starts.range(first.line.saturating_add(1)..).next();
-            let is_closure =
-                function.name().contains("{closure") || function.name().contains(".func");
-            let own = first.line.saturating_add(is_closure.into())..*next.unwrap_or(&u32::MAX);
-            let mut own =
-                rows.iter().filter(|row| row.file == first.file && own.contains(&row.line));
-            coverage.has_run |= own.any(|row| source.lines[&row.line]);
+            coverage.has_run |= source.has_run_any_line(function, rows);
         }
         let mut files = BTreeMap::new();
         for ((path, source), origin) in lines.files.iter().zip(sources).zip(origins) {

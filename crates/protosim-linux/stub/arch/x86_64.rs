@@ -595,8 +595,10 @@ impl Context {
     /// Lets `load` overwrite the vector registers. Keeps their layout, on which direct calls rely.
     pub(crate) fn replace_vectors(&mut self, load: impl FnOnce() -> i64) -> i64 {
         let XsaveArea { size, features, .. } = *self.xsave_area();
-        let (result, area) = (load(), self.xsave_area());
-        (area.size, area.features) = (size, features);
+        let result = load();
+        let area = self.xsave_area();
+        area.size = size;
+        area.features = features;
         result
     }
 

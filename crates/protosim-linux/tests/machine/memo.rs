@@ -1,7 +1,7 @@
 //! What a host remembers saves real work, and changes no run.
 
 use std::os::fd::AsRawFd as _;
-use std::os::unix::fs::FileExt as _;
+use std::os::unix::fs::{FileExt as _, PermissionsExt as _};
 use std::path::Path;
 use std::time::Duration;
 
@@ -15,6 +15,7 @@ pub(crate) const TESTS: &[Test] = named![
     forks_execute_only_what_is_new,
     cached_boot_executes_nothing_and_goes_on_alike,
     cached_boot_notices_each_change,
+    cached_boot_is_private_in_a_public_directory,
 ];
 pub(crate) const GUESTS: &[Guest] = named![accumulate];
 
@@ -143,4 +144,15 @@ fn cached_boot_notices_each_change() {
         page[0] = byte;
         expect(&format!("[{}, 7, 14]", byte + 7));
     }
+}
+
+fn cached_boot_is_private_in_a_public_directory() {
+    let directory = project();
+    let cache = directory.path().join("cache");
+    std::fs::create_dir(&cache).unwrap();
+
+    boot(directory.path());
+
+    let archive = cache.read_dir().unwrap().next().unwrap().unwrap();
+    assert_eq!(archive.metadata().unwrap().permissions().mode() & 0o777, 0o600);
 }

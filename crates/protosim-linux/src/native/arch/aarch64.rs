@@ -1,4 +1,5 @@
-//! ARM64.
+//! The simulator's knowledge of ARM64: breakpoints, single steps, stack frames, and the meaning of
+//! the signal that has stopped a guest. `x86_64.rs` has the same items.
 
 mod accesses;
 #[path = "../../../stub/arch/aarch64/instruction.rs"]
@@ -14,6 +15,7 @@ use protosim_kernel::platform::{Failure, Registers, Trap};
 pub(crate) use self::accesses::accesses;
 use self::instruction::{Flow, Instruction};
 use crate::Error;
+use crate::native::arch::CpuFeatures;
 use crate::native::elf::Elf;
 use crate::native::execute::Stop;
 use crate::native::mailbox::{PAGE, PREEMPT, STEP_FLAG};
@@ -27,14 +29,14 @@ pub(super) const BREAKPOINT_ADVANCE: u64 = 0;
 /// No hypervisor traps the register that hides the counter.
 pub(crate) const HAS_COSTLY_COUNTER_TRAP: bool = false;
 
-/// That of `fpsimd_context`.
+/// The size of `fpsimd_context`.
 pub(crate) const VECTOR_SIZE: u64 = 528;
 
 /// The stack pointer, the frame pointer and the return address, as DWARF numbers them.
 pub(crate) const FRAME_REGISTERS: [gimli::Register; 3] = [AArch64::SP, AArch64::X29, AArch64::X30];
 pub(crate) const DWARF_VENDOR: gimli::Vendor = gimli::Vendor::AArch64;
 
-/// Those of the simulated CPU, with their bits in `AT_HWCAP`.
+/// The features of the simulated CPU, with their bits in `AT_HWCAP`.
 const FEATURES: [(&str, u32); 7] = [
     ("asimd", 1),
     ("aes", 3),
@@ -48,7 +50,7 @@ const FEATURES: [(&str, u32); 7] = [
 impl Instruction {
     const RETURN: Self = Self(0xd65f_03c0);
 
-    /// Missing bytes give an undefined one.
+    /// The instruction at an offset. Beyond the end, it is zero, which is undefined.
     fn at(bytes: &[u8], offset: u64) -> Self {
         let word = bytes.get(offset as usize..).and_then(<[u8]>::first_chunk);
         Self(word.map_or(0, |word| u32::from_le_bytes(*word)))
@@ -65,27 +67,38 @@ pub(crate) fn check_host() -> Result<(), Error> {
     let caches: u64;
     // SAFETY: Linux lets each process read this register.
     unsafe { std::arch::asm!("mrs {}, ctr_el0", out(reg) caches) };
-    Err(Error::Unsuitable(if auxiliary(libc::AT_PAGESZ) != PAGE {
-        "its pages do not have 4 KiB. Use another kernel, or a virtual machine"
-    } else if auxiliary(libc::AT_RANDOM) >> 47 != 1 {
-        "its addresses do not have 48 bits. Use another kernel, or a virtual machine"
-    } else if !features().1.is_empty() {
-        "its CPU lacks the atomic instructions of ARMv8.1, or the cryptographic ones"
-    } else if caches & PHYSICAL_INDEX != PHYSICAL_INDEX {
-        // A breakpoint that is set at one address would not show at the others.
-        "its CPU caches instructions by their virtual addresses, as the Cortex-A55 does"
-    } else {
-        return Ok(());
-    }))
+
+    let unsuitable = |reason| Err(Error::Unsuitable(reason));
+    if auxiliary(libc::AT_PAGESZ) != PAGE {
+        return unsuitable("its pages do not have 4 KiB. Use another kernel, or a virtual machine");
+    }
+    // This points into the first stack, which is at the top of the address space.
+    if auxiliary(libc::AT_RANDOM) >> 47 != 1 {
+        return unsuitable(
+            "its addresses do not have 48 bits. Use another kernel, or a virtual machine",
+        );
+    }
+    if !features().missing.is_empty() {
+        return unsuitable(
+            "its CPU lacks the atomic instructions of ARMv8.1, or the cryptographic ones",
+        );
+    }
+    // A breakpoint that is set at one address would not show at the others.
+    if caches & PHYSICAL_INDEX != PHYSICAL_INDEX {
+        return unsuitable(
+            "its CPU caches instructions by their virtual addresses, as the Cortex-A55 does",
+        );
+    }
+    Ok(())
 }
 
 /// The features of the simulated CPU that the host has, and those that it lacks.
-pub(crate) fn features() -> (Vec<&'static str>, Vec<&'static str>) {
-    let those = |wanted| {
-        let all = FEATURES.iter().filter(|(_, bit)| auxiliary(libc::AT_HWCAP) >> bit & 1 == wanted);
-        all.map(|(name, _)| *name).collect()
-    };
-    (those(1), those(0))
+pub(crate) fn features() -> CpuFeatures {
+    let mut result = CpuFeatures::default();
+    for (name, bit) in FEATURES {
+        result.add(name, auxiliary(libc::AT_HWCAP) & 1 << bit != 0);
+    }
+    result
 }
 
 /// Lets all processes execute code that has just been changed.
@@ -157,6 +170,6 @@ pub(crate) fn trap(stop: &Stop, registers: &mut Registers) -> Trap {
 }
 
 /// All system calls raise a signal.
-pub(in crate::native) const fn detours(_: &Elf<'_>) -> Option<Detours> {
+pub(in crate::native) const fn detours(_: &Elf<'_>, _program: &str) -> Option<Detours> {
     None
 }

@@ -1,4 +1,5 @@
-//! x86-64.
+//! The simulator's knowledge of x86-64: breakpoints, single steps, stack frames, and the meaning of
+//! the signal that has stopped a guest. `aarch64.rs` has the same items.
 
 mod accesses;
 mod cpuid;
@@ -35,10 +36,10 @@ pub(crate) const VECTOR_SIZE: u64 = 3072;
 pub(crate) const FRAME_REGISTERS: [gimli::Register; 3] = [X86_64::RSP, X86_64::RBP, X86_64::RA];
 pub(crate) const DWARF_VENDOR: gimli::Vendor = gimli::Vendor::Default;
 
-/// The CPU sets this flag in the registers of a fault. It is no state of the guest.
+/// The CPU sets this flag in the registers of a fault. It is not part of the guest's state.
 const RESUME_FLAG: u64 = 0x1_0000;
 
-/// The stub must be able to read and write the bases of the segments.
+/// The stub must be able to read and write the FS and GS base registers.
 pub(crate) fn check_host() -> Result<(), Error> {
     const HWCAP2_FSGSBASE: u64 = 2;
     // SAFETY: the function only reads the auxiliary vector.
@@ -67,23 +68,29 @@ pub(crate) fn is_between_functions(bytes: &[u8], offset: u64) -> bool {
 /// The index of a general register in [`Registers`].
 fn index(register: Register) -> usize {
     use Registers as R;
+    // Instructions number the first eight registers in another order than `mcontext_t` does.
     let first = [R::RAX, R::RCX, R::RDX, R::RBX, R::SP, R::FP, R::RSI, R::RDI];
     let number = register.full_register().number();
     first.get(number).copied().unwrap_or_else(|| R::R8 + number - first.len())
 }
 
+/// Removes the flags that single steps and faults leave behind.
 pub(crate) const fn end_step(registers: &mut Registers) {
     registers.0[Registers::FLAGS] &= !(TRAP_FLAG | RESUME_FLAG);
 }
 
 /// Whether a single step has no visible effect. `pushf` shows the trap flag to the guest.
 pub(crate) const fn can_step(instruction: &[u8]) -> bool {
-    !matches!(instruction, [0x9c, ..] | [0x66 | 0x48, 0x9c, ..])
+    const PUSHF: u8 = 0x9c;
+    const OPERAND_SIZE: u8 = 0x66;
+    const REX_W: u8 = 0x48;
+    !matches!(instruction, [PUSHF, ..] | [OPERAND_SIZE | REX_W, PUSHF, ..])
 }
 
 /// Takes the trap flag out of what `pushf` has stored in a single step.
 pub(crate) fn hide_step(stub: &mut Stub, registers: &Registers) -> Result<(), Failure> {
-    let (address, mut flags) = (registers.0[Registers::SP], [0; 2]);
+    let address = registers.0[Registers::SP];
+    let mut flags = [0; 2];
     stub.read(address, &mut flags)?;
     stub.write(address, &(u16::from_le_bytes(flags) & !TRAP_FLAG as u16).to_le_bytes())
 }
@@ -129,12 +136,14 @@ pub(crate) const fn trap(stop: &Stop, registers: &mut Registers) -> Trap {
         // The stub passes `rdtsc` on only when the clock reads are used up.
         (SIGSEGV, SI_KERNEL, [0x0f, 0x31, ..] | [0x0f, 0x01, 0xf9, ..]) => Trap::Preempted,
         // This is how Linux reports them on a CPU without protection keys.
-        (SIGSEGV, SI_KERNEL, _) if sensitive::is_patched_key_access(&stop.instruction) => Trap::Fault {
-            signal: SIGILL as u8,
-            code: ILL_ILLOPN,
-            address: registers.0[Registers::PC],
-            exception: [0, INVALID_OPCODE],
-        },
+        (SIGSEGV, SI_KERNEL, _) if sensitive::is_patched_key_access(&stop.instruction) => {
+            Trap::Fault {
+                signal: SIGILL as u8,
+                code: ILL_ILLOPN,
+                address: registers.0[Registers::PC],
+                exception: [0, INVALID_OPCODE],
+            }
+        }
         // For a guest, the memory of the simulator does not exist.
         (SIGSEGV, SEGV_PKUERR, _) => {
             let exception = [exception[0] & !PRESENT_AND_KEYED, exception[1]];

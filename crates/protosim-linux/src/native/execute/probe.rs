@@ -1,4 +1,5 @@
-//! The breakpoints and single steps of a debugger. They exist only while its thread runs.
+//! Runs a thread under a *probe*: the breakpoints, watchpoints and single steps of a debugger. They
+//! exist only while that thread runs.
 //!
 //! A watchpoint protects its pages, because debug registers would need `ptrace`.
 
@@ -24,6 +25,7 @@ impl<'a> Thread<'a> {
         }
         self.arm(probe.clone())?;
         let result = self.run();
+        // A hit has removed the probe already.
         probe.is_hit = self.disarm()?.is_none();
         result
     }
@@ -38,14 +40,20 @@ impl<'a> Thread<'a> {
         if stop.is_step() && !arch::can_step(&instruction) {
             arch::hide_step(self.stub, self.registers)?;
         }
-        let goes_on = stop.is_step() || arch::is_protection_fault(&stop) && self.emulate(&stop);
-        Ok((!goes_on).then(|| arch::trap(&stop, self.registers)))
+        if stop.is_step() {
+            return Ok(None);
+        }
+        if arch::is_protection_fault(&stop) && self.emulate(&stop) {
+            return Ok(None);
+        }
+        Ok(Some(arch::trap(&stop, self.registers)))
     }
 
+    /// Sets the breakpoints, and protects the watched pages.
     fn arm(&mut self, probe: Probe<'a>) -> Result<(), Failure> {
         let addresses = probe.breakpoints.code.iter();
         let positions = addresses.filter_map(|address| self.stub.code_map.position(*address));
-        self.code.set_temporary(positions);
+        self.code.set_debugger_breakpoints(positions);
         let watches_reads = probe.breakpoints.data.iter().any(|watched| watched.reads);
         let allowed = if watches_reads { PROT_NONE } else { !PROT_WRITE } as u32;
         for (page, protection) in &self.probe.insert(probe).pages {
@@ -54,8 +62,9 @@ impl<'a> Thread<'a> {
         Ok(())
     }
 
+    /// Undoes [`Self::arm`]. Returns the probe if it was still armed.
     fn disarm(&mut self) -> Result<Option<Probe<'a>>, Failure> {
-        self.code.set_temporary([]);
+        self.code.set_debugger_breakpoints([]);
         for (page, protection) in self.probe.iter().flat_map(|probe| &probe.pages) {
             mprotect(self.stub, &(*page..page + PAGE), *protection)?;
         }
@@ -71,7 +80,8 @@ impl<'a> Thread<'a> {
             }
             let stop = self.resume()?;
             let Some(Probe { breakpoints, pages, pace, .. }) = &self.probe else { return Ok(stop) };
-            let (last, pace) = (arch::last_breakpoint(self.registers), *pace);
+            let last = arch::last_breakpoint(self.registers);
+            let pace = *pace;
             let is_watched = pages.contains_key(&(stop.address - stop.address % PAGE));
             if stop.signal == SIGTRAP && !stop.is_step() && breakpoints.code.contains(&last) {
                 self.registers.0[Registers::PC] = last;
@@ -101,7 +111,9 @@ impl<'a> Thread<'a> {
         if next.is_step() && !arch::can_step(&stop.instruction) {
             arch::hide_step(self.stub, self.registers)?;
         }
-        probe.into_iter().try_for_each(|probe| self.arm(probe))?;
+        if let Some(probe) = probe {
+            self.arm(probe)?;
+        }
         // This time is not the program's.
         self.watchdog = Watchdog::default();
         Ok(next)

@@ -1,18 +1,24 @@
-//! The replies and the final processes of one boot, in a file for later commands.
+//! One file of the boot cache: the platform's replies during a boot, and the final processes.
 //!
 //! The file has the replies in the order of their requests. Each begins with a hash of its request
 //! and of itself, so one comparison finds both a change of the boot and damage to the file. Either
 //! one only costs time.
+//!
+//! An entry has 16 bytes of hash, 4 bytes of size, and its contents. Between the replies are *blobs*,
+//! which hold memory and are read by offset. A recording goes to a locked *draft*, and is published
+//! by a rename.
 
+use std::fmt::Display;
 use std::fs::{self, DirBuilder, File};
-use std::io::{BufReader, BufWriter, Read as _, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, MetadataExt as _};
+use std::io::{self, BufReader, BufWriter, Read as _, Write as _};
+use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use nix::sys::stat::futimens;
 use nix::sys::time::TimeSpec;
 use serde::{Deserialize, Serialize};
+use tracing::debug;
 
 use crate::native::key::{Key, Table};
 use crate::{BootCache, coarse_time};
@@ -22,7 +28,7 @@ const TOTAL_MAX: u64 = 4 << 30;
 
 const BUFFER: usize = 1 << 17;
 
-/// An entry with this in the place of its hash is no reply.
+/// The hash field of an entry that is a blob, and not a reply.
 const BLOB: u128 = 0;
 
 #[derive(Debug)]
@@ -62,44 +68,45 @@ pub(in crate::native) struct Blob {
 }
 
 impl Archive {
+    pub(super) const TOO_FAST: &str = "it is fast enough without the cache";
+
     fn new(
         cache: &BootCache,
         name: Key,
-        open: impl FnOnce(&Path) -> Option<State>,
-    ) -> Option<Self> {
+        open: impl FnOnce(&Path) -> io::Result<State>,
+    ) -> io::Result<Self> {
         // The CPU and Linux can change only when the computer starts again.
-        let computer = fs::read("/proc/sys/kernel/random/boot_id").ok()?;
+        let computer = fs::read("/proc/sys/kernel/random/boot_id")?;
         let machine = Key::of(&(name, computer, Key::of_status("/proc/self/exe")));
         let path = cache.directory.join(format!("{:032x}", name.0));
-        Some(Self { state: open(&path)?, path, machine })
+        Ok(Self { state: open(&path)?, path, machine })
     }
 
+    /// Opens the recording of an earlier boot, if there is one.
     pub(in crate::native) fn play(cache: &BootCache, name: Key) -> Option<Self> {
-        Self::new(cache, name, |path| {
-            let file = File::open(path).ok()?;
+        let archive = Self::new(cache, name, |path| {
+            let file = File::open(path)?;
+            // Eviction goes by this time. A read-only cache is still usable.
             futimens(&file, &TimeSpec::UTIME_NOW, &TimeSpec::UTIME_NOW).ok();
-            Some(State::Playing(BufReader::with_capacity(BUFFER, file)))
-        })
+            Ok(State::Playing(BufReader::with_capacity(BUFFER, file)))
+        });
+        if let Err(reason) = &archive {
+            debug!(directory = ?cache.directory, %reason, "boot cache miss");
+        }
+        archive.ok()
     }
 
-    /// `None` if another worker or command is recording this boot.
+    /// `None` if the cache is unusable, or if another worker or command is recording this boot.
     pub(in crate::native) fn record(cache: &BootCache, name: Key) -> Option<Self> {
-        // The memory of a program may hold secrets.
-        DirBuilder::new().recursive(true).mode(0o700).create(&cache.directory).ok()?;
-        Self::new(cache, name, |path| {
-            let draft = path.with_extension("part");
-            let file = File::options().append(true).create(true).open(&draft).ok()?;
-            file.try_lock().ok()?;
-            // The last owner of the lock may have published the file meanwhile.
-            (file.metadata().ok()?.ino() == fs::metadata(draft).ok()?.ino()).then_some(())?;
-            file.set_len(0).ok()?;
-            fs::remove_file(path).ok();
-            let (file, slow_at) =
-                (BufWriter::with_capacity(BUFFER, file), coarse_time() + cache.slow);
-            Some(State::Recording(Recording { file, size: 0, slow_at, blobs: Table::default() }))
-        })
+        let archive =
+            Self::new(cache, name, |path| Recording::start(cache, path).map(State::Recording));
+        if let Err(reason) = &archive {
+            debug!(directory = ?cache.directory, %reason, "this boot is not cached");
+        }
+        archive.ok()
     }
 
+    /// The first state of the boot's next machine. It is the same when the boot is played back.
     pub(super) fn new_machine(&mut self) -> Key {
         self.machine = Key::of(&self.machine);
         self.machine
@@ -115,112 +122,188 @@ impl Archive {
     }
 
     pub(super) fn is_worth_keeping(&self) -> bool {
-        matches!(&self.state, State::Recording(it) if coarse_time() >= it.slow_at)
+        matches!(&self.state, State::Recording(recording) if coarse_time() >= recording.slow_at)
     }
 
     /// The next reply, if it belongs to this request.
     pub(super) fn get(&mut self, key: Key) -> Option<Vec<u8>> {
         let State::Playing(file) = &mut self.state else { return None };
-        let entry =
-            next_reply(file).filter(|(hash, reply)| *hash == key.0 ^ Key::of_bytes(reply).0);
-        if entry.is_none() {
-            self.give_up();
-        }
-        entry.map(|(_, reply)| reply)
+        let reason = match next_reply(file) {
+            Ok((hash, reply)) if hash == entry_hash(key, &reply) => return Some(reply),
+            Ok(_) => {
+                "an input or the simulator has changed, the host has restarted, or the file is damaged"
+            }
+            Err(_) => "the recording ends early",
+        };
+        self.give_up(&reason);
+        None
     }
 
     pub(super) fn insert(&mut self, key: Key, reply: &[u8]) {
         if let State::Recording(recording) = &mut self.state
-            && recording.add(key.0 ^ Key::of_bytes(reply).0, reply).is_none()
+            && let Err(error) = recording.add(entry_hash(key, reply), reply)
         {
-            self.give_up();
+            self.give_up(&error);
         }
     }
 
-    pub(in crate::native) fn blob(&self, blob: Blob) -> Option<Vec<u8>> {
-        let (State::Playing(file), mut bytes) = (&self.state, vec![0; blob.size]) else {
-            return None;
+    pub(in crate::native) fn blob(&self, blob: Blob) -> io::Result<Vec<u8>> {
+        let State::Playing(file) = &self.state else {
+            return Err(io::Error::other("the playback has ended"));
         };
-        file.get_ref().read_exact_at(&mut bytes, blob.offset).ok()?;
-        (Key::of_bytes(&bytes) == blob.hash).then_some(bytes)
+        let mut bytes = vec![0; blob.size];
+        file.get_ref().read_exact_at(&mut bytes, blob.offset)?;
+        if Key::of_bytes(&bytes) != blob.hash {
+            return Err(io::Error::other("the file is damaged"));
+        }
+        Ok(bytes)
     }
 
-    pub(in crate::native) fn add_blob(&mut self, bytes: &[u8]) -> Option<Blob> {
-        let (State::Recording(recording), hash) = (&mut self.state, Key::of_bytes(bytes)) else {
-            return None;
+    pub(in crate::native) fn add_blob(&mut self, bytes: &[u8]) -> io::Result<Blob> {
+        let State::Recording(recording) = &mut self.state else {
+            return Err(io::Error::other("the recording has ended"));
         };
-        if !recording.blobs.contains_key(&hash) {
-            let offset = recording.add(BLOB, bytes)?;
-            recording.blobs.insert(hash, Blob { offset, size: bytes.len(), hash });
+        let hash = Key::of_bytes(bytes);
+        if let Some(known) = recording.blobs.get(&hash) {
+            return Ok(*known);
         }
-        recording.blobs.get(&hash).copied()
+
+        let blob = Blob { offset: recording.add(BLOB, bytes)?, size: bytes.len(), hash };
+        recording.blobs.insert(hash, blob);
+        Ok(blob)
     }
 
-    pub(super) fn give_up(&mut self) {
-        if let State::Recording(_) = self.state {
-            fs::remove_file(self.path.with_extension("part")).ok();
+    /// Ends the playback or the recording. Only the first reason is logged.
+    pub(in crate::native) fn give_up(&mut self, reason: &dyn Display) {
+        match self.state {
+            State::Playing(_) => {
+                debug!(path = ?self.path, %reason, "the cached boot is stale: booting again");
+                self.state = State::Stale;
+            }
+            State::Recording(_) => {
+                debug!(%reason, "this boot is not cached");
+                fs::remove_file(draft_of(&self.path)).ok();
+                self.state = State::Discarded;
+            }
+            State::Stale | State::Discarded => {}
         }
-        self.state = if self.is_playback() { State::Stale } else { State::Discarded };
     }
 
     /// Whether it has the processes of any machine.
     pub(in crate::native) fn has_images(&self) -> bool {
-        matches!(&self.state, State::Recording(it) if !it.blobs.is_empty())
+        matches!(&self.state, State::Recording(recording) if !recording.blobs.is_empty())
     }
 
     /// Gives a recording to later commands, if the boot was slow.
     pub(in crate::native) fn publish(mut self) {
-        if self.is_worth_keeping()
-            && let State::Recording(recording) = &mut self.state
-            && recording.file.flush().is_ok()
-            && fs::rename(self.path.with_extension("part"), &self.path).is_ok()
-        {
-            self.state = State::Discarded;
-            self.path.parent().into_iter().for_each(evict);
+        if !self.is_worth_keeping() {
+            return self.give_up(&Self::TOO_FAST);
+        }
+        let State::Recording(recording) = &mut self.state else { return };
+        let renamed =
+            recording.file.flush().and_then(|()| fs::rename(draft_of(&self.path), &self.path));
+        if let Err(error) = renamed {
+            return self.give_up(&error);
+        }
+
+        debug!(path = ?self.path, bytes = recording.size, "this boot is now cached");
+        self.state = State::Discarded;
+        if let Some(directory) = self.path.parent() {
+            evict(directory);
         }
     }
 }
 
 impl Drop for Archive {
     fn drop(&mut self) {
-        self.give_up();
+        if let State::Recording(_) = self.state {
+            self.give_up(&"it was interrupted");
+        }
     }
 }
 
 impl Recording {
+    fn start(cache: &BootCache, path: &Path) -> io::Result<Self> {
+        // The memory of a program may hold secrets, and the directory may exist with another mode.
+        DirBuilder::new().recursive(true).mode(0o700).create(&cache.directory)?;
+        let draft = draft_of(path);
+        let file = File::options().append(true).create(true).mode(0o600).open(&draft)?;
+
+        match file.try_lock() {
+            Err(fs::TryLockError::WouldBlock) => {
+                return Err(io::Error::other("another worker is recording it"));
+            }
+            other => other?,
+        }
+        // The last owner of the lock may have published the file meanwhile.
+        if file.metadata()?.ino() != fs::metadata(draft)?.ino() {
+            return Err(io::Error::other("another worker has just recorded it"));
+        }
+
+        // A killed command may have left a draft, and an earlier recording is out of date.
+        file.set_len(0)?;
+        fs::remove_file(path).ok();
+        Ok(Self {
+            file: BufWriter::with_capacity(BUFFER, file),
+            size: 0,
+            slow_at: coarse_time() + cache.slow,
+            blobs: Table::default(),
+        })
+    }
+
     /// Returns the offset of the bytes.
-    fn add(&mut self, hash: u128, bytes: &[u8]) -> Option<u64> {
+    fn add(&mut self, hash: u128, bytes: &[u8]) -> io::Result<u64> {
         for part in [&hash.to_le_bytes(), &(bytes.len() as u32).to_le_bytes()[..], bytes] {
-            self.size = Some(self.size + part.len() as u64).filter(|size| *size < TOTAL_MAX)?;
-            self.file.write_all(part).ok()?;
+            self.size += part.len() as u64;
+            if self.size >= TOTAL_MAX {
+                return Err(io::Error::other("it is larger than the whole cache"));
+            }
+            self.file.write_all(part)?;
         }
-        Some(self.size - bytes.len() as u64)
+        Ok(self.size - bytes.len() as u64)
     }
 }
 
-fn next_reply(file: &mut BufReader<File>) -> Option<(u128, Vec<u8>)> {
+fn draft_of(path: &Path) -> PathBuf {
+    path.with_extension("part")
+}
+
+fn entry_hash(Key(request): Key, reply: &[u8]) -> u128 {
+    let Key(reply) = Key::of_bytes(reply);
+    request ^ reply
+}
+
+/// The hash and the contents of the next entry that is not a blob.
+fn next_reply(file: &mut BufReader<File>) -> io::Result<(u128, Vec<u8>)> {
     loop {
-        let (mut hash, mut size) = ([0; 16], [0; 4]);
-        file.read_exact(&mut hash).and_then(|()| file.read_exact(&mut size)).ok()?;
-        let (hash, size) = (u128::from_le_bytes(hash), u32::from_le_bytes(size));
+        let mut hash = [0; _];
+        file.read_exact(&mut hash)?;
+        let hash = u128::from_le_bytes(hash);
+        let mut size = [0; _];
+        file.read_exact(&mut size)?;
+        let size = u32::from_le_bytes(size);
+
         if hash != BLOB {
-            // The size may be damaged.
+            // The size may be damaged, so it must not decide how much is allocated.
             let mut reply = Vec::with_capacity(BUFFER.min(size as usize));
-            return file.take(size.into()).read_to_end(&mut reply).ok().map(|_| (hash, reply));
+            file.take(size.into()).read_to_end(&mut reply)?;
+            return Ok((hash, reply));
         }
-        file.seek_relative(size.into()).ok()?;
+        file.seek_relative(size.into())?;
     }
 }
 
+/// Deletes the least recently used files beyond [`TOTAL_MAX`].
 fn evict(directory: &Path) {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     let mut files: Vec<_> =
-        entries.filter_map(|it| Some((it.metadata().ok()?, it.path()))).collect();
+        entries.filter_map(|entry| Some((entry.metadata().ok()?, entry.path()))).collect();
     files.sort_by_key(|(status, _)| (status.mtime(), status.mtime_nsec()));
     let mut total = 0;
     for (status, path) in files.iter().rev() {
         total += status.len();
         if total > TOTAL_MAX {
+            debug!(?path, "the boot cache is full: deleting an old boot");
             fs::remove_file(path).ok();
         }
     }

@@ -1,4 +1,9 @@
 //! A platform that executes only what its host does not remember.
+//!
+//! It sits between the simulated kernel and the real [`Processes`]. Their *state* is a hash of all
+//! requests so far. While the [`Memo`] knows the replies, requests only join a *backlog*. At the first
+//! unknown one, the processes *catch up*: they execute the backlog from their latest checkpoint on.
+//! During the *playback* of a cached boot, there are neither processes nor a backlog.
 
 use std::cell::RefCell;
 use std::hash::Hash;
@@ -14,6 +19,7 @@ use protosim_kernel::platform::{
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tracing::debug;
 
 use super::request::{Effects, Ending, Frame, Request, decode, encode, ending};
 use super::{Archive, Key, Memo};
@@ -23,7 +29,7 @@ use crate::{SpinLoop, coarse_time};
 /// Catching up leaves a checkpoint after this much work. It doubles with each one.
 const CHECKPOINT_WORK: Duration = Duration::from_millis(24);
 
-/// The same for its last turn, where other runs are likely to part too.
+/// The same for its last turn, where other runs are likely to diverge too.
 const LAST_CHECKPOINT_WORK: Duration = Duration::from_millis(8);
 
 /// A spin loop that takes longer to find may be a computation, so later commands judge it again.
@@ -32,15 +38,27 @@ const SURE_SPIN: Duration = Duration::from_secs(1);
 /// The most bytes of a backlog.
 const BACKLOG_MAX: usize = 64 << 20;
 
-/// The state after a turn, and how the turn has ended.
-type Outcome = (Key, Ending);
+/// The remembered result of a thread's turn.
+#[derive(Clone, Copy, Debug)]
+struct Outcome {
+    state: Key,
+    ending: Ending,
+}
+
+/// An entry of the backlog.
+#[derive(Debug)]
+struct Deferred {
+    request: Request,
+    /// Only for a request that runs a thread.
+    outcome: Option<Outcome>,
+}
 
 #[derive(Debug)]
 pub(in crate::native) struct Memoized {
     memo: Rc<RefCell<Memo>>,
     processes: Processes,
     /// What the processes have not done yet.
-    backlog: Vec<(Request, Option<Outcome>)>,
+    backlog: Vec<Deferred>,
     backlog_size: usize,
     /// Their state after the backlog.
     state: Key,
@@ -65,6 +83,7 @@ impl Memoized {
         self.memo.borrow().archive.as_ref().is_some_and(Archive::is_playback)
     }
 
+    /// Whether requests are looked up and recorded at the moment.
     fn remembers(&self) -> bool {
         let memo = self.memo.borrow();
         (memo.is_on || memo.archive.is_some())
@@ -74,7 +93,7 @@ impl Memoized {
     fn defer(&mut self, request: Request, outcome: Option<Outcome>) {
         if !self.is_playback() {
             self.backlog_size += request.size();
-            self.backlog.push((request, outcome));
+            self.backlog.push(Deferred { request, outcome });
         }
         if self.backlog_size > BACKLOG_MAX {
             self.catch_up();
@@ -98,6 +117,7 @@ impl Memoized {
         }
     }
 
+    /// Predicts the number that the processes will give to the new address space.
     fn add_space(&mut self, request: Request) -> Space {
         self.send(request);
         self.last_space.0 += 1;
@@ -111,17 +131,24 @@ impl Memoized {
         answer: impl FnOnce(&mut Processes) -> Vec<u8>,
     ) -> Option<Vec<u8>> {
         let key = self.remembers().then(|| Key::of(&(self.state, "question", question)));
-        key.and_then(|key| self.memo.borrow_mut().get(key)).or_else(|| {
-            if self.is_playback() {
-                return None;
-            }
-            self.catch_up();
-            let reply = answer(&mut self.processes);
-            if let Some(key) = key.filter(|_| self.remembers()) {
-                self.memo.borrow_mut().insert(key, &reply);
-            }
-            Some(reply)
-        })
+        if let Some(key) = key
+            && let Some(reply) = self.memo.borrow_mut().get(key)
+        {
+            return Some(reply);
+        }
+        if self.is_playback() {
+            return None;
+        }
+
+        self.catch_up();
+        let reply = answer(&mut self.processes);
+        // The processes may have failed meanwhile.
+        if let Some(key) = key
+            && self.remembers()
+        {
+            self.memo.borrow_mut().insert(key, &reply);
+        }
+        Some(reply)
     }
 
     /// As [`Self::ask`], for a value.
@@ -137,7 +164,7 @@ impl Memoized {
     /// As [`Self::ask`], for the contents of memory.
     fn fill(
         &mut self,
-        place: impl Hash,
+        source: impl Hash,
         bytes: &mut [u8],
         read: impl Fn(&mut Processes, &mut [u8]),
     ) {
@@ -145,11 +172,13 @@ impl Memoized {
             self.catch_up();
             return read(&mut self.processes, bytes);
         }
-        let reply = self.ask((place, bytes.len()), |processes| {
+        let reply = self.ask((source, bytes.len()), |processes| {
             read(processes, bytes);
             bytes.to_vec()
         });
-        reply.iter().for_each(|reply| bytes.copy_from_slice(reply));
+        if let Some(reply) = reply {
+            bytes.copy_from_slice(&reply);
+        }
     }
 
     /// Works off the backlog.
@@ -158,27 +187,38 @@ impl Memoized {
             return;
         }
         self.backlog_size = 0;
-        let (memo, processes) = (&mut *self.memo.borrow_mut(), &mut self.processes);
-        let mut latest_first = self.backlog.iter().enumerate().rev();
-        if let Some((done, checkpoint)) = latest_first
-            .find_map(|(index, (_, turn))| Some((index, memo.checkpoint(turn.as_ref()?.0)?)))
-        {
-            *processes = checkpoint;
-            self.backlog.drain(..=done);
+        let memo = &mut *self.memo.borrow_mut();
+        let processes = &mut self.processes;
+
+        // Skip everything up to the latest turn that has a checkpoint.
+        for index in (0..self.backlog.len()).rev() {
+            if let Some(outcome) = self.backlog[index].outcome
+                && let Some(checkpoint) = memo.checkpoint(outcome.state)
+            {
+                *processes = checkpoint;
+                self.backlog.drain(..=index);
+                break;
+            }
         }
-        let last = self.backlog.iter().rposition(|(_, turn)| turn.is_some());
-        let (mut since, mut work) = (coarse_time(), CHECKPOINT_WORK);
-        for (index, (request, turn)) in std::mem::take(&mut self.backlog).into_iter().enumerate() {
-            let Some((ending, (state, expected))) = request.execute(processes).zip(turn) else {
-                continue;
-            };
-            let enough = if last == Some(index) { LAST_CHECKPOINT_WORK } else { work };
-            if ending != expected || processes.has_failed() {
+
+        let last_turn = self.backlog.iter().rposition(|deferred| deferred.outcome.is_some());
+        let mut since = coarse_time();
+        let mut work = CHECKPOINT_WORK;
+        for (index, deferred) in std::mem::take(&mut self.backlog).into_iter().enumerate() {
+            let Some(ending) = deferred.request.execute(processes) else { continue };
+            let Some(expected) = deferred.outcome else { continue };
+
+            let enough = if last_turn == Some(index) { LAST_CHECKPOINT_WORK } else { work };
+            if ending != expected.ending || processes.has_failed() {
+                if !processes.has_failed() {
+                    debug!(?ending, ?expected.ending, "a turn did not repeat: clearing the memo");
+                }
                 processes.fail(Failure::Diverged);
                 memo.clear();
             } else if coarse_time() - since >= enough {
-                memo.add_checkpoint(state, processes);
-                (since, work) = (coarse_time(), 2 * work);
+                memo.add_checkpoint(expected.state, processes);
+                since = coarse_time();
+                work *= 2;
             }
         }
     }
@@ -188,14 +228,21 @@ impl Memoized {
         let Memo { archive: Some(archive), files, .. } = &mut *self.memo.borrow_mut() else {
             return;
         };
-        let (key, processes) = (Key::of(&(self.state, "image")), &mut self.processes);
-        let done = if archive.is_worth_keeping() {
-            processes.save(archive, files.keys()).map(|image| archive.insert(key, &encode(&image)))
+        let key = Key::of(&(self.state, "image"));
+        let processes = &mut self.processes;
+        if archive.is_playback() {
+            if let Some(image) = archive.get(key)
+                && let Err(error) = processes.restore(decode(&image), archive)
+            {
+                archive.give_up(&format_args!("cannot restore the processes: {error}"));
+            }
+        } else if archive.is_worth_keeping() {
+            match processes.save(archive, files.keys()) {
+                Ok(image) => archive.insert(key, &encode(&image)),
+                Err(error) => archive.give_up(&format_args!("cannot save the processes: {error}")),
+            }
         } else {
-            archive.get(key).and_then(|image| processes.restore(decode(&image), archive))
-        };
-        if done.is_none() {
-            archive.give_up();
+            archive.give_up(&Archive::TOO_FAST);
         }
     }
 }
@@ -226,7 +273,9 @@ impl Platform for Memoized {
     }
 
     fn read(&mut self, space: Space, address: u64, bytes: &mut [u8]) {
-        self.fill(("read", space, address), bytes, |it, bytes| it.read(space, address, bytes));
+        self.fill(("read", space, address), bytes, |processes, bytes| {
+            processes.read(space, address, bytes)
+        });
     }
 
     fn write(&mut self, space: Space, address: u64, bytes: &[u8]) {
@@ -249,12 +298,14 @@ impl Platform for Memoized {
     }
 
     fn run(&mut self, space: Space, registers: &mut Registers, turn: &mut Turn) -> Trap {
+        // A survey must see the real execution.
         if !self.remembers() || turn.surveyed.is_some() {
             return self.directly().run(space, registers, turn);
         }
-        // Each host has its own numbers for places.
+        // Each host has its own numbers for code locations.
         let host = (!turn.tripwires.is_empty()).then(|| self.memo.borrow().host);
-        let (before, spin_loops) = (*registers, self.processes.code.borrow().spin_loops.len());
+        let before = *registers;
+        let spin_loops = self.processes.code.borrow().spin_loops.len();
         let request = Request::Run(space, Box::new((before, turn.clone())));
         self.state = Key::of(&(self.state, &request, host, spin_loops));
         let known = self.memo.borrow_mut().get(self.state);
@@ -264,18 +315,26 @@ impl Platform for Memoized {
                 self.processes.code.borrow_mut().add_spin_loop(SpinLoop { path, offset });
             }
             let trap = effects.apply(registers, turn);
-            self.defer(request, Some((self.state, ending(registers, turn))));
+            self.defer(
+                request,
+                Some(Outcome { state: self.state, ending: ending(registers, turn) }),
+            );
             return trap;
-        } else if self.is_playback() {
+        }
+        if self.is_playback() {
             return Trap::Failed(Failure::Diverged);
         }
         self.catch_up();
-        let (began, trap) = (coarse_time(), self.processes.run(space, registers, turn));
+        let began = coarse_time();
+        let trap = self.processes.run(space, registers, turn);
         if self.remembers() {
             let mut effects = Effects::new(trap.clone(), [&before, registers], turn);
             let found = self.processes.code.borrow().spin_loops.get(spin_loops).cloned();
-            if found.is_some() && coarse_time() - began > SURE_SPIN {
-                self.memo.borrow_mut().archive.iter_mut().for_each(Archive::give_up);
+            if found.is_some()
+                && coarse_time() - began > SURE_SPIN
+                && let Some(archive) = &mut self.memo.borrow_mut().archive
+            {
+                archive.give_up(&"one of its spin loops may be a long computation");
             }
             effects.spin_loop = found.map(|found| (found.path, found.offset));
             self.memo.borrow_mut().insert(self.state, &encode(&effects));
@@ -296,7 +355,7 @@ impl Platform for Memoized {
     fn accesses(&mut self, space: Space, registers: &Registers) -> Vec<Access> {
         let all = self.query(("accesses", space, registers), |processes| {
             let all = processes.accesses(space, registers).into_iter();
-            Vec::from_iter(all.map(|it| (it.range, it.reads, it.writes)))
+            Vec::from_iter(all.map(|access| (access.range, access.reads, access.writes)))
         });
         all.into_iter().map(|(range, reads, writes)| Access { range, reads, writes }).collect()
     }
@@ -306,7 +365,7 @@ impl Platform for Memoized {
         let frames = self.query(("stack", space, registers, host), |processes| {
             Vec::from_iter(processes.stack(space, registers).into_iter().map(Frame))
         });
-        frames.into_iter().map(|frame| frame.0).collect()
+        frames.into_iter().map(|Frame(location)| location).collect()
     }
 
     fn describe(&self, stack: &[Location]) -> Vec<String> {
@@ -314,7 +373,7 @@ impl Platform for Memoized {
     }
 
     fn export(&mut self, space: Space, name: &str) -> Option<u64> {
-        self.query(("export", space, name), |it| it.export(space, name))
+        self.query(("export", space, name), |processes| processes.export(space, name))
     }
 
     fn place(&mut self, name: &str) -> PlaceId {
@@ -322,7 +381,9 @@ impl Platform for Memoized {
     }
 
     fn read_shared(&mut self, offset: u64, bytes: &mut [u8]) {
-        self.fill(("shared", offset), bytes, |it, bytes| it.read_shared(offset, bytes));
+        self.fill(("shared", offset), bytes, |processes, bytes| {
+            processes.read_shared(offset, bytes)
+        });
     }
 
     fn write_shared(&mut self, offset: u64, bytes: &[u8]) {
@@ -334,7 +395,7 @@ impl Platform for Memoized {
     }
 
     fn used_shared(&mut self, range: Range<u64>) -> Vec<Range<u64>> {
-        self.query(("used", range.clone()), |it| it.used_shared(range))
+        self.query(("used", range.clone()), |processes| processes.used_shared(range))
     }
 
     fn host_file(&mut self, path: &str) -> Option<HostFile> {
@@ -352,7 +413,8 @@ impl Platform for Memoized {
     fn duplicate(&mut self) -> Box<dyn Platform> {
         self.catch_up();
         self.use_archive();
-        let (memo, processes) = (Rc::clone(&self.memo), self.processes.copy());
+        let memo = Rc::clone(&self.memo);
+        let processes = self.processes.copy();
         Box::new(Self { memo, processes, backlog: Vec::new(), ..*self })
     }
 }

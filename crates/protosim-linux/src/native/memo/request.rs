@@ -1,4 +1,7 @@
 //! The kernel's requests to a platform as values, and their replies as bytes.
+//!
+//! As a value, a request can be hashed, and can wait in a backlog until real processes are needed.
+//! The kernel's own types do not implement `serde`, so the `Stored` types mirror them.
 
 use std::ops::Range;
 
@@ -26,20 +29,23 @@ pub(super) enum Request {
 impl Request {
     /// About the bytes that it takes in a backlog.
     pub(super) fn size(&self) -> usize {
-        256 + if let Self::Write(_, _, bytes) | Self::WriteShared(_, bytes) = self {
-            bytes.len()
-        } else {
-            0
+        const OVERHEAD: usize = 256;
+        match self {
+            Self::Write(_, _, bytes) | Self::WriteShared(_, bytes) => OVERHEAD + bytes.len(),
+            _ => OVERHEAD,
         }
     }
 
-    /// Returns how a turn has ended.
+    /// Makes the call. If it runs a thread, returns how that turn has ended.
     pub(super) fn execute(self, processes: &mut Processes) -> Option<Ending> {
         match self {
             Self::Create => _ = processes.create(),
             Self::Fork(space) => _ = processes.fork(space),
             Self::Destroy(space) => processes.destroy(space),
-            Self::Change(space, change) => processes.change(space, change.0, change.1),
+            Self::Change(space, arguments) => {
+                let (range, change) = *arguments;
+                processes.change(space, range, change);
+            }
             Self::Write(space, address, bytes) => processes.write(space, address, &bytes),
             Self::SaveVectors(space, address) => processes.save_vectors(space, address),
             Self::LoadVectors(space, address) => processes.load_vectors(space, address),
@@ -56,10 +62,19 @@ impl Request {
 }
 
 /// What must repeat of a turn. The other registers hold leftovers, which may depend on the host.
-pub(super) type Ending = [u64; 3];
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Ending {
+    address: u64,
+    stack_pointer: u64,
+    time: u64,
+}
 
 pub(super) const fn ending(Registers(registers): &Registers, turn: &Turn) -> Ending {
-    [registers[Registers::PC], registers[Registers::SP], turn.clocks.monotonic]
+    Ending {
+        address: registers[Registers::PC],
+        stack_pointer: registers[Registers::SP],
+        time: turn.clocks.monotonic,
+    }
 }
 
 /// All effects of a turn outside its processes.
@@ -69,7 +84,8 @@ pub(super) struct Effects {
     trap: Trap,
     /// The bits that have changed, which are few.
     registers: Vec<u64>,
-    clocks: [u64; 2],
+    monotonic: u64,
+    realtime: u64,
     clock_reads: u32,
     may_spin: bool,
     is_resuming: bool,
@@ -100,7 +116,8 @@ impl Effects {
         Self {
             trap,
             registers: before.0.iter().zip(after.0).map(|(old, new)| old ^ new).collect(),
-            clocks: [turn.clocks.monotonic, turn.clocks.realtime],
+            monotonic: turn.clocks.monotonic,
+            realtime: turn.clocks.realtime,
             clock_reads: turn.clock_reads,
             may_spin: turn.may_spin,
             is_resuming: turn.is_resuming,
@@ -110,11 +127,16 @@ impl Effects {
     }
 
     pub(super) fn apply(self, registers: &mut Registers, turn: &mut Turn) -> Trap {
-        registers.0.iter_mut().zip(self.registers).for_each(|(old, bits)| *old ^= bits);
-        turn.clocks = Clocks { monotonic: self.clocks[0], realtime: self.clocks[1] };
+        for (old, bits) in registers.0.iter_mut().zip(self.registers) {
+            *old ^= bits;
+        }
+        turn.clocks = Clocks { monotonic: self.monotonic, realtime: self.realtime };
         turn.clock_reads = self.clock_reads;
-        (turn.may_spin, turn.is_resuming) = (self.may_spin, self.is_resuming);
-        turn.tripwires.iter_mut().zip(self.visits).for_each(|(it, visits)| it.visits = visits);
+        turn.may_spin = self.may_spin;
+        turn.is_resuming = self.is_resuming;
+        for (tripwire, visits) in turn.tripwires.iter_mut().zip(self.visits) {
+            tripwire.visits = visits;
+        }
         self.trap
     }
 }

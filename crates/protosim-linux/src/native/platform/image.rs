@@ -1,15 +1,20 @@
-//! Saves the real processes of a machine, and makes them again in another simulator.
+//! Saves the real processes of a machine in the boot cache, and restores them in a later command.
 //!
 //! This is what CRIU does, but a stub has no state other than its memory and its vector registers.
+//! An [`Image`] describes the mappings. The pages that a process has changed are *blobs* in the cache
+//! file, the [`Archive`]. Patched programs, or *modules*, are built again from their files.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
+use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::rc::Rc;
 
 use nix::libc::{self, PROT_EXEC, PROT_READ, PROT_WRITE};
+use procfs_core::FromRead as _;
+use procfs_core::process::{MMPermissions, MMapPath, MemoryMap, MemoryMaps, MemoryPageFlags};
 use protosim_kernel::Platform as _;
 use protosim_kernel::platform::{Failure, SHARED_SIZE, Space, VECTOR_AREAS};
 use serde::{Deserialize, Serialize};
@@ -28,14 +33,25 @@ const CHUNK: u64 = 16 * PAGE;
 /// Finding the used pages of a larger mapping would take too long.
 const MAPPING_MAX: u64 = 64 << 30;
 
-/// Addresses or offsets, each with its bytes.
-type Chunks = Vec<(u64, Blob)>;
+#[derive(Debug, Serialize, Deserialize)]
+struct Chunk {
+    /// An address, or an offset in the machine's shared memory.
+    start: u64,
+    contents: Blob,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct SavedModule {
+    name: String,
+    /// Only for a program from a simulated disk.
+    contents: Option<Blob>,
+}
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(in crate::native) struct Image {
-    /// The name of each module, and its contents if it is from a simulated disk.
-    modules: Vec<(String, Option<Blob>)>,
-    shared: Chunks,
+    modules: Vec<SavedModule>,
+    shared: Vec<Chunk>,
+    /// Each process with the number of its address space.
     spaces: Vec<(u32, Process)>,
     last_space: u32,
 }
@@ -55,7 +71,7 @@ struct Mapping {
     source: Source,
     offset: u64,
     /// The pages that the process has changed.
-    private: Chunks,
+    private: Vec<Chunk>,
 }
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -67,54 +83,59 @@ enum Source {
 }
 
 impl Processes {
-    /// `files` are the paths that may be mapped. `None` if the host hides anything.
+    /// `files` are the paths that may be mapped. Fails if the host hides anything.
     pub(in crate::native) fn save<'a>(
         &mut self,
         archive: &mut Archive,
         files: impl Iterator<Item = &'a String>,
-    ) -> Option<Image> {
+    ) -> io::Result<Image> {
         let files: BTreeSet<_> = files.flat_map(fs::canonicalize).collect();
-        let mut shared = Chunks::new();
+        let mut shared = Vec::new();
         for part in self.used_shared(0..SHARED_SIZE) {
             for start in part.clone().step_by(CHUNK as usize) {
                 let mut bytes = vec![0; CHUNK.min(part.end - start) as usize];
                 self.read_shared(start, &mut bytes);
-                shared.push((start, archive.add_blob(&bytes)?));
+                shared.push(Chunk { start, contents: archive.add_blob(&bytes)? });
             }
         }
-        let spaces = self.spaces.iter().map(|(space, stub)| {
-            Some((space.0, Process::save(&mut stub.borrow_mut(), archive, &files)?))
-        });
-        let (spaces, code) = (spaces.collect::<Option<_>>()?, self.code.borrow());
-        let modules = code.modules.0.iter().map(|module| &module.program).map(|it| {
-            let bytes =
-                if it.name.starts_with('/') { None } else { Some(archive.add_blob(it.bytes())?) };
-            Some((it.name.clone(), bytes))
-        });
-        let image = Image {
-            modules: modules.collect::<Option<_>>()?,
-            shared,
-            spaces,
-            last_space: self.last_space,
-        };
-        self.is_repeatable().then_some(image)
+
+        let mut spaces = Vec::new();
+        for (Space(number), stub) in &self.spaces {
+            spaces.push((*number, Process::save(&mut stub.borrow_mut(), archive, &files)?));
+        }
+
+        let mut modules = Vec::new();
+        for module in &self.code.borrow().modules.all {
+            let program = &module.program;
+            let is_on_host = program.name.starts_with('/');
+            let contents = if is_on_host { None } else { Some(archive.add_blob(program.bytes())?) };
+            modules.push(SavedModule { name: program.name.clone(), contents });
+        }
+
+        if !self.is_repeatable() {
+            return Err(io::Error::other("the machine has failed, or may not be deterministic"));
+        }
+        Ok(Image { modules, shared, spaces, last_space: self.last_space })
     }
 
     /// Makes the processes and the shared memory of a new machine.
-    pub(in crate::native) fn restore(&mut self, image: Image, archive: &Archive) -> Option<()> {
+    pub(in crate::native) fn restore(&mut self, image: Image, archive: &Archive) -> io::Result<()> {
         self.last_space = image.last_space;
-        for (offset, blob) in image.shared {
-            self.write_shared(offset, &archive.blob(blob)?);
+        for chunk in image.shared {
+            self.write_shared(chunk.start, &archive.blob(chunk.contents)?);
         }
-        let (code, files) = (Rc::clone(&self.code), Rc::clone(&self.files));
-        for (name, blob) in image.modules.iter().filter_map(|(name, blob)| Some((name, (*blob)?))) {
-            let bytes = archive.blob(blob)?;
-            code.borrow_mut().copy(name, 0..0, || Ok(bytes)).ok()?;
+        let code = Rc::clone(&self.code);
+        let files = Rc::clone(&self.files);
+        for module in &image.modules {
+            if let Some(contents) = module.contents {
+                code.borrow_mut().copy(&module.name, 0..0, || archive.blob(contents))?;
+            }
         }
-        // Modules have other positions here.
+
+        // This host may have loaded the modules in another order, which changes their positions.
         let locate = |position: u64, length: u64| {
-            let (name, offset) =
-                (&image.modules[(position / STRIDE) as usize].0, position % STRIDE);
+            let name = &image.modules[(position / STRIDE) as usize].name;
+            let offset = position % STRIDE;
             let copy =
                 code.borrow_mut().copy(name, offset..offset + length, || files.borrow().map(name));
             copy.map_err(refused("copy the code of a program"))
@@ -137,97 +158,125 @@ impl Processes {
             });
         }
         self.flush();
-        (!self.has_failed()).then_some(())
+        match &self.failure {
+            Some(failure) => Err(io::Error::other(failure.clone())),
+            None => Ok(()),
+        }
     }
 }
 
 fn read(archive: &Archive, blob: Blob) -> Result<Vec<u8>, Failure> {
-    archive.blob(blob).ok_or(Failure::Refused { action: "read a stored boot", errno: libc::EIO })
+    archive.blob(blob).map_err(refused("read a stored boot"))
 }
 
 impl Process {
-    fn save(stub: &mut Stub, archive: &mut Archive, files: &BTreeSet<PathBuf>) -> Option<Self> {
-        let vectors = archive.add_blob(&stub.vectors().ok()?)?;
-        let [pages, memory] = ["pagemap", "mem"].map(|name| File::open(stub.proc_file(name)));
-        let (pages, memory) = (pages.ok()?, memory.ok()?);
-        let text = fs::read_to_string(stub.proc_file("smaps")).ok()?;
-        let (lines, mut mappings) = (Vec::from_iter(text.lines()), Vec::new());
-        for lines in lines.chunk_by(|_, next| next.starts_with(char::is_uppercase)) {
-            let (range, rest) = lines[0].split_once(' ')?;
-            let (start, end) = range.split_once('-')?;
-            let range = hex(start)?..hex(end)?;
-            let is_lent =
-                stub.reserved_range.as_ref().is_some_and(|lent| lent.contains(&range.start));
-            if range.start < STUB && !is_lent || VECTOR_AREAS.contains(&range.start) {
-                let mut mapping = Mapping::parse(range, rest, files)?;
-                let lacks =
-                    |name| lines.iter().any(|it| it.starts_with(name) && it.ends_with(" 0 kB"));
-                if !(mapping.is_shared || lacks("Anonymous:") && lacks("Swap:")) {
-                    mapping.save(&pages, &memory, archive)?;
-                }
-                mappings.push(mapping);
+    fn save(stub: &mut Stub, archive: &mut Archive, files: &BTreeSet<PathBuf>) -> io::Result<Self> {
+        let vectors = archive.add_blob(&stub.vectors().map_err(io::Error::other)?)?;
+        let pagemap = File::open(stub.proc_file("pagemap"))?;
+        let memory = File::open(stub.proc_file("mem"))?;
+
+        let mut mappings = Vec::new();
+        for map in MemoryMaps::from_file(stub.proc_file("smaps")).map_err(io::Error::other)? {
+            if !belongs_to_guest(stub, mapping::addresses(&map).start) {
+                continue;
             }
+            let mut mapping = Mapping::new(&map, files)?;
+            // A private page becomes anonymous at its first write, and may then be swapped out.
+            let is_zero = |counter: &str| map.extension.map.get(counter) == Some(&0);
+            let is_unchanged = is_zero("Anonymous") && is_zero("Swap");
+            if !mapping.is_shared && !is_unchanged {
+                mapping.save(&pagemap, &memory, archive)?;
+            }
+            mappings.push(mapping);
         }
-        Some(Self { mappings, code_map: stub.code_map.clone(), vectors })
+        Ok(Self { mappings, code_map: stub.code_map.clone(), vectors })
     }
 }
 
-fn hex(text: &str) -> Option<u64> {
-    u64::from_str_radix(text, 16).ok()
+/// All other memory belongs to the stub or to the simulator, and a new process has its own.
+fn belongs_to_guest(stub: &Stub, address: u64) -> bool {
+    let is_reserved = stub.reserved_range.as_ref().is_some_and(|range| range.contains(&address));
+    (address < STUB && !is_reserved) || VECTOR_AREAS.contains(&address)
 }
 
 impl Mapping {
-    /// Takes the rest of a line of `/proc/PID/maps`.
-    fn parse(range: Range<u64>, text: &str, files: &BTreeSet<PathBuf>) -> Option<Self> {
-        let [mode, offset, _, _, path] = Vec::from_iter(text.splitn(5, ' '))[..] else {
-            return None;
+    /// Describes a mapping without its contents. Fails if it could not be mapped again.
+    fn new(map: &MemoryMap, files: &BTreeSet<PathBuf>) -> io::Result<Self> {
+        let mut protection = 0;
+        for (permission, bit) in [
+            (MMPermissions::READ, PROT_READ),
+            (MMPermissions::WRITE, PROT_WRITE),
+            (MMPermissions::EXECUTE, PROT_EXEC),
+        ] {
+            if map.perms.contains(permission) {
+                protection |= bit as u32;
+            }
+        }
+
+        let source = match &map.pathname {
+            MMapPath::Anonymous | MMapPath::Heap => Source::Zeros,
+            MMapPath::Path(path) if path == "/memfd:protosim-code (deleted)" => Source::Code,
+            MMapPath::Path(path) if path == "/memfd:protosim-shared (deleted)" => Source::Shared,
+            MMapPath::Path(path) if files.contains(path) => {
+                Source::Host(path.display().to_string())
+            }
+            other => return Err(io::Error::other(format!("unknown mapping {other:?}"))),
         };
-        let bits = [('r', PROT_READ), ('w', PROT_WRITE), ('x', PROT_EXEC)].into_iter();
-        let protection =
-            bits.filter(|(letter, _)| mode.contains(*letter)).map(|it| it.1 as u32).sum();
-        let source = match path.trim_start() {
-            "" | "[heap]" => Source::Zeros,
-            "/memfd:protosim-code (deleted)" => Source::Code,
-            "/memfd:protosim-shared (deleted)" => Source::Shared,
-            path if files.contains(Path::new(path)) => Source::Host(path.to_owned()),
-            _ => return None,
-        };
-        let (is_shared, offset) = (mode.ends_with('s'), hex(offset)?);
-        Some(Self { range, protection, is_shared, source, offset, private: Chunks::new() })
+        Ok(Self {
+            range: mapping::addresses(map),
+            protection,
+            is_shared: map.perms.contains(MMPermissions::SHARED),
+            source,
+            offset: map.offset,
+            private: Vec::new(),
+        })
     }
 
     const fn length(&self) -> u64 {
         self.range.end - self.range.start
     }
 
-    fn save(&mut self, pages: &File, memory: &File, archive: &mut Archive) -> Option<()> {
-        const PRESENT_OR_SWAPPED: u64 = 3 << 62;
-        const OF_FILE: u64 = 1 << 61;
-        let length = Some(self.length()).filter(|length| *length <= MAPPING_MAX)?;
-        let mut entries = vec![[0; 8]; (length / PAGE) as usize];
-        pages.read_exact_at(entries.as_flattened_mut(), self.range.start / PAGE * 8).ok()?;
-        let all = self
-            .range
-            .clone()
-            .step_by(PAGE as usize)
-            .zip(entries.into_iter().map(u64::from_ne_bytes));
-        let private = all.filter(|(_, bits)| bits & PRESENT_OR_SWAPPED != 0 && bits & OF_FILE == 0);
-        let private: Vec<u64> = private.map(|(address, _)| address).collect();
-        for run in private.chunk_by(|one, next| one + PAGE == *next && next % CHUNK != 0) {
-            let mut bytes = vec![0; run.len() * PAGE as usize];
-            memory.read_exact_at(&mut bytes, run[0]).ok()?;
-            if self.source != Source::Zeros || bytes.iter().any(|byte| *byte != 0) {
-                self.private.push((run[0], archive.add_blob(&bytes)?));
+    /// The addresses of the pages that the process has its own copy of.
+    fn private_pages(&self, pagemap: &File) -> io::Result<Vec<u64>> {
+        const ENTRY_SIZE: usize = 8;
+        if self.length() > MAPPING_MAX {
+            return Err(io::Error::other("a mapping is too large to search for changed pages"));
+        }
+        let mut entries = vec![[0; ENTRY_SIZE]; (self.length() / PAGE) as usize];
+        let first_entry = self.range.start / PAGE * ENTRY_SIZE as u64;
+        pagemap.read_exact_at(entries.as_flattened_mut(), first_entry)?;
+
+        let mut pages = Vec::new();
+        for (address, entry) in self.range.clone().step_by(PAGE as usize).zip(entries) {
+            let flags = MemoryPageFlags::from_bits_retain(u64::from_ne_bytes(entry));
+            let exists = flags.intersects(MemoryPageFlags::PRESENT.union(MemoryPageFlags::SWAP));
+            if exists && !flags.contains(MemoryPageFlags::FILE) {
+                pages.push(address);
             }
         }
-        Some(())
+        Ok(pages)
+    }
+
+    fn save(&mut self, pagemap: &File, memory: &File, archive: &mut Archive) -> io::Result<()> {
+        let pages = self.private_pages(pagemap)?;
+        // Aligned chunks are often equal in a process and its forks, and are then stored once.
+        for run in pages.chunk_by(|page, next| page + PAGE == *next && next % CHUNK != 0) {
+            let mut bytes = vec![0; run.len() * PAGE as usize];
+            memory.read_exact_at(&mut bytes, run[0])?;
+            if self.source != Source::Zeros || bytes.iter().any(|byte| *byte != 0) {
+                self.private.push(Chunk { start: run[0], contents: archive.add_blob(&bytes)? });
+            }
+        }
+        Ok(())
     }
 
     fn restore(self, stub: &mut Stub, archive: &Archive) -> Result<(), Failure> {
         crate::native::migration::evict(stub, &self.range)?;
+        // The mapping gets its real protection after its pages have been written.
         let writable = (PROT_READ | PROT_WRITE) as u32;
         let protection = if self.private.is_empty() { self.protection } else { writable };
-        let (start, length) = (self.range.start, self.length());
+        let start = self.range.start;
+        let length = self.length();
         let mut map = |flags, fd| {
             stub.push(
                 libc::SYS_mmap as u64,
@@ -242,8 +291,8 @@ impl Mapping {
                 mapping::map_file(stub, &self.range, protection, path, self.offset)
             }
         }?;
-        for (address, blob) in self.private {
-            stub.write(address, &read(archive, blob)?)?;
+        for chunk in self.private {
+            stub.write(chunk.start, &read(archive, chunk.contents)?)?;
         }
         mapping::mprotect(stub, &self.range, self.protection)
     }

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use gimli::{Dwarf, EndianSlice, LineProgramHeader, LittleEndian, SectionId, Unit};
 use object::{CompressionFormat, Object as _, ObjectSection as _};
+use tracing::debug;
 
 use super::function::demangle;
 use super::lines::{Lines, Row};
@@ -13,13 +14,21 @@ use crate::native::elf::Elf;
 
 type Slice<'a> = EndianSlice<'a, LittleEndian>;
 
-fn load<'a>(Elf(elf): &Elf<'a>) -> Dwarf<Slice<'a>> {
+fn load<'a>(elf: &Elf<'a>) -> Dwarf<Slice<'a>> {
     let Ok(dwarf) = Dwarf::load(|id: SectionId| {
-        let section = elf.section_by_name(id.name()).and_then(|it| it.compressed_data().ok());
-        let bytes = section.filter(|it| it.format == CompressionFormat::None).map(|it| it.data);
-        Ok::<_, std::convert::Infallible>(Slice::new(bytes.unwrap_or_default(), LittleEndian))
+        let bytes = section(elf, id.name()).unwrap_or_default();
+        Ok::<_, std::convert::Infallible>(Slice::new(bytes, LittleEndian))
     });
     dwarf
+}
+
+fn section<'a>(elf: &Elf<'a>, name: &str) -> Option<&'a [u8]> {
+    let contents = elf.file.section_by_name(name)?.compressed_data().ok()?;
+    if contents.format != CompressionFormat::None {
+        debug!(section = name, "compressed debug information is ignored");
+        return None;
+    }
+    Some(contents.data)
 }
 
 /// Adds the starts of all statements.
@@ -28,18 +37,29 @@ pub(super) fn add_lines(elf: &Elf<'_>, lines: &mut Lines) {
     let mut headers = dwarf.units();
     while let Ok(Some(header)) = headers.next() {
         let Ok(unit) = dwarf.unit(header) else { continue };
-        let Some(mut rows) = unit.line_program.clone().map(|it| it.rows()) else { continue };
-        let (mut files, mut sequence, mut start) = (BTreeMap::new(), Vec::new(), None);
+        let Some(mut rows) = unit.line_program.clone().map(|program| program.rows()) else {
+            continue;
+        };
+
+        // A sequence covers contiguous code. Its rows count from its start until it is complete.
+        let mut files = BTreeMap::new();
+        let mut sequence = Vec::new();
+        let mut start = None;
         while let Ok(Some((header, row))) = rows.next_row() {
             let first = *start.get_or_insert(row.address());
             let offset = row.address().wrapping_sub(first);
             if row.end_sequence() {
                 // A linker moves the sequences of discarded functions to the address 0.
-                let base = start.take().filter(|it| *it != 0).and_then(|it| elf.offset_of(it));
+                let base = start
+                    .take()
+                    .filter(|address| *address != 0)
+                    .and_then(|address| elf.offset_of(address));
                 let inner = sequence.drain(..).filter(|row: &Row| row.offset < offset);
-                let place = |row: Row| Some(Row { offset: base?.checked_add(row.offset)?, ..row });
-                lines.rows.extend(inner.filter_map(place));
-            } else if let Some(line) = row.line().filter(|_| row.is_stmt()) {
+                let rebase = |row: Row| Some(Row { offset: base?.checked_add(row.offset)?, ..row });
+                lines.rows.extend(inner.filter_map(rebase));
+            } else if row.is_stmt()
+                && let Some(line) = row.line()
+            {
                 let add = |index: &u64| lines.file(&path(&dwarf, &unit, header, *index)?);
                 let file = *files.entry(row.file_index()).or_insert_with_key(add);
                 sequence.extend(file.map(|file| Row { offset, file, line: line.get() as u32 }));
@@ -48,6 +68,7 @@ pub(super) fn add_lines(elf: &Elf<'_>, lines: &mut Lines) {
     }
 }
 
+/// The full path of the file with this index in a unit's line table.
 fn path<'a>(
     dwarf: &Dwarf<Slice<'a>>,
     unit: &Unit<Slice<'a>>,
@@ -55,13 +76,23 @@ fn path<'a>(
     index: u64,
 ) -> Option<String> {
     let file = header.file(index)?;
-    let directory = file.directory(header).filter(|_| file.directory_index() != 0);
+    // Directory 0 is the compilation directory, which comes first anyway.
+    let directory = if file.directory_index() == 0 { None } else { file.directory(header) };
     let parts = directory.into_iter().chain([file.path_name()]);
-    let parts = unit.comp_dir.into_iter().chain(parts.flat_map(|it| dwarf.attr_string(unit, it)));
+    let parts =
+        unit.comp_dir.into_iter().chain(parts.flat_map(|part| dwarf.attr_string(unit, part)));
     let path: PathBuf = parts.map(|part| part.to_string_lossy().into_owned()).collect();
     Some(path.components().collect::<PathBuf>().display().to_string())
 }
 
+/// One frame of a stack trace, which may have been inlined.
+pub(super) struct Call {
+    pub(super) function: String,
+    /// `file:line`.
+    pub(super) source: String,
+}
+
+/// The inlined calls of a program.
 pub(super) struct Inlined<'a>(addr2line::Context<Slice<'a>>);
 
 impl<'a> Inlined<'a> {
@@ -69,16 +100,16 @@ impl<'a> Inlined<'a> {
         addr2line::Context::from_dwarf(load(elf)).ok().map(Self)
     }
 
-    /// The function and the `file:line` of each call at an address, innermost first.
-    pub(super) fn at(&self, address: u64) -> Vec<(String, String)> {
+    /// The calls at an address, innermost first.
+    pub(super) fn at(&self, address: u64) -> Vec<Call> {
         let Ok(mut frames) = self.0.find_frames(address).skip_all_loads() else {
             return Vec::new();
         };
         let describe = |frame: addr2line::Frame<'_, Slice<'a>>| {
-            let name = frame.function.map(|it| demangle(&it.name.to_string_lossy()));
+            let name = frame.function.map(|function| demangle(&function.name.to_string_lossy()));
             let location = frame.location?;
             let source = format!("{}:{}", location.file?, location.line.unwrap_or(0));
-            Some((name.unwrap_or_default(), source))
+            Some(Call { function: name.unwrap_or_default(), source })
         };
         std::iter::from_fn(|| frames.next().ok()?).filter_map(describe).collect()
     }

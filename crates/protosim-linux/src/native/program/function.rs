@@ -1,4 +1,6 @@
-//! A function of a program, and its name.
+//! A function of a guest program, and the demangling of Rust and C++ names.
+//!
+//! A large program has many functions, so a name is demangled only when it is needed.
 
 use std::ops::Range;
 use std::sync::OnceLock;
@@ -7,6 +9,7 @@ use cpp_demangle::DemangleOptions;
 
 #[derive(Debug)]
 pub(crate) struct Function {
+    /// The offsets of its code in the file.
     pub(crate) range: Range<u64>,
     /// The first instruction that each call executes once.
     pub(crate) entry: u64,
@@ -18,7 +21,8 @@ pub(crate) struct Function {
 
 impl Function {
     pub(super) fn new(range: Range<u64>, symbol: &str) -> Self {
-        let (entry, symbol) = (range.start, symbol.to_owned());
+        let entry = range.start;
+        let symbol = symbol.to_owned();
         Self { range, entry, is_go: false, symbol, name: OnceLock::new() }
     }
 
@@ -44,7 +48,9 @@ impl Function {
 /// A part of a name that no mangling changes. It may be empty.
 pub(super) fn hint(name: &str) -> &str {
     let path = name.split(['<', '{', '(']).next().filter(|path| !path.contains("operator"));
-    let mut words = path.unwrap_or_default().rsplit(|it: char| !it.is_alphanumeric() && it != '_');
+    let mut words = path
+        .unwrap_or_default()
+        .rsplit(|character: char| !character.is_alphanumeric() && character != '_');
     words.find(|word| !word.is_empty()).unwrap_or_default()
 }
 
@@ -53,6 +59,12 @@ pub(super) fn demangle(symbol: &str) -> String {
         return format!("{name:#}");
     }
     let options = DemangleOptions::new().no_params().no_return_type();
-    let parsed = symbol.starts_with("_Z").then(|| cpp_demangle::Symbol::new(symbol).ok()).flatten();
-    parsed.and_then(|it| it.demangle(&options).ok()).unwrap_or_else(|| symbol.to_owned())
+    // Without the prefix, a C function such as `f` would be read as the name of a type.
+    if symbol.starts_with("_Z")
+        && let Ok(parsed) = cpp_demangle::Symbol::new(symbol)
+        && let Ok(name) = parsed.demangle(&options)
+    {
+        return name;
+    }
+    symbol.to_owned()
 }

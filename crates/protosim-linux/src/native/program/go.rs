@@ -26,14 +26,14 @@ const FILE_TABLE: usize = 4;
 const LINE_TABLE: usize = 5;
 const UNIT: usize = 7;
 
-/// The functions by which the start of Go's code is recognized.
+/// How many functions are examined to find the start of Go's code.
 const PROBES: usize = 64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Version {
-    Go2,
-    Go16,
-    Go18,
+    Go1_2,
+    Go1_16,
+    Go1_18,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -52,6 +52,7 @@ pub(super) struct Table<'a> {
     base: u64,
 }
 
+/// An element of an array of little-endian numbers, each of `size` bytes.
 fn number(bytes: &[u8], size: usize, index: usize) -> Option<usize> {
     let bytes = bytes.get(index.checked_mul(size)?..)?.get(..size)?;
     Some(bytes.iter().rfold(0, |number, byte| number << 8 | usize::from(*byte)))
@@ -65,32 +66,33 @@ impl<'a> Table<'a> {
     pub(super) fn find(elf: &Elf<'a>) -> Option<Self> {
         // An external linker merges the table of a position-independent executable into other data.
         let sections = [".gopclntab", ".data.rel.ro.gopclntab", ".data.rel.ro"];
-        let bytes = sections.iter().find_map(|name| elf.0.section_by_name(name))?.data().ok()?;
+        let bytes = sections.iter().find_map(|name| elf.file.section_by_name(name))?.data().ok()?;
         memmem::find_iter(bytes.get(1..)?, &HEADER)
             .find_map(|start| Self::parse(&bytes[start..])?.locate(elf))
     }
 
     fn parse(bytes: &'a [u8]) -> Option<Self> {
         let count = number(bytes, 8, 1).filter(|count| (PROBES..bytes.len()).contains(count))?;
+        // From Go 1.16 on, the header lists the offsets of five parts, starting at the word `first`.
         let (version, first) = match bytes[0] {
             0xfb => {
                 let index = &bytes[16..];
                 let files = bytes.get(number(index, 4, 4 * count + 2)?..)?;
-                let ([records, names, paths, values], version) = ([bytes; 4], Version::Go2);
+                // All offsets count from the start of the table.
                 return Some(Self {
-                    version,
+                    version: Version::Go1_2,
                     count,
                     index,
-                    records,
-                    names,
+                    records: bytes,
+                    names: bytes,
                     files,
-                    paths,
-                    values,
+                    paths: bytes,
+                    values: bytes,
                     base: 0,
                 });
             }
-            0xfa => (Version::Go16, 3),
-            0xf0 | 0xf1 => (Version::Go18, 4),
+            0xfa => (Version::Go1_16, 3),
+            0xf0 | 0xf1 => (Version::Go1_18, 4),
             _ => return None,
         };
         let part = |word: usize| bytes.get(number(bytes, 8, first + word)?..);
@@ -100,10 +102,10 @@ impl<'a> Table<'a> {
     }
 
     /// Finds the code. The header has its address only in some versions, and perhaps only after a
-    /// relocation. But almost each function follows the padding of the last one.
+    /// relocation. But almost every function follows the padding of the last one.
     fn locate(self, elf: &Elf<'_>) -> Option<Self> {
         let starts: Vec<_> = (0..PROBES).map(|index| self.start(index)).collect::<Option<_>>()?;
-        let is_start = |offset| arch::is_between_functions(elf.0.data(), offset);
+        let is_start = |offset| arch::is_between_functions(elf.bytes(), offset);
         let fits = |base: &u64| {
             let mut misses = starts.iter().filter(|start| !is_start(base.wrapping_add(**start)));
             misses.nth(PROBES / 5).is_none()
@@ -114,7 +116,7 @@ impl<'a> Table<'a> {
     }
 
     const fn address_size(&self) -> usize {
-        if matches!(self.version, Version::Go18) { 4 } else { 8 }
+        if matches!(self.version, Version::Go1_18) { 4 } else { 8 }
     }
 
     fn start(&self, function: usize) -> Option<u64> {
@@ -132,9 +134,12 @@ impl<'a> Table<'a> {
         let start = self.field(function, field).filter(|start| *start != 0);
         let bytes = start.and_then(|start| self.values.get(start..)).unwrap_or_default();
         let mut reader = gimli::EndianSlice::new(bytes, gimli::LittleEndian);
-        let (mut value, mut end) = (u32::MAX, 0);
+        let mut value = u32::MAX;
+        let mut end = 0;
         std::iter::from_fn(move || {
             let mut next = || Some(gimli::leb128::read::unsigned(&mut reader).ok()? as u32);
+            // Each entry has two varints: the change of the value, and the length of its code. A
+            // change of zero ends the table, except in the first entry.
             let zigzag = next().filter(|zigzag| *zigzag != 0 || end == 0)?;
             value = value.wrapping_add(zigzag >> 1 ^ (zigzag & 1).wrapping_neg());
             end += u64::from(next()?) * u64::from(QUANTUM);
@@ -144,8 +149,9 @@ impl<'a> Table<'a> {
 
     pub(super) fn functions(&self) -> Vec<Function> {
         let function = |index| {
-            let (start, name) = (self.start(index)?, string(self.names, self.field(index, NAME)?)?);
-            let ends: Vec<_> = self.values(index, STACK_TABLE).map(|it| it.1).collect();
+            let start = self.start(index)?;
+            let name = string(self.names, self.field(index, NAME)?)?;
+            let ends: Vec<_> = self.values(index, STACK_TABLE).map(|(_, end)| end).collect();
             let end = start.checked_add(*ends.last()?)?;
             // A function starts again when its stack has grown, but it makes its frame only once.
             let entry = if ends.len() > 1 { start + ends[0] } else { start };
@@ -155,20 +161,29 @@ impl<'a> Table<'a> {
     }
 
     fn path(&self, function: usize, file: u32) -> Option<&str> {
-        let unit = if self.version == Version::Go2 { 0 } else { self.field(function, UNIT)? };
+        let unit = if self.version == Version::Go1_2 { 0 } else { self.field(function, UNIT)? };
         string(self.paths, number(self.files, 4, unit + file as usize)?)
     }
 
     pub(super) fn add_lines(&self, lines: &mut Lines) {
-        for (index, start) in (0..self.count).filter_map(|it| Some((it, self.start(it)?))) {
-            let (mut numbers, mut at) = (self.values(index, LINE_TABLE).peekable(), 0);
-            for (file, file_end) in self.values(index, FILE_TABLE) {
-                let file = self.path(index, file).and_then(|path| lines.file(path));
-                while let Some((line, end)) = numbers.peek().copied().filter(|_| at < file_end) {
-                    let offset = start.wrapping_add(at);
-                    lines.rows.extend(file.map(|file| Row { offset, file, line }));
-                    at = end.min(file_end);
-                    numbers.next_if(|_| at == end);
+        for function in 0..self.count {
+            let Some(start) = self.start(function) else { continue };
+
+            // Files and lines are separate tables. A row begins wherever either one changes.
+            let mut numbers = self.values(function, LINE_TABLE).peekable();
+            let mut at = 0;
+            for (file, file_end) in self.values(function, FILE_TABLE) {
+                let file = self.path(function, file).and_then(|path| lines.file(path));
+                while at < file_end
+                    && let Some(&(line, line_end)) = numbers.peek()
+                {
+                    if let Some(file) = file {
+                        lines.rows.push(Row { offset: start.wrapping_add(at), file, line });
+                    }
+                    at = line_end.min(file_end);
+                    if at == line_end {
+                        numbers.next();
+                    }
                 }
             }
         }

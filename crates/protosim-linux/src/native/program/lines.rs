@@ -1,4 +1,5 @@
-//! The table from code to source lines.
+//! The table from offsets in an executable to source lines. It is filled from DWARF or from Go's
+//! tables, and serves coverage, stack traces, and locations such as `log.rs:120`.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -36,6 +37,7 @@ impl Lines {
         self.rows.sort_by_key(|row| row.offset);
     }
 
+    /// The rows in a range of offsets. The table must have been sorted.
     pub(crate) fn within(&self, range: &Range<u64>) -> &[Row] {
         let index = |offset| self.rows.partition_point(|row| row.offset < offset);
         &self.rows[index(range.start)..index(range.end)]

@@ -1,4 +1,7 @@
-//! Tells a user's own code from that of runtimes and of well-known libraries, by names.
+//! Distinguishes a user's own code from that of runtimes and well-known libraries, by its names.
+//! Coverage and the search for race conditions concentrate on the former.
+//!
+//! The lists below are separated by spaces. Those of sources hold substrings, and most others prefixes.
 
 use super::function::Function;
 use crate::native::elf::Elf;
@@ -53,7 +56,11 @@ impl Origin {
             return Self::Runtime;
         }
         let name = function.name().trim_start_matches('<');
-        if LIBRARIES.split(' ').any(|it| name.starts_with(it)) { Self::Library } else { Self::Own }
+        if LIBRARIES.split(' ').any(|prefix| name.starts_with(prefix)) {
+            Self::Library
+        } else {
+            Self::Own
+        }
     }
 
     /// This needs no demangling.
@@ -65,15 +72,18 @@ impl Origin {
         let symbol = symbol.split_once('[').map_or(&**symbol, |(name, _)| name);
         let root = symbol.split_once('/').or_else(|| symbol.split_once('.'));
         let is_generated = symbol.starts_with("type.") || symbol.starts_with("type:");
-        is_generated || root.is_none_or(|(root, _)| GO_PACKAGES.split(' ').any(|it| it == root))
+        is_generated
+            || root.is_none_or(|(root, _)| GO_PACKAGES.split(' ').any(|package| package == root))
     }
 
     pub(crate) fn of_source(path: &str) -> Self {
-        match [RUNTIME_SOURCES, LIBRARY_SOURCES].map(|it| it.split(' ').any(|it| path.contains(it)))
-        {
-            [true, _] => Self::Runtime,
-            [false, true] => Self::Library,
-            [false, false] => Self::Own,
+        let matches = |list: &str| list.split(' ').any(|part| path.contains(part));
+        if matches(RUNTIME_SOURCES) {
+            Self::Runtime
+        } else if matches(LIBRARY_SOURCES) {
+            Self::Library
+        } else {
+            Self::Own
         }
     }
 }

@@ -9,7 +9,7 @@ pub(crate) const EXCLUSIVE_MAX: u64 = 128;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Instruction(pub(crate) u32);
 
-/// How an instruction depends on its place. Distances are in bytes.
+/// How an instruction depends on its own address. Distances are in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Flow {
     Plain,
@@ -30,6 +30,7 @@ pub(crate) enum Flow {
 impl Instruction {
     pub(crate) const BREAKPOINT: Self = Self(0xd420_0000);
 
+    /// A bit field, counted from the least significant bit.
     pub(crate) const fn bits(self, first: u32, count: u32) -> u32 {
         self.0 >> first & !(u32::MAX << count)
     }
@@ -38,6 +39,7 @@ impl Instruction {
         self.bits(index, 1) == 1
     }
 
+    /// A bit field with sign extension.
     pub(crate) const fn signed(self, first: u32, count: u32) -> i64 {
         (self.bits(first, count) as i64) << (64 - count) >> (64 - count)
     }
@@ -64,7 +66,8 @@ impl Instruction {
     }
 
     pub(crate) const fn flow(self) -> Flow {
-        let (near, low) = (4 * self.signed(5, 19), self.bits(29, 2) as i64);
+        let near = 4 * self.signed(5, 19);
+        let low = self.bits(29, 2) as i64;
         let is_exclusive = self.is(0x3f80_0000, 0x0800_0000) && (self.bit(31) || !self.bit(21));
         match () {
             () if self.is(0x7c00_0000, 0x1400_0000) => Flow::Jump(4 * self.signed(0, 26)), // b, bl
@@ -90,13 +93,18 @@ impl Instruction {
 /// The range must be readable.
 pub(crate) unsafe fn publish(start: u64, length: u64) {
     const LINE: u64 = 64;
-    let lines =
-        (start - start % LINE..start + length).step_by(LINE as usize).filter(|_| length > 0);
+    let end = if length == 0 { 0 } else { start + length };
+    let lines = (start - start % LINE..end).step_by(LINE as usize);
     // SAFETY: these change no memory, and the caller vouches for the addresses.
     unsafe {
-        lines.clone().for_each(|line| asm!("dc cvau, {}", in(reg) line));
+        // Write the data cache back, and only then discard the cached instructions.
+        for line in lines.clone() {
+            asm!("dc cvau, {}", in(reg) line);
+        }
         asm!("dsb ish");
-        lines.for_each(|line| asm!("ic ivau, {}", in(reg) line));
+        for line in lines {
+            asm!("ic ivau, {}", in(reg) line);
+        }
         asm!("dsb ish", "isb");
     }
 }

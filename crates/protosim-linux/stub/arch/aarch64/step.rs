@@ -30,38 +30,55 @@ pub(super) const fn is_displaced(address: u64) -> bool {
     SLOT <= address && address <= TAKEN
 }
 
-/// Leads the thread to a copy of its next instruction.
+/// Redirects the thread to a copy of its next instruction.
 pub(super) fn begin(registers: &mut [u64; 34]) {
     const COPY: u64 = NEXT - 4;
     let address = registers[PC];
-    let it = Instruction(u32::from_le_bytes(read_guest(address)));
+    let instruction = Instruction(u32::from_le_bytes(read_guest(address)));
     // The thread gets its fault where it is.
-    if it.0 == 0 || !address.is_multiple_of(4) {
+    if instruction.0 == 0 || !address.is_multiple_of(4) {
         return RESERVED.store(0, Relaxed);
     }
-    let away = |distance| address.wrapping_add_signed(distance);
-    let aimed =
-        |bits: u32, at: u64| it.0 & !(!(u32::MAX << bits) << 5) | ((at - COPY) as u32 / 4) << 5;
-    let (mut code, mut entry, mut target, mut constant) = ([0, 0, it.0], COPY, 0, [0; 16]);
-    match it.flow() {
-        Flow::Jump(distance) => (entry, target) = (TAKEN, away(distance)),
-        Flow::JumpTo(register) => (entry, target) = (TAKEN, registers[register]),
-        Flow::Branch(distance, bits) => (code[2], target) = (aimed(bits, TAKEN), away(distance)),
+    let relative = |distance| address.wrapping_add_signed(distance);
+    // The instruction with another displacement, which has this many bits from bit 5 on.
+    let retargeted = |bits: u32, at: u64| {
+        instruction.0 & !(!(u32::MAX << bits) << 5) | ((at - COPY) as u32 / 4) << 5
+    };
+    let mut code = [0, 0, instruction.0];
+    let mut entry = COPY;
+    let mut target = 0;
+    let mut constant = [0; 16];
+    // Jumps and address computations are emulated here, and the thread starts at a breakpoint.
+    match instruction.flow() {
+        Flow::Jump(distance) => {
+            entry = TAKEN;
+            target = relative(distance);
+        }
+        Flow::JumpTo(register) => {
+            entry = TAKEN;
+            target = registers[register];
+        }
+        Flow::Branch(distance, bits) => {
+            code[2] = retargeted(bits, TAKEN);
+            target = relative(distance);
+        }
         Flow::Address(distance) | Flow::Page(distance) => {
-            let ignored = if it.bit(31) { address % PAGE } else { 0 };
-            it.set_target(registers, away(distance) - ignored);
+            let ignored = if instruction.bit(31) { address % PAGE } else { 0 };
+            instruction.set_target(registers, relative(distance) - ignored);
             entry = NEXT;
         }
         Flow::Constant(distance) => {
-            (code[2], constant) = (aimed(19, CONSTANT), read_guest(away(distance)))
+            code[2] = retargeted(19, CONSTANT);
+            constant = read_guest(relative(distance));
         }
         Flow::ExclusiveLoad if RESERVED.load(Relaxed) == 0 => RESERVED.store(address, Relaxed),
         Flow::ExclusiveStore if RESERVED.swap(0, Relaxed) != 0 => {
-            (code, entry) = (certain(it), SLOT)
+            code = retry_loop(instruction);
+            entry = SLOT;
         }
         Flow::Plain | Flow::ExclusiveLoad | Flow::ExclusiveStore => {}
     }
-    if entry == TAKEN && it.is_call() {
+    if entry == TAKEN && instruction.is_call() {
         registers[LR] = address + 4;
     }
     // SAFETY: the stub has mapped the page at its start, and no reference points to it.
@@ -78,7 +95,7 @@ pub(super) fn begin(registers: &mut [u64; 34]) {
 
 /// A loop that repeats an exclusive store until it succeeds. Its load uses only the register that
 /// gets the status of the store.
-const fn certain(store: Instruction) -> [u32; 3] {
+const fn retry_loop(store: Instruction) -> [u32; 3] {
     const SIZE_AND_BASE: u32 = 0xc020_03e0;
     const LOAD_EXCLUSIVE: u32 = 0x085f_7c00;
     const TWO_BACK_UNLESS_ZERO: u32 = 0x35ff_ffc0;
@@ -97,7 +114,8 @@ pub(super) enum End {
 
 /// Leads a displaced thread back to its own code, after a breakpoint or another signal.
 pub(super) fn end(registers: &mut [u64; 34], is_breakpoint: bool) -> End {
-    let (origin, is_done) = (ORIGIN.load(Relaxed), is_breakpoint && registers[PC] >= NEXT);
+    let origin = ORIGIN.load(Relaxed);
+    let is_done = is_breakpoint && registers[PC] >= NEXT;
     registers[PC] = match registers[PC] {
         NEXT => origin + 4,
         TAKEN => TARGET.load(Relaxed),

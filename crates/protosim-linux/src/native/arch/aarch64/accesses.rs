@@ -1,5 +1,5 @@
-//! The memory that an instruction reads and writes. The classes are those of the section "Loads and
-//! Stores" in Arm's index by encoding.
+//! Decodes which memory an instruction reads and writes, for watchpoints and for surveys. The classes
+//! and bit fields are those of the section "Loads and Stores" in Arm's index by encoding.
 
 use protosim_kernel::platform::{Access, Registers};
 
@@ -16,8 +16,11 @@ pub(super) struct Operand {
     pub(super) is_atomic: bool,
 }
 
-pub(super) fn operand(it: Instruction) -> Option<Operand> {
-    let (scale, is_vector, loads) = (it.bits(30, 2), it.bit(26), it.bit(22));
+/// `None` unless the instruction is a load or a store.
+pub(super) fn operand(instruction: Instruction) -> Option<Operand> {
+    let scale = instruction.bits(30, 2);
+    let is_vector = instruction.bit(26);
+    let loads = instruction.bit(22);
     let plain = |offset, size, reads: bool| Operand {
         offset,
         size,
@@ -27,13 +30,13 @@ pub(super) fn operand(it: Instruction) -> Option<Operand> {
     };
     let atomic =
         |size, reads, writes| Operand { offset: Some(0), size, reads, writes, is_atomic: true };
-    Some(match it.bits(27, 3) {
-        _ if it.bit(25) => return None,
-        0b001 if is_vector => plain(Some(0), structure_size(it), loads),
+    Some(match instruction.bits(27, 3) {
+        _ if instruction.bit(25) => return None,
+        0b001 if is_vector => plain(Some(0), structure_size(instruction), loads),
         // Exclusive and ordered ones, and compare-and-swap.
         0b001 => {
-            let is_pair = it.bit(21) && !it.bit(23);
-            let swaps = it.bit(21) && (it.bit(23) || !it.bit(31));
+            let is_pair = instruction.bit(21) && !instruction.bit(23);
+            let swaps = instruction.bit(21) && (instruction.bit(23) || !instruction.bit(31));
             atomic(
                 if is_pair { 8 << (scale & 1) } else { 1 << scale },
                 loads || swaps,
@@ -43,66 +46,72 @@ pub(super) fn operand(it: Instruction) -> Option<Operand> {
         // Pairs.
         0b101 => {
             let scale = 2 + if is_vector { scale } else { scale / 2 };
-            let is_post_indexed = it.bits(23, 2) == 1;
+            let is_post_indexed = instruction.bits(23, 2) == 1;
             plain(
-                Some(if is_post_indexed { 0 } else { it.signed(15, 7) << scale }),
+                Some(if is_post_indexed { 0 } else { instruction.signed(15, 7) << scale }),
                 2 << scale,
                 loads,
             )
         }
-        0b111 if !it.bit(24) && it.bit(21) && it.bits(10, 2) == 0 => {
-            let only_acquires = it.bits(12, 4) == 0b1100;
+        // Atomic read-modify-write operations, and `ldapr`.
+        0b111 if !instruction.bit(24) && instruction.bit(21) && instruction.bits(10, 2) == 0 => {
+            let only_acquires = instruction.bits(12, 4) == 0b1100;
             atomic(1 << scale, true, !only_acquires)
         }
         // Prefetches.
-        0b111 if !is_vector && scale == 3 && it.bit(23) => return None,
+        0b111 if !is_vector && scale == 3 && instruction.bit(23) => return None,
+        // Single registers. The offset is scaled, in a register, added afterwards, or unscaled.
         0b111 => {
-            let scale = if is_vector && it.bit(23) { 4 } else { scale };
-            let offset = match (it.bit(24), it.bit(21), it.bits(10, 2)) {
-                (true, ..) => Some((it.bits(10, 12) << scale).into()),
+            let scale = if is_vector && instruction.bit(23) { 4 } else { scale };
+            let offset = match (instruction.bit(24), instruction.bit(21), instruction.bits(10, 2)) {
+                (true, ..) => Some((instruction.bits(10, 12) << scale).into()),
                 (_, true, _) => None,
                 (.., 1) => Some(0),
-                _ => Some(it.signed(12, 9)),
+                _ => Some(instruction.signed(12, 9)),
             };
-            plain(offset, 1 << scale, loads || !is_vector && it.bit(23))
+            plain(offset, 1 << scale, loads || !is_vector && instruction.bit(23))
         }
         _ => return None,
     })
 }
 
 /// The bytes of `ld1` to `ld4`, and of their stores.
-fn structure_size(it: Instruction) -> u64 {
-    if !it.bit(24) {
-        let registers = match it.bits(12, 4) {
+fn structure_size(instruction: Instruction) -> u64 {
+    if !instruction.bit(24) {
+        let registers = match instruction.bits(12, 4) {
             0..4 => 4,
             4..7 => 3,
             7 => 1,
             _ => 2,
         };
-        return registers << (3 + it.bits(30, 1));
+        return registers << (3 + instruction.bits(30, 1));
     }
-    let scale = match it.bits(14, 2) {
-        2 => 2 + it.bits(10, 1),
-        3 => it.bits(10, 2),
+    let scale = match instruction.bits(14, 2) {
+        2 => 2 + instruction.bits(10, 1),
+        3 => instruction.bits(10, 2),
         scale => scale,
     };
-    u64::from(1 + 2 * it.bits(13, 1) + it.bits(21, 1)) << scale
+    u64::from(1 + 2 * instruction.bits(13, 1) + instruction.bits(21, 1)) << scale
 }
 
 /// The accesses of the next single step. Those of constants in the code are missing.
 pub(crate) fn accesses(code: &[u8], Registers(registers): &Registers) -> Vec<Access> {
-    let it = Instruction::at(code, 0);
-    let Some(Operand { offset, size, reads, writes, .. }) = operand(it) else { return Vec::new() };
+    let instruction = Instruction::at(code, 0);
+    let Some(Operand { offset, size, reads, writes, .. }) = operand(instruction) else {
+        return Vec::new();
+    };
     let offset = offset.unwrap_or_else(|| {
-        let index = registers[..Registers::SP].get(it.bits(16, 5) as usize).copied().unwrap_or(0);
-        let index = match it.bits(13, 3) {
+        // As an index, register 31 is zero. `uxtw` and `sxtw` use only the lower half.
+        let index =
+            registers[..Registers::SP].get(instruction.bits(16, 5) as usize).copied().unwrap_or(0);
+        let index = match instruction.bits(13, 3) {
             0b010 => (index as u32).into(),
             0b110 => (index as i32).into(),
             _ => index as i64,
         };
-        index << if it.bit(12) { size.ilog2() } else { 0 }
+        index << if instruction.bit(12) { size.ilog2() } else { 0 }
     });
-    let start = registers[it.base()].wrapping_add_signed(offset);
+    let start = registers[instruction.base()].wrapping_add_signed(offset);
     vec![Access { range: start..start.saturating_add(size), reads, writes }]
 }
 
@@ -124,7 +133,8 @@ mod tests {
 
     fn describe(word: u32) -> String {
         let mut registers = Registers([0; _]);
-        (registers.0[1], registers.0[2]) = (1000, -2_i64 as u64);
+        registers.0[1] = 1000;
+        registers.0[2] = -2_i64 as u64;
         let describe = |Access { range, reads, writes }| {
             format!("{}{} {range:?}", &"r"[..usize::from(reads)], &"w"[..usize::from(writes)])
         };

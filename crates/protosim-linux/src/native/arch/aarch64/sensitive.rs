@@ -29,6 +29,7 @@ fn value(instruction: Instruction) -> Option<Value> {
     if !matches!(instruction.bits(24, 8) as u8, MRS | PATCH) || instruction.bits(19, 5) != 0b00111 {
         return None;
     }
+    // The fields op1, CRn, CRm and op2.
     let name =
         [(16, 3), (12, 4), (8, 4), (5, 3)].map(|(first, count)| instruction.bits(first, count));
     Some(Value::Fixed(match name {
@@ -52,7 +53,7 @@ pub(super) fn is_sensitive(code: &[u8]) -> bool {
 
 /// The offsets of the bytes to patch. Cryptographic libraries keep tables between their functions.
 pub(crate) fn find(elf: &Elf<'_>) -> Vec<u64> {
-    let bytes = elf.0.data();
+    let bytes = elf.bytes();
     let returns_soon = |start: u64| {
         (start..start + NEARBY)
             .step_by(4)

@@ -1,4 +1,7 @@
-//! The instructions of a function by which it may meet another thread.
+//! Finds *sites* for a survey: the instructions by which a function may interact with another thread.
+//! These are memory accesses, atomic operations, and calls, which may take a lock.
+//!
+//! `bytes` is always a whole executable, and functions are ranges of offsets in it.
 
 use std::ops::Range;
 
@@ -9,16 +12,18 @@ use super::instruction::{EXCLUSIVE_MAX, Flow, Instruction};
 use crate::native::arch::Effect;
 use crate::native::mailbox::PAGE;
 
+/// The register in which Go keeps the current goroutine.
 const GOROUTINE: usize = 28;
 
 /// The instructions that can have a breakpoint. That leaves out the constants of the function, and
-/// what follows an exclusive load: a stop there would make its store fail for ever.
+/// what follows an exclusive load: a stop there would make its store fail forever.
 fn decode(bytes: &[u8], function: &Range<u64>) -> impl Iterator<Item = (u64, Instruction)> {
-    let (mut constants, mut exclusive_end) = (function.end, 0);
+    let mut constants = function.end;
+    let mut exclusive_end = 0;
     function.clone().step_by(4).map(|at| (at, Instruction::at(bytes, at))).filter(
-        move |(at, it)| {
+        move |(at, instruction)| {
             let is_free = (exclusive_end..constants).contains(at);
-            match it.flow() {
+            match instruction.flow() {
                 Flow::Constant(distance @ 1..) => constants = constants.min(at + distance as u64),
                 Flow::ExclusiveLoad => exclusive_end = at + EXCLUSIVE_MAX,
                 Flow::ExclusiveStore => exclusive_end = 0,
@@ -36,15 +41,20 @@ pub(crate) fn next_instruction(bytes: &[u8], function: &Range<u64>, offset: u64)
 
 /// The offsets of the instructions of a function that have an effect.
 pub(crate) fn find(bytes: &[u8], function: &Range<u64>) -> Vec<(u64, Effect)> {
-    let effect = |at: u64, it: Instruction| match it.flow() {
-        Flow::Jump(distance) if it.is_call() => {
+    let effect = |at: u64, instruction: Instruction| match instruction.flow() {
+        Flow::Jump(distance) if instruction.is_call() => {
             Some(Effect::Call(at.wrapping_add_signed(distance)))
         }
-        Flow::JumpTo(_) if it.is_call() => slot(bytes, at.checked_sub(8)?).map(Effect::CallThrough),
-        _ if it.base() == Registers::SP => None,
-        _ => operand(it).map(|it| if it.is_atomic { Effect::Atomic } else { Effect::Access }),
+        Flow::JumpTo(_) if instruction.is_call() => {
+            slot(bytes, at.checked_sub(8)?).map(Effect::CallThrough)
+        }
+        _ if instruction.base() == Registers::SP => None,
+        _ => operand(instruction)
+            .map(|operand| if operand.is_atomic { Effect::Atomic } else { Effect::Access }),
     };
-    decode(bytes, function).filter_map(|(at, it)| Some((at, effect(at, it)?))).collect()
+    decode(bytes, function)
+        .filter_map(|(at, instruction)| Some((at, effect(at, instruction)?)))
+        .collect()
 }
 
 /// The offset from which an `adrp` and the next instruction load.
@@ -72,5 +82,6 @@ pub(crate) const fn goroutine(Registers(registers): &Registers) -> u64 {
 
 /// Whether an address is in one of the innermost frames of a thread.
 pub(crate) const fn is_on_stack(Registers(registers): &Registers, address: u64) -> bool {
-    address.wrapping_sub(registers[Registers::SP]) < 1024
+    const NEARBY: u64 = 1024;
+    address.wrapping_sub(registers[Registers::SP]) < NEARBY
 }

@@ -6,7 +6,9 @@
 use std::arch::x86_64::{__cpuid_count, CpuidResult};
 use std::sync::LazyLock;
 
-/// Names and bits.
+use crate::native::arch::CpuFeatures;
+
+/// The name of each feature in one register, and its bit.
 type Features = &'static [(&'static str, u32)];
 
 /// Those of x86-64-v3, and AES.
@@ -34,7 +36,7 @@ const XSAVE_EAX: Features = &[("xsaveopt", 0), ("xsavec", 1)];
 /// The registers that are enabled: those of x87, SSE and AVX.
 pub(super) const XCR0: u32 = 0b111;
 
-/// The real `xsave` also touches the places of AVX-512 if the host has that, so they count.
+/// The real `xsave` also touches the areas of AVX-512 if the host has that, so they count.
 const XSAVE_SIZE: u32 = 2688;
 
 /// `rep movsb` is fast. This is only a hint, which no host needs to have.
@@ -69,20 +71,25 @@ pub(super) fn answer(leaf: u32, subleaf: u32) -> [u32; 4] {
     let cache =
         |kind_and_level, ways: u32, sets: u32| [kind_and_level, (ways - 1) << 22 | 63, sets - 1, 0];
     match (leaf, subleaf) {
+        // The highest leaf, and the vendor.
         (0, _) => {
             let [ebx, edx, ecx, _] = text(b"GenuineIntel", 0);
             [0xd, ebx, ecx, edx]
         }
+        // The model, one core with cache lines of 64 bytes, and the basic features.
         (1, _) => [0x306c3, 0x0001_0800, leaf_1, 0x078b_fbff],
         // The caches are described in leaf 4.
         (2, _) => [0x00ff_0001, 0, 0, 0],
+        // 32 KiB each for data and instructions, 256 KiB of L2, and 8 MiB of L3.
         (4, 0) => cache(0x121, 8, 64),
         (4, 1) => cache(0x122, 8, 64),
         (4, 2) => cache(0x143, 8, 512),
         (4, 3) => cache(0x163, 16, 8192),
         (7, 0) => [0, leaf_7 | ERMS, 0, 0],
+        // The topology: one thread in one core.
         (0xb, 0 | 1) => [0, 1, (subleaf + 1) << 8 | subleaf, 0],
         (0xb, _) => [0, 0, subleaf & 0xff, 0],
+        // The XSAVE area.
         (0xd, 0) => [XCR0, XSAVE_SIZE, XSAVE_SIZE, 0],
         (0xd, 1) => [xsave, XSAVE_SIZE, 0, 0],
         // The sizes and offsets of the parts.
@@ -91,26 +98,29 @@ pub(super) fn answer(leaf: u32, subleaf: u32) -> [u32; 4] {
         (0xd, 5) => [64, 1088, 0, 0],
         (0xd, 6) => [512, 1152, 0, 0],
         (0xd, 7) => [1024, 1664, 0, 0],
+        // The highest extended leaf, the extended features, and the brand string.
         (0x8000_0000, _) => [0x8000_0008, 0, 0, 0],
         (0x8000_0001, _) => [0, 0, extended, 0x2810_0800],
         (0x8000_0002..=0x8000_0004, _) => {
             text(b"Simulated processor @ 2.00GHz", 16 * (leaf - 0x8000_0002) as usize)
         }
+        // The L2 cache again.
         (0x8000_0006, _) => [0, 0, 0x0100_6040, 0],
         // The time stamp counter has a constant rate.
         (0x8000_0007, _) => [0, 0, 0, 0x100],
+        // Virtual addresses have 48 bits, and physical ones 39.
         (0x8000_0008, _) => [0x3027, 0, 0, 0],
         _ => [0; 4],
     }
 }
 
 /// The features of the model that the host has, and those that it lacks.
-pub(crate) fn features() -> (Vec<&'static str>, Vec<&'static str>) {
-    let (mut present, mut missing) = (Vec::new(), Vec::new());
+pub(crate) fn features() -> CpuFeatures {
+    let mut result = CpuFeatures::default();
     for (features, bits) in *REAL {
         for (name, bit) in features {
-            if bits & 1 << bit == 0 { &mut missing } else { &mut present }.push(*name);
+            result.add(name, bits & 1 << bit != 0);
         }
     }
-    (present, missing)
+    result
 }

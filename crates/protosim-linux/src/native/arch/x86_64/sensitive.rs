@@ -61,17 +61,24 @@ pub(super) fn decode(bytes: &[u8], start: usize, last: usize) -> impl Iterator<I
 
 /// The offsets of the bytes to patch. Most matches are parts of other instructions or of tables.
 pub(crate) fn find(elf: &Elf<'_>) -> Vec<u64> {
-    let bytes = elf.0.data();
+    let bytes = elf.bytes();
     let mut found = Vec::new();
     for code in elf.code().into_iter().map(|code| code.start as usize..code.end as usize) {
-        let is_real = |at: &usize| match elf.function_start(*at as u64) {
-            Some(start) => ends_in_sensitive(decode(bytes, start as usize, *at)),
-            None => is_query(bytes, at.saturating_sub(LEAD_IN).max(code.start), *at),
-        };
-        for opcode in [0xa2, 0x01, 0xc7, 0x03].map(|second| [ESCAPE, second]) {
-            let starts = memmem::find_iter(&bytes[code.clone()], &opcode).map(|at| code.start + at);
-            let matches = starts.filter(|at| is_match(&bytes[*at..]));
-            found.extend(matches.filter(is_real).map(|at| at as u64));
+        // Searching for bytes is much faster than decoding the whole file.
+        for second_byte in [0xa2, 0x01, 0xc7, 0x03] {
+            for distance in memmem::find_iter(&bytes[code.clone()], &[ESCAPE, second_byte]) {
+                let at = code.start + distance;
+                if !is_match(&bytes[at..]) {
+                    continue;
+                }
+                let is_instruction = match elf.function_start(at as u64) {
+                    Some(start) => ends_in_sensitive(decode(bytes, start as usize, at)),
+                    None => is_query(bytes, at.saturating_sub(LEAD_IN).max(code.start), at),
+                };
+                if is_instruction {
+                    found.push(at as u64);
+                }
+            }
         }
     }
     found
@@ -89,17 +96,17 @@ fn ends_in_sensitive(instructions: impl Iterator<Item = Instruction>) -> bool {
 /// queries by which programs learn of the other instructions, and only after plausible code that
 /// loads their argument.
 fn is_query(bytes: &[u8], start: usize, at: usize) -> bool {
-    let is_near = |it: &Instruction| it.ip() as usize + LEAD_IN / 2 >= at;
+    let is_near = |instruction: &Instruction| instruction.ip() as usize + LEAD_IN / 2 >= at;
     let code: Vec<_> = decode(bytes, start, at).filter(is_near).collect();
     let argument = match code.last().map(Instruction::mnemonic) {
         Some(Mnemonic::Cpuid) => Register::RAX,
         Some(Mnemonic::Xgetbv) => Register::RCX,
         _ => return false,
     };
-    let loads_argument = |it: &Instruction| {
-        let is_load = matches!(it.mnemonic(), Mnemonic::Mov | Mnemonic::Lea)
-            || it.mnemonic() == Mnemonic::Xor && it.op0_register() == it.op1_register();
-        is_load && it.op0_register().size() >= 4 && it.op0_register().full_register() == argument
+    let loads_argument = |instruction: &Instruction| {
+        let is_load = matches!(instruction.mnemonic(), Mnemonic::Mov | Mnemonic::Lea)
+            || instruction.mnemonic() == Mnemonic::Xor && instruction.op0_register() == instruction.op1_register();
+        is_load && instruction.op0_register().size() >= 4 && instruction.op0_register().full_register() == argument
     };
     code.iter().rev().take(8).any(loads_argument) && code.iter().all(is_plausible)
 }
@@ -150,12 +157,15 @@ pub(crate) fn emulate(
     registers: &mut Registers,
     turn: &mut Turn,
 ) -> bool {
+    // Undo the patch. Prefixes may precede it.
     if let Some(first) = code.iter_mut().find(|byte| matches!(**byte, PATCH | ESCAPE)) {
         *first = ESCAPE;
     }
     let Some(instruction) = decode(&code, 0, 0).find(is_emulated) else { return false };
-    let (old, target) = (registers.0, instruction.op0_register());
+    let old = registers.0;
+    let target = instruction.op0_register();
     let mut set = |register: Register, value: u64| {
+        // A 16-bit write keeps the rest of the register, and a 32-bit one clears it.
         let kept = if register.size() == 2 { old[index(register)] & !0xffff } else { 0 };
         registers.0[index(register)] = kept | value & u64::MAX >> (64 - 8 * register.size());
     };
@@ -164,7 +174,9 @@ pub(crate) fn emulate(
         Mnemonic::Cpuid => {
             let values = cpuid::answer(old[Registers::RAX] as u32, old[Registers::RCX] as u32);
             let targets = [Register::EAX, Register::EBX, Register::ECX, Register::EDX];
-            targets.into_iter().zip(values).for_each(|(target, value)| set(target, value.into()));
+            for (target, value) in targets.into_iter().zip(values) {
+                set(target, value.into());
+            }
         }
         Mnemonic::Xgetbv => {
             set(Register::EAX, cpuid::XCR0.into());
@@ -177,6 +189,7 @@ pub(crate) fn emulate(
         }
         Mnemonic::Lsl => flags &= !ZERO_FLAG,
         _ => {
+            // `rdrand` and `rdseed` report their success in the carry flag.
             set(target, turn.draw());
             flags = flags & !STATUS_FLAGS | CARRY_FLAG;
         }

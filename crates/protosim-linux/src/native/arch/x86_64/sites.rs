@@ -1,4 +1,7 @@
-//! The instructions of a function by which it may meet another thread.
+//! Finds *sites* for a survey: the instructions by which a function may interact with another thread.
+//! These are memory accesses, atomic operations, and calls, which may take a lock.
+//!
+//! `bytes` is always a whole executable, and functions are ranges of offsets in it.
 
 use std::ops::Range;
 
@@ -15,15 +18,15 @@ fn decode(bytes: &[u8], range: &Range<u64>) -> impl Iterator<Item = Instruction>
 
 /// The first instruction of a function from `offset` on that one single step executes unnoticed.
 pub(crate) fn next_instruction(bytes: &[u8], function: &Range<u64>, offset: u64) -> Option<u64> {
-    let is_plain = |it: &Instruction| {
-        super::can_step(&bytes[it.ip() as usize..]) && !it.is_string_instruction()
+    let is_plain = |instruction: &Instruction| {
+        super::can_step(&bytes[instruction.ip() as usize..]) && !instruction.is_string_instruction()
     };
-    decode(bytes, function).find(|it| it.ip() >= offset && is_plain(it)).map(|it| it.ip())
+    decode(bytes, function).find(|instruction| instruction.ip() >= offset && is_plain(instruction)).map(|instruction| instruction.ip())
 }
 
 /// The offsets of the instructions of a function that have an effect.
 pub(crate) fn find(bytes: &[u8], function: &Range<u64>) -> Vec<(u64, Effect)> {
-    decode(bytes, function).filter_map(|it| Some((it.ip(), effect(&it)?))).collect()
+    decode(bytes, function).filter_map(|instruction| Some((instruction.ip(), effect(&instruction)?))).collect()
 }
 
 fn effect(instruction: &Instruction) -> Option<Effect> {
@@ -35,6 +38,7 @@ fn effect(instruction: &Instruction) -> Option<Effect> {
         Mnemonic::Call if instruction.is_ip_rel_memory_operand() => {
             Some(Effect::CallThrough(instruction.ip_rel_memory_address()))
         }
+        // Their memory operands are not data accesses.
         Mnemonic::Lea | Mnemonic::Nop | Mnemonic::Jmp => None,
         _ if instruction.memory_base() == Register::RSP || !has_memory() => None,
         // These are thread-local variables, and Go's checks of the stack.
@@ -47,8 +51,9 @@ fn effect(instruction: &Instruction) -> Option<Effect> {
 
 /// If the code at `offset` is an entry of the PLT, the offset of the address to which it jumps.
 pub(crate) fn plt_slot(bytes: &[u8], offset: u64) -> Option<u64> {
-    let entry = offset..offset.checked_add(16)?;
-    let jump = decode(bytes, &entry).find(|it| it.mnemonic() != Mnemonic::Endbr64)?;
+    const ENTRY_SIZE: u64 = 16;
+    let entry = offset..offset.checked_add(ENTRY_SIZE)?;
+    let jump = decode(bytes, &entry).find(|instruction| instruction.mnemonic() != Mnemonic::Endbr64)?;
     let is_entry = jump.is_jmp_near_indirect() && jump.is_ip_rel_memory_operand();
     is_entry.then(|| jump.ip_rel_memory_address())
 }
@@ -66,5 +71,6 @@ pub(crate) fn goroutine(Registers(registers): &Registers) -> u64 {
 /// Whether an address is in one of the innermost frames of a thread.
 pub(crate) const fn is_on_stack(Registers(registers): &Registers, address: u64) -> bool {
     const RED_ZONE: u64 = 128;
-    address.wrapping_sub(registers[Registers::SP]).wrapping_add(RED_ZONE) < 1024
+    const NEARBY: u64 = 1024;
+    address.wrapping_sub(registers[Registers::SP]).wrapping_add(RED_ZONE) < NEARBY
 }

@@ -18,7 +18,8 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU8, Ordering};
 
 use nix::libc::{
-    self, MAP_FIXED_NOREPLACE, MAP_NORESERVE, MAP_SHARED, PROT_EXEC, PROT_NONE, PROT_READ, PROT_WRITE,
+    self, MAP_FIXED_NOREPLACE, MAP_NORESERVE, MAP_SHARED, PROT_EXEC, PROT_NONE, PROT_READ,
+    PROT_WRITE,
 };
 use protosim_kernel::platform::Failure;
 use tracing::debug;
@@ -136,7 +137,9 @@ impl Arena {
         let protection = PROT_READ | PROT_WRITE;
         let flags = MAP_SHARED | MAP_NORESERVE | MAP_FIXED_NOREPLACE;
         // SAFETY: with `MAP_FIXED_NOREPLACE`, no existing memory changes.
-        if unsafe { libc::mmap(start, SIZE as usize, protection, flags, file.as_raw_fd(), 0) } != start {
+        if unsafe { libc::mmap(start, SIZE as usize, protection, flags, file.as_raw_fd(), 0) }
+            != start
+        {
             return Err(Unavailable::last_os_error("map the arena"));
         }
 
@@ -256,7 +259,12 @@ pub(in crate::native) fn admit(stub: &mut Stub) -> Result<(), Failure> {
 }
 
 /// Maps a part of the arena's file in a stub, with the protection key that locks the guest out.
-fn map_with_key(stub: &mut Stub, range: &Range<u64>, protection: i32, offset: u64) -> Result<(), Failure> {
+fn map_with_key(
+    stub: &mut Stub,
+    range: &Range<u64>,
+    protection: i32,
+    offset: u64,
+) -> Result<(), Failure> {
     let size = range.end - range.start;
     let args = [range.start, size, PROT_NONE as u64, SHARED, MAILBOXES_FD, offset];
     stub.push(libc::SYS_mmap as u64, args)?;

@@ -40,8 +40,8 @@ pub(super) unsafe extern "C" fn switch(from: *mut u64, to: u64) {
         "push r13",
         "push r14",
         "push r15",
-        "mov [rdi], rsp",                   // *from = this stack
-        "mov rsp, rsi",                     // continue on the other stack
+        "mov [rdi], rsp", // *from = this stack
+        "mov rsp, rsi",   // continue on the other stack
         // Load the registers that the other side has saved.
         "pop r15",
         "pop r14",
@@ -49,7 +49,7 @@ pub(super) unsafe extern "C" fn switch(from: *mut u64, to: u64) {
         "pop r12",
         "pop rbx",
         "pop rbp",
-        "ret",                              // to the other side's caller
+        "ret", // to the other side's caller
     )
 }
 
@@ -106,13 +106,13 @@ pub(super) unsafe extern "C" fn call_on_stack(
 ) -> i32 {
     naked_asm!(
         "push rbp",
-        "mov rbp, rsp",                     // rbp keeps the old stack across the call
-        "mov rax, rsi",                     // rax = function
-        "mov rsi, rsp",                     // its second argument
-        "and rdx, -16",                     // the ABI's alignment
+        "mov rbp, rsp", // rbp keeps the old stack across the call
+        "mov rax, rsi", // rax = function
+        "mov rsi, rsp", // its second argument
+        "and rdx, -16", // the ABI's alignment
         "mov rsp, rdx",
         "call rax",
-        "leave",                            // back to the old stack
+        "leave", // back to the old stack
         "ret",
     )
 }
@@ -125,7 +125,11 @@ pub(super) unsafe extern "C" fn call_on_stack(
 /// They must be those of a worker that has faulted in this stub, with an XSAVE area of `size` bytes
 /// at `vectors`. The worker's stack must have room for them, and for a few calls.
 #[unsafe(naked)]
-pub(super) unsafe extern "C" fn retry_on_owner_thread(registers: &[u64; 18], vectors: u64, size: u64) -> ! {
+pub(super) unsafe extern "C" fn retry_on_owner_thread(
+    registers: &[u64; 18],
+    vectors: u64,
+    size: u64,
+) -> ! {
     naked_asm!(
         // Copy the XSAVE area to the interrupted stack. That is in the arena, so the owner thread
         // sees it at the same address.
