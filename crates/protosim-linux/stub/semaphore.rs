@@ -36,6 +36,8 @@ impl Semaphore {
 
     /// Discards any post. Only the waiting side may call this.
     pub(crate) fn reset(&self) {
-        self.futex.store(Self::IDLE, Ordering::Relaxed);
+        // A swap, so that the caller sees what was written before a post that it discards. With a
+        // plain store, it could miss both the post and its news, and go back to sleep.
+        self.futex.swap(Self::IDLE, Ordering::AcqRel);
     }
 }
