@@ -11,13 +11,15 @@ use std::sync::Arc;
 use clap::{ArgMatches, Command, Subcommand as _, ValueEnum};
 use clap_complete::Shell;
 use linearizability_cli::{CheckArgs, CheckRecord};
-use protosim_cluster::config::{ConfigError, Flags};
-use protosim_cluster::maelstrom::{Invocation, Maelstrom};
+use protosim_cluster::Cluster;
+use protosim_cluster::config::Flags;
 use protosim_cluster::scenario::Programs;
-use protosim_cluster::{Cluster, manifest};
+use protosim_diagnostic::Diagnostic;
 use protosim_engine::command;
 use protosim_engine::system::System;
 use protosim_harness::cli::{self, CliError, Subcommand, print, print_diagnostic, schema};
+use protosim_workloads::REGISTRY;
+use protosim_workloads::maelstrom::{Invocation, Maelstrom};
 
 use crate::init::Starter;
 use crate::options::{self, ClusterSource, ConfigArgs, Options};
@@ -91,7 +93,8 @@ fn protosim(words: Vec<OsString>) -> Result<ExitCode, CliError> {
 
     let matches = cli::parse(protosim_commands(), words)?;
     if let Some((subcommand, matches)) = Subcommand::matched(&matches) {
-        let load = |options: &Options, flags| Cluster::load(&options.config.path, flags);
+        let load =
+            |options: &Options, flags| protosim_config::load(&options.config.path, REGISTRY, flags);
         let into_system = System::with_options::<Programs>;
         return simulate(subcommand, ClusterSource::ConfigFile, matches, load, into_system);
     }
@@ -112,14 +115,15 @@ fn protosim(words: Vec<OsString>) -> Result<ExitCode, CliError> {
 
 fn schema_of(subject: SchemaSubject, config: ConfigArgs) -> Result<String, CliError> {
     Ok(match subject {
-        SchemaSubject::Config => manifest::schema(),
+        SchemaSubject::Config => protosim_config::schema(REGISTRY),
         SchemaSubject::Records => {
             schema::records(&[|generator| generator.subschema_for::<CheckRecord>()])
         }
         SchemaSubject::Scenario => {
             // The schema lists the names of the cluster's machines.
             let flags = Flags { parameters: config.parameters, ..Flags::default() };
-            let cluster = Cluster::load(&config.path, flags).map_err(CliError::usage)?;
+            let cluster =
+                protosim_config::load(&config.path, REGISTRY, flags).map_err(CliError::usage)?;
             schema::scenario(&System::with_options::<Programs>(cluster, Vec::new()))
         }
     })
@@ -156,7 +160,7 @@ fn maelstrom(words: Vec<String>) -> Result<ExitCode, CliError> {
 /// Runs the command line of a Rust service's test, on the cluster that `load` returns. The commands
 /// that reports recommend repeat the values of the environment `variables`.
 pub fn service_main(
-    load: impl FnOnce(Flags) -> Result<Arc<Cluster>, ConfigError>,
+    load: impl FnOnce(Flags) -> Result<Arc<Cluster>, Diagnostic>,
     variables: &[&str],
 ) -> ExitCode {
     let commands = shared_commands(ClusterSource::RustTest).subcommand(schema::definition());
@@ -173,7 +177,7 @@ pub fn service_main(
 fn without_config_file(
     source: ClusterSource,
     matches: &ArgMatches,
-    load: impl FnOnce(Flags) -> Result<Arc<Cluster>, ConfigError>,
+    load: impl FnOnce(Flags) -> Result<Arc<Cluster>, Diagnostic>,
     into_system: impl FnOnce(Arc<Cluster>, Vec<String>) -> System,
 ) -> Result<ExitCode, CliError> {
     if let Some((subcommand, matches)) = Subcommand::matched(matches) {

@@ -6,8 +6,8 @@
 use std::path::Path;
 
 use clap::ValueEnum;
-use protosim_cluster::manifest;
 use protosim_harness::cli::{CliError, print};
+use protosim_workloads::REGISTRY;
 
 use crate::options::CONFIG_FILE;
 
@@ -56,7 +56,7 @@ pub(crate) fn run(starter: Option<Starter>) -> Result<(), CliError> {
     if let Some(starter) = starter {
         return write_starter(starter);
     }
-    let Some((config, validation)) = manifest::starter(&std::env::current_dir()?) else {
+    let Some((config, validation)) = protosim_workloads::starter(&std::env::current_dir()?) else {
         return write_starter(Starter::Store);
     };
     if Path::new(CONFIG_FILE).exists() {
@@ -71,7 +71,7 @@ pub(crate) fn run(starter: Option<Starter>) -> Result<(), CliError> {
 }
 
 fn write_starter(starter: Starter) -> Result<(), CliError> {
-    let schema = manifest::schema();
+    let schema = protosim_config::schema(REGISTRY);
     let mut files = starter.files().to_vec();
     files.push(("protosim.schema.json", &schema));
 

@@ -9,8 +9,9 @@ use std::sync::Arc;
 
 use clap::ArgMatches;
 use protosim_cluster::Cluster;
-use protosim_cluster::config::{ConfigError, Flags};
+use protosim_cluster::config::{Config, FaultMix, Flags};
 use protosim_cluster::scenario::Programs;
+use protosim_diagnostic::Diagnostic;
 use protosim_engine::format::counted;
 use protosim_engine::sut::SystemUnderTest as _;
 use protosim_engine::system::System;
@@ -25,7 +26,7 @@ pub(crate) fn simulate(
     subcommand: Subcommand,
     source: ClusterSource,
     matches: &ArgMatches,
-    load: impl FnOnce(&Options, Flags) -> Result<Arc<Cluster>, ConfigError>,
+    load: impl FnOnce(&Options, Flags) -> Result<Arc<Cluster>, Diagnostic>,
     into_system: impl FnOnce(Arc<Cluster>, Vec<String>) -> System,
 ) -> Result<ExitCode, CliError> {
     let mut options = Options::read(subcommand, source, matches);
@@ -63,6 +64,10 @@ pub(crate) fn simulate(
         cluster.record_next_run(tap).map_err(CliError::usage)?;
     }
     if subcommand == Subcommand::Sweep {
+        // Maelstrom's own options choose its faults.
+        if !matches!(source, ClusterSource::Maelstrom) {
+            report_mix(&cluster.config);
+        }
         report_focus(&cluster, &options)?;
     }
 
@@ -77,6 +82,20 @@ pub(crate) fn simulate(
         return Err(CliError::usage(error));
     }
     Ok(exit_code)
+}
+
+/// Names the fault mix. Only its own key changes it, so a test that looks like that of an
+/// application gets a reminder.
+fn report_mix(config: &Config) {
+    let mix = config.faults.mix;
+    let has_dependencies = config.machines.iter().any(|machine| machine.is_trusted);
+    let looks_like_application =
+        has_dependencies || config.load.background.is_some() || config.load.is_self_paced;
+    let mut line = format!("fault mix: {mix}");
+    if mix == FaultMix::Database && looks_like_application {
+        line += " (for deploys and outages, set `faults.mix = \"application\"`)";
+    }
+    print_diagnostic(&line);
 }
 
 /// Says how much code the focus matches, so that a useless pattern shows before a long sweep.

@@ -7,13 +7,13 @@ use std::io::{self, BufWriter, Seek as _, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::clock::EPOCH;
 use protosim_engine::engine::{Span, Time};
 use protosim_engine::format;
 use protosim_harness::report::event_at::SharedText;
 use protosim_kernel::Packet;
 
-use crate::config::ConfigError;
 use crate::machine::Node;
 use crate::perfetto::{self, Perfetto};
 
@@ -130,7 +130,7 @@ impl Capture {
     /// # Errors
     ///
     /// If one of them cannot be created.
-    pub fn create(self, has_moment: bool) -> Result<Option<Tap>, ConfigError> {
+    pub fn create(self, has_moment: bool) -> Result<Option<Tap>, Diagnostic> {
         let inspection = self.tool().map(|(machine, tool)| Inspection {
             machine: machine.to_owned(),
             tool,

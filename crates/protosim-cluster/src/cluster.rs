@@ -6,15 +6,17 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, OnceLock};
 
+use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::Seed;
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::scenario::{Overrides, Profile};
+use protosim_kernel::Packet;
 use protosim_linux::{DeterminismWarning, SpinLoop, Survey};
 
 use crate::capture::Tap;
-use crate::config::{Config, ConfigError};
-use crate::draw;
+use crate::config::Config;
 use crate::history::History;
+use crate::nemesis::Nemesis;
 use crate::oracle::{Oracle, Servers};
 use crate::pool::{Pool, lock};
 use crate::scenario::{Scenario, Settings};
@@ -27,13 +29,16 @@ pub type Mark = Box<dyn Fn(Servers<'_>) -> bool + Send + Sync>;
 pub struct Cluster {
     /// The machines with the first value of each parameter.
     pub config: Arc<Config>,
-    /// What the clients do.
-    pub workload: Arc<dyn Workload>,
+    /// The sources of load. Only the first one may take requests from a scenario.
+    pub workloads: Vec<Arc<dyn Workload>>,
+    /// Draws the scenario of each seed.
+    pub nemesis: Arc<dyn Nemesis>,
     /// What must hold, besides that no program crashes or logs a forbidden line.
     pub oracles: Vec<Arc<dyn Oracle>>,
     /// Coverage marks with their names.
     pub marks: Vec<(&'static str, Mark)>,
-    pub(crate) parameters: Option<Parameters>,
+    /// The settings that vary between seeds.
+    pub parameters: Option<Parameters>,
     pub(crate) pool: Pool,
     pub(crate) learned: Mutex<Learned>,
     pub(crate) survey: OnceLock<Survey>,
@@ -43,13 +48,22 @@ pub struct Cluster {
 ///
 /// A setting changes commands and files, so the cluster must boot again. Consecutive seeds share
 /// their settings, and with them a snapshot.
-pub(crate) struct Parameters {
-    pub(crate) values: BTreeMap<String, Vec<String>>,
-    pub(crate) seeds_per_boot: u32,
-    pub(crate) resolve: Box<Resolve>,
+pub struct Parameters {
+    /// The possible values of each parameter. The first one is its default.
+    pub values: BTreeMap<String, Vec<String>>,
+    /// How many consecutive seeds share their values.
+    pub seeds_per_boot: u32,
+    /// Builds the machines for one choice of values.
+    pub resolve: Box<Resolve>,
 }
 
-type Resolve = dyn Fn(&Settings) -> Result<Config, ConfigError> + Send + Sync;
+impl fmt::Debug for Parameters {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Parameters").field("values", &self.values).finish_non_exhaustive()
+    }
+}
+
+type Resolve = dyn Fn(&Settings) -> Result<Config, Diagnostic> + Send + Sync;
 
 /// What the runs of a cluster have found out, and what the next one must record.
 #[derive(Debug, Default)]
@@ -61,16 +75,35 @@ pub(crate) struct Learned {
     /// The reasons why runs might not repeat. The user has been warned of each.
     pub(crate) doubts: Vec<DeterminismWarning>,
     pub(crate) tap: Option<Tap>,
-    pub(crate) inspection_error: Option<ConfigError>,
+    pub(crate) inspection_error: Option<Diagnostic>,
     configs: BTreeMap<Settings, Arc<Config>>,
 }
 
 impl Cluster {
-    /// A cluster without oracles and marks.
+    /// A cluster without workloads, oracles and marks.
     #[must_use]
-    pub fn new(config: Arc<Config>, workload: Arc<dyn Workload>) -> Self {
-        let (oracles, marks, parameters, pool, learned, survey) = Default::default();
-        Self { config, workload, oracles, marks, parameters, pool, learned, survey }
+    pub fn new(config: Arc<Config>, nemesis: Arc<dyn Nemesis>) -> Self {
+        Self {
+            config,
+            nemesis,
+            workloads: Vec::new(),
+            oracles: Vec::new(),
+            marks: Vec::new(),
+            parameters: None,
+            pool: Pool::default(),
+            learned: Mutex::default(),
+            survey: OnceLock::new(),
+        }
+    }
+
+    /// The workload with this name.
+    pub(crate) fn workload(&self, name: &str) -> Option<&Arc<dyn Workload>> {
+        self.workloads.iter().find(|workload| workload.name() == name)
+    }
+
+    /// Describes a packet between the agents of a workload.
+    pub(crate) fn describe(&self, packet: &Packet) -> Option<String> {
+        self.workloads.iter().find_map(|workload| workload.describe(packet))
     }
 
     /// See [`Self::draw`].
@@ -80,14 +113,13 @@ impl Cluster {
         overrides: &Overrides,
         survey: impl Fn() -> &'a Survey,
     ) -> Scenario {
-        if let Some(scenario) = self.workload.draw(seed, overrides) {
-            return scenario;
-        }
         let is_given = overrides.profile != Profile::default();
-        let profile = if is_given { overrides.profile } else { self.config.profile };
-        let mut scenario = draw::scenario(&self.config, seed, &Overrides { profile, ..*overrides });
+        let profile = if is_given { overrides.profile } else { self.config.faults.profile };
+        let mut scenario =
+            self.nemesis.draw(&self.config, seed, &Overrides { profile, ..*overrides });
+        scenario.cluster.attach(&self.workloads);
         if profile != Profile::Calm {
-            draw::places::add(&self.config, &mut scenario, || &survey().sites);
+            self.nemesis.aim_at_code(&self.config, &mut scenario, &|| &survey().sites);
         }
         let block =
             seed.number() / self.parameters.as_ref().map_or(1, |it| it.seeds_per_boot.into());
@@ -104,10 +136,10 @@ impl Cluster {
     /// # Errors
     ///
     /// If it asks for a command on a machine that the cluster does not have.
-    pub fn record_next_run(&self, tap: Tap) -> Result<(), ConfigError> {
+    pub fn record_next_run(&self, tap: Tap) -> Result<(), Diagnostic> {
         let names: Vec<&str> = self.config.machines.iter().map(|it| &*it.name).collect();
         if let Some(wanted) = tap.inspection.as_ref().filter(|it| !names.contains(&&*it.machine)) {
-            let error = ConfigError::new(format!("there is no machine `{}`", wanted.machine));
+            let error = Diagnostic::new(format!("there is no machine `{}`", wanted.machine));
             return Err(error.hint(format!("use one of: {}", names.join(", "))));
         }
         lock(&self.learned).tap = Some(tap);
@@ -115,7 +147,7 @@ impl Cluster {
     }
 
     /// Why the run that has filled the tap could not offer its command, shell or debugger.
-    pub fn inspection_error(&self) -> Option<ConfigError> {
+    pub fn inspection_error(&self) -> Option<Diagnostic> {
         lock(&self.learned).inspection_error.take()
     }
 
@@ -143,7 +175,7 @@ impl Cluster {
     }
 
     /// The configuration with these settings. Only its machines count.
-    pub(crate) fn with(&self, settings: &Settings) -> Result<Arc<Config>, ConfigError> {
+    pub(crate) fn with(&self, settings: &Settings) -> Result<Arc<Config>, Diagnostic> {
         let has = |name| self.parameters.as_ref().is_some_and(|it| it.values.contains_key(name));
         if let Some(name) = settings.keys().find(|name| !has(*name)) {
             return Err(format!("the cluster has no parameter `{name}`").into());

@@ -1,13 +1,14 @@
 //! A cluster of simulated Linux machines as an ordinary value.
 //!
-//! A [`Cluster`] describes machines, a workload and oracles. A [`Simulation`] is one run of it:
+//! A [`Cluster`] describes machines, workloads and oracles. A [`Simulation`] is one run of it:
 //!
 //! ```no_run
-//! use protosim_cluster::{Cluster, Simulation, config::Flags};
+//! use protosim_cluster::{Cluster, Simulation};
 //! use protosim_engine::engine::{Seed, Time};
 //! use protosim_engine::faults::{Fault, Selector};
 //!
-//! let cluster = Cluster::load("protosim.toml".as_ref(), Flags::default())?;
+//! # fn load() -> std::sync::Arc<Cluster> { unreachable!() }
+//! let cluster = load(); // for example with `protosim_config::load`
 //! let mut run = Simulation::boot(&cluster, &cluster.draw(Seed::new(42), &Default::default()))?;
 //! run.run_until(Time::from_ns(2_000_000_000));
 //!
@@ -22,41 +23,34 @@
 //! ```
 //!
 //! The crate has no global configuration, so a process can simulate several clusters at once.
-//! It makes no promise of stability. Each module imports only from those above it:
+//! It makes no promise of stability. It knows no workload by name, and reads no file.
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `templates` | the commands of a store that is its own model |
 //! | [`config`] | the machines, their programs, and the timeouts of a test |
 //! | [`scenario`] | the section `cluster` of a scenario |
 //! | [`history`] | operations and answers, and the kinds of anomalies among them |
 //! | [`oracle`] | the trait [`Oracle`](oracle::Oracle), which judges a run |
 //! | [`machine`] | one machine: its kernel, its supervisor, and its share of the workload |
-//! | [`workload`] | the trait [`Workload`](workload::Workload), and the models of clients |
+//! | [`workload`] | the traits through which a workload takes part in a run |
 //! | `perfetto` | the format of traces for Perfetto |
 //! | [`capture`] | logs, system calls, packets and files for other tools |
-//! | `draw` | the faults of a seed |
+//! | `nemesis` | the trait [`Nemesis`], which draws the faults of a seed |
 //! | `pool` | the threads that own machines |
 //! | `cluster` | [`Cluster`], which joins all of these |
 //! | `simulation` | [`Simulation`]: the boot, the phases of a run, and its verdict |
 //! | `debugger` | a command, a shell or gdb at a moment of a run |
 //! | `runner` | runs scenarios from snapshots on several threads |
 //! | `system` | connects a cluster to the sweeps, the shrinker and the reports |
-//! | [`manifest`] | reads a cluster from `protosim.toml` |
-//! | [`maelstrom`] | builds a cluster from the options of Maelstrom |
 
 pub mod capture;
 mod cluster;
 pub mod config;
 mod debugger;
 mod dns;
-mod draw;
 pub mod history;
-#[cfg(test)]
-mod layers;
 pub mod machine;
-pub mod maelstrom;
-pub mod manifest;
+mod nemesis;
 pub mod oracle;
 mod perfetto;
 mod pool;
@@ -64,9 +58,11 @@ mod runner;
 pub mod scenario;
 mod simulation;
 mod system;
-mod templates;
 pub mod workload;
 
-pub use cluster::{Cluster, Mark};
+pub use cluster::{Cluster, Mark, Parameters};
+pub use nemesis::Nemesis;
 pub use runner::Runner;
-pub use simulation::{Monitor, Roles, Simulation, SimulationError};
+pub use simulation::{
+    Monitor, Roles, Run, Simulation, SimulationError, Wait, World, not_ready, unfinished_clients,
+};

@@ -10,7 +10,7 @@ use protosim_engine::engine::{Span, Time};
 use protosim_engine::model::HistoryVerdict;
 use protosim_engine::run::Finding;
 
-use crate::history::{History, Trail};
+use crate::history::History;
 
 /// Judges runs. Each check has a default that finds nothing.
 pub trait Oracle: Send + Sync {
@@ -27,12 +27,6 @@ pub trait Oracle: Send + Sync {
     /// Whether [`Self::judge`] needs the whole history. If not, a run ends at a wrong answer.
     fn needs_whole_history(&self) -> bool {
         false
-    }
-
-    /// Judges a run that has ended, with the `trail` of its jobs.
-    fn conclude(&self, history: &History, trail: &Trail) -> Vec<Finding> {
-        let _ = (history, trail);
-        Vec::new()
     }
 
     /// Checks an invariant, whenever the facts of a server have changed. A fork calls it again for

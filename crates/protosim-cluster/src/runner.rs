@@ -5,6 +5,7 @@ use std::io::{self, Write as _};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::Seed;
 use protosim_engine::run::{Controls, Outcome, Verdict, Watch};
 use protosim_engine::scenario::Overrides;
@@ -14,7 +15,6 @@ use protosim_linux::{Host, Survey};
 
 use crate::capture::Tap;
 use crate::cluster::Cluster;
-use crate::config::ConfigError;
 use crate::debugger;
 use crate::pool::lock;
 use crate::scenario::{Programs, Scenario, Section, Settings};
@@ -196,15 +196,15 @@ impl Cluster {
     /// # Errors
     ///
     /// If it names a function or a file that no server has.
-    pub fn check_focus(self: &Arc<Self>) -> Result<Option<usize>, ConfigError> {
-        if self.config.focus.is_empty() {
+    pub fn check_focus(self: &Arc<Self>) -> Result<Option<usize>, Diagnostic> {
+        if self.config.faults.focus.is_empty() {
             return Ok(None);
         }
         // The lines of a change may be comments, or belong to a test.
         let Some(pattern) = self.survey().unmatched.iter().find(|it| !it.has_lines()) else {
             return Ok(Some(self.survey().sites.len()));
         };
-        Err(ConfigError::new(format!("the focus `{pattern}` matches no compiled code of a server"))
+        Err(Diagnostic::new(format!("the focus `{pattern}` matches no compiled code of a server"))
             .hint("a function needs a symbol, and a file needs debug information"))
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use protosim_engine::engine::{NodeIndex, Span, Time};
+use protosim_engine::engine::{NodeIndex, Span};
 use protosim_engine::faults::plan::REACHED;
 use protosim_engine::faults::{Fault, Step};
 use protosim_engine::names::NodeNames;
@@ -14,12 +14,13 @@ use protosim_engine::sut;
 use protosim_linux::CodeLocation;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::config::Config;
-use crate::templates::{self, Batch, Templates};
+use crate::workload::Workload;
 
 /// The most bytes of a value.
-pub(crate) const SIZE_MAX: u32 = 1 << 20;
+pub const SIZE_MAX: u32 = 1 << 20;
 
 /// Clusters of machines as a kind of system under test.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -73,45 +74,64 @@ pub struct Section {
     /// The names of the servers, in order.
     pub(crate) machines: Vec<String>,
     /// The number of clients that take part. The default is all.
-    pub(crate) clients: Option<u8>,
+    pub clients: Option<u8>,
     /// Whether the run begins before the programs start, so that faults can meet their first boot.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) boot: bool,
+    pub boot: bool,
     /// Whether the run begins before the disks have what the programs wrote during their boot.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) fresh: bool,
+    pub fresh: bool,
     /// Values for the parameters of `protosim.toml` that have several. The default is the first.
     #[serde(skip_serializing_if = "Settings::is_empty")]
     pub(crate) settings: Settings,
     /// The size in bytes to which clients pad their values.
     #[serde(skip_serializing_if = "is_zero")]
-    pub(crate) size: u32,
+    pub size: u32,
     /// Whether a power loss may do all that POSIX allows, and not only what ext4, xfs or btrfs do.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) strict: bool,
+    pub strict: bool,
     /// Whether each segment of TCP travels in two parts, so that a read may return only the first.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) split: bool,
-    /// Whether two in five drawn requests are `commands` or `scripts`. Otherwise the seed decides.
+    pub split: bool,
+    /// Whether two in five drawn requests are `admin` commands. Otherwise the seed decides.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) maintenance: bool,
+    pub maintenance: bool,
     /// Which unsynced changes survive a power loss.
     #[serde(skip_serializing_if = "Keeps::is_default")]
     pub(crate) keeps: Keeps,
-    /// The commands for a store with `templates`, in order.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) batches: Vec<Batch>,
-    /// When its `backup` begins. At the end of the run, that is restored.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) backup: Option<Time>,
+    /// The input of workloads that have their own, by the name of the workload.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub workloads: BTreeMap<String, Value>,
     /// The loops that wait without a system call. The simulator finds them, and adds them here.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) spin_loops: Vec<SpinLoop>,
-    /// The names and the timeout of the cluster, which no file can change.
     #[serde(skip)]
-    pub(crate) fixed: (NodeNames, Span),
-    #[serde(skip)]
-    pub(crate) templates: Arc<Templates>,
+    pub(crate) fixed: Fixed,
+}
+
+/// The parts of a section that come from the cluster, and that no file can change.
+#[derive(Clone, Default)]
+pub(crate) struct Fixed {
+    names: NodeNames,
+    pub(crate) timeout: Span,
+    requesting_clients: u8,
+    /// They validate and shrink their entries in [`Section::workloads`].
+    workloads: Vec<Arc<dyn Workload>>,
+}
+
+/// Scenarios are compared only within one cluster, where these parts are always equal.
+impl PartialEq for Fixed {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl Eq for Fixed {}
+
+impl std::fmt::Debug for Fixed {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.debug_struct("Fixed").finish_non_exhaustive()
+    }
 }
 
 /// What survives a power loss, apart from what was synced.
@@ -180,7 +200,7 @@ const fn is_zero(size: &u32) -> bool {
 
 impl Section {
     /// All machines of a cluster, with the first settings.
-    pub(crate) fn of(config: &Config) -> Self {
+    pub fn of(config: &Config) -> Self {
         let mut section = Self::default();
         section.complete(config);
         section
@@ -192,8 +212,14 @@ impl Section {
             self.machines = config.servers().iter().map(|server| server.name.clone()).collect();
         }
         self.clients.get_or_insert(config.names.clients);
-        self.fixed = (config.names, config.timeout);
-        config.store.iter().for_each(|store| self.templates = Arc::clone(&store.templates));
+        self.fixed.names = config.names;
+        self.fixed.timeout = config.timeout;
+        self.fixed.requesting_clients = config.load.requesting_clients;
+    }
+
+    /// Lets the workloads of the cluster validate and shrink their entries.
+    pub(crate) fn attach(&mut self, workloads: &[Arc<dyn Workload>]) {
+        self.fixed.workloads = workloads.to_vec();
     }
 }
 
@@ -201,15 +227,19 @@ impl sut::Cluster for Section {
     const ROLES: &'static [&'static str] = &[];
 
     fn node_names(&self) -> NodeNames {
-        NodeNames { clients: self.clients(), ..self.fixed.0 }
+        NodeNames { clients: self.clients(), ..self.fixed.names }
     }
 
     fn servers(&self) -> u8 {
-        self.fixed.0.servers
+        self.fixed.names.servers
     }
 
     fn clients(&self) -> u8 {
-        self.clients.unwrap_or(u8::MAX).min(self.fixed.0.clients)
+        self.clients.unwrap_or(u8::MAX).min(self.fixed.names.clients)
+    }
+
+    fn requesting_clients(&self) -> u8 {
+        self.clients().min(self.fixed.requesting_clients)
     }
 
     /// The cluster fixes the servers, so the shrinker never calls this.
@@ -242,7 +272,7 @@ impl sut::Cluster for Section {
         };
         let settings = std::iter::once(Settings::new()).chain(self.settings.keys().map(reset));
         let mut all = vec![Self { size: 0, ..self.clone() }, Self { fresh: false, ..self.clone() }];
-        all.extend([Self { split: false, ..self.clone() }, Self { backup: None, ..self.clone() }]);
+        all.push(Self { split: false, ..self.clone() });
         all.push(Self { maintenance: false, ..self.clone() });
         all.extend(settings.map(|settings| Self { settings, ..self.clone() }));
         all.retain(|other| other != self);
@@ -250,22 +280,33 @@ impl sut::Cluster for Section {
     }
 
     fn with_fewer_commands(&self) -> Box<dyn Iterator<Item = Self> + '_> {
-        let rest = Self { batches: Vec::new(), ..self.clone() };
-        let lists = templates::fewer(&self.batches, &self.templates);
-        Box::new(lists.map(move |batches| Self { batches, ..rest.clone() }))
+        let with_data = self.fixed.workloads.iter().filter_map(|workload| {
+            let data = self.workloads.get(workload.name())?;
+            Some((workload, data))
+        });
+        Box::new(with_data.flat_map(move |(workload, data)| {
+            workload.simplify(data).map(move |simpler| {
+                let mut section = self.clone();
+                section.workloads.insert(workload.name().to_owned(), simpler);
+                section
+            })
+        }))
     }
 
     fn validate(&self, validation: &mut Validation<'_>, path: &Path) {
-        for (position, batch) in self.batches.iter().enumerate() {
-            if let Some(rule) = batch.mistake() {
-                validation.refuse(&path.field("batches").item(position), rule);
+        for (name, data) in &self.workloads {
+            let path = path.field("workloads");
+            match self.fixed.workloads.iter().find(|workload| workload.name() == name) {
+                Some(workload) => workload.validate(data, validation, &path.field(workload.name())),
+                None => validation.refuse(&path, format!("the cluster has no workload `{name}`")),
             }
         }
         if self.size > SIZE_MAX {
             validation.refuse(&path.field("size"), format!("expected at most {SIZE_MAX}"));
         }
-        let NodeNames { servers, clients, .. } = self.fixed.0;
-        let own: Vec<_> = NodeIndex::first(servers).map(|node| self.fixed.0.label(node)).collect();
+        let NodeNames { servers, clients, .. } = self.fixed.names;
+        let own: Vec<_> =
+            NodeIndex::first(servers).map(|node| self.fixed.names.label(node)).collect();
         if self.machines != own {
             let message = format!("the cluster has other machines: {}", own.join(", "));
             validation.refuse(&path.field("machines"), message);

@@ -21,7 +21,7 @@ use protosim_harness::scenario::{Expectation, Workload};
 use serde_json::{Map, Value};
 
 use crate::cluster::Cluster;
-use crate::config::{FaultKind, MachineConfig, Origin};
+use crate::config::{FaultKind, MachineConfig, Remedies};
 use crate::history::{Answer, History, Operation};
 use crate::machine::{EVENT_KINDS, Event, Message, Node, Order, Work, output};
 use crate::pool::lock;
@@ -41,7 +41,7 @@ impl SystemUnderTest for Programs {
     type Expectation = Expectation;
 
     fn suspicion(section: &Section) -> Span {
-        section.fixed.1
+        section.fixed.timeout
     }
 }
 
@@ -62,17 +62,18 @@ impl Search for Programs {
     }
 
     fn check_overrides(cluster: &Arc<Cluster>, overrides: &Overrides) -> Result<(), String> {
-        let (servers, clients) = match cluster.config.origin {
-            Origin::File => ("`count` in protosim.toml", "`clients` in protosim.toml"),
-            Origin::Maelstrom => ("--node-count", "--concurrency"),
-            Origin::Rust => ("`servers` in the test", "`clients` in the test"),
-        };
+        let Remedies { server_count: servers, client_count: clients, .. } = cluster.config.remedies;
         let most = cluster.config.names.clients;
         if overrides.replicas.is_some() {
             return Err(format!("--replicas does not apply: set {servers}"));
         }
         if overrides.clients > Some(most) {
             return Err(format!("--clients: the cluster has only {most}: set {clients}"));
+        }
+        if overrides.clients.is_some_and(|count| count < most) && cluster.workloads.len() > 1 {
+            return Err(format!(
+                "--clients could leave a workload without a client: set {clients}"
+            ));
         }
         match overrides.profile {
             Profile::Swarm | Profile::Calm | Profile::HarshDisk => Ok(()),
@@ -85,7 +86,7 @@ impl Search for Programs {
 
     fn fixed(cluster: &Arc<Cluster>) -> Overrides {
         let NodeNames { servers, clients, .. } = cluster.config.names;
-        let clients = Some(clients).filter(|_| !cluster.config.load.has_requests);
+        let clients = Some(clients).filter(|_| !cluster.config.load.has_requests());
         Overrides { replicas: Some(servers), clients, ..Overrides::default() }
     }
 
@@ -118,6 +119,7 @@ impl Search for Programs {
 impl ScenarioRules for Programs {
     fn complete(cluster: &Arc<Cluster>, section: &mut Section) {
         section.complete(&cluster.config);
+        section.attach(&cluster.workloads);
     }
 
     fn validate(cluster: &Arc<Cluster>, scenario: &Scenario, validation: &mut Validation<'_>) {
@@ -129,25 +131,14 @@ impl ScenarioRules for Programs {
             let message = "`uptime` has no effect on machines, whose clocks start with their boot";
             validation.refuse_field(&whole.field("clock").field("uptime"), message);
         }
-        if !config.load.has_requests && scenario.workload.is_some_and(|it| it.requests > 0) {
-            let message =
-                "`requests` has no effect: only a `driver`, a `client` or `submit` has requests";
+        if !config.load.has_requests() && scenario.workload.is_some_and(|it| it.requests > 0) {
+            let message = "`requests` has no effect: no workload of this test takes requests";
             validation.refuse(&whole.field("workload"), message);
         }
         let section = whole.field("cluster");
         if scenario.cluster.maintenance && !config.load.has_admin {
-            let message =
-                "`maintenance` has no effect: the workload has no `commands` or `scripts`";
+            let message = "`maintenance` has no effect: the workload has no `admin` commands";
             validation.refuse(&section.field("maintenance"), message);
-        }
-        if config.store.is_none() && !scenario.cluster.batches.is_empty() {
-            let message = "`batches` has no effect: the workload has no `templates`";
-            validation.refuse(&section.field("batches"), message);
-        }
-        if scenario.cluster.backup.is_some()
-            && config.servers().iter().all(|it| it.backup.is_none())
-        {
-            validation.refuse(&section.field("backup"), "no machine has a `backup`");
         }
         // The shrinker would otherwise move the fault of another machine there.
         for (position, step) in scenario.steps.iter().enumerate() {
@@ -173,7 +164,7 @@ impl ScenarioRules for Programs {
                     format!("`{}` belongs to the simulator, and never fails", machine.name)
                 }
                 (None, Some(machine)) => format!(
-                    "`{}` is trusted: add this fault to its `faults`, or use `outage`",
+                    "`{}` is trusted: allow this fault in `faults.machines`, or use `outage`",
                     machine.name
                 ),
                 (None, None) => continue,
@@ -214,7 +205,8 @@ impl Operations for Programs {
         if server.is_some_and(|server| usize::from(server) >= names.len()) {
             return Err(format!("the servers are {}", names.join(", ")));
         }
-        Ok(Operation { server, ..cluster.workload.parse(words)? })
+        let workload = cluster.workloads.first().ok_or("this test has no workload")?;
+        Ok(Operation { server, ..workload.parse(words)? })
     }
 
     fn operation_text(_: &Arc<Cluster>, operation: &Operation) -> String {
@@ -261,12 +253,12 @@ impl Operations for Programs {
 
 impl Describe for Programs {
     fn message_text(cluster: &Arc<Cluster>, message: &Message) -> String {
-        cluster.workload.describe(&message.packet).unwrap_or_else(|| message.packet.to_string())
+        cluster.describe(&message.packet).unwrap_or_else(|| message.packet.to_string())
     }
 
     fn message_evidence(cluster: &Arc<Cluster>, message: &Message, _: u8) -> String {
         let packet = &message.packet;
-        let text = cluster.workload.describe(packet).or_else(|| packet.statement());
+        let text = cluster.describe(packet).or_else(|| packet.statement());
         text.unwrap_or_else(|| packet.to_string())
     }
 
@@ -298,8 +290,8 @@ impl Describe for Programs {
                 | Event::CrashPoint(_)
                 | Event::Renamed
                 | Event::Commanded
-                | Event::Job(_)
-                | Event::Responded(_)
+                | Event::WorkArrived(_)
+                | Event::Reported { .. }
         )
     }
 }
@@ -329,7 +321,14 @@ impl Reporting for Programs {
 
     fn overview(cluster: &Arc<Cluster>, outcome: &Outcome) -> Vec<(&'static str, String)> {
         let names: Vec<&str> = cluster.config.servers().iter().map(|it| &*it.name).collect();
-        [vec![("machines", names.join(", "))], cluster.workload.summary(outcome)].concat()
+        let mut rows = vec![("machines", names.join(", "))];
+        for workload in &cluster.workloads {
+            rows.extend(workload.summary(outcome));
+        }
+        if cluster.workloads.is_empty() {
+            rows.push(("workload", "none: only the programs themselves were checked".to_owned()));
+        }
+        rows
     }
 
     fn environment(cluster: &Arc<Cluster>) -> Vec<(String, String)> {
@@ -347,7 +346,7 @@ impl NodeView for Node {
     fn state_text(&self) -> Option<String> {
         let supervisor = self.supervisor();
         let facts = supervisor.facts.iter().map(|(name, value)| format!(" {name}={value}"));
-        (!supervisor.config.is_client)
+        (!supervisor.config.is_client())
             .then(|| supervisor.state().to_owned() + &facts.collect::<String>())
     }
 

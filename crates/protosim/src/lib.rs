@@ -77,21 +77,18 @@
 pub mod service;
 
 // The trait.
-pub use protosim_engine::engine::{Boot, DiskError, Incarnation, NodeIndex, Token};
-pub use protosim_protocol::{Fields, Input, Output, Protocol, Request, Value};
-
+// The results.
+pub use protosim_engine::engine::{Boot, DiskError, Incarnation, Mutation, NodeIndex, Token};
 // Time and randomness.
 pub use protosim_engine::engine::{LocalTime, Seed, Span, Stream, Time, WallTime};
-
+pub use protosim_engine::run::{Finding, FindingKind, Outcome, Verdict};
 // The builder.
 pub use protosim_engine::scenario::Profile;
-pub use protosim_harness::testing::Unmodelled;
-pub use protosim_protocol::{Access, Accesses, Draw, Level, Servers, Test, Untested, same, test};
-
-// The results.
-pub use protosim_engine::engine::Mutation;
-pub use protosim_engine::run::{Finding, FindingKind, Outcome, Verdict};
 pub use protosim_harness::report::summary::Summary;
 pub use protosim_harness::search::review::{Detection, Review, Tried};
 pub use protosim_harness::search::shrink::Shrunk;
-pub use protosim_harness::testing::Failed;
+pub use protosim_harness::testing::{Failed, Unmodelled};
+pub use protosim_protocol::{
+    Access, Accesses, Draw, Fields, Input, Level, Output, Protocol, Request, Servers, Test,
+    Untested, Value, same, test,
+};

@@ -15,11 +15,11 @@ pub struct Dns {
 
 impl Dns {
     /// The default time to live.
-    pub(crate) const TTL: Span = Span::from_secs(1);
+    pub const TTL: Span = Span::from_secs(1);
 
     /// How long the old address of a name takes connections. A cache that respects the time to live
     /// has dropped it by then, even if its clock is slow.
-    pub(crate) const fn grace(&self) -> Span {
+    pub const fn grace(&self) -> Span {
         self.ttl.times(2)
     }
 }

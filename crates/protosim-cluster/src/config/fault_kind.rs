@@ -47,8 +47,8 @@ pub enum FaultKind {
 }
 
 impl FaultKind {
-    /// The kinds that stop a server.
-    pub(crate) const STOPS: [Self; 3] = [Self::Kill, Self::Terminate, Self::PowerLoss];
+    /// Those that stop a server.
+    pub const STOPS: [Self; 3] = [Self::Kill, Self::Terminate, Self::PowerLoss];
 
     /// All kinds.
     pub const ALL: [Self; 14] = [
@@ -68,9 +68,8 @@ impl FaultKind {
         Self::Delay,
     ];
 
-    /// The kind that allows `fault`. `None` for steps that break nothing, such as `heal`, and for
-    /// faults that only state machines have.
-    pub(crate) const fn of(fault: &Fault) -> Option<Self> {
+    /// The group of a fault in the key `faults`. `None` if programs cannot have it.
+    pub const fn of(fault: &Fault) -> Option<Self> {
         Some(match fault {
             Fault::Kill { .. } => Self::Kill,
             Fault::Terminate { .. } => Self::Terminate,

@@ -3,9 +3,8 @@
 use std::path::Path;
 use std::process::Command;
 
+use protosim_diagnostic::Diagnostic;
 use protosim_linux::Pattern;
-
-use super::ConfigError;
 
 const SINCE: &str = "since:";
 
@@ -15,7 +14,7 @@ const SINCE: &str = "since:";
 /// # Errors
 ///
 /// If it is no pattern, or Git does not know the commit.
-pub fn patterns(word: &str, directory: &Path) -> Result<Vec<Pattern>, ConfigError> {
+pub fn patterns(word: &str, directory: &Path) -> Result<Vec<Pattern>, Diagnostic> {
     let Some(commit) = word.strip_prefix(SINCE) else {
         return Ok(vec![word.parse::<Pattern>().map_err(|error| error.to_string())?]);
     };
@@ -27,7 +26,7 @@ pub fn patterns(word: &str, directory: &Path) -> Result<Vec<Pattern>, ConfigErro
         .map_err(|error| format!("`{word}` needs Git: {error}"))?;
     if !output.status.success() {
         let reason = String::from_utf8_lossy(&output.stderr);
-        let error = ConfigError::new(format!("`{word}`: {}", reason.lines().next().unwrap_or("")));
+        let error = Diagnostic::new(format!("`{word}`: {}", reason.lines().next().unwrap_or("")));
         return Err(error.hint("name a commit or a branch. A shallow clone must fetch it first"));
     }
     Ok(changes(&String::from_utf8_lossy(&output.stdout)))

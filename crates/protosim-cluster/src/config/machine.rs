@@ -8,7 +8,7 @@ use protosim_engine::engine::{NodeIndex, Span};
 use protosim_kernel::{Command, Mount};
 use regex::Regex;
 
-use super::container::{Container, TestRole};
+use super::container::Container;
 use super::fault_kind::FaultKind;
 
 /// The programs of one machine, and how to judge them.
@@ -25,10 +25,8 @@ pub struct MachineConfig {
     pub is_trusted: bool,
     /// The faults that it is trusted not to have. No scenario may give it one.
     pub spared: Vec<FaultKind>,
-    /// Whether it must be able to do jobs alone.
-    pub is_worker: bool,
-    /// Whether it runs the workload. Clients follow the servers.
-    pub is_client: bool,
+    /// The name of the workload whose client it is. `None` for servers, which come first.
+    pub workload: Option<&'static str>,
     /// Whether it is a part of the simulator, which no fault may strike.
     pub is_reliable: bool,
     /// Its image and how to run that. Without one, it sees the system of the host.
@@ -55,22 +53,12 @@ pub struct MachineConfig {
     pub overlaps: bool,
     /// The conditions that it meets when it is ready.
     pub ready: Readiness,
-    /// Must succeed at the end of a run.
-    pub check: Option<Arc<Program>>,
-    /// Makes a backup while the programs run.
-    pub backup: Option<Arc<Program>>,
-    /// Replaces their data by that backup while they are stopped.
-    pub restore: Option<Arc<Program>>,
-    /// The named checks that run on it.
+    /// The user's checks that run on it.
     pub checks: Vec<Arc<Check>>,
-    /// The command that is the workload of a client.
-    pub workload: Option<Arc<Program>>,
-    /// Whether that is a test suite, which reports its tests and can order faults.
-    pub runs_suite: bool,
-    /// Its part of a test template of Antithesis.
-    pub test_commands: Vec<(TestRole, Arc<Program>)>,
-    /// The administrative scripts or the commands for jobs that a client may run, by name.
-    pub scripts: BTreeMap<String, Arc<Program>>,
+    /// A host name under which its programs reach its agents, without crossing the network.
+    pub agent_host: Option<&'static str>,
+    /// The commands that workloads may start on it, by name.
+    pub commands: BTreeMap<String, Arc<Program>>,
     /// Whether programs that exit are started again.
     pub restarts: bool,
     /// Whether a panic of Rust is no failure by itself.
@@ -102,16 +90,22 @@ impl MachineConfig {
         Self { name: name.to_owned(), kind: kind.to_owned(), ..Self::default() }
     }
 
-    /// A client without programs, which waits for the first `after` machines.
+    /// A client of `workload` without programs, which waits for the first `after` machines.
     #[must_use]
-    pub fn client(index: u8, after: u8) -> Self {
+    pub fn client(workload: &'static str, index: u8, after: u8) -> Self {
         let after = NodeIndex::first(after).collect();
-        Self { is_client: true, after, ..Self::server(&format!("c{index}"), "client") }
+        Self { workload: Some(workload), after, ..Self::server(&format!("c{index}"), "client") }
+    }
+
+    /// Whether it belongs to a workload, and not to the system under test.
+    #[must_use]
+    pub const fn is_client(&self) -> bool {
+        self.workload.is_some()
     }
 }
 
 /// A command with its environment.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Program {
     /// A short name for reports, such as `postgres` or `client.py`.
     pub name: String,
@@ -119,11 +113,8 @@ pub struct Program {
     pub command: Command,
 }
 
-/// In the arguments of a command for jobs, this stands for the ID.
-pub(crate) const JOB_ID: &str = "{id}";
-
 /// Where a check finds the history so far.
-pub(crate) const HISTORY_FILE: &str = "/run/protosim/history.jsonl";
+pub const HISTORY_FILE: &str = "/run/protosim/history.jsonl";
 
 /// A command that prints what is wrong. It passes if it prints nothing, and exits with 0.
 #[derive(Debug)]
@@ -134,6 +125,8 @@ pub struct Check {
     pub program: Arc<Program>,
     /// When it must pass.
     pub holds: Holds,
+    /// How long it is retried before its failure counts.
+    pub within: Span,
 }
 
 /// When a check must pass.
@@ -143,8 +136,6 @@ pub enum Holds {
     Always,
     /// When the run has ended.
     AtEnd,
-    /// At most this long after that.
-    Within(Span),
 }
 
 /// The conditions that a machine meets when it is ready.

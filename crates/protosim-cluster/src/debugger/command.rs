@@ -1,20 +1,18 @@
 //! One command on a machine.
 
+use protosim_diagnostic::Diagnostic;
 use protosim_engine::format;
 use protosim_kernel::Exit;
 
-use crate::config::ConfigError;
 use crate::simulation::{Simulation, SimulationError};
 
 /// Prints what the command says.
-pub(super) fn run(fork: &mut Simulation, machine: &str, command: &str) -> Result<(), ConfigError> {
+pub(super) fn run(fork: &mut Simulation, machine: &str, command: &str) -> Result<(), Diagnostic> {
     let now = format::time(fork.now());
     let execution = match fork.exec(machine, command) {
         Ok(execution) | Err(SimulationError::Unfinished(execution)) => execution,
         Err(error) => {
-            return Err(
-                ConfigError::new(format!("at {now}, {error}")).hint("choose another moment")
-            );
+            return Err(Diagnostic::new(format!("at {now}, {error}")).hint("choose another moment"));
         }
     };
     let mut lines = vec![format!("{now}  {machine}$ {command}")];

@@ -5,13 +5,13 @@ use std::io;
 use std::net::{Ipv4Addr, TcpListener};
 
 use gdbstub::stub::GdbStub;
+use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::Time;
 use protosim_engine::format;
 
 use super::remote::Remote;
 use super::replay::Replay;
 use super::timeline::Timeline;
-use crate::config::ConfigError;
 
 /// The usual port of remote targets. If it is taken, any free one serves.
 const PORT: u16 = 1234;
@@ -61,12 +61,12 @@ pub(super) fn serve(
     timeline: Timeline,
     wanted: Option<usize>,
     moment: Option<Time>,
-) -> Result<(), ConfigError> {
+) -> Result<(), Diagnostic> {
     let (mut others, machine) = (processes(&timeline, moment), &timeline.machine);
     let Some(chosen) = others.iter().position(|it| wanted.is_none_or(|number| it.number == number))
     else {
         let count = others.len();
-        let error = ConfigError::new(format!("--gdb: {machine} has no such process"));
+        let error = Diagnostic::new(format!("--gdb: {machine} has no such process"));
         return Err(error.hint(format!("{count} of its processes do anything after the boot")));
     };
     let chosen = others.remove(chosen);
@@ -104,7 +104,7 @@ pub(super) fn serve(
     }
 }
 
-fn diverged() -> ConfigError {
-    ConfigError::new("--gdb: a replay differs from the first run, or has exceeded --run-limit")
+fn diverged() -> Diagnostic {
+    Diagnostic::new("--gdb: a replay differs from the first run, or has exceeded --run-limit")
         .hint("a sweep checks whether the programs are deterministic")
 }

@@ -12,10 +12,10 @@ mod timeline;
 
 use std::io::{self, Write as _};
 
+use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::Time;
 
 use crate::capture::{Inspection, Tool};
-use crate::config::ConfigError;
 use crate::simulation::Simulation;
 
 /// Serves the user at a moment of a run that has just begun. `None` if the run must start again
@@ -24,9 +24,9 @@ pub(crate) fn inspect(
     run: &mut Simulation,
     Inspection { machine, tool, .. }: &Inspection,
     moment: Option<Time>,
-) -> Option<Result<(), ConfigError>> {
+) -> Option<Result<(), Diagnostic>> {
     if !run.has_booted() {
-        let error = ConfigError::new("the boot fails, so the run has no moment to stop at");
+        let error = Diagnostic::new("the boot fails, so the run has no moment to stop at");
         return Some(Err(error.hint("use --logs, --strace or --files")));
     }
     let result = match tool {

@@ -6,10 +6,10 @@ use std::io::{self, BufRead as _, IsTerminal as _, Write as _};
 use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 
+use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::Span;
 use protosim_engine::format;
 
-use crate::config::ConfigError;
 use crate::simulation::Simulation;
 
 /// How often the screen is updated, in virtual time.
@@ -62,7 +62,7 @@ fn keyboard() -> Receiver<Vec<u8>> {
     receiver
 }
 
-pub(super) fn run(fork: &mut Simulation, machine: &str) -> Result<(), ConfigError> {
+pub(super) fn run(fork: &mut Simulation, machine: &str) -> Result<(), Diagnostic> {
     let (now, is_terminal) = (format::time(fork.now()), io::stdin().is_terminal());
     let kind = std::env::var("TERM").ok().filter(|_| is_terminal);
     let variables =
@@ -72,7 +72,7 @@ pub(super) fn run(fork: &mut Simulation, machine: &str) -> Result<(), ConfigErro
         "command -v bash >/dev/null && set -- bash --norc || set -- sh; exec env {variables} \"$@\""
     );
     let refuse =
-        |error| ConfigError::new(format!("at {now}, {error}")).hint("choose another moment");
+        |error| Diagnostic::new(format!("at {now}, {error}")).hint("choose another moment");
     let node =
         fork.open_terminal(machine, &command, size().unwrap_or(DEFAULT_SIZE)).map_err(refuse)?;
     super::say(&format!(

@@ -38,7 +38,7 @@ pub enum Diagnosis {
 
 impl Diagnosis {
     /// The name of an anomaly that no loss of data explains.
-    pub(crate) const TOO_HIGH: &str = "a total that is too high";
+    pub const TOO_HIGH: &str = "a total that is too high";
 }
 
 impl Anomaly<'_> {

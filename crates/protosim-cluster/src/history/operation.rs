@@ -40,12 +40,12 @@ impl Operation {
     }
 
     /// An administrative `command`, which the client passes on, or a `script` of its machine.
-    pub(crate) fn admin(function: &str, text: &str) -> Self {
+    pub fn admin(function: &str, text: &str) -> Self {
         Self::new(format!("{function} {text}"), [("f", function.into()), ("value", text.into())])
     }
 
     /// Whether it is administrative. No model knows it then.
-    pub(crate) fn is_admin(&self) -> bool {
+    pub fn is_admin(&self) -> bool {
         matches!(self.function(), "command" | "script")
     }
 
@@ -74,7 +74,7 @@ impl Operation {
     }
 
     /// Its fields in a history file, with those of its answer.
-    pub(crate) fn line(&self, answer: Option<&Answer>) -> Map<String, Value> {
+    pub fn line(&self, answer: Option<&Answer>) -> Map<String, Value> {
         let mut line = self.fields.clone();
         match answer {
             // Checkers of Jepsen's histories skip this process.
@@ -88,7 +88,7 @@ impl Operation {
 }
 
 /// Whether a word names a register or a list, as `k0` does.
-pub(crate) fn is_key(word: &str) -> bool {
+pub fn is_key(word: &str) -> bool {
     word.strip_prefix('k').is_some_and(|number| number.parse::<u8>().is_ok())
 }
 

@@ -48,7 +48,7 @@ pub struct History {
 
 impl History {
     /// The history of these events. A cause precedes its effect, also at an equal simulated time.
-    pub(crate) fn new(
+    pub fn new(
         seen: &[Seen<Operation, Answer>],
         outages: Option<Outages>,
         names: NodeNames,

@@ -1,22 +1,23 @@
 //! The part of a workload that runs on one machine, and what it can do there.
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
 use dyn_clone::DynClone;
 use protosim_engine::engine::process::identity_of_text;
-use protosim_engine::engine::{Mutation, Seed, Span, Time};
+use protosim_engine::engine::{Mutation, Seed, Span};
 use protosim_kernel::{Job, Packet, Stream};
 
 use super::event::Event;
-use super::supervisor::Supervisor;
-use crate::history::{Entry, Operation};
+use super::supervisor::{Exited, Supervisor};
+use crate::history::Operation;
 
 /// A client, or whatever else a workload needs beside the programs of a machine.
 ///
 /// Times are nanoseconds since the start of the run. Each method has a default that does nothing.
 #[expect(unused_variables, reason = "the names document the arguments")]
-pub trait Agent: Debug + DynClone {
+pub trait Agent: Any + Debug + DynClone {
     /// Does what is due. Returns whether the programs have new work.
     fn poll(&mut self, machine: &mut Machine) -> bool {
         false
@@ -30,11 +31,14 @@ pub trait Agent: Debug + DynClone {
     /// Takes the operations that a client must request.
     fn assign(&mut self, now: u64, work: Work) {}
 
-    /// Takes commands that a client must send now.
-    fn send(&mut self, now: u64, list: CommandList) {}
+    /// Takes a message from a coordinator. All agents of the machine get it, and ignore the types
+    /// that they do not know.
+    fn on_message(&mut self, machine: &mut Machine, message: &dyn Any) {}
 
-    /// The faults have stopped: a client makes the requests that show a recovery after `entries`.
-    fn conclude(&mut self, now: u64, entries: &[Entry]) {}
+    /// Answers a packet that a program has sent to the `agent_host` of its machine.
+    fn serve(&mut self, packet: &Packet) -> Option<Packet> {
+        None
+    }
 
     /// Whether it has work left.
     fn is_busy(&self) -> bool {
@@ -59,8 +63,11 @@ pub trait Agent: Debug + DynClone {
         false
     }
 
-    /// A script that it has started has ended.
-    fn on_script(&mut self, machine: &mut Machine, is_success: bool) {}
+    /// Sees a line that a program has written through an assertion SDK.
+    fn on_assertion(&mut self, line: &str) {}
+
+    /// A program that an agent has started has exited.
+    fn on_exit(&mut self, machine: &mut Machine, exited: &Exited) {}
 
     /// The boot or a run begins, with this seed.
     fn reseed(&mut self, seed: Seed) {}
@@ -77,32 +84,31 @@ pub type Counters = BTreeMap<&'static str, u64>;
 /// A machine during a step.
 #[derive(Debug)]
 pub struct Machine {
-    pub(crate) kernel: protosim_kernel::Machine,
-    pub(crate) supervisor: Supervisor,
+    /// Its simulated Linux.
+    pub kernel: protosim_kernel::Machine,
+    /// Starts and stops its programs.
+    pub supervisor: Supervisor,
     /// Nanoseconds since the start of the run.
-    pub(crate) now: u64,
+    pub now: u64,
     /// The monotonic clock, in nanoseconds.
-    pub(crate) uptime: u64,
+    pub uptime: u64,
     /// A name for the input of this step. The packets that it causes are named after it.
-    pub(crate) cause: u64,
+    pub cause: u64,
     /// The packets that the agent sends.
-    pub(crate) outbox: Vec<Packet>,
-    pub(crate) counters: Counters,
+    pub outbox: Vec<Packet>,
+    /// The statistics of its agents.
+    pub counters: Counters,
 }
 
 impl Machine {
-    pub(crate) fn emit(&mut self, event: Event) {
+    /// Reports an event, which enters the trace and may trigger a fault.
+    pub fn emit(&mut self, event: Event) {
         self.supervisor.events.push(event);
     }
 
     /// Reports that the client begins its operation with this number, or a final one. `server` is
     /// the name of the machine that it asks.
-    pub(crate) fn invoke(
-        &mut self,
-        number: Option<u32>,
-        operation: Operation,
-        server: Option<&str>,
-    ) {
+    pub fn invoke(&mut self, number: Option<u32>, operation: Operation, server: Option<&str>) {
         self.cause = identity_of_text(&operation.text);
         self.emit(Event::Invoked { number, operation, server: server.map(str::to_owned) });
     }
@@ -123,42 +129,36 @@ pub struct ClientSettings {
     pub mutation: Option<Mutation>,
 }
 
-/// Commands for a store. The client answers with [`Event::Responded`].
-#[derive(Clone, Debug)]
-pub struct CommandList {
-    pub(crate) server: u8,
-    /// The planned time of their batch. `None` if they are those of a dump.
-    pub(crate) batch: Option<Time>,
-    pub(crate) commands: Vec<String>,
-}
-
 /// The operations of a client from number `next` up to `until`.
 #[derive(Clone, Debug, Default)]
 pub struct Work {
-    pub(crate) next: u32,
-    pub(crate) until: u32,
+    /// The number of the next operation.
+    pub next: u32,
+    /// The number after that of the last operation.
+    pub until: u32,
     /// The number of the first operation that steps request, and these operations.
     pub(crate) listed: (u32, Vec<Operation>),
 }
 
 impl Work {
     /// Takes new work, but repeats no operation.
-    pub(crate) fn update(&mut self, work: Self) {
+    pub fn update(&mut self, work: Self) {
         *self = Self { next: self.next.max(work.next), ..work };
     }
 
-    pub(crate) const fn is_done(&self) -> bool {
+    /// Whether all operations have begun.
+    pub const fn is_done(&self) -> bool {
         self.next >= self.until
     }
 
     /// The next operation, if a step requests it.
-    pub(crate) fn listed(&self) -> Option<&Operation> {
+    pub fn listed(&self) -> Option<&Operation> {
         let (first, operations) = &self.listed;
         operations.get(self.next.checked_sub(*first)? as usize)
     }
 
     /// Takes the number of the next operation, unless all are done.
-    pub(crate) fn take(&mut self) -> Option<u32> {
+    pub fn take(&mut self) -> Option<u32> {
         let number = Some(self.next).filter(|_| !self.is_done())?;
         self.next += 1;
         Some(number)

@@ -1,18 +1,21 @@
 //! What a machine reports about itself.
 
+use std::any::Any;
 use std::sync::Arc;
 
 use protosim_engine::engine::process::{self, identity_of_text};
 use protosim_engine::faults::plan::{CRASH_POINT, REACHED};
-use protosim_engine::format::counted;
 use protosim_engine::run::{ClientEvent, FindingKind, Relevance};
 
 use super::output;
-use crate::history::{Answer, JobId, Operation, Response};
+use crate::history::{Answer, Operation};
 use crate::oracle::Facts;
 
 /// The kind of [`Event::Unsynced`].
-pub(crate) const UNSYNCED: &str = "Unsynced";
+pub const UNSYNCED: &str = "Unsynced";
+
+/// The kind of [`Event::WorkArrived`].
+pub const WORK_ARRIVED: &str = "WorkArrived";
 
 /// The names of the kinds of [`Event`], for the triggers of a scenario.
 pub(crate) const KINDS: &[&str] = &[
@@ -28,7 +31,7 @@ pub(crate) const KINDS: &[&str] = &[
     CRASH_POINT,
     "Commanded",
     "Renamed",
-    "Job",
+    WORK_ARRIVED,
     UNSYNCED,
     REACHED,
 ];
@@ -70,13 +73,16 @@ pub enum Event {
     Renamed,
     /// A thread is at the place in its code with this name.
     Reached(&'static str),
-    /// A packet with the ID of this job has reached the server.
-    Job(JobId),
-    /// This probe is done, so its worker must leave the next one to the others.
-    Served(JobId),
-    /// A client has the outcomes of all its commands.
-    Responded(Arc<[Response]>),
-    /// A reply has left the store before a new change of this path was durable.
+    /// A packet about this piece of background work has reached the server.
+    WorkArrived(String),
+    /// An agent reports something to the recorder of its workload.
+    Reported {
+        /// Its description in traces.
+        text: String,
+        /// The data, whose type only the workload knows.
+        data: Arc<dyn Any + Send + Sync>,
+    },
+    /// A reply has left a server before a new change of this path was durable.
     Unsynced(String),
     /// The facts of the server have changed, as the words say. These are all of them.
     Shown(String, Facts),
@@ -107,7 +113,8 @@ pub struct Violation {
 }
 
 impl Event {
-    pub(crate) fn violated(
+    /// The violation of a property, with the fields of its finding.
+    pub fn violated(
         kind: FindingKind,
         property: &'static str,
         place: String,
@@ -139,11 +146,10 @@ impl Event {
             Self::CrashPoint(words) => format!("is at the moment {words}"),
             Self::Renamed => "has renamed a file".to_owned(),
             Self::Reached(place) => format!("reaches `{place}`"),
-            Self::Job(job) => format!("hears of job {job}"),
-            Self::Served(job) => format!("sees that job {job} is done"),
-            Self::Responded(all) => format!("has {}", counted(all.len() as u64, "outcome")),
+            Self::WorkArrived(work) => format!("hears of {work}"),
             Self::Unsynced(path) => format!("replies before {path} is synced"),
             Self::Shown(text, _)
+            | Self::Reported { text, .. }
             | Self::Damaged(text)
             | Self::Noted(text)
             | Self::Aborted(text) => text.clone(),
@@ -182,9 +188,8 @@ impl Event {
             | Self::Syncing(_)
             | Self::CrashPoint(_)
             | Self::Renamed
-            | Self::Job(_)
-            | Self::Served(_)
-            | Self::Responded(_)
+            | Self::WorkArrived(_)
+            | Self::Reported { .. }
             | Self::Commanded
             | Self::Sent(_)
             | Self::Ready
@@ -206,8 +211,7 @@ impl process::Event for Event {
             Self::Logged(_) => 6,
             Self::Syncing(_) => 7,
             Self::Sent(_)
-            | Self::Served(_)
-            | Self::Responded(_)
+            | Self::Reported { .. }
             | Self::Shown(..)
             | Self::Damaged(_)
             | Self::Noted(_)
@@ -217,7 +221,7 @@ impl process::Event for Event {
             Self::CrashPoint(_) => 9,
             Self::Commanded => 10,
             Self::Renamed => 11,
-            Self::Job(_) => 12,
+            Self::WorkArrived(_) => 12,
             Self::Unsynced(_) => 13,
             Self::Reached(_) => 14,
         };

@@ -1,11 +1,13 @@
 //! A machine as a node of the engine: its clocks, its packets and its power.
 
+use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::net::Ipv4Addr;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::process::{Context, Input, MessageInfo, Process};
 use protosim_engine::engine::random::Keyed;
 use protosim_engine::engine::{
@@ -15,15 +17,13 @@ use protosim_engine::run::NOT_SIMULATED;
 use protosim_kernel::{self as kernel, Clocks, Core, Exit, Packet, SharedChange, Storage, Stream};
 use protosim_linux::Host;
 
-use super::agent::{Agent, CommandList, Counters, Machine, Work};
-use super::control::{CONTROL_ADDRESS, Control};
+use super::agent::{Agent, Counters, Machine, Work};
 use super::event::{self, Event};
 use super::outage::Outages;
 use super::supervisor::{Goal, Purpose, Supervisor};
 use super::{assertions, provision};
-use crate::config::{Config, ConfigError, MachineConfig, Program, address};
+use crate::config::{Config, MachineConfig, Program, address};
 use crate::dns::{NAME_SERVER, Queries, Zone};
-use crate::history::Entry;
 
 /// The monotonic clock of a machine when its first program starts. Zero often means "never".
 const UPTIME: Span = Span::from_secs(1);
@@ -84,24 +84,16 @@ pub enum Order {
     EndHolds,
     /// See [`Agent::assign`].
     Work(Work),
-    /// See [`Agent::send`].
-    Send(CommandList),
-    /// See [`Agent::conclude`].
-    Conclude(Vec<Entry>),
-    /// The run ends: report unfinished lines, and start the command in the key `check`.
-    Check,
+    /// See [`Agent::on_message`].
+    Message(Arc<dyn Any + Send + Sync>),
+    /// The run ends: report unfinished lines, and panics that have begun.
+    FlushOutput,
     /// Create the file at this path, with this text.
     Install(&'static str, String),
     /// Run a program, and keep its output.
     Exec(Arc<Program>),
     /// Press keys of the user's terminal.
     Type(Vec<u8>),
-    /// Answer the oldest request of the suite for a fault.
-    Respond(Result<(), String>),
-    /// Start a command of a test template, which has this number.
-    StartTest(u32, Arc<Program>),
-    /// Kill all of those.
-    KillTests,
 }
 
 /// What a command has printed on a machine, and how it has ended.
@@ -119,7 +111,8 @@ pub struct Execution {
 #[derive(Debug)]
 pub struct Node {
     pub(crate) machine: Machine,
-    pub(crate) agent: Option<Box<dyn Agent>>,
+    /// At most one for each workload.
+    pub(crate) agents: Vec<Box<dyn Agent>>,
     pub(crate) surroundings: Rc<Surroundings>,
     /// Its packets that were under way at the end of the boot. The run sends them again.
     pub(crate) in_flight: Vec<(NodeIndex, Message)>,
@@ -127,16 +120,16 @@ pub struct Node {
     pub(crate) syscalls: RefCell<Vec<kernel::TracedCall>>,
     /// The words of the crash point or the failpoint at which the last step has ended.
     pub(crate) crash_point: Option<String>,
-    /// How often it has got [`Order::Exec`], and the result of the last one.
-    pub(crate) executions: u32,
-    pub(crate) execution: Execution,
+    /// How often it has got [`Order::Exec`].
+    pub executions: u32,
+    /// The result of the last one.
+    pub execution: Execution,
     /// What the user's terminal has shown, until it is taken.
     pub(crate) screen: RefCell<Vec<u8>>,
     /// The number of the latest change of a file that [`Event::Unsynced`] has reported.
     unsynced: u64,
     outages: Outages,
     queries: Queries,
-    pub(crate) control: Control,
     /// The answers to packets that reach no running machine, and when they are due.
     errors: VecDeque<(u64, Packet)>,
     /// The node's clock at the start of the run.
@@ -181,7 +174,7 @@ impl Surroundings {
         node: NodeIndex,
         own: &MachineConfig,
         seed: Seed,
-    ) -> Result<kernel::Machine, ConfigError> {
+    ) -> Result<kernel::Machine, Diagnostic> {
         let config = provision::config(&self.config, node, own);
         let mut kernel = self.host.machine(config, seed.number()).map_err(|it| it.to_string())?;
         provision::add_files(&mut kernel, own).map_err(|it| it.to_string())?;
@@ -195,7 +188,7 @@ impl Node {
         node: NodeIndex,
         config: &Arc<MachineConfig>,
         seed: Seed,
-    ) -> Result<Self, ConfigError> {
+    ) -> Result<Self, Diagnostic> {
         let machine = Machine {
             kernel: surroundings.kernel(node, config, seed)?,
             supervisor: Supervisor::new(Arc::clone(config), &surroundings.config),
@@ -207,7 +200,7 @@ impl Node {
         };
         Ok(Self {
             machine,
-            agent: None,
+            agents: Vec::new(),
             surroundings: Rc::clone(surroundings),
             in_flight: Vec::new(),
             syscalls: RefCell::default(),
@@ -218,7 +211,6 @@ impl Node {
             unsynced: 0,
             outages: Outages::default(),
             queries: Queries::default(),
-            control: Control::default(),
             errors: VecDeque::new(),
             began: LocalTime::ZERO,
             booted: (LocalTime::ZERO, 0),
@@ -237,7 +229,7 @@ impl Node {
         };
         Self {
             machine,
-            agent: self.agent.clone(),
+            agents: self.agents.clone(),
             surroundings: Rc::clone(surroundings),
             in_flight: self.in_flight.clone(),
             syscalls: RefCell::default(),
@@ -246,31 +238,32 @@ impl Node {
             screen: RefCell::default(),
             outages: self.outages.clone(),
             queries: self.queries.clone(),
-            control: self.control.clone(),
             errors: self.errors.clone(),
             ..*self
         }
     }
 
-    pub(crate) const fn supervisor(&self) -> &Supervisor {
+    /// The agent of type `A`, if the machine has one.
+    pub fn agent<A: Agent>(&self) -> Option<&A> {
+        self.agents.iter().find_map(|agent| <dyn Any>::downcast_ref(&**agent))
+    }
+
+    /// The supervisor of its programs.
+    pub const fn supervisor(&self) -> &Supervisor {
         &self.machine.supervisor
     }
 
     /// Whether the client has work left.
-    pub(crate) fn is_busy(&self) -> bool {
-        self.agent.as_ref().is_some_and(|agent| agent.is_busy())
-            || self.supervisor().job(Purpose::Workload).is_some()
+    pub fn is_busy(&self) -> bool {
+        self.agents.iter().any(|agent| agent.is_busy())
+            || self.supervisor().job(Purpose::Main).is_some()
     }
 
     fn receive(&mut self, Message { packet, identity }: Message) {
         self.machine.cause = identity;
         if self.outages.is_on() {
             self.machine.outbox.extend(self.outages.refuse(&packet, self.machine.uptime));
-        } else if !self
-            .agent
-            .as_mut()
-            .is_some_and(|agent| agent.on_packet(&mut self.machine, &packet))
-        {
+        } else if !self.agents.iter_mut().any(|agent| agent.on_packet(&mut self.machine, &packet)) {
             self.machine.kernel.receive(packet);
         }
     }
@@ -282,28 +275,30 @@ impl Node {
         } else if let Order::Intervene(Intervention::EndOutage { silent }) = order {
             self.outages.end(silent);
         }
-        match (order, &mut self.agent) {
-            (Order::Reach(goal), _) => supervisor.goal = supervisor.goal.max(goal),
-            (Order::Intervene(what), _) => supervisor.intervene(kernel, *uptime, what),
-            (Order::EndHolds, _) => kernel.end_holds(),
-            (Order::Work(work), Some(agent)) => agent.assign(*now, work),
-            (Order::Conclude(entries), Some(agent)) => agent.conclude(*now, &entries),
-            (Order::Send(list), Some(agent)) => agent.send(*now, list),
-            (Order::Work(_) | Order::Conclude(_) | Order::Send(_), None) => {}
-            (Order::Type(keys), _) => kernel.type_keys(&keys),
-            (Order::Respond(result), _) => {
-                self.control.respond(result).into_iter().for_each(|packet| kernel.receive(packet));
+        match order {
+            Order::Reach(goal) => supervisor.goal = supervisor.goal.max(goal),
+            Order::Intervene(what) => supervisor.intervene(kernel, *uptime, what),
+            Order::EndHolds => kernel.end_holds(),
+            Order::Work(work) => {
+                for agent in &mut self.agents {
+                    agent.assign(*now, work.clone());
+                }
             }
-            (Order::StartTest(number, program), _) => {
-                supervisor.start_test(kernel, number, program);
+            Order::Message(message) => {
+                for agent in &mut self.agents {
+                    agent.on_message(&mut self.machine, &*message);
+                }
             }
-            (Order::KillTests, _) => supervisor.kill_tests(kernel),
-            (Order::Check, _) => supervisor.check(kernel),
-            (Order::Install(path, text), _) => {
+            Order::Type(keys) => kernel.type_keys(&keys),
+            Order::FlushOutput => {
+                kernel.end_lines();
+                supervisor.report_panics();
+            }
+            Order::Install(path, text) => {
                 let error = kernel.install(path, Some(text.as_bytes()), 0o644).err();
                 supervisor.events.extend(error.map(|error| Event::Aborted(error.to_string())));
             }
-            (Order::Exec(program), _) => {
+            Order::Exec(program) => {
                 self.executions += 1;
                 self.execution = Execution::default();
                 supervisor.start(kernel, Purpose::Exec, program);
@@ -327,33 +322,40 @@ impl Node {
     /// Gives the programs what is due. Returns whether they have new work.
     fn feed(&mut self) -> bool {
         let Machine { kernel, supervisor, uptime, .. } = &mut self.machine;
-        let has_started = supervisor.advance(kernel, *uptime);
-        self.agent.as_mut().is_some_and(|agent| agent.poll(&mut self.machine)) || has_started
+        let mut has_work = supervisor.advance(kernel, *uptime);
+        for agent in &mut self.agents {
+            has_work |= agent.poll(&mut self.machine);
+        }
+        has_work
     }
 
     fn on_line(&mut self, job: kernel::Job, stream: Stream, text: String) {
-        let Self { machine, agent, .. } = self;
+        let Self { machine, agents, .. } = self;
         let config = &machine.supervisor.config;
-        if config.is_client
+        if config.is_client()
             && let Some(event) = assertions::verdict(&config.name, &text)
         {
             machine.emit(event);
-        } else if !agent.as_mut().is_some_and(|agent| agent.on_line(machine, job, stream, &text)) {
+        } else if !agents.iter_mut().any(|agent| agent.on_line(machine, job, stream, &text)) {
             machine.supervisor.on_line(machine.uptime, job, text);
         }
     }
 
     /// Takes an event of the kernel. Returns it if it is a packet.
     fn on_event(&mut self, event: kernel::Event) -> Option<Packet> {
-        let Self { machine, agent, execution, .. } = self;
+        let Self { machine, agents, execution, .. } = self;
         let has = |job, purpose| machine.supervisor.job(purpose) == Some(job);
         match event {
             kernel::Event::Packet(packet) => {
-                agent.iter_mut().for_each(|agent| agent.on_sent(machine.now, &packet));
+                agents.iter_mut().for_each(|agent| agent.on_sent(machine.now, &packet));
                 return Some(packet);
             }
             kernel::Event::Line { stream: Stream::Assertions, text, .. } => {
-                machine.supervisor.on_assertion(&text);
+                for agent in agents {
+                    agent.on_assertion(&text);
+                }
+                let supervisor = &mut machine.supervisor;
+                supervisor.events.extend(assertions::read(&supervisor.config.name, &text));
             }
             kernel::Event::Line { job, stream, text } if has(job, Purpose::Exec) => {
                 let Execution { stdout, stderr, .. } = execution;
@@ -363,13 +365,14 @@ impl Node {
                 self.on_line(job, stream, text);
             }
             kernel::Event::Exited { job, exit } => {
-                let is_script = has(job, Purpose::Script) || has(job, Purpose::Request);
                 if has(job, Purpose::Exec) {
                     execution.exit = Some(exit);
                 }
-                machine.supervisor.on_exit(&mut machine.kernel, machine.uptime, job, exit);
-                if is_script && let Some(agent) = agent {
-                    agent.on_script(machine, exit == Exit::Code(0));
+                let Machine { kernel, supervisor, uptime, .. } = machine;
+                if let Some(exited) = supervisor.on_exit(kernel, *uptime, job, exit) {
+                    for agent in agents {
+                        agent.on_exit(machine, &exited);
+                    }
                 }
             }
             kernel::Event::Crashed { job, program, signal, has_parent, backtrace } => {
@@ -411,12 +414,12 @@ impl Node {
         None
     }
 
-    /// The event for a reply of a store that a power loss at this moment may take back.
+    /// The event for a reply to a client that a power loss at this moment may take back.
     fn unsynced(&mut self, packet: &Packet) -> Option<Event> {
         let config = &self.surroundings.config;
         let clients = address(config.names.servers)..address(self.surroundings.nodes);
         let is_reply = !packet.data().is_empty() && clients.contains(&packet.to);
-        if config.store.is_none() || !is_reply {
+        if !config.load.reports_unsynced_replies || !is_reply {
             return None;
         }
         let path;
@@ -463,10 +466,11 @@ impl Node {
         if packet.to == NAME_SERVER {
             return self.ask_name_server(packet, context);
         }
-        if packet.to == CONTROL_ADDRESS && self.supervisor().config.runs_suite {
-            let answer =
-                self.control.receive(packet).map(|answer| (self.machine.uptime + 1, answer));
-            return answer.into_iter().for_each(|answer| self.errors.push_front(answer));
+        if packet.to == provision::AGENT_ADDRESS && self.supervisor().config.agent_host.is_some() {
+            if let Some(answer) = self.agents.iter_mut().find_map(|agent| agent.serve(packet)) {
+                self.errors.push_front((self.machine.uptime + 1, answer));
+            }
+            return;
         }
         if self.outages.swallow(packet) {
             return;
@@ -520,7 +524,7 @@ impl Process for Node {
         let mut node = nodes.borrow_mut()[boot.node.index()].take().expect("a node boots once");
         node.machine.kernel.reseed(boot.seed.number());
         node.machine.counters.clear();
-        node.agent.iter_mut().for_each(|agent| agent.reseed(boot.seed));
+        node.agents.iter_mut().for_each(|agent| agent.reseed(boot.seed));
         let booted = (boot.now, UPTIME.plus(node.surroundings.age).as_ns());
         Self { began: boot.now, booted, ..node }
     }
@@ -540,7 +544,7 @@ impl Process for Node {
         kernel.reseed(boot.seed.number());
         self.errors.clear();
         (self.outages, self.queries) = Default::default();
-        self.agent.iter_mut().for_each(|agent| agent.lose_power());
+        self.agents.iter_mut().for_each(|agent| agent.lose_power());
         self.booted = (boot.now, UPTIME.as_ns());
     }
 
@@ -604,8 +608,10 @@ impl Process for Node {
         let own =
             own.chain(self.errors.front().map(|(due, _)| *due)).chain(self.queries.deadline());
         let own = own.map(|time| booted.plus(Span::from_ns(time.saturating_sub(uptime))));
-        let agent = self.agent.as_ref().filter(|_| supervisor.is_ready());
-        let agent = agent.and_then(|agent| agent.deadline());
+        if !supervisor.is_ready() {
+            return own.min();
+        }
+        let agent = self.agents.iter().filter_map(|agent| agent.deadline());
         own.chain(agent.map(|elapsed| self.began.plus(Span::from_ns(elapsed)))).min()
     }
 }

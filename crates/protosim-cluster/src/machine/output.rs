@@ -254,7 +254,7 @@ const MONTHS: [&str; 12] =
     ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 
 /// A line without dates and the words that contain digits, such as addresses and identifiers.
-pub(crate) fn constant(line: &str) -> String {
+pub fn constant(line: &str) -> String {
     let words = line.split(|it: char| it.is_whitespace() || ",\"{}".contains(it));
     let words = words.filter(|word| word.contains(char::is_alphabetic) && !MONTHS.contains(word));
     let words: Vec<&str> =

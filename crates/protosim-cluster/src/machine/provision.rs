@@ -5,9 +5,11 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 use protosim_engine::engine::NodeIndex;
 use protosim_kernel::{self as kernel, Forward};
 
-use super::control::{CONTROL_ADDRESS, CONTROL_NAME};
 use crate::config::{Config, MachineConfig, address};
 use crate::dns::{self, NAME_SERVER};
+
+/// The address of a machine's `agent_host`. Packets to it never leave the machine.
+pub(super) const AGENT_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 252);
 
 /// Docker's name server. Configurations of proxies often have its address.
 const EMBEDDED_DNS: Forward = Forward {
@@ -29,9 +31,11 @@ pub(super) fn config(cluster: &Config, node: NodeIndex, own: &MachineConfig) -> 
             cluster.hosts().filter(|host| cluster.dns.is_none() || host.1 == config.address);
         config.hosts = hosts.map(|(name, address)| (name.to_owned(), address)).collect();
         config.visible.clone_from(&cluster.host.shared);
-        config.forwards.extend(published_ports(cluster).into_iter().filter(|_| own.is_client));
+        config.forwards.extend(published_ports(cluster).into_iter().filter(|_| own.is_client()));
     }
-    config.hosts.extend(own.runs_suite.then(|| (CONTROL_NAME.to_owned(), CONTROL_ADDRESS)));
+    if let Some(host) = own.agent_host {
+        config.hosts.push((host.to_owned(), AGENT_ADDRESS));
+    }
     config
 }
 

@@ -9,12 +9,10 @@ use protosim_engine::format;
 use protosim_engine::run::{FindingKind, NOT_SIMULATED, RunningProgram, intern};
 use protosim_kernel::{DiskFault, Exit, HeldAt, Hold, Job, Machine, Signal, Stall};
 
-use super::assertions;
 use super::event::Event;
-use super::junit::{self, Test};
 use super::lifecycle::Lifecycle;
 use super::output::{self, Panic, Tail};
-use crate::config::{Config, MachineConfig, Program};
+use crate::config::{Config, FaultMix, MachineConfig, Program};
 use crate::oracle::Facts;
 
 /// A program shows a fact with a line that has this prefix, and then `NAME=VALUE`.
@@ -46,24 +44,46 @@ pub enum Goal {
     Running,
 }
 
+/// Why a program runs. That decides who judges its exit, and when it is killed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Purpose {
+pub enum Purpose {
+    /// A step of the key `setup`.
     Setup,
-    /// The program with this position in the key `run`.
+    /// The program with this index in the key `run`.
     Service(usize),
     /// A service that was asked to stop.
     Stopping,
+    /// The command that tests readiness.
     Probe,
-    Workload,
-    /// An administrative script. Faults may make it fail.
-    Script,
-    /// A command that is one operation of a client.
-    Request,
-    Check,
-    /// A command of the user, who judges its end.
+    /// A check or a debugging command, whose caller judges its exit.
     Exec,
-    /// The command of a test template with this number.
-    Test(u32),
+    /// An agent's long-running command. Its client is busy until it exits.
+    Main,
+    /// An agent's administrative script.
+    Script,
+    /// An agent's command for a single operation. Traces show the operation instead.
+    Request,
+    /// An agent's numbered command on a server. As with `docker exec`, it dies with the services.
+    Attached(u32),
+}
+
+/// A program that an agent has started, after its exit.
+#[derive(Debug)]
+pub struct Exited {
+    /// What it was started as.
+    pub purpose: Purpose,
+    /// Its command.
+    pub program: Arc<Program>,
+    /// How it has ended.
+    pub exit: Exit,
+    tail: Tail,
+}
+
+impl Exited {
+    /// Whether it has exited with 0.
+    pub fn is_success(&self) -> bool {
+        self.exit == Exit::Code(0)
+    }
 }
 
 impl Purpose {
@@ -107,11 +127,12 @@ enum Stage {
     Ready,
 }
 
-/// Times are readings of the machine's monotonic clock.
+/// The init system of one machine. Times are readings of the machine's monotonic clock.
 #[derive(Clone, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "independent facts about a machine")]
-pub(crate) struct Supervisor {
-    pub(crate) config: Arc<MachineConfig>,
+pub struct Supervisor {
+    /// The machine's programs, with the parameters of this run.
+    pub config: Arc<MachineConfig>,
     timeout: Span,
     /// The longest pause before a service that has exited starts again.
     pause_max: Span,
@@ -125,13 +146,6 @@ pub(crate) struct Supervisor {
     pub(crate) facts: Facts,
     /// `None` unless it is a server with an image.
     pub(crate) lifecycle: Option<Lifecycle>,
-    /// The results of its suite, if that has written any.
-    pub(crate) tests: Option<Vec<Test>>,
-    /// Whether a program has sent the event `setup_complete` of Antithesis.
-    pub(crate) is_set_up: bool,
-    /// The number of the last command of a test template that it has got, and how many succeeded.
-    pub(crate) last_test: u32,
-    pub(crate) tests_passed: u32,
     /// The places in the code at which a stall has held a thread.
     pub(crate) held_at: BTreeSet<&'static str>,
     has_failed: bool,
@@ -155,21 +169,21 @@ pub(crate) struct Supervisor {
 
 impl Supervisor {
     pub(crate) fn new(config: Arc<MachineConfig>, cluster: &Config) -> Self {
-        let longest = PAUSE_MAX.min(cluster.patience().percent(30));
+        let longest = PAUSE_MAX.min(cluster.recovery_timeout().percent(30));
         let keys = config.container.iter().flat_map(|container| &container.unenforced);
         let events = keys
             .map(|key| Event::Mark { name: format!("{NOT_SIMULATED}`{key}`"), is_reached: true })
             .collect();
         Self {
-            lifecycle: config.container.clone().filter(|_| !config.is_client).map(Lifecycle::new),
-            tests: None,
-            is_set_up: false,
-            last_test: 0,
-            tests_passed: 0,
+            lifecycle: config.container.clone().filter(|_| !config.is_client()).map(Lifecycle::new),
             config,
             timeout: cluster.timeout,
-            pause_max: if cluster.is_application { longest } else { Span::ZERO }
-                .max(cluster.timeout),
+            pause_max: if cluster.faults.mix == FaultMix::Application {
+                longest
+            } else {
+                Span::ZERO
+            }
+            .max(cluster.timeout),
             started: (0, 0),
             goal: Goal::Idle,
             was_ready: false,
@@ -199,7 +213,8 @@ impl Supervisor {
         self.steps_done == self.config.setup.len()
     }
 
-    pub(crate) fn is_ready(&self) -> bool {
+    /// Whether the services run, and meet all readiness conditions.
+    pub fn is_ready(&self) -> bool {
         self.stage == Stage::Ready
     }
 
@@ -226,7 +241,8 @@ impl Supervisor {
             .min()
     }
 
-    pub(crate) fn job(&self, purpose: Purpose) -> Option<Job> {
+    /// The process group that runs for this purpose, if any.
+    pub fn job(&self, purpose: Purpose) -> Option<Job> {
         self.tasks.iter().find(|(_, task)| task.purpose == purpose).map(|(job, _)| *job)
     }
 
@@ -322,17 +338,12 @@ impl Supervisor {
         false
     }
 
-    /// Returns whether the program has started.
-    pub(crate) fn start(
-        &mut self,
-        kernel: &mut Machine,
-        purpose: Purpose,
-        program: Arc<Program>,
-    ) -> bool {
+    /// Starts a program. If that fails, it fails the run and returns false.
+    pub fn start(&mut self, kernel: &mut Machine, purpose: Purpose, program: Arc<Program>) -> bool {
         match kernel.start(&program.command).map_err(|error| error.to_string()) {
             Ok(job) => {
                 // Only an agent writes to a program. Others would wait for input in vain.
-                let reads = self.config.is_client
+                let reads = self.config.is_client()
                     || self.config.ready.handshake.is_some()
                     || self.lifecycle.as_ref().is_some_and(|it| it.config.keeps_input);
                 if !reads || purpose != Purpose::Service(0) {
@@ -364,40 +375,13 @@ impl Supervisor {
         }
     }
 
-    /// Starts a command of a test template, unless the container has stopped meanwhile.
-    pub(crate) fn start_test(&mut self, kernel: &mut Machine, number: u32, program: Arc<Program>) {
-        self.last_test = number;
-        if self.is_ready() {
-            self.start(kernel, Purpose::Test(number), program);
-        }
-    }
-
-    pub(crate) fn kill_tests(&mut self, kernel: &mut Machine) {
+    /// Kills all [attached](Purpose::Attached) commands.
+    pub fn kill_attached(&mut self, kernel: &mut Machine) {
         for (job, task) in
-            self.tasks.extract_if(.., |_, task| matches!(task.purpose, Purpose::Test(_)))
+            self.tasks.extract_if(.., |_, task| matches!(task.purpose, Purpose::Attached(_)))
         {
             kernel.kill(job);
             self.events.push(Event::Noted(format!("kills {}", task.program.name)));
-        }
-    }
-
-    /// Reads the results of the suite. Returns whether a test has failed, and so explains the exit.
-    fn report_tests(&mut self, kernel: &mut Machine, exit: Exit) -> bool {
-        self.tests = junit::collect(kernel);
-        let (before, all) = (self.events.len(), self.tests.as_deref().unwrap_or_default());
-        self.events.extend(all.iter().filter_map(|test| test.violation(all)));
-        // Shells use the higher codes for commands that are missing or were killed.
-        self.events.len() > before && matches!(exit, Exit::Code(..126))
-    }
-
-    /// The run ends: reports unfinished lines, and starts the final check.
-    pub(crate) fn check(&mut self, kernel: &mut Machine) {
-        kernel.end_lines();
-        self.report_panics();
-        if !self.has_decayed
-            && let Some(check) = self.config.check.clone()
-        {
-            self.start(kernel, Purpose::Check, check);
         }
     }
 
@@ -463,9 +447,9 @@ impl Supervisor {
     }
 
     /// Kills the services. They start again at once, unless a fault keeps them stopped.
-    pub(crate) fn kill_services(&mut self, kernel: &mut Machine, now: u64) {
+    pub fn kill_services(&mut self, kernel: &mut Machine, now: u64) {
         self.report_panics();
-        self.kill_tests(kernel);
+        self.kill_attached(kernel);
         self.tasks.retain(|job, task| {
             let ends = matches!(
                 task.purpose,
@@ -515,12 +499,6 @@ impl Supervisor {
         self.events.push(Event::Noted(format!("holds thread {thread} for {span} {at}")));
     }
 
-    /// Takes a line of an SDK of Antithesis.
-    pub(crate) fn on_assertion(&mut self, line: &str) {
-        self.is_set_up |= line.contains("\"antithesis_setup\"");
-        self.events.extend(assertions::read(&self.config.name, line));
-    }
-
     pub(crate) fn on_line(&mut self, now: u64, job: Job, line: String) {
         if let Some((name, value)) = line.strip_prefix(FACT).and_then(|it| it.split_once('=')) {
             let is_alive = self.tasks.contains_key(&job);
@@ -556,7 +534,7 @@ impl Supervisor {
             let message =
                 format!("{} logs a line that matches `{pattern}`:\n\n    {line}", config.name);
             let place = format!("`{pattern}` on {}", config.kind);
-            Event::violated(FindingKind::Safety, "forbidden-log", place, message)
+            Event::violated(FindingKind::Safety, "no-forbidden-log", place, message)
         });
         self.events.push(Event::Logged(line));
         self.events.extend(leads.into_iter().chain(violation));
@@ -574,17 +552,24 @@ impl Supervisor {
     }
 
     /// The program has answered the handshake of its agent.
-    pub(crate) const fn on_handshake(&mut self) {
+    pub const fn on_handshake(&mut self) {
         self.stage = Stage::Logged;
     }
 
-    pub(crate) fn on_exit(&mut self, kernel: &mut Machine, now: u64, job: Job, exit: Exit) {
+    /// Judges the exit of a program. If an agent has started it, returns it for that agent instead.
+    pub(crate) fn on_exit(
+        &mut self,
+        kernel: &mut Machine,
+        now: u64,
+        job: Job,
+        exit: Exit,
+    ) -> Option<Exited> {
         self.report_panics();
-        let Some(mut task) = self.tasks.remove(&job) else { return };
+        let mut task = self.tasks.remove(&job)?;
         task.tail.end(now);
         if matches!(task.purpose, Purpose::Service(_) | Purpose::Stopping) {
             self.forget_facts();
-            self.kill_tests(kernel);
+            self.kill_attached(kernel);
         }
         let (how, is_success) = (exit_text(exit), exit == Exit::Code(0));
         if task.purpose.is_reported() {
@@ -628,25 +613,29 @@ impl Supervisor {
             Purpose::Stopping if self.config.grace.is_some() => {
                 self.wait_until = Some(now + AFTER_KILL.as_ns());
             }
-            Purpose::Stopping | Purpose::Script | Purpose::Request | Purpose::Exec => {}
-            Purpose::Workload if self.config.runs_suite && self.report_tests(kernel, exit) => {}
-            Purpose::Test(_) if is_success => {
-                self.tests_passed += 1;
-                self.events.push(Event::Mark {
-                    name: format!("{} succeeds", task.program.name),
-                    is_reached: true,
-                });
+            Purpose::Stopping | Purpose::Exec => {}
+            Purpose::Main | Purpose::Script | Purpose::Request | Purpose::Attached(_) => {
+                let Task { purpose, program, tail, .. } = task;
+                return Some(Exited { purpose, program, exit, tail });
             }
-            Purpose::Test(_) => self.fail(FindingKind::Safety, "test-command", &death, ""),
-            Purpose::Workload | Purpose::Check if is_success => {}
             Purpose::Setup => self.fail(FindingKind::Panic, "setup", &death, ""),
-            Purpose::Workload => self.fail(FindingKind::Safety, "workload", &death, ""),
-            Purpose::Check => self.fail(FindingKind::Safety, "check", &death, ""),
             Purpose::Service(_) => {
                 let hint = self.exit_hint(is_success);
                 self.fail(FindingKind::Panic, "no-crash", &death, hint);
             }
         }
+        None
+    }
+
+    /// Fails the run because an exit violates `property`. The report has the program's last lines.
+    pub fn reject_exit(&mut self, property: &'static str, exited: &Exited) {
+        let death = Death {
+            program: &exited.program.name,
+            how: exit_text(exited.exit),
+            cause: exited.tail.cause().unwrap_or_default(),
+            tail: &exited.tail,
+        };
+        self.fail(FindingKind::Safety, property, &death, "");
     }
 
     fn on_failed_probe(&mut self, now: u64) {
@@ -735,7 +724,7 @@ impl Supervisor {
 
     /// What the machine is doing, for the report of a cluster that is stuck: the part of the
     /// signature, and the last lines of each program.
-    pub(crate) fn account(&self) -> (String, String) {
+    pub fn account(&self) -> (String, String) {
         let (name, mut error, mut text) = (&self.config.name, String::new(), String::new());
         for task in self.tasks.values().filter(|task| task.purpose != Purpose::Probe) {
             text += &format!("\n\n{} on {name} runs.{}", task.program.name, task.tail.paragraph());
@@ -778,7 +767,7 @@ fn set_disk(kernel: &mut Machine, percent: u64, failure: DiskFailureMode) {
     kernel.set_disk_fault(DiskFault::Full, failure.writes == Some(WriteFault::Full));
 }
 
-fn exit_text(exit: Exit) -> String {
+pub(crate) fn exit_text(exit: Exit) -> String {
     match exit {
         Exit::Code(code) => format!("exits with code {code}"),
         Exit::Signal(signal) => format!("dies of {signal}"),

@@ -6,16 +6,16 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::{NodeIndex, Seed, Setup, Span, Stop, Time, World};
 use protosim_engine::format;
 use protosim_engine::run::{Finding, FindingKind, RunObserver, Verdict, Watch, Watched};
 use protosim_linux::{Host, SpinLoop};
 
-use super::composer;
 use super::monitor::{Monitor, Notes, Record};
 use crate::capture::Tap;
 use crate::cluster::Cluster;
-use crate::config::{Config, ConfigError, Origin};
+use crate::config::Config;
 use crate::machine::{Blueprint, Goal, Machine, Node, Order, Surroundings};
 use crate::scenario::{Programs, Section};
 
@@ -104,7 +104,7 @@ fn simulate(
         Err(error) => return failed(Verdict::Unknown(error.to_string())),
     };
     let goal = if section.boot { Goal::Installed } else { Goal::Running };
-    let result = run(&mut world, &cluster.config, goal);
+    let result = run(&mut world, cluster, goal);
     let age = world.now().since(Time::ZERO);
     let mut in_flight: Vec<_> = world.network().in_flight().cloned().collect();
     in_flight.sort_by_key(|packet| (packet.sent, packet.name));
@@ -131,15 +131,16 @@ fn world(
     host: &Rc<Host>,
     section: &Section,
     tap: &mut Option<Tap>,
-) -> Result<Watched<Programs>, ConfigError> {
+) -> Result<Watched<Programs>, Diagnostic> {
     let surroundings = Rc::new(Surroundings::new(host, &cluster.config));
     let mut nodes = Vec::new();
     for (index, config) in (0..).map(NodeIndex::new).zip(&cluster.with(&section.settings)?.machines)
     {
         let mut node = Node::new(&surroundings, index, config, SEED)?;
         node.machine.kernel.trace(tap.as_ref().is_some_and(Tap::has_syscalls));
-        if !config.is_client {
-            node.agent = Arc::clone(&cluster.workload).sidecar(index);
+        if !config.is_client() {
+            let workloads = cluster.workloads.iter().cloned();
+            node.agents = workloads.filter_map(|workload| workload.sidecar(index)).collect();
         }
         nodes.push(Some(node));
     }
@@ -149,7 +150,8 @@ fn world(
     Ok(World::new(blueprint, setup, SEED, RunObserver { monitor, watch: Watch::default() }))
 }
 
-fn run(world: &mut Watched<Programs>, config: &Config, goal: Goal) -> Result<(), Verdict> {
+fn run(world: &mut Watched<Programs>, cluster: &Cluster, goal: Goal) -> Result<(), Verdict> {
+    let config = &*cluster.config;
     // Each machine that gets further shows that the boot is not stuck.
     let (mut waiting, mut since) = (usize::MAX, Time::ZERO);
     let mut excused = vec![0; config.machines.len()];
@@ -187,10 +189,10 @@ fn run(world: &mut Watched<Programs>, config: &Config, goal: Goal) -> Result<(),
                 refuse_restarts(world, config, &excused)?;
             }
         }
-        while config.has_test_templates()
-            && let Some(finding) = composer::prepare(world, config)
+        while let Some(finding) =
+            cluster.workloads.iter().find_map(|workload| workload.prepare(world))
         {
-            if world.now().since(since) > config.load.suite_limit.max(config.recovery) {
+            if world.now().since(since) > config.drain_timeout().max(config.recovery) {
                 return Err(failed(config, finding));
             }
             advance(world, config, config.timeout.percent(10))?;
@@ -259,7 +261,7 @@ fn report_progress(world: &mut Watched<Programs>) {
 
 fn failed(config: &Config, finding: Finding) -> Verdict {
     let mut message = finding.message + "\n\nThis happens in the boot, before any fault.";
-    if config.origin != Origin::Rust {
+    if config.remedies.has_command_line {
         message += " To see more, replay it with `--logs -` or `--strace calls.txt`.";
     }
     Verdict::Fail(Box::new(Finding { message, at: Time::ZERO, ..finding }))
@@ -300,7 +302,7 @@ pub(super) fn start_machines(
 }
 
 /// The finding about a machine that is not ready. `when` says how long it has had.
-pub(super) fn not_ready(world: &Watched<Programs>, node: NodeIndex, when: &str) -> Finding {
+pub fn not_ready(world: &Watched<Programs>, node: NodeIndex, when: &str) -> Finding {
     let machine = &world.view().latest(node).machine;
     let name = &machine.supervisor.config.name;
     let missing = machine.supervisor.missing(&machine.kernel);

@@ -4,8 +4,7 @@ use protosim_engine::faults::Fault;
 use protosim_engine::run::Driver;
 use protosim_linux::CodeLocation;
 
-use crate::config::Config;
-use crate::machine::TestStatus;
+use crate::cluster::Cluster;
 use crate::scenario::Programs;
 
 /// Without a fault, this many equal exits of a container are no accident.
@@ -14,17 +13,12 @@ const EXITS: u32 = 3;
 /// What a run has not checked by the end of its workload.
 pub(super) fn of(
     run: &Driver<'_, Programs>,
-    config: &Config,
+    cluster: &Cluster,
 ) -> impl Iterator<Item = &'static str> + use<> {
     let all = || run.world.nodes().map(|node| run.world.view().latest(node).supervisor());
     let containers = || all().filter(|it| it.lifecycle.is_some());
     let faults = || run.scenario.steps.iter().filter_map(|step| step.action.fault());
-    let has_no_tests = all()
-        .filter_map(|it| it.tests.as_ref())
-        .any(|tests| tests.iter().all(|test| test.status == TestStatus::Skipped));
-    let is_idle = containers().next().is_some()
-        && run.clients().next().is_none()
-        && !config.has_test_templates();
+    let is_idle = containers().next().is_some() && cluster.workloads.is_empty();
     let keeps_failing = faults().next().is_none() && containers().any(|it| it.equal_exits >= EXITS);
     // Seeds draw exact places, and many of those in vain.
     let is_missed = |fault: &Fault| {
@@ -33,8 +27,7 @@ pub(super) fn of(
             && !all().any(|it| it.held_at.contains(&**place))
     };
     let caveats = [
-        (has_no_tests, "any test: the suite has none, or skips them all"),
-        (is_idle, "the services at work: there is no `[workload]`"),
+        (is_idle, "the services at work: there is no workload"),
         (keeps_failing, "a service that fails again and again without any fault: see `--logs -`"),
         (faults().any(is_missed), "a stall of the scenario: no thread has been held at its place"),
     ];

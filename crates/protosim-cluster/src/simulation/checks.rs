@@ -1,17 +1,20 @@
-//! Runs the user's named checks. Each runs in a fork, so the run itself does not notice.
+//! Runs the commands in the user's `[checks]` table.
 //!
-//! The faults end in that fork. So a check can always reach what it asks, and it has no excuse.
+//! A check passes if it exits with 0 and prints nothing. Each runs in a fork, so the run itself does
+//! not notice. The faults end in that fork, but machines may still be restarting there: a bad exit
+//! code counts as soon as all of them are ready.
 
 use std::sync::Arc;
 
-use protosim_engine::engine::{NodeIndex, NodeSet, Span, Time};
+use protosim_engine::engine::{NodeIndex, Span, Time};
 use protosim_engine::run::{Ended, Finding, FindingKind, Monitor as _};
 use protosim_kernel::Exit;
 
-use super::boot;
 use super::run::Simulation;
+use super::wait::has_corrupt_file;
+use super::{boot, phases};
 use crate::config::{Check, HISTORY_FILE, Holds};
-use crate::machine::{Execution, Goal, Order};
+use crate::machine::{Execution, Goal, Order, exit_text};
 
 /// The most lines of a check's output in a message.
 const LINES: usize = 12;
@@ -38,7 +41,7 @@ impl Simulation {
         let at = self.now();
         for (node, check) in self.checks() {
             if !self.phases.is_twin && (is_end || check.holds == Holds::Always) {
-                match self.fork().examine(node, &check) {
+                match self.fork().examine(node, &check, is_end) {
                     Ok(None) => {}
                     Ok(Some(finding)) => {
                         self.world.monitor_mut().report(Finding { at, ..finding });
@@ -54,49 +57,89 @@ impl Simulation {
         }
     }
 
-    /// Repeats a check until it passes, or until that is too late.
-    fn examine(mut self, node: NodeIndex, check: &Check) -> Result<Option<Finding>, Ended> {
-        let (config, began) = (Arc::clone(&self.cluster.config), self.now());
+    /// Repeats a check in this fork until it passes, or until its failure counts.
+    fn examine(
+        mut self,
+        node: NodeIndex,
+        check: &Check,
+        is_end: bool,
+    ) -> Result<Option<Finding>, Ended> {
+        let config = Arc::clone(&self.cluster.config);
+        let began = self.now();
         let history = self.world.monitor().history().to_json_lines();
+        let earlier_findings = self.world.monitor().record.findings.len();
         self.world.monitor_mut().is_executing = true;
-        self.drive(|run| run.stop_faults(NodeSet::first(run.world.setup().nodes)));
-        let within = if let Holds::Within(span) = check.holds { span } else { Span::ZERO };
+        self.drive(|run| phases::end_faults(run, &config));
+
         loop {
+            let was_ready = self.start_machines();
             self.world.command(node, Order::Install(HISTORY_FILE, history.clone()));
             let execution = self.execute(node, Arc::clone(&check.program))?.unwrap_or_default();
+
+            // At the end the cluster is idle, so a crash or a forbidden line is the check's doing.
+            // Earlier, the run itself goes on and finds those of its workload.
+            if is_end
+                && let Some(finding) = self.world.monitor().record.findings.get(earlier_findings)
+            {
+                return Ok(Some(finding.clone()));
+            }
             let is_silent = execution.stdout.iter().all(|line| line.trim().is_empty());
             if is_silent && execution.exit == Some(Exit::Code(0)) {
                 return Ok(None);
             }
-            let limit = if is_silent { within.max(config.patience()) } else { within };
+            // A program may refuse to work with a corrupt file. Such a run has a caveat.
+            if is_silent && self.drive(|run| has_corrupt_file(run)) {
+                return Ok(None);
+            }
+
+            let is_ready = self.start_machines();
+            let has_excuse = is_silent && !(was_ready && is_ready);
+            let limit =
+                if has_excuse { check.within.max(config.recovery_timeout()) } else { check.within };
             let waited = self.now().since(began);
             if waited >= limit {
                 return Ok(Some(finding(check, &execution, is_silent, limit)));
             }
-            boot::start_machines(&mut self.world, &config, Goal::Running);
             let next = self.now().plus(waited.percent(50).max(config.timeout.percent(10)));
             self.drive(|run| run.advance(next.min(began.plus(limit))))?;
         }
     }
+
+    /// Starts the machines that can start. Returns whether all of them are ready.
+    fn start_machines(&mut self) -> bool {
+        boot::start_machines(&mut self.world, &self.cluster.config, Goal::Running).is_empty()
+    }
 }
 
+/// Describes the last execution of a check that was retried for `limit`.
 fn finding(check: &Check, execution: &Execution, is_silent: bool, limit: Span) -> Finding {
-    let (name, Execution { stdout, stderr, .. }) = (&check.name, execution);
-    let (kind, place, mut message) = match check.holds {
-        _ if is_silent => {
-            let message = format!("The check `{name}` does not succeed within {limit}.\n");
-            (FindingKind::NoProgress, format!("`{name}` does not succeed"), message)
-        }
-        Holds::Within(_) => {
-            let message = format!("The check `{name}` still prints this after {limit}:\n");
-            (FindingKind::NoProgress, format!("`{name}`"), message)
-        }
-        Holds::Always | Holds::AtEnd => {
-            (FindingKind::Safety, format!("`{name}`"), format!("The check `{name}` prints:\n"))
-        }
+    let name = &check.name;
+    let Execution { stdout, stderr, exit } = execution;
+    let symptom = match exit {
+        _ if !is_silent => "prints a violation".to_owned(),
+        Some(exit) => exit_text(*exit),
+        None => "does not end".to_owned(),
     };
+    let mut message = if limit.is_zero() {
+        format!("The check `{name}` {symptom}.\n")
+    } else {
+        format!("After {limit}, the check `{name}` still {symptom}.\n")
+    };
+
+    // Violations come first on standard output, and the reason for an exit last on standard error.
     let lines = if is_silent { &stderr[stderr.len().saturating_sub(LINES)..] } else { stdout };
     message.extend(lines.iter().take(LINES).map(|line| format!("\n    {line}")));
-    let message = message.trim_end().to_owned();
-    Finding { kind, property: "check", place, message, at: Time::ZERO }
+    let mut message = message.trim_end().to_owned();
+    if is_silent && limit.is_zero() {
+        message += "\n\nAll machines were ready. If the check may fail for a while, set `within`.";
+    }
+
+    let is_timeout = !limit.is_zero() || is_silent && exit.is_none();
+    Finding {
+        kind: if is_timeout { FindingKind::NoProgress } else { FindingKind::Safety },
+        property: "check",
+        place: if is_silent { format!("`{name}` {symptom}") } else { format!("`{name}`") },
+        message,
+        at: Time::ZERO,
+    }
 }

@@ -3,24 +3,24 @@
 mod boot;
 mod caveats;
 mod checks;
-mod composer;
 mod held;
 mod inspection;
 mod monitor;
-mod orders;
 mod phases;
 mod profile;
 mod properties;
 mod roles;
 mod run;
-mod store;
 mod survey;
 mod transcript;
 mod twins;
+mod wait;
 
+pub use self::boot::not_ready;
 pub(crate) use self::boot::{Booted, boot, learn_spin_loops};
-pub use self::monitor::Monitor;
+pub use self::monitor::{Monitor, Run, World};
 pub use self::roles::Roles;
 pub(crate) use self::run::Observers;
 pub use self::run::{Simulation, SimulationError};
 pub(crate) use self::survey::survey;
+pub use self::wait::{Wait, unfinished_clients};

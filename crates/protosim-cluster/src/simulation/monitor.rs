@@ -1,5 +1,6 @@
 //! Watches a run: records its history, its violations and its coverage marks.
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -19,10 +20,17 @@ use super::transcript::{Sort, Transcript};
 use crate::capture::Tap;
 use crate::cluster::Cluster;
 use crate::config::FaultKind;
-use crate::history::{Answer, Cause, History, JobId, Operation, Outages, Response, Trail};
+use crate::history::{Answer, History, Operation, Outages};
 use crate::machine::{Event, Message, Node, Order, Surroundings, Violation};
 use crate::oracle::{Facts, Memory, Servers};
 use crate::scenario::Programs;
+use crate::workload::Recorder;
+
+/// The machines and the network of a run, with a [`Monitor`] as their observer.
+pub type World = run::Watched<Programs>;
+
+/// A [`World`] together with its scenario, and the progress of that.
+pub type Run<'a> = run::Driver<'a, Programs>;
 
 const LEADER_CHANGE: &str = "leader-change";
 
@@ -64,8 +72,6 @@ pub(crate) struct ClientRecord {
     heard: Option<NodeIndex>,
     pub(crate) answered: u64,
     pub(crate) answer: Option<Answer>,
-    /// The outcomes of its last commands for a store, until they are taken.
-    pub(super) responses: Option<Arc<[Response]>>,
 }
 
 /// What has happened since the boot.
@@ -78,16 +84,14 @@ pub(crate) struct Record {
     /// Why the simulation could not go on.
     pub(super) aborted: Option<String>,
     outages: Outages,
-    /// The faults that have stopped the server of a store, and the commands with an outcome.
-    pub(super) stops: Vec<(Time, Cause)>,
-    pub(super) commands: u64,
-    /// When the server of a store has started a program.
-    pub(super) starts: Vec<Time>,
-    pub(super) trail: Trail,
-    /// A probe that is done, and whose worker still runs.
-    pub(super) served: Option<JobId>,
-    /// Whether a client asks about jobs. The answers are not a part of their way.
-    is_listing: bool,
+    /// The recorders of the workloads. A boot has none.
+    recorders: Vec<Box<dyn Recorder>>,
+    /// The number of requests, if a workload counts them itself.
+    counted_requests: Option<u64>,
+    /// When the faults have stopped.
+    healed_at: Option<Time>,
+    /// The reasons for kills that are part of a test, and not faults.
+    kill_reasons: BTreeMap<NodeIndex, &'static str>,
     /// The servers that have started, and are not ready yet.
     starting: NodeSet,
     processes: u64,
@@ -152,18 +156,61 @@ impl Monitor {
         Servers { facts: self.notes.facts.last().map_or(&[], |(_, facts)| facts), now }
     }
 
-    pub(super) fn history(&self) -> History {
+    /// The recorder of type `R`.
+    ///
+    /// # Panics
+    ///
+    /// If no workload has created one.
+    pub fn recorder<R: Recorder>(&self) -> &R {
+        let mut recorders = self.record.recorders.iter();
+        recorders
+            .find_map(|recorder| <dyn Any>::downcast_ref(&**recorder))
+            .expect("the workload has created this recorder")
+    }
+
+    /// Like [`Self::recorder`], but mutable.
+    pub fn recorder_mut<R: Recorder>(&mut self) -> &mut R {
+        let mut recorders = self.record.recorders.iter_mut();
+        recorders
+            .find_map(|recorder| <dyn Any>::downcast_mut(&mut **recorder))
+            .expect("the workload has created this recorder")
+    }
+
+    /// When the faults have stopped, if they have.
+    pub const fn healed_at(&self) -> Option<Time> {
+        self.record.healed_at
+    }
+
+    /// Counts requests, for a workload whose operations each contain several. The outcome then has
+    /// this count instead of that of the operations.
+    pub fn count_requests(&mut self, count: u64) {
+        *self.record.counted_requests.get_or_insert(0) += count;
+    }
+
+    /// Tells reports that the next kill of `node` is no fault. `reason` follows the machine's name.
+    pub fn explain_kill(&mut self, node: NodeIndex, reason: &'static str) {
+        self.record.kill_reasons.insert(node, reason);
+    }
+
+    /// The operations of all clients so far.
+    pub fn history(&self) -> History {
         let Record { seen, outages, .. } = &self.record;
         History::new(seen, Some(outages.clone()), self.cluster.config.names)
     }
 
     /// Ends the fault with this `id`, or else all.
     pub(super) fn faults_end(&mut self, now: Time, id: Option<FaultId>) {
-        self.record.trail.faults_end(now, id);
+        if id.is_none() {
+            self.record.healed_at = Some(now);
+        }
+        for recorder in &mut self.record.recorders {
+            recorder.faults_end(now, id);
+        }
         self.surroundings.zone.borrow_mut().faults_end(id);
     }
 
-    pub(super) fn mark(&mut self, name: &'static str) {
+    /// Counts a coverage mark.
+    pub fn mark(&mut self, name: &'static str) {
         *self.notes.marks.entry(name).or_default() += 1;
     }
 
@@ -215,26 +262,7 @@ impl Monitor {
                 self.notes.leader = heard;
             }
         }
-        if self.cluster.config.load.has_jobs() {
-            let operation =
-                if let Event::Invoked { operation, .. } = event { Some(operation) } else { None };
-            let submitted = operation.filter(|operation| operation.function() == "submit");
-            self.record.is_listing = operation.is_some() && submitted.is_none();
-            let jobs = submitted.into_iter().flat_map(|it| JobId::find(it.text.as_bytes()));
-            jobs.for_each(|job| self.record.trail.submit(job));
-        }
         self.record.seen.push(Seen { process, at: now, event: seen });
-    }
-
-    /// Looks for jobs in a packet, or in a log line if there is no receiver.
-    fn follow(&mut self, now: Time, from: NodeIndex, to: Option<NodeIndex>, data: &[u8]) {
-        let config = &self.cluster.config;
-        let is_worker = |node: NodeIndex| config.machines[node.index()].is_worker;
-        if config.load.has_jobs()
-            && (!self.record.is_listing || is_worker(from) || to.is_some_and(is_worker))
-        {
-            self.record.trail.read(now, from, to, data);
-        }
     }
 
     fn tap_syscalls(&mut self, now: Time, node: &Node) {
@@ -245,6 +273,15 @@ impl Monitor {
 }
 
 impl Record {
+    /// The empty record of a run.
+    pub(super) fn new(cluster: &Cluster) -> Self {
+        let workloads = cluster.workloads.iter().cloned();
+        Self {
+            recorders: workloads.filter_map(|workload| workload.recorder()).collect(),
+            ..Self::default()
+        }
+    }
+
     fn report(&mut self, finding: Finding) {
         if self.findings.iter().all(|earlier| earlier.signature() != finding.signature()) {
             self.findings.push(finding);
@@ -266,17 +303,18 @@ impl run::Monitor<Programs> for Monitor {
     }
 
     fn fault_begins(&mut self, now: Time, fault: &Fault, nodes: NodeSet, id: Option<FaultId>) {
-        use FaultKind::{BitRot, Clock, Disk, Kill, Outage, Packets, Partition, Pause, PowerLoss};
-        use FaultKind::{Dns, Stall, Terminate, Upgrade};
+        use FaultKind::{
+            BitRot, Clock, Disk, Dns, Kill, Outage, Packets, Partition, Pause, PowerLoss, Stall,
+            Terminate, Upgrade,
+        };
         if let Some(tap) = &mut self.tap {
             tap.fault(now, &format::fault(fault, nodes, self.cluster.config.names));
         }
-        self.record.trail.fault_begins(now, fault, nodes, id);
-        self.surroundings.zone.borrow_mut().fault_begins(now, fault, nodes, id);
-        let (config, outages) = (&self.cluster.config, &mut self.record.outages);
-        if config.store.is_some() && nodes.contains(config.target()) {
-            self.record.stops.extend(Cause::of(fault).map(|cause| (now, cause)));
+        for recorder in &mut self.record.recorders {
+            recorder.fault_begins(now, fault, nodes, id);
         }
+        self.surroundings.zone.borrow_mut().fault_begins(now, fault, nodes, id);
+        let outages = &mut self.record.outages;
         match FaultKind::of(fault) {
             Some(Kill | Terminate | PowerLoss | Upgrade) => outages.stops.push(now),
             Some(Pause | Stall | Clock | Disk) => outages.delayed = outages.delayed.or(Some(now)),
@@ -291,11 +329,7 @@ impl run::Monitor<Programs> for Monitor {
     fn totals(&self) -> Totals {
         let answered = self.record.clients.iter().map(|client| client.answered).sum();
         Totals {
-            requests: if self.cluster.config.store.is_some() {
-                self.record.commands
-            } else {
-                answered
-            },
+            requests: self.record.counted_requests.unwrap_or(answered),
             view_changes: self.notes.marks.get(LEADER_CHANGE).copied().unwrap_or(0),
             coverage: Coverage::new(self.notes.marks.clone()),
         }
@@ -307,9 +341,8 @@ impl Observer<Node> for Monitor {
         if let Some(tap) = &mut self.tap {
             tap.packet(now, &packet.message.packet);
         }
-        let (from, sent) = (packet.name.from, &packet.message.packet);
-        if self.cluster.config.load.has_jobs() && self.record.trail.is_new(from, sent) {
-            self.follow(now, from, Some(packet.name.to), sent.data());
+        for recorder in &mut self.record.recorders {
+            recorder.packet_sent(now, packet.name.from, packet.name.to, &packet.message.packet);
         }
     }
 
@@ -337,9 +370,14 @@ impl Observer<Node> for Monitor {
     }
 
     fn event(&mut self, now: Time, node: NodeIndex, event: &Event) {
+        // Recorders must not take the user's own command for the restart of a service.
+        if !(self.is_executing && matches!(event, Event::Started(_))) {
+            for recorder in &mut self.record.recorders {
+                recorder.event(now, node, event);
+            }
+        }
         match event {
             Event::Logged(line) => {
-                self.follow(now, node, None, line.as_bytes());
                 let name = self.cluster.config.name(node.number());
                 self.tap.iter_mut().for_each(|tap| tap.line(now, name, line));
                 let is_starting = self.record.starting.contains(node);
@@ -357,12 +395,8 @@ impl Observer<Node> for Monitor {
             | Event::CrashPoint(_)
             | Event::Renamed
             | Event::Reached(_)
-            | Event::Job(_)
+            | Event::WorkArrived(_)
             | Event::Unsynced(_) => return,
-            Event::Responded(all) => {
-                self.client(node).into_iter().for_each(|it| it.responses = Some(Arc::clone(all)));
-            }
-            Event::Served(job) => self.record.served = Some(*job),
             Event::Invoked { .. } | Event::Returned(_) => self.on_client_event(now, node, event),
             Event::GaveUp(_) => {
                 self.on_client_event(now, node, event);
@@ -387,16 +421,12 @@ impl Observer<Node> for Monitor {
             }
             Event::Started(_) if self.is_server(node) && !self.is_executing => {
                 self.record.outages.stops.push(now);
-                let config = &self.cluster.config;
-                if config.store.is_some() && node == config.target() {
-                    self.record.starts.push(now);
-                }
                 self.record.starting.insert(node);
                 self.notes.transcript.push(now, node, &event.text(), Sort::Remark);
             }
             Event::Damaged(text) => self.notes.transcript.push(now, node, text, Sort::Damage),
             Event::Ready => self.record.starting.remove(node),
-            Event::Started(_) | Event::Commanded | Event::Noted(_) => {}
+            Event::Started(_) | Event::Commanded | Event::Noted(_) | Event::Reported { .. } => {}
         }
         self.record.changed = now;
     }
@@ -407,10 +437,9 @@ impl Observer<Node> for Monitor {
         }
         self.surroundings.zone.borrow_mut().now = now;
         let Input::Command(Order::Intervene(what)) = input else { return };
-        if matches!(what, Intervention::Kill) && self.record.trail.retired.contains(node) {
-            self.notes.transcript.push(now, node, "is stopped to test the others", Sort::Remark);
-        } else if matches!(what, Intervention::Kill) {
-            self.notes.transcript.push(now, node, "gets SIGKILL", Sort::Remark);
+        if matches!(what, Intervention::Kill) {
+            let reason = self.record.kill_reasons.remove(&node).unwrap_or("gets SIGKILL");
+            self.notes.transcript.push(now, node, reason, Sort::Remark);
         } else if matches!(what, Intervention::Terminate | Intervention::Upgrade) {
             self.notes.transcript.push(now, node, "gets SIGTERM", Sort::Remark);
         }

@@ -1,55 +1,52 @@
-//! The phases of a run.
+//! The five phases of a run. Each workload takes part in them through its [`Coordinator`].
 //!
-//! First, clients work while faults happen. Then all faults stop, and each machine must become
-//! ready. One client reads all data and changes it, and the commands of the key `check` run.
+//! | phase | the simulation | the workloads |
+//! |---|---|---|
+//! | faults | runs the steps of the scenario | generate load |
+//! | recover | heals everything, and waits until all machines are ready | |
+//! | converge | checks the properties that hold eventually | |
+//! | drain | waits until all clients are idle | finish their work |
+//! | verify | first lets the cluster settle | test the result |
 //!
 //! The phases are a state machine that acts only at times of its own choice. So a run is the same
 //! wherever it is paused or forked.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use protosim_engine::engine::{Intervention, NodeIndex, NodeSet, RateChange, Span, Time};
+use protosim_engine::engine::{NodeIndex, NodeSet, RateChange, Time};
 use protosim_engine::faults::{Fault, Gate};
 use protosim_engine::model::HistoryVerdict;
-use protosim_engine::run::{Driver, Ended, Finding, FindingKind, Monitor as _, Notice};
+use protosim_engine::run::{Ended, Finding, Monitor as _, Notice};
 
-use super::boot;
-use super::composer::Composer;
-use super::orders::Orders;
-use super::store::{Loader, Twin};
+use super::monitor::Run;
+use super::wait::{Wait, has_corrupt_file, unfinished_clients};
+use super::{boot, caveats};
 use crate::cluster::Cluster;
-use crate::config::Config;
-use crate::history::output;
-use crate::machine::{Goal, Node, Order, Purpose};
-use crate::scenario::Programs;
+use crate::config::{Config, FaultMix};
+use crate::machine::{Goal, Node, Order};
+use crate::workload::{Coordinator, Due};
 
 /// How many steps the checker may take for each key while the run goes on.
 const EARLY_STEPS: u64 = 20_000;
 
-type Run<'a> = Driver<'a, Programs>;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug)]
 enum Phase {
-    /// The nodes take their first input.
-    Starting,
-    Faults,
-    /// Each machine must become ready.
-    Recovering,
-    /// The properties that hold eventually are checked, this many so far.
-    Converging(usize),
-    /// The requests of the workload must end.
-    Draining,
-    /// The last commands of a store, and its dumps, must end.
-    Comparing,
-    /// Replicas get time to catch up.
-    Settling,
-    /// The final requests must succeed.
-    Concluding,
-    /// The workers that were stopped meanwhile must become ready again.
-    Rejoining,
-    /// The commands of the key `check` must end.
-    Checking,
+    Faults { has_begun: bool },
+    Recover(Wait),
+    Converge { checked: usize },
+    Drain(Wait),
+    Verify,
+    Done,
+}
+
+/// Why [`Phases::run_until`] has returned.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Pause {
+    /// The time limit is reached.
+    Limit,
+    /// The user's final checks must run now. This happens at most once.
+    FinalChecks,
+    /// All phases are over.
     Done,
 }
 
@@ -60,244 +57,174 @@ pub(super) struct Phases {
     /// The world runs until this time before the next step. `None` if that follows at once.
     due: Option<Time>,
     /// When the faults have stopped.
-    healed: Time,
+    healed_at: Time,
     /// When the history was last judged, and its length then.
-    judged: (Time, usize),
-    /// When the current wait fails, and the time between its next two checks.
-    deadline: Time,
-    interval: Span,
-    /// Whether a worker is about to be stopped for the first time, or has been. The checks of the
-    /// end must come before that.
-    pub(super) is_retiring: bool,
-    /// What sends the commands of a store with templates.
-    pub(super) loader: Option<Loader>,
-    /// Whether this run only serves a comparison. It has no checks, and ends with its dump.
+    judged_at: Time,
+    judged_length: usize,
+    has_run_final_checks: bool,
+    /// Whether this run only serves a comparison. It has no checks, and ends after draining.
     pub(super) is_twin: bool,
-    orders: Orders,
-    composer: Option<Composer>,
+    /// One for each workload.
+    pub(super) coordinators: Vec<Box<dyn Coordinator>>,
 }
 
 impl Phases {
-    pub(super) fn begin(run: &mut Run<'_>, config: &Arc<Config>) -> Self {
-        place_clients(run, config);
+    pub(super) fn begin(run: &mut Run<'_>, cluster: &Cluster) -> Self {
+        set_client_latency(run, &cluster.config);
+        let workloads = cluster.workloads.iter().cloned();
         Self {
-            phase: Phase::Starting,
+            phase: Phase::Faults { has_begun: false },
             due: Some(Time::ZERO),
-            healed: Time::ZERO,
-            judged: (Time::ZERO, 0),
-            deadline: Time::ZERO,
-            interval: Span::ZERO,
-            is_retiring: false,
-            loader: Loader::new(config, &run.scenario.cluster),
+            healed_at: Time::ZERO,
+            judged_at: Time::ZERO,
+            judged_length: 0,
+            has_run_final_checks: false,
             is_twin: false,
-            orders: Orders::default(),
-            composer: config.has_test_templates().then(|| Composer::new(run.scenario.seed)),
+            coordinators: workloads.map(|workload| workload.coordinator(run.scenario)).collect(),
         }
     }
 
-    pub(super) fn become_twin(&mut self, now: Time, twin: Twin) {
-        self.loader.iter_mut().for_each(|loader| loader.become_twin(now, twin));
-        (self.phase, self.due) = (Phase::Comparing, Some(now));
+    pub(super) const fn has_faults(&self) -> bool {
+        matches!(self.phase, Phase::Faults { .. })
     }
 
-    /// Lets the loader work. Returns when it must go on, unless it is done.
-    fn load(&mut self, run: &mut Run<'_>) -> Result<Option<Time>, Ended> {
-        match self.loader.as_mut().map_or(Ok(None), |loader| loader.step(run)) {
-            Ok(due) => Ok(due),
-            Err(finding) => fail(run, *finding).map(|()| None),
-        }
+    pub(super) fn begin_draining(&mut self, run: &Run<'_>, config: &Config) {
+        self.phase = Phase::Drain(Wait::at_most(run, config.drain_timeout()));
+        self.due = Some(run.world.now());
     }
 
-    pub(super) fn has_faults(&self) -> bool {
-        self.phase <= Phase::Faults
-    }
-
-    /// Runs until `limit`, or until [`Self::is_retiring`] changes. Returns whether all phases are over.
-    pub(super) fn run_until(&mut self, run: &mut Run<'_>, limit: Time) -> Result<bool, Ended> {
+    /// Runs until `limit`, or until the caller has something to do.
+    pub(super) fn run_until(&mut self, run: &mut Run<'_>, limit: Time) -> Result<Pause, Ended> {
         let cluster = Arc::clone(&run.world.monitor().cluster);
-        while self.phase != Phase::Done {
+        loop {
             if let Some(due) = self.due.take() {
                 protosim_linux::without_counter(|| run.advance(due.min(limit)))?;
                 if limit < due {
                     self.due = Some(due);
-                    return Ok(false);
+                    return Ok(Pause::Limit);
                 }
             }
-            if !self.is_retiring && run.world.monitor().record.served.is_some() {
-                self.is_retiring = true;
-                return Ok(false);
+
+            let is_done = matches!(self.phase, Phase::Done);
+            let is_last_chance = is_done
+                || self.coordinators.iter().any(|coordinator| coordinator.will_disrupt(run.world));
+            if is_last_chance && !self.has_run_final_checks {
+                self.has_run_final_checks = true;
+                return Ok(Pause::FinalChecks);
             }
-            self.orders.step(run, &cluster.config);
-            self.step(run, &cluster)?;
-            self.due = self.due.min(self.orders.due(run.world.now()).or(self.due));
+            if is_done {
+                return Ok(Pause::Done);
+            }
+
+            let injections_due =
+                self.poll_all(run, |coordinator, run| Ok(coordinator.inject_faults(run)))?;
+            self.step(run, &cluster, injections_due)?;
+            if let (Some(due), Some(injections_due)) = (self.due, injections_due) {
+                self.due = Some(due.min(injections_due));
+            }
         }
-        Ok(true)
     }
 
-    fn step(&mut self, run: &mut Run<'_>, cluster: &Cluster) -> Result<(), Ended> {
-        let (config, now) = (&*cluster.config, run.world.now());
-        let problem = match self.phase {
-            Phase::Starting | Phase::Faults => return self.inject_faults(run, cluster),
-            Phase::Converging(checked) => return self.converge(run, cluster, checked),
-            Phase::Comparing => {
-                self.due = self.load(run)?;
-                if self.due.is_some() {
-                    return Ok(());
-                }
-                None
-            }
-            Phase::Recovering | Phase::Rejoining => {
-                let late = boot::start_machines(run.world, config, Goal::Running);
-                let when = format!("{} after the faults have stopped", config.patience());
-                late.first().map(|node| boot::not_ready(run.world, *node, &when))
-            }
-            Phase::Draining | Phase::Concluding => {
-                retire_worker(run, config);
-                stuck(run, config).or_else(|| self.composer.as_mut()?.conclude(run.world, config))
-            }
-            Phase::Checking => unfinished_check(run, config),
-            Phase::Settling | Phase::Done => None,
-        };
-        match problem {
-            Some(_) if now < self.deadline => {
-                run.assign();
-                self.due = Some(now.plus(self.interval));
-                self.interval = self.interval.times(2).min(config.timeout.percent(20));
-            }
-            // A program need not make progress with a corrupt file.
-            Some(finding) if !has_decayed(run) => return fail(run, finding),
-            Some(_) | None => self.next_phase(run, cluster),
+    /// Calls a method of each coordinator. Returns the earliest time that any of them asks for.
+    fn poll_all(
+        &mut self,
+        run: &mut Run<'_>,
+        method: fn(&mut dyn Coordinator, &mut Run<'_>) -> Due,
+    ) -> Result<Option<Time>, Ended> {
+        let mut earliest = None;
+        for coordinator in &mut self.coordinators {
+            let due = method(&mut **coordinator, run).map_err(|finding| fail(run, *finding))?;
+            earliest = due.into_iter().chain(earliest).min();
         }
-        Ok(())
+        Ok(earliest)
     }
 
-    fn next_phase(&mut self, run: &mut Run<'_>, cluster: &Cluster) {
-        let (config, now) = (&*cluster.config, run.world.now());
-        let has_finals =
-            config.load.has_requests && run.scenario.workload.is_some() || config.load.has_jobs();
-        let has_checks = config.machines.iter().any(|it| it.check.is_some());
-        let retired = run.world.monitor().record.trail.retired;
-        let reads_back = has_finals && cluster.workload.reads_back();
+    /// Acts once, and sets the next phase or the time of the next step.
+    fn step(
+        &mut self,
+        run: &mut Run<'_>,
+        cluster: &Cluster,
+        injections_due: Option<Time>,
+    ) -> Result<(), Ended> {
+        let config = &cluster.config;
         match self.phase {
-            Phase::Starting | Phase::Faults => self.wait(Phase::Recovering, now, config),
-            Phase::Recovering => self.phase = Phase::Converging(0),
-            Phase::Converging(_) if self.loader.is_some() => {
-                self.loader.iter_mut().for_each(|loader| loader.conclude(now));
-                self.phase = Phase::Comparing;
-            }
-            Phase::Converging(_) => {
-                self.wait(Phase::Draining, now, config);
-                self.deadline = now.plus(drain_limit(config));
-            }
-            Phase::Comparing if self.is_twin => self.phase = Phase::Done,
-            Phase::Draining => {
-                let is_long = now.since(self.healed) > config.load.duration.times(4);
-                if is_long && config.suite().is_some() && !run.scenario.steps.is_empty() {
-                    run.waive("most of the suite under faults: set `duration` to its length");
+            Phase::Faults { has_begun } => {
+                if has_begun {
+                    run.settle();
+                    self.judge_early(run, cluster)?;
                 }
-                self.phase = Phase::Settling;
-                self.due = Some(now.plus(config.load.settle)).filter(|due| *due > now);
+                self.faults(run, config, injections_due)
             }
-            Phase::Settling if has_finals => {
-                let entries = run.world.monitor().history().entries;
-                run.world.command(NodeIndex::new(config.names.servers), Order::Conclude(entries));
-                self.wait(Phase::Concluding, now, config);
-                // All servers but one may hold a read until the client gives up.
-                let others = config.load.servers.len().saturating_sub(1) as u64;
-                if reads_back {
-                    self.deadline = self.deadline.plus(config.load.give_up.times(others));
-                } else if config.load.has_jobs() {
-                    // The client has deadlines of its own.
-                    self.deadline = Time::MAX;
-                }
-            }
-            Phase::Concluding if has_checks && !retired.is_empty() => {
-                retired.iter().for_each(|node| _ = run.world.intervene(node, Intervention::Start));
-                self.wait(Phase::Rejoining, now, config);
-            }
-            Phase::Comparing | Phase::Settling | Phase::Concluding | Phase::Rejoining => {
-                super::caveats::of(run, config).for_each(|what| run.waive(what));
-                if reads_back && has_silent_kind(run, config) {
-                    run.waive(
-                        "a kind of machine that has answered no request: is `servers` right?",
-                    );
-                }
-                run.world.nodes().for_each(|node| run.world.command(node, Order::Check));
-                self.wait(Phase::Checking, now, config);
-            }
-            Phase::Checking | Phase::Done => self.phase = Phase::Done,
+            Phase::Recover(wait) => self.recover(run, config, wait),
+            Phase::Converge { checked } => self.converge(run, cluster, checked),
+            Phase::Drain(wait) => self.drain(run, config, wait),
+            Phase::Verify => self.verify(run, cluster),
+            Phase::Done => Ok(()),
         }
     }
 
-    /// Begins a phase that must end within the time for a recovery. The nodes first take the orders
-    /// that they have just got.
-    fn wait(&mut self, phase: Phase, now: Time, config: &Config) {
-        self.phase = phase;
-        self.due = Some(now);
-        self.deadline = now.plus(config.patience());
-        self.interval = config.timeout.percent(1);
-    }
-
-    fn inject_faults(&mut self, run: &mut Run<'_>, cluster: &Cluster) -> Result<(), Ended> {
-        let (config, now) = (&*cluster.config, run.world.now());
-        if self.phase == Phase::Faults {
-            run.settle();
-            self.judge_early(run, cluster)?;
-        }
+    fn faults(
+        &mut self,
+        run: &mut Run<'_>,
+        config: &Config,
+        injections_due: Option<Time>,
+    ) -> Result<(), Ended> {
+        let now = run.world.now();
         let end = Time::ZERO.plus(run.scenario.duration);
-        let driving = self.composer.as_mut().map(|composer| composer.drive(run.world, config));
-        let loading = self.load(run)?.or(driving);
-        // Without clients, only time makes the programs work.
-        let has_work = loading.is_some()
-            || run.clients().next().is_none()
-            || is_recovering(run, config)
-            || awaits_fault(run)
-            || config.is_application && is_operating(run, config);
-        if run.has_faults_left() || has_work && config.suite().is_none() && now < end {
+        let load_due = self.poll_all(run, |coordinator, run| coordinator.during_faults(run))?;
+
+        let has_work = load_due.is_some() || is_worth_more_faults(run, config);
+        if run.has_faults_left() || has_work && now < end {
             boot::start_machines(run.world, config, Goal::Running);
             run.assign();
-            self.phase = Phase::Faults;
-            self.due = Some(run.next_check().min(loading.unwrap_or(Time::MAX)));
+            self.phase = Phase::Faults { has_begun: true };
+            self.due = Some(run.next_check().min(load_due.unwrap_or(Time::MAX)));
             return Ok(());
         }
-        // The end of the faults would also end those that the suite has ordered.
-        self.due = self.orders.due(now).filter(|_| now < end.plus(config.load.suite_limit));
-        if self.due.is_some() {
+        // Healing would also end the faults that a workload has injected itself.
+        if injections_due.is_some() && now < end.plus(config.drain_timeout()) {
+            self.due = injections_due;
             return Ok(());
         }
+
         run.refuse_unfired()?;
-        run.stop_faults(NodeSet::first(run.world.setup().nodes));
-        run.world.monitor_mut().faults_end(now, None);
-        place_clients(run, config);
-        let mut faults = run.scenario.steps.iter().filter_map(|step| step.action.fault());
-        if faults.any(|fault| matches!(fault, Fault::Stall { .. }))
-            || run.progress.has_injected("stall")
-        {
-            run.world.nodes().for_each(|node| run.world.command(node, Order::EndHolds));
-        }
-        run.notify(Notice::PhaseBegins("the faults stop"));
-        if has_decayed(run) {
-            run.waive("progress, or the health of a machine: a fault has corrupted a file there");
-        }
-        run.assign_late(0);
-        self.healed = now;
-        self.next_phase(run, cluster);
+        heal(run, config);
+        self.healed_at = now;
+        self.phase = Phase::Recover(Wait::at_most(run, config.recovery_timeout()));
+        // The machines first take the commands that healing has given them.
+        self.due = Some(now);
         Ok(())
     }
 
     /// Ends a run whose history is wrong already.
     fn judge_early(&mut self, run: &Run<'_>, cluster: &Cluster) -> Result<(), Ended> {
-        let (now, monitor) = (run.world.now(), run.world.monitor());
-        let ((then, before), length) = (self.judged, monitor.record.seen.len());
+        let now = run.world.now();
+        let monitor = run.world.monitor();
+        let length = monitor.record.seen.len();
         // The history must grow by a part of itself, so that all checks cost no more than a few.
-        if length > before + before / 8 && now.since(then) >= cluster.config.timeout.percent(20) {
-            self.judged = (now, length);
-            let verdicts = cluster.judge(&monitor.history(), false, EARLY_STEPS);
-            if verdicts.iter().any(|verdict| matches!(verdict, HistoryVerdict::NotLinearizable(..)))
-            {
-                return Err(Ended::Violation);
-            }
+        let has_grown = length > self.judged_length + self.judged_length / 8;
+        if !has_grown || now.since(self.judged_at) < cluster.config.timeout.percent(20) {
+            return Ok(());
         }
+        self.judged_at = now;
+        self.judged_length = length;
+
+        let verdicts = cluster.judge(&monitor.history(), false, EARLY_STEPS);
+        if verdicts.iter().any(|verdict| matches!(verdict, HistoryVerdict::NotLinearizable(..))) {
+            return Err(Ended::Violation);
+        }
+        Ok(())
+    }
+
+    fn recover(&mut self, run: &mut Run<'_>, config: &Config, mut wait: Wait) -> Result<(), Ended> {
+        let late = boot::start_machines(run.world, config, Goal::Running);
+        let when = format!("{} after the faults have stopped", config.recovery_timeout());
+        let missing = late.first().map(|node| boot::not_ready(run.world, *node, &when));
+        self.due = wait.poll(run, missing).map_err(|finding| fail(run, *finding))?;
+        self.phase = match self.due {
+            Some(_) => Phase::Recover(wait),
+            None => Phase::Converge { checked: 0 },
+        };
         Ok(())
     }
 
@@ -308,38 +235,118 @@ impl Phases {
         cluster: &Cluster,
         checked: usize,
     ) -> Result<(), Ended> {
-        let oracles = cluster.oracles.iter();
-        let mut all: Vec<_> = oracles.filter_map(|it| Some((it.converges_within()?, it))).collect();
-        all.sort_by_key(|(within, _)| *within);
-        let now = run.world.now();
-        match all.get(checked) {
-            None => self.next_phase(run, cluster),
-            Some((within, _)) if now < self.healed.plus(*within) => {
-                self.due = Some(self.healed.plus(*within));
+        let mut deadlines = Vec::new();
+        for oracle in &cluster.oracles {
+            if let Some(within) = oracle.converges_within() {
+                deadlines.push((self.healed_at.plus(within), oracle));
             }
+        }
+        deadlines.sort_by_key(|(deadline, _)| *deadline);
+
+        let now = run.world.now();
+        match deadlines.get(checked) {
+            None => self.begin_draining(run, &cluster.config),
+            Some((deadline, _)) if now < *deadline => self.due = Some(*deadline),
             Some((_, oracle)) => {
                 if let Some(finding) = oracle.converged(run.world.monitor().servers(now)) {
-                    return fail(run, finding);
+                    return Err(fail(run, finding));
                 }
-                self.phase = Phase::Converging(checked + 1);
+                self.phase = Phase::Converge { checked: checked + 1 };
             }
         }
         Ok(())
     }
+
+    fn drain(&mut self, run: &mut Run<'_>, config: &Config, mut wait: Wait) -> Result<(), Ended> {
+        self.due = self.poll_all(run, |coordinator, run| coordinator.drain(run))?;
+        if self.due.is_some() {
+            return Ok(());
+        }
+        if self.is_twin {
+            self.phase = Phase::Done;
+            return Ok(());
+        }
+
+        let missing = unfinished_clients(run);
+        self.due = wait.poll(run, missing).map_err(|finding| fail(run, *finding))?;
+        if self.due.is_some() {
+            self.phase = Phase::Drain(wait);
+            return Ok(());
+        }
+
+        self.phase = Phase::Verify;
+        if !config.load.settle.is_zero() {
+            self.due = Some(run.world.now().plus(config.load.settle));
+        }
+        Ok(())
+    }
+
+    fn verify(&mut self, run: &mut Run<'_>, cluster: &Cluster) -> Result<(), Ended> {
+        self.due = self.poll_all(run, |coordinator, run| coordinator.verify(run))?;
+        if self.due.is_some() {
+            return Ok(());
+        }
+
+        for caveat in caveats::of(run, cluster) {
+            run.waive(caveat);
+        }
+        // A last line without a newline may still be a panic or a forbidden one.
+        for node in run.world.nodes() {
+            run.world.command(node, Order::FlushOutput);
+        }
+        self.phase = Phase::Done;
+        self.due = Some(run.world.now());
+        Ok(())
+    }
 }
 
-/// How long the workload may take after the faults.
-fn drain_limit(config: &Config) -> Span {
-    if config.load.suite_limit.is_zero() { config.patience() } else { config.load.suite_limit }
-}
-
-fn fail(run: &mut Run<'_>, finding: Finding) -> Result<(), Ended> {
+fn fail(run: &mut Run<'_>, finding: Finding) -> Ended {
     run.world.monitor_mut().report(finding);
-    Err(Ended::Violation)
+    Ended::Violation
+}
+
+/// Ends all faults, and drops the drawn requests that have not begun.
+fn heal(run: &mut Run<'_>, config: &Config) {
+    end_faults(run, config);
+    run.notify(Notice::PhaseBegins("the faults stop"));
+    if has_corrupt_file(run) {
+        run.waive("progress, or the health of a machine: a fault has corrupted a file there");
+    }
+    run.assign_late(0);
+}
+
+/// Ends the faults of the engine, of the name server, and of the machines' schedulers.
+pub(super) fn end_faults(run: &mut Run<'_>, config: &Config) {
+    let now = run.world.now();
+    run.stop_faults(NodeSet::first(run.world.setup().nodes));
+    run.world.monitor_mut().faults_end(now, None);
+    set_client_latency(run, config);
+
+    let mut faults = run.scenario.steps.iter().filter_map(|step| step.action.fault());
+    if faults.any(|fault| matches!(fault, Fault::Stall { .. }))
+        || run.progress.has_injected("stall")
+    {
+        for node in run.world.nodes() {
+            run.world.command(node, Order::EndHolds);
+        }
+    }
+}
+
+/// Whether further faults could show anything, although all clients may be idle.
+fn is_worth_more_faults(run: &Run<'_>, config: &Config) -> bool {
+    // Once such a client has exited, nothing looks at the cluster again.
+    if config.load.is_self_paced && !config.load.has_requests() {
+        return false;
+    }
+    // Without clients, only time makes the programs work.
+    run.clients().next().is_none()
+        || is_recovering(run, config)
+        || awaits_fault(run)
+        || config.faults.mix == FaultMix::Application && is_operating(run, config)
 }
 
 /// Gives the links between clients and servers their own latency, until the network is healed.
-fn place_clients(run: &mut Run<'_>, config: &Config) {
+fn set_client_latency(run: &mut Run<'_>, config: &Config) {
     let latency_percent @ Some(_) = config.load.latency_percent else { return };
     let change = RateChange { latency_percent, tail_ppm: Some(0), ..RateChange::default() };
     let links = run.clients().flat_map(|(_, client)| {
@@ -347,16 +354,6 @@ fn place_clients(run: &mut Run<'_>, config: &Config) {
         servers.flat_map(move |server| [(client, server), (server, client)])
     });
     run.world.network_mut().change_rates(links, change);
-}
-
-/// Whether all requests to one kind of machine have failed, the final ones too.
-fn has_silent_kind(run: &Run<'_>, config: &Config) -> bool {
-    let mut has_answered = BTreeMap::new();
-    for entry in &run.world.monitor().history().entries {
-        let kind = entry.input.server.map(|server| &config.machines[usize::from(server)].kind);
-        *has_answered.entry(kind).or_insert(false) |= output(entry).is_some();
-    }
-    has_answered.len() > 1 && has_answered.values().any(|has_answered| !has_answered)
 }
 
 /// Whether a fault waits for a time that is still to come. It then meets an idle cluster.
@@ -376,69 +373,10 @@ fn is_operating(run: &Run<'_>, config: &Config) -> bool {
     run.awaits_end_of_fault() || run.world.now().since(last) < config.timeout.times(3)
 }
 
-/// Stops the worker that has done the last probe, so that another one must do the next.
-fn retire_worker(run: &mut Run<'_>, config: &Config) {
-    let monitor = run.world.monitor_mut();
-    let Some(job) = monitor.record.served.take() else { return };
-    let trail = &mut monitor.record.trail;
-    let left = config.workers().difference(trail.retired);
-    let taker = trail.taker(job, left);
-    let Some(node) = taker.or_else(|| left.iter().next()) else { return };
-    trail.retired.insert(node);
-    let name = config.name(node.number());
-    run.notify(Notice::PhaseBegins(&format!(
-        "{name} is stopped, so that another worker is tested"
-    )));
-    run.world.intervene(node, Intervention::Kill);
-    if taker.is_none() {
-        run.waive("that each worker takes a job: no packet or log line shows which one has");
-    }
-}
-
 /// Whether a server is off, or not ready yet. Faults may wait for its recovery.
 fn is_recovering(run: &Run<'_>, config: &Config) -> bool {
     NodeIndex::first(config.names.servers).any(|node| {
         let supervisor = run.world.process(node).map(Node::supervisor);
         supervisor.is_none_or(|it| !it.is_ready() && !it.has_given_up())
     })
-}
-
-fn has_decayed(run: &Run<'_>) -> bool {
-    run.world.nodes().any(|node| run.world.view().latest(node).supervisor().has_decayed)
-}
-
-fn running<'a>(run: &'a Run<'_>) -> impl Iterator<Item = &'a Node> {
-    run.world.nodes().filter_map(|node| run.world.process(node))
-}
-
-/// The finding about a client that has work left, if there is one.
-fn stuck(run: &Run<'_>, config: &Config) -> Option<Finding> {
-    if run.clients_are_done() {
-        return None;
-    }
-    let mut message =
-        format!("Clients are not done after {} without faults.\n", drain_limit(config));
-    if config.suite().is_some() {
-        message += "If the suite needs more time, raise `within`.\n";
-    }
-    for problem in running(run).filter_map(|node| node.agent.as_ref()?.problem()) {
-        message += &format!("\n    {problem}");
-    }
-    for node in running(run) {
-        if !node.supervisor().config.is_client || node.is_busy() {
-            message += &node.supervisor().account().1;
-        }
-        message.extend(node.supervisor().unreachable(&node.machine.kernel));
-    }
-    let (kind, message) = (FindingKind::NoProgress, message.replace("\n\n\n", "\n\n"));
-    let property = "requests-answered";
-    Some(Finding { kind, property, place: String::new(), message, at: run.world.now() })
-}
-
-fn unfinished_check(run: &Run<'_>, config: &Config) -> Option<Finding> {
-    let mut supervisors = running(run).map(Node::supervisor);
-    let (place, account) = supervisors.find(|it| it.job(Purpose::Check).is_some())?.account();
-    let message = format!("A check does not end within {}.{account}", config.patience());
-    let kind = FindingKind::NoProgress;
-    Some(Finding { kind, property: "check", place, message, at: run.world.now() })
 }

@@ -8,8 +8,6 @@ use protosim_engine::run::{
 
 use crate::cluster::Cluster;
 use crate::config::MachineConfig;
-use crate::history::Cause;
-use crate::machine::{Node, TestStatus};
 use crate::oracle::{Checked, Property};
 
 /// How far the checks of a run have come.
@@ -19,8 +17,8 @@ pub(super) struct Extent {
     pub(super) has_reached_end: bool,
     /// Whether each oracle has a verdict on the history.
     pub(super) is_judged: bool,
-    /// The reasons for which dumps of a store were compared.
-    pub(super) comparisons: Vec<Cause>,
+    /// The properties that the workloads have checked.
+    pub(super) of_workloads: Vec<Property>,
 }
 
 /// The violated properties, and then the others.
@@ -65,22 +63,6 @@ pub(super) fn results(
     results
 }
 
-/// The tests of a suite that have not failed.
-pub(super) fn tests(suite: &Node) -> impl Iterator<Item = PropertyResult> {
-    suite.supervisor().tests.iter().flatten().filter_map(|test| {
-        let (text, status) = match test.status {
-            TestStatus::Passed => ("It passes", PropertyStatus::Held),
-            TestStatus::Skipped => ("The suite skips it", PropertyStatus::Undecided),
-            TestStatus::Failed(_) => return None,
-        };
-        Some(PropertyResult {
-            name: format!("test `{}`", test.name),
-            text: text.to_owned(),
-            status,
-        })
-    })
-}
-
 /// The property of a finding. Named checks and assertions are properties of their own.
 fn name(Finding { property, place, .. }: &Finding) -> String {
     match (*property, place.strip_prefix('`').and_then(|rest| rest.split_once('`'))) {
@@ -91,7 +73,7 @@ fn name(Finding { property, place, .. }: &Finding) -> String {
 }
 
 fn declared(cluster: &Cluster, extent: &Extent) -> Vec<Property> {
-    use Checked::{Always, AtEnd, OnHistory};
+    use Checked::{Always, AtEnd};
     let (machines, mut all) = (&cluster.config.machines, Vec::new());
     for oracle in &cluster.oracles {
         let is_cut_short = oracle.needs_whole_history() && !extent.has_reached_end;
@@ -99,22 +81,19 @@ fn declared(cluster: &Cluster, extent: &Extent) -> Vec<Property> {
         let properties = oracle.properties().into_iter();
         all.extend(properties.map(|it| Property { checked: checked(it.checked), ..it }));
     }
-    for cause in &extent.comparisons {
-        all.push(Property::new(cause.property(), "The dumps are equal", OnHistory));
-        if matches!(cause, Cause::Kill | Cause::PowerLoss) {
-            all.extend(Property::of_history("durable", "Acknowledged commands survive"));
-        }
-    }
+    all.extend(extent.of_workloads.iter().cloned());
     for check in machines.iter().flat_map(|machine| &machine.checks) {
-        all.push(Property::new(&format!("check `{}`", check.name), "It prints nothing", AtEnd));
+        all.push(Property::new(&format!("check `{}`", check.name), "It succeeds silently", AtEnd));
     }
     let any = |has: fn(&MachineConfig) -> bool| machines.iter().any(|machine| has(machine));
-    let has_clients = any(|it| it.is_client);
+    let has_clients = any(|it| it.is_client());
     let built_in = [
-        (any(|it| it.workload.is_some()), "workload", "The workload exits with 0", AtEnd),
-        (cluster.config.has_test_templates(), "test-command", "Each one exits with 0", AtEnd),
-        (any(|it| it.check.is_some()), "check", "The final check exits with 0", AtEnd),
-        (any(|it| !it.forbidden.is_empty()), "forbidden-log", "No line matches `forbid`", Always),
+        (
+            any(|it| !it.forbidden.is_empty()),
+            "no-forbidden-log",
+            "No line matches `forbid`",
+            Always,
+        ),
         (true, "no-crash", "No program crashes or exits unexpectedly", Always),
         (true, "becomes-ready", "All machines recover after the faults stop", AtEnd),
         (has_clients, "requests-answered", "Clients finish after the faults stop", AtEnd),

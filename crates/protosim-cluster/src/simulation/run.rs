@@ -7,6 +7,7 @@ use std::fs::File;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::{Mutation, NodeIndex, Span, Time, World};
 use protosim_engine::faults::{Fault, Selector, Skipped, TriggerContext};
 use protosim_engine::model::HistoryVerdict;
@@ -20,15 +21,16 @@ use protosim_linux::{CodeLocation, Host};
 
 use super::boot::{self, Booted};
 use super::monitor::{Monitor, Record};
-use super::phases::Phases;
+use super::phases::{Pause, Phases};
 use super::properties::{self, Extent};
 use super::{held, transcript};
 use crate::capture::{self, Tap};
 use crate::cluster::Cluster;
-use crate::config::{ConfigError, Program};
+use crate::config::Program;
 use crate::history::Operation;
 use crate::machine::{Blueprint, ClientSettings, Counters, Execution, Node, Order, Surroundings};
 use crate::scenario::{self, Programs, Scenario, Section};
+use crate::workload::Judgement;
 
 /// A run with more events has no verdict.
 const EVENTS_MAX: u64 = 5_000_000;
@@ -93,7 +95,7 @@ impl Simulation {
     /// # Errors
     ///
     /// If this computer cannot run programs.
-    pub fn boot(cluster: &Arc<Cluster>, scenario: &Scenario) -> Result<Self, ConfigError> {
+    pub fn boot(cluster: &Arc<Cluster>, scenario: &Scenario) -> Result<Self, Diagnostic> {
         let host = Rc::new(Host::new(cluster.config.host.clone()).map_err(|it| it.to_string())?);
         for known in boot::learn_spin_loops(&host, &scenario.cluster) {
             host.add_spin_loop(known);
@@ -137,7 +139,7 @@ impl Simulation {
             prepare(node, position, cluster, scenario);
         }
         watch.run_begins(cluster);
-        let mut monitor = Monitor::new(cluster, &surroundings, notes, Record::default());
+        let mut monitor = Monitor::new(cluster, &surroundings, notes, Record::new(cluster));
         // The fork of an inspection must be able to go on.
         let until =
             controls.until.filter(|_| tap.as_ref().is_none_or(|it| it.inspection.is_none()));
@@ -146,7 +148,7 @@ impl Simulation {
         let mut world = World::new(blueprint, setup, scenario.seed, RunObserver { monitor, watch });
         run::prepare(scenario, &mut world, controls);
         let mut driver = Driver::new(scenario, cluster, &mut world, u32::MAX, until);
-        let phases = Phases::begin(&mut driver, &cluster.config);
+        let phases = Phases::begin(&mut driver, cluster);
         let mut run = Self {
             cluster: Arc::clone(cluster),
             scenario: Rc::new(scenario.clone()),
@@ -169,6 +171,17 @@ impl Simulation {
         self.world.now()
     }
 
+    /// The machines and the network as they are now.
+    #[must_use]
+    pub const fn world(&self) -> &Watched<Programs> {
+        &self.world
+    }
+
+    /// Adds a caveat: the run has not checked `what`.
+    pub fn waive(&mut self, what: &'static str) {
+        self.drive(|run| run.waive(what));
+    }
+
     /// Whether the run has come to its end, or to a violation.
     #[must_use]
     pub const fn has_ended(&self) -> bool {
@@ -179,24 +192,22 @@ impl Simulation {
     pub fn run_until(&mut self, time: Time) {
         self.world.monitor_mut().restart_run_limit();
         while !self.has_ended() {
-            let (mut phases, due) =
-                (self.phases.clone(), self.check_due.filter(|due| *due <= time));
-            self.ended = match self.drive(|run| phases.run_until(run, due.unwrap_or(time))) {
-                Ok(is_done) => is_done.then_some(Ok(())),
-                Err(ended) => Some(Err(ended)),
-            };
-            let was_retiring = std::mem::replace(&mut self.phases, phases).is_retiring;
-            match self.ended {
-                None if self.phases.is_retiring != was_retiring => {
-                    self.check_due = None;
-                    self.check(true);
-                }
-                None if due.is_some() => {
+            let check_due = self.check_due.filter(|due| *due <= time);
+            let mut phases = self.phases.clone();
+            let pause = self.drive(|run| phases.run_until(run, check_due.unwrap_or(time)));
+            self.phases = phases;
+            match pause {
+                Ok(Pause::Limit) if check_due.is_some() => {
                     self.check_due = self.next_check();
                     self.check(false);
                 }
-                Some(Ok(())) if !was_retiring => self.check(true),
-                None | Some(_) => return,
+                Ok(Pause::Limit) => return,
+                Ok(Pause::FinalChecks) => {
+                    self.check_due = None;
+                    self.check(true);
+                }
+                Ok(Pause::Done) => self.ended = Some(Ok(())),
+                Err(ended) => self.ended = Some(Err(ended)),
             }
         }
     }
@@ -319,8 +330,7 @@ impl Simulation {
         terminal: Option<[u16; 2]>,
     ) -> Arc<Program> {
         let config = &self.world.view().latest(node).supervisor().config;
-        let program =
-            config.run.iter().chain(&config.workload).chain(config.scripts.values()).next();
+        let program = config.run.iter().chain(config.commands.values()).next();
         let usual = program.map(|program| program.command.clone()).unwrap_or_default();
         let arguments = ["/bin/sh", "-c", command].map(str::to_owned).into();
         let directory = program.map_or("/data", |program| &program.command.directory).to_owned();
@@ -359,13 +369,12 @@ impl Simulation {
     /// Returns the tap only if the run must start again.
     pub(crate) fn finish_with(mut self, controls: &mut Controls) -> (Outcome, Observers) {
         self.run_until(Time::MAX);
-        let compared = self.compare_dumps();
-        let comparisons = self.phases.loader.iter().flat_map(|it| &it.journal.comparisons);
+        let judgement = self.judge_workloads();
         let mut extent = Extent {
             has_booted: self.failure.is_none(),
             has_reached_end: matches!(self.ended, Some(Ok(()))),
             is_judged: false,
-            comparisons: comparisons.map(|comparison| comparison.cause).collect(),
+            of_workloads: judgement.properties.clone(),
         };
         let Self { cluster, scenario, mut world, progress, ended, failure, .. } = self;
         let progress = progress.expect("no driver has it");
@@ -373,7 +382,7 @@ impl Simulation {
         let steps = controls.check_steps.map_or(CHECK_STEPS, |steps| steps.min(CHECK_STEPS));
         let (mut verdict, further) = match failure {
             Some(verdict) => (verdict, Vec::new()),
-            None => judge(&mut run, ended.and_then(Result::err), compared, steps, &mut extent),
+            None => judge(&mut run, ended.and_then(Result::err), &judgement, steps, &mut extent),
         };
         let mut suspects = Vec::new();
         if let Verdict::Fail(finding) = &mut verdict {
@@ -390,12 +399,7 @@ impl Simulation {
         let monitor = world.monitor();
         let mut outcome = Outcome { coverage: monitor.totals().coverage, further, ..outcome };
         let mut properties = properties::results(&cluster, &outcome, &extent);
-        let suite = cluster
-            .config
-            .suite()
-            .filter(|_| extent.has_booted)
-            .and_then(|node| world.process(node));
-        properties.extend(suite.into_iter().flat_map(properties::tests));
+        properties.extend(judgement.results);
         let boot = monitor.surroundings.age;
         outcome.programs = Some(Box::new(ProgramDetails { boot, properties, suspects }));
         if outcome.verdict == Verdict::Pass {
@@ -405,7 +409,10 @@ impl Simulation {
             {
                 *counters.entry(name).or_default() += count;
             }
-            cluster.workload.record(&outcome, &monitor.history(), &counters);
+            let history = monitor.history();
+            for workload in &cluster.workloads {
+                workload.record(&outcome, &history, &counters);
+            }
         }
         if let Some((core, directory)) =
             monitor.notes.core.as_ref().zip(controls.directory.as_ref())
@@ -419,6 +426,22 @@ impl Simulation {
             tap.finish(&mut world.into_processes().collect::<Vec<_>>());
         }
         (outcome, (watch, tap))
+    }
+
+    /// The combined judgement of all workloads.
+    fn judge_workloads(&mut self) -> Judgement {
+        let mut combined = Judgement::default();
+        if !self.has_booted() {
+            return combined;
+        }
+        for coordinator in self.phases.coordinators.clone() {
+            let Judgement { findings, unknown, properties, results } = coordinator.judge(self);
+            combined.findings.extend(findings);
+            combined.unknown = combined.unknown.or(unknown);
+            combined.properties.extend(properties);
+            combined.results.extend(results);
+        }
+        combined
     }
 
     pub(super) fn drive<T>(&mut self, action: impl FnOnce(&mut Driver<'_, Programs>) -> T) -> T {
@@ -446,11 +469,14 @@ fn prepare(node: &mut Node, position: u8, cluster: &Cluster, scenario: &Scenario
     if !section.fresh {
         kernel.sync();
     }
-    if let Some(index) = position.checked_sub(section.servers()) {
+    if let Some(index) = position.checked_sub(section.servers())
+        && let Some(name) = node.supervisor().config.workload
+        && let Some(workload) = cluster.workload(name)
+    {
         let round = scenario.workload.map_or(Span::ZERO, |workload| workload.think_max);
         let Section { size, maintenance, .. } = *section;
         let settings = ClientSettings { seed: scenario.seed, round, size, maintenance, mutation };
-        node.agent = Some(Arc::clone(&cluster.workload).client(index, settings));
+        node.agents.extend(Arc::clone(workload).client(index, settings));
     }
 }
 
@@ -458,7 +484,7 @@ fn prepare(node: &mut Node, position: u8, cluster: &Cluster, scenario: &Scenario
 fn judge(
     run: &mut Driver<'_, Programs>,
     ended: Option<Ended>,
-    compared: Result<Vec<Finding>, String>,
+    judgement: &Judgement,
     steps: u64,
     extent: &mut Extent,
 ) -> (Verdict, Vec<Finding>) {
@@ -471,8 +497,8 @@ fn judge(
         return (Verdict::Unknown(reason.clone()), Vec::new());
     }
     // A wrong answer comes before whatever has ended the run.
-    let (mut findings, mut unknown) =
-        compared.map_or_else(|reason| (Vec::new(), Some(reason)), |findings| (findings, None));
+    let mut findings = judgement.findings.clone();
+    let mut unknown = judgement.unknown.clone();
     let history = monitor.history();
     for verdict in monitor.cluster.judge(&history, true, steps) {
         match verdict {
@@ -483,8 +509,6 @@ fn judge(
     }
     extent.is_judged = unknown.is_none();
     unknown = unknown.or_else(|| missing_place(run.scenario, &monitor.surroundings.host));
-    let oracles = monitor.cluster.oracles.iter();
-    findings.extend(oracles.flat_map(|oracle| oracle.conclude(&history, &monitor.record.trail)));
     findings.extend(monitor.record.findings.iter().cloned());
     match ended {
         None => findings.extend(run.unmet_end_state()),

@@ -14,7 +14,6 @@ use super::boot::Booted;
 use super::run::Simulation;
 use crate::cluster::Cluster;
 use crate::config::FaultKind;
-use crate::draw;
 
 /// Seeds differ in their operations, so one run misses some.
 const RUNS_MAX: u64 = 6;
@@ -28,7 +27,7 @@ const FOCUS_FACTOR: u64 = 4;
 /// `booted` has all machines running, with the first settings.
 pub(crate) fn survey(cluster: &Arc<Cluster>, host: &Rc<Host>, mut booted: Booted) -> Survey {
     let config = &cluster.config;
-    let has_focus = !config.focus.is_empty();
+    let has_focus = !config.faults.focus.is_empty();
     for ((number, node), server) in (0..).zip(&mut booted.nodes).zip(config.servers()) {
         if has_focus || server.faults.contains(&FaultKind::Stall) {
             node.machine.kernel.join_survey(number);
@@ -36,14 +35,14 @@ pub(crate) fn survey(cluster: &Arc<Cluster>, host: &Rc<Host>, mut booted: Booted
     }
     let before: u64 = booted.nodes.iter().map(|node| node.machine.kernel.turns()).sum();
     let (factor, mut turns) = (if has_focus { FOCUS_FACTOR } else { 1 }, 0);
-    host.begin_survey(&config.focus);
+    host.begin_survey(&config.faults.focus);
     for seed in 0..factor * RUNS_MAX {
         if turns >= factor * TURNS || booted.failure.is_some() {
             break;
         }
         let profile = if has_focus && seed > 0 { Profile::Swarm } else { Profile::Calm };
         let overrides = Overrides { profile, ..Overrides::default() };
-        let mut scenario = draw::scenario(config, Seed::new(seed), &overrides);
+        let mut scenario = cluster.nemesis.draw(config, Seed::new(seed), &overrides);
         scenario.cluster.boot = false;
         let fork = booted.fork(scenario.cluster.servers() + scenario.cluster.clients());
         let observers = (Watch::default(), None);

@@ -1,20 +1,24 @@
-//! Runs the twins with which the dumps of a store are compared.
+//! Twins: forks that repeat a run up to some moment, and go on from there without faults.
+//!
+//! A twin has the same clock and the same random numbers as its run. So a workload can use it as the
+//! model of what should have happened.
 
+use std::any::Any;
 use std::cell::RefCell;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use protosim_engine::engine::{NodeSet, Time};
-use protosim_engine::run::Finding;
 
 use super::run::Simulation;
-use super::store::{self, Twin};
-use crate::history::Dump;
+use crate::workload::Coordinator;
 
 impl Simulation {
     /// Keeps a copy from which twins can repeat the run. A scenario alone would not do, because the
-    /// user may have changed the run.
+    /// user may have changed the run with `inject` or `exec`.
     pub(super) fn keep_origin(&mut self) {
-        if self.phases.loader.is_some() && !self.has_ended() {
+        let is_needed = self.cluster.workloads.iter().any(|workload| workload.needs_twins());
+        if is_needed && !self.has_ended() {
             let mut origin = self.fork();
             origin.origins.clear();
             origin.phases.is_twin = true;
@@ -22,34 +26,46 @@ impl Simulation {
         }
     }
 
-    /// The findings about the dumps of the run, or the reason why they cannot be judged.
-    pub(super) fn compare_dumps(&mut self) -> Result<Vec<Finding>, String> {
-        let Some(loader) = &self.phases.loader else { return Ok(Vec::new()) };
-        let (config, section) = (&self.cluster.config, &self.scenario.cluster);
-        let (findings, has_skipped) =
-            store::judge(config, section, &loader.journal, &mut |twin| self.dump_of(twin))?;
-        if has_skipped {
-            self.drive(|run| run.waive("sequences with a command whose outcome is unknown"));
+    /// Repeats the run until just before `diverges_at`, and ends its faults. The twin is then at the
+    /// start of the drain phase, which is its last one.
+    ///
+    /// # Panics
+    ///
+    /// If no workload has said that it needs twins.
+    #[must_use]
+    pub fn twin(&self, diverges_at: Time) -> Self {
+        let latest = self.origins.iter().rfind(|origin| origin.borrow().now() < diverges_at);
+        let mut twin = latest.unwrap_or(&self.origins[0]).borrow_mut().fork();
+        if let Some(last_common) = diverges_at.as_ns().checked_sub(1) {
+            twin.run_until(Time::from_ns(last_common));
         }
-        Ok(findings)
+
+        let config = Arc::clone(&self.cluster.config);
+        let mut phases = twin.phases.clone();
+        twin.drive(|run| {
+            run.stop_faults(NodeSet::first(run.world.setup().nodes));
+            phases.begin_draining(run, &config);
+        });
+        twin.phases = phases;
+        twin
     }
 
-    fn dump_of(&self, twin: Twin) -> Result<Rc<Dump>, String> {
-        let origin = self.origins.iter().rfind(|origin| origin.borrow().now() < twin.parts_at);
-        let mut run = origin.unwrap_or(&self.origins[0]).borrow_mut().fork();
-        if let Some(last) = twin.parts_at.as_ns().checked_sub(1) {
-            run.run_until(Time::from_ns(last));
-        }
-        let now = run.now();
-        run.drive(|run| run.stop_faults(NodeSet::first(run.world.setup().nodes)));
-        run.phases.become_twin(now, twin);
-        run.run_until(Time::MAX);
-        let settled = run.phases.loader.as_ref().and_then(|it| it.journal.settled.clone());
-        settled.map(|(_, dump)| dump).ok_or_else(|| {
-            let record = &run.world.monitor().record;
-            let finding = record.findings.first().map(|finding| finding.message.as_str());
-            let reason = record.aborted.as_deref().or(finding).unwrap_or("it has too many events");
-            format!("a twin of the run has no dump: {}", reason.lines().next().unwrap_or_default())
-        })
+    /// The coordinator of type `C`. A workload uses this to steer a twin, and to read its result.
+    ///
+    /// # Panics
+    ///
+    /// If no workload has created one.
+    pub fn coordinator<C: Coordinator>(&mut self) -> &mut C {
+        let mut coordinators = self.phases.coordinators.iter_mut();
+        coordinators
+            .find_map(|coordinator| <dyn Any>::downcast_mut(&mut **coordinator))
+            .expect("the workload has created this coordinator")
+    }
+
+    /// The reason why a twin has ended before its workloads were done.
+    pub fn interruption(&self) -> &str {
+        let record = &self.world.monitor().record;
+        let finding = record.findings.first().map(|finding| finding.message.as_str());
+        record.aborted.as_deref().or(finding).unwrap_or("it has too many events")
     }
 }

@@ -39,7 +39,10 @@ pub trait Cluster: Section + Default {
     /// The number of clients. They follow the servers.
     fn clients(&self) -> u8;
 
-    /// Changes the number of servers.
+    /// How many clients take requests from the scenario. They are the first ones.
+fn requesting_clients(&self) -> u8 { self.clients() }
+
+/// Changes the number of servers.
     fn set_servers(&mut self, count: u8);
 
     /// Changes the number of clients.

@@ -6,8 +6,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-use protosim_harness::testing::Draw;
-use protosim_harness::testing::Unmodelled;
+use protosim_harness::testing::{Draw, Unmodelled};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

@@ -4,13 +4,22 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use protosim_cluster::config::{
-    Config, ConfigError, FaultKind, Flags, Lookup, MACHINES_MAX, MachineConfig, Origin, Program,
+    Config, FaultKind, FaultMix, Flags, MACHINES_MAX, MachineConfig, Program, Remedies,
 };
 use protosim_cluster::oracle::Oracle;
-use protosim_cluster::workload::{Commands, Mix, Model};
 use protosim_cluster::{Cluster, Mark};
+use protosim_config::Lookup;
+use protosim_diagnostic::Diagnostic;
 use protosim_engine::engine::Span;
 use protosim_engine::scenario::Profile;
+use protosim_nemesis::StandardNemesis;
+use protosim_workloads::model::{self, Mix, Model};
+
+const REMEDIES: Remedies = Remedies {
+    server_count: "`servers` in the test",
+    client_count: "`clients` in the test",
+    has_command_line: false,
+};
 
 /// Builds the model for these numbers of servers and clients.
 pub(super) type NewModel = Box<dyn FnOnce(u8, u8) -> Arc<dyn Model>>;
@@ -58,7 +67,7 @@ impl Executable {
         self
     }
 
-    fn resolve(&self, lookup: &mut Lookup) -> Result<Arc<Program>, ConfigError> {
+    fn resolve(&self, lookup: &mut Lookup) -> Result<Arc<Program>, Diagnostic> {
         let text = shlex::try_join(self.words.iter().map(String::as_str));
         let mut environment = Lookup::environment();
         environment.extend(self.environment.clone());
@@ -75,8 +84,9 @@ pub(super) struct Service {
     pub(super) requests: u32,
     pub(super) timeout: Span,
     pub(super) recovery: Option<Span>,
-    pub(super) give_up: Option<Span>,
+    pub(super) request_timeout: Option<Span>,
     pub(super) faults: Vec<FaultKind>,
+    pub(super) mix: FaultMix,
     pub(super) profile: Profile,
     pub(super) restarts: bool,
     pub(super) visible: Vec<PathBuf>,
@@ -102,8 +112,9 @@ impl Service {
             requests: 40,
             timeout: Span::from_ms(500),
             recovery: None,
-            give_up: None,
+            request_timeout: None,
             faults: FaultKind::ALL.into(),
+            mix: FaultMix::Protocol,
             profile: Profile::Swarm,
             restarts: false,
             visible: Vec::new(),
@@ -113,19 +124,19 @@ impl Service {
         }
     }
 
-    pub(super) fn give_up(&self) -> Span {
-        self.give_up.unwrap_or_else(|| self.timeout.times(4))
+    pub(super) fn request_timeout(&self) -> Span {
+        self.request_timeout.unwrap_or_else(|| self.timeout.times(4))
     }
 
     fn machines(
         &self,
         programs: &Executables,
         lookup: &mut Lookup,
-    ) -> Result<Vec<MachineConfig>, ConfigError> {
+    ) -> Result<Vec<MachineConfig>, Diagnostic> {
         let clients = if self.model.is_some() { self.clients } else { 0 };
         let is_empty = self.servers == 0 || self.model.is_some() && clients == 0;
         if is_empty || self.servers.saturating_add(clients) > MACHINES_MAX {
-            return Err(ConfigError::new(format!(
+            return Err(Diagnostic::new(format!(
                 "invalid settings: `servers` and `clients` must be at least 1, and at most \
                  {MACHINES_MAX} together"
             )));
@@ -146,7 +157,10 @@ impl Service {
         }
         for index in 0..clients {
             let run = vec![programs.client.resolve(lookup)?];
-            machines.push(MachineConfig { run, ..MachineConfig::client(index, self.servers) });
+            machines.push(MachineConfig {
+                run,
+                ..MachineConfig::client(model::NAME, index, self.servers)
+            });
         }
         Ok(machines)
     }
@@ -156,7 +170,7 @@ impl Service {
         self,
         programs: &Executables,
         flags: Flags,
-    ) -> Result<Arc<Cluster>, ConfigError> {
+    ) -> Result<Arc<Cluster>, Diagnostic> {
         let package = std::env::current_dir().map_err(|error| error.to_string())?;
         let mut lookup = Lookup::new(&package);
         self.visible.iter().try_for_each(|path| lookup.show(&path.to_string_lossy()))?;
@@ -164,22 +178,22 @@ impl Service {
         if self.requests == 0 || self.timeout < Span::from_ms(1) {
             return Err("invalid settings: `requests` must be at least 1, `timeout` 1 ms".into());
         }
-        let mut config = Config::new(Origin::Rust, machines, self.timeout);
-        config.load.has_requests = self.model.is_some();
+        let mut config = Config::new(REMEDIES, machines, self.timeout);
+        config.load.requesting_clients = config.names.clients;
         config.load.requests = self.requests;
         // An async client gives up by itself, and so keeps its process.
-        config.load.give_up = self.give_up().percent(105);
+        config.load.request_timeout = self.request_timeout().percent(105);
         config.recovery = self.recovery.unwrap_or_else(|| self.timeout.times(60));
-        config.splits = true;
-        config.faults = self.faults;
-        config.profile = self.profile;
+        config.faults.split_segments = true;
+        config.faults.kinds = self.faults;
+        config.faults.mix = self.mix;
+        config.faults.profile = self.profile;
         config.host.shared = lookup.visible();
         let config = config.finish(flags, &package)?;
-        let mut cluster =
-            Cluster::new(Arc::clone(&config), Arc::new(Commands(Arc::clone(&config))));
+        let mut cluster = Cluster::new(Arc::clone(&config), Arc::new(StandardNemesis));
         if let Some(model) = self.model {
             let model = model(self.servers, self.clients);
-            cluster.workload = Arc::new(Mix::new(&config, Arc::clone(&model)));
+            cluster.workloads.push(Arc::new(Mix::new(&config, Arc::clone(&model))));
             cluster.oracles.push(model);
         }
         cluster.oracles.extend(self.properties);

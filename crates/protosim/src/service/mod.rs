@@ -48,7 +48,7 @@ mod program;
 mod property;
 mod test;
 
-pub use protosim_cluster::config::FaultKind;
+pub use protosim_cluster::config::{FaultKind, FaultMix};
 pub use protosim_cluster::oracle::Servers;
 
 pub use self::builder::{Untested, test, test_upgrade};

@@ -9,11 +9,10 @@ use std::sync::Arc;
 use linearizability::Completion;
 use protosim_cluster::history::{Answer, Diagnosis, Entry, History, Operation, Output};
 use protosim_cluster::oracle::{Oracle, Property};
-use protosim_cluster::workload::{Model, Turn};
 use protosim_engine::engine::Seed;
 use protosim_engine::model::HistoryVerdict;
-use protosim_harness::testing::Judge;
-use protosim_harness::testing::{Draw, DrawId};
+use protosim_harness::testing::{Draw, DrawId, Judge};
+use protosim_workloads::model::{Model, Turn};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 

@@ -9,7 +9,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use protosim_cluster::config::{FaultKind, Flags};
+use protosim_cluster::config::{FaultKind, FaultMix, Flags};
 use protosim_cluster::oracle::Servers;
 use protosim_cluster::scenario::Programs;
 use protosim_engine::system::System;
@@ -111,8 +111,8 @@ impl Test {
 
     /// A client gives its request up after this time. The default is four timeouts. A client that
     /// is not async is killed then, and starts again.
-    pub const fn give_up_after(mut self, span: Span) -> Self {
-        self.service.give_up = Some(span);
+    pub const fn request_timeout(mut self, span: Span) -> Self {
+        self.service.request_timeout = Some(span);
         self
     }
 
@@ -120,6 +120,12 @@ impl Test {
     /// timeouts.
     pub const fn progress_within(mut self, span: Span) -> Self {
         self.service.recovery = Some(span);
+        self
+    }
+
+    /// The fault patterns that seeds draw from. The default is [`FaultMix::Protocol`].
+    pub const fn fault_mix(mut self, mix: FaultMix) -> Self {
+        self.service.mix = mix;
         self
     }
 
@@ -232,7 +238,7 @@ impl Test {
         let servers = self.service.servers;
         match (guest::role().filter(|(wanted, _)| *wanted == turn), self.client.take()) {
             (Some((_, Role::Client)), Some(client)) => {
-                client(servers, Duration::from_nanos(self.service.give_up().as_ns()));
+                client(servers, Duration::from_nanos(self.service.request_timeout().as_ns()));
             }
             (Some((_, Role::Server { number, version })), _) => {
                 if let Some(Version::Function(main)) = self.versions.get(version) {

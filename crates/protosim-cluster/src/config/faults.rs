@@ -1,0 +1,68 @@
+//! Which faults seeds draw, and how often: the checked form of the table `[faults]`.
+
+use std::fmt;
+
+use protosim_engine::scenario::Profile;
+use protosim_linux::Pattern;
+
+use super::fault_kind::FaultKind;
+
+/// A set of fault patterns with their weights, made for one kind of system.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum FaultMix {
+    /// Power losses, partitions and stalls, timed to hit writes, replies and elections.
+    #[default]
+    Database,
+    /// Mostly operational faults: deploys, failovers, and outages of up to 20 minutes.
+    Application,
+    /// Like `Database`, with more packet loss and more restarts. These expose the basic mistakes of
+    /// a new replication protocol.
+    Protocol,
+}
+
+impl fmt::Display for FaultMix {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(match self {
+            Self::Database => "database",
+            Self::Application => "application",
+            Self::Protocol => "protocol",
+        })
+    }
+}
+
+/// The settings of fault injection. Shares of seeds are in parts per million.
+#[derive(Clone, Debug)]
+pub struct Faults {
+    /// The patterns that seeds draw from.
+    pub mix: FaultMix,
+    /// The kinds of network faults that seeds may draw. Each machine has its own list of the others.
+    pub kinds: Vec<FaultKind>,
+    /// The profile of runs for which the command line names none.
+    pub profile: Profile,
+    /// The code at which most seeds aim their stalls and stops. Empty if there is no focus.
+    pub focus: Vec<Pattern>,
+    /// The share of seeds that inject faults during the first start of the programs.
+    pub boot_ppm: u32,
+    /// The share of seeds that have only small delays, under which a failing test is flaky.
+    pub delay_ppm: u32,
+    /// Whether seeds may split TCP segments, so that a read returns only part of a write.
+    pub split_segments: bool,
+    /// Whether seeds may shift the wall clock of one server by up to a day.
+    pub clock_jumps: bool,
+}
+
+impl Default for Faults {
+    fn default() -> Self {
+        Self {
+            mix: FaultMix::default(),
+            kinds: FaultKind::ALL.into(),
+            profile: Profile::Swarm,
+            focus: Vec::new(),
+            // Each of these runs may cost as much as twenty others.
+            boot_ppm: 25_000,
+            delay_ppm: 0,
+            split_segments: false,
+            clock_jumps: false,
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! What the workloads tell the simulation and the nemesis about their load.
+
+use protosim_engine::engine::{NodeSet, Span};
+
+/// The amount and the timing of the clients' work. Each workload fills in its part.
+#[derive(Clone, Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent traits of a load")]
+pub struct Load {
+    /// The servers to which clients are sent. Empty if they find one themselves.
+    pub servers: Vec<u8>,
+    /// How many clients get their requests from the scenario. They are the first ones.
+    pub requesting_clients: u8,
+    /// The maximum number of requests in a drawn run.
+    pub requests: u32,
+    /// Whether some requests are administrative commands.
+    pub has_admin: bool,
+    /// The sizes of values in bytes, of which each seed draws one.
+    pub sizes: Vec<u32>,
+    /// Set if requests cause work that goes on after their reply.
+    pub background: Option<Background>,
+    /// Whether a client runs a program that sets its own pace, and whose length is unknown.
+    pub is_self_paced: bool,
+    /// Whether machines report each reply that leaves before a change is durable.
+    pub reports_unsynced_replies: bool,
+    /// The latency of links between clients and servers, in percent of that of other links.
+    pub latency_percent: Option<u32>,
+    /// The longest fault phase of a drawn run.
+    pub duration: Span,
+    /// How long the ready cluster runs before the snapshot from which all runs start.
+    pub warmup: Span,
+    /// How long the cluster is left idle before it is verified.
+    pub settle: Span,
+    /// How long a client may take to report the outcome of a request.
+    pub request_timeout: Span,
+    /// How long clients may go on after the faults, if that differs from the recovery timeout.
+    pub drain_timeout: Option<Span>,
+}
+
+/// Work that servers do after they have replied. They report its arrival as an event.
+#[derive(Clone, Copy, Debug)]
+pub struct Background {
+    /// The servers that do it.
+    pub workers: NodeSet,
+    /// How long it may take without faults.
+    pub within: Span,
+}
+
+impl Load {
+    /// The defaults for a cluster with this many servers. Durations scale with its `timeout`.
+    #[must_use]
+    pub fn new(servers: u8, timeout: Span) -> Self {
+        Self {
+            servers: (0..servers).collect(),
+            requests: 100,
+            duration: timeout.times(10),
+            warmup: timeout,
+            request_timeout: timeout.times(10),
+            ..Self::default()
+        }
+    }
+
+    /// Whether any client gets its requests from the scenario.
+    #[must_use]
+    pub const fn has_requests(&self) -> bool {
+        self.requesting_clients > 0
+    }
+}

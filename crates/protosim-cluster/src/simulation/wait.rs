@@ -1,0 +1,91 @@
+//! Waiting for progress after the faults have stopped. Phases and workloads share this.
+
+use protosim_engine::engine::{Span, Time};
+use protosim_engine::run::{Finding, FindingKind};
+
+use super::monitor::Run;
+use crate::workload::Due;
+
+/// The first and the longest pause between two polls, in percent of the cluster's timeout.
+const FIRST_INTERVAL_PERCENT: u64 = 1;
+const MAX_INTERVAL_PERCENT: u64 = 20;
+
+/// Polls a condition with exponential backoff, until a deadline.
+#[derive(Clone, Copy, Debug)]
+pub struct Wait {
+    deadline: Time,
+    interval: Span,
+    max_interval: Span,
+}
+
+impl Wait {
+    /// A wait that fails at `deadline`.
+    pub fn until(run: &Run<'_>, deadline: Time) -> Self {
+        let timeout = run.world.monitor().cluster.config.timeout;
+        Self {
+            deadline,
+            interval: timeout.percent(FIRST_INTERVAL_PERCENT),
+            max_interval: timeout.percent(MAX_INTERVAL_PERCENT),
+        }
+    }
+
+    /// A wait that fails after `limit`.
+    pub fn at_most(run: &Run<'_>, limit: Span) -> Self {
+        Self::until(run, run.world.now().plus(limit))
+    }
+
+    /// Takes the result of a poll: what is still `missing`, if anything. Returns the time of the next
+    /// poll, or `None` if the wait is over.
+    ///
+    /// # Errors
+    ///
+    /// `missing` itself, once the deadline has passed.
+    pub fn poll(&mut self, run: &mut Run<'_>, missing: Option<Finding>) -> Due {
+        let Some(finding) = missing else { return Ok(None) };
+        let now = run.world.now();
+        if now < self.deadline {
+            // A client that has restarted meanwhile must get its work again.
+            run.assign();
+            let due = now.plus(self.interval);
+            self.interval = self.interval.times(2).min(self.max_interval);
+            return Ok(Some(due));
+        }
+        // A program need not make progress with a corrupt file. Such a run has a caveat.
+        if has_corrupt_file(run) {
+            return Ok(None);
+        }
+        Err(Box::new(finding))
+    }
+}
+
+/// Whether a fault has corrupted a file on any machine.
+pub(super) fn has_corrupt_file(run: &Run<'_>) -> bool {
+    run.world.nodes().any(|node| run.world.view().latest(node).supervisor().has_decayed)
+}
+
+/// Describes the clients that have work left, if there are any.
+pub fn unfinished_clients(run: &Run<'_>) -> Option<Finding> {
+    if run.clients_are_done() {
+        return None;
+    }
+    let limit = run.world.monitor().cluster.config.drain_timeout();
+    let running = || run.world.nodes().filter_map(|node| run.world.process(node));
+
+    let mut message = format!("Clients are not done after {limit} without faults.\n");
+    for problem in running().flat_map(|node| &node.agents).filter_map(|agent| agent.problem()) {
+        message += &format!("\n    {problem}");
+    }
+    for node in running() {
+        if !node.supervisor().config.is_client() || node.is_busy() {
+            message += &node.supervisor().account().1;
+        }
+        message.extend(node.supervisor().unreachable(&node.machine.kernel));
+    }
+    Some(Finding {
+        kind: FindingKind::NoProgress,
+        property: "requests-answered",
+        place: String::new(),
+        message: message.replace("\n\n\n", "\n\n"),
+        at: run.world.now(),
+    })
+}

@@ -1,0 +1,175 @@
+//! The interface between a simulation and its workloads.
+//!
+//! A workload gives the programs something to do, and judges the result. This crate knows none by
+//! name: they are in `protosim-workloads`. A workload has up to four parts:
+//!
+//! | trait | lifetime | purpose |
+//! |---|---|---|
+//! | [`Workload`] | shared by all runs, immutable | holds the settings, and creates the other parts |
+//! | [`Agent`] | one for each machine of a run | starts commands there, and reads their output |
+//! | [`Coordinator`] | one for each run | takes part in the phases, with access to all machines |
+//! | [`Recorder`] | one for each run | observes packets, events and faults as they happen |
+//!
+//! The last three are cloned when a run forks, so they must hold all of the workload's state.
+
+use std::any::Any;
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use dyn_clone::DynClone;
+use protosim_engine::engine::{NodeIndex, NodeSet, Time};
+use protosim_engine::faults::{Fault, FaultId};
+use protosim_engine::run::{Finding, Outcome, PropertyResult};
+use protosim_engine::scenario::source_location::Path;
+use protosim_engine::scenario::validate::Validation;
+use protosim_kernel::Packet;
+use serde_json::Value;
+
+use crate::history::{History, Operation};
+use crate::machine::{Agent, ClientSettings, Counters, Event};
+use crate::oracle::Property;
+use crate::scenario::Scenario;
+use crate::simulation::{Run, Simulation, World};
+
+/// A source of load for a cluster.
+#[expect(unused_variables, reason = "the names document the arguments")]
+pub trait Workload: Debug + Send + Sync {
+    /// Identifies its client machines, and its data in a scenario.
+    fn name(&self) -> &'static str;
+
+    /// Describes what a passing run has checked, as labels and values for the report.
+    fn summary(&self, outcome: &Outcome) -> Vec<(&'static str, String)>;
+
+    /// Creates the coordinator, at the start of a run.
+    fn coordinator(self: Arc<Self>, scenario: &Scenario) -> Box<dyn Coordinator>;
+
+    /// Creates the recorder, at the start of a run.
+    fn recorder(self: Arc<Self>) -> Option<Box<dyn Recorder>> {
+        None
+    }
+
+    /// Creates the agent of one of its client machines, at the start of a run.
+    fn client(self: Arc<Self>, index: u8, settings: ClientSettings) -> Option<Box<dyn Agent>> {
+        None
+    }
+
+    /// Creates the agent of a server, before the cluster boots.
+    fn sidecar(self: Arc<Self>, node: NodeIndex) -> Option<Box<dyn Agent>> {
+        None
+    }
+
+    /// Is called repeatedly at the end of the boot, until it returns `None`. Otherwise it returns
+    /// what it still waits for, which fails the boot after a timeout.
+    fn prepare(&self, world: &mut World) -> Option<Finding> {
+        None
+    }
+
+    /// Whether its coordinator calls [`Simulation::twin`]. That costs one more fork in each run.
+    fn needs_twins(&self) -> bool {
+        false
+    }
+
+    /// Parses the operation of a `request` step in a scenario.
+    ///
+    /// # Errors
+    ///
+    /// The reason why no client can send it.
+    fn parse(&self, text: &str) -> Result<Operation, String> {
+        Err(format!("the workload `{}` takes no requests", self.name()))
+    }
+
+    /// Validates its entry in `cluster.workloads` of a scenario, which is at `path`.
+    fn validate(&self, data: &Value, validation: &mut Validation<'_>, path: &Path) {
+        validation.refuse(path, "this workload takes no data from a scenario");
+    }
+
+    /// Returns simpler variants of that entry for the shrinker, the smallest first.
+    fn simplify(&self, data: &Value) -> Box<dyn Iterator<Item = Value> + '_> {
+        Box::new(std::iter::empty())
+    }
+
+    /// Describes a packet between its agents, for traces.
+    fn describe(&self, packet: &Packet) -> Option<String> {
+        None
+    }
+
+    /// Collects statistics about a run that has passed. `counters` has the sums of all agents.
+    fn record(&self, outcome: &Outcome, history: &History, counters: &Counters) {}
+}
+
+/// The answer of a coordinator in a phase: the time by which it must be called again, `None` if it
+/// is done with the phase, or a violation that ends the run.
+pub type Due = Result<Option<Time>, Box<Finding>>;
+
+/// A workload's part in the phases of one run.
+///
+/// A phase lasts until all coordinators are done with it. So a method may be called earlier than it
+/// has asked for, and again after it is done.
+#[expect(unused_variables, reason = "the names document the arguments")]
+pub trait Coordinator: Any + Debug + DynClone {
+    /// Generates load while the scenario injects faults.
+    fn during_faults(&mut self, run: &mut Run<'_>) -> Due {
+        Ok(None)
+    }
+
+    /// Finishes outstanding work. The faults have stopped, and all machines are ready.
+    fn drain(&mut self, run: &mut Run<'_>) -> Due {
+        Ok(None)
+    }
+
+    /// Tests the idle cluster, for example by reading all data back.
+    fn verify(&mut self, run: &mut Run<'_>) -> Due {
+        Ok(None)
+    }
+
+    /// Injects and ends faults of the workload's own, in any phase. While one is active, it returns
+    /// when it must be called again, and the simulation does not heal the cluster.
+    fn inject_faults(&mut self, run: &mut Run<'_>) -> Option<Time> {
+        None
+    }
+
+    /// Whether [`Self::verify`] is about to stop a machine for good. The user's final checks then
+    /// run first.
+    fn will_disrupt(&self, world: &World) -> bool {
+        false
+    }
+
+    /// Judges a run that has booted, however it has ended.
+    fn judge(&self, simulation: &mut Simulation) -> Judgement {
+        Judgement::default()
+    }
+}
+
+dyn_clone::clone_trait_object!(Coordinator);
+
+/// A workload's share of the verdict.
+#[derive(Debug, Default)]
+pub struct Judgement {
+    /// The violations that it has found at the end.
+    pub findings: Vec<Finding>,
+    /// Why it could not judge the run. Without a finding, the verdict is then unknown.
+    pub unknown: Option<String>,
+    /// The properties that it checks. Their results follow from the findings of the run.
+    pub properties: Vec<Property>,
+    /// Further properties whose results it knows itself.
+    pub results: Vec<PropertyResult>,
+}
+
+/// Observes a run without changing it. A coordinator reads its recorder through
+/// [`Monitor::recorder`](crate::Monitor::recorder).
+#[expect(unused_variables, reason = "the names document the arguments")]
+pub trait Recorder: Any + Debug + DynClone {
+    /// A machine has reported an event.
+    fn event(&mut self, now: Time, node: NodeIndex, event: &Event) {}
+
+    /// A machine has sent a packet, which may still be lost.
+    fn packet_sent(&mut self, now: Time, from: NodeIndex, to: NodeIndex, packet: &Packet) {}
+
+    /// A fault has hit `nodes`. It has an `id` if it lasts.
+    fn fault_begins(&mut self, now: Time, fault: &Fault, nodes: NodeSet, id: Option<FaultId>) {}
+
+    /// The fault with this `id` has ended. Without an `id`, all have.
+    fn faults_end(&mut self, now: Time, id: Option<FaultId>) {}
+}
+
+dyn_clone::clone_trait_object!(Recorder);

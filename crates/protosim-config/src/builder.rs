@@ -1,0 +1,228 @@
+//! Builds the machines of a file, for one choice of its parameters.
+//!
+//! The servers come first (`servers.rs`). Each workload then adds its clients (`clients.rs`) and
+//! describes its load. The settings that depend on all machines come last.
+
+use std::cell::RefCell;
+use std::path::Path;
+use std::rc::Rc;
+
+use protosim_cluster::config::{Config, FaultMix, Load, MachineConfig, Remedies, address};
+use protosim_cluster::scenario::Settings;
+use protosim_engine::engine::Span;
+use regex::Regex;
+
+use crate::container::Definition;
+use crate::file::Manifest;
+use crate::layout::{self, Server};
+use crate::lookup::{Environment, Lookup};
+use crate::placeholders::Values;
+use crate::scope::Scope;
+use crate::value::{Result, Table, Text, duration, without_effect};
+use crate::volumes;
+use crate::workload::WorkloadSettings;
+
+const DEFAULT_TIMEOUT: Span = Span::from_secs(1);
+
+/// How long a container may need to start, on top of what its health check allows.
+const CONTAINER_START: Span = Span::from_secs(90);
+
+const REMEDIES: Remedies = Remedies {
+    server_count: "`count` in protosim.toml",
+    client_count: "`clients` in protosim.toml",
+    has_command_line: true,
+};
+
+/// A cluster under construction.
+#[derive(Debug)]
+pub struct Builder<'a> {
+    /// The placeholders that all machines have.
+    pub values: Values,
+    /// The paths and contents of files for all machines without an image.
+    pub common_files: Vec<(String, String)>,
+    /// The machines so far: all servers, and then the clients.
+    pub machines: Vec<MachineConfig>,
+    /// The load of the workloads so far.
+    pub load: Load,
+    /// How long the system takes to notice a failure. Most defaults scale with it.
+    pub timeout: Span,
+    /// The fault mix that the file has chosen.
+    pub mix: FaultMix,
+    /// Whether a workload rules out runs that begin before the programs have started.
+    pub needs_full_boot: bool,
+    pub(crate) manifest: &'a Manifest,
+    pub(crate) servers: Vec<Server<'a>>,
+    lookup: Rc<RefCell<Lookup>>,
+}
+
+/// A file with one value for each of its parameters.
+pub(crate) struct Resolved {
+    pub(crate) config: Config,
+    pub(crate) workloads: Vec<Box<dyn WorkloadSettings>>,
+}
+
+/// What distinguishes the scope of one machine.
+pub(crate) struct Identity<'a> {
+    pub(crate) name: &'a str,
+    /// Its index in the cluster.
+    pub(crate) position: u8,
+    /// Its index in its group, or among the clients of its workload.
+    pub(crate) index: u8,
+    pub(crate) environment: &'a Table,
+    pub(crate) files: &'a Table,
+    pub(crate) container: Option<&'a Definition>,
+}
+
+/// Builds the cluster of a file in `directory`. Parameters that `settings` lacks have their first
+/// value.
+pub(crate) fn build(
+    manifest: &Manifest,
+    directory: &Path,
+    settings: &Settings,
+) -> Result<Resolved> {
+    let mut builder = Builder::new(manifest, directory, settings)?;
+    for entry in &manifest.workloads {
+        entry.table.prepare(&mut builder, &entry.clients)?;
+    }
+    builder.add_servers()?;
+    builder.set_timing()?;
+    let mut workloads = Vec::new();
+    for entry in &manifest.workloads {
+        workloads.push(entry.table.resolve(&mut builder, &entry.clients)?);
+    }
+    Ok(Resolved { config: builder.finish(directory)?, workloads })
+}
+
+impl<'a> Builder<'a> {
+    fn new(manifest: &'a Manifest, directory: &Path, settings: &Settings) -> Result<Self> {
+        let servers = layout::servers(manifest)?;
+        let mut values = layout::common_values(manifest, &servers, directory)?;
+        values.extend(settings.clone());
+
+        let mut lookup = Lookup::new(directory);
+        for text in &manifest.visible {
+            text.locate(lookup.show(&text.fill(&values)?))?;
+        }
+        for text in &manifest.path {
+            text.locate(lookup.search(&text.fill(&values)?))?;
+        }
+
+        let timeout = duration(manifest.timeout.as_ref(), DEFAULT_TIMEOUT)?;
+        Ok(Self {
+            values,
+            common_files: Vec::new(),
+            machines: Vec::new(),
+            load: Load::new(count(servers.len()), timeout),
+            timeout,
+            mix: manifest.faults.mix(),
+            needs_full_boot: false,
+            manifest,
+            servers,
+            lookup: Rc::new(RefCell::new(lookup)),
+        })
+    }
+
+    fn finish(mut self, directory: &Path) -> Result<Config> {
+        // A workload may have given the servers a grace period.
+        for (server, machine) in self.servers.iter().zip(&self.machines) {
+            if machine.grace.is_none() {
+                without_effect("overlap", server.table.overlap.as_ref(), "there is no `grace`")?;
+            }
+        }
+        volumes::connect(&mut self.machines);
+
+        let mut config = Config::new(REMEDIES, std::mem::take(&mut self.machines), self.timeout);
+        config.load = self.load.clone();
+        config.recovery = duration(self.manifest.recovery.as_ref(), default_recovery(&config))?;
+        config.faults = self.faults(&config)?;
+        config.dns = self.dns(&config)?;
+
+        config.host.shared = self.lookup.borrow().visible();
+        let containers = self.manifest.machines.values().flat_map(|group| &group.container);
+        let bound = containers.flat_map(volumes::bound_paths);
+        config.host.shared.extend(bound.filter(|path| !Path::new(path).starts_with(directory)));
+        Ok(config)
+    }
+
+    /// The number of servers. They have the first positions.
+    pub fn server_count(&self) -> u8 {
+        count(self.servers.len())
+    }
+
+    pub(crate) fn machine_count(&self) -> u8 {
+        count(self.machines.len())
+    }
+
+    /// The positions of the servers that `words` name. Each word is a group or a single server.
+    pub fn select(&self, words: &[Text]) -> Result<Vec<u8>> {
+        let mut positions = Vec::new();
+        for word in words {
+            let named = self.find(word.get_ref());
+            if named.is_empty() {
+                let groups: Vec<&str> =
+                    self.manifest.machines.keys().map(|name| name.get_ref().as_str()).collect();
+                return word
+                    .refuse(format!("no such machines. The file has: {}", groups.join(", ")));
+            }
+            positions.extend(named);
+        }
+        Ok(positions)
+    }
+
+    /// The positions of the servers of a group, or of the server with this name.
+    pub fn find(&self, name: &str) -> Vec<u8> {
+        let named = (0..)
+            .zip(&self.servers)
+            .filter(|(_, server)| server.kind.get_ref() == name || server.name == name);
+        named.map(|(position, _)| position).collect()
+    }
+
+    pub(crate) fn scope(&self, machine: &Identity<'_>) -> Result<Scope> {
+        let mut values = self.values.clone();
+        values.insert("name".to_owned(), machine.name.to_owned());
+        values.insert("index".to_owned(), machine.index.to_string());
+        values.insert("address".to_owned(), address(machine.position).to_string());
+
+        // An image brings its own environment and files.
+        let mut environment = Environment::new();
+        let mut files = Vec::new();
+        if machine.container.is_none() {
+            environment = Lookup::environment();
+            files.clone_from(&self.common_files);
+        }
+        for (name, value) in self.manifest.environment.iter().chain(machine.environment) {
+            environment.insert(name.get_ref().clone(), value.fill(&values)?);
+        }
+        for (path, contents) in machine.files {
+            let path = Path::new("/data").join(path.fill(&values)?);
+            files.push((path.display().to_string(), contents.fill(&values)?));
+        }
+
+        let base = machine.container.map(|definition| definition.base(machine.name, &environment));
+        Ok(Scope {
+            values,
+            environment,
+            base,
+            directory: None,
+            files,
+            lookup: Rc::clone(&self.lookup),
+        })
+    }
+
+    /// The patterns that a machine must not log: those for all machines, and its `own`.
+    pub(crate) fn forbidden(&self, scope: &Scope, own: &[Text]) -> Result<Vec<Regex>> {
+        self.manifest.forbid.iter().chain(own).map(|text| text.pattern(&scope.values)).collect()
+    }
+}
+
+/// A recovery may have to wait for the end of a grace period, and then for a container's start.
+fn default_recovery(config: &Config) -> Span {
+    let grace = config.machines.iter().filter_map(|machine| machine.grace).max();
+    let containers = config.machines.iter().filter_map(|machine| machine.container.as_ref());
+    let start = containers.map(|container| container.health.limit.plus(CONTAINER_START)).max();
+    config.recovery.plus(grace.unwrap_or_default()).plus(start.unwrap_or_default())
+}
+
+fn count(machines: usize) -> u8 {
+    u8::try_from(machines).expect("a cluster has few machines")
+}

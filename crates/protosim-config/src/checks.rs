@@ -1,0 +1,67 @@
+//! The tables `[checks.NAME]`: invariants as commands.
+
+use std::sync::Arc;
+
+use protosim_cluster::config::{Check, HISTORY_FILE, Holds};
+use protosim_engine::engine::Span;
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use crate::builder::Builder;
+use crate::scope::Scope;
+use crate::value::{Result, Spanned, Text, duration};
+use crate::workload::Role;
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct CheckTable {
+    /// It passes if it exits with 0 and prints nothing. `{history}` is the path of the history.
+    command: Text,
+    /// When it must pass.
+    #[serde(default)]
+    holds: When,
+    /// How long it is retried, without faults, before its failure counts.
+    within: Option<Spanned<Span>>,
+    /// The group or the machine on which it runs. Defaults to the first client.
+    on: Option<Text>,
+}
+
+#[derive(Clone, Copy, Debug, Default, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+enum When {
+    /// At any moment of a run.
+    Always,
+    /// When the run has ended.
+    #[default]
+    AtEnd,
+}
+
+impl Builder<'_> {
+    /// The checks that run on the machine at this position.
+    pub(crate) fn checks(&self, position: u8, scope: &Scope) -> Result<Vec<Arc<Check>>> {
+        let has_clients =
+            self.manifest.workloads.iter().any(|entry| entry.role != Role::Discovered);
+        let default_position = if has_clients { self.server_count() } else { 0 };
+
+        let mut checks = Vec::new();
+        for (name, table) in &self.manifest.checks {
+            let runs_here = match &table.on {
+                Some(_) => self.select(table.on.as_slice())?.contains(&position),
+                None => position == default_position,
+            };
+            if !runs_here {
+                continue;
+            }
+            checks.push(Arc::new(Check {
+                name: name.clone(),
+                program: scope.with("history", HISTORY_FILE).program(&table.command)?,
+                holds: match table.holds {
+                    When::Always => Holds::Always,
+                    When::AtEnd => Holds::AtEnd,
+                },
+                within: duration(table.within.as_ref(), Span::ZERO)?,
+            }));
+        }
+        Ok(checks)
+    }
+}

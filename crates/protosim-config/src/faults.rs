@@ -1,0 +1,230 @@
+//! The table `[faults]`, which decides what seeds inject.
+
+use std::collections::BTreeMap;
+
+use protosim_cluster::config::{Config, Dns, FaultKind, FaultMix, Faults, MACHINES_MAX};
+use protosim_diagnostic::Diagnostic;
+use protosim_engine::engine::{NodeIndex, Span};
+use protosim_engine::scenario::Profile;
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use crate::builder::Builder;
+use crate::layout::{Server, check_host_name};
+use crate::value::{Result, Spanned, Text, within, without_effect};
+
+const PPM_PER_PERCENT: u32 = 10_000;
+
+const SECOND: Span = Span::from_secs(1);
+const TTL_MAX: Span = Span::from_secs(600);
+
+#[derive(Debug, Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct FaultsTable {
+    /// The fault patterns that seeds draw from. Defaults to `database`.
+    mix: Option<MixName>,
+    /// The kinds of faults to inject. Defaults to all.
+    kinds: Option<Spanned<Vec<FaultKind>>>,
+    /// Replaces `kinds` for single machine groups, except for the faults of the network.
+    #[serde(default)]
+    machines: BTreeMap<Text, Spanned<Vec<FaultKind>>>,
+    /// The default of `--profile`.
+    profile: Option<ProfileName>,
+    /// The code that most faults aim at: functions such as `wal.*`, sources such as `log.rs:10-20`,
+    /// or the changes since a commit, such as `since:main`.
+    #[serde(default)]
+    pub(crate) focus: Vec<Text>,
+    /// The percentage of seeds that inject faults during the first start. Defaults to 2.5, and to 0
+    /// with containers.
+    boot_percent: Option<Spanned<u32>>,
+    /// The percentage of seeds that have only small delays, to find flaky tests. Defaults to 0.
+    delay_percent: Option<Spanned<u32>>,
+    /// Whether seeds may split TCP segments, so that a read returns only part of a write.
+    #[serde(default)]
+    split_segments: bool,
+    /// Whether seeds may shift the wall clock of one server by up to a day.
+    #[serde(default)]
+    clock_jumps: bool,
+    /// With this table, machines find each other by DNS, and seeds draw its faults.
+    dns: Option<DnsTable>,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+enum MixName {
+    /// Power losses, partitions and stalls, timed to hit writes, replies and elections.
+    Database,
+    /// Mostly deploys, failovers and long outages.
+    Application,
+    /// Like `database`, with more packet loss and more restarts, for a new replication protocol.
+    Protocol,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+enum ProfileName {
+    /// Each seed enables a random subset of the faults.
+    Swarm,
+    /// No faults.
+    Calm,
+    /// Also disk errors, corruption, and all that POSIX allows a power loss.
+    HarshDisk,
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct DnsTable {
+    /// The time to live of all answers, in whole seconds. Defaults to 1s.
+    ttl: Option<Spanned<Span>>,
+    /// Names that can move, each with the groups or machines that can serve it.
+    #[serde(default)]
+    names: BTreeMap<Text, Vec<Text>>,
+}
+
+impl FaultsTable {
+    pub(crate) const fn mix(&self) -> FaultMix {
+        match self.mix {
+            None | Some(MixName::Database) => FaultMix::Database,
+            Some(MixName::Application) => FaultMix::Application,
+            Some(MixName::Protocol) => FaultMix::Protocol,
+        }
+    }
+
+    fn kinds(&self) -> &[FaultKind] {
+        self.kinds.as_ref().map_or(&FaultKind::ALL, |kinds| kinds.get_ref())
+    }
+
+    /// The faults that seeds may draw for a server.
+    pub(crate) fn allowed(&self, server: &Server<'_>) -> Result<Vec<FaultKind>> {
+        use FaultKind::{Dns, Outage, Packets, Partition, Pause, Terminate};
+
+        if let Some(own) = self.machines.get(server.kind) {
+            if own.get_ref().iter().any(|kind| [Partition, Packets, Dns].contains(kind)) {
+                return own.refuse("network faults belong in `faults.kinds`");
+            }
+            return Ok(own.get_ref().clone());
+        }
+
+        let table = server.table;
+        let is_one_shot = match &table.container {
+            Some(container) => container.settings.is_one_shot,
+            None => table.run.is_none(),
+        };
+        let possible: &[_] = if table.mock.is_some() {
+            // After `SIGTERM`, a mock answers with errors.
+            &[Outage, Pause, Terminate, Partition, Packets]
+        } else if is_one_shot {
+            &[]
+        } else if table.trusted {
+            &[Outage, Pause, Partition, Packets]
+        } else {
+            &FaultKind::ALL
+        };
+        Ok(self.kinds().iter().copied().filter(|kind| possible.contains(kind)).collect())
+    }
+
+    /// The faults that no scenario may give a server: those that could cost a trusted one its data,
+    /// unless the file asks for them.
+    pub(crate) fn spared(&self, server: &Server<'_>) -> Vec<FaultKind> {
+        use FaultKind::{BitRot, Disk, Kill, PowerLoss, Terminate, Upgrade};
+
+        if !server.table.is_trusted() {
+            return Vec::new();
+        }
+        let mut spared = vec![Kill, PowerLoss, Upgrade, Disk, BitRot];
+        if server.table.mock.is_none() {
+            spared.push(Terminate);
+        }
+        if let Some(wanted) = self.machines.get(server.kind) {
+            spared.retain(|kind| !wanted.get_ref().contains(kind));
+        }
+        spared
+    }
+
+    /// Refuses the kinds that the file lists although no seed would draw them.
+    fn refuse_unused_kinds(&self) -> Result<()> {
+        for list in self.kinds.iter().chain(self.machines.values()) {
+            if list.get_ref().contains(&FaultKind::Outage) && self.mix() != FaultMix::Application {
+                let error = Diagnostic::new(format!("the `{}` mix has no outages", self.mix()));
+                return list.refuse(error.hint("set `mix = \"application\"` in `[faults]`"));
+            }
+            if list.get_ref().contains(&FaultKind::Dns) && self.dns.is_none() {
+                return list
+                    .refuse(Diagnostic::new("`dns` has no effect").hint("add `[faults.dns]`"));
+            }
+        }
+        if !self.kinds().contains(&FaultKind::Delay) {
+            without_effect("delay_percent", self.delay_percent.as_ref(), "`kinds` lacks `delay`")?;
+        }
+        Ok(())
+    }
+}
+
+impl Builder<'_> {
+    /// The settings of fault injection, apart from the focus, which is the same for all parameters.
+    pub(crate) fn faults(&self, config: &Config) -> Result<Faults> {
+        let table = &self.manifest.faults;
+        table.refuse_unused_kinds()?;
+        for group in table.machines.keys() {
+            if !self.manifest.machines.contains_key(group) {
+                return group.refuse(
+                    Diagnostic::new("no such machine group")
+                        .hint("name a table of `[machines]`, or a Compose service"),
+                );
+            }
+        }
+
+        let has_containers = config.machines.iter().any(|machine| machine.container.is_some());
+        let boot_ppm = match &table.boot_percent {
+            Some(percent) if self.needs_full_boot && *percent.get_ref() > 0 => {
+                return percent.refuse("the workload needs a complete boot, so this must be 0");
+            }
+            Some(percent) => within(Some(percent), 0..=100, 0)? * PPM_PER_PERCENT,
+            // Few entrypoints survive a fault while they create their data.
+            None if has_containers || self.needs_full_boot => 0,
+            None => Faults::default().boot_ppm,
+        };
+        Ok(Faults {
+            mix: table.mix(),
+            kinds: table.kinds().to_vec(),
+            profile: match table.profile {
+                None | Some(ProfileName::Swarm) => Profile::Swarm,
+                Some(ProfileName::Calm) => Profile::Calm,
+                Some(ProfileName::HarshDisk) => Profile::HarshDisk,
+            },
+            focus: Vec::new(),
+            boot_ppm,
+            delay_ppm: within(table.delay_percent.as_ref(), 0..=100, 0)? * PPM_PER_PERCENT,
+            split_segments: table.split_segments,
+            clock_jumps: table.clock_jumps,
+        })
+    }
+
+    /// The settings of the name server, if machines use one.
+    pub(crate) fn dns(&self, config: &Config) -> Result<Option<Dns>> {
+        let Some(table) = &self.manifest.faults.dns else { return Ok(None) };
+        let ttl = within(table.ttl.as_ref(), SECOND..=TTL_MAX, Dns::TTL)?;
+        if let Some(written) = &table.ttl
+            && !ttl.as_ns().is_multiple_of(SECOND.as_ns())
+        {
+            return written.refuse("expected whole seconds");
+        }
+        let mut names = BTreeMap::new();
+        for (name, words) in &table.names {
+            name.locate(check_host_name(name.get_ref()))?;
+            if config.hosts().any(|(host, _)| host == name.get_ref()) {
+                return name
+                    .refuse(Diagnostic::new("a machine has this name").hint("choose another"));
+            }
+            if words.is_empty() {
+                return name.refuse("expected the groups or machines that can serve this name");
+            }
+            if names.len() == usize::from(MACHINES_MAX) {
+                return name.refuse(format!("at most {MACHINES_MAX} names can move"));
+            }
+            let machines = self.select(words)?.into_iter().map(NodeIndex::new);
+            names.insert(name.get_ref().clone(), machines.collect());
+        }
+        Ok(Some(Dns { ttl, names }))
+    }
+}

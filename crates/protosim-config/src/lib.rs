@@ -1,0 +1,44 @@
+//! Reads a cluster of programs from `protosim.toml`.
+//!
+//! [`load()`] takes three steps. It parses the file (`parse`, `file`), fetches the images of its
+//! containers ([`compose`]), and lets a [`Builder`] turn the tables into machines. The last step is
+//! repeated for each choice of the file's parameters.
+//!
+//! This crate knows no workload by name. The caller passes a [`Registration`] for each table that
+//! `[workload]` may contain.
+
+mod builder;
+mod checks;
+mod clients;
+pub mod compose;
+mod container;
+mod faults;
+mod file;
+mod layout;
+mod load;
+mod lookup;
+mod mock;
+mod parse;
+mod placeholders;
+mod renamed;
+mod schema;
+mod scope;
+mod servers;
+mod value;
+mod volumes;
+mod workload;
+
+pub use builder::Builder;
+pub use clients::{ClientDefaults, ClientKeys, Clients};
+pub use container::Definition;
+pub use load::load;
+pub use lookup::{Environment, Lookup, interpreter, program_in_image};
+pub use placeholders::{Values, fill};
+pub use schema::schema;
+pub use scope::Scope;
+pub use servers::DEFAULT_GRACE;
+pub use value::{
+    OneOrMany, Result, Several, Spanned, Table, Text, duration, within, without_effect,
+};
+pub use volumes::bind;
+pub use workload::{Parameter, Registration, Role, ServiceUse, WorkloadSettings, WorkloadTable};

@@ -1,0 +1,161 @@
+//! Reads the file, and turns it into a cluster.
+//!
+//! Seeds may choose among several values of a parameter, which changes the commands of machines. So
+//! the cluster keeps the parsed file, and builds its machines again for each choice.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use protosim_cluster::config::{Flags, patterns};
+use protosim_cluster::scenario::Settings;
+use protosim_cluster::{Cluster, Parameters};
+use protosim_diagnostic::Diagnostic;
+use protosim_engine::engine::process::identity_of_text;
+use protosim_nemesis::StandardNemesis;
+use toml::de::DeTable;
+
+use crate::builder::{Resolved, build};
+use crate::file::Manifest;
+use crate::parse::{parse, parse_workload};
+use crate::value::{OneOrMany, Result, Spanned, Word, within};
+use crate::workload::{Registration, Role};
+
+const DEFAULT_SEEDS_PER_BOOT: u32 = 16;
+
+/// The parsed file, with its text for error messages.
+struct Source {
+    manifest: Manifest,
+    path: PathBuf,
+    text: String,
+    directory: PathBuf,
+}
+
+/// Reads a cluster from a file such as `protosim.toml`, which may use the workloads in `registry`.
+///
+/// # Errors
+///
+/// If the file cannot be read or has a mistake, or if this computer cannot run programs.
+pub fn load(path: &Path, registry: &[Registration], flags: Flags) -> Result<Arc<Cluster>> {
+    let source = Source::read(path, registry, &flags.parameters)?;
+    let manifest = &source.manifest;
+    let Resolved { mut config, workloads } = source.resolve_all()?;
+
+    let hash = format!("{:016x}", identity_of_text(&source.text));
+    config.sources.push(("protosim.toml".to_owned(), hash));
+    config.sources.extend(manifest.container_sources());
+    // `--focus` replaces the key, whose commit may not even exist in this clone.
+    if flags.focus.is_empty() {
+        for word in &manifest.faults.focus {
+            let focus = word.locate(patterns(word.get_ref(), &source.directory));
+            config.faults.focus.extend(focus.map_err(|error| source.locate(error))?);
+        }
+    }
+
+    let mut cluster =
+        Cluster::new(config.finish(flags, &source.directory)?, Arc::new(StandardNemesis));
+    for workload in workloads {
+        workload.install(&mut cluster);
+    }
+
+    let seeds_per_boot =
+        within(manifest.seeds_per_boot.as_ref(), 1..=1_000_000, DEFAULT_SEEDS_PER_BOOT);
+    let values = manifest.parameters.iter().map(|(name, values)| {
+        (name.clone(), values.get_ref().0.iter().map(|word| word.0.clone()).collect())
+    });
+    cluster.parameters = Some(Parameters {
+        values: values.collect(),
+        seeds_per_boot: seeds_per_boot.map_err(|error| source.locate(error))?,
+        resolve: Box::new(move |settings| Ok(source.resolve(settings)?.config)),
+    });
+    Ok(Arc::new(cluster))
+}
+
+impl Source {
+    /// Parses the file, and gives each of the parameters in `fixed` one value.
+    fn read(path: &Path, registry: &[Registration], fixed: &[(String, String)]) -> Result<Self> {
+        let unreadable = |error| {
+            Diagnostic::new(format!("cannot read {}: {error}", path.display()))
+                .hint("`protosim init` writes one")
+        };
+        let text = std::fs::read_to_string(path).map_err(unreadable)?;
+        let file = std::fs::canonicalize(path).map_err(unreadable)?;
+        let directory = file.parent().unwrap_or(&file).to_owned();
+        let locate = |error: Diagnostic| error.in_file(path, &text);
+        let mut manifest = parse(&text, registry).map_err(locate)?;
+
+        // Images depend on parameters, and workloads derive further parameters from images.
+        manifest.fix_parameters(fixed);
+        manifest.load_containers(&directory, &locate)?;
+        manifest.discover(registry).map_err(locate)?;
+        manifest.fix_parameters(fixed);
+        if let Some((name, _)) =
+            fixed.iter().find(|(name, _)| !manifest.parameters.contains_key(name))
+        {
+            return Err(format!("--set: {} has no parameter `{name}`", path.display()).into());
+        }
+        Ok(Self { manifest, path: path.into(), text, directory })
+    }
+
+    fn locate(&self, error: Diagnostic) -> Diagnostic {
+        error.in_file(&self.path, &self.text)
+    }
+
+    fn resolve(&self, settings: &Settings) -> Result<Resolved> {
+        build(&self.manifest, &self.directory, settings).map_err(|error| self.locate(error))
+    }
+
+    /// The result for the first values. Each other value is checked too, and machines see the
+    /// directories that it needs.
+    fn resolve_all(&self) -> Result<Resolved> {
+        let mut first = self.resolve(&Settings::new())?;
+        let mut shared: BTreeSet<String> = first.config.host.shared.drain(..).collect();
+        for (name, values) in &self.manifest.parameters {
+            for Word(value) in values.get_ref().0.iter().skip(1) {
+                let other = self.resolve(&[(name.clone(), value.clone())].into())?;
+                let mut pairs = first.workloads.iter().zip(&other.workloads);
+                if !pairs.all(|(first, other)| first.equals(&**other)) {
+                    let error = Diagnostic::new("the workload must be equal for all seeds")
+                        .hint("give this parameter one value, and use `--set`");
+                    return Err(self.locate(error.at(values.span())));
+                }
+                shared.extend(other.config.host.shared);
+            }
+        }
+        first.config.host.shared = shared.into_iter().collect();
+        Ok(first)
+    }
+}
+
+impl Manifest {
+    fn fix_parameters(&mut self, fixed: &[(String, String)]) {
+        for (name, value) in fixed {
+            if let Some(values) = self.parameters.get_mut(name) {
+                *values.get_mut() = OneOrMany(vec![Word(value.clone())]);
+            }
+        }
+    }
+
+    /// Adds the workloads and the parameters that follow from the images of the servers.
+    fn discover(&mut self, registry: &[Registration]) -> Result<()> {
+        let containers: Vec<_> =
+            self.machines.values().flat_map(|group| &group.container).collect();
+        if self.workloads.is_empty() {
+            for registration in registry.iter().filter(|known| known.role == Role::Discovered) {
+                let entry = parse_workload(registration, 0..0, DeTable::new())?;
+                if entry.table.parameter(&containers).is_some() {
+                    self.workloads.push(entry);
+                }
+            }
+        }
+
+        for entry in &self.workloads {
+            let Some(parameter) = entry.table.parameter(&containers) else { continue };
+            let values = OneOrMany(parameter.values.into_iter().map(Word).collect());
+            self.parameters
+                .entry(parameter.name.to_owned())
+                .or_insert_with(|| Spanned::new(entry.clients.span.clone(), values));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,343 @@
+//! Finds the programs of commands on the host, and the directories that machines must see.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io::Read as _;
+use std::path::{Path, PathBuf};
+
+use protosim_cluster::config::Program;
+use protosim_diagnostic::Diagnostic;
+use protosim_kernel::Command;
+use protosim_kernel::platform::{ELF_MACHINE, MACHINE};
+
+/// The environment of all programs, unless the test replaces a variable.
+const ENVIRONMENT: [(&str, &str); 4] = [
+    ("ANTITHESIS_SDK_LOCAL_OUTPUT", "/dev/assertions"),
+    ("HOME", "/home/user"),
+    ("LANG", "C.UTF-8"),
+    // Python would keep its output in a buffer, so reports would lack it.
+    ("PYTHONUNBUFFERED", "1"),
+];
+
+const SYSTEM_PATH: [&str; 6] =
+    ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"];
+
+/// Machines see these in any case.
+const SYSTEM: [&str; 7] = ["/usr", "/etc", "/bin", "/sbin", "/lib", "/lib32", "/lib64"];
+
+/// A command with one of these characters outside of quotes needs a shell.
+const SHELL_SYNTAX: &str = "|&;<>()$`*?[~#\n";
+
+/// Programs whose first argument says more than their own name.
+const INTERPRETERS: [&str; 7] = ["python", "node", "ruby", "perl", "bash", "sh", "java"];
+
+/// Environment variables by name.
+pub type Environment = BTreeMap<String, String>;
+
+/// Finds programs, and remembers which directories they need.
+#[derive(Debug)]
+pub struct Lookup {
+    /// The directory of the file.
+    directory: PathBuf,
+    /// The directories of the key `path`.
+    path: Vec<PathBuf>,
+    /// The directories that the host's `PATH` has before those of the system.
+    preferred: Vec<PathBuf>,
+    /// The directories of the host's `PATH` in which a program was found.
+    discovered: Vec<PathBuf>,
+    visible: BTreeSet<PathBuf>,
+}
+
+impl Lookup {
+    /// Looks relative to the `directory` of a test.
+    #[must_use]
+    pub fn new(directory: &Path) -> Self {
+        let visible = BTreeSet::from([directory.to_owned()]);
+        let is_system = |path: &PathBuf| SYSTEM_PATH.iter().any(|system| path == Path::new(system));
+        let preferred = host_path().into_iter().take_while(|it| !is_system(it));
+        Self {
+            // The shim of a version manager needs the user's home, and is slow to simulate.
+            preferred: preferred.filter(|it| !it.ends_with("shims")).collect(),
+            directory: directory.to_owned(),
+            path: Vec::new(),
+            discovered: Vec::new(),
+            visible,
+        }
+    }
+
+    /// Lets machines read a directory of the host.
+    ///
+    /// # Errors
+    ///
+    /// If it does not exist.
+    pub fn show(&mut self, directory: &str) -> Result<(), Diagnostic> {
+        let directory = fs::canonicalize(self.directory.join(directory))
+            .map_err(|error| format!("cannot read {directory}: {error}"))?;
+        self.visible.insert(directory);
+        Ok(())
+    }
+
+    /// Adds a directory to `PATH`. The component `*` stands for the last name that fits, such as
+    /// that of the newest version.
+    pub(crate) fn search(&mut self, pattern: &str) -> Result<(), Diagnostic> {
+        let mut directory = self.directory.join(pattern);
+        if let Some((parent, rest)) = pattern.split_once("/*/") {
+            let parent = self.directory.join(parent);
+            let names = fs::read_dir(&parent).into_iter().flatten().flatten();
+            let fitting = names.map(|entry| parent.join(entry.file_name()).join(rest));
+            let fitting = fitting.filter(|path| path.is_dir());
+            directory =
+                fitting.max_by_key(|it| (it.as_os_str().len(), it.clone())).unwrap_or(directory);
+        }
+        if !directory.is_dir() {
+            let error = Diagnostic::new(format!("there is no directory {pattern}"));
+            return Err(error.hint("install the package that has it"));
+        }
+        self.show_installation(&directory);
+        self.path.push(directory);
+        Ok(())
+    }
+
+    /// The `PATH` of the machines.
+    fn path(&self) -> String {
+        self.searched().map(Path::to_string_lossy).collect::<Vec<_>>().join(":")
+    }
+
+    /// A discovered directory keeps its side of those of the system.
+    fn searched(&self) -> impl Iterator<Item = &Path> {
+        let early = self.preferred.iter().filter(|it| self.discovered.contains(it));
+        let late = self.discovered.iter().filter(|it| !self.preferred.contains(it));
+        let own = self.path.iter().chain(early).map(Path::new);
+        own.chain(SYSTEM_PATH.map(Path::new)).chain(late.map(Path::new))
+    }
+
+    /// The directories that machines see in addition to those of the system.
+    #[must_use]
+    pub fn visible(&self) -> Vec<String> {
+        let is_covered = |path: &Path| {
+            self.visible.iter().any(|other| other != path && path.starts_with(other))
+                || SYSTEM.iter().any(|system| path.starts_with(system))
+        };
+        let visible = self.visible.iter().filter(|path| !is_covered(path));
+        visible.map(|path| path.display().to_string()).collect()
+    }
+
+    /// The usual environment of programs, apart from `PATH`.
+    #[must_use]
+    pub fn environment() -> Environment {
+        ENVIRONMENT.map(|(name, value)| (name.to_owned(), value.to_owned())).into()
+    }
+
+    /// The program of a command line, which starts in `/data`. `is_own` accepts paths that only
+    /// exist on the machine.
+    ///
+    /// # Errors
+    ///
+    /// If the program does not exist, or is not built for this kind of computer.
+    pub fn program(
+        &mut self,
+        text: &str,
+        mut environment: Environment,
+        is_own: impl Fn(&str) -> bool,
+    ) -> Result<Program, Diagnostic> {
+        let (name, arguments) = self.command(text, is_own)?;
+        environment.entry("PATH".to_owned()).or_insert_with(|| self.path());
+        let (environment, directory) = (environment.into_iter().collect(), "/data".to_owned());
+        Ok(Program {
+            name,
+            command: Command { arguments, environment, directory, ..Command::default() },
+        })
+    }
+
+    /// The name and the arguments of a command.
+    pub fn command(
+        &mut self,
+        text: &str,
+        is_own: impl Fn(&str) -> bool,
+    ) -> Result<(String, Vec<String>), Diagnostic> {
+        let (mut words, shell) = split(text)?;
+        let program = &words[0];
+        if let Some(arguments) = shell {
+            // Any word may be a program, and any may be missing on purpose.
+            for word in &words {
+                self.find(word).ok();
+            }
+            return Ok((name(&words), arguments));
+        }
+        if !is_own(program) {
+            let path = self.find(program)?;
+            check_format(&path)?;
+            words[0] = path.display().to_string();
+        }
+        Ok((name(&words), words))
+    }
+
+    /// All programs with this name, the preferred one first.
+    pub(crate) fn candidates(&self, program: &str) -> Vec<PathBuf> {
+        let of_host = host_path();
+        let first = self.path.iter().chain(&self.preferred).map(Path::new);
+        let directories = first.chain(self.searched()).chain(of_host.iter().map(Path::new));
+        let paths = directories.map(|directory| directory.join(program));
+        paths.filter(|path| path.is_absolute() && path.is_file()).collect()
+    }
+
+    /// Finds a program, and makes it visible, with its interpreter if it is a script.
+    fn find(&mut self, program: &str) -> Result<PathBuf, Diagnostic> {
+        let found = self.find_file(program)?;
+        if let Some(interpreter) = interpreter(&found) {
+            // The setup of a machine may still create it.
+            self.find_file(&interpreter).ok();
+        }
+        Ok(found)
+    }
+
+    fn find_file(&mut self, program: &str) -> Result<PathBuf, Diagnostic> {
+        let found = if program.contains('/') {
+            let path: PathBuf = self.directory.join(program).components().collect();
+            Some(path)
+                .filter(|it| it.is_file())
+                .ok_or_else(|| format!("there is no program {program}"))?
+        } else {
+            self.candidates(program).into_iter().next().ok_or_else(|| {
+                Diagnostic::new(format!("cannot find `{program}`"))
+                    .hint("install it, or add its directory to `path`")
+            })?
+        };
+        let real = fs::canonicalize(&found).ok();
+        for directory in
+            [Some(&found), real.as_ref()].into_iter().flatten().flat_map(|it| it.parent())
+        {
+            self.show_installation(directory);
+        }
+        if let Some(directory) = found.parent().filter(|_| !program.contains('/'))
+            && !self.searched().any(|known| known == directory)
+        {
+            self.discovered.push(directory.to_owned());
+        }
+        Ok(found)
+    }
+
+    /// Shows a directory of programs. For `PREFIX/bin` that is all of `PREFIX`, with its libraries.
+    fn show_installation(&mut self, directory: &Path) {
+        let prefix =
+            directory.parent().filter(|it| directory.ends_with("bin") && it.parent().is_some());
+        self.visible.extend(fs::canonicalize(prefix.unwrap_or(directory)));
+    }
+}
+
+fn host_path() -> Vec<PathBuf> {
+    std::env::var_os("PATH").iter().flat_map(std::env::split_paths).collect()
+}
+
+/// A program of an image, with the user, the environment and the directory of `base`.
+pub fn program_in_image(base: &Command, arguments: Vec<String>) -> Program {
+    let script = arguments
+        .iter()
+        .position(|word| word == "-c")
+        .filter(|flag| *flag == 1 && arguments[0].ends_with("sh"));
+    let words = script.and_then(|flag| shlex::split(arguments.get(flag + 1)?));
+    Program {
+        name: name(words.as_ref().unwrap_or(&arguments)),
+        command: Command { arguments, ..base.clone() },
+    }
+}
+
+/// The same for a command line. The image needs a shell only if the line does.
+pub(crate) fn parse_in_image(base: &Command, text: &str) -> Result<Program, Diagnostic> {
+    let (words, shell) = split(text)?;
+    Ok(program_in_image(base, shell.unwrap_or(words)))
+}
+
+/// The words of a command line, and the arguments of a shell if it needs one.
+fn split(text: &str) -> Result<(Vec<String>, Option<Vec<String>>), Diagnostic> {
+    let text = text.trim();
+    let words = shlex::split(text).ok_or("the command has an unclosed quote")?;
+    let is_script = words.first().ok_or("the command is empty")?.contains('=') || needs_shell(text);
+    Ok((words, is_script.then(|| ["/bin/sh", "-c", text].map(str::to_owned).into())))
+}
+
+fn needs_shell(text: &str) -> bool {
+    let (mut quote, mut letters) = (None, text.chars());
+    while let Some(letter) = letters.next() {
+        match (quote, letter) {
+            (Some(open), _) if letter == open => quote = None,
+            (Some('\''), _) => {}
+            (_, '\\') => drop(letters.next()),
+            (Some(_), '$' | '`') => return true,
+            (None, '\'' | '"') => quote = Some(letter),
+            (None, _) if SHELL_SYNTAX.contains(letter) => return true,
+            _ => {}
+        }
+    }
+    false
+}
+
+/// The name of a command in reports: that of its program or script.
+fn name(words: &[String]) -> String {
+    let base = |word: &String| word.rsplit('/').next().unwrap_or_default().to_owned();
+    let last_exec = words.iter().rposition(|word| word == "exec").map_or(0, |place| place + 1);
+    let mut words = words[last_exec..].iter().filter(|word| !word.contains('='));
+    let program = words.next().map(base).unwrap_or_default();
+    let is_interpreter =
+        INTERPRETERS.contains(&program.trim_end_matches(|it: char| !it.is_alphabetic()));
+    let script = words.find(|word| !word.starts_with('-')).filter(|it| !it.contains(' '));
+    script.filter(|_| is_interpreter).map_or(program, base)
+}
+
+/// The program after `#!` or `#!/usr/bin/env`, if the file is a script.
+pub fn interpreter(path: &Path) -> Option<String> {
+    let mut header = Vec::new();
+    File::open(path).ok()?.take(256).read_to_end(&mut header).ok()?;
+    let header = String::from_utf8_lossy(header.strip_prefix(b"#!")?);
+    let mut words = header.lines().next()?.split_whitespace();
+    words
+        .find(|word| !word.ends_with("/env") && !word.starts_with('-') && !word.contains('='))
+        .map(str::to_owned)
+}
+
+/// Refuses a file that is neither a script nor an executable for Linux on this CPU.
+fn check_format(path: &Path) -> Result<(), Diagnostic> {
+    let mut header = Vec::new();
+    if File::open(path).and_then(|file| file.take(20).read_to_end(&mut header)).is_err() {
+        return Ok(());
+    }
+    let found = match header[..] {
+        [b'#', b'!', ..] => return Ok(()),
+        [0x7f, b'E', b'L', b'F', 2, .., machine, 0] if ELF_MACHINE == u16::from(machine) => {
+            return Ok(());
+        }
+        [0x7f, b'E', b'L', b'F', 2, .., 62, 0] => "is built for x86-64",
+        [0x7f, b'E', b'L', b'F', .., 183, 0] => "is built for ARM",
+        [0x7f, b'E', b'L', b'F', 1, ..] => "is a 32-bit program",
+        [0x7f, b'E', b'L', b'F', ..] => "is built for another processor",
+        _ => "is neither an ELF executable nor a script that starts with `#!`",
+    };
+    Err(Diagnostic::new(format!("{} {found}", path.display()))
+        .hint(format!("use a build for Linux on {MACHINE}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_shell_syntax_needs_a_shell() {
+        for plain in ["etcd --name a", "psql -c 'select * from t;'", r#"echo "a;b" \; \"#] {
+            assert!(!needs_shell(plain), "{plain}");
+        }
+        for script in ["a && b", r#"echo "$HOME""#, "cat <file", "a\nb"] {
+            assert!(needs_shell(script), "{script}");
+        }
+    }
+
+    #[test]
+    fn commands_are_named_after_their_program_or_script() {
+        for (command, expected) in [
+            ("/usr/bin/etcd --name a", "etcd"),
+            ("python3.11 -u /x/web.py", "web.py"),
+            ("cd /data && A=1 exec redis-server x.conf", "redis-server"),
+        ] {
+            assert_eq!(name(&shlex::split(command).unwrap()), expected);
+        }
+    }
+}

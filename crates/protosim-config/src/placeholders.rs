@@ -1,0 +1,71 @@
+//! Placeholders such as `{address}` in the strings of the file.
+
+use std::collections::BTreeMap;
+
+use protosim_diagnostic::Diagnostic;
+
+/// The value of each placeholder.
+pub type Values = BTreeMap<String, String>;
+
+/// Replaces each `{word}` by its value, and `{{word}}` by `{word}`.
+///
+/// A word starts with a lowercase letter. All other braces stay, and so does `${word}`, so most
+/// shell commands, patterns and JSON need no escapes.
+pub fn fill(text: &str, values: &Values) -> Result<String, Diagnostic> {
+    let (mut filled, mut rest) = (String::new(), text);
+    while let Some((before, after)) = rest.split_once('{') {
+        filled += before;
+        let escaped = after.strip_prefix('{').and_then(word);
+        rest = match (
+            escaped.and_then(|(word, rest)| Some((word, rest.strip_prefix('}')?))),
+            word(after),
+        ) {
+            (Some((word, rest)), _) => {
+                filled += &format!("{{{word}}}");
+                rest
+            }
+            (None, Some((word, rest))) if !before.ends_with('$') => {
+                filled += values.get(word).ok_or_else(|| unknown(word, values))?;
+                rest
+            }
+            (None, _) => {
+                filled.push('{');
+                after
+            }
+        };
+    }
+    Ok(filled + rest)
+}
+
+/// Splits `word}rest`.
+fn word(text: &str) -> Option<(&str, &str)> {
+    let (word, rest) = text.split_once('}')?;
+    let is_inner = |it: char| it.is_ascii_alphanumeric() || "_-.".contains(it);
+    let is_word =
+        word.starts_with(|it: char| it.is_ascii_lowercase()) && word.chars().all(is_inner);
+    is_word.then_some((word, rest))
+}
+
+fn unknown(word: &str, values: &Values) -> Diagnostic {
+    let known: Vec<&str> = values.keys().map(String::as_str).collect();
+    let hint = format!("write `{{{{{word}}}}}` for the text itself, or use: {}", known.join(", "));
+    Diagnostic::new(format!("unknown placeholder `{{{word}}}`")).hint(hint)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_words_in_braces_are_placeholders() {
+        let values = Values::from([("name".to_owned(), "db".to_owned())]);
+        for (text, filled) in [
+            ("{name}:{name}", "db:db"),
+            ("${name} {{name}} {1,2} {} {A}", "${name} {name} {1,2} {} {A}"),
+            (r#"{"host":"{name}"} {"#, r#"{"host":"db"} {"#),
+        ] {
+            assert_eq!(fill(text, &values).as_deref(), Ok(filled));
+        }
+        assert_eq!(fill("{nmae}", &values).unwrap_err().message, "unknown placeholder `{nmae}`");
+    }
+}

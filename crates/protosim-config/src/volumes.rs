@@ -1,0 +1,101 @@
+//! The mounts of containers, and which of them are shared.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use protosim_cluster::config::MachineConfig;
+use protosim_containers::compose::{self, MountSource};
+use protosim_kernel::{Mount, Owner, Source, Storage};
+
+use crate::container::Definition;
+
+/// A private copy of a path of the host. As in Docker, a missing one is an empty directory.
+pub fn bind(path: &Path, target: &str) -> Mount {
+    let real = path.canonicalize().ok();
+    let name = real.as_deref().unwrap_or(path).display().to_string();
+    let source = real.map(|_| Source {
+        path: (*name).into(),
+        owner: Owner::default(),
+        attributes: Arc::default(),
+    });
+    Mount { target: target.to_owned(), source, storage: Storage::Shared(name), is_read_only: false }
+}
+
+/// The paths of the host that a container can read.
+pub(crate) fn bound_paths(definition: &Definition) -> impl Iterator<Item = String> {
+    definition.service.mounts.values().filter_map(|mount| {
+        let MountSource::Bind(path) = &mount.source else { return None };
+        Some(path.canonicalize().ok()?.display().to_string())
+    })
+}
+
+/// Adds the mounts of a container. All that could be shared are, until [`connect`] decides.
+pub(crate) fn add(definition: &Definition, machine: &mut MachineConfig) {
+    let mut all = definition.service.mounts.clone();
+    for target in definition.image.settings.volumes.iter().flat_map(BTreeMap::keys) {
+        let source = MountSource::Volume { name: None, copies: true };
+        all.entry(format!("/{}", target.trim_matches('/')))
+            .or_insert(compose::Mount { source, is_read_only: false });
+    }
+    for (target, compose::Mount { source, is_read_only }) in all {
+        match source {
+            MountSource::Bind(path) => {
+                machine.mounts.push(Mount { is_read_only, ..bind(&path, &target) });
+            }
+            MountSource::Volume { name, copies } => {
+                let source = directory_of_image(definition, &target).filter(|_| copies);
+                let storage = name.map_or(Storage::Disk, Storage::Shared);
+                machine.mounts.push(Mount { target, source, storage, is_read_only });
+            }
+            MountSource::Memory => machine.mounts.push(Mount {
+                target,
+                source: None,
+                storage: Storage::Memory,
+                is_read_only,
+            }),
+            MountSource::Text(text) => machine.files.push((target, text)),
+        }
+    }
+}
+
+fn directory_of_image(definition: &Definition, path: &str) -> Option<Source> {
+    let path = definition.image.locate(path).filter(|path| Path::new(path).is_dir())?;
+    let attributes = Arc::clone(&definition.settings.image.attributes);
+    let nearest = Path::new(&path).ancestors().find_map(|path| attributes.get(path.to_str()?));
+    Some(Source {
+        owner: nearest.map_or(Owner::ROOT, |file| file.owner),
+        path: path.into(),
+        attributes,
+    })
+}
+
+fn shared_path(mount: &Mount) -> Option<&Path> {
+    if let Storage::Shared(path) = &mount.storage { Some(path.as_ref()) } else { None }
+}
+
+/// Gives all replicas of a volume the same first files, and puts it on the disk if it has no other.
+pub(crate) fn connect(machines: &mut [MachineConfig]) {
+    let before: Vec<_> = machines.iter().map(|machine| machine.mounts.clone()).collect();
+    let is_empty =
+        |source: &Source| std::fs::read_dir(&*source.path).is_ok_and(|mut it| it.next().is_none());
+    for (position, MachineConfig { mounts, directories, .. }) in machines.iter_mut().enumerate() {
+        for mount in mounts {
+            let Some(own) = shared_path(mount).map(Path::to_owned) else { continue };
+            let equal = before.iter().flatten().filter(|other| other.storage == mount.storage);
+            mount.source = equal.filter_map(|other| other.source.clone()).min_by_key(is_empty);
+            let mut is_shared = false;
+            for other in before[..position].iter().chain(&before[position + 1..]).flatten() {
+                let Some(path) = shared_path(other) else { continue };
+                let overlaps = path.starts_with(&own) || own.starts_with(path);
+                is_shared |= overlaps && !(mount.is_read_only && other.is_read_only);
+                if let (Ok(inner), None) = (path.strip_prefix(&own), &other.source) {
+                    directories.push(format!("{}/{}", mount.target, inner.display()));
+                }
+            }
+            if !is_shared {
+                mount.storage = Storage::Disk;
+            }
+        }
+    }
+}

@@ -1,0 +1,193 @@
+//! Faults at places in the code: stalls where threads meet, and stops within the focus.
+//!
+//! The places come from a survey, which runs programs. So these faults are added to a finished
+//! scenario, and only a seed that gets some asks for the survey.
+
+use protosim_cluster::config::{Config, FaultKind};
+use protosim_cluster::scenario::{Scenario, Section};
+use protosim_engine::engine::{NodeIndex, Span, Time};
+use protosim_engine::faults::plan::REACHED;
+use protosim_engine::faults::{Fault, Gate, Selector, Step, Trigger};
+use protosim_engine::scenario::Action;
+use protosim_linux::{Sharing, Site};
+
+use crate::patterns::event;
+use crate::plan::{EVEN_PPM, Plan, small};
+
+/// Of the seeds that have stalls and no other fault, the share that has them at places instead.
+const INSTEAD_PPM: u32 = 750_000;
+
+/// Of the seeds that have stalls among other faults, the share that has them at places too.
+const BESIDES_PPM: u32 = 200_000;
+
+/// The numbers of places at which a run has stalls.
+const PLACES: [usize; 4] = [6, 12, 18, 36];
+
+/// How many threads each of them holds.
+const TIMES: u32 = 24;
+
+/// Within these numbers of visits, a place is drawn the more often the rarer it is. Common code
+/// meets other threads all the time in production, so its races were found long ago.
+const VISITS: (u32, u32) = (32, 512);
+
+/// Neighbors, such as the loads that copy one structure, share a weight, up to this many. The first
+/// stall on the way of a thread shields the later ones, so a crowd would get all holds.
+const CROWD: u32 = 12;
+
+/// The share of the runs for races in which operators are busy. Their work is what requests seldom meet.
+const MAINTENANCE_PPM: u32 = 750_000;
+
+/// The share of the stalls at shared memory that end when the thread is overtaken.
+const OVERTAKEN_PPM: u32 = 700_000;
+
+/// A thread of CPython asks for the interpreter's lock only after it has waited for 5 ms.
+const INTERPRETER_SPAN: Span = Span::from_ms(8);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Change {
+    None,
+    /// Stalls replace all faults.
+    Races,
+    /// Stalls join the other faults.
+    MoreStalls,
+    /// Stops replace all faults.
+    Failpoints,
+}
+
+/// Adds faults to a scenario, if its seed says so.
+pub(crate) fn add<'a>(config: &Config, scenario: &mut Scenario, survey: impl Fn() -> &'a [Site]) {
+    let mut plan = Plan {
+        config,
+        stream: scenario.seed.stream("places"),
+        names: scenario.names(),
+        requests: 0,
+        duration: scenario.duration.min(config.load.duration),
+        steps: Vec::new(),
+    };
+    let change = plan.change(scenario);
+    match change {
+        Change::None => {}
+        Change::Races | Change::MoreStalls => plan.stalls_at(survey()),
+        Change::Failpoints => plan.stops_at(survey()),
+    }
+    // A server with one thread has no races.
+    if change == Change::Races && plan.steps.is_empty() && !config.faults.focus.is_empty() {
+        plan.stops_at(survey());
+    }
+    if !plan.steps.is_empty() && change != Change::MoreStalls {
+        scenario.steps.clear();
+    }
+    if !plan.steps.is_empty() && change == Change::Races {
+        plan.load_for_races(&mut scenario.cluster);
+    }
+    scenario.steps.extend(plan.steps.into_iter().map(|step| step.map(Action::Fault)));
+}
+
+/// How likely a stall at a place is to show a race.
+fn weight(site: &Site) -> u32 {
+    let evidence = match site.sharing {
+        Sharing::Private => 0,
+        Sharing::Possible | Sharing::Interpreter => 1,
+        Sharing::Intended => 3,
+        Sharing::Observed => 8,
+    };
+    evidence
+        * if site.is_own { 4 } else { 1 }
+        * (VISITS.1 / site.visits.clamp(VISITS.0, VISITS.1))
+        * (CROWD / site.crowd.min(CROWD))
+}
+
+impl Plan<'_> {
+    fn change(&mut self, scenario: &Scenario) -> Change {
+        let faults = scenario.steps.iter().filter_map(|step| step.action.fault());
+        let (stalls, others): (Vec<_>, Vec<_>) =
+            faults.filter_map(FaultKind::of).partition(|kind| *kind == FaultKind::Stall);
+        if !self.config.faults.focus.is_empty() && !scenario.cluster.boot {
+            let changes = [(7, Change::Races), (2, Change::Failpoints), (1, Change::None)];
+            return *self.stream.pick_weighted(&changes);
+        }
+        let may_stall =
+            self.config.servers().iter().any(|it| it.faults.contains(&FaultKind::Stall));
+        match (&*stalls, &*others) {
+            _ if !may_stall => Change::None,
+            ([_, ..], []) if self.stream.chance_ppm(INSTEAD_PPM) => Change::Races,
+            ([_, ..], [_, ..]) if self.stream.chance_ppm(BESIDES_PPM) => Change::MoreStalls,
+            _ => Change::None,
+        }
+    }
+
+    /// Large values cost time, and add no interleavings.
+    fn load_for_races(&mut self, section: &mut Section) {
+        let load = &self.config.load;
+        section.maintenance = self.stream.chance_ppm(MAINTENANCE_PPM) && load.has_admin;
+        if !load.sizes.is_empty() {
+            section.size = section.size.min(*self.stream.pick(&load.sizes));
+        }
+    }
+
+    /// A server that may have one of these faults, and the sites of its kind of machine.
+    fn server_with<'a>(
+        &mut self,
+        faults: &[FaultKind],
+        sites: &[&'a Site],
+    ) -> Option<(Selector, Vec<&'a Site>)> {
+        let servers = self.config.servers();
+        let mut nodes: Vec<_> = NodeIndex::first(self.names.servers).collect();
+        nodes.retain(|node| faults.iter().any(|kind| servers[node.index()].faults.contains(kind)));
+        self.stream.shuffle(&mut nodes);
+        nodes.into_iter().find_map(|node| {
+            let is_alike =
+                |other: &u8| servers[usize::from(*other)].kind == servers[node.index()].kind;
+            let own: Vec<_> =
+                sites.iter().copied().filter(|it| it.machines.iter().any(is_alike)).collect();
+            (!own.is_empty()).then(|| (self.names.name(node), own))
+        })
+    }
+
+    /// The threads of one server stand still, each for too short a time to be suspected.
+    fn stalls_at(&mut self, sites: &[Site]) {
+        let sites: Vec<_> = sites.iter().filter(|site| weight(site) > 0).collect();
+        let Some((node, sites)) = self.server_with(&[FaultKind::Stall], &sites) else { return };
+        let mut left: Vec<_> = sites.into_iter().map(|site| (weight(site), site)).collect();
+        let timeout = self.config.timeout.as_ns();
+        for _ in 0..left.len().min(*self.stream.pick(&PLACES)) {
+            let site = *self.stream.pick_weighted(&left);
+            left.retain(|(_, other)| !std::ptr::eq(*other, site));
+            let least =
+                if site.sharing == Sharing::Interpreter { INTERPRETER_SPAN } else { Span::ZERO };
+            let until_overtaken =
+                self.stream.chance_ppm(OVERTAKEN_PPM) && site.sharing == Sharing::Observed;
+            let shortest = if until_overtaken { timeout / 20 } else { timeout / 200 };
+            let span = Span::from_ns(self.stream.magnitude(shortest, timeout / 3)).max(least);
+            let is_eager = self.stream.chance_ppm(EVEN_PPM) || site.visits <= 2 * VISITS.0;
+            let after = if is_eager { 0 } else { small(self.stream.magnitude(1, 31)) };
+            let at = Some(site.location.to_string());
+            let fault = Fault::Stall {
+                node: node.clone(),
+                after,
+                span,
+                places: None,
+                at,
+                times: TIMES,
+                until_overtaken,
+            };
+            let start = Time::from_ns(self.stream.below(self.duration.as_ns() / 8 + 1));
+            self.push(Step::at(start, fault));
+        }
+    }
+
+    /// A server stops at some of the sites.
+    fn stops_at(&mut self, sites: &[Site]) {
+        let sites: Vec<_> = sites.iter().collect();
+        let Some((node, sites)) = self.server_with(&FaultKind::STOPS, &sites) else { return };
+        for _ in 0..self.stream.within(1, 4) {
+            let text = Some(self.stream.pick(&sites).location.to_string());
+            let nth =
+                if self.stream.chance_ppm(EVEN_PPM) { 1 } else { self.stream.magnitude(2, 15) };
+            let on = Trigger { text, ..event(REACHED, nth, Some(node.clone())) };
+            let start = Time::from_ns(self.stream.below(self.duration.as_ns() / 2 + 1));
+            let step = Step { gate: Gate::At(start), ..Step::on(on, self.stop(node.clone())) };
+            self.push_for(step, 2, 50, "a server stops within the focus");
+        }
+    }
+}

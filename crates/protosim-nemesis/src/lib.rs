@@ -1,0 +1,21 @@
+//! Draws the faults of each seed for a cluster of programs.
+//!
+//! Real programs are slow to simulate, so runs are short, with few requests and few faults. The
+//! faults are patterns that are timed to meet work, and those of the engine's swarm, as far as the
+//! test allows them. [`StandardNemesis`] combines them. A workload with a nemesis of its own builds
+//! on [`Plan`].
+//!
+//! The order of all draws is an input of every seed: a refactoring must keep it.
+
+mod code;
+mod delays;
+mod dns;
+mod operations;
+pub mod pacing;
+mod patterns;
+mod plan;
+mod standard;
+
+pub use patterns::{apart, event};
+pub use plan::{FRESH_PPM, Plan, small};
+pub use standard::StandardNemesis;

@@ -1,0 +1,135 @@
+//! The nemesis of all workloads that have none of their own.
+
+use protosim_cluster::Nemesis;
+use protosim_cluster::config::{Config, FaultKind, FaultMix};
+use protosim_cluster::scenario::{Scenario, Section};
+use protosim_engine::engine::{NodeIndex, Seed, Span};
+use protosim_engine::names::NodeNames;
+use protosim_engine::scenario::{Action, Overrides, Profile};
+use protosim_harness::scenario::Workload;
+use protosim_linux::Site;
+
+use crate::pacing::{Duty, burst};
+use crate::patterns::Theme;
+use crate::plan::{EVEN_PPM, FRESH_PPM, Plan, small};
+
+const SPLIT_PPM: u32 = 100_000;
+
+/// The share of an application's runs with the faults of operations. The others have those of stores.
+const OPERATIONS_PPM: u32 = 850_000;
+
+/// The share of further runs with lossy links, for [basic faults](Plan::basic_faults).
+const YOUNG_LOSSY_PPM: u32 = 600_000;
+
+/// A failover and the requests after it take about this many timeouts.
+const FAILOVER_TIMEOUTS: u64 = 5;
+
+/// Draws the requests of a run, and faults from the cluster's [`FaultMix`].
+#[derive(Clone, Copy, Debug)]
+pub struct StandardNemesis;
+
+impl Nemesis for StandardNemesis {
+    fn draw(&self, config: &Config, seed: Seed, overrides: &Overrides) -> Scenario {
+        scenario(config, seed, overrides)
+    }
+
+    fn aim_at_code<'a>(
+        &self,
+        config: &Config,
+        scenario: &mut Scenario,
+        sites: &dyn Fn() -> &'a [Site],
+    ) {
+        crate::code::add(config, scenario, sites);
+    }
+}
+
+fn scenario(config: &Config, seed: Seed, overrides: &Overrides) -> Scenario {
+    let stream = &mut seed.stream("cluster");
+    let most = config.load.requests;
+    let requests = small(stream.within(most.div_ceil(3).into(), most.into()));
+    let requests = overrides.requests.unwrap_or(requests);
+    let longest = config.load.duration;
+    let least = config.timeout.times(if config.names.servers > 1 { FAILOVER_TIMEOUTS } else { 0 });
+    let duration = longest.percent(stream.within(50, 100)).max(least.min(longest));
+    let clients = overrides.clients.unwrap_or(u8::MAX).min(config.names.clients);
+    let is_calm = overrides.profile == Profile::Calm;
+    let strict = overrides.profile == Profile::HarshDisk;
+    let operates = config.faults.mix == FaultMix::Application
+        && !strict
+        && seed.stream("operations").chance_ppm(OPERATIONS_PPM);
+    let boot =
+        stream.chance_ppm(config.faults.boot_ppm) && has_boot(config) && !is_calm && !operates;
+    let names = NodeNames { clients, ..config.names };
+    // Clients need two rounds to be idle in between.
+    let burst = if config.load.background.is_some() { 1 } else { burst(seed, config) };
+    let senders = clients.min(config.load.requesting_clients).max(1);
+    let rounds = requests.div_ceil(u32::from(senders) * burst).max(2);
+    let think_max = Span::from_us(duration.as_ns() / u64::from(rounds) / 1_000);
+    let mut plan = Plan {
+        config,
+        stream: seed.stream("programs"),
+        names,
+        requests,
+        duration,
+        steps: Vec::new(),
+    };
+    let mut network = plan.swarm(seed);
+    let theme = Theme::draw(config, stream, Duty::draw(seed));
+    plan.patterns(theme, boot);
+    if strict {
+        plan.disk_errors();
+        plan.decay();
+    }
+    plan.wrong_clock();
+    let is_young = config.faults.mix == FaultMix::Protocol && config.names.servers > 1;
+    let is_lossy = theme == Theme::Storm && stream.chance_ppm(EVEN_PPM)
+        || is_young && stream.chance_ppm(YOUNG_LOSSY_PPM);
+    if is_young {
+        plan.basic_faults(think_max);
+    }
+    if theme == Theme::Focus {
+        plan.interrupted_compactions();
+    }
+    let duration = if operates { plan.operations() } else { duration };
+    let duration = if is_calm { duration } else { duration.max(plan.dns()) };
+    if is_calm || !config.faults.kinds.contains(&FaultKind::Packets) || !is_lossy || operates {
+        network = network.without_faults();
+    }
+    let (network, duration) = plan.delays(seed, network, duration, is_calm);
+    let fresh = stream.chance_ppm(FRESH_PPM) && !is_calm && !boot && !spares_entrypoints(config);
+    let size = if config.load.sizes.is_empty() { 0 } else { *stream.pick(&config.load.sizes) };
+    let may_split = config.faults.split_segments
+        && config.faults.kinds.contains(&FaultKind::Packets)
+        && !is_calm;
+    let split = may_split && stream.chance_ppm(SPLIT_PPM);
+    let requests = if config.load.has_requests() { requests } else { 0 };
+    let steps = plan.steps.into_iter().filter(|_| !is_calm);
+    let mut section = Section::of(config);
+    section.clients = Some(clients);
+    section.boot = boot;
+    section.fresh = fresh;
+    section.size = size;
+    section.strict = strict;
+    section.split = split;
+    Scenario {
+        cluster: section,
+        network,
+        workload: (clients > 0).then_some(Workload { requests, think_max }),
+        duration,
+        steps: steps.map(|step| step.map(Action::Fault)).collect(),
+        ..Scenario::empty(seed)
+    }
+}
+
+/// Entrypoints do not sync what they set up, so only a test of the boot may lose it.
+fn spares_entrypoints(config: &Config) -> bool {
+    config.faults.boot_ppm == 0 && config.machines.iter().any(|machine| machine.container.is_some())
+}
+
+/// Whether a server may stop during its first start.
+fn has_boot(config: &Config) -> bool {
+    let may_stop = |node: NodeIndex| {
+        FaultKind::STOPS.iter().any(|kind| config.machines[node.index()].faults.contains(kind))
+    };
+    NodeIndex::first(config.names.servers).any(|it| may_stop(it) && !config.serves_setup(it))
+}

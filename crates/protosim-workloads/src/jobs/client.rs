@@ -1,0 +1,349 @@
+//! Runs the commands that submit and list jobs.
+
+use std::any::Any;
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use protosim_cluster::config::Program;
+use protosim_cluster::history::{Answer, Operation, Output};
+use protosim_cluster::machine::{Agent, ClientSettings, Event, Exited, Machine, Purpose, Work};
+use protosim_cluster::scenario::Scenario;
+use protosim_cluster::workload::{Coordinator, Recorder, Workload};
+use protosim_engine::engine::{NodeIndex, Span};
+use protosim_engine::run::{FindingKind, Outcome};
+use protosim_kernel::{Job, Packet, Stream};
+
+use super::coordinator::WorkerTest;
+use super::id::JobId;
+use super::ledger::{self, DONE, FAILED, Ledger, OVERDUE, STATE, SUBMIT};
+use super::promise::{Delivery, JOB_ID, Jobs, NAME};
+use super::recorder::{JobRecorder, ProbeDone};
+use crate::shared::final_requests::Conclude;
+
+/// The share of jobs that follow the previous one at once.
+const BURST_PPM: u32 = 350_000;
+
+/// The share of runs that wait for all of `within` although all jobs are done. A job may come back
+/// when a lease ends.
+const LINGER_PPM: u32 = 250_000;
+
+/// A probe is not done after this many timeouts, so another one follows. It may have been lost.
+const PROBE_TIMEOUTS: u64 = 8;
+
+impl Workload for Jobs {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn coordinator(self: Arc<Self>, _: &Scenario) -> Box<dyn Coordinator> {
+        Box::new(WorkerTest::new(self))
+    }
+
+    fn recorder(self: Arc<Self>) -> Option<Box<dyn Recorder>> {
+        Some(Box::new(JobRecorder::new(self.workers)))
+    }
+
+    fn client(self: Arc<Self>, index: u8, settings: ClientSettings) -> Option<Box<dyn Agent>> {
+        Some(Box::new(Client {
+            index,
+            settings,
+            jobs: self,
+            work: Work::default(),
+            open: None,
+            deadline: None,
+            ending: None,
+        }))
+    }
+
+    fn sidecar(self: Arc<Self>, _: NodeIndex) -> Option<Box<dyn Agent>> {
+        Some(Box::new(Lookout))
+    }
+
+    fn summary(&self, _: &Outcome) -> Vec<(&'static str, String)> {
+        let how = match self.delivery {
+            Delivery::ExactlyOnce => "exactly once",
+            Delivery::AtLeastOnce => "at least once",
+            Delivery::AtMostOnce => "at most once",
+        };
+        let who = match self.workers.count() {
+            0 | 1 => "a new one is done".to_owned(),
+            count => format!("each of {count} workers takes a new one"),
+        };
+        vec![("jobs", format!("each accepted job is done {how}, and {who}"))]
+    }
+
+    fn parse(&self, text: &str) -> Result<Operation, String> {
+        let job = JobId::find(text.as_bytes()).find(|job| job.round().is_none());
+        let operation = job.map(|job| ledger::about(SUBMIT, job)).filter(|it| it.text == text);
+        let (first, last) = (JobId::of(0, 0), JobId::of(0, JobId::COUNT_MAX - 1));
+        operation
+            .ok_or_else(|| format!("expected `{SUBMIT} ID`, with an ID from {first} to {last}"))
+    }
+}
+
+/// Reports the packets with a job that reach a server, so that faults can wait for them.
+#[derive(Clone, Debug)]
+struct Lookout;
+
+impl Agent for Lookout {
+    fn on_packet(&mut self, machine: &mut Machine, packet: &Packet) -> bool {
+        if let Some(job) = JobId::find(packet.data()).next() {
+            machine.emit(Event::WorkArrived(format!("job {job}")));
+        }
+        false
+    }
+}
+
+/// Times are nanoseconds since the start of the run.
+#[derive(Clone, Debug)]
+struct Client {
+    index: u8,
+    jobs: Arc<Jobs>,
+    settings: ClientSettings,
+    work: Work,
+    open: Option<Open>,
+    /// When the next command begins, or when the open one is given up.
+    deadline: Option<u64>,
+    ending: Option<Ending>,
+}
+
+#[derive(Clone, Debug)]
+struct Open {
+    operation: Operation,
+    output: Vec<String>,
+    /// The last line of its standard error.
+    error: String,
+}
+
+/// What the first client does after the faults.
+#[derive(Clone, Debug)]
+struct Ending {
+    ledger: Ledger,
+    stage: Stage,
+    /// The next commands. Each is repeated until it succeeds.
+    queue: VecDeque<Operation>,
+    /// When the stage has begun.
+    began: u64,
+    /// Since when the next command has failed.
+    failing: Option<u64>,
+    /// Whether the last listing has begun after the time of the stage.
+    is_overdue: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Stage {
+    /// The jobs of the run must be done.
+    Draining,
+    /// A probe of this round must be done. It was the last of these attempts.
+    Probing { round: u32, attempt: u32 },
+    /// The user's query explains the problems, if there are any.
+    Explaining,
+}
+
+impl Agent for Client {
+    fn poll(&mut self, machine: &mut Machine) -> bool {
+        if !machine.supervisor.is_ready()
+            || self.deadline.take_if(|it| *it <= machine.now).is_none()
+        {
+            return false;
+        }
+        if self.open.is_none() {
+            return self.begin(machine);
+        }
+        machine.supervisor.kill_services(&mut machine.kernel, machine.uptime);
+        self.end(
+            machine,
+            Err(format!("it does not end within {}", self.jobs.config.load.request_timeout)),
+        );
+        true
+    }
+
+    fn deadline(&self) -> Option<u64> {
+        self.deadline
+    }
+
+    fn assign(&mut self, now: u64, work: Work) {
+        self.work.update(work);
+        if self.open.is_none() && self.ending.is_none() {
+            self.plan_submission(now);
+        }
+    }
+
+    fn on_message(&mut self, machine: &mut Machine, message: &dyn Any) {
+        let Some(Conclude { entries }) = message.downcast_ref() else { return };
+        let now = machine.now;
+        self.ending = Some(Ending {
+            ledger: Ledger::of(entries),
+            stage: Stage::Draining,
+            queue: VecDeque::new(),
+            began: now,
+            failing: None,
+            is_overdue: false,
+        });
+        self.deadline = Some(now);
+    }
+
+    fn problem(&self) -> Option<String> {
+        self.open.as_ref().map(|open| format!("c{} runs `{}`", self.index, open.operation))
+    }
+
+    fn on_line(&mut self, machine: &mut Machine, job: Job, stream: Stream, line: &str) -> bool {
+        let is_own = machine.supervisor.job(Purpose::Request) == Some(job);
+        match self.open.as_mut().filter(|_| is_own) {
+            Some(open) if stream == Stream::Stdout => open.output.push(line.to_owned()),
+            Some(open) => line.clone_into(&mut open.error),
+            None => return false,
+        }
+        true
+    }
+
+    fn on_exit(&mut self, machine: &mut Machine, exited: &Exited) {
+        let Some(Open { operation, output, error }) = &self.open else { return };
+        let outcome = match operation.function() {
+            _ if !exited.is_success() => Err(error.clone()),
+            SUBMIT => Ok(Output::done()),
+            STATE => Ok(Output::new("its state", [("output", output.join("\n").into())])),
+            _ => Ok(ledger::listing(output)),
+        };
+        self.end(machine, outcome);
+    }
+
+    fn lose_power(&mut self) {
+        (self.open, self.deadline) = (None, None);
+    }
+}
+
+impl Client {
+    fn plan_submission(&mut self, now: u64) {
+        let place = u64::from(self.index) << 32 | u64::from(self.work.next);
+        let stream = &mut self.settings.seed.derive("job", place).stream("pause");
+        let is_prompt = self.work.listed().is_some() || stream.chance_ppm(BURST_PPM);
+        let pause = if is_prompt { 0 } else { stream.within(0, 2 * self.settings.round.as_ns()) };
+        self.deadline = (!self.work.is_done()).then_some(now + pause);
+    }
+
+    /// Begins the next command. Returns whether it has started.
+    fn begin(&mut self, machine: &mut Machine) -> bool {
+        let scripts = &machine.supervisor.config.commands;
+        let (operation, number) = if let Some(ending) = &mut self.ending {
+            (ending.next(&self.jobs, machine.now, scripts.contains_key(FAILED)), None)
+        } else {
+            let drawn = || ledger::about(SUBMIT, JobId::of(self.index, self.work.next));
+            (self.work.listed().cloned().unwrap_or_else(drawn), self.work.take())
+        };
+        let Program { name, command } = &*scripts[operation.function()];
+        let mut program = Program { name: name.clone(), command: command.clone() };
+        if let Some(job) = ledger::job_of(&operation) {
+            let arguments = program.command.arguments.iter_mut();
+            arguments.for_each(|word| *word = word.replace(JOB_ID, &job.to_string()));
+        }
+        machine.invoke(number, operation.clone(), None);
+        self.deadline = Some(machine.now + self.jobs.config.load.request_timeout.as_ns());
+        self.open = Some(Open { operation, output: Vec::new(), error: String::new() });
+        machine.supervisor.start(&mut machine.kernel, Purpose::Request, Arc::new(program))
+    }
+
+    /// Ends the open command. One that fails may still have had an effect.
+    fn end(&mut self, machine: &mut Machine, outcome: Result<Output, String>) {
+        let Some(Open { operation, .. }) = self.open.take() else { return };
+        machine.emit(outcome.clone().map(Answer::from).map_or_else(Event::GaveUp, Event::Returned));
+        let Some(ending) = &mut self.ending else { return self.plan_submission(machine.now) };
+        ending.ledger.record(&operation, outcome.as_ref().ok());
+        let pause = match outcome {
+            Err(error) if operation.function() != STATE => {
+                ending.retry(&self.jobs, machine, &error)
+            }
+            Ok(_) | Err(_) => {
+                let lingers = self.jobs.delivery != Delivery::AtLeastOnce
+                    && self.settings.seed.stream("linger").chance_ppm(LINGER_PPM);
+                ending.advance(&self.jobs, machine, lingers)
+            }
+        };
+        self.deadline = pause.map(|pause| machine.now + pause.as_ns());
+    }
+}
+
+impl Ending {
+    /// The next command. If no other one is due, that is a listing.
+    fn next(&mut self, jobs: &Jobs, now: u64, lists_failed: bool) -> Operation {
+        if self.queue.is_empty() {
+            self.is_overdue = now - self.began >= jobs.within.as_ns();
+            let fields = [("f", DONE.into()), (OVERDUE, self.is_overdue.then_some(true).into())];
+            self.queue.push_back(Operation::new(DONE.to_owned(), fields));
+            self.queue.extend(lists_failed.then(|| Operation::of(FAILED)));
+        }
+        self.queue[0].clone()
+    }
+
+    /// A command has failed. Returns the pause before the next attempt, unless the run fails.
+    fn retry(&mut self, jobs: &Jobs, machine: &mut Machine, error: &str) -> Option<Span> {
+        let since = *self.failing.get_or_insert(machine.now);
+        let (config, failing) = (&jobs.config, Span::from_ns(machine.now - since));
+        if failing >= jobs.within {
+            let (command, within) = (self.queue[0].function(), jobs.within);
+            let message = format!("`{command}` fails for {within} without faults:\n\n    {error}");
+            let (kind, place) = (FindingKind::NoProgress, format!("`{command}` fails"));
+            machine.emit(Event::violated(kind, "requests-answered", place, message));
+            return None;
+        }
+        if let (Stage::Probing { round, attempt }, SUBMIT) = (self.stage, self.queue[0].function())
+        {
+            self.queue.clear();
+            self.probe(round, attempt + 1);
+            self.began = machine.now;
+        }
+        Some(failing.max(config.timeout.percent(10)))
+    }
+
+    /// A command has succeeded. Returns the pause before the next one, if there is one.
+    fn advance(&mut self, jobs: &Jobs, machine: &mut Machine, lingers: bool) -> Option<Span> {
+        let (config, now) = (&jobs.config, machine.now);
+        let has_submitted = self.queue.pop_front().is_some_and(|it| it.function() == SUBMIT);
+        self.failing = None;
+        let waited = Span::from_ns(now - self.began);
+        let left = Span::from_ns(jobs.within.as_ns().saturating_sub(waited.as_ns()));
+        let pause = Some(waited.max(config.timeout).min(left));
+        match self.stage {
+            _ if !self.queue.is_empty() => Some(Span::ZERO),
+            Stage::Draining if self.is_overdue || self.ledger.is_drained() && !lingers => {
+                self.began = now;
+                self.probe(0, 0);
+                Some(Span::ZERO)
+            }
+            Stage::Probing { round, attempt } if !has_submitted => {
+                let (served, problems) =
+                    (self.ledger.served(round), self.ledger.problems(jobs.delivery));
+                let is_last = !problems.is_empty() || round + 1 >= jobs.workers.count();
+                if let Some(job) = served.filter(|_| !is_last) {
+                    // The run stops the worker of this job meanwhile.
+                    machine.emit(Event::Reported {
+                        text: format!("sees that job {job} is done"),
+                        data: Arc::new(ProbeDone(job)),
+                    });
+                    self.began = now + config.timeout.as_ns();
+                    self.probe(round + 1, 0);
+                    return Some(config.timeout);
+                } else if served.is_some() || self.is_overdue {
+                    if machine.supervisor.config.commands.contains_key(STATE) {
+                        self.queue.extend(problems.iter().map(|it| ledger::about(STATE, it.1[0])));
+                    }
+                    self.stage = Stage::Explaining;
+                    return (!self.queue.is_empty()).then_some(Span::ZERO);
+                } else if self.ledger.has_failed(JobId::probe(round, attempt))
+                    || waited >= config.timeout.times(PROBE_TIMEOUTS << attempt.min(20))
+                {
+                    self.probe(round, attempt + 1);
+                    return Some(Span::ZERO);
+                }
+                pause
+            }
+            Stage::Draining | Stage::Probing { .. } => pause,
+            Stage::Explaining => None,
+        }
+    }
+
+    fn probe(&mut self, round: u32, attempt: u32) {
+        self.stage = Stage::Probing { round, attempt };
+        self.queue.push_back(ledger::about(SUBMIT, JobId::probe(round, attempt)));
+    }
+}

@@ -1,0 +1,69 @@
+//! Tests each worker at the end of a run.
+//!
+//! One healthy worker would hide that the others are stuck. So the first client submits new jobs, the
+//! *probes*, and the worker that has done one is stopped before the next.
+
+use std::sync::Arc;
+
+use protosim_cluster::workload::{Coordinator, Due, Judgement};
+use protosim_cluster::{Run, Simulation, World};
+use protosim_engine::engine::Intervention;
+use protosim_engine::run::Notice;
+
+use super::promise::Jobs;
+use super::recorder::JobRecorder;
+use crate::shared::final_requests::FinalRequests;
+
+#[derive(Clone, Debug)]
+pub(super) struct WorkerTest {
+    jobs: Arc<Jobs>,
+    requests: FinalRequests,
+}
+
+impl WorkerTest {
+    pub(super) fn new(jobs: Arc<Jobs>) -> Self {
+        Self { requests: FinalRequests::new(&jobs.config, None), jobs }
+    }
+
+    /// If a probe is done, stops its worker.
+    fn retire_worker(&self, run: &mut Run<'_>) {
+        let monitor = run.world.monitor_mut();
+        let JobRecorder { trail, finished_probe, .. } = monitor.recorder_mut();
+        let Some(probe) = finished_probe.take() else { return };
+        let remaining = self.jobs.workers.difference(trail.retired);
+        let taker = trail.taker(probe, remaining);
+        let Some(worker) = taker.or_else(|| remaining.iter().next()) else { return };
+        trail.retired.insert(worker);
+        monitor.explain_kill(worker, "is stopped to test the others");
+
+        let name = self.jobs.config.name(worker.number());
+        run.notify(Notice::PhaseBegins(&format!(
+            "{name} is stopped, so that another worker is tested"
+        )));
+        run.world.intervene(worker, Intervention::Kill);
+        if taker.is_none() {
+            run.waive("that each worker takes a job: no packet or log line shows which one has");
+        }
+    }
+}
+
+impl Coordinator for WorkerTest {
+    fn verify(&mut self, run: &mut Run<'_>) -> Due {
+        self.retire_worker(run);
+        self.requests.poll(run)
+    }
+
+    fn will_disrupt(&self, world: &World) -> bool {
+        world.monitor().recorder::<JobRecorder>().finished_probe.is_some()
+    }
+
+    fn judge(&self, simulation: &mut Simulation) -> Judgement {
+        let monitor = simulation.world().monitor();
+        let trail = &monitor.recorder::<JobRecorder>().trail;
+        Judgement {
+            findings: self.jobs.findings(&monitor.history(), trail),
+            properties: self.jobs.properties(),
+            ..Judgement::default()
+        }
+    }
+}

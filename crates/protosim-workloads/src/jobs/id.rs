@@ -1,0 +1,45 @@
+//! The ID of a job, which is easy to recognize in packets, logs and lists.
+
+use std::fmt;
+
+/// All IDs have seven digits and this beginning, so they fit in any column and match little else.
+const FIRST: u32 = 7_700_000;
+const PROBES: u32 = FIRST + 90_000;
+const DIGITS: usize = 7;
+
+/// Identifies a job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct JobId(u32);
+
+impl JobId {
+    /// The most jobs of a run.
+    pub(crate) const COUNT_MAX: u32 = 999;
+
+    /// The job with this number of a client, from zero.
+    pub(crate) fn of(client: u8, number: u32) -> Self {
+        Self(FIRST + 1_000 * u32::from(client) + number % Self::COUNT_MAX + 1)
+    }
+
+    /// A job that tests the workers after the faults.
+    pub(crate) const fn probe(round: u32, attempt: u32) -> Self {
+        Self(PROBES + 100 * round + attempt % 99 + 1)
+    }
+
+    /// The round of a probe. `None` for other jobs.
+    pub(crate) fn round(self) -> Option<u32> {
+        Some(self.0.checked_sub(PROBES)? / 100)
+    }
+
+    /// Each occurrence of an ID, whatever surrounds it.
+    pub(crate) fn find(bytes: &[u8]) -> impl Iterator<Item = Self> {
+        let numbers = bytes.split(|byte| !byte.is_ascii_digit());
+        let ids = numbers.filter(|digits| digits.len() == DIGITS && digits.starts_with(b"77"));
+        ids.filter_map(|digits| str::from_utf8(digits).ok()?.parse().ok().map(Self))
+    }
+}
+
+impl fmt::Display for JobId {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(formatter)
+    }
+}

@@ -1,0 +1,157 @@
+//! What the operations of clients say about each job.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use protosim_cluster::history::{Entry, Operation, Output, output};
+use serde_json::Value;
+
+use super::id::JobId;
+use super::promise::Delivery;
+
+pub(super) const SUBMIT: &str = "submit";
+pub(super) const DONE: &str = "done";
+pub(super) const FAILED: &str = "failed";
+pub(super) const STATE: &str = "state";
+
+/// The field of a listing after which no job may take any longer.
+pub(super) const OVERDUE: &str = "overdue";
+
+/// The output of `done` and `failed`.
+#[derive(Clone, Debug, Default)]
+struct Lists {
+    /// How often each job was done.
+    done: BTreeMap<JobId, u32>,
+    failed: BTreeSet<JobId>,
+}
+
+/// What can be wrong with a job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Problem {
+    /// It is never done, although later ones are.
+    Lost,
+    /// It is done more often than it was submitted.
+    Duplicated,
+    /// It is done, and listed as failed.
+    Misreported,
+    /// It is done only after its time, when a later one has come.
+    Late,
+    /// It is a probe of this round, and none of these is done.
+    Untaken(u32),
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Ledger {
+    /// How often each job was submitted.
+    submitted: BTreeMap<JobId, u32>,
+    accepted: BTreeSet<JobId>,
+    latest: Lists,
+    /// The lists before the first probe. Stopping a worker after that is not a fair fault.
+    drained: Option<Lists>,
+    /// The round of the latest probe.
+    round: u32,
+    /// Whether its time is up.
+    is_overdue: bool,
+}
+
+/// The operation of a command that takes a job.
+pub(super) fn about(function: &str, job: JobId) -> Operation {
+    Operation::of(format!("{function} {job}"))
+}
+
+pub(super) fn job_of(operation: &Operation) -> Option<JobId> {
+    JobId::find(operation.text.as_bytes()).next()
+}
+
+/// The jobs in the output of a listing. A row may have the ID of its job in several columns.
+pub(super) fn listing(lines: &[String]) -> Output {
+    let jobs = lines.iter().flat_map(|line| {
+        let mut jobs: Vec<_> = JobId::find(line.as_bytes()).collect();
+        if jobs.iter().all(|job| *job == jobs[0]) {
+            jobs.truncate(1);
+        }
+        jobs
+    });
+    let jobs: Vec<Value> = jobs.filter_map(|job| job.to_string().parse().ok()).collect();
+    let text = protosim_engine::format::counted(jobs.len() as u64, "job");
+    Output::new(text, [("output", jobs.into())])
+}
+
+impl Ledger {
+    pub(super) fn of(entries: &[Entry]) -> Self {
+        let mut ledger = Self::default();
+        entries.iter().for_each(|entry| ledger.record(&entry.input, output(entry)));
+        ledger
+    }
+
+    /// Takes an operation, and its result if it has succeeded.
+    pub(super) fn record(&mut self, operation: &Operation, output: Option<&Output>) {
+        let listed = output.map(|output| output.value().to_string()).unwrap_or_default();
+        let listed = JobId::find(listed.as_bytes());
+        match (operation.function(), job_of(operation), output) {
+            (SUBMIT, Some(job), _) => {
+                *self.submitted.entry(job).or_default() += 1;
+                self.accepted.extend(output.map(|_| job));
+                if let Some(round) = job.round() {
+                    self.drained.get_or_insert_with(|| self.latest.clone());
+                    (self.round, self.is_overdue) = (round, false);
+                }
+            }
+            (DONE, _, Some(_)) => {
+                self.is_overdue = operation.field(OVERDUE) == true;
+                self.latest.done.clear();
+                listed.for_each(|job| *self.latest.done.entry(job).or_default() += 1);
+            }
+            (FAILED, _, Some(_)) => self.latest.failed = listed.collect(),
+            _ => {}
+        }
+    }
+
+    /// The accepted jobs that are on neither list, apart from probes.
+    fn open(&self, lists: &Lists) -> Vec<JobId> {
+        let is_listed = |job: &JobId| lists.done.contains_key(job) || lists.failed.contains(job);
+        self.accepted.iter().copied().filter(|it| it.round().is_none() && !is_listed(it)).collect()
+    }
+
+    pub(super) fn is_drained(&self) -> bool {
+        self.open(&self.latest).is_empty()
+    }
+
+    /// A probe of this round that is done.
+    pub(super) fn served(&self, round: u32) -> Option<JobId> {
+        self.latest.done.keys().copied().find(|job| job.round() == Some(round))
+    }
+
+    pub(super) fn has_failed(&self, job: JobId) -> bool {
+        self.latest.failed.contains(&job)
+    }
+
+    /// Whether `done` has ever listed a job.
+    pub(super) fn has_results(&self) -> bool {
+        !self.latest.done.is_empty()
+    }
+
+    /// The problems that are certain by now, each with its jobs.
+    pub(super) fn problems(&self, delivery: Delivery) -> Vec<(Problem, Vec<JobId>)> {
+        let Some(drained) = &self.drained else { return Vec::new() };
+        let mut problems = Vec::new();
+        if self.is_overdue && self.served(self.round).is_none() {
+            let open = self.open(&self.latest).into_iter().filter(|_| self.round == 0);
+            let probes = self.accepted.iter().filter(|job| job.round() == Some(self.round));
+            problems.push((Problem::Untaken(self.round), open.chain(probes.copied()).collect()));
+        }
+        if delivery != Delivery::AtMostOnce && self.served(0).is_some() {
+            let (lost, mut late) = (self.open(&self.latest), self.open(drained));
+            late.retain(|job| !lost.contains(job));
+            problems.extend([(Problem::Lost, lost), (Problem::Late, late)]);
+        }
+        if delivery != Delivery::AtLeastOnce {
+            let is_extra = |job, count| self.submitted.get(job).is_some_and(|most| count > most);
+            let extra = drained.done.iter().filter(|(job, count)| is_extra(*job, *count));
+            problems.push((Problem::Duplicated, extra.map(|(job, _)| *job).collect()));
+        }
+        let both = drained.failed.iter().filter(|job| drained.done.contains_key(job));
+        problems.push((Problem::Misreported, both.copied().collect()));
+        problems.retain(|(_, jobs)| !jobs.is_empty());
+        problems
+    }
+}

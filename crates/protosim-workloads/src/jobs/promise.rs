@@ -1,0 +1,39 @@
+//! What a test expects of its jobs.
+
+use std::sync::Arc;
+
+use protosim_cluster::config::Config;
+use protosim_engine::engine::{NodeSet, Span};
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+/// The name of this workload.
+pub(super) const NAME: &str = "jobs";
+
+/// In the arguments of a command, this stands for the ID of the job.
+pub(super) const JOB_ID: &str = "{id}";
+
+/// How often a job that was accepted must be done.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[expect(clippy::enum_variant_names, reason = "the standard terms")]
+pub(super) enum Delivery {
+    /// It is neither lost nor done twice.
+    #[default]
+    ExactlyOnce,
+    /// It may be done twice.
+    AtLeastOnce,
+    /// It may be lost.
+    AtMostOnce,
+}
+
+/// The workload. Its clients have the commands `submit` and `done`, and perhaps `failed` and `state`.
+#[derive(Debug)]
+pub(super) struct Jobs {
+    pub(super) config: Arc<Config>,
+    pub(super) delivery: Delivery,
+    /// The servers that must each be able to do a job alone.
+    pub(super) workers: NodeSet,
+    /// How long jobs may take without faults.
+    pub(super) within: Span,
+}

@@ -1,0 +1,76 @@
+//! Feeds the packets, log lines and faults of a run into the [`Trail`] of its jobs.
+
+use protosim_cluster::machine::Event;
+use protosim_cluster::workload::Recorder;
+use protosim_engine::engine::{NodeIndex, NodeSet, Time};
+use protosim_engine::faults::{Fault, FaultId};
+use protosim_kernel::Packet;
+
+use super::id::JobId;
+use super::ledger::SUBMIT;
+use super::trail::Trail;
+
+/// A client's report that a probe, one of the jobs that test the workers at the end, is done.
+#[derive(Debug)]
+pub(super) struct ProbeDone(pub(super) JobId);
+
+#[derive(Clone, Debug)]
+pub(super) struct JobRecorder {
+    pub(super) trail: Trail,
+    /// A probe that is done, and whose worker still runs.
+    pub(super) finished_probe: Option<JobId>,
+    workers: NodeSet,
+    /// Whether a client is asking about jobs.
+    is_listing: bool,
+}
+
+impl JobRecorder {
+    pub(super) fn new(workers: NodeSet) -> Self {
+        Self { trail: Trail::default(), finished_probe: None, workers, is_listing: false }
+    }
+
+    /// Looks for jobs in a packet, or in a log line if there is no receiver.
+    fn follow(&mut self, now: Time, from: NodeIndex, to: Option<NodeIndex>, data: &[u8]) {
+        // The answer to a listing names many jobs, but is not a step in their processing.
+        let involves_worker =
+            self.workers.contains(from) || to.is_some_and(|to| self.workers.contains(to));
+        if !self.is_listing || involves_worker {
+            self.trail.read(now, from, to, data);
+        }
+    }
+}
+
+impl Recorder for JobRecorder {
+    fn event(&mut self, now: Time, node: NodeIndex, event: &Event) {
+        if let Event::Logged(line) = event {
+            self.follow(now, node, None, line.as_bytes());
+        } else if let Event::Invoked { operation, .. } = event {
+            self.is_listing = operation.function() != SUBMIT;
+            if !self.is_listing {
+                for job in JobId::find(operation.text.as_bytes()) {
+                    self.trail.submit(job);
+                }
+            }
+        } else if let Event::Returned(_) | Event::GaveUp(_) = event {
+            self.is_listing = false;
+        } else if let Event::Reported { data, .. } = event
+            && let Some(ProbeDone(job)) = data.downcast_ref()
+        {
+            self.finished_probe = Some(*job);
+        }
+    }
+
+    fn packet_sent(&mut self, now: Time, from: NodeIndex, to: NodeIndex, packet: &Packet) {
+        if self.trail.is_new(from, packet) {
+            self.follow(now, from, Some(to), packet.data());
+        }
+    }
+
+    fn fault_begins(&mut self, now: Time, fault: &Fault, nodes: NodeSet, id: Option<FaultId>) {
+        self.trail.fault_begins(now, fault, nodes, id);
+    }
+
+    fn faults_end(&mut self, now: Time, id: Option<FaultId>) {
+        self.trail.faults_end(now, id);
+    }
+}

@@ -1,0 +1,122 @@
+//! The table `[workload.jobs]`.
+
+use std::sync::Arc;
+
+use protosim_cluster::Cluster;
+use protosim_cluster::config::{Background, MachineConfig};
+use protosim_config::{
+    Builder, ClientDefaults, Clients, Registration, Result, Role, Scope, Spanned, Text,
+    WorkloadSettings, WorkloadTable, duration, within,
+};
+use protosim_diagnostic::Diagnostic;
+use protosim_engine::engine::{NodeIndex, Span};
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use super::id::JobId;
+use super::ledger::{DONE, FAILED, STATE, SUBMIT};
+use super::promise::{Delivery, JOB_ID, Jobs, NAME};
+use crate::shared::DEFAULT_WITHIN;
+
+pub(crate) const REGISTRATION: Registration = Registration::new::<JobsTable>(NAME, Role::Requests)
+    .renamed(&[(
+        "workload.submit",
+        "rename `[workload]` to `[workload.jobs]`, and set `faults.mix = \"application\"`",
+    )]);
+
+const DEFAULT_WORKERS: &str = "worker";
+const DEFAULT_JOBS: u32 = 12;
+
+/// Clients submit jobs, none of which may be lost, done twice or stuck.
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct JobsTable {
+    /// A command that submits the job `{id}`. It exits with 0 if the job was accepted.
+    submit: Text,
+    /// A command that prints the ID of each finished job, once for each time that it was done.
+    done: Text,
+    /// A command that prints the ID of each job that the application has given up.
+    failed: Option<Text>,
+    /// A command that prints the state of the job `{id}`, for the report of a failure.
+    state: Option<Text>,
+    /// How often an accepted job must be done. Defaults to `exactly-once`.
+    #[serde(default)]
+    expect: Delivery,
+    /// How long jobs may take after the faults have stopped. Defaults to 5m.
+    within: Option<Spanned<Span>>,
+    /// The groups or machines that must each be able to do a job alone. Defaults to `worker`.
+    workers: Option<Vec<Text>>,
+    /// The maximum number of jobs in a run. Defaults to 12.
+    requests: Option<Spanned<u32>>,
+    /// How long one of the commands may take before it is killed.
+    request_timeout: Option<Spanned<Span>>,
+}
+
+struct Settings {
+    delivery: Delivery,
+    background: Background,
+}
+
+impl WorkloadTable for JobsTable {
+    fn resolve(
+        &self,
+        builder: &mut Builder<'_>,
+        clients: &Clients,
+    ) -> Result<Box<dyn WorkloadSettings>> {
+        let workers = match &self.workers {
+            Some(words) => builder.select(words)?,
+            None => builder.find(DEFAULT_WORKERS),
+        };
+        let background = Background {
+            workers: workers.into_iter().map(NodeIndex::new).collect(),
+            within: duration(self.within.as_ref(), DEFAULT_WITHIN)?,
+        };
+        let count =
+            builder.add_clients(clients, &ClientDefaults::default(), &|_, scope, client| {
+                self.equip(scope, client)
+            })?;
+
+        let load = &mut builder.load;
+        // The commands name their servers themselves.
+        load.servers.clear();
+        load.requesting_clients = count;
+        load.background = Some(background);
+        load.requests = within(self.requests.as_ref(), 1..=JobId::COUNT_MAX, DEFAULT_JOBS)?;
+        load.request_timeout = duration(self.request_timeout.as_ref(), load.request_timeout)?;
+        Ok(Box::new(Settings { delivery: self.expect, background }))
+    }
+}
+
+impl JobsTable {
+    /// Gives a client its commands, under the names of their keys.
+    fn equip(&self, scope: &Scope, client: &mut MachineConfig) -> Result<()> {
+        let keys = [
+            (SUBMIT, Some(&self.submit)),
+            (DONE, Some(&self.done)),
+            (FAILED, self.failed.as_ref()),
+            (STATE, self.state.as_ref()),
+        ];
+        for (key, text) in keys {
+            let Some(text) = text else { continue };
+            let program = if matches!(key, DONE | FAILED) {
+                scope.program(text)?
+            } else if text.get_ref().contains(JOB_ID) {
+                // The placeholder stays, and the client fills it in for each job.
+                scope.with("id", JOB_ID).program(text)?
+            } else {
+                let hint = format!("put `{JOB_ID}` where the ID of the job belongs");
+                return text.refuse(Diagnostic::new(format!("`{key}` names no job")).hint(hint));
+            };
+            client.commands.insert(key.to_owned(), program);
+        }
+        Ok(())
+    }
+}
+
+impl WorkloadSettings for Settings {
+    fn install(self: Box<Self>, cluster: &mut Cluster) {
+        let Background { workers, within } = self.background;
+        let config = Arc::clone(&cluster.config);
+        cluster.workloads.push(Arc::new(Jobs { config, delivery: self.delivery, workers, within }));
+    }
+}

@@ -1,0 +1,170 @@
+//! The cluster that the options of `protosim maelstrom` describe, and its workload.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use protosim_cluster::config::{Config, Flags, Load, MachineConfig, Program, Readiness, Remedies};
+use protosim_cluster::history::{History, Operation};
+use protosim_cluster::machine::{Agent, ClientSettings, Counters};
+use protosim_cluster::scenario::Scenario;
+use protosim_cluster::workload::{Coordinator, Workload};
+use protosim_cluster::{Cluster, Nemesis};
+use protosim_config::{Lookup, interpreter};
+use protosim_diagnostic::Diagnostic;
+use protosim_engine::engine::{NodeIndex, Seed, Span};
+use protosim_engine::run::Outcome;
+use protosim_engine::scenario::Overrides;
+use protosim_kernel::Packet;
+
+use super::call::Call;
+use super::client::Client;
+use super::options::{SERVICES, Test};
+use super::relay::Relay;
+use super::services::Services;
+use super::statistics::Statistics;
+use super::{message, nemesis, oracle};
+use crate::shared::final_requests::FinalRequests;
+
+const NAME: &str = "maelstrom";
+
+const REMEDIES: Remedies = Remedies {
+    server_count: "--node-count",
+    client_count: "--concurrency",
+    has_command_line: true,
+};
+
+/// The workload of a test for Maelstrom.
+#[derive(Debug)]
+pub struct Maelstrom {
+    test: Arc<Test>,
+    config: Arc<Config>,
+    statistics: Statistics,
+}
+
+impl Maelstrom {
+    /// The nodes, a machine for the services, and the clients. `words` have described `test`.
+    ///
+    /// # Errors
+    ///
+    /// If the program of the nodes cannot run.
+    pub fn new(test: Test, words: &[String], flags: Flags) -> Result<Arc<Self>, Diagnostic> {
+        let directory = std::env::current_dir().map_err(|error| error.to_string())?;
+        let mut lookup = Lookup::new(&directory);
+        let run = vec![Arc::new(program(&test, &mut lookup)?)];
+        let handshake = Some("it has not flushed a reply to `init`, or to `topology`");
+        let node = |name: &String| MachineConfig {
+            run: run.clone(),
+            ready: Readiness { handshake, ..Readiness::default() },
+            may_panic: true,
+            ..MachineConfig::server(name, "node")
+        };
+        let services =
+            MachineConfig { is_reliable: true, ..MachineConfig::server(SERVICES, SERVICES) };
+        let clients = (0..test.clients)
+            .map(|index| MachineConfig::client(NAME, index, test.node_count() + 1));
+        let machines = test.nodes.iter().map(node).chain([services]).chain(clients).collect();
+        let mut config = Config::new(REMEDIES, machines, Span::from_secs(1));
+        config.load = Load {
+            servers: (0..test.node_count()).collect(),
+            requesting_clients: test.clients,
+            requests: test.requests,
+            latency_percent: nemesis::client_latency_percent(&test),
+            duration: test.options.time_limit,
+            settle: test.settle(),
+            request_timeout: test.give_up(),
+            ..Load::default()
+        };
+        // The final requests follow each other, and each may take many round trips.
+        config.recovery = Span::from_secs(30).plus(test.latency().times(600));
+        config.host.shared = lookup.visible();
+        config.sources.push(("the options".to_owned(), words.join(" ")));
+        let program = directory.join(&test.options.bin);
+        let config = config.finish(flags, program.parent().unwrap_or(&program))?;
+        Ok(Arc::new(Self { test: Arc::new(test), config, statistics: Statistics::default() }))
+    }
+
+    /// The cluster with this workload, and with the oracles of Maelstrom.
+    #[must_use]
+    pub fn cluster(self: Arc<Self>) -> Arc<Cluster> {
+        let oracles = oracle::all(&self.test);
+        let mut cluster = Cluster::new(Arc::clone(&self.config), Arc::<Self>::clone(&self));
+        cluster.workloads.push(self);
+        cluster.oracles = oracles;
+        Arc::new(cluster)
+    }
+
+    /// What all runs that have passed have cost, as labels and values.
+    #[must_use]
+    pub fn statistics(&self) -> Vec<(&'static str, String)> {
+        self.statistics.lines()
+    }
+}
+
+impl Nemesis for Maelstrom {
+    fn draw(&self, config: &Config, seed: Seed, overrides: &Overrides) -> Scenario {
+        nemesis::scenario(&self.test, config, seed, overrides)
+    }
+}
+
+impl Workload for Maelstrom {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn coordinator(self: Arc<Self>, _: &Scenario) -> Box<dyn Coordinator> {
+        Box::new(FinalRequests::new(&self.config, Some(self.config.recovery_timeout())))
+    }
+
+    fn client(self: Arc<Self>, index: u8, settings: ClientSettings) -> Option<Box<dyn Agent>> {
+        Some(Box::new(Client::new(&self.test, index, settings)))
+    }
+
+    fn sidecar(self: Arc<Self>, node: NodeIndex) -> Option<Box<dyn Agent>> {
+        if node.number() < self.test.node_count() {
+            return Some(Box::new(Relay::new(&self.test)));
+        }
+        Some(Box::new(Services::new(&self.test)))
+    }
+
+    fn summary(&self, _: &Outcome) -> Vec<(&'static str, String)> {
+        [vec![("workload", oracle::guarantee(&self.test))], self.statistics()].concat()
+    }
+
+    fn parse(&self, text: &str) -> Result<Operation, String> {
+        Ok(Call::parse(text, self.test.options.workload)?.operation())
+    }
+
+    fn describe(&self, packet: &Packet) -> Option<String> {
+        message::text(packet, &self.test)
+    }
+
+    fn record(&self, outcome: &Outcome, history: &History, counters: &Counters) {
+        self.statistics.record(outcome, &history.entries, counters);
+    }
+}
+
+/// The program of a node. It can read its interpreter, and the files that it is given.
+fn program(test: &Test, lookup: &mut Lookup) -> Result<Program, Diagnostic> {
+    let options = &test.options;
+    let unreadable = |error| format!("--bin: cannot read {}: {error}", options.bin.display());
+    let program = options.bin.canonicalize().map_err(unreadable)?;
+    if let Some(interpreter) = interpreter(&program) {
+        let message = format!("--bin: {} needs `{interpreter}`", program.display());
+        let missing = |_| Diagnostic::new(message).hint("install it");
+        lookup.command(&interpreter, |_| false).map_err(missing)?;
+    }
+    let paths = options.arguments.iter().map(Path::new);
+    for path in paths.filter(|path| path.is_absolute() && path.is_file()).flat_map(Path::parent) {
+        lookup.show(&path.to_string_lossy())?;
+    }
+    for directory in &options.visible {
+        lookup.show(directory).map_err(|error| error.of_option("--visible"))?;
+    }
+    let program = program.to_string_lossy();
+    let words = std::iter::once(&*program).chain(options.arguments.iter().map(String::as_str));
+    let text = shlex::try_join(words).map_err(|error| error.to_string())?;
+    // Maelstrom passes on only what a node has flushed.
+    let mut environment = Lookup::environment();
+    environment.remove("PYTHONUNBUFFERED");
+    lookup.program(&text, environment, |_| false).map_err(|error| error.of_option("--bin"))
+}

@@ -1,0 +1,130 @@
+//! Connects the standard streams of a node to the network, and introduces it after each start.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use protosim_cluster::machine::{Agent, Event, Machine, Purpose};
+use protosim_engine::run::FindingKind;
+use protosim_kernel::{Job, Packet, Stream};
+use serde_json::{Value, json};
+
+use super::message::{self, Message};
+use super::options::{Test, WorkloadName};
+
+/// The client that sends `init` and `topology`. No other one has so high a number.
+const INTRODUCER: &str = "c100";
+
+/// The state of one start of the program.
+#[derive(Clone, Debug)]
+pub(super) struct Relay {
+    test: Arc<Test>,
+    job: Option<Job>,
+    /// The requests of the introduction that have no reply yet, from the last to the first.
+    introduction: Vec<Value>,
+    is_asked: bool,
+    /// Whether the node has sent a message of its own. It may need the reply to finish its `init`.
+    has_spoken: bool,
+    /// The lines that the node has not got yet. Each says whether it is from a client.
+    waiting: Vec<(String, bool)>,
+    lines: u64,
+}
+
+impl Agent for Relay {
+    fn on_packet(&mut self, _: &mut Machine, packet: &Packet) -> bool {
+        if !message::is_message(packet) {
+            return false;
+        }
+        let line = String::from_utf8_lossy(packet.data()).into_owned();
+        let is_request = line.starts_with(r#"{"src":"c"#);
+        self.waiting.extend(self.job.map(|_| (line, is_request)));
+        true
+    }
+
+    /// Writes the lines that the node is ready for.
+    fn poll(&mut self, Machine { kernel, supervisor, .. }: &mut Machine) -> bool {
+        let (job, name) = (supervisor.job(Purpose::Service(0)), &supervisor.config.name);
+        if job != self.job {
+            *self =
+                Self { job, introduction: introduction(&self.test, name), ..Self::new(&self.test) };
+        }
+        let Some(job) = job else { return false };
+        let (is_ready, has_spoken) = (self.introduction.is_empty(), self.has_spoken);
+        let request = self.introduction.last().filter(|_| !self.is_asked);
+        let request = request.map(|body| message::line(INTRODUCER, name, body));
+        self.is_asked = true;
+        let due =
+            self.waiting.extract_if(.., |(_, is_request)| is_ready || has_spoken && !*is_request);
+        let before = self.lines;
+        for line in request.into_iter().chain(due.map(|(line, _)| line)) {
+            let line = format!("{{\"id\":{},{}\n", self.lines, &line[1..]);
+            kernel.write_input(job, line.as_bytes());
+            self.lines += 1;
+        }
+        self.lines > before
+    }
+
+    fn on_line(&mut self, machine: &mut Machine, job: Job, stream: Stream, line: &str) -> bool {
+        if stream != Stream::Stdout || self.job != Some(job) {
+            return false;
+        }
+        if let Err((place, rule)) = self.send(machine, line) {
+            let (name, line) = (&machine.supervisor.config.name, message::shorten(line.to_owned()));
+            let message = format!("{name} writes {place}: {rule}.\n\n    {line}");
+            machine.emit(Event::violated(FindingKind::Panic, "protocol", place.into(), message));
+        }
+        true
+    }
+}
+
+impl Relay {
+    pub(super) fn new(test: &Arc<Test>) -> Self {
+        Self {
+            test: Arc::clone(test),
+            job: None,
+            introduction: Vec::new(),
+            is_asked: false,
+            has_spoken: false,
+            waiting: Vec::new(),
+            lines: 0,
+        }
+    }
+
+    /// The error says what the line is, and what is wrong with it.
+    fn send(&mut self, machine: &mut Machine, line: &str) -> Result<(), (&'static str, String)> {
+        let message = Message::parse(line)
+            .map_err(|error| ("no message to stdout", format!("{error}. Logs belong on stderr")))?;
+        if message.dest != INTRODUCER {
+            self.has_spoken = true;
+            let sent =
+                message::send(machine, &self.test, (&message.src, &message.dest), &message.body);
+            return sent.map_err(|name| ("an unknown name", format!("no node is named `{name}`")));
+        }
+        let reply = Value::Object(message.fields());
+        let Some(request) = self.introduction.pop_if(|it| it["msg_id"] == reply["in_reply_to"])
+        else {
+            let rule = "its `in_reply_to` is missing".to_owned();
+            return reply.get("in_reply_to").map(drop).ok_or(("an invalid reply", rule));
+        };
+        let expected = format!("{}_ok", request["type"].as_str().unwrap_or_default());
+        if reply["type"] != expected {
+            return Err(("an invalid reply", format!("its `type` must be `{expected}`")));
+        }
+        self.is_asked = false;
+        if self.introduction.is_empty() {
+            machine.supervisor.on_handshake();
+        }
+        Ok(())
+    }
+}
+
+fn introduction(test: &Test, name: &str) -> Vec<Value> {
+    let Test { nodes, options, .. } = test;
+    let topology = (options.workload == WorkloadName::Broadcast).then(|| {
+        let neighbors = |node| options.topology.neighbors(node, nodes.len());
+        let names = |node| neighbors(node).into_iter().map(|it| &nodes[it]).collect::<Vec<_>>();
+        let topology: BTreeMap<_, _> = nodes.iter().zip((0..nodes.len()).map(names)).collect();
+        json!({"type": "topology", "msg_id": 2, "topology": topology})
+    });
+    let init = json!({"type": "init", "msg_id": 1, "node_id": name, "node_ids": nodes});
+    topology.into_iter().chain([init]).collect()
+}

@@ -1,0 +1,12 @@
+//! The building blocks that several workloads use.
+
+pub(crate) mod driver;
+pub(crate) mod durability;
+pub(crate) mod final_requests;
+pub(crate) mod json;
+pub(crate) mod registers;
+
+use protosim_engine::engine::Span;
+
+/// The default of the key `within`: how long work may take after the faults have stopped.
+pub(crate) const DEFAULT_WITHIN: Span = Span::from_secs(300);

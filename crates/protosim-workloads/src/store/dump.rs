@@ -1,0 +1,143 @@
+//! The state of a store as a tree, and the differences between two of them.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use protosim_engine::engine::Time;
+use regex::Regex;
+use serde_json::Value;
+
+use super::templates::{Owner, SequenceId};
+
+/// For each owner, an object with the results of the commands of the dump, by their names.
+pub(crate) type Dump = BTreeMap<Owner, Value>;
+
+/// What has become of a command.
+#[derive(Clone, Debug)]
+pub(crate) struct Response {
+    /// When the client has got the command.
+    pub(crate) sent: Time,
+    /// When it has reported the outcome.
+    pub(crate) at: Time,
+    pub(crate) outcome: Reply,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Reply {
+    Ok(Value),
+    /// The store has refused the command.
+    Error(String),
+    /// The command may still take effect.
+    Unknown(String),
+}
+
+impl fmt::Display for Reply {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Ok(value) => value.fmt(formatter),
+            Self::Error(error) => write!(formatter, "error: {error}"),
+            Self::Unknown(reason) => write!(formatter, "unknown: {reason}"),
+        }
+    }
+}
+
+/// The first `letters` of a text.
+pub(crate) fn shortened(text: &str, letters: usize) -> String {
+    let end = text.char_indices().nth(letters);
+    end.map_or_else(|| text.to_owned(), |(end, _)| format!("{}…", &text[..end]))
+}
+
+/// A place at which two trees differ.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Difference<'a> {
+    pub(crate) path: String,
+    /// The path with `*` for each step that is data. Masks and signatures have this one.
+    pub(crate) pattern: String,
+    /// What each tree has there.
+    pub(crate) values: [Option<&'a Value>; 2],
+}
+
+/// Compares the trees of one owner.
+#[derive(Debug)]
+pub(crate) struct Differ<'a> {
+    pub(crate) masks: &'a [Regex],
+    /// The commands of the owner. A key that is one of their words is data.
+    pub(crate) commands: &'a [&'a str],
+}
+
+impl Differ<'_> {
+    /// The differences that no mask covers.
+    pub(crate) fn differences<'a>(&self, trees: [&'a Value; 2]) -> Vec<Difference<'a>> {
+        let (mut found, root) = (Vec::new(), String::new());
+        let root = Difference { path: root.clone(), pattern: root, values: trees.map(Some) };
+        if trees[0] != trees[1] {
+            self.descend(root, false, &mut found);
+        }
+        found
+    }
+
+    /// An array in an array is a row, so its positions are names.
+    fn descend<'a>(&self, here: Difference<'a>, is_row: bool, found: &mut Vec<Difference<'a>>) {
+        if self.masks.iter().any(|mask| mask.is_match(&here.pattern)) {
+            return;
+        }
+        let below = |step: &str, is_data: bool, values| {
+            let join = |path: &str, step| format!("{path}/{step}").trim_start_matches('/').into();
+            let pattern = join(&here.pattern, if is_data { "*" } else { step });
+            Difference { path: join(&here.path, step), pattern, values }
+        };
+        match here.values {
+            [Some(Value::Object(one)), Some(Value::Object(other))] => {
+                let keys = one.keys().chain(other.keys().filter(|key| !one.contains_key(*key)));
+                for key in keys.filter(|key| one.get(*key) != other.get(*key)) {
+                    let is_data = !here.path.is_empty() && self.is_data(key);
+                    self.descend(below(key, is_data, [one.get(key), other.get(key)]), false, found);
+                }
+            }
+            [Some(Value::Array(one)), Some(Value::Array(other))] if one.len() == other.len() => {
+                for (index, (one, other)) in
+                    one.iter().zip(other).enumerate().filter(|(_, (a, b))| a != b)
+                {
+                    let values = [Some(one), Some(other)];
+                    self.descend(below(&index.to_string(), !is_row, values), true, found);
+                }
+            }
+            _ => found.push(here),
+        }
+    }
+
+    fn is_data(&self, key: &str) -> bool {
+        SequenceId::of(key).is_some()
+            || key.starts_with(|it: char| it.is_ascii_digit())
+            || self.commands.iter().any(|command| command.split(' ').any(|word| word == key))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn patterns_keep_the_structure_and_drop_the_data() {
+        let tree = |field, cell, idle, list: &[u8]| {
+            json!({"keys": {"seq001:K": {"a": field, "rows": [[1, cell]], "idle": {"ms": idle}}},
+                   "a": list})
+        };
+        let (one, other) = (tree(1, 2, 3, &[1]), tree(4, 5, 6, &[1, 2]));
+        let masks = [Regex::new("idle$").unwrap()];
+        let differ = Differ { masks: &masks, commands: &["HSET seq001:K a 1"] };
+        let found = differ.differences([&one, &other]);
+        let paths: Vec<_> = found.iter().map(|it| (&*it.path, &*it.pattern)).collect();
+        assert_eq!(
+            paths,
+            [
+                ("a", "a"),
+                ("keys/seq001:K/a", "keys/*/*"),
+                ("keys/seq001:K/rows/0/1", "keys/*/rows/*/1")
+            ]
+        );
+        assert_eq!(differ.differences([&one, &tree(1, 2, 9, &[1])]), []);
+    }
+}

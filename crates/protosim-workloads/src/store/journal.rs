@@ -1,0 +1,82 @@
+//! What a run has sent to its store, and what it has read back.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use protosim_engine::engine::Time;
+use serde_json::Value;
+
+use super::cause::Cause;
+use super::dump::{Differ, Dump, Response};
+use super::settings::Store;
+use super::templates::{Batch, Owner};
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Journal {
+    /// The moments at which the state may be taken from a twin, in order.
+    pub(super) points: Vec<Point>,
+    /// For each batch that has ended, the outcomes of its commands.
+    pub(super) responses: Vec<Arc<[Response]>>,
+    /// The dump after the last batch, and the position of its point.
+    pub(crate) settled: Option<(usize, Rc<Dump>)>,
+    pub(crate) comparisons: Vec<Comparison>,
+}
+
+/// A moment just before a batch, a stop or a backup.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Point {
+    pub(super) at: Time,
+    /// The position of the batch that is sent between this point and the next one.
+    pub(super) batch: Option<usize>,
+}
+
+/// A dump that must equal the state at some point.
+#[derive(Clone, Debug)]
+pub(crate) struct Comparison {
+    pub(crate) cause: Cause,
+    /// The position of the latest point that it may equal.
+    pub(super) last: usize,
+    /// When the store has started again after that point, if it has.
+    pub(super) restarted: Option<Time>,
+    /// When the dump has begun.
+    pub(super) at: Time,
+    pub(super) dump: Rc<Dump>,
+}
+
+/// A fork that follows the run up to a moment, and finishes the batch that is open then.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Twin {
+    /// Nothing that begins at this time or later happens in the twin.
+    pub(crate) parts_at: Time,
+    /// Whether its store then restarts gracefully.
+    pub(crate) restarts: bool,
+    pub(crate) dumps_at: Time,
+}
+
+/// The commands of each owner.
+pub(super) type Commands<'a> = BTreeMap<Owner, Vec<&'a str>>;
+
+pub(super) fn commands(batches: &[Batch]) -> Commands<'_> {
+    let mut commands = Commands::new();
+    for (owner, command) in batches.iter().flat_map(|batch| batch.owners().zip(&batch.commands)) {
+        commands.entry(owner).or_default().push(command);
+    }
+    commands
+}
+
+/// What compares the dumps of `owner`.
+pub(super) fn differ<'a>(store: &'a Store, commands: &'a Commands<'a>, owner: Owner) -> Differ<'a> {
+    Differ { masks: &store.masks, commands: commands.get(&owner).map_or(&[], Vec::as_slice) }
+}
+
+/// Whether two trees of `owner` agree, apart from what the masks cover.
+pub(super) fn agree(
+    store: &Store,
+    commands: &Commands<'_>,
+    owner: Owner,
+    trees: [&Value; 2],
+) -> bool {
+    trees[0] == trees[1]
+        || !store.masks.is_empty() && differ(store, commands, owner).differences(trees).is_empty()
+}

@@ -1,0 +1,23 @@
+//! Tests a store against itself.
+//!
+//! What a store holds must be the same after a restart, on a replica, and in a backup. A run only
+//! records dumps. When it has ended, each one is compared with those of *twins*: forks that repeat
+//! the run up to some batch, have no further fault, and dump at the same simulated time. They have
+//! the same clock and the same random numbers, so even generated IDs and deadlines are equal.
+
+mod cause;
+mod client;
+mod coordinator;
+mod dump;
+mod journal;
+mod nemesis;
+mod recorder;
+mod report;
+mod script;
+mod settings;
+mod table;
+mod templates;
+mod verdict;
+mod workload;
+
+pub(crate) use self::table::REGISTRATION;

@@ -1,0 +1,191 @@
+//! Tells what differs in a dump, and which few commands have led there.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use protosim_cluster::config::Config;
+use protosim_engine::format::{self, counted};
+use protosim_engine::run::{Finding, FindingKind};
+use serde_json::Value;
+
+use super::cause::Cause;
+use super::dump::{Difference, Dump, shortened};
+use super::journal::{self, Commands, Comparison, Journal};
+use super::script::Script;
+use super::settings::Store;
+use super::templates::Owner;
+
+/// The most commands and the most differences in a message.
+const COMMANDS: usize = 20;
+const DIFFERENCES: usize = 3;
+
+/// The most letters of a value or a reply.
+const VALUE_LETTERS: usize = 300;
+const REPLY_LETTERS: usize = 70;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Report<'a> {
+    pub(super) config: &'a Config,
+    pub(super) store: &'a Store,
+    pub(super) script: &'a Script,
+    /// Whether one client sends all commands, so that they have a single order.
+    pub(super) is_ordered: bool,
+    pub(super) owned: &'a Commands<'a>,
+    pub(super) journal: &'a Journal,
+    pub(super) comparison: &'a Comparison,
+}
+
+impl Report<'_> {
+    /// The owner with the fewest commands.
+    pub(super) fn shortest(&self, owners: impl Iterator<Item = Owner>) -> Option<Owner> {
+        owners.min_by_key(|owner| (owner.is_none(), self.owned.get(owner).map(Vec::len)))
+    }
+
+    /// One finding for each pattern of a path at which some of `owners` differ from `expected`.
+    pub(super) fn differences(&self, owners: &BTreeSet<Owner>, expected: &Dump) -> Vec<Finding> {
+        let mut patterns = BTreeMap::<String, BTreeSet<Owner>>::new();
+        for owner in owners {
+            for difference in self.compare(*owner, expected) {
+                patterns.entry(difference.pattern).or_default().insert(*owner);
+            }
+        }
+        let property = self.comparison.cause.property();
+        let mut shown = BTreeSet::new();
+        let finding = |(pattern, owners): (String, BTreeSet<Owner>)| {
+            let owner = self.shortest(owners.iter().copied())?;
+            let mut differences = self.compare(owner, expected);
+            differences.retain(|difference| difference.pattern == pattern);
+            let message = format!(
+                "{}, the dump differs at {pattern}{}.{}{}",
+                self.occasion(),
+                self.extent(owners.len()),
+                if shown.insert(owner) { self.commands(&[owner]) } else { String::new() },
+                self.values(&differences),
+            );
+            Some(self.finding(property, pattern, message))
+        };
+        patterns.into_iter().filter_map(finding).collect()
+    }
+
+    /// The pattern of the first path at which `owner` differs from `expected`.
+    pub(super) fn pattern(&self, owner: Owner, expected: &Dump) -> Option<String> {
+        self.compare(owner, expected).into_iter().next().map(|difference| difference.pattern)
+    }
+
+    /// `owner` is one of `count` that are as they were before a command that had to survive. There
+    /// is a `pattern` if later commands have survived.
+    pub(super) fn lost(
+        &self,
+        owner: Owner,
+        expected: &Dump,
+        pattern: Option<String>,
+        count: usize,
+    ) -> Finding {
+        let message = format!(
+            "{}, an acknowledged command is lost{}{}.{}{}",
+            self.occasion(),
+            if pattern.is_some() { " although later ones are not" } else { "" },
+            self.extent(count),
+            self.commands(&[owner]),
+            self.values(&self.compare(owner, expected)),
+        );
+        let place = pattern.map(|pattern| format!(", only at {pattern}")).unwrap_or_default();
+        self.finding("durable", self.stop().to_owned() + &place, message)
+    }
+
+    pub(super) fn hole(&self, behind: Owner, ahead: Owner) -> Finding {
+        let name =
+            |owner: Owner| owner.map_or_else(|| "the shared state".to_owned(), |id| id.to_string());
+        let message = format!(
+            "{}, a command of {} is lost, although a later one of {} is not.{}",
+            self.occasion(),
+            name(behind),
+            name(ahead),
+            self.commands(&[behind, ahead]),
+        );
+        self.finding("durable", format!("a hole, {}", self.stop()), message)
+    }
+
+    fn finding(&self, property: &'static str, place: String, message: String) -> Finding {
+        Finding { kind: FindingKind::Safety, property, place, message, at: self.comparison.at }
+    }
+
+    fn compare<'a>(&'a self, owner: Owner, expected: &'a Dump) -> Vec<Difference<'a>> {
+        let trees = [&expected[&owner], &self.comparison.dump[&owner]];
+        journal::differ(self.store, self.owned, owner).differences(trees)
+    }
+
+    const fn stop(&self) -> &'static str {
+        match self.comparison.cause {
+            Cause::Restart => "after an orderly restart",
+            Cause::Upgrade => "after an upgrade",
+            Cause::Kill => "after a kill",
+            Cause::PowerLoss => "after a power loss",
+            Cause::Restore(_) => "after the restore of a backup",
+            Cause::Replica(_) => "without faults",
+        }
+    }
+
+    fn occasion(&self) -> String {
+        let name = self.config.name(self.store.primary.number());
+        let Cause::Replica(replica) = self.comparison.cause else {
+            return format!("On {name}, {}", self.stop());
+        };
+        let (replica, patience) = (self.config.name(replica), self.config.recovery_timeout());
+        format!("Between {name} and {replica}, even after {patience} {}", self.stop())
+    }
+
+    fn extent(&self, count: usize) -> String {
+        let all = self.comparison.dump.keys().flatten().count() as u64;
+        if all > 1 {
+            format!(", in {count} of {}", counted(all, "sequence"))
+        } else {
+            String::new()
+        }
+    }
+
+    /// A paragraph with the commands of these owners and the shared ones, and with the stop.
+    fn commands(&self, owners: &[Owner]) -> String {
+        let Comparison { cause, last, .. } = *self.comparison;
+        let mut lines = Vec::new();
+        for (position, point) in self.journal.points[..last].iter().enumerate() {
+            if cause == Cause::Restore(position) {
+                lines.push((point.at, "(the backup begins)".to_owned()));
+            }
+            let Some(index) = point.batch else { continue };
+            let batch = &self.script.batches[index];
+            let all = batch.owners().zip(&batch.commands).zip(&*self.journal.responses[index]);
+            for ((_, command), response) in
+                all.filter(|it| it.0.0.is_none() || owners.contains(&it.0.0))
+            {
+                let reply = shortened(&response.outcome.to_string(), REPLY_LETTERS);
+                lines.push((response.sent, format!("{command}  -> {reply}")));
+            }
+        }
+        if matches!(cause, Cause::Kill | Cause::PowerLoss) {
+            let stop = self.stop().trim_start_matches("after ");
+            lines.push((self.journal.points[last].at, format!("({stop})")));
+        }
+        let shown = &lines[lines.len().saturating_sub(COMMANDS)..];
+        let line = |(at, text): &(_, String)| format!("\n{:>12}  {text}", format::time(*at));
+        shown.iter().map(line).fold("\n".to_owned(), |all, line| all + &line).trim_end().to_owned()
+    }
+
+    fn values(&self, differences: &[Difference<'_>]) -> String {
+        let labels = match self.comparison.cause {
+            Cause::Replica(replica) => {
+                [self.store.primary.number(), replica].map(|server| self.config.name(server))
+            }
+            Cause::Restart | Cause::Upgrade => ["before", "after"],
+            Cause::Kill | Cause::PowerLoss | Cause::Restore(_) => ["expected", "found"],
+        };
+        let (mut text, width) = (String::new(), labels[0].len().max(labels[1].len()));
+        for Difference { path, values, .. } in differences.iter().take(DIFFERENCES) {
+            text += &format!("\n\n{path}");
+            for (label, value) in labels.iter().zip(values) {
+                let value = value.map_or_else(|| "(nothing)".to_owned(), Value::to_string);
+                text += &format!("\n    {label:width$}  {}", shortened(&value, VALUE_LETTERS));
+            }
+        }
+        text
+    }
+}

@@ -1,0 +1,35 @@
+//! The store's part of a scenario: `cluster.workloads.store`.
+
+use protosim_cluster::scenario::Scenario;
+use protosim_engine::engine::Time;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::settings::NAME;
+use super::templates::Batch;
+
+/// What the clients of a store do in one run.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct Script {
+    /// The commands, in order.
+    pub(crate) batches: Vec<Batch>,
+    /// When the backup begins. At the end of the run, it is restored.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) backup: Option<Time>,
+}
+
+impl Script {
+    /// The script of a validated scenario.
+    pub(super) fn of(scenario: &Scenario) -> Self {
+        scenario.cluster.workloads.get(NAME).map(Self::from_json).unwrap_or_default()
+    }
+
+    pub(super) fn from_json(validated: &Value) -> Self {
+        Self::deserialize(validated).expect("the scenario was validated")
+    }
+
+    pub(super) fn to_json(&self) -> Value {
+        serde_json::to_value(self).expect("it has only strings and lists")
+    }
+}

@@ -1,0 +1,58 @@
+//! A test in which a store is its own model.
+
+use protosim_engine::engine::{NodeIndex, Span};
+use regex::Regex;
+
+use super::templates::{Template, Templates};
+use crate::shared::durability::Durability;
+
+/// The name of this workload.
+pub(crate) const NAME: &str = "store";
+
+/// The names of two commands of the primary.
+pub(crate) const BACKUP: &str = "backup";
+pub(crate) const RESTORE: &str = "restore";
+
+/// The commands of a store, and how to read its state.
+#[derive(Debug)]
+pub(crate) struct Store {
+    /// The server that gets the commands. The other servers of the load are its replicas.
+    pub(crate) primary: NodeIndex,
+    pub(crate) has_backup: bool,
+    /// How long the store is left idle before a dump, so that its short deadlines pass.
+    pub(crate) settle: Span,
+    /// How long a stop of the primary usually delays the later commands.
+    pub(crate) pause: Span,
+    pub(crate) templates: Templates,
+    /// The most sequences of a run.
+    pub(crate) sequences: u16,
+    /// The names and the commands of the parts of a dump. Without them, nothing is compared.
+    pub(crate) dump: Vec<(String, Template)>,
+    /// The paths in a dump that may differ.
+    pub(crate) masks: Vec<Regex>,
+    /// With this, a kill or a power loss may take the latest commands.
+    pub(crate) durability: Option<Durability>,
+    pub(crate) transport: Transport,
+}
+
+impl Store {
+    /// The mark that counts the dumps that are compared.
+    pub(crate) const COMPARISON: &str = "comparison";
+}
+
+/// How commands reach a store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Transport {
+    /// A built-in client gets whole batches.
+    Driver,
+    /// The user's client gets one command at a time.
+    Client,
+    /// Each command is a line for the shell.
+    Shell,
+}
+
+/// The name of the script with which a client runs the shell.
+pub(crate) const SHELL: &str = "sh";
+
+/// In a command, this stands for the host name of the server.
+pub(crate) const SERVER: &str = "{server}";

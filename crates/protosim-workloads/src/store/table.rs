@@ -1,0 +1,344 @@
+//! The table `[workload.store]`: command templates, dumps, masks and backups.
+
+use std::any::Any;
+use std::sync::{Arc, OnceLock};
+
+use protosim_cluster::Cluster;
+use protosim_cluster::config::{FaultMix, MachineConfig};
+use protosim_config::{
+    Builder, ClientDefaults, Clients, DEFAULT_GRACE, Registration, Result, Role, Scope, Several,
+    Spanned, Table, Text, Values, WorkloadSettings, WorkloadTable, duration, within,
+    without_effect,
+};
+use protosim_diagnostic::Diagnostic;
+use protosim_engine::engine::{NodeIndex, Span};
+use regex::Regex;
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use super::settings::{BACKUP, NAME, RESTORE, SERVER, SHELL, Store, Transport};
+use super::templates::{Group, SequenceId, Template, Templates};
+use super::workload::StoreWorkload;
+use crate::shared::driver::{self, Driver, Installed, Module, driver_files};
+use crate::shared::durability::Durability;
+
+pub(crate) const REGISTRATION: Registration =
+    Registration::new::<StoreTable>(NAME, Role::Exclusive).renamed(&[
+        ("workload.templates", "move it and the other keys of `[workload]` to `[workload.store]`"),
+        ("machines.*.backup", "move it to `[workload.store]`"),
+        ("machines.*.restore", "move it to `[workload.store]`"),
+    ]);
+
+/// These pass the commands on as they are.
+const DRIVERS: [Driver; 5] = [
+    Driver {
+        name: "etcd",
+        files: driver_files!["relays/etcd.py", "relays/rest.py", "relays/relay.py"],
+        module: Module::STANDARD,
+    },
+    Driver {
+        name: "http",
+        files: driver_files!["relays/rest.py", "relays/relay.py"],
+        module: Module::STANDARD,
+    },
+    Driver {
+        name: "lines",
+        files: driver_files!["relays/lines.py", "relays/relay.py"],
+        module: Module::STANDARD,
+    },
+    Driver {
+        name: "postgres",
+        files: driver_files!["relays/postgres.py", "relays/relay.py"],
+        module: Module::PSYCOPG,
+    },
+    Driver {
+        name: "redis",
+        files: driver_files!["relays/resp.py", "relays/relay.py"],
+        module: Module::STANDARD,
+    },
+];
+
+/// The group whose templates all other groups have too.
+const ANY: &str = "any";
+
+/// A domain may refer to others this deeply.
+const DEPTH_MAX: u8 = 16;
+
+/// The default numbers of sequences. Starting a process costs as much as many commands.
+const SEQUENCES: u16 = 100;
+const SHELL_SEQUENCES: u16 = 5;
+
+/// Clients send commands from templates. The state must be the same after a restart, on a replica and
+/// in a backup.
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct StoreTable {
+    /// A built-in client: `redis`, `postgres`, `etcd`, `http` or `lines`, followed by its options.
+    driver: Option<Text>,
+    /// Your own client: it reads commands as lines of JSON, and writes their outcomes.
+    client: Option<Text>,
+    /// The server that gets the commands, followed by its replicas. Defaults to the first one.
+    servers: Option<Spanned<Vec<Text>>>,
+    /// Groups of commands with choices such as `{a|b}`, one on each line. `{id}` names the objects
+    /// of a sequence. Without a `driver` or a `client`, they are commands for the shell.
+    templates: Table,
+    /// Choices that several templates share, such as `v = "1|2|x"` for `{v}`.
+    #[serde(default)]
+    domains: Table,
+    /// Commands that read the state, by name. One with `{id}` runs for each sequence.
+    #[serde(default)]
+    dump: Table,
+    /// Regular expressions for the paths in a dump that may differ.
+    #[serde(default)]
+    mask: Vec<Text>,
+    /// The maximum number of sequences in a run. Defaults to 100, and to 5 for the shell.
+    sequences: Option<Spanned<u16>>,
+    /// An age, and the commands that make earlier ones durable.
+    durable_after: Several<String>,
+    /// A command that makes a durable backup on the first of `servers`, while its programs run.
+    backup: Option<Text>,
+    /// A command that replaces their data by that backup while they are stopped.
+    restore: Option<Text>,
+    /// How long a client may take to answer before it is restarted.
+    request_timeout: Option<Spanned<Span>>,
+    #[serde(skip)]
+    installed: OnceLock<Installed>,
+}
+
+impl WorkloadTable for StoreTable {
+    fn prepare(&self, builder: &mut Builder<'_>, clients: &Clients) -> Result<()> {
+        self.refuse_useless_keys(builder, clients)?;
+        let Some(key) = &self.driver else { return Ok(()) };
+        driver::install(key, &DRIVERS, &self.installed, builder, clients)
+    }
+
+    fn resolve(
+        &self,
+        builder: &mut Builder<'_>,
+        clients: &Clients,
+    ) -> Result<Box<dyn WorkloadSettings>> {
+        builder.load.servers = match &self.servers {
+            // Only the user knows which servers are replicas.
+            None => vec![0],
+            Some(words) if words.get_ref().is_empty() => {
+                return words
+                    .refuse("expected the server that gets the commands, and its replicas");
+            }
+            Some(words) => builder.select(words.get_ref())?,
+        };
+        let store = self.store(builder)?;
+
+        let load = &mut builder.load;
+        // The coordinator waits before each dump, so the phases need not wait again.
+        load.settle = Span::ZERO;
+        load.reports_unsynced_replies = true;
+        load.request_timeout = duration(self.request_timeout.as_ref(), load.request_timeout)?;
+        // An orderly restart must give the store time to save its state.
+        for server in &mut builder.machines {
+            server.grace.get_or_insert(DEFAULT_GRACE);
+        }
+
+        let scope = builder.server_scope(store.primary.number())?;
+        for (name, command) in [(BACKUP, &self.backup), (RESTORE, &self.restore)] {
+            if let Some(command) = command {
+                builder.machines[store.primary.index()]
+                    .commands
+                    .insert(name.to_owned(), scope.program(command)?);
+            }
+        }
+
+        // A command may fail, so a shell that runs the store's own tool would hide its crash.
+        let defaults = ClientDefaults { children_may_crash: false, ..ClientDefaults::default() };
+        let options = driver::timeout_option(builder.timeout.times(3));
+        builder.add_clients(clients, &defaults, &|_, scope, client| {
+            self.equip(&store, scope, client, &options)
+        })?;
+        Ok(Box::new(store))
+    }
+}
+
+impl WorkloadSettings for Store {
+    /// Compares the fields that may contain placeholders.
+    fn equals(&self, other: &dyn Any) -> bool {
+        let Some(other) = other.downcast_ref::<Self>() else { return false };
+        self.templates == other.templates
+            && self.dump == other.dump
+            && self.durability == other.durability
+            && self.masks.iter().map(Regex::as_str).eq(other.masks.iter().map(Regex::as_str))
+    }
+
+    fn install(self: Box<Self>, cluster: &mut Cluster) {
+        let store = Arc::new(*self);
+        cluster.nemesis = Arc::<Self>::clone(&store);
+        cluster
+            .workloads
+            .push(Arc::new(StoreWorkload { config: Arc::clone(&cluster.config), store }));
+    }
+}
+
+impl StoreTable {
+    fn refuse_useless_keys(&self, builder: &Builder<'_>, clients: &Clients) -> Result<()> {
+        if builder.mix != FaultMix::Database {
+            return clients.refuse(
+                Diagnostic::new("a store has only the `database` fault mix")
+                    .hint("remove `faults.mix`"),
+            );
+        }
+        let Some(first_group) = self.templates.keys().next() else {
+            return clients.refuse("`templates` is empty");
+        };
+        without_effect(
+            "duration",
+            clients.keys.duration.as_ref(),
+            "the commands decide the length of a run",
+        )?;
+        if self.driver.is_some() {
+            without_effect("client", self.client.as_ref(), "there is a `driver`")?;
+        }
+        if let (Some(only), None) | (None, Some(only)) = (&self.backup, &self.restore) {
+            return only.refuse("set both `backup` and `restore`");
+        }
+        if !self.dump.is_empty() {
+            return Ok(());
+        }
+
+        let reason = "there is no `dump`";
+        without_effect("mask", self.mask.first(), reason)?;
+        without_effect("durable_after", self.durable_after.as_ref(), reason)?;
+        without_effect("backup", self.backup.as_ref(), reason)?;
+        // The user's own client may judge the replies itself.
+        if self.client.is_none() {
+            let hint = "add a table `[workload.store.dump]` with commands that print the state";
+            return first_group.refuse(Diagnostic::new("nothing would be compared").hint(hint));
+        }
+        Ok(())
+    }
+
+    fn store(&self, builder: &Builder<'_>) -> Result<Store> {
+        let values = &builder.values;
+        let (transport, default_sequences) = match (&self.driver, &self.client) {
+            (Some(_), _) => (Transport::Driver, SEQUENCES),
+            (None, Some(_)) => (Transport::Client, SEQUENCES),
+            (None, None) => (Transport::Shell, SHELL_SEQUENCES),
+        };
+        let templates = self.templates(values)?;
+        let mut dump = Vec::new();
+        for (name, text) in &self.dump {
+            let line = text.get_ref().split('\n').map(str::trim).collect::<Vec<_>>().join(" ");
+            dump.push((name.get_ref().clone(), self.template(values, text, &line)?));
+        }
+
+        let is_shared_command =
+            |command: &str| templates.shared.iter().any(|template| template.can_produce(command));
+        Ok(Store {
+            primary: NodeIndex::new(builder.load.servers[0]),
+            has_backup: self.backup.is_some(),
+            settle: builder.load.settle,
+            pause: builder.load.settle.plus(builder.timeout),
+            sequences: within(
+                self.sequences.as_ref(),
+                1..=SequenceId::COUNT_MAX,
+                default_sequences,
+            )?,
+            masks: self.mask.iter().map(|text| text.pattern(values)).collect::<Result<_>>()?,
+            durability: Durability::resolve(
+                self.durable_after.as_ref(),
+                values,
+                &is_shared_command,
+            )?,
+            templates,
+            dump,
+            transport,
+        })
+    }
+
+    /// Gives a client the program that sends its commands.
+    fn equip(
+        &self,
+        store: &Store,
+        scope: &Scope,
+        client: &mut MachineConfig,
+        driver_options: &str,
+    ) -> Result<()> {
+        if let (Some(key), Some(driver)) = (&self.driver, self.installed.get()) {
+            client.run.push(scope.program_at(&driver.command(driver_options, key), key.span())?);
+        } else if let Some(command) = &self.client {
+            client.run.push(scope.program(command)?);
+        } else {
+            for template in
+                store.templates.all().chain(store.dump.iter().map(|(_, template)| template))
+            {
+                scope.expose_programs(&template.plain(""));
+            }
+            client.commands.insert(SHELL.to_owned(), scope.program_at("/bin/sh -c", 0..0)?);
+        }
+        Ok(())
+    }
+
+    fn templates(&self, values: &Values) -> Result<Templates> {
+        let (mut templates, mut any) = (Templates::default(), Group::default());
+        for (name, text) in &self.templates {
+            let mut group = Group::default();
+            let lines = text.get_ref().lines().map(str::trim);
+            for line in lines.filter(|line| !line.is_empty() && !line.starts_with('#')) {
+                let first = line.strip_prefix("> ");
+                let template = self.template(values, text, first.unwrap_or(line))?;
+                match (first, template.has_id()) {
+                    (Some(_), true) => group.first.push(template),
+                    (None, true) => group.others.push(template),
+                    (None, false) => templates.shared.push(template),
+                    (Some(_), false) => {
+                        let error = Diagnostic::new(format!("`{line}` belongs to no sequence"));
+                        return text
+                            .refuse(error.hint("put `{id}` into it, or move it to `setup`"));
+                    }
+                }
+            }
+            if name.get_ref() == ANY {
+                any = group;
+            } else if group != Group::default() {
+                templates.groups.push(group);
+            }
+        }
+        if templates.groups.is_empty() && any != Group::default() {
+            templates.groups.push(Group::default());
+        }
+        for group in &mut templates.groups {
+            group.first.splice(0..0, any.first.iter().cloned());
+            group.others.extend(any.others.iter().cloned());
+        }
+        match self.templates.values().next().filter(|_| templates.all().next().is_none()) {
+            Some(text) => text.refuse("expected a command on each line"),
+            None => Ok(templates),
+        }
+    }
+
+    /// Reads one line of `text`.
+    fn template(&self, values: &Values, text: &Text, line: &str) -> Result<Template> {
+        let template = Template::parse(line, &|word| self.word(values, word, 0));
+        let hint =
+            r"a choice is `{a|b}`, and a domain is `{name}`. Write `\{` for the brace itself";
+        text.locate(
+            template.map_err(|error| Diagnostic::new(format!("{error}, in `{line}`")).hint(hint)),
+        )
+    }
+
+    /// The meaning of `{word}` in a template.
+    fn word(
+        &self,
+        values: &Values,
+        word: &str,
+        depth: u8,
+    ) -> std::result::Result<Template, String> {
+        let domain = self.domains.iter().find(|(name, _)| name.get_ref() == word);
+        match (domain, values.get(word)) {
+            (Some(_), _) if depth == DEPTH_MAX => Err(format!("`{{{word}}}` refers to itself")),
+            (Some((_, text)), _) => {
+                Template::parse_domain(text.get_ref(), &|word| self.word(values, word, depth + 1))
+            }
+            _ if word == "server" => Ok(Template::literal(SERVER)),
+            (None, Some(value)) => Ok(Template::literal(value)),
+            (None, None) => Err(format!("there is no domain `{word}`")),
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! Connects the parts of the store workload to a simulation, and runs the twins for its verdict.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use protosim_cluster::config::Config;
+use protosim_cluster::machine::{Agent, ClientSettings};
+use protosim_cluster::oracle::Property;
+use protosim_cluster::scenario::Scenario;
+use protosim_cluster::workload::{Coordinator, Due, Judgement, Recorder, Workload};
+use protosim_cluster::{Run, Simulation};
+use protosim_engine::engine::Time;
+use protosim_engine::format::{count, counted};
+use protosim_engine::run::Outcome;
+use protosim_engine::scenario::source_location::Path;
+use protosim_engine::scenario::validate::Validation;
+use serde::Deserialize as _;
+use serde_json::Value;
+
+use super::cause::Cause;
+use super::client::Client;
+use super::coordinator::Loader;
+use super::dump::Dump;
+use super::journal::Twin;
+use super::recorder::StoreRecorder;
+use super::script::Script;
+use super::settings::{NAME, Store};
+use super::{templates, verdict};
+
+#[derive(Debug)]
+pub(super) struct StoreWorkload {
+    pub(super) config: Arc<Config>,
+    pub(super) store: Arc<Store>,
+}
+
+impl Workload for StoreWorkload {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn summary(&self, outcome: &Outcome) -> Vec<(&'static str, String)> {
+        let errors = outcome.coverage.errors();
+        let share = (100 * errors).checked_div(outcome.requests).unwrap_or(0);
+        let commands = counted(outcome.requests, "command");
+        let sent = format!("{commands}, of which {} were errors ({share} %)", count(errors));
+        let dumps = match outcome.coverage.of(Store::COMPARISON) {
+            0 => "none were compared".to_owned(),
+            number => format!("{} without a difference", counted(number, "comparison")),
+        };
+        vec![("workload", sent), ("dumps", dumps)]
+    }
+
+    fn coordinator(self: Arc<Self>, scenario: &Scenario) -> Box<dyn Coordinator> {
+        Box::new(Loader::new(&self.config, &self.store, scenario))
+    }
+
+    fn recorder(self: Arc<Self>) -> Option<Box<dyn Recorder>> {
+        Some(Box::new(StoreRecorder::new(self.store.primary)))
+    }
+
+    fn client(self: Arc<Self>, _: u8, _: ClientSettings) -> Option<Box<dyn Agent>> {
+        Some(Box::new(Client::new(&self.config, self.store.transport)))
+    }
+
+    fn needs_twins(&self) -> bool {
+        true
+    }
+
+    fn validate(&self, data: &Value, validation: &mut Validation<'_>, path: &Path) {
+        let script = match Script::deserialize(data) {
+            Ok(script) => script,
+            Err(error) => return validation.refuse(path, error.to_string()),
+        };
+        for (index, batch) in script.batches.iter().enumerate() {
+            if let Some(rule) = batch.mistake() {
+                validation.refuse(&path.field("batches").item(index), rule);
+            }
+        }
+        if script.backup.is_some() && !self.store.has_backup {
+            validation.refuse(&path.field("backup"), "the workload has no `backup`");
+        }
+    }
+
+    fn simplify(&self, data: &Value) -> Box<dyn Iterator<Item = Value> + '_> {
+        let Script { batches, backup } = Script::from_json(data);
+        let without_backup = backup.map(|_| Script { batches: batches.clone(), backup: None });
+        let shorter = templates::fewer(&batches.into(), &self.store.templates)
+            .map(move |batches| Script { batches, backup });
+        Box::new(shorter.chain(without_backup).map(|script| script.to_json()))
+    }
+}
+
+impl Coordinator for Loader {
+    fn during_faults(&mut self, run: &mut Run<'_>) -> Due {
+        self.step(run)
+    }
+
+    fn drain(&mut self, run: &mut Run<'_>) -> Due {
+        self.conclude(run.world.now());
+        self.step(run)
+    }
+
+    fn judge(&self, simulation: &mut Simulation) -> Judgement {
+        let mut judgement = Judgement::default();
+        for comparison in &self.journal.comparisons {
+            judgement
+                .properties
+                .extend(Property::of_history(comparison.cause.property(), "The dumps are equal"));
+            if matches!(comparison.cause, Cause::Kill | Cause::PowerLoss) {
+                judgement
+                    .properties
+                    .extend(Property::of_history("durable", "Acknowledged commands survive"));
+            }
+        }
+
+        match verdict::judge(self, &mut |twin| dump_of(simulation, twin)) {
+            Ok((findings, has_skipped)) => {
+                judgement.findings = findings;
+                if has_skipped {
+                    simulation.waive("sequences with a command whose outcome is unknown");
+                }
+            }
+            Err(reason) => judgement.unknown = Some(reason),
+        }
+        judgement
+    }
+}
+
+/// Runs a twin. Returns its dump, or the reason why it has none.
+fn dump_of(simulation: &Simulation, plan: Twin) -> Result<Rc<Dump>, String> {
+    let mut twin = simulation.twin(plan.parts_at);
+    let now = twin.now();
+    twin.coordinator::<Loader>().become_twin(now, plan);
+    twin.run_until(Time::MAX);
+
+    if let Some((_, dump)) = &twin.coordinator::<Loader>().journal.settled {
+        return Ok(Rc::clone(dump));
+    }
+    let reason = twin.interruption().lines().next().unwrap_or_default();
+    Err(format!("a twin of the run has no dump: {reason}"))
+}

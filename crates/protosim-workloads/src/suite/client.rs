@@ -1,0 +1,84 @@
+//! The agent that starts the suite on a client, serves its control requests, and judges its exit.
+
+use std::any::Any;
+use std::sync::Arc;
+
+use protosim_cluster::machine::{Agent, Exited, Machine, Purpose};
+use protosim_kernel::{Exit, Packet};
+
+use super::control::Control;
+use super::junit::{self, Test};
+
+/// The name of the suite among the commands of its machine.
+pub(super) const COMMAND: &str = "suite";
+
+/// The property that a bad exit code violates, unless a failed test explains it.
+pub(super) const SUITE_PASSES: &str = "suite-passes";
+
+/// Shells use this exit code and higher ones for commands that are missing or were killed.
+const FIRST_SHELL_ERROR: u8 = 126;
+
+/// The message that answers the oldest control request: with success, or with the reason for a 400.
+#[derive(Debug)]
+pub(super) struct Respond(pub(super) Result<(), String>);
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct SuiteRunner {
+    has_started: bool,
+    has_exited: bool,
+    pub(super) control: Control,
+    /// The results of the suite, if it has written any.
+    pub(super) tests: Option<Vec<Test>>,
+}
+
+impl Agent for SuiteRunner {
+    fn poll(&mut self, Machine { kernel, supervisor, .. }: &mut Machine) -> bool {
+        if self.has_started || !supervisor.is_ready() {
+            return false;
+        }
+        self.has_started = true;
+        let command = Arc::clone(&supervisor.config.commands[COMMAND]);
+        supervisor.start(kernel, Purpose::Main, command)
+    }
+
+    /// From its start on, the running command keeps the machine busy.
+    fn is_busy(&self) -> bool {
+        !self.has_started
+    }
+
+    fn problem(&self) -> Option<String> {
+        if self.has_exited {
+            return None;
+        }
+        Some("If the suite needs more time, raise `within`.".to_owned())
+    }
+
+    fn serve(&mut self, packet: &Packet) -> Option<Packet> {
+        self.control.receive(packet)
+    }
+
+    fn on_message(&mut self, machine: &mut Machine, message: &dyn Any) {
+        if let Some(Respond(result)) = message.downcast_ref()
+            && let Some(packet) = self.control.respond(result)
+        {
+            machine.kernel.receive(packet);
+        }
+    }
+
+    fn on_exit(&mut self, machine: &mut Machine, exited: &Exited) {
+        self.has_exited = true;
+        self.tests = junit::collect(&mut machine.kernel);
+        let tests = self.tests.as_deref().unwrap_or_default();
+        let mut has_failed_test = false;
+        for violation in tests.iter().filter_map(|test| test.violation(tests)) {
+            machine.emit(violation);
+            has_failed_test = true;
+        }
+
+        let is_explained =
+            has_failed_test && matches!(exited.exit, Exit::Code(..FIRST_SHELL_ERROR));
+        if !exited.is_success() && !is_explained {
+            machine.supervisor.reject_exit(SUITE_PASSES, exited);
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! Reads the results of a test suite from the JUnit XML that it has written.
+
+use protosim_cluster::machine::Event;
+use protosim_engine::run::FindingKind;
+use quick_xml::Reader;
+use quick_xml::escape::unescape;
+use quick_xml::events::{BytesStart, Event as Xml};
+
+/// A long message keeps this many lines of its start, and as many of its end.
+const LINES: usize = 10;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Test {
+    pub(crate) name: String,
+    pub(crate) status: TestStatus,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum TestStatus {
+    Passed,
+    Skipped,
+    Failed(String),
+}
+
+impl Test {
+    /// Each test that fails has a signature of its own.
+    pub(super) fn violation(&self, all: &[Self]) -> Option<Event> {
+        let TestStatus::Failed(text) = &self.status else { return None };
+        let mut lines: Vec<_> = text.lines().filter(|line| !line.trim().is_empty()).collect();
+        if lines.len() > 2 * LINES {
+            lines.splice(LINES..lines.len() - LINES, ["..."]);
+        }
+        let count = |status| all.iter().filter(|test| test.status == status).count();
+        let [passed, skipped] = [TestStatus::Passed, TestStatus::Skipped].map(count);
+        let (name, text, failed) = (&self.name, lines.join("\n    "), all.len() - passed - skipped);
+        let message = format!(
+            "The test `{name}` fails.\n\n    {text}\n\n\
+             Tests: {failed} failed, {passed} passed, {skipped} skipped."
+        );
+        Some(Event::violated(FindingKind::Safety, "test", self.name.clone(), message))
+    }
+}
+
+/// The tests in all XML files that the programs of a machine have written. `None` if none of
+/// those has results.
+pub(super) fn collect(kernel: &mut protosim_kernel::Machine) -> Option<Vec<Test>> {
+    let mut tests: Option<Vec<_>> = None;
+    for (_, file) in kernel.files().iter().filter(|(path, _)| path.ends_with(".xml")) {
+        let bytes = Vec::from_iter(file.parts().map(|(_, part)| part)).concat();
+        let text = String::from_utf8_lossy(&bytes);
+        if text.contains("<testsuite") || text.contains("<testcase") {
+            tests.get_or_insert_default().extend(parse(&text));
+        }
+    }
+    tests
+}
+
+fn decode(bytes: &[u8]) -> String {
+    let text = String::from_utf8_lossy(bytes);
+    match text.trim().strip_prefix("<![CDATA[") {
+        Some(data) => data.trim_end_matches("]]>").to_owned(),
+        None => unescape(&text).as_ref().unwrap_or(&text).to_string(),
+    }
+}
+
+fn attribute(element: &BytesStart<'_>, name: &str) -> String {
+    element.try_get_attribute(name).ok().flatten().map(|it| decode(&it.value)).unwrap_or_default()
+}
+
+fn parse(text: &str) -> Vec<Test> {
+    let (mut reader, mut tests) = (Reader::from_str(text), Vec::<Test>::new());
+    reader.config_mut().expand_empty_elements = true;
+    let mut is_in_test = false;
+    while let Some(event) = reader.read_event().ok().filter(|event| *event != Xml::Eof) {
+        is_in_test &= !matches!(&event, Xml::End(end) if end.name().as_ref() == b"testcase");
+        let Xml::Start(element) = event else { continue };
+        if !is_in_test && matches!(element.name().as_ref(), b"failure" | b"error") {
+            tests.push(Test { name: "(outside all tests)".to_owned(), status: TestStatus::Passed });
+        }
+        match (element.name().as_ref(), tests.last_mut()) {
+            (b"testcase", _) => {
+                is_in_test = true;
+                let [class, name] = ["classname", "name"].map(|key| attribute(&element, key));
+                let name = if name.starts_with(&class) || name.ends_with(&class) {
+                    name
+                } else {
+                    format!("{class}.{name}")
+                };
+                tests.push(Test { name, status: TestStatus::Passed });
+            }
+            (b"skipped", Some(test)) if is_in_test => test.status = TestStatus::Skipped,
+            (b"failure" | b"error", Some(test)) if test.status != TestStatus::Skipped => {
+                let body =
+                    reader.read_text(element.name()).map(|body| decode(&body)).unwrap_or_default();
+                let title = attribute(&element, "message");
+                let is_repeated = body.contains(title.lines().next().unwrap_or_default());
+                test.status =
+                    TestStatus::Failed(if is_repeated { body } else { format!("{title}\n{body}") });
+            }
+            _ => {}
+        }
+    }
+    tests
+}

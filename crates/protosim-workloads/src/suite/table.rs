@@ -1,0 +1,134 @@
+//! The table `[workload.suite]`.
+//!
+//! A suite runs in the image of a service, as with `docker compose run`, or else on the host's system
+//! in a writable copy of the file's directory.
+
+use std::sync::Arc;
+
+use protosim_cluster::Cluster;
+use protosim_cluster::config::{MachineConfig, Program};
+use protosim_config::{
+    Builder, ClientDefaults, Clients, Definition, Registration, Result, Role, Scope, ServiceUse,
+    Spanned, Text, WorkloadSettings, WorkloadTable, bind, duration,
+};
+use protosim_diagnostic::Diagnostic;
+use protosim_engine::engine::Span;
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use super::client::COMMAND;
+use super::control::CONTROL_HOST;
+use super::workload::{NAME, Suite};
+use crate::shared::DEFAULT_WITHIN;
+
+pub(crate) const REGISTRATION: Registration =
+    Registration::new::<SuiteTable>(NAME, Role::Independent).renamed(&[
+        (
+            "workload.suite",
+            "use `command` in `[workload.suite]`, and set `faults.mix = \"application\"`",
+        ),
+        (
+            "workload.service",
+            "move it to `[workload.suite]`, and set `faults.mix = \"application\"`",
+        ),
+        ("workload.command", "move it to `[workload.suite]`"),
+        ("workload.suite.suite", "use `command`"),
+    ]);
+
+/// Each client runs a command, such as your tests, which must exit with 0.
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct SuiteTable {
+    /// It runs in a copy of this directory, and may report its tests in JUnit XML.
+    command: Option<Text>,
+    /// The Compose service in whose image it runs. Without `command`, it runs that of the service.
+    service: Option<Text>,
+    /// How long the suite may go on after the faults have stopped. Defaults to 5m.
+    within: Option<Spanned<Span>>,
+}
+
+/// The machines have all settings of a suite.
+struct Settings;
+
+impl WorkloadTable for SuiteTable {
+    fn service(&self) -> Option<ServiceUse<'_>> {
+        Some(ServiceUse { name: self.service.as_ref()?, replaces_server: self.command.is_none() })
+    }
+
+    fn resolve(
+        &self,
+        builder: &mut Builder<'_>,
+        clients: &Clients,
+    ) -> Result<Box<dyn WorkloadSettings>> {
+        let defaults = ClientDefaults {
+            directory: Some(builder.values["dir"].clone()),
+            ..ClientDefaults::default()
+        };
+        builder.add_clients(clients, &defaults, &|_, scope, client| {
+            self.equip(clients, scope, client)
+        })?;
+
+        let within = duration(self.within.as_ref(), DEFAULT_WITHIN)?;
+        builder.load.drain_timeout = builder.load.drain_timeout.max(Some(within));
+        builder.load.is_self_paced = true;
+        Ok(Box::new(Settings))
+    }
+}
+
+impl SuiteTable {
+    fn equip(&self, clients: &Clients, scope: &Scope, client: &mut MachineConfig) -> Result<()> {
+        let mut program =
+            if let (Some(service), Some(definition)) = (&self.service, &clients.container) {
+                if self.command.is_none() {
+                    client.aliases.push(service.get_ref().to_lowercase());
+                }
+                self.in_container(service, definition, scope)?
+            } else if let Some(command) = &self.command {
+                let directory = &scope.values["dir"];
+                client.mounts.push(bind(directory.as_ref(), directory));
+                Arc::unwrap_or_clone(scope.program(command)?)
+            } else {
+                return clients.refuse("a suite needs a `command` or a `service`");
+            };
+
+        program
+            .command
+            .environment
+            .push(("PROTOSIM_URL".to_owned(), format!("http://{CONTROL_HOST}")));
+        client.agent_host = Some(CONTROL_HOST);
+        client.commands.insert(COMMAND.to_owned(), Arc::new(program));
+        Ok(())
+    }
+
+    /// The entrypoint of the service, with the suite's command as its arguments.
+    fn in_container(
+        &self,
+        service: &Text,
+        definition: &Definition,
+        scope: &Scope,
+    ) -> Result<Program> {
+        let arguments = match &self.command {
+            None => None,
+            // The run would pass without any test.
+            Some(command) if definition.ignores_command() => {
+                let message = "the entrypoint of the service would ignore this command";
+                return command
+                    .refuse(Diagnostic::new(message).hint("give the service `entrypoint: []`"));
+            }
+            Some(command) if definition.takes_script() => Some(vec![command.fill(&scope.values)?]),
+            Some(command) => Some(scope.program(command)?.command.arguments.clone()),
+        };
+        match definition.main(scope.base.as_ref().expect("it has an image"), arguments) {
+            Some(program) => Ok(program),
+            None => {
+                service.refuse(Diagnostic::new("this service has no command").hint("add `command`"))
+            }
+        }
+    }
+}
+
+impl WorkloadSettings for Settings {
+    fn install(self: Box<Self>, cluster: &mut Cluster) {
+        cluster.workloads.push(Arc::new(Suite { config: Arc::clone(&cluster.config) }));
+    }
+}
